@@ -3,8 +3,8 @@
 // values are left to the checker.
 
 import type { Json } from "../checker/mod.ts";
-import { type Answer, EXTRAS, fieldsOf, type Probe } from "./capability_probes.ts";
-import type { Feature, Leases, System, SystemNode } from "./types.ts";
+import { asObject, FEATURE_PROBES, type Probe, type ProbeResponse } from "./capability_probes.ts";
+import type { Feature, System, SystemNode, TtlBehaviour } from "./types.ts";
 import { sleep } from "./sleep.ts";
 
 /** A response that does not conform to the API. It indicates an adapter bug, not a violation. */
@@ -22,7 +22,7 @@ export class ContractError extends Error {
 }
 
 /** Optional behaviours that the probe detected. */
-export interface AnswerTraits {
+export interface ProbeResult {
   /** True if a PUT returns 201 for a new key and 200 for an existing key. */
   readonly tellsNew: boolean;
   /**
@@ -36,15 +36,15 @@ export interface AnswerTraits {
 const UNDECIDED: readonly number[] = [421, 429, 500, 502, 503, 504];
 /** Time allowed for at least one node to complete the probe. */
 const SERVE_TIMEOUT_MS = 15_000;
-const ASK_TIMEOUT_MS = 5000;
+const REQUEST_TIMEOUT_MS = 5000;
 const PAUSE_MS = 100;
 /** Maximum length of a response body quoted in an error. */
 const TEXT_CHARACTERS_MAX = 160;
 const KEY_PREFIX = "contract";
 /** TTL parameters for a system that declares none. */
-const LEASES: Leases = { ttlMs: [300], lateMs: 1200 };
+const LEASES: TtlBehaviour = { ttlMs: [300], lateMs: 1200 };
 
-function shown({ status, text }: Answer): string {
+function formatResponse({ status, text }: ProbeResponse): string {
   const line = text.trim().replaceAll(/\s+/g, " ");
   const body = line.length > TEXT_CHARACTERS_MAX ? `${line.slice(0, TEXT_CHARACTERS_MAX)}…` : line;
   return `${status} ${body === "" ? "without a body" : body}`;
@@ -53,7 +53,7 @@ function shown({ status, text }: Answer): string {
 class Undecided extends Error {}
 
 /** Probes one node. */
-class Examination {
+class NodeProbe {
   readonly #node: SystemNode;
   readonly #key: string;
 
@@ -65,13 +65,13 @@ class Examination {
   /**
    * Sends a request. Throws `Undecided` on no response or an `UNDECIDED` status; both are legal.
    */
-  async #ask(
+  async #request(
     method: string,
     path: string,
     body?: Json,
     headers: Record<string, string> = {},
-  ): Promise<Answer> {
-    let answer: Answer;
+  ): Promise<ProbeResponse> {
+    let answer: ProbeResponse;
     try {
       const response = await fetch(`http://${this.#node.http}${path}`, {
         method,
@@ -80,41 +80,41 @@ class Examination {
           ...headers,
         },
         ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-        signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
+        signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       });
       const text = await response.text();
-      answer = { status: response.status, text, json: parsed(text) };
+      answer = { status: response.status, text, json: tryParseJson(text) };
     } catch (cause) {
       const text = cause instanceof Error ? cause.message : String(cause);
       throw new Undecided(`${method} ${path} got no response (${text})`);
     }
     if (UNDECIDED.includes(answer.status)) {
-      throw new Undecided(`${method} ${path} returned ${shown(answer)}`);
+      throw new Undecided(`${method} ${path} returned ${formatResponse(answer)}`);
     }
     return answer;
   }
 
-  #fault(request: string, expected: string, answer: Answer): ContractError {
-    return new ContractError(`${this.#node.name}, ${request}`, expected, shown(answer));
+  #fault(request: string, expected: string, answer: ProbeResponse): ContractError {
+    return new ContractError(`${this.#node.name}, ${request}`, expected, formatResponse(answer));
   }
 
   /** Probes an optional feature, using a separate key. */
-  async #extra(feature: Feature, leases: Leases): Promise<void> {
+  async #extra(feature: Feature, leases: TtlBehaviour): Promise<void> {
     const probe: Probe = {
       key: `${this.#key}-${feature}`,
       ttlMs: leases.ttlMs[0]!,
       lateMs: leases.lateMs,
-      ask: (...request) => this.#ask(...request),
+      ask: (...request) => this.#request(...request),
       open: (path) => this.#open(path),
       fault: (...said) => this.#fault(...said),
     };
-    await EXTRAS[feature]?.(probe);
+    await FEATURE_PROBES[feature]?.(probe);
   }
 
-  async #open(path: string): Promise<Answer> {
+  async #open(path: string): Promise<ProbeResponse> {
     try {
       const response = await fetch(`http://${this.#node.http}${path}`, {
-        signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
+        signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       });
       await response.body?.cancel();
       const text = response.headers.get("Content-Type") ?? "";
@@ -124,7 +124,7 @@ class Examination {
     }
   }
 
-  async #repeats(leases: Leases): Promise<boolean> {
+  async #repeats(leases: TtlBehaviour): Promise<boolean> {
     try {
       await this.#extra("idempotency", leases);
       return true;
@@ -134,9 +134,9 @@ class Examination {
     }
   }
 
-  async run(needs: ReadonlySet<Feature>, leases: Leases): Promise<AnswerTraits> {
+  async run(needs: ReadonlySet<Feature>, leases: TtlBehaviour): Promise<ProbeResult> {
     const path = `/key/${encodeURIComponent(this.#key)}`;
-    const absent = await this.#ask("GET", path);
+    const absent = await this.#request("GET", path);
     if (absent.status !== 404) {
       throw this.#fault(`GET ${path}`, "404, because the key was never written", absent);
     }
@@ -161,17 +161,17 @@ class Examination {
     return { tellsNew, repeats: hasConditions && await this.#repeats(leases) };
   }
 
-  async #put(path: string, value: number): Promise<Answer> {
-    const answer = await this.#ask("PUT", path, value);
+  async #put(path: string, value: number): Promise<ProbeResponse> {
+    const answer = await this.#request("PUT", path, value);
     if (answer.status >= 200 && answer.status < 300) return answer;
     throw this.#fault(`PUT ${path} with the body ${value}`, "200 or 201", answer);
   }
 
   async #read(path: string, value: number, isDated: boolean): Promise<void> {
-    const answer = await this.#ask("GET", path);
+    const answer = await this.#request("GET", path);
     // A stale read or a lost write is the checker's concern.
     if (answer.status === 404) return;
-    const fields = fieldsOf(answer.json);
+    const fields = asObject(answer.json);
     const date = isDated ? ', "revision": a number' : "";
     const expected = `200 and a JSON object with "value": ${value}${date}, after a PUT of ${value}`;
     if (answer.status !== 200 || fields.value !== value) {
@@ -182,15 +182,20 @@ class Examination {
     }
   }
 
-  async #conditions(path: string, put: Answer): Promise<void> {
-    const { revision } = fieldsOf(put.json);
+  async #conditions(path: string, put: ProbeResponse): Promise<void> {
+    const { revision } = asObject(put.json);
     if (typeof revision !== "number") {
       throw this.#fault(`PUT ${path}`, 'a JSON object with "revision": a number', put);
     }
     for (
       const headers of [{ "If-Match": `"${revision + 1_000_000}"` }, { "If-None-Match": "*" }]
     ) {
-      const answer = await this.#ask("PUT", path, 3, headers as unknown as Record<string, string>);
+      const answer = await this.#request(
+        "PUT",
+        path,
+        3,
+        headers as unknown as Record<string, string>,
+      );
       if (answer.status === 412) continue;
       const [[name, text]] = Object.entries(headers) as [[string, string]];
       throw this.#fault(
@@ -205,12 +210,12 @@ class Examination {
     const key = `${this.#key}{t}`;
     const then: Json = [{ op: "put", key, json: 1 }, { op: "get", key }];
     const document = { then };
-    const answer = await this.#ask("POST", "/txn", document);
-    const { succeeded, results } = fieldsOf(answer.json);
-    const [put, get] = Array.isArray(results) ? results.map(fieldsOf) : [];
+    const answer = await this.#request("POST", "/txn", document);
+    const { succeeded, results } = asObject(answer.json);
+    const [put, get] = Array.isArray(results) ? results.map(asObject) : [];
     const isRight = answer.status === 200 && succeeded === true &&
       typeof put?.created === "boolean" && typeof get?.revision === "number" &&
-      fieldsOf(get.record).value === 1;
+      asObject(get.record).value === 1;
     if (isRight) return;
     throw this.#fault(
       `POST /txn with ${JSON.stringify(document)}`,
@@ -221,7 +226,7 @@ class Examination {
 
   async #remove(path: string): Promise<void> {
     for (const [status, what] of [[200, "the key exists"], [404, "the key was deleted"]] as const) {
-      const answer = await this.#ask("DELETE", path);
+      const answer = await this.#request("DELETE", path);
       if (answer.status !== status) {
         throw this.#fault(`DELETE ${path}`, `${status}, because ${what}`, answer);
       }
@@ -229,7 +234,7 @@ class Examination {
   }
 }
 
-function parsed(text: string): Json | undefined {
+function tryParseJson(text: string): Json | undefined {
   try {
     return JSON.parse(text);
   } catch {
@@ -243,20 +248,20 @@ function parsed(text: string): Json | undefined {
  *
  * @throws ContractError if a response does not conform to the API, Error if no node is available
  */
-export async function examine(
+export async function probeApi(
   system: System,
   needs: readonly Feature[],
   runId: string,
-): Promise<AnswerTraits> {
+): Promise<ProbeResult> {
   const wanted = new Set(needs);
   const deadlineMs = performance.now() + SERVE_TIMEOUT_MS;
   for (let round = 0;; round++) {
     let last = "";
-    const traits: AnswerTraits[] = [];
+    const traits: ProbeResult[] = [];
     for (const node of system.nodes) {
       try {
         const key = `${KEY_PREFIX}-${runId}-${round}-${node.name}`;
-        traits.push(await new Examination(node, key).run(wanted, system.leases ?? LEASES));
+        traits.push(await new NodeProbe(node, key).run(wanted, system.leases ?? LEASES));
       } catch (cause) {
         if (!(cause instanceof Undecided)) throw cause;
         last = `${node.name}, ${cause.message}`;
@@ -274,13 +279,20 @@ export async function examine(
 }
 
 /** Optional features beyond plain reads and writes. */
-const OFFERS = ["conditions", "txn", ...Object.keys(EXTRAS)] as readonly Feature[];
+const OPTIONAL_FEATURES = [
+  "conditions",
+  "txn",
+  ...Object.keys(FEATURE_PROBES),
+] as readonly Feature[];
 
 /** Detects the features that the system supports by probing for each. */
-export async function offersOf(system: System, runId: string): Promise<readonly Feature[]> {
-  const found = await Promise.all(OFFERS.map(async (feature) => {
+export async function detectCapabilities(
+  system: System,
+  runId: string,
+): Promise<readonly Feature[]> {
+  const found = await Promise.all(OPTIONAL_FEATURES.map(async (feature) => {
     try {
-      await examine(system, [feature], `${runId}-${feature}`);
+      await probeApi(system, [feature], `${runId}-${feature}`);
       return [feature];
     } catch (cause) {
       if (cause instanceof ContractError) return [];

@@ -3,7 +3,7 @@
 
 import { pick } from "./random.ts";
 import type { Random, SystemNode } from "./types.ts";
-import { rest } from "./sleep.ts";
+import { sleepUnlessAborted } from "./sleep.ts";
 
 const KEYS = 8;
 const VALUE_BYTES = 256 * 1024;
@@ -40,7 +40,7 @@ async function write(node: SystemNode, key: string): Promise<void> {
 }
 
 /** Writes to random nodes until `stopped` returns true. */
-export async function fill(
+export async function runBackgroundLoad(
   nodes: () => readonly SystemNode[],
   random: Random,
   stopped: () => boolean,
@@ -50,7 +50,7 @@ export async function fill(
     const one = write(pick(random, nodes()), `filler-${i % KEYS}`).finally(() => open.delete(one));
     open.add(one);
     if (open.size >= OPEN_MAX) await Promise.race(open);
-    await rest(INTERVAL_MS, stopped);
+    await sleepUnlessAborted(INTERVAL_MS, stopped);
   }
   await Promise.all(open);
 }

@@ -5,7 +5,7 @@ import type { Json } from "../checker/mod.ts";
 import type { Feature } from "./types.ts";
 import { sleep } from "./sleep.ts";
 
-export interface Answer {
+export interface ProbeResponse {
   readonly status: number;
   readonly text: string;
   /** Parsed body, or undefined if the body is not JSON. */
@@ -24,22 +24,22 @@ export interface Probe {
     path: string,
     body?: Json,
     headers?: Readonly<Record<string, string>>,
-  ): Promise<Answer>;
+  ): Promise<ProbeResponse>;
   /** Opens a streaming response and returns its status, with the content type in `text`. */
-  open(path: string): Promise<Answer>;
-  fault(request: string, expected: string, answer: Answer): Error;
+  open(path: string): Promise<ProbeResponse>;
+  fault(request: string, expected: string, answer: ProbeResponse): Error;
 }
 
 const PAUSE_MS = 100;
 
-export function fieldsOf(json: Json | undefined): Readonly<Record<string, Json>> {
+export function asObject(json: Json | undefined): Readonly<Record<string, Json>> {
   return typeof json === "object" && json !== null && !Array.isArray(json)
     ? json as Readonly<Record<string, Json>>
     : {};
 }
 
 /** Checks that a retried write returns its original response and is not applied again. */
-async function repeats({ key, ask, fault }: Probe): Promise<void> {
+async function probeIdempotency({ key, ask, fault }: Probe): Promise<void> {
   const path = `/key/${key}`;
   const create = (id: string) =>
     ask("PUT", path, 1, { "If-None-Match": "*", "Idempotency-Key": `${key}-${id}` });
@@ -54,16 +54,16 @@ async function repeats({ key, ask, fault }: Probe): Promise<void> {
   }
 }
 
-async function adds({ key, ask, fault }: Probe): Promise<void> {
+async function probeIncrement({ key, ask, fault }: Probe): Promise<void> {
   const path = `/key/${key}`;
   const added = await ask("POST", `${path}/increment`, { by: 2 });
   if (added.status !== 200) throw fault(`POST ${path}/increment with {"by": 2}`, "200", added);
   const read = await ask("GET", path);
-  if (read.status === 404 || Number(fieldsOf(read.json).value) === 2) return;
+  if (read.status === 404 || Number(asObject(read.json).value) === 2) return;
   throw fault(`GET ${path} after an increment by 2`, '200 {"value": 2}', read);
 }
 
-async function expires({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void> {
+async function probeTtl({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void> {
   const path = `/key/${key}`;
   const query = `?ttl=${ttlMs / 1000}`;
   const put = await ask("PUT", path + query, 1);
@@ -76,29 +76,29 @@ async function expires({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void>
   }
 }
 
-async function scans({ key, ask, fault }: Probe): Promise<void> {
+async function probeScan({ key, ask, fault }: Probe): Promise<void> {
   await ask("PUT", `/key/${key}`, 1);
   const path = `/keys?prefix=${key}&limit=2`;
   const answer = await ask("GET", path);
-  const { keys, cursor } = fieldsOf(answer.json);
+  const { keys, cursor } = asObject(answer.json);
   const isPage = answer.status === 200 && Array.isArray(keys) && cursor !== undefined &&
-    keys.every((one) => typeof fieldsOf(one).key === "string" && "value" in fieldsOf(one));
+    keys.every((one) => typeof asObject(one).key === "string" && "value" in asObject(one));
   if (isPage) return;
   const expected = '200 {"keys": [{"key": …, "value": …, "revision": …}], "cursor": null}';
   throw fault(`GET ${path}`, expected, answer);
 }
 
-async function tells({ key, open, fault }: Probe): Promise<void> {
+async function probeWatch({ key, open, fault }: Probe): Promise<void> {
   const path = `/watch?prefix=${key}`;
   const answer = await open(path);
   if (answer.status === 200 && answer.text.startsWith("text/event-stream")) return;
   throw fault(`GET ${path}`, "200 and server-sent events", answer);
 }
 
-async function locks({ key, ask, fault }: Probe): Promise<void> {
+async function probeLocks({ key, ask, fault }: Probe): Promise<void> {
   const wish = { name: key, ttl: 1, wait: 0 };
   const taken = await ask("POST", "/lock", wish);
-  const { token, guard } = fieldsOf(taken.json);
+  const { token, guard } = asObject(taken.json);
   if (taken.status !== 200 || typeof token !== "number" || guard === undefined) {
     const expected = '200 {"token": a number, "guard": a condition for POST /txn}';
     throw fault(`POST /lock with ${JSON.stringify(wish)}`, expected, taken);
@@ -108,11 +108,11 @@ async function locks({ key, ask, fault }: Probe): Promise<void> {
 }
 
 /** The probe for each feature. A probe rejects with `Probe.fault` if the node lacks the feature. */
-export const EXTRAS: Readonly<Partial<Record<Feature, (probe: Probe) => Promise<void>>>> = {
-  idempotency: repeats,
-  sums: adds,
-  ttl: expires,
-  scan: scans,
-  watch: tells,
-  locks,
+export const FEATURE_PROBES: Readonly<Partial<Record<Feature, (probe: Probe) => Promise<void>>>> = {
+  idempotency: probeIdempotency,
+  sums: probeIncrement,
+  ttl: probeTtl,
+  scan: probeScan,
+  watch: probeWatch,
+  locks: probeLocks,
 };

@@ -9,10 +9,10 @@ import {
   type Operation,
   type Verdict,
 } from "../checker/mod.ts";
-import { JudgeThread } from "./check_thread.ts";
-import { operationsOf } from "./operations.ts";
+import { CheckThread } from "./check_thread.ts";
+import { toOperations } from "./operations.ts";
 import { sleep, until } from "../scripts/support/wait.ts";
-import type { Conclusion, Evidence, Flaw, WorkloadRun } from "./workloads/types.ts";
+import type { Conclusion, RecordedRun, Violation, WorkloadRun } from "./workloads/types.ts";
 
 export interface HistoryToCheck {
   readonly operations: readonly Operation[];
@@ -31,9 +31,9 @@ export interface Finding {
   readonly problem?: string;
 }
 
-export interface Judgement {
+export interface CheckResult {
   readonly verdict: Verdict | undefined;
-  readonly flaws: readonly Flaw[];
+  readonly flaws: readonly Violation[];
   /** Operations that were passed to the checker. */
   readonly operations: readonly Operation[];
   /** Model that the checker used. Absent if the workload has only its own checks. */
@@ -46,7 +46,7 @@ export interface Judgement {
 }
 
 /** Returns whether the checker or the workload found a violation. */
-export function isViolation({ verdict, flaws }: Judgement): boolean {
+export function isViolation({ verdict, flaws }: CheckResult): boolean {
   return verdict?.verdict === "illegal" || flaws.length > 0;
 }
 
@@ -54,7 +54,7 @@ const CHECK_TIMEOUT_MS = 30_000;
 /** Time that the checker may continue after a stop request. */
 const GRACE_MS = 5000;
 
-function textOf(cause: unknown): string {
+function errorMessage(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
@@ -71,7 +71,7 @@ export function checkHistory(
         : check(operations, model, limits),
     };
   } catch (cause) {
-    return { problem: `the checker failed: ${textOf(cause)}` };
+    return { problem: `the checker failed: ${errorMessage(cause)}` };
   }
 }
 
@@ -84,7 +84,7 @@ async function checkInThread(
   workload: string,
   stopped: () => boolean,
 ): Promise<Finding> {
-  const thread = new JudgeThread();
+  const thread = new CheckThread();
   let over = false;
   const cutShort = async (): Promise<Finding> => {
     await until("", Infinity, () => over || stopped());
@@ -105,17 +105,17 @@ async function checkInThread(
  *
  * @param checker runs {@linkcode checkHistory}, either directly or in a worker
  */
-async function judgeWith(
+async function checkRunWith(
   run: WorkloadRun,
-  evidence: Evidence,
+  evidence: RecordedRun,
   promisesApplied: boolean,
   checker: (history: HistoryToCheck) => Finding | Promise<Finding>,
-): Promise<Judgement> {
+): Promise<CheckResult> {
   const { model } = run;
-  const operations = (run.operations?.(evidence.calls) ?? operationsOf(evidence.calls))
+  const operations = (run.operations?.(evidence.calls) ?? toOperations(evidence.calls))
     .sort((a, b) => a.call - b.call);
-  let flaws: readonly Flaw[] = [];
-  const none = (problem: string): Judgement => ({
+  let flaws: readonly Violation[] = [];
+  const none = (problem: string): CheckResult => ({
     verdict: undefined,
     flaws,
     operations,
@@ -127,7 +127,7 @@ async function judgeWith(
     conclusion = operations.length > 0 ? run.conclude?.(evidence) : undefined;
     flaws = [...run.flaws?.(evidence) ?? [], ...conclusion?.flaws ?? []];
   } catch (cause) {
-    return none(`the workload's checker failed: ${textOf(cause)}`);
+    return none(`the workload's checker failed: ${errorMessage(cause)}`);
   }
   if (operations.length === 0) return none("no operations were recorded");
   if (model === undefined) {
@@ -145,12 +145,12 @@ async function judgeWith(
 }
 
 /** Checks a run on the calling thread. */
-export function judge(
+export function checkRun(
   run: WorkloadRun,
-  evidence: Evidence,
+  evidence: RecordedRun,
   promisesApplied: boolean,
-): Promise<Judgement> {
-  return judgeWith(
+): Promise<CheckResult> {
+  return checkRunWith(
     run,
     evidence,
     promisesApplied,
@@ -159,14 +159,14 @@ export function judge(
 }
 
 /** Checks a run, with the linearizability checker in a worker. */
-export function judgeInThread(
+export function checkRunInWorker(
   run: WorkloadRun,
-  evidence: Evidence,
+  evidence: RecordedRun,
   promisesApplied: boolean,
   workload: string,
   stopped: () => boolean,
-): Promise<Judgement> {
-  return judgeWith(
+): Promise<CheckResult> {
+  return checkRunWith(
     run,
     evidence,
     promisesApplied,

@@ -1,27 +1,27 @@
 // Client for the checker's worker thread, which keeps the runner responsive during a check.
 
 import type { Finding, HistoryToCheck } from "./check.ts";
-import type { Evidence } from "./workloads/types.ts";
+import type { RecordedRun } from "./workloads/types.ts";
 
 /** The partial history of a run in progress, for online checking. */
-export interface Glimpse {
-  readonly evidence: Evidence;
+export interface PartialCheck {
+  readonly evidence: RecordedRun;
   readonly keys: number;
   readonly promisesApplied: boolean;
 }
 
-export type JudgeRequest =
+export type CheckRequest =
   & { readonly workload: string }
-  & ({ readonly history: HistoryToCheck } | { readonly glimpse: Glimpse });
+  & ({ readonly history: HistoryToCheck } | { readonly glimpse: PartialCheck });
 
 /** A `Finding` for a `history` request, or `isViolated` for a `glimpse` request. */
-export type JudgeAnswer = Finding & { readonly isViolated?: boolean };
+export type CheckResponse = Finding & { readonly isViolated?: boolean };
 
-export class JudgeThread {
+export class CheckThread {
   readonly #worker = new Worker(new URL("./check_worker.ts", import.meta.url), { type: "module" });
 
   /** Sends a request to the worker. At most one request may be in flight. */
-  ask(request: JudgeRequest): Promise<JudgeAnswer> {
+  ask(request: CheckRequest): Promise<CheckResponse> {
     return new Promise((resolve) => {
       this.#worker.onmessage = ({ data }) => resolve(data);
       this.#worker.onerror = (event) => {

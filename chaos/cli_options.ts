@@ -2,7 +2,7 @@
 
 import { parseArgs } from "node:util";
 import { type Expectation, EXPECTATIONS } from "./coverage_checks.ts";
-import { oneOf, UsageError, whole } from "./flag_values.ts";
+import { parseChoice, parseInteger, UsageError } from "./flag_values.ts";
 import {
   MAELSTROM_FLAGS,
   MAELSTROM_HELP,
@@ -14,16 +14,21 @@ import { MAELSTROM_WORKLOADS } from "./maelstrom/workloads/mod.ts";
 import { MUTANTS } from "./mutants/catalogue.ts";
 import { commandNemesis } from "./nemeses/custom_command.ts";
 import { MAIN_NEMESES, NEMESIS_NAMES } from "./nemeses/mod.ts";
-import { quoted, type RunOptions } from "./options.ts";
-import { FOREIGN } from "./systems/external/mod.ts";
-import { ANNOUNCED, SYSTEM_NAMES, WRONG_SYSTEMS } from "./systems/mod.ts";
-import { COMMAND_PREFIX, programWords } from "./systems/program/command.ts";
+import { type RunOptions, shellQuote } from "./options.ts";
+import { EXTERNAL_SYSTEMS } from "./systems/external/mod.ts";
+import { ANNOUNCED, BUGGY_SYSTEMS, SYSTEM_NAMES } from "./systems/mod.ts";
+import { COMMAND_PREFIX, parseProgramCommand } from "./systems/program/command.ts";
 import { CommandLineError } from "./systems/program/shell_split.ts";
-import { abilitiesOf, foreignTraits, TRAITS, type Traits } from "./systems/capabilities.ts";
+import {
+  CAPABILITIES,
+  type Capabilities,
+  externalCapabilities,
+  supportedFaults,
+} from "./systems/capabilities.ts";
 import type { Ability } from "./types.ts";
 import { CLIENT_HABITS, type ClientHabit } from "./workloads/clients.ts";
 import { WORKLOADS } from "./workloads/mod.ts";
-import { promiseObstacle } from "./workloads/weak_consistency.ts";
+import { validateConsistencyModel } from "./workloads/weak_consistency.ts";
 
 const WORKLOAD_NAMES = WORKLOADS.map(({ name }) => name);
 const MESSAGE_WORKLOAD_NAMES = MAELSTROM_WORKLOADS.map(({ name }) => name);
@@ -46,7 +51,7 @@ const SERIES: Series = {
  * Default series for external systems, and for links that cannot be delayed. It favours isolating
  * the leader, because failovers typically lose the writes that an isolated leader accepted.
  */
-const FOREIGN_SERIES: Series = {
+const EXTERNAL_SERIES: Series = {
   nemeses: ["partition-leader", NEMESIS_DEFAULT, "partition-leader", "pause+partition"],
   timeLimit: "10s",
 };
@@ -123,12 +128,12 @@ export type Command =
   };
 
 /** Parses `--rate`. Zero disables the clients, as in Maelstrom's leader election tutorial. */
-function rateOf(text: string): number {
+function parseRate(text: string): number {
   if (/^\d*\.?\d+$/.test(text)) return Number(text);
   throw new UsageError(`--rate must be a non-negative number: got ${text}`);
 }
 
-function duration(text: string): number {
+function parseDuration(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|)$/.exec(text);
   const factor = { ms: 1, s: 1000, m: 60_000, "": 1000 }[match?.[2] ?? ""]!;
   const durationMs = match === null ? 0 : Number(match[1]) * factor;
@@ -140,13 +145,13 @@ function duration(text: string): number {
   return durationMs;
 }
 
-function listOf<T extends string>(text: string, flag: string, names: readonly T[]): T[] {
+function parseList<T extends string>(text: string, flag: string, names: readonly T[]): T[] {
   if (text === EACH) return [...names];
-  return text.split(",").map((name) => oneOf(name, flag, names));
+  return text.split(",").map((name) => parseChoice(name, flag, names));
 }
 
 /** Flag defaults for one client protocol (HTTP or Maelstrom messages). */
-interface Speech {
+interface ProtocolDefaults {
   readonly workloads: readonly string[];
   readonly workload: string;
   readonly nemesis: string;
@@ -156,7 +161,7 @@ interface Speech {
   readonly clients: ClientHabit;
 }
 
-const HTTP: Speech = {
+const HTTP: ProtocolDefaults = {
   workloads: WORKLOAD_NAMES,
   workload: "register",
   nemesis: NEMESIS_DEFAULT,
@@ -166,7 +171,7 @@ const HTTP: Speech = {
   clients: "mixed",
 };
 
-const MESSAGES: Speech = {
+const MESSAGES: ProtocolDefaults = {
   workloads: MESSAGE_WORKLOAD_NAMES,
   workload: "lin-kv",
   nemesis: "none",
@@ -177,18 +182,25 @@ const MESSAGES: Speech = {
 };
 
 /** Parses a node count, or Maelstrom's list of node names (`n1,n2,n3`). */
-function nodesOf(text: string): number {
+function parseNodeCount(text: string): number {
   const names = text.split(",");
-  return names.every((name, i) => name === `n${i + 1}`) ? names.length : whole(text, "nodes");
+  return names.every((name, i) => name === `n${i + 1}`)
+    ? names.length
+    : parseInteger(text, "nodes");
 }
 
 /** Parses a client count, or a multiple of the node count (`2n`). */
-function concurrencyOf(text: string, nodes: number): number {
+function parseConcurrency(text: string, nodes: number): number {
   const times = /^(\d+)n$/.exec(text);
-  return times === null ? whole(text, "concurrency") : whole(times[1]!, "concurrency") * nodes;
+  return times === null
+    ? parseInteger(text, "concurrency")
+    : parseInteger(times[1]!, "concurrency") * nodes;
 }
 
-function maelstromOf(flags: MaelstromFlags, isMaelstrom: boolean): Pick<RunOptions, "maelstrom"> {
+function parseMaelstromFlags(
+  flags: MaelstromFlags,
+  isMaelstrom: boolean,
+): Pick<RunOptions, "maelstrom"> {
   if (!isMaelstrom) {
     const foreign = Object.keys(MAELSTROM_FLAGS)
       .find((name) => flags[name as keyof MaelstromFlags] !== undefined);
@@ -198,16 +210,18 @@ function maelstromOf(flags: MaelstromFlags, isMaelstrom: boolean): Pick<RunOptio
   return { maelstrom: maelstromOptions(flags) };
 }
 
-function traitsOf(system: string): Traits {
-  if (system.startsWith(MAELSTROM_PREFIX)) return TRAITS.maelstrom;
-  if (system.startsWith(COMMAND_PREFIX)) return TRAITS.program;
-  const foreign = FOREIGN.find(({ name }) => name === system);
-  if (foreign !== undefined) return foreignTraits(foreign);
-  return system in TRAITS ? TRAITS[system as keyof typeof TRAITS] : TRAITS.wrong;
+function lookupCapabilities(system: string): Capabilities {
+  if (system.startsWith(MAELSTROM_PREFIX)) return CAPABILITIES.maelstrom;
+  if (system.startsWith(COMMAND_PREFIX)) return CAPABILITIES.program;
+  const foreign = EXTERNAL_SYSTEMS.find(({ name }) => name === system);
+  if (foreign !== undefined) return externalCapabilities(foreign);
+  return system in CAPABILITIES
+    ? CAPABILITIES[system as keyof typeof CAPABILITIES]
+    : CAPABILITIES.wrong;
 }
 
 /** Validates `--system`, which is a built-in name or a prefixed command line. */
-function systemOf(text: string): string {
+function parseSystem(text: string): string {
   const prefix = [COMMAND_PREFIX, MAELSTROM_PREFIX].find((one) => text.startsWith(one));
   if (prefix === undefined) {
     if (SYSTEM_NAMES.includes(text)) return text;
@@ -217,7 +231,7 @@ function systemOf(text: string): string {
     );
   }
   try {
-    programWords(text.slice(prefix.length), prefix === COMMAND_PREFIX);
+    parseProgramCommand(text.slice(prefix.length), prefix === COMMAND_PREFIX);
     return text;
   } catch (cause) {
     if (!(cause instanceof CommandLineError)) throw cause;
@@ -225,7 +239,7 @@ function systemOf(text: string): string {
   }
 }
 
-function pathOf(text: string, flag: string, system: string): string {
+function parseHttpPath(text: string, flag: string, system: string): string {
   if (!system.startsWith(COMMAND_PREFIX)) {
     throw new UsageError(`--${flag} requires a system of the form ${COMMAND_PREFIX}COMMAND`);
   }
@@ -236,7 +250,7 @@ function pathOf(text: string, flag: string, system: string): string {
 }
 
 /** Validates `--mutant`. Mutants exist only for Pontoon. */
-function mutantOf(text: string, system: string): string {
+function parseMutant(text: string, system: string): string {
   if (system !== "pontoon") {
     throw new UsageError(`--mutant requires --system pontoon: got ${system}`);
   }
@@ -247,12 +261,12 @@ function mutantOf(text: string, system: string): string {
 }
 
 /** Validates `--consistency` against the models that the workload can check. */
-function consistencyOf(
+function parseConsistency(
   text: string | undefined,
   workload: string,
 ): Pick<RunOptions, "consistency"> {
   if (text === undefined) return {};
-  const obstacle = promiseObstacle(workload, text);
+  const obstacle = validateConsistencyModel(workload, text);
   if (obstacle === undefined) return { consistency: text };
   throw new UsageError(
     `--consistency ${text} cannot be used with the workload ${workload}: ${obstacle}`,
@@ -260,8 +274,12 @@ function consistencyOf(
 }
 
 /** Parses `--workload`. `each` selects every workload that the system supports. */
-function workloadsOf(text: string, { workloads }: Speech, { features }: Traits): readonly string[] {
-  if (text !== EACH || workloads !== WORKLOAD_NAMES) return listOf(text, "workload", workloads);
+function parseWorkloads(
+  text: string,
+  { workloads }: ProtocolDefaults,
+  { features }: Capabilities,
+): readonly string[] {
+  if (text !== EACH || workloads !== WORKLOAD_NAMES) return parseList(text, "workload", workloads);
   return WORKLOADS.filter(({ needs }) => needs.every((need) => features.includes(need)))
     .map(({ name }) => name);
 }
@@ -270,7 +288,7 @@ function workloadsOf(text: string, { workloads }: Speech, { features }: Traits):
  * Parses `--nemesis` into one list of nemeses per run; `none` is the empty list. `each` gives one
  * run for every main nemesis that the system supports.
  */
-function nemesesOf(
+function parseNemeses(
   text: string,
   abilities: readonly Ability[],
   own: readonly string[],
@@ -281,12 +299,12 @@ function nemesesOf(
       .map(({ name }) => [name]);
   }
   return text.split(",").map((group) =>
-    group === "none" ? [] : group.split("+").map((name) => oneOf(name, "nemesis", single))
+    group === "none" ? [] : group.split("+").map((name) => parseChoice(name, "nemesis", single))
   );
 }
 
 /** Validates a `--fault` definition and returns its name. */
-function faultNameOf(text: string): string {
+function parseFaultName(text: string): string {
   try {
     const { name } = commandNemesis(text);
     if (!NEMESIS_NAMES.includes(name)) return name;
@@ -354,63 +372,63 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   const flags = parseFlags(isMaelstroms ? args.slice(1) : args);
   if (flags.help) return { kind: "help" };
   if (flags.resume !== undefined) return { kind: "resume", dir: flags.resume };
-  const seed = flags.seed === undefined ? drawSeed() : whole(flags.seed, "seed");
-  const system = systemOf(
+  const seed = flags.seed === undefined ? drawSeed() : parseInteger(flags.seed, "seed");
+  const system = parseSystem(
     flags.system ??
       (flags.bin === undefined
         ? "pontoon"
-        : MAELSTROM_PREFIX + [flags.bin, ...flags.words.map(quoted)].join(" ")),
+        : MAELSTROM_PREFIX + [flags.bin, ...flags.words.map(shellQuote)].join(" ")),
   );
   const speaks = system.startsWith(MAELSTROM_PREFIX) ? MESSAGES : HTTP;
-  const nodes = nodesOf(flags["node-count"] ?? flags.nodes ?? speaks.nodes);
+  const nodes = parseNodeCount(flags["node-count"] ?? flags.nodes ?? speaks.nodes);
   const path = (flag: "ready" | "leader") =>
-    flags[flag] === undefined ? {} : { [flag]: pathOf(flags[flag], flag, system) };
-  const net = oneOf(
+    flags[flag] === undefined ? {} : { [flag]: parseHttpPath(flags[flag], flag, system) };
+  const net = parseChoice(
     flags.net ?? (ANNOUNCED.has(system) ? "netns" : "proxy"),
     "net",
     ["proxy", "netns"] as const,
   );
-  const traits = traitsOf(system);
-  const abilities = abilitiesOf(traits, net);
+  const traits = lookupCapabilities(system);
+  const abilities = supportedFaults(traits, net);
   const hasLinks = nodes > 1 && abilities.includes("links");
   const isProgram = system.startsWith(COMMAND_PREFIX);
-  const isForeign = isProgram || FOREIGN.some(({ name }) => name === system);
+  const isForeign = isProgram || EXTERNAL_SYSTEMS.some(({ name }) => name === system);
   const faults = flags.fault ?? [];
-  const faultNames = faults.map(faultNameOf);
+  const faultNames = faults.map(parseFaultName);
   const wanted = flags.nemesis ?? (faults.length > 0 ? faultNames.join("+") : undefined);
   const series = wanted !== undefined || !hasLinks || !isForeign
     ? undefined
     : isProgram && abilities.includes("slow-links")
     ? SERIES
-    : FOREIGN_SERIES;
+    : EXTERNAL_SERIES;
   const base = {
     system,
     ...path("ready"),
     ...path("leader"),
-    ...(flags.mutant === undefined ? {} : { mutant: mutantOf(flags.mutant, system) }),
+    ...(flags.mutant === undefined ? {} : { mutant: parseMutant(flags.mutant, system) }),
     ...(faults.length > 0 ? { faults } : {}),
     nodes,
-    concurrency: concurrencyOf(flags.concurrency ?? speaks.concurrency, nodes),
-    keys: whole(flags["key-count"] ?? flags.keys, "keys"),
-    rate: rateOf(flags.rate ?? speaks.rate),
-    clients: oneOf<ClientHabit>(
+    concurrency: parseConcurrency(flags.concurrency ?? speaks.concurrency, nodes),
+    keys: parseInteger(flags["key-count"] ?? flags.keys, "keys"),
+    rate: parseRate(flags.rate ?? speaks.rate),
+    clients: parseChoice<ClientHabit>(
       flags.clients ?? (flags.consistency === undefined ? speaks.clients : "stick"),
       "clients",
       CLIENT_HABITS,
     ),
     net,
-    expect: flags.expect === "" ? [] : listOf<Expectation>(flags.expect, "expect", EXPECTATIONS),
-    timeLimitMs: duration(flags["time-limit"] ?? series?.timeLimit ?? TIME_LIMIT),
-    ...maelstromOf(flags, speaks === MESSAGES),
+    expect: flags.expect === "" ? [] : parseList<Expectation>(flags.expect, "expect", EXPECTATIONS),
+    timeLimitMs: parseDuration(flags["time-limit"] ?? series?.timeLimit ?? TIME_LIMIT),
+    ...parseMaelstromFlags(flags, speaks === MESSAGES),
   };
   const runs: RunOptions[] = [];
   // In Maelstrom, a comma-separated list of nemeses means one run with all of them.
   const nemesis = (isMaelstroms ? wanted?.replaceAll(/, */g, "+") : wanted) ??
     (series?.nemeses.join() ?? (speaks === HTTP && !hasLinks ? "kill" : speaks.nemesis));
-  for (const workload of workloadsOf(flags.workload ?? speaks.workload, speaks, traits)) {
-    for (const nemeses of nemesesOf(nemesis, abilities, faultNames)) {
-      for (let i = 0; i < whole(flags["test-count"] ?? flags.runs, "runs"); i++) {
-        const promise = consistencyOf(flags.consistency, workload);
+  for (const workload of parseWorkloads(flags.workload ?? speaks.workload, speaks, traits)) {
+    for (const nemeses of parseNemeses(nemesis, abilities, faultNames)) {
+      for (let i = 0; i < parseInteger(flags["test-count"] ?? flags.runs, "runs"); i++) {
+        const promise = parseConsistency(flags.consistency, workload);
         runs.push({ ...base, workload, ...promise, nemeses, seed: seed + runs.length });
       }
     }
@@ -425,7 +443,7 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
       (flags.workload === EACH || (series !== undefined && flags.workload === undefined)),
     ...(flags.junit === undefined ? {} : { junit: flags.junit }),
     canary: flags.canary === undefined
-      ? WRONG_SYSTEMS[seed % WRONG_SYSTEMS.length]!
-      : oneOf(flags.canary, "canary", [...WRONG_SYSTEMS, "none"]),
+      ? BUGGY_SYSTEMS[seed % BUGGY_SYSTEMS.length]!
+      : parseChoice(flags.canary, "canary", [...BUGGY_SYSTEMS, "none"]),
   };
 }

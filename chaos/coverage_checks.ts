@@ -1,10 +1,10 @@
 // Coverage checks ("gates" in `results.json`). A run passes only if enough operations succeeded and
 // its faults took effect. Otherwise a valid history proves nothing.
 
-import type { Fault, NodeEnd } from "./types.ts";
+import type { Fault, NodeExit } from "./types.ts";
 import type { RecordedCall } from "./workloads/types.ts";
 
-export interface Gate {
+export interface CoverageCheck {
   /** Description of the requirement. */
   readonly name: string;
   readonly passed: boolean;
@@ -22,7 +22,7 @@ export interface Coverage {
   readonly kinds: readonly string[];
   readonly faults: readonly Fault[];
   /** Node exits that the runner did not cause. */
-  readonly ends?: readonly NodeEnd[];
+  readonly ends?: readonly NodeExit[];
   /** Nemeses that must each have taken effect at least once. */
   readonly nemeses: readonly string[];
   readonly elections: number;
@@ -53,7 +53,7 @@ function firstFailure(calls: readonly RecordedCall[], kind: string): string {
     : `; the first failed with: ${first.outcome.error}`;
 }
 
-function kindGates({ calls, kinds }: Coverage): Gate[] {
+function checkSuccessCounts({ calls, kinds }: Coverage): CoverageCheck[] {
   const ok = okByKind(calls);
   const least = Math.max(3, Math.min(OK_MIN, Math.ceil(calls.length * FAIR_SHARE / kinds.length)));
   return kinds.map((kind) => {
@@ -66,7 +66,7 @@ function kindGates({ calls, kinds }: Coverage): Gate[] {
   });
 }
 
-function faultGate(kind: string, faults: readonly Fault[]): Gate {
+function checkFaultEffect(kind: string, faults: readonly Fault[]): CoverageCheck {
   const own = faults.filter((fault) => fault.kind === kind);
   const bit = own.filter((fault) => fault.bit).length;
   return {
@@ -79,7 +79,7 @@ function faultGate(kind: string, faults: readonly Fault[]): Gate {
 /**
  * Checks the `all` nemesis. Only half of its faults must take effect, since some start too late.
  */
-function mixGate(faults: readonly Fault[]): Gate {
+function checkMostFaults(faults: readonly Fault[]): CoverageCheck {
   const bit = faults.filter((fault) => fault.bit).length;
   const kinds = new Set(faults.filter((fault) => fault.bit).map(({ kind }) => kind)).size;
   return {
@@ -90,16 +90,16 @@ function mixGate(faults: readonly Fault[]): Gate {
 }
 
 /** Matches the error messages of injected disk failures (see `FaultyDisk`). */
-const MADE_TO_FAIL = /\((?:injected|quota)\)/;
+const INJECTED_FAILURE = /\((?:injected|quota)\)/;
 
 /**
  * Checks that nodes exited only on disk faults. Any other crash is a bug and can mask other bugs.
  */
-function endGate(ends: readonly NodeEnd[], faults: readonly Fault[]): Gate {
+function checkNodeExits(ends: readonly NodeExit[], faults: readonly Fault[]): CoverageCheck {
   // Other systems have their own messages for a full disk, so match on the fault instead.
   const hadNoRoom = (node: string) =>
     faults.some(({ kind, targets }) => kind === "full-disk" && targets.includes(node));
-  const own = ends.filter(({ node, reason }) => !MADE_TO_FAIL.test(reason) && !hadNoRoom(node));
+  const own = ends.filter(({ node, reason }) => !INJECTED_FAILURE.test(reason) && !hadNoRoom(node));
   const first = own[0];
   return {
     name: "no node exited unexpectedly, except on a disk fault",
@@ -111,11 +111,11 @@ function endGate(ends: readonly NodeEnd[], faults: readonly Fault[]): Gate {
 }
 
 /** Evaluates all coverage checks of a run. */
-export function gatesOf(coverage: Coverage): Gate[] {
+export function checkCoverage(coverage: Coverage): CoverageCheck[] {
   const gates = [
-    ...kindGates(coverage),
+    ...checkSuccessCounts(coverage),
     ...coverage.nemeses.map((kind) =>
-      kind === "all" ? mixGate(coverage.faults) : faultGate(kind, coverage.faults)
+      kind === "all" ? checkMostFaults(coverage.faults) : checkFaultEffect(kind, coverage.faults)
     ),
   ];
   if (coverage.expect.includes("leader-change")) {
@@ -135,7 +135,7 @@ export function gatesOf(coverage: Coverage): Gate[] {
     });
   }
   if (coverage.ends !== undefined && coverage.ends.length > 0) {
-    gates.push(endGate(coverage.ends, coverage.faults));
+    gates.push(checkNodeExits(coverage.ends, coverage.faults));
   }
   return gates;
 }

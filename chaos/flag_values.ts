@@ -6,13 +6,13 @@ export class UsageError extends Error {
 }
 
 /** Returns `text` if it is one of `names`. */
-export function oneOf<T extends string>(text: string, flag: string, names: readonly T[]): T {
+export function parseChoice<T extends string>(text: string, flag: string, names: readonly T[]): T {
   const found = names.find((name) => name === text);
   if (found !== undefined) return found;
   throw new UsageError(`--${flag} must be one of ${names.join(", ")}: got ${text}`);
 }
 
-export function whole(text: string, flag: string, least = 1): number {
+export function parseInteger(text: string, flag: string, least = 1): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(value) && value >= least) return value;
   throw new UsageError(`--${flag} must be an integer of at least ${least}: got ${text}`);

@@ -20,7 +20,7 @@ export interface LeaderSpan {
 export interface Election {
   /** Time of the observation, up to {@linkcode SEEN_WITHIN_MS} after the election. */
   readonly atMs: number;
-  /** Partition ID. Set only in `Observer.allElections`. */
+  /** Partition ID. Set only in `LeaderObserver.allElections`. */
   readonly partition?: string;
   readonly term: number;
   readonly leader: string;
@@ -32,7 +32,7 @@ export const SEEN_WITHIN_MS = 1000;
 /** Time without a response after which a node's timeline shows a gap. */
 const SILENCE_MS = 4 * INTERVAL_MS;
 
-export class Observer {
+export class LeaderObserver {
   readonly spans: LeaderSpan[] = [];
   /** Elections of the first partition that the system reports. */
   readonly elections: Election[] = [];
@@ -64,12 +64,12 @@ export class Observer {
   async watch(stopped: () => boolean): Promise<void> {
     while (!stopped()) {
       // Copy the list, because membership can change. Poll concurrently, because a node can hang.
-      await Promise.all([...this.#system.nodes].map((node) => this.#look(node)));
+      await Promise.all([...this.#system.nodes].map((node) => this.#poll(node)));
       await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
     }
   }
 
-  async #look(node: SystemNode): Promise<void> {
+  async #poll(node: SystemNode): Promise<void> {
     if (!node.running || node.down) return;
     const partitions = await this.#system.status(node);
     // A system reports first the partition that matters most to clients.

@@ -8,11 +8,11 @@ import {
   type CampaignPlan,
   campaignVerdict,
   type FinishedRun,
-  isWell,
+  hadExpectedResult,
   loadPlan,
+  loadResults,
   planCampaign,
   type PlannedRun,
-  resultsIn,
   savePlan,
   timeLeftMs,
 } from "./campaign/campaign.ts";
@@ -20,23 +20,23 @@ import { writeOverview } from "./campaign/overview.ts";
 import { type Command, HELP, parseCommand, UsageError } from "./cli_options.ts";
 import { consoleScreen, LiveView } from "./live/live_view.ts";
 import { runName, type RunOptions } from "./options.ts";
-import { junitXml, summaryTable, type ToldRun } from "./report/ci.ts";
+import { junitXml, type ReportedRun, summaryTable } from "./report/ci.ts";
 import { faultsText, number } from "./report/format.ts";
-import { resultsOf } from "./report/write.ts";
+import { buildResults } from "./report/write.ts";
 import type { RunResults } from "./run_record.ts";
 import type { Valid } from "./verdict.ts";
 import { run, type RunHooks } from "./run.ts";
 import type { Feature } from "./types.ts";
-import { revealing, workloadNamed } from "./workloads/mod.ts";
+import { findWorkload, rankWorkloads } from "./workloads/mod.ts";
 
 const EXIT_CODES: Readonly<Record<string, number>> = { true: 0, false: 1, unknown: 2 };
 const USAGE = 64;
 
 const live = new LiveView(consoleScreen());
 /** Results of all runs so far, excluding the canary. */
-const told: ToldRun[] = [];
+const finishedRuns: ReportedRun[] = [];
 
-function lineOf(results: RunResults, isCanary: boolean, dir: string): string {
+function formatVerdictLine(results: RunResults, isCanary: boolean, dir: string): string {
   const { ok, fail, info } = results.counts;
   const word = isCanary
     ? (results.valid === false ? "caught" : "CANARY MISSED")
@@ -62,9 +62,9 @@ async function runOne(
     onStart: (view) => live.show(view, before),
     ...(onOffers && { onOffers }),
   });
-  const results = resultsOf(record);
-  if (!isCanary) told.push({ results, dir });
-  live.end(lineOf(results, isCanary, dir));
+  const results = buildResults(record);
+  if (!isCanary) finishedRuns.push({ results, dir });
+  live.end(formatVerdictLine(results, isCanary, dir));
   return results;
 }
 
@@ -82,7 +82,7 @@ async function runCampaign(
   const done: { timeLimitMs: number; tookMs: number }[] = [];
   const missing: PlannedRun[] = [];
   for (const planned of plan.runs) {
-    const results = resultsIn(dir, planned);
+    const results = loadResults(dir, planned);
     if (results === undefined) missing.push(planned);
     else finished.push({ planned, results });
   }
@@ -93,7 +93,7 @@ async function runCampaign(
   let offers: readonly Feature[] | undefined;
   let leftOut = 0;
   const isOffered = ({ options }: PlannedRun) =>
-    workloadNamed(options.workload).needs.every((need) => offers?.includes(need) ?? true);
+    findWorkload(options.workload).needs.every((need) => offers?.includes(need) ?? true);
   for (let i = 0; i < missing.length && !signal.aborted; i++) {
     const planned = missing[i]!;
     if (!planned.isCanary && !isOffered(planned)) {
@@ -119,7 +119,7 @@ async function runCampaign(
     tell();
   }
   tell();
-  const well = finished.filter(isWell).length;
+  const well = finished.filter(hadExpectedResult).length;
   const planned = plan.runs.length - leftOut;
   if (leftOut > 0) {
     console.log(`${leftOut} runs were skipped: the system lacks the features that they need`);
@@ -143,7 +143,7 @@ async function runSeries(
   signal: AbortSignal,
 ): Promise<Valid> {
   let workloads: readonly string[] = [];
-  const learn = (offers: readonly Feature[]) => void (workloads = revealing(offers));
+  const learn = (offers: readonly Feature[]) => void (workloads = rankWorkloads(offers));
   let [held, hadProblem] = [0, false];
   for (const [i, planned] of runs.entries()) {
     const options = { ...planned, workload: workloads[i % workloads.length] ?? planned.workload };
@@ -189,13 +189,13 @@ function commandOrExit(): Command {
 }
 
 /** Writes the JUnit report and the GitHub step summary, if requested. */
-function tellMachines(command: Command): void {
+function writeCiReports(command: Command): void {
   if (command.kind === "runs" && command.junit !== undefined) {
-    Deno.writeTextFileSync(command.junit, junitXml(told));
+    Deno.writeTextFileSync(command.junit, junitXml(finishedRuns));
   }
   const summary = Deno.env.get("GITHUB_STEP_SUMMARY");
-  if (summary !== undefined && summary !== "" && told.length > 0) {
-    Deno.writeTextFileSync(summary, summaryTable(told), { append: true });
+  if (summary !== undefined && summary !== "" && finishedRuns.length > 0) {
+    Deno.writeTextFileSync(summary, summaryTable(finishedRuns), { append: true });
   }
 }
 
@@ -213,7 +213,7 @@ listenForStop(
 );
 try {
   const valid = await execute(command, abort.signal);
-  tellMachines(command);
+  writeCiReports(command);
   Deno.exit(EXIT_CODES[String(valid)]);
 } catch (cause) {
   // A failure of the runner itself is not a verdict on the system.

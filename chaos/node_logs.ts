@@ -2,7 +2,7 @@
 // invariant failures. The logs of other systems produce no matches.
 
 import type { Fault } from "./types.ts";
-import type { Flaw } from "./workloads/types.ts";
+import type { Violation } from "./workloads/types.ts";
 
 /** Log contents by node name, including spare and removed nodes. */
 export type NodeLogs = ReadonlyMap<string, string>;
@@ -37,7 +37,7 @@ export function damagesFiles(nemesis: string): boolean {
   return nemesis === "all" || /^damage\b/.test(nemesis);
 }
 
-function reasonOf(line: string): string {
+function parseDamageReason(line: string): string {
   try {
     return JSON.parse(line).damage?.reason ?? "no reason given";
   } catch {
@@ -50,17 +50,17 @@ function reasonOf(line: string): string {
  * only unsynced writes, so losing acknowledged data is a durability violation even if the other
  * replicas hide it from clients.
  */
-export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Flaw[] {
+export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Violation[] {
   const touched = new Set(
     faults.filter(({ kind }) => damagesFiles(kind)).flatMap(({ targets }) => targets),
   );
-  const flaws: Flaw[] = [];
+  const flaws: Violation[] = [];
   for (const [node, log] of [...logs].sort(([a], [b]) => a < b ? -1 : 1)) {
     if (touched.has(node)) continue;
     for (const line of log.split("\n").filter((line) => line.includes(DAMAGED))) {
       flaws.push({
         message: `${node} lost acknowledged data although no fault corrupted its files: ${
-          reasonOf(line)
+          parseDamageReason(line)
         }`,
         calls: [],
       });
@@ -76,7 +76,7 @@ const BROKEN_INVARIANT = /InvariantError: ([^\n"\\]+)/g;
  * Reports failed assertions. Each is a bug under any fault, even if the node exited before a client
  * could observe it.
  */
-export function brokenInvariants(logs: NodeLogs): Flaw[] {
+export function brokenInvariants(logs: NodeLogs): Violation[] {
   return [...logs].sort(([a], [b]) => a < b ? -1 : 1).flatMap(([node, log]) => {
     const found = [...log.matchAll(BROKEN_INVARIANT)].map(([, words]) => words!);
     if (found.length === 0) return [];

@@ -1,10 +1,10 @@
 // Online checking: periodically checks the partial history so that a run can stop at the first
 // violation. The verdict always comes from the final check of the complete history.
 
-import { type Glimpse, JudgeThread } from "./check_thread.ts";
-import { rest } from "./sleep.ts";
+import { CheckThread, type PartialCheck } from "./check_thread.ts";
+import { sleepUnlessAborted } from "./sleep.ts";
 
-const FIRST_LOOK_MS = 1000;
+const FIRST_CHECK_MS = 1000;
 /**
  * Minimum pause between checks. The pause is also at least `PAUSE_FACTOR` times the duration of the
  * last check, to leave CPU time for the clients.
@@ -22,24 +22,27 @@ const CALLS_MAX = 10_000;
  */
 export async function untilViolation(
   workload: string,
-  glimpse: () => Glimpse,
+  glimpse: () => PartialCheck,
   stopped: () => boolean,
 ): Promise<boolean> {
-  const thread = new JudgeThread();
+  const thread = new CheckThread();
   const look = async () => {
-    await rest(FIRST_LOOK_MS, stopped);
+    await sleepUnlessAborted(FIRST_CHECK_MS, stopped);
     while (!stopped()) {
       const startMs = performance.now();
       const now = glimpse();
       if (now.evidence.calls.length > CALLS_MAX) return false;
       const { isViolated } = await thread.ask({ workload, glimpse: now });
       if (isViolated) return true;
-      await rest(Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - startMs)), stopped);
+      await sleepUnlessAborted(
+        Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - startMs)),
+        stopped,
+      );
     }
     return false;
   };
   try {
-    return await Promise.race([look(), rest(Infinity, stopped).then(() => false)]);
+    return await Promise.race([look(), sleepUnlessAborted(Infinity, stopped).then(() => false)]);
   } finally {
     thread.close();
   }

@@ -6,7 +6,7 @@ import type { RecordedCall } from "./workloads/types.ts";
 /**
  * Returns the operations of `calls`. Failed calls are dropped; indeterminate calls have no return.
  */
-export function operationsOf(calls: readonly RecordedCall[]): Operation[] {
+export function toOperations(calls: readonly RecordedCall[]): Operation[] {
   return calls.flatMap(({ process, call, return: returned, input, outcome }) => {
     if (outcome?.type === "fail") return [];
     if (outcome?.type !== "ok") return [{ process, call, input }];

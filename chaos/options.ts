@@ -1,7 +1,7 @@
 // Options of one chaos run, and their formatting as a run name and a command line.
 
 import type { Expectation } from "./coverage_checks.ts";
-import { flagsOf } from "./maelstrom/flags.ts";
+import { formatFlags } from "./maelstrom/flags.ts";
 import type { MaelstromOptions } from "./maelstrom/options.ts";
 import type { ClientHabit } from "./workloads/clients.ts";
 
@@ -40,7 +40,7 @@ const NAME_CHARACTERS_MAX = 40;
  * Returns a short name for a system. For a command line, that is the program and its script, if
  * any.
  */
-export function systemWords(system: string): string {
+export function shortSystemName(system: string): string {
   const colon = system.indexOf(":");
   if (colon < 0) return system;
   const words = system.slice(colon + 1).trim().split(/\s+/).filter((word) => !/^\w+=/.test(word));
@@ -52,7 +52,7 @@ export function systemWords(system: string): string {
 
 /** Returns a name for the run that is safe to use as a directory name. */
 export function runName({ system, mutant, workload, nemeses, seed }: RunOptions): string {
-  const words = systemWords(system).replaceAll(/[^\w.-]+/g, "-");
+  const words = shortSystemName(system).replaceAll(/[^\w.-]+/g, "-");
   const broken = mutant === undefined ? words : `${words}-with-${mutant}`;
   return `${broken}-${workload}-${nemesesText(nemeses)}-${seed}`;
 }
@@ -62,20 +62,20 @@ export function nemesesText(nemeses: readonly string[]): string {
 }
 
 /** Quotes an argument for a POSIX shell. */
-export function quoted(text: string): string {
+export function shellQuote(text: string): string {
   return /^[\w./:=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /** Returns the command line that repeats the run. */
-export function commandOf(options: RunOptions): string {
+export function formatCommand(options: RunOptions): string {
   const flags: readonly (readonly [string, string | number])[] = [
-    ["system", quoted(options.system)],
-    ...(options.ready === undefined ? [] : [["ready", quoted(options.ready)] as const]),
-    ...(options.leader === undefined ? [] : [["leader", quoted(options.leader)] as const]),
+    ["system", shellQuote(options.system)],
+    ...(options.ready === undefined ? [] : [["ready", shellQuote(options.ready)] as const]),
+    ...(options.leader === undefined ? [] : [["leader", shellQuote(options.leader)] as const]),
     ...(options.mutant === undefined ? [] : [["mutant", options.mutant] as const]),
     ["workload", options.workload],
     ...(options.consistency === undefined ? [] : [["consistency", options.consistency] as const]),
-    ...(options.faults ?? []).map((fault) => ["fault", quoted(fault)] as const),
+    ...(options.faults ?? []).map((fault) => ["fault", shellQuote(fault)] as const),
     ["nemesis", nemesesText(options.nemeses)],
     [options.maelstrom?.firstNode === 0 ? "node-count" : "nodes", options.nodes],
     ["concurrency", options.concurrency],
@@ -83,7 +83,7 @@ export function commandOf(options: RunOptions): string {
     ["rate", options.rate],
     ["clients", options.clients],
     ["net", options.net],
-    ...(options.maelstrom === undefined ? [] : flagsOf(options.maelstrom)),
+    ...(options.maelstrom === undefined ? [] : formatFlags(options.maelstrom)),
     ["time-limit", `${options.timeLimitMs / 1000}s`],
     ["seed", options.seed],
     ...(options.expect.length > 0 ? [["expect", options.expect.join(",")] as const] : []),

@@ -7,13 +7,13 @@
 //
 // All processes are stopped on every path. An error in the runner never results in a pass.
 
-import { examine, offersOf } from "./api_probe.ts";
-import { fill } from "./background_load.ts";
-import { gatesOf } from "./coverage_checks.ts";
+import { detectCapabilities, probeApi } from "./api_probe.ts";
+import { runBackgroundLoad } from "./background_load.ts";
+import { checkCoverage } from "./coverage_checks.ts";
 import { HistoryFile } from "./history_file.ts";
-import { isViolation, judgeInThread, type Judgement } from "./check.ts";
+import { type CheckResult, checkRunInWorker, isViolation } from "./check.ts";
 import { untilViolation } from "./online_check.ts";
-import { mutantNamed, MutantTree } from "./mutants/mutated_checkout.ts";
+import { findMutant, MutatedCheckout } from "./mutants/mutated_checkout.ts";
 import {
   brokenInvariants,
   damagesFiles,
@@ -21,26 +21,26 @@ import {
   snapshotsSent,
   unexplainedDamage,
 } from "./node_logs.ts";
-import { fitting, needsOf, nemesesNamed, runNemeses } from "./nemeses/mod.ts";
-import { Observer } from "./leader_observer.ts";
+import { findNemeses, partitionBySupport, requiredSetup, runNemeses } from "./nemeses/mod.ts";
+import { LeaderObserver } from "./leader_observer.ts";
 import { DEFAULTS } from "./maelstrom/options.ts";
 import { unavailability } from "./maelstrom/availability.ts";
 import { sleep } from "./sleep.ts";
 import { bounded } from "./shutdown_timeout.ts";
-import { commandOf, runName, type RunOptions } from "./options.ts";
-import { accountOf } from "./report/counterexample.ts";
-import { outcomeOf } from "./verdict.ts";
+import { formatCommand, runName, type RunOptions } from "./options.ts";
+import { buildCounterexampleTable } from "./report/counterexample.ts";
+import { decideVerdict } from "./verdict.ts";
 import { seededRandom } from "./random.ts";
 import type { RunRecord } from "./run_record.ts";
 import { writeReport } from "./report/write.ts";
 import { createSystem } from "./systems/mod.ts";
-import type { Fault, Feature, Figure, Nemesis, NodeEnd, System } from "./types.ts";
-import { benchVersions } from "./versions.ts";
+import type { Fault, Feature, Nemesis, NodeExit, Statistic, System } from "./types.ts";
+import { describeEnvironment } from "./versions.ts";
 import { Clients } from "./workloads/clients.ts";
-import { workloadNamed } from "./workloads/mod.ts";
-import { underPromise } from "./workloads/weak_consistency.ts";
+import { findWorkload } from "./workloads/mod.ts";
+import { withConsistencyModel } from "./workloads/weak_consistency.ts";
 import { Recorder } from "./workloads/recorder.ts";
-import type { Evidence, RecordedCall, WorkloadRun } from "./workloads/types.ts";
+import type { RecordedCall, RecordedRun, WorkloadRun } from "./workloads/types.ts";
 
 /** Read-only view of a run in progress. */
 export interface RunView {
@@ -93,12 +93,12 @@ class Run implements RunView {
   readonly #nemeses: readonly Nemesis[];
   readonly #startedAt = new Date().toISOString();
   #originMs = performance.now();
-  #observer: Observer | undefined;
+  #observer: LeaderObserver | undefined;
   #run: WorkloadRun | undefined;
   #versions: Readonly<Record<string, string>> = {};
   #nodes: readonly string[] = [];
-  #ends: readonly NodeEnd[] = [];
-  #figures: readonly Figure[] = [];
+  #ends: readonly NodeExit[] = [];
+  #figures: readonly Statistic[] = [];
   #filesOf: NonNullable<System["files"]> = () => ({});
   #promisesApplied = false;
   #endedMs = 0;
@@ -114,11 +114,11 @@ class Run implements RunView {
     this.#onOffers = hooks.onOffers;
     this.#history = new HistoryFile(`${hooks.out}/history.ndjson`);
     this.#recorder = new Recorder(() => this.#now(), (line) => this.#history.write(line));
-    const workload = workloadNamed(options.workload);
+    const workload = findWorkload(options.workload);
     this.#workload = options.consistency === undefined
       ? workload
-      : underPromise(workload, options.consistency);
-    this.#nemeses = nemesesNamed(options.nemeses, options.faults);
+      : withConsistencyModel(workload, options.consistency);
+    this.#nemeses = findNemeses(options.nemeses, options.faults);
   }
 
   get elapsedMs(): number {
@@ -175,18 +175,18 @@ class Run implements RunView {
   }
 
   /** Creates a checkout of Pontoon with the requested mutant applied, if there is one. */
-  #mutantTree(): MutantTree | undefined {
+  #mutantTree(): MutatedCheckout | undefined {
     const { mutant } = this.options;
     if (mutant === undefined) return undefined;
-    const tree = MutantTree.create();
-    tree.become(mutantNamed(mutant));
+    const tree = MutatedCheckout.create();
+    tree.switchTo(findMutant(mutant));
     return tree;
   }
 
-  #system(tree: MutantTree | undefined): Promise<System> {
-    const { proxy, faulty, spares } = needsOf(this.#nemeses);
+  #system(tree: MutatedCheckout | undefined): Promise<System> {
+    const { proxy, faulty, spares } = requiredSetup(this.#nemeses);
     const { nemeses, faults } = this.options;
-    const named = nemesesNamed(nemeses.filter((name) => name !== "all"), faults);
+    const named = findNemeses(nemeses.filter((name) => name !== "all"), faults);
     return createSystem({
       name: this.options.system,
       nodes: this.options.nodes,
@@ -207,8 +207,8 @@ class Run implements RunView {
   }
 
   /** Returns the nemeses to run. `all` skips unsupported nemeses, but naming one is an error. */
-  #bearable(system: System): readonly Nemesis[] {
-    const { can, cannot } = fitting(this.#nemeses, system.abilities);
+  #supportedNemeses(system: System): readonly Nemesis[] {
+    const { can, cannot } = partitionBySupport(this.#nemeses, system.abilities);
     const missing = cannot.find(({ name }) => this.options.nemeses.includes(name));
     if (missing !== undefined) {
       const hint = missing.needs.includes("clocks")
@@ -238,17 +238,17 @@ class Run implements RunView {
     const { mutant } = options;
     this.#versions = {
       ...await system.versions(),
-      ...await benchVersions(),
+      ...await describeEnvironment(),
       ...(mutant === undefined ? {} : { mutant }),
     };
     await system.start();
-    const nemeses = this.#bearable(system);
+    const nemeses = this.#supportedNemeses(system);
     this.phase = "probing the API";
     const speaksHttp = !system.features.has("messages");
     const { tellsNew, repeats } = speaksHttp
-      ? await examine(system, this.#workload.needs, String(options.seed))
+      ? await probeApi(system, this.#workload.needs, String(options.seed))
       : { tellsNew: true, repeats: false };
-    this.#onOffers?.(await offersOf(system, String(options.seed)));
+    this.#onOffers?.(await detectCapabilities(system, String(options.seed)));
     this.#nodes = system.nodes.map(({ name }) => name);
     this.#promisesApplied = system.features.has("applied");
     const random = seededRandom(options.seed);
@@ -265,11 +265,11 @@ class Run implements RunView {
       now: () => this.#now(),
     });
     this.#run = run;
-    this.#observer = new Observer(system, () => this.#now());
+    this.#observer = new LeaderObserver(system, () => this.#now());
     let watching = true;
     const watched = this.#observer.watch(() => !watching);
     try {
-      await this.#disturb(system, run, nemeses);
+      await this.#runWorkload(system, run, nemeses);
     } finally {
       watching = false;
       await watched;
@@ -277,7 +277,7 @@ class Run implements RunView {
   }
 
   /** Runs the setup calls, the workload with its faults, and the final reads. */
-  async #disturb(
+  async #runWorkload(
     system: System,
     run: WorkloadRun,
     nemeses: readonly Nemesis[],
@@ -324,14 +324,14 @@ class Run implements RunView {
       },
     });
     const filling = options.expect.includes("snapshot-sent")
-      ? fill(() => system.nodes, seededRandom(options.seed + 3), stopped)
+      ? runBackgroundLoad(() => system.nodes, seededRandom(options.seed + 3), stopped)
       : undefined;
     const parts = await Promise.allSettled([
       orStop(bounded(filling, "the background load", stopped)),
       orStop(bounded(clients.drive(), "the clients", stopped)),
       orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
       orStop(bounded(broken, "the final heal", stopped)),
-      run.model && this.#lookOut(stopped),
+      run.model && this.#checkOnline(stopped),
     ]);
     for (const part of parts) if (part.status === "rejected") throw part.reason;
     if (this.#signal?.aborted || this.#isViolated) return;
@@ -348,7 +348,7 @@ class Run implements RunView {
   }
 
   /** Runs online checking, which ends the run at the first violation. */
-  async #lookOut(stopped: () => boolean): Promise<void> {
+  async #checkOnline(stopped: () => boolean): Promise<void> {
     const { workload, keys } = this.options;
     this.#isViolated = await untilViolation(workload, () => ({
       evidence: this.#evidence(),
@@ -358,7 +358,7 @@ class Run implements RunView {
   }
 
   /** Returns the calls, faults and elections recorded so far. */
-  #evidence(): Evidence {
+  #evidence(): RecordedRun {
     return {
       calls: this.#recorder.calls,
       faults: this.faults.map((fault) => ({
@@ -395,7 +395,7 @@ class Run implements RunView {
       hasIdempotency: false,
       now: () => 0,
     });
-    const judged = await judgeInThread(
+    const judged = await checkRunInWorker(
       run,
       { ...evidence, faults },
       this.#promisesApplied,
@@ -419,7 +419,7 @@ class Run implements RunView {
     if (this.#isViolated && !isViolation(judgement)) {
       problem ??= "online checking reported a violation that the complete history does not show";
     }
-    const gates = gatesOf({
+    const gates = checkCoverage({
       calls,
       kinds: this.#workload.kinds,
       faults,
@@ -429,13 +429,13 @@ class Run implements RunView {
       snapshotsSent: sent,
       expect: this.options.expect,
     });
-    const outcome = outcomeOf(judgement, gates, interrupted, problem);
-    const told = accountOf(judgement, calls, faults)?.sentence;
-    const wrongMs = seenWrongMs(judgement, calls);
+    const outcome = decideVerdict(judgement, gates, interrupted, problem);
+    const told = buildCounterexampleTable(judgement, calls, faults)?.sentence;
+    const wrongMs = violationTimeMs(judgement, calls);
     return {
       name: this.name,
       options: this.options,
-      command: commandOf(this.options),
+      command: formatCommand(this.options),
       startedAt: this.#startedAt,
       elapsedMs: this.#endedMs,
       versions: this.#versions,
@@ -466,8 +466,8 @@ class Run implements RunView {
 }
 
 /** Returns the time at which clients observed the violation, if there is one. */
-function seenWrongMs(
-  { verdict, operations, flaws }: Judgement,
+function violationTimeMs(
+  { verdict, operations, flaws }: CheckResult,
   calls: readonly RecordedCall[],
 ): number | undefined {
   const { counterexample } = verdict ?? {};
@@ -479,7 +479,7 @@ function seenWrongMs(
 }
 
 /** Replaces `dir` with an empty directory. */
-function emptied(dir: string): void {
+function resetDirectory(dir: string): void {
   try {
     Deno.removeSync(dir, { recursive: true });
   } catch (cause) {
@@ -490,7 +490,7 @@ function emptied(dir: string): void {
 
 /** Executes one run and writes its report to `hooks.out`. */
 export async function run(options: RunOptions, hooks: RunHooks): Promise<RunRecord> {
-  emptied(hooks.out);
+  resetDirectory(hooks.out);
   const one = new Run(options, hooks);
   hooks.onStart?.(one);
   const record = await one.go();

@@ -1,11 +1,11 @@
 // Types for the results of a run, in memory and in `results.json`.
 
-import type { Gate } from "./coverage_checks.ts";
-import type { Judgement } from "./check.ts";
+import type { CoverageCheck } from "./coverage_checks.ts";
+import type { CheckResult } from "./check.ts";
 import type { Election, LeaderSpan } from "./leader_observer.ts";
 import type { RunOptions } from "./options.ts";
 import type { Valid } from "./verdict.ts";
-import type { Fault, Figure } from "./types.ts";
+import type { Fault, Statistic } from "./types.ts";
 import type { Recorder } from "./workloads/recorder.ts";
 import type { RecordedCall } from "./workloads/types.ts";
 
@@ -24,10 +24,10 @@ export interface RunRecord {
   readonly elections: readonly Election[];
   readonly spans: readonly LeaderSpan[];
   readonly snapshotsSent: number;
-  readonly gates: readonly Gate[];
-  readonly judgement: Judgement;
+  readonly gates: readonly CoverageCheck[];
+  readonly judgement: CheckResult;
   /** Additional statistics from the workload and the system. */
-  readonly figures?: readonly Figure[];
+  readonly figures?: readonly Statistic[];
   /** Contents of additional report files, by file name. */
   readonly files: Readonly<Record<string, string>>;
   readonly interrupted: boolean;

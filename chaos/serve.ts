@@ -2,7 +2,7 @@
 // serves the reports in one directory.
 
 import { parseArgs } from "node:util";
-import { type CampaignPlan, campaignVerdict, loadPlan, resultsIn } from "./campaign/campaign.ts";
+import { type CampaignPlan, campaignVerdict, loadPlan, loadResults } from "./campaign/campaign.ts";
 import { nemesesText } from "./options.ts";
 import type { Valid } from "./verdict.ts";
 import { escapeHtml, htmlPage, LOGO, sign } from "./report/html.ts";
@@ -39,7 +39,7 @@ function campaignIn(dir: string): CampaignSummary | undefined {
     return undefined;
   }
   const finished = plan.runs.flatMap((planned) => {
-    const results = resultsIn(dir, planned);
+    const results = loadResults(dir, planned);
     return results === undefined ? [] : [{ planned, results }];
   });
   return {
@@ -87,7 +87,7 @@ function reportsIn(root: string): Listed[] {
   return found.sort((a, b) => b.modified.getTime() - a.modified.getTime());
 }
 
-function rowOf({ path, results, campaign, modified }: Listed): string {
+function renderRow({ path, results, campaign, modified }: Listed): string {
   const href = `${encodeURIComponent(path)}/index.html`;
   const when = modified.toISOString().slice(0, 16).replace("T", " ");
   if (results === undefined) {
@@ -115,7 +115,7 @@ function rowOf({ path, results, campaign, modified }: Listed): string {
 /** Returns the HTML index of the reports in `root`. */
 export function listPage(root: string): string {
   const reports = reportsIn(root);
-  const rows = reports.map(rowOf).join("\n");
+  const rows = reports.map(renderRow).join("\n");
   const body = reports.length === 0
     ? `<p class="sub">No reports yet. Run <code>deno task chaos</code> to create one.</p>`
     : `<div class="card scroll" style="margin-top:26px"><table><thead><tr><th>Verdict</th><th>Report</th><th>Workload</th>
@@ -127,7 +127,7 @@ export function listPage(root: string): string {
 }
 
 /** Serves one request from the files under `root`. */
-export async function answer(request: Request, root: string): Promise<Response> {
+export async function handleRequest(request: Request, root: string): Promise<Response> {
   const { pathname } = new URL(request.url);
   if (request.method !== "GET" && request.method !== "HEAD") {
     return new Response("Only GET and HEAD\n", { status: 405, headers: { Allow: "GET, HEAD" } });
@@ -195,7 +195,7 @@ function main(): void {
     hostname: "127.0.0.1",
     port: Number(values.port),
     onListen: ({ port }) => console.log(`reports in ${values.out}: http://127.0.0.1:${port}/`),
-  }, (request) => answer(request, values.out));
+  }, (request) => handleRequest(request, values.out));
 }
 
 if (import.meta.main) main();

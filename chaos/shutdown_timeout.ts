@@ -1,7 +1,7 @@
 // Shutdown watchdog. Fails a run, naming the task, if a task keeps running long after it was told
 // to stop.
 
-import { rest } from "./sleep.ts";
+import { sleepUnlessAborted } from "./sleep.ts";
 
 /** Long enough for a membership change, which can take up to a minute. */
 const END_TIMEOUT_MS = 90_000;
@@ -17,8 +17,8 @@ export async function bounded<T>(
 ): Promise<void> {
   let over = part === undefined;
   const watchdog = async () => {
-    await rest(Infinity, () => over || stopped());
-    await rest(endTimeoutMs, () => over);
+    await sleepUnlessAborted(Infinity, () => over || stopped());
+    await sleepUnlessAborted(endTimeoutMs, () => over);
     if (!over) throw new Error(`${what} did not end within ${endTimeoutMs / 1000} s`);
   };
   try {

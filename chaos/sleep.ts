@@ -7,7 +7,10 @@ export { sleep, until } from "../scripts/support/wait.ts";
 const SLICE_MS = 50;
 
 /** Sleeps for `durationMs`, returning within `SLICE_MS` after `stopped` becomes true. */
-export async function rest(durationMs: number, stopped: () => boolean): Promise<void> {
+export async function sleepUnlessAborted(
+  durationMs: number,
+  stopped: () => boolean,
+): Promise<void> {
   const endMs = performance.now() + durationMs;
   for (;;) {
     const leftMs = endMs - performance.now();

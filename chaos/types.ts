@@ -4,14 +4,14 @@
 import type { Json } from "../checker/mod.ts";
 
 /** Sends a Maelstrom message and resolves to the response body, or to undefined on timeout. */
-export type Ask = (
+export type SendRpc = (
   node: string,
   body: Readonly<Record<string, Json>>,
   timeoutMs: number,
 ) => Promise<Readonly<Record<string, Json>> | undefined>;
 
 /** A statistic in a run's report. */
-export interface Figure {
+export interface Statistic {
   readonly label: string;
   readonly value: string;
   readonly note: string;
@@ -74,7 +74,7 @@ export type Ability =
   | "moves";
 
 /** TTL behaviour of a system, if it differs from Pontoon's. */
-export interface Leases {
+export interface TtlBehaviour {
   /** TTL values that the system honours without rounding. */
   readonly ttlMs: readonly number[];
   /** Time by which a key may outlive its TTL, without faults or after a leader change. */
@@ -106,7 +106,7 @@ export interface PartitionStatus {
 }
 
 /** An unexpected exit of a node. */
-export interface NodeEnd {
+export interface NodeExit {
   readonly node: string;
   /** Time of the exit, on the runner's `performance.now()` clock. */
   readonly atMs: number;
@@ -125,7 +125,7 @@ export interface System {
   readonly nodes: readonly SystemNode[];
   readonly features: ReadonlySet<Feature>;
   readonly abilities: ReadonlySet<Ability>;
-  readonly leases?: Leases | undefined;
+  readonly leases?: TtlBehaviour | undefined;
   /** Link fault injection, if it was set up. */
   readonly links: Links | undefined;
   /** Clock and disk fault injection, if supported. */
@@ -133,7 +133,7 @@ export interface System {
   /** Membership changes, if supported. */
   readonly membership: Membership | undefined;
   /** Unexpected node exits so far. */
-  readonly ends: readonly NodeEnd[];
+  readonly ends: readonly NodeExit[];
   /** Starts all nodes and waits until they are ready. */
   start(): Promise<void>;
   /** Restarts a node with its existing data. Does not wait until it is ready. */
@@ -158,11 +158,11 @@ export interface System {
   versions(): Promise<Readonly<Record<string, string>>>;
   stop(): Promise<void>;
   /** Returns the RPC function of a logical client process. Only for Maelstrom systems. */
-  askAs?(process: number): Ask;
+  askAs?(process: number): SendRpc;
   /** Returns system-specific statistics for a run of `calls` calls. */
-  figures?(calls: number): readonly Figure[];
+  figures?(calls: number): readonly Statistic[];
   /** Returns additional report files, by name. Called after `stop`. */
-  files?(story: Story): Readonly<Record<string, string>>;
+  files?(story: ReportContext): Readonly<Record<string, string>>;
 }
 
 /**
@@ -305,7 +305,7 @@ export interface Membership {
 }
 
 /** Context in which a nemesis runs. */
-export interface Arena {
+export interface NemesisContext {
   readonly system: System;
   readonly random: Random;
   /** Returns true when the run is ending, so that a nemesis can stop waiting. */
@@ -319,16 +319,16 @@ export interface Pace {
 }
 
 /** An active fault. */
-export interface Strike {
+export interface ActiveFault {
   readonly targets: readonly string[];
   readonly detail: string;
   /** Reports whether and how the fault has taken effect. May be called repeatedly before `heal`. */
-  verify(): Bite | Promise<Bite>;
+  verify(): FaultEffect | Promise<FaultEffect>;
   /** Ends the fault. Must be idempotent, and the fault must be fully healed when it resolves. */
   heal(): void | Promise<void>;
 }
 
-export interface Bite {
+export interface FaultEffect {
   readonly bit: boolean;
   readonly detail: string;
 }
@@ -345,11 +345,11 @@ export interface Nemesis {
   readonly layer: Layer;
   readonly pace: Pace;
   /** Injects a fault. Returns undefined if no fault is possible right now. */
-  strike(arena: Arena): Promise<Strike | undefined>;
+  strike(arena: NemesisContext): Promise<ActiveFault | undefined>;
 }
 
 /** Input of `System.files`. Times are on the runner's `performance.now()` clock. */
-export interface Story {
+export interface ReportContext {
   readonly title: string;
   readonly faults: readonly Fault[];
   /** Time at which clients observed a violation, or undefined if there was none. */

@@ -1,7 +1,7 @@
 // Combines the checker's verdict, the workload's findings and the coverage checks into one verdict.
 
-import type { Gate } from "./coverage_checks.ts";
-import type { Judgement } from "./check.ts";
+import type { CoverageCheck } from "./coverage_checks.ts";
+import type { CheckResult } from "./check.ts";
 
 /** `true`: passed. `false`: a violation was found. `unknown`: the run is inconclusive. */
 export type Valid = boolean | "unknown";
@@ -10,9 +10,9 @@ export type Valid = boolean | "unknown";
  * Returns the verdict of a run. A violation always takes precedence. Otherwise an interruption, a
  * runner error, an undecided check or a failed coverage check makes the verdict "unknown".
  */
-export function outcomeOf(
-  judgement: Judgement,
-  gates: readonly Gate[],
+export function decideVerdict(
+  judgement: CheckResult,
+  gates: readonly CoverageCheck[],
   interrupted: boolean,
   problem: string | undefined,
 ): { readonly valid: Valid; readonly reason: string } {

@@ -17,7 +17,7 @@ async function commit(): Promise<string | undefined> {
   }
 }
 
-export async function benchVersions(): Promise<Record<string, string>> {
+export async function describeEnvironment(): Promise<Record<string, string>> {
   const known = await commit();
   return {
     ...(known === undefined ? {} : { commit: known }),

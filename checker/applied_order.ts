@@ -2,7 +2,7 @@
 // position at which each operation was applied. A history that is linearizable only in some other
 // order then counts as a violation.
 
-import { check, type CheckOptions, judgeable } from "./check.ts";
+import { check, type CheckOptions, prepareHistory } from "./check.ts";
 import type { Operation, PartitionKey } from "./history/types.ts";
 import { type AnyModel, type AnyNondeterministicModel, deterministic } from "./models/model.ts";
 import { boundByApplied } from "./search/candidate_order.ts";
@@ -22,7 +22,7 @@ export function checkApplied(
   options: CheckOptions = {},
 ): Verdict {
   const model = deterministic(given);
-  const history = judgeable(recorded, model);
+  const history = prepareHistory(recorded, model);
   const byKey = new Map<PartitionKey, number[]>();
   history.forEach((operation, id) => {
     const key = model.partition?.(operation) ?? 0;

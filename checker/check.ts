@@ -14,16 +14,16 @@ import {
   type AnyModel,
   type AnyNondeterministicModel,
   deterministic,
-  placed,
+  preprocessHistory,
 } from "./models/model.ts";
 import { PagePool } from "./search/configurations.ts";
 import { findIndependent } from "./search/independence.ts";
-import { layOut } from "./search/encoded_history.ts";
+import { encodeHistory } from "./search/encoded_history.ts";
 import { Search } from "./search/search.ts";
 import { findWitness, tryRecordOrder } from "./search/candidate_order.ts";
 import { checkQueue } from "./search/queue.ts";
 import { checkSet } from "./search/set.ts";
-import { findUnsourced } from "./search/unwritten_reads.ts";
+import { findStaleRead } from "./search/unwritten_reads.ts";
 import { checkZones, type Reduced } from "./search/zones.ts";
 import { explain } from "./verdict/explain.ts";
 import type {
@@ -141,7 +141,7 @@ class Checker {
     if (history.length === 0 && options.allowEmpty !== true) {
       throw new HistoryError("the history is empty: it contains no operations");
     }
-    this.#history = judgeable(history, model);
+    this.#history = prepareHistory(history, model);
     this.#model = model;
     this.#options = options;
     this.#clock = options.clock ?? (() => performance.now());
@@ -152,7 +152,7 @@ class Checker {
     const parts = this.#split();
     this.#partCount = parts.length;
     const hard = this.#firstRound(parts);
-    if (!this.#options.easyOnly) this.#takeTurns(hard);
+    if (!this.#options.easyOnly) this.#searchRoundRobin(hard);
     return this.#conclude(parts);
   }
 
@@ -184,16 +184,16 @@ class Checker {
     for (const part of parts) {
       const operations = this.#operationsOf(part);
       if (
-        this.#tryZones(part, operations) || this.#trySources(part, operations) ||
+        this.#tryFastCheck(part, operations) || this.#trySources(part, operations) ||
         this.#tryWitness(part, operations)
       ) {
-        this.#settle(part);
+        this.#markDone(part);
         this.#tryAspects(part, operations);
       } else if (this.#timeIsUp()) {
         return [];
       } else {
         part.method = "search";
-        part.search = new Search(layOut(this.#model, operations, part.ids), this.#pool);
+        part.search = new Search(encodeHistory(this.#model, operations, part.ids), this.#pool);
         this.#slice(part, STEPS_FIRST_SLICE, this.#memoryLeft(hard));
         this.#tryAspects(part, operations);
         if (part.verdict === undefined) {
@@ -206,19 +206,19 @@ class Checker {
       if (clockAt >= STEPS_CLOCK) {
         clockAt = 0;
         this.#report();
-        if (this.#isOver()) return [];
+        if (this.#limitReached()) return [];
       }
     }
     return hard;
   }
 
-  #takeTurns(hard: Part[]): void {
+  #searchRoundRobin(hard: Part[]): void {
     let left = hard;
     for (let slice = STEPS_FIRST_SLICE; left.length > 0;) {
       slice = Math.min(slice * 4, STEPS_SLICE_MAX);
       for (const part of left) {
         for (let spent = 0; spent < slice && part.verdict === undefined; spent += STEPS_CLOCK) {
-          if (this.#isOver()) return;
+          if (this.#limitReached()) return;
           this.#slice(part, STEPS_CLOCK, this.#memoryLeft(left.filter((other) => other !== part)));
           this.#report();
         }
@@ -247,16 +247,16 @@ class Checker {
     } else part.verdict = outcome;
     part.order = search.order();
     search.release();
-    this.#settle(part);
+    this.#markDone(part);
   }
 
-  #settle(part: Part): void {
+  #markDone(part: Part): void {
     this.#done++;
     // Only an illegal or undecided partition needs its search later.
     if (part.verdict === "linearizable") part.search = undefined;
   }
 
-  #tryZones(part: Part, operations: readonly Operation[]): boolean {
+  #tryFastCheck(part: Part, operations: readonly Operation[]): boolean {
     if (this.#options.without?.includes("zones")) return false;
     const { queueAccess, setAccess } = this.#model;
     const method = queueAccess !== undefined ? "queue" : setAccess !== undefined ? "set" : "zones";
@@ -273,7 +273,7 @@ class Checker {
   }
 
   #trySources(part: Part, operations: readonly Operation[]): boolean {
-    const unsourced = findUnsourced(this.#model, operations);
+    const unsourced = findStaleRead(this.#model, operations);
     if (unsourced === undefined) return false;
     part.method = "sources";
     part.verdict = "illegal";
@@ -290,7 +290,10 @@ class Checker {
     if (part.verdict === "linearizable" || part.reduced !== undefined) return;
     let stepsLeft = STEPS_ASPECTS;
     for (const { about, positions, operations: own } of this.#model.aspects?.(operations) ?? []) {
-      const search = new Search(layOut(this.#model, own, Int32Array.from(positions)), this.#pool);
+      const search = new Search(
+        encodeHistory(this.#model, own, Int32Array.from(positions)),
+        this.#pool,
+      );
       const outcome = search.run(STEPS_FIRST_SLICE, this.#memoryBytes(), () => this.#timeIsUp());
       search.release();
       if (outcome === "illegal") {
@@ -337,7 +340,7 @@ class Checker {
       : undecided.length > 0
       ? "unknown"
       : "linearizable";
-    const stopped = illegal !== undefined ? "another partition is illegal" : this.#overReason();
+    const stopped = illegal !== undefined ? "another partition is illegal" : this.#limitReason();
     for (const part of undecided) {
       part.reason ??= stopped;
       if (part.search !== undefined && part.verdict === undefined) {
@@ -435,12 +438,12 @@ class Checker {
     return timeoutMs !== undefined && this.#clock() - this.#startedAt >= timeoutMs;
   }
 
-  #isOver(): boolean {
+  #limitReached(): boolean {
     return this.#stepsLeft() <= 0 || this.#timeIsUp();
   }
 
-  #overReason(): string {
-    if (this.#options.easyOnly && !this.#isOver()) return EASY_ONLY_REASON;
+  #limitReason(): string {
+    if (this.#options.easyOnly && !this.#limitReached()) return EASY_ONLY_REASON;
     return this.#stepsLeft() <= 0
       ? `steps: no verdict within the limit of ${this.#options.stepsMax} steps`
       : `time: no verdict within the limit of ${this.#options.timeoutMs} ms`;
@@ -500,10 +503,13 @@ function megabytes(sizeBytes: number): number {
  * @throws HistoryError if the history is malformed or has an operation that the model does not
  * support.
  */
-export function judgeable(history: readonly Operation[], model: AnyModel): readonly Operation[] {
+export function prepareHistory(
+  history: readonly Operation[],
+  model: AnyModel,
+): readonly Operation[] {
   validateOperations(history);
   validate(history, model);
-  const own = placed(history, model);
+  const own = preprocessHistory(history, model);
   if (own !== history) validate(own, model);
   return own;
 }

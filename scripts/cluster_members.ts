@@ -7,8 +7,8 @@ import { parseArgs } from "node:util";
 import { connect } from "../src/client/mod.ts";
 import type { ClusterView } from "../src/node/service.ts";
 import { RemoteControl } from "./cluster/control_server.ts";
-import { askLocal } from "./cluster/local_http.ts";
-import { isSettled, MoveProgress, newestOf } from "./cluster/move_progress.ts";
+import { requestLocal } from "./cluster/local_http.ts";
+import { isSettled, MoveProgress, newestView } from "./cluster/move_progress.ts";
 import { ClusterError, type NodeSpec } from "./cluster/options.ts";
 import { sleep } from "./support/wait.ts";
 
@@ -22,12 +22,12 @@ deno task cluster:remove NAME: remove a node from it
 const POLL_INTERVAL_MS = 200;
 const ADMISSION_TIMEOUT_MS = 60_000;
 /** Number of consecutive polls that must report completion. */
-const QUIET_LOOKS = 4;
+const QUIET_POLLS = 4;
 
-async function viewsOf(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
+async function fetchViews(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
   const answers = await Promise.all(nodes.map(async ({ http }) => {
     try {
-      const { status, body } = await askLocal(http, "/cluster");
+      const { status, body } = await requestLocal(http, "/cluster");
       return status === 200 ? [JSON.parse(body) as ClusterView] : [];
     } catch {
       return [];
@@ -42,9 +42,9 @@ async function showMoves(
   isDone: (views: readonly ClusterView[]) => boolean,
 ): Promise<number> {
   const progress = new MoveProgress();
-  for (let quiet = 0; quiet < QUIET_LOOKS; await sleep(POLL_INTERVAL_MS)) {
-    const views = await viewsOf(nodes);
-    for (const line of progress.look(views)) console.log(line);
+  for (let quiet = 0; quiet < QUIET_POLLS; await sleep(POLL_INTERVAL_MS)) {
+    const views = await fetchViews(nodes);
+    for (const line of progress.update(views)) console.log(line);
     quiet = isDone(views) ? quiet + 1 : 0;
   }
   return progress.done;
@@ -56,9 +56,9 @@ async function add(dataDir: string): Promise<void> {
   const nodes = await control.nodes();
   console.log(`${spec.name} starts: http://${spec.http}, log ${spec.logPath}`);
   const member = (views: readonly ClusterView[]) =>
-    newestOf(views)?.members.find(({ name }) => name === spec.name);
+    newestView(views)?.members.find(({ name }) => name === spec.name);
   const deadlineMs = performance.now() + ADMISSION_TIMEOUT_MS;
-  while (member(await viewsOf(nodes)) === undefined) {
+  while (member(await fetchViews(nodes)) === undefined) {
     if (performance.now() > deadlineMs) {
       throw new ClusterError(`${spec.name} was not admitted; its log is ${spec.logPath}`);
     }
@@ -66,8 +66,8 @@ async function add(dataDir: string): Promise<void> {
   }
   console.log(`${spec.name} is a member`);
   const done = await showMoves(nodes, isSettled);
-  const views = await viewsOf(nodes);
-  const total = newestOf(views)?.members.reduce((sum, { replicas }) => sum + replicas, 0);
+  const views = await fetchViews(nodes);
+  const total = newestView(views)?.members.reduce((sum, { replicas }) => sum + replicas, 0);
   console.log(`${spec.name} holds ${member(views)?.replicas} of ${total} replicas, ${done} moves`);
 }
 
@@ -85,7 +85,7 @@ async function remove(dataDir: string, name: string): Promise<void> {
   }
   console.log(`${name} leaves`);
   const done = await showMoves(others, (views) => {
-    const newest = newestOf(views);
+    const newest = newestView(views);
     return newest !== undefined && !newest.members.some((member) => member.name === name);
   });
   await control.remove(name);

@@ -18,7 +18,7 @@ import { sleep } from "./support/wait.ts";
 const WRITERS = 2000;
 const KILL_EVERY_MS = 4000;
 const DOWN_MS = 500;
-const TELL_EVERY_MS = 10_000;
+const PROGRESS_INTERVAL_MS = 10_000;
 
 const wanted = Number(Deno.args[0] ?? 1_000_000);
 if (!(Number.isInteger(wanted) && wanted > 0)) {
@@ -83,7 +83,7 @@ async function killer(): Promise<void> {
 
 const telling = setInterval(
   () => console.error(`${writes} of ${wanted} writes, ${kills} kills`),
-  TELL_EVERY_MS,
+  PROGRESS_INTERVAL_MS,
 );
 const killing = killer();
 await Promise.all(Array.from({ length: WRITERS }, (_, i) => writer(i)));

@@ -3,7 +3,7 @@
 
 import { type Disk, DiskError, type DiskFile } from "../src/platform/ports.ts";
 
-function refuse(): never {
+function throwReadOnly(): never {
   throw new DiskError("other", "Cannot modify a directory that was opened read-only");
 }
 
@@ -31,11 +31,11 @@ function openReadOnly(path: string): DiskFile {
     read: (into, offset) => Promise.resolve(readSync(into, offset)),
     sizeSync: () => file.statSync().size,
     close: () => file.close(),
-    writeSync: refuse,
-    write: refuse,
-    sync: refuse,
-    syncSync: refuse,
-    truncateSync: refuse,
+    writeSync: throwReadOnly,
+    write: throwReadOnly,
+    sync: throwReadOnly,
+    syncSync: throwReadOnly,
+    truncateSync: throwReadOnly,
   };
 }
 
@@ -61,12 +61,12 @@ export function readOnlyDisk(root: string): Disk {
         throw cause;
       }
     },
-    mkdir: refuse,
-    rename: refuse,
-    remove: refuse,
-    syncDirectory: refuse,
-    syncDirectorySync: refuse,
-    lock: refuse,
-    freeBytes: refuse,
+    mkdir: throwReadOnly,
+    rename: throwReadOnly,
+    remove: throwReadOnly,
+    syncDirectory: throwReadOnly,
+    syncDirectorySync: throwReadOnly,
+    lock: throwReadOnly,
+    freeBytes: throwReadOnly,
   };
 }

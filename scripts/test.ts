@@ -5,11 +5,11 @@
 import { parseArgs } from "node:util";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
 import { runBounded } from "./test/bounded_process.ts";
-import { endWithParent } from "./test/lifetime.ts";
+import { exitWithParent } from "./test/lifetime.ts";
 import { childrenMs } from "./test/cpu_time.ts";
 import { describeFile, summarize } from "./test/report.ts";
 import { type FileResult, runTestFile, runTogether } from "./test/run_file.ts";
-import { SECOND_RUNS_MAX, withSecondRuns, worthSecondRun } from "./test/retry_flaky.ts";
+import { mergeRetries, RETRIED_FILES_MAX, selectRetries } from "./test/retry_flaky.ts";
 import { isSelected, type Selection } from "./test/selection.ts";
 import { findTestFiles, QUICK_TIMEOUT_MS, type TestFile } from "./test/suites.ts";
 
@@ -25,7 +25,7 @@ which needs nothing but Node. With filters it runs every file whose path contain
   --list        print the files that would run
   --help
 
-Up to ${SECOND_RUNS_MAX} failed files outside the gate are retried, and reported as flaky if they then pass.
+Up to ${RETRIED_FILES_MAX} failed files outside the gate are retried, and reported as flaky if they then pass.
 PONTOON_TEST_REQUIRE=1 turns a test that is skipped for lack of a program into a failure.
 PONTOON_TEST_SEED=N fixes the seed of every random test; without it each run draws new seeds.
 Exit codes: 0 all passed, 1 a test failed, 64 usage. Logs are saved in out/test.`;
@@ -213,7 +213,7 @@ async function main(args: string[]): Promise<number> {
     return 1;
   }
   await Deno.mkdir(outDir, { recursive: true });
-  endWithParent();
+  exitWithParent();
   const beganMs = performance.now();
   if (files.some(({ suite }) => suite.alone)) await buildNodes(root, outDir);
   const endsAtMs = beganMs + RUN_TIMEOUT_MS;
@@ -221,13 +221,13 @@ async function main(args: string[]): Promise<number> {
   const jobs = planFiles(files, places, true);
   let results = await runAll(jobs, options.jobs, endsAtMs);
   // Files outside the gate can time out on an overloaded machine, so a few are retried.
-  const paths = worthSecondRun(
+  const paths = selectRetries(
     results.filter(({ path }) => files.some((file) => file.path === path && !file.suite.gate)),
   );
   if (paths.length > 0) {
     console.log(`\nRetrying: ${paths.join(", ")}`);
     const again = planFiles(files.filter(({ path }) => paths.includes(path)), places, false);
-    results = withSecondRuns(results, await runAll(again, 1, endsAtMs));
+    results = mergeRetries(results, await runAll(again, 1, endsAtMs));
   }
   const times = { wallMs: performance.now() - beganMs, processorMs: await childrenMs() };
   for (const line of summarize(results, times)) console.log(line);

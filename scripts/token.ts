@@ -3,7 +3,7 @@
 
 import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { enterCallersFolder } from "../src/cli/initial_cwd.ts";
+import { chdirToInitialCwd } from "../src/cli/initial_cwd.ts";
 import { processIo } from "../src/cli/io.ts";
 import { TokenTable } from "../src/http/access/mod.ts";
 
@@ -165,6 +165,6 @@ function keepOwner(file: string, next: string): void {
 }
 
 if (import.meta.main) {
-  enterCallersFolder();
+  chdirToInitialCwd();
   Deno.exit(await tokenCommand(Deno.args));
 }

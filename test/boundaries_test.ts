@@ -30,7 +30,7 @@ function messages(path: string, source: string): string[] {
   return findViolations(path, source).map(({ message }) => message);
 }
 
-for (const folder of ["src", "checker", "chaos"].filter(isThere)) {
+for (const folder of ["src", "checker", "chaos", "scripts"].filter(isThere)) {
   Deno.test(`every file of ${folder}/ respects the folder boundaries`, () => {
     const broken: string[] = [];
     let files = 0;

@@ -89,7 +89,7 @@ export function loadPlan(dir: string): CampaignPlan {
 }
 
 /** Returns the saved results of a completed run, or undefined if the run must be (re)executed. */
-export function resultsIn(dir: string, { options }: PlannedRun): RunResults | undefined {
+export function loadResults(dir: string, { options }: PlannedRun): RunResults | undefined {
   try {
     const results: RunResults = JSON.parse(
       Deno.readTextFileSync(`${dir}/${runName(options)}/results.json`),
@@ -102,7 +102,7 @@ export function resultsIn(dir: string, { options }: PlannedRun): RunResults | un
 }
 
 /** Returns whether the run had the expected result: a violation for a canary, otherwise a pass. */
-export function isWell({ planned, results }: FinishedRun): boolean {
+export function hadExpectedResult({ planned, results }: FinishedRun): boolean {
   return planned.isCanary ? results.valid === false : results.valid === true;
 }
 
@@ -110,7 +110,7 @@ export function isWell({ planned, results }: FinishedRun): boolean {
 export function campaignVerdict(finished: readonly FinishedRun[], planned: number): Valid {
   const real = finished.filter((one) => !one.planned.isCanary);
   if (real.some(({ results }) => results.valid === false)) return false;
-  return finished.length === planned && finished.every(isWell) ? true : "unknown";
+  return finished.length === planned && finished.every(hadExpectedResult) ? true : "unknown";
 }
 
 /** Estimates the remaining time from the time limits plus the mean overhead of completed runs. */

@@ -6,7 +6,12 @@ import { nemesesText } from "../options.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "../report/html.ts";
 import { counted, listed, number, seconds, systemTitle, verdictWord } from "../report/format.ts";
 import type { Valid } from "../verdict.ts";
-import { type CampaignPlan, campaignVerdict, type FinishedRun, isWell } from "./campaign.ts";
+import {
+  type CampaignPlan,
+  campaignVerdict,
+  type FinishedRun,
+  hadExpectedResult,
+} from "./campaign.ts";
 import { type OverviewRun, startOverview } from "./overview_script.ts";
 import { OVERVIEW_STYLE } from "./overview_style.ts";
 
@@ -15,7 +20,7 @@ const COLUMNS_MAX = 14;
 
 const TONES: Readonly<Record<string, string>> = { caught: "held", missed: "violated" };
 
-function stateOf({ planned, results }: FinishedRun): string {
+function formatState({ planned, results }: FinishedRun): string {
   if (planned.isCanary) return results.valid === false ? "caught" : "missed";
   return verdictWord(results.valid).toLowerCase();
 }
@@ -31,7 +36,7 @@ export function overviewRuns(plan: CampaignPlan, finished: readonly FinishedRun[
       workload: options.workload,
       nemesis: nemesesText(options.nemeses),
       seed: options.seed,
-      state: done === undefined ? "planned" : stateOf(done),
+      state: done === undefined ? "planned" : formatState(done),
       reason: done?.results.reason ?? "",
       ok: done?.results.counts.ok ?? 0,
       fail: done?.results.counts.fail ?? 0,
@@ -43,7 +48,7 @@ export function overviewRuns(plan: CampaignPlan, finished: readonly FinishedRun[
   });
 }
 
-function sentence(plan: CampaignPlan, finished: readonly FinishedRun[], valid: Valid): string {
+function formatVerdict(plan: CampaignPlan, finished: readonly FinishedRun[], valid: Valid): string {
   const real = finished.filter(({ planned }) => !planned.isCanary);
   const systems = [...new Set(real.map(({ results }) => systemTitle(results.options.system)))];
   const operations = real.reduce((sum, { results }) => {
@@ -60,7 +65,7 @@ function sentence(plan: CampaignPlan, finished: readonly FinishedRun[], valid: V
     return `${who} violated its guarantees in ${counted(bad, "run")} of ${real.length}.${rest}`;
   }
   const canary = finished.find(({ planned }) => planned.isCanary);
-  if (canary !== undefined && !isWell(canary)) {
+  if (canary !== undefined && !hadExpectedResult(canary)) {
     return `The canary was missed: ${canary.results.options.system} is deliberately buggy, but its ` +
       `verdict was ${String(canary.results.valid)}. These results are not reliable.${rest}`;
   }
@@ -78,12 +83,12 @@ function sentence(plan: CampaignPlan, finished: readonly FinishedRun[], valid: V
     : `Nothing was checked.${rest}`;
 }
 
-function matrix(runs: readonly OverviewRun[]): string {
+function renderMatrix(runs: readonly OverviewRun[]): string {
   const real = runs.filter(({ state }) => state !== "caught" && state !== "missed");
   const workloads = [...new Set(real.map(({ workload }) => workload))];
   const nemeses = [...new Set(real.map(({ nemesis }) => nemesis))];
   if (workloads.length * nemeses.length < 2) return "";
-  if (workloads.length === 1 || nemeses.length === 1) return wall(real, workloads, nemeses);
+  if (workloads.length === 1 || nemeses.length === 1) return renderGrid(real, workloads, nemeses);
   // Transpose the matrix if the nemeses do not fit across the page.
   const turned = nemeses.length > COLUMNS_MAX && workloads.length < nemeses.length;
   const [rows, columns] = turned ? [nemeses, workloads] : [workloads, nemeses];
@@ -92,7 +97,7 @@ function matrix(runs: readonly OverviewRun[]): string {
     const cells = columns.map((column) => {
       const [workload, nemesis] = turned ? [column, row] : [row, column];
       const own = real.filter((one) => one.workload === workload && one.nemesis === nemesis);
-      return `<td>${own.map(cellOf).join("")}</td>`;
+      return `<td>${own.map(renderCell).join("")}</td>`;
     });
     return `<tr><th scope="row">${escapeHtml(row)}</th>${cells.join("")}</tr>`;
   });
@@ -104,7 +109,7 @@ function matrix(runs: readonly OverviewRun[]): string {
 }
 
 /** Renders a grid of labelled cells, for a campaign with only one workload or only one nemesis. */
-function wall(
+function renderGrid(
   runs: readonly OverviewRun[],
   workloads: readonly string[],
   nemeses: readonly string[],
@@ -114,14 +119,14 @@ function wall(
     : [`Nemesis ${nemeses[0]}, by workload`, workloads];
   const fields = names.map((name) => {
     const own = runs.filter(({ workload, nemesis }) => workload === name || nemesis === name);
-    return `<div class="field">${own.map(cellOf).join("")}<div>${escapeHtml(name)}</div></div>`;
+    return `<div class="field">${own.map(renderCell).join("")}<div>${escapeHtml(name)}</div></div>`;
   });
   return `<h2>${escapeHtml(title)}</h2>
 <p class="lead">Each cell links to its report and shows the number of successful operations.</p>
 <div class="card wall">${fields.join("\n")}</div>`;
 }
 
-function cellOf({ href, state, ok, reason, name }: OverviewRun): string {
+function renderCell({ href, state, ok, reason, name }: OverviewRun): string {
   if (state === "planned") return `<i class="cell planned" title="not run yet"></i>`;
   const title = `${name}: ${state}${state === "held" ? "" : `; ${reason}`}`;
   return `<a class="cell ${state}" href="${escapeHtml(href)}" title="${escapeHtml(title)}">${
@@ -129,7 +134,7 @@ function cellOf({ href, state, ok, reason, name }: OverviewRun): string {
   }<span>${number(ok)}</span></a>`;
 }
 
-function rowOf(run: OverviewRun): string {
+function renderRow(run: OverviewRun): string {
   const tone = TONES[run.state] ?? run.state;
   const name = run.state === "planned"
     ? escapeHtml(run.name)
@@ -163,9 +168,9 @@ export function overviewPage(plan: CampaignPlan, finished: readonly FinishedRun[
 <header>
 <div class="over">${LOGO}<span>Pontoon chaos runner</span><span class="right">campaign ${plan.seed}</span></div>
 <div class="verdict ${tone}">${sign(tone)}${word}</div>
-<h1>${escapeHtml(sentence(plan, finished, valid))}</h1>
+<h1>${escapeHtml(formatVerdict(plan, finished, valid))}</h1>
 </header>
-${matrix(runs)}
+${renderMatrix(runs)}
 <h2>All runs</h2>
 <div class="card">
 <div class="bar">
@@ -184,7 +189,7 @@ ${matrix(runs)}
 <div class="scroll"><table id="runs"><thead><tr><th>Verdict</th><th>Run</th><th>Workload</th><th>Nemesis</th>
 <th class="num">OK</th><th class="num">Failed</th><th class="num">Unknown</th><th class="num">Faults</th>
 <th class="num">Leader changes</th><th class="num">Time</th></tr></thead><tbody>
-${runs.map(rowOf).join("\n")}
+${runs.map(renderRow).join("\n")}
 </tbody></table></div></div>
 <script type="application/json" id="data">${scriptJson(runs)}</script>
 <script>${startOverview.toString()}

@@ -5,7 +5,7 @@ import * as fs from "node:fs";
 import type { MachineCounters, MachineSettings } from "../types.ts";
 
 /** Contents of the control file. `generation` increases with every change. */
-export interface MachineOrder {
+export interface FaultSettings {
   readonly generation: number;
   readonly settings: MachineSettings;
 }
@@ -57,7 +57,7 @@ export class Machine {
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
-    this.#look();
+    this.#poll();
   }
 
   /** Registers a listener that is called after every settings change. */
@@ -71,21 +71,21 @@ export class Machine {
   }
 
   /** Polls the control file until the process exits. */
-  follow(): void {
-    setInterval(() => this.#look(), POLL_MS);
+  startPolling(): void {
+    setInterval(() => this.#poll(), POLL_MS);
   }
 
-  #look(): void {
-    const order = readJson<MachineOrder>(machineFiles(this.#dataDir).control);
+  #poll(): void {
+    const order = readJson<FaultSettings>(machineFiles(this.#dataDir).control);
     if (order !== undefined && order.generation !== this.#generation) {
       this.#generation = order.generation;
       this.settings = order.settings;
       this.changed();
     }
-    this.#tell();
+    this.#writeStatus();
   }
 
-  #tell(): void {
+  #writeStatus(): void {
     const status: MachineStatus = {
       generation: this.#generation,
       pid: Deno.pid,

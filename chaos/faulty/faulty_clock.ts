@@ -21,8 +21,8 @@ export class FaultyClock implements Clock {
     this.#machine = machine;
     this.#realMs = this.#shownMs = clock.monotonicMs();
     machine.wallErrorMs = () => this.wallMs() - clock.wallMs();
-    machine.onSettings(() => this.#steer());
-    this.#steer();
+    machine.onSettings(() => this.#applySettings());
+    this.#applySettings();
   }
 
   monotonicMs(): number {
@@ -42,7 +42,7 @@ export class FaultyClock implements Clock {
     return this.#clock.defer(callback);
   }
 
-  #steer(): void {
+  #applySettings(): void {
     this.#shownMs = this.monotonicMs();
     this.#realMs = this.#clock.monotonicMs();
     this.#rate = this.#machine.settings.clockRate ?? 1;

@@ -6,9 +6,9 @@ import * as fs from "node:fs";
 import { assert } from "../../src/base/assert.ts";
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from "../../src/platform/ports.ts";
 import type { Machine } from "./control_file.ts";
-import { type Change, gravePath, isData, type UndoJournal } from "./undo_journal.ts";
+import { type Change, isData, preservedFilePath, type UndoJournal } from "./undo_journal.ts";
 
-function folderOf(path: string): string {
+function parentDirectory(path: string): string {
   return path.includes("/") ? path.slice(0, path.lastIndexOf("/")) : "";
 }
 
@@ -48,7 +48,7 @@ export class FaultyDisk implements Disk {
 
   open(path: string, options: OpenOptions = {}): DiskFile {
     const isNew = !this.#disk.exists(path);
-    if (isNew && options.create) this.#enter("create", path);
+    if (isNew && options.create) this.#journalEntry("create", path);
     const { truncate = false, ...rest } = options;
     const real = this.#disk.open(path, rest);
     const file = new FaultyFile(real, this, this.#inode(path));
@@ -60,7 +60,7 @@ export class FaultyDisk implements Disk {
     const names = path.split("/");
     names.forEach((_, i) => {
       const folder = names.slice(0, i + 1).join("/");
-      if (!this.#disk.exists(folder)) this.#enter("mkdir", folder);
+      if (!this.#disk.exists(folder)) this.#journalEntry("mkdir", folder);
     });
     this.#disk.mkdir(path);
   }
@@ -74,10 +74,10 @@ export class FaultyDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    const buried = this.#disk.exists(to) ? this.#bury(to) : undefined;
-    const folder = folderOf(to);
+    const buried = this.#disk.exists(to) ? this.#preserve(to) : undefined;
+    const folder = parentDirectory(to);
     assert(
-      folder === folderOf(from),
+      folder === parentDirectory(from),
       "a rename across directories is not modelled",
     );
     this.journal.add({ op: "rename", path: to, from, folder, ...(buried && { buried }) });
@@ -86,8 +86,8 @@ export class FaultyDisk implements Disk {
 
   remove(path: string): void {
     if (!this.#disk.exists(path)) return;
-    const buried = this.#bury(path);
-    this.journal.add({ op: "remove", path, folder: folderOf(path), buried });
+    const buried = this.#preserve(path);
+    this.journal.add({ op: "remove", path, folder: parentDirectory(path), buried });
     this.#disk.remove(path);
   }
 
@@ -95,14 +95,14 @@ export class FaultyDisk implements Disk {
     const changes = this.#changesIn(path);
     await this.delaySync();
     await this.#disk.syncDirectory(path);
-    this.journal.settle(changes);
+    this.journal.markDurable(changes);
   }
 
   syncDirectorySync(path: string): void {
     const changes = this.#changesIn(path);
     this.failSync(path);
     this.#disk.syncDirectorySync(path);
-    this.journal.settle(changes);
+    this.journal.markDurable(changes);
   }
 
   lock(): void {
@@ -146,16 +146,16 @@ export class FaultyDisk implements Disk {
     this.failSync(path);
   }
 
-  #enter(op: "create" | "mkdir", path: string): void {
-    this.journal.add({ op, path, folder: folderOf(path) });
+  #journalEntry(op: "create" | "mkdir", path: string): void {
+    this.journal.add({ op, path, folder: parentDirectory(path) });
   }
 
   /**
    * Hard-links a file that is about to be unlinked, so that it can be restored. Returns its inode.
    */
-  #bury(path: string): number {
+  #preserve(path: string): number {
     const inode = this.#inode(path);
-    const grave = gravePath(this.#root, inode);
+    const grave = preservedFilePath(this.#root, inode);
     fs.rmSync(grave, { force: true });
     fs.linkSync(`${this.#root}/${path}`, grave);
     return inode;
@@ -184,7 +184,7 @@ class FaultyFile implements DiskFile {
   }
 
   writeSync(bytes: Uint8Array, offset: number): void {
-    this.#note(bytes.length, offset);
+    this.#journalWrite(bytes.length, offset);
     this.#file.writeSync(bytes, offset);
   }
 
@@ -197,7 +197,7 @@ class FaultyFile implements DiskFile {
   }
 
   async write(bytes: Uint8Array, offset: number): Promise<void> {
-    const change = this.#note(bytes.length, offset);
+    const change = this.#journalWrite(bytes.length, offset);
     this.#disk.pending.add(change);
     try {
       await this.#file.write(bytes, offset);
@@ -210,14 +210,14 @@ class FaultyFile implements DiskFile {
     const covered = this.#covered();
     await this.#disk.delaySync(this.path);
     await this.#file.sync();
-    this.#disk.journal.settle(covered);
+    this.#disk.journal.markDurable(covered);
   }
 
   syncSync(): void {
     const covered = this.#covered();
     this.#disk.failSync(this.path);
     this.#file.syncSync();
-    this.#disk.journal.settle(covered);
+    this.#disk.journal.markDurable(covered);
   }
 
   sizeSync(): number {
@@ -243,7 +243,7 @@ class FaultyFile implements DiskFile {
     this.#file.close();
   }
 
-  #note(lengthBytes: number, offset: number): Change {
+  #journalWrite(lengthBytes: number, offset: number): Change {
     const sizeBefore = this.#file.sizeSync();
     this.#disk.grow(this.path, offset + lengthBytes - sizeBefore);
     return this.#disk.journal.add({

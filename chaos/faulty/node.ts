@@ -18,6 +18,6 @@ await startNode(Deno.args, (platform) => {
   const machine = new Machine(dataDir);
   const disk = new FaultyDisk(platform.disk, dataDir, machine, new UndoJournal(dataDir));
   const clock = new FaultyClock(platform.clock, machine);
-  machine.follow();
+  machine.startPolling();
   return { ...platform, disk, clock };
 });

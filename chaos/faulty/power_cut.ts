@@ -8,8 +8,8 @@ import type { PowerCutLoss } from "../types.ts";
 import {
   type DataChange,
   type EntryChange,
-  gravePath,
   isData,
+  preservedFilePath,
   UndoJournal,
   unsyncedDirectory,
 } from "./undo_journal.ts";
@@ -90,8 +90,8 @@ function undoEntry(dataDir: string, { op, path, from, buried }: EntryChange): vo
   if (op === "rename" && !fs.existsSync(`${dataDir}/${from}`)) {
     fs.renameSync(full, `${dataDir}/${from}`);
   }
-  if (buried !== undefined && fs.existsSync(gravePath(dataDir, buried))) {
-    fs.renameSync(gravePath(dataDir, buried), full);
+  if (buried !== undefined && fs.existsSync(preservedFilePath(dataDir, buried))) {
+    fs.renameSync(preservedFilePath(dataDir, buried), full);
   }
 }
 

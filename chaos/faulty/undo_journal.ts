@@ -33,7 +33,7 @@ export interface EntryChange {
   readonly path: string;
   /** Source path of a rename. */
   readonly from?: string;
-  /** Inode of the file that a remove or rename unlinked. The file is preserved at `gravePath`. */
+  /** Inode of the file that a remove or rename unlinked. The file is preserved at `preservedFilePath`. */
   readonly buried?: number;
   /** Directory whose fsync makes the change durable. */
   readonly folder: string;
@@ -64,7 +64,7 @@ export function unsyncedDirectory(dataDir: string): string {
 }
 
 /** Returns the path that preserves a removed or replaced file until the removal is durable. */
-export function gravePath(dataDir: string, file: number): string {
+export function preservedFilePath(dataDir: string, file: number): string {
   return `${unsyncedDirectory(dataDir)}/grave-${file}`;
 }
 
@@ -131,10 +131,10 @@ export class UndoJournal {
   }
 
   /** Marks `changes` as durable after an fsync. */
-  settle(changes: readonly Change[]): void {
+  markDurable(changes: readonly Change[]): void {
     if (changes.length === 0) return;
     const sequences = changes.map(({ sequence }) => sequence);
-    for (const file of this.#settle(new Set(sequences))) this.#dropGrave(file);
+    for (const file of this.#settle(new Set(sequences))) this.#deletePreserved(file);
     if (this.#changes.length === 0 && this.#sizeBytes > IDLE_BYTES_MAX) {
       fs.ftruncateSync(this.#descriptor, 0);
       this.#sizeBytes = 0;
@@ -147,7 +147,7 @@ export class UndoJournal {
   /** Discards all changes. Called after a power loss has been applied. */
   clear(): void {
     this.#changes = [];
-    this.#dropGraves();
+    this.#deleteUnreferenced();
     this.#rewrite();
   }
 
@@ -163,7 +163,7 @@ export class UndoJournal {
         this.#sequence = head.sequence;
       }
     }
-    this.#dropGraves();
+    this.#deleteUnreferenced();
     this.#rewrite();
   }
 
@@ -181,16 +181,16 @@ export class UndoJournal {
     return gone;
   }
 
-  #dropGrave(file: number): void {
-    fs.rmSync(gravePath(this.dataDir, file), { force: true });
+  #deletePreserved(file: number): void {
+    fs.rmSync(preservedFilePath(this.dataDir, file), { force: true });
   }
 
   /** Deletes the preserved files that no outstanding change refers to. */
-  #dropGraves(): void {
+  #deleteUnreferenced(): void {
     const kept = new Set(this.#changes.map((change) => isData(change) ? undefined : change.buried));
     for (const name of fs.readdirSync(unsyncedDirectory(this.dataDir))) {
       const file = /^grave-(\d+)$/.exec(name)?.[1];
-      if (file !== undefined && !kept.has(Number(file))) this.#dropGrave(Number(file));
+      if (file !== undefined && !kept.has(Number(file))) this.#deletePreserved(Number(file));
     }
   }
 

@@ -6,7 +6,7 @@ import type { Socket } from "node:net";
 import type { LinkEffect, Random } from "../types.ts";
 import { FrameSplitter, FrameType, type PeerFrame } from "./frames.ts";
 import type { MutableCounters } from "./messages.ts";
-import type { LateFrames } from "./frame_replay.ts";
+import type { FrameReplayBuffer } from "./frame_replay.ts";
 
 export type Direction = "forward" | "backward";
 
@@ -14,7 +14,7 @@ export type Direction = "forward" | "backward";
 const QUEUE_BYTES_MAX = 32 * 1024 * 1024;
 
 /** Returns whether `effect` drops the bytes that travel in `direction`. */
-export function swallows(effect: LinkEffect | undefined, direction: Direction): boolean {
+export function isBlackhole(effect: LinkEffect | undefined, direction: Direction): boolean {
   if (effect?.kind !== "blackhole") return false;
   const which = effect.direction ?? "both";
   return which === "both" || which === direction;
@@ -24,7 +24,7 @@ export function swallows(effect: LinkEffect | undefined, direction: Direction): 
 export interface LaneHost {
   readonly effect: LinkEffect | undefined;
   readonly counters: MutableCounters;
-  readonly late: LateFrames;
+  readonly late: FrameReplayBuffer;
   /** True if the forward direction carries Pontoon peer frames. */
   readonly framed: boolean;
   readonly random: Random;
@@ -41,7 +41,7 @@ interface Piece {
   dueMs: number;
 }
 
-export class Lane {
+export class DelayQueue {
   readonly #host: LaneHost;
   readonly #direction: Direction;
   readonly #from: Socket;
@@ -69,7 +69,7 @@ export class Lane {
   /** Accepts a chunk from the sender. */
   take(chunk: Uint8Array): void {
     const { effect, counters } = this.#host;
-    if (swallows(effect, this.#direction)) {
+    if (isBlackhole(effect, this.#direction)) {
       counters.swallowedBytes += chunk.length;
       this.#host.taint();
       return;
@@ -86,7 +86,7 @@ export class Lane {
 
   /** Forwards the end of the stream, unless the link is a blackhole. */
   end(): void {
-    if (swallows(this.#host.effect, this.#direction)) this.#host.taint();
+    if (isBlackhole(this.#host.effect, this.#direction)) this.#host.taint();
     else this.#enqueue(undefined);
   }
 

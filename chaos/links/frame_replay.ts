@@ -21,7 +21,7 @@ const LATENESS_MS_MAX = 3000;
 /** Maximum number of frames replayed in one burst, because a flood would be a different fault. */
 const BATCH_MAX = 8;
 
-export class LateFrames {
+export class FrameReplayBuffer {
   readonly #random: Random;
   #frames: LateFrame[] = [];
   #bytes = 0;

@@ -2,9 +2,9 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { LinkEffect, Random } from "../types.ts";
-import { swallows } from "./delay_queue.ts";
+import { isBlackhole } from "./delay_queue.ts";
 import { split } from "../systems/network_layout.ts";
-import type { LateFrames } from "./frame_replay.ts";
+import type { FrameReplayBuffer } from "./frame_replay.ts";
 import { noCounters, type ProxiedLink } from "./messages.ts";
 import { Relay, type RelayLink } from "./relay.ts";
 
@@ -20,7 +20,7 @@ const HEAD_BYTES_MAX = 8192;
 
 export class LinkProxy implements RelayLink {
   readonly counters = noCounters();
-  readonly late: LateFrames;
+  readonly late: FrameReplayBuffer;
   readonly framed: boolean;
   readonly random: Random;
   readonly #link: ProxiedLink;
@@ -40,7 +40,7 @@ export class LinkProxy implements RelayLink {
    */
   constructor(
     link: ProxiedLink,
-    late: LateFrames,
+    late: FrameReplayBuffer,
     random: Random,
     siblings: ReadonlyMap<string, LinkProxy> = new Map(),
   ) {
@@ -95,7 +95,7 @@ export class LinkProxy implements RelayLink {
   }
 
   #accept(near: Socket): void {
-    const blackholed = swallows(this.#effect, "forward");
+    const blackholed = isBlackhole(this.#effect, "forward");
     if (!blackholed && this.#effect?.kind !== "reset") {
       const target = split(this.#link.target);
       this.#relays.add(new Relay(this, near, target));

@@ -32,7 +32,7 @@ export type ProxyRequest =
   }
   | { readonly do: "count"; readonly links: readonly number[] };
 
-export type ProxyAnswer =
+export type ProxyResponse =
   | { readonly ok: true; readonly counters?: LinkCounters }
   | { readonly ok: false; readonly reason: string };
 

@@ -22,7 +22,7 @@ export interface Network {
 }
 
 /** Returns why namespaces are unavailable on this machine, or undefined if they are available. */
-export function netnsObstacle(): string | undefined {
+export function netnsUnavailableReason(): string | undefined {
   if (Deno.build.os !== "linux") return "network namespaces require Linux";
   if (Deno.uid() !== 0) return "network namespaces require root";
   const missing = ["ip", "nft"].find((program) =>
@@ -32,16 +32,16 @@ export function netnsObstacle(): string | undefined {
 }
 
 /** Returns the namespace name of the node with index `place`. */
-export function namespaceOf(tag: string, place: number): string {
+export function namespaceName(tag: string, place: number): string {
   return `${tag}n${place}`;
 }
 
-function tagOf(pid: number): string {
+function namePrefix(pid: number): string {
   return `${PREFIX}${pid.toString(36)}_`;
 }
 
 /** Returns the PID encoded in a name, or undefined if this module did not create the name. */
-function pidOf(name: string): number | undefined {
+function parsePid(name: string): number | undefined {
   const match = new RegExp(`^${PREFIX}([0-9a-z]{1,5})_(?:[nhc]\\d+|b|t)$`).exec(name);
   return match === null ? undefined : parseInt(match[1]!, 36);
 }
@@ -51,7 +51,7 @@ interface Leftover {
   readonly remove: readonly [string, ...string[]];
 }
 
-async function ours(): Promise<Leftover[]> {
+async function listResources(): Promise<Leftover[]> {
   const spaces: { name: string }[] = JSON.parse(
     await run("ip", ["-json", "netns", "list"]) || "[]",
   );
@@ -71,13 +71,13 @@ async function ours(): Promise<Leftover[]> {
         remove: ["nft", "delete", "table", table.family, table.name],
       }]
     ),
-  ].filter(({ name }) => pidOf(name) !== undefined);
+  ].filter(({ name }) => parsePid(name) !== undefined);
 }
 
 /** Removes the resources whose creator's PID satisfies `owned`. */
-async function removeOurs(owned: (pid: number) => boolean): Promise<void> {
-  for (const { name, remove: [program, ...args] } of await ours()) {
-    if (!owned(pidOf(name)!)) continue;
+async function removeResources(owned: (pid: number) => boolean): Promise<void> {
+  for (const { name, remove: [program, ...args] } of await listResources()) {
+    if (!owned(parsePid(name)!)) continue;
     // The resource may be gone already: deleting a namespace or one end of a veth pair cascades.
     await run(program, args).catch(() => {});
   }
@@ -85,12 +85,12 @@ async function removeOurs(owned: (pid: number) => boolean): Promise<void> {
 
 /** Removes the resources of runners that no longer exist. */
 export async function removeLeftovers(): Promise<void> {
-  await removeOurs((pid) => !existsSync(`/proc/${pid}`));
+  await removeResources((pid) => !existsSync(`/proc/${pid}`));
 }
 
 /** Removes the network that this process created. */
 export async function removeNetwork(): Promise<void> {
-  await removeOurs((pid) => pid === Deno.pid);
+  await removeResources((pid) => pid === Deno.pid);
 }
 
 /** Returns the first /24 in 10.213.0.0/16 that is absent from the routing table. */
@@ -108,7 +108,7 @@ async function freeNet(): Promise<string> {
  */
 export async function createNetwork(names: readonly string[]): Promise<Network> {
   await removeLeftovers();
-  const tag = tagOf(Deno.pid);
+  const tag = namePrefix(Deno.pid);
   const net = await freeNet();
   const ip = (command: string) => run("ip", command.split(" "));
   try {
@@ -117,7 +117,11 @@ export async function createNetwork(names: readonly string[]): Promise<Network> 
     await ip(`link set ${tag}b up`);
     const addresses = new Map<string, string>();
     for (const [place, name] of names.entries()) {
-      const [space, host, child] = [namespaceOf(tag, place), `${tag}h${place}`, `${tag}c${place}`];
+      const [space, host, child] = [
+        namespaceName(tag, place),
+        `${tag}h${place}`,
+        `${tag}c${place}`,
+      ];
       const address = `${net}.${place + 11}`;
       await ip(`netns add ${space}`);
       await ip(`link add ${host} type veth peer name ${child}`);

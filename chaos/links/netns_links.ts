@@ -44,8 +44,8 @@ export class NetnsLinks implements Links {
         `Cannot apply the effect ${effect.kind} with network namespaces: use --net proxy`,
       );
     }
-    for (const link of links) this.#effects[this.#placeOf(link)] = effect;
-    const rules = this.all.flatMap((link, place) => this.#rulesOf(link, place));
+    for (const link of links) this.#effects[this.#linkIndex(link)] = effect;
+    const rules = this.all.flatMap((link, place) => this.#buildRules(link, place));
     const table = this.#table;
     // Apply all rules in one nftables transaction, so that no packet sees a partial update.
     await this.#nft(
@@ -61,7 +61,7 @@ export class NetnsLinks implements Links {
   }
 
   async counters(links: readonly Link[]): Promise<LinkCounters> {
-    const places = new Set(links.map((link) => `l${this.#placeOf(link)}`));
+    const places = new Set(links.map((link) => `l${this.#linkIndex(link)}`));
     const said = await run("nft", ["--json", "list", "counters", "table", "bridge", this.#table]);
     const counters: { nftables: NftCounter[] } = JSON.parse(said);
     const bytes = counters.nftables.flatMap(({ counter }) =>
@@ -78,17 +78,17 @@ export class NetnsLinks implements Links {
     return `${this.#network.tag}t`;
   }
 
-  #placeOf({ from, to }: Link): number {
+  #linkIndex({ from, to }: Link): number {
     const place = this.all.findIndex((link) => link.from === from && link.to === to);
     if (place < 0) throw new Error(`Cannot find the link ${from} to ${to}`);
     return place;
   }
 
-  #addressOf(name: string): string {
+  #lookupAddress(name: string): string {
     return name === CLIENT ? this.#network.hostAddress : this.#network.addresses.get(name)!;
   }
 
-  #rulesOf({ from, to }: Link, place: number): string[] {
+  #buildRules({ from, to }: Link, place: number): string[] {
     const effect = this.#effects[place];
     if (effect === undefined) return [];
     const direction = effect.kind === "blackhole" ? effect.direction ?? "both" : "both";
@@ -103,7 +103,7 @@ export class NetnsLinks implements Links {
       ? `numgen random mod 1000 < ${Math.round(effect.chance * 1000)} `
       : "";
     return ways.map(([source, target]) =>
-      `ip saddr ${this.#addressOf(source)} ip daddr ${this.#addressOf(target)} ` +
+      `ip saddr ${this.#lookupAddress(source)} ip daddr ${this.#lookupAddress(target)} ` +
       `${chance}counter name l${place} drop`
     );
   }

@@ -4,15 +4,15 @@
 
 import { TextLineStream } from "@std/streams";
 import { seededRandom } from "../random.ts";
-import { LateFrames } from "./frame_replay.ts";
+import { FrameReplayBuffer } from "./frame_replay.ts";
 import { LinkProxy } from "./link_proxy.ts";
 import {
   addCounters,
   noCounters,
   type ProxiedLink,
-  type ProxyAnswer,
   type ProxyReady,
   type ProxyRequest,
+  type ProxyResponse,
 } from "./messages.ts";
 
 /** The command-line argument of the proxy process. */
@@ -21,12 +21,12 @@ export interface ProxyConfig {
   readonly links: readonly ProxiedLink[];
 }
 
-function answer(message: ProxyAnswer | ProxyReady): void {
+function respond(message: ProxyResponse | ProxyReady): void {
   const bytes = new TextEncoder().encode(`${JSON.stringify(message)}\n`);
   for (let at = 0; at < bytes.length;) at += Deno.stdout.writeSync(bytes.subarray(at));
 }
 
-function execute(links: readonly LinkProxy[], request: ProxyRequest): ProxyAnswer {
+function execute(links: readonly LinkProxy[], request: ProxyRequest): ProxyResponse {
   const chosen = request.links.map((place) => links[place]);
   if (chosen.includes(undefined!)) return { ok: false, reason: "no such link" };
   if (request.do === "set") {
@@ -55,7 +55,7 @@ function sharedAddresses(
 async function main(): Promise<void> {
   const config: ProxyConfig = JSON.parse(Deno.args[0]!);
   const random = seededRandom(config.seed);
-  const late = new Map(config.links.map(({ to }) => [to, new LateFrames(random)]));
+  const late = new Map(config.links.map(({ to }) => [to, new FrameReplayBuffer(random)]));
   const links = config.links.map((link) => new LinkProxy(link, late.get(link.to)!, random));
   const fronts = links.filter((_, place) => config.links[place]!.dialler === undefined);
   for (const [listen, siblings] of sharedAddresses(config.links, links)) {
@@ -65,10 +65,10 @@ async function main(): Promise<void> {
     fronts.push(new LinkProxy(unknown, late.get(to)!, random, siblings));
   }
   await Promise.all(fronts.map((link) => link.listen()));
-  answer({ ready: true });
+  respond({ ready: true });
   const lines = Deno.stdin.readable.pipeThrough(new TextDecoderStream())
     .pipeThrough(new TextLineStream());
-  for await (const line of lines) answer(execute(links, JSON.parse(line)));
+  for await (const line of lines) respond(execute(links, JSON.parse(line)));
 }
 
 try {

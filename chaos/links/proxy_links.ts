@@ -3,12 +3,12 @@
 
 import { TextLineStream } from "@std/streams";
 import type { Link, LinkCounters, LinkEffect, Links } from "../types.ts";
-import type { ProxiedLink, ProxyAnswer, ProxyReady, ProxyRequest } from "./messages.ts";
+import type { ProxiedLink, ProxyReady, ProxyRequest, ProxyResponse } from "./messages.ts";
 
 const SCRIPT = decodeURIComponent(new URL("./proxy.ts", import.meta.url).pathname);
 const CONFIG = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
 /** Timeout for a response from the proxy. No request involves slow work. */
-const ANSWER_TIMEOUT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 export class ProxyLinks implements Links {
   readonly net = "proxy";
@@ -51,7 +51,7 @@ export class ProxyLinks implements Links {
   }
 
   async set(links: readonly Link[], effect: LinkEffect | undefined): Promise<void> {
-    await this.#ask({ do: "set", links: this.#places(links), effect });
+    await this.#request({ do: "set", links: this.#indexes(links), effect });
   }
 
   async heal(): Promise<void> {
@@ -59,7 +59,7 @@ export class ProxyLinks implements Links {
   }
 
   async counters(links: readonly Link[]): Promise<LinkCounters> {
-    const { counters } = await this.#ask({ do: "count", links: this.#places(links) });
+    const { counters } = await this.#request({ do: "count", links: this.#indexes(links) });
     return counters!;
   }
 
@@ -74,7 +74,7 @@ export class ProxyLinks implements Links {
     await this.#lines.cancel().catch(() => {});
   }
 
-  #places(links: readonly Link[]): number[] {
+  #indexes(links: readonly Link[]): number[] {
     return links.map(({ from, to }) => {
       const place = this.all.findIndex((link) => link.from === from && link.to === to);
       if (place < 0) throw new Error(`Cannot find the link ${from} to ${to}`);
@@ -83,10 +83,10 @@ export class ProxyLinks implements Links {
   }
 
   /** Sends a request after the previous one has completed, since responses carry no ID. */
-  #ask(request: ProxyRequest): Promise<ProxyAnswer & { ok: true }> {
+  #request(request: ProxyRequest): Promise<ProxyResponse & { ok: true }> {
     const asked = this.#turn.then(async () => {
       await this.#writer.write(new TextEncoder().encode(`${JSON.stringify(request)}\n`));
-      const answer = await this.#next<ProxyAnswer>();
+      const answer = await this.#next<ProxyResponse>();
       if (!answer.ok) throw new Error(`Cannot ${request.do} links: ${answer.reason}`);
       return answer;
     });
@@ -99,7 +99,7 @@ export class ProxyLinks implements Links {
     const late = new Promise<never>((_, reject) => {
       timer = setTimeout(
         () => reject(new Error("the link proxy is not responding")),
-        ANSWER_TIMEOUT_MS,
+        RESPONSE_TIMEOUT_MS,
       );
     });
     try {

@@ -1,8 +1,8 @@
-// One proxied TCP connection: two sockets and a `Lane` for each direction. End of stream is
+// One proxied TCP connection: two sockets and a `DelayQueue` for each direction. End of stream is
 // forwarded in order with the data. Neither a close nor a reset is forwarded during a blackhole.
 
 import { connect, type Socket } from "node:net";
-import { Lane, type LaneHost, swallows } from "./delay_queue.ts";
+import { DelayQueue, isBlackhole, type LaneHost } from "./delay_queue.ts";
 
 /** The interface of a link, as seen by its relays. */
 export interface RelayLink
@@ -17,7 +17,7 @@ export class Relay implements LaneHost {
   #link: RelayLink;
   readonly #near: Socket;
   readonly #far: Socket;
-  readonly #lanes: readonly Lane[];
+  readonly #lanes: readonly DelayQueue[];
   #tainted = false;
   #closed = false;
 
@@ -32,8 +32,8 @@ export class Relay implements LaneHost {
     this.#far = connect({ ...target, allowHalfOpen: true });
     near.setNoDelay(true);
     this.#far.setNoDelay(true);
-    const forward = new Lane(this, "forward", near, this.#far);
-    const backward = new Lane(this, "backward", this.#far, near);
+    const forward = new DelayQueue(this, "forward", near, this.#far);
+    const backward = new DelayQueue(this, "backward", this.#far, near);
     this.#lanes = [forward, backward];
     this.#join(near, forward);
     this.#join(this.#far, backward);
@@ -92,7 +92,7 @@ export class Relay implements LaneHost {
     this.#link.closed(this);
   }
 
-  #join(socket: Socket, lane: Lane): void {
+  #join(socket: Socket, lane: DelayQueue): void {
     socket.on("data", (chunk: Uint8Array) => {
       if (socket === this.#near) this.#link.recognise?.(this, chunk);
       if (!this.#closed) lane.take(chunk);
@@ -116,6 +116,7 @@ export class Relay implements LaneHost {
   /** True if a close on one side must currently be hidden from the other side. */
   get #silent(): boolean {
     const { effect } = this.#link;
-    return effect?.kind === "hold" || swallows(effect, "forward") || swallows(effect, "backward");
+    return effect?.kind === "hold" || isBlackhole(effect, "forward") ||
+      isBlackhole(effect, "backward");
   }
 }

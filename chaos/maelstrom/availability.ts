@@ -1,11 +1,11 @@
 // Availability check for `--availability`: a minimum fraction of requests must succeed.
 
-import type { Flaw, RecordedCall } from "../workloads/types.ts";
+import type { RecordedCall, Violation } from "../workloads/types.ts";
 
 const PLACES_MAX = 10;
 
 /** Returns a violation if the fraction of successful calls is below `least`. */
-export function unavailability(calls: readonly RecordedCall[], least: number): Flaw[] {
+export function unavailability(calls: readonly RecordedCall[], least: number): Violation[] {
   const failed = calls.filter(({ outcome }) => outcome?.type !== "ok");
   const share = calls.length === 0 ? 1 : 1 - failed.length / calls.length;
   if (share >= least) return [];

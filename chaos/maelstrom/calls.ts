@@ -42,7 +42,7 @@ function malformed(node: string, body: Fields, expected: string | undefined, ans
 }
 
 /** Classifies a response. Throws `ContractError` if it is not a valid response to `rpc`. */
-export function outcomeOf(rpc: Rpc, node: string, answer: Fields | undefined): Outcome {
+export function classifyResponse(rpc: Rpc, node: string, answer: Fields | undefined): Outcome {
   const { body, reads = false, read = () => null, readError } = rpc;
   if (answer === undefined) return { type: reads ? "fail" : "info", error: "request timed out" };
   if (answer.type === "error") {
@@ -58,7 +58,7 @@ export function outcomeOf(rpc: Rpc, node: string, answer: Fields | undefined): O
 }
 
 /** Returns the `value` field of a call's input. */
-export function valueOf({ input }: { readonly input: Json }): Json {
+export function inputValue({ input }: { readonly input: Json }): Json {
   return (input as Fields).value ?? null;
 }
 
@@ -74,7 +74,7 @@ export function rpcCall(rpc: Rpc): Call {
     ...(at === undefined ? {} : { at }),
     async perform(session) {
       const { node, answer } = await session.message(body, timeoutMs);
-      return outcomeOf(rpc, node, answer);
+      return classifyResponse(rpc, node, answer);
     },
   };
 }

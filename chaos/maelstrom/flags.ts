@@ -1,7 +1,7 @@
 // Parses and formats the Maelstrom-specific command-line flags.
 
 import { type ConsistencyModel, consistencyNamed } from "../../checker/mod.ts";
-import { oneOf, UsageError, whole } from "../flag_values.ts";
+import { parseChoice, parseInteger, UsageError } from "../flag_values.ts";
 import { LATENCY_SHAPES } from "./network.ts";
 import { DEFAULTS, type MaelstromOptions } from "./options.ts";
 import { TOPOLOGIES } from "./topology.ts";
@@ -70,20 +70,21 @@ export function maelstromOptions(flags: MaelstromFlags): MaelstromOptions {
   return {
     ...DEFAULTS,
     ...(flags["node-count"] !== undefined && { firstNode: 0 }),
-    ...(latency !== undefined && { latencyMs: whole(latency, "latency", 0) }),
-    ...(shape !== undefined && { latencyShape: oneOf(shape, "latency-dist", LATENCY_SHAPES) }),
-    ...(topology !== undefined && { topology: oneOf(topology, "topology", TOPOLOGIES) }),
+    ...(latency !== undefined && { latencyMs: parseInteger(latency, "latency", 0) }),
+    ...(shape !== undefined &&
+      { latencyShape: parseChoice(shape, "latency-dist", LATENCY_SHAPES) }),
+    ...(topology !== undefined && { topology: parseChoice(topology, "topology", TOPOLOGIES) }),
     ...(availability !== undefined && { availability: share(availability) }),
     ...(consistency !== undefined && { consistency: models(consistency) }),
-    ...(length !== undefined && { txnLengthMax: whole(length, "max-txn-length") }),
+    ...(length !== undefined && { txnLengthMax: parseInteger(length, "max-txn-length") }),
     ...(interval !== undefined && { faultIntervalMs: seconds(interval) * 1000 }),
     ...(flags["log-stderr"] && { showsLogs: true }),
-    ...(writes !== undefined && { keyWritesMax: whole(writes, "max-writes-per-key") }),
+    ...(writes !== undefined && { keyWritesMax: parseInteger(writes, "max-writes-per-key") }),
   };
 }
 
 /** Returns the non-default flags that reproduce `options`, excluding the node count. */
-export function flagsOf(options: MaelstromOptions): (readonly [name: string, value: string])[] {
+export function formatFlags(options: MaelstromOptions): (readonly [name: string, value: string])[] {
   const all = [
     ["latency", options.latencyMs, DEFAULTS.latencyMs],
     ["latency-dist", options.latencyShape, DEFAULTS.latencyShape],

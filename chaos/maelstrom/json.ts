@@ -30,7 +30,7 @@ export function parseJson(text: string): Json {
 }
 
 /** Returns canonical JSON, with sorted object keys, for comparing values. */
-export function textOf(value: Json | undefined): string {
+export function canonicalJson(value: Json | undefined): string {
   return JSON.stringify(value ?? null, (_, part) => {
     if (typeof part !== "object" || part === null || Array.isArray(part) || "rawJSON" in part) {
       return part;
@@ -42,7 +42,7 @@ export function textOf(value: Json | undefined): string {
 export type Fields = Readonly<Record<string, Json>>;
 
 /** Returns `value` if it is a JSON object, otherwise undefined. */
-export function fieldsOf(value: unknown): Fields | undefined {
+export function asObject(value: unknown): Fields | undefined {
   return typeof value === "object" && value !== null && !Array.isArray(value)
     ? value as Fields
     : undefined;

@@ -6,9 +6,9 @@
 // - every acknowledged message appears in the final reads. There is no recency requirement.
 
 import type { Json } from "../../checker/mod.ts";
-import type { Flaw, RecordedCall } from "../workloads/types.ts";
-import { valueOf } from "./calls.ts";
-import { type Fields, textOf } from "./json.ts";
+import type { RecordedCall, Violation } from "../workloads/types.ts";
+import { inputValue } from "./calls.ts";
+import { canonicalJson, type Fields } from "./json.ts";
 
 /** Messages returned by one poll, by key. */
 export type Polled = Readonly<
@@ -26,7 +26,7 @@ export interface LogCalls {
   readonly isComplete: boolean;
 }
 
-interface Place {
+interface LogRecord {
   readonly offset: number;
   readonly text: string;
   /** A call that observed the message at this offset. */
@@ -44,16 +44,16 @@ function polledOf({ outcome }: RecordedCall): Polled {
 /** The observed contents of one key's log. */
 class Log {
   readonly #key: string;
-  readonly #byOffset = new Map<number, Place>();
-  readonly #byText = new Map<string, Place>();
-  readonly flaws: Flaw[] = [];
+  readonly #byOffset = new Map<number, LogRecord>();
+  readonly #byText = new Map<string, LogRecord>();
+  readonly flaws: Violation[] = [];
   #offsets: readonly number[] | undefined;
 
   constructor(key: string) {
     this.#key = key;
   }
 
-  add(place: Place): void {
+  add(place: LogRecord): void {
     const { offset, text, call } = place;
     const there = this.#byOffset.get(offset);
     if (there !== undefined && there.text !== text) {
@@ -77,7 +77,7 @@ class Log {
   }
 
   /** Returns the observed messages with offsets from `from` to `to`, inclusive. */
-  between(from: number, to: number): readonly Place[] {
+  between(from: number, to: number): readonly LogRecord[] {
     this.#offsets ??= [...this.#byOffset.keys()].sort((a, b) => a - b);
     return this.#offsets.filter((offset) => offset >= from && offset <= to)
       .map((offset) => this.#byOffset.get(offset)!);
@@ -85,13 +85,13 @@ class Log {
 }
 
 /** Checks one poll response for out-of-order and skipped offsets. */
-function flawOfPoll(
+function checkPoll(
   log: Log,
   key: string,
   from: number,
   pairs: Polled[string],
   call: RecordedCall,
-): Flaw | undefined {
+): Violation | undefined {
   const offsets = pairs.map(([offset]) => offset);
   const flaw = (message: string, others: readonly RecordedCall[] = []) => ({
     message: `${call.node}, polled for log ${key} from offset ${from}, ${message}`,
@@ -116,9 +116,9 @@ function flawOfPoll(
 }
 
 /** Checks that the offsets returned to each producer increase per key. */
-function flawsOfSends(sends: readonly RecordedCall[]): Flaw[] {
+function checkSends(sends: readonly RecordedCall[]): Violation[] {
   const last = new Map<string, RecordedCall>();
-  return sends.flatMap((call): Flaw[] => {
+  return sends.flatMap((call): Violation[] => {
     if (call.outcome?.type !== "ok") return [];
     const place = `${call.process} ${keyOf(call)}`;
     const before = last.get(place);
@@ -135,17 +135,20 @@ function flawsOfSends(sends: readonly RecordedCall[]): Flaw[] {
 }
 
 /** Reports the acknowledged messages that are missing from the final reads. */
-function lostMessages(sends: readonly RecordedCall[], finals: readonly RecordedCall[]): Flaw[] {
+function lostMessages(
+  sends: readonly RecordedCall[],
+  finals: readonly RecordedCall[],
+): Violation[] {
   const there = new Map<string, ReadonlySet<string>>();
   for (const call of finals) {
     for (const [key, pairs] of Object.entries(polledOf(call))) {
-      there.set(key, new Set(pairs.map(([, message]) => textOf(message))));
+      there.set(key, new Set(pairs.map(([, message]) => canonicalJson(message))));
     }
   }
-  return sends.flatMap((call): Flaw[] => {
+  return sends.flatMap((call): Violation[] => {
     const found = there.get(keyOf(call));
     if (call.outcome?.type !== "ok" || found === undefined) return [];
-    const text = textOf(valueOf(call));
+    const text = canonicalJson(inputValue(call));
     if (found.has(text)) return [];
     return [{
       message: `message ${text} is lost: ${call.node} acknowledged it at offset ` +
@@ -155,7 +158,7 @@ function lostMessages(sends: readonly RecordedCall[], finals: readonly RecordedC
   });
 }
 
-export function flawsOfLogs({ sends, polls, finals, isComplete }: LogCalls): Flaw[] {
+export function checkLogs({ sends, polls, finals, isComplete }: LogCalls): Violation[] {
   const logs = new Map<string, Log>();
   const logOf = (key: string) => {
     const log = logs.get(key) ?? new Log(key);
@@ -165,26 +168,26 @@ export function flawsOfLogs({ sends, polls, finals, isComplete }: LogCalls): Fla
   for (const call of sends) {
     if (call.outcome?.type !== "ok") continue;
     const offset = Number(call.outcome.output);
-    logOf(keyOf(call)).add({ offset, text: textOf(valueOf(call)), call });
+    logOf(keyOf(call)).add({ offset, text: canonicalJson(inputValue(call)), call });
   }
   const reads = [...polls, ...finals];
   for (const call of reads) {
     for (const [key, pairs] of Object.entries(polledOf(call))) {
       for (const [offset, message] of pairs) {
-        logOf(key).add({ offset, text: textOf(message), call });
+        logOf(key).add({ offset, text: canonicalJson(message), call });
       }
     }
   }
   const ofPolls = reads.flatMap((call) => {
-    const from = valueOf(call) as Readonly<Record<string, number>>;
+    const from = inputValue(call) as Readonly<Record<string, number>>;
     return Object.entries(polledOf(call)).flatMap(([key, pairs]) =>
-      flawOfPoll(logOf(key), key, from[key] ?? 0, pairs, call) ?? []
+      checkPoll(logOf(key), key, from[key] ?? 0, pairs, call) ?? []
     );
   });
   return [
     ...(isComplete ? lostMessages(sends, finals) : []),
     ...[...logs.values()].flatMap((log) => log.flaws),
     ...ofPolls,
-    ...flawsOfSends(sends),
+    ...checkSends(sends),
   ];
 }

@@ -3,7 +3,7 @@
 const LINE_BYTES_MAX = 32 * 1024 * 1024;
 const NEWLINE = 10;
 
-export class LineCutter {
+export class LineSplitter {
   readonly #onLine: (line: string) => void;
   readonly #decoder = new TextDecoder();
   #rest: Uint8Array[] = [];

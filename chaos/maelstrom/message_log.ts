@@ -2,9 +2,9 @@
 // NDJSON and as an SVG sequence diagram.
 
 import { type DiagramMark, renderDiagram } from "../report/diagram.ts";
-import type { Story } from "../types.ts";
-import { type Fields, fieldsOf, parseJson } from "./json.ts";
-import { isClient, type Letter } from "./network.ts";
+import type { ReportContext } from "../types.ts";
+import { asObject, type Fields, parseJson } from "./json.ts";
+import { isClient, type Message } from "./network.ts";
 
 /** Total message size after which further messages are not logged. */
 const CHARACTERS_MAX = 16 * 1024 * 1024;
@@ -18,9 +18,9 @@ interface Entry {
   arrivedMs?: number;
 }
 
-export class Journal {
+export class MessageLog {
   /** Messages in the order in which they were sent. */
-  readonly #entries = new Map<Letter, Entry>();
+  readonly #entries = new Map<Message, Entry>();
   readonly #marks: DiagramMark[] = [];
   readonly #nodes: ReadonlySet<string>;
   #characters = 0;
@@ -38,19 +38,19 @@ export class Journal {
     return performance.now() - this.#startedMs;
   }
 
-  sent(letter: Letter): void {
+  sent(letter: Message): void {
     if (this.#characters > CHARACTERS_MAX) return;
     this.#characters += letter.text.length;
     this.#entries.set(letter, { sentMs: this.#now() });
   }
 
-  arrived(letter: Letter): void {
+  arrived(letter: Message): void {
     const entry = this.#entries.get(letter);
     if (entry !== undefined) entry.arrivedMs ??= this.#now();
   }
 
   /** Records that a node's process started or exited. */
-  life(kind: "start" | "end", node: string): void {
+  recordLifecycle(kind: "start" | "end", node: string): void {
     this.#marks.push({ atMs: this.#now(), node, kind, label: kind });
   }
 
@@ -61,7 +61,7 @@ export class Journal {
   }
 
   /** Renders the sequence diagram as SVG. */
-  picture({ title, faults, wrongMs }: Story): string {
+  picture({ title, faults, wrongMs }: ReportContext): string {
     const all = [...this.#entries];
     const shown = wrongMs === undefined
       ? all.slice(0, DRAWN_MAX)
@@ -72,7 +72,7 @@ export class Journal {
       sentMs,
       deliveredMs: arrivedMs,
       kind: this.#kindOf(src, dest, type),
-      label: labelOf(type, fieldsOf(fieldsOf(parseJson(text))?.body) ?? {}),
+      label: formatLabel(type, asObject(asObject(parseJson(text))?.body) ?? {}),
     }));
     const endMs = Math.max(0, ...messages.map(({ sentMs, deliveredMs }) => deliveredMs ?? sentMs));
     const marks = faults.flatMap(({ kind, targets, atMs, untilMs }): DiagramMark[] => {
@@ -115,7 +115,7 @@ function compare(a: string, b: string): number {
 }
 
 /** Formats a message's type and body, without the `msg_id` and `in_reply_to` fields. */
-function labelOf(type: string, body: Fields): string {
+function formatLabel(type: string, body: Fields): string {
   const rest = Object.entries(body).filter(([name]) =>
     !["type", "msg_id", "in_reply_to"].includes(name)
   );

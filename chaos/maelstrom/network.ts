@@ -9,7 +9,7 @@ import { allLinks, CLIENT } from "../systems/network_layout.ts";
 import type { Link, LinkCounters, LinkEffect, Links, Random } from "../types.ts";
 
 /** A message. `text` is the sender's original JSON, without the trailing newline. */
-export interface Letter {
+export interface Message {
   readonly src: string;
   readonly dest: string;
   readonly type: string;
@@ -26,7 +26,7 @@ export interface NetworkOptions {
   readonly random: Random;
 }
 
-export type Receiver = (letter: Letter) => void;
+export type Receiver = (letter: Message) => void;
 
 /** Message counts. */
 export interface Traffic {
@@ -52,7 +52,7 @@ export function isClient(id: string): boolean {
 class Wire {
   readonly counters: MutableCounters = noCounters();
   effect: LinkEffect | undefined;
-  held: Letter[] = [];
+  held: Message[] = [];
 }
 
 export class Network implements Links {
@@ -71,9 +71,9 @@ export class Network implements Links {
 
   /** Faults apply to every message on a link, so they count as effective even without traffic. */
   readonly isWhole = true;
-  onSend: (letter: Letter) => void = () => {};
+  onSend: (letter: Message) => void = () => {};
   /** Called on every delivery, including deliveries of duplicates. */
-  onArrive: (letter: Letter) => void = () => {};
+  onArrive: (letter: Message) => void = () => {};
 
   constructor(nodes: readonly string[], options: NetworkOptions) {
     this.#options = options;
@@ -100,7 +100,7 @@ export class Network implements Links {
     };
   }
 
-  send(letter: Letter): void {
+  send(letter: Message): void {
     if (this.#closed) return;
     this.#count(letter);
     this.onSend(letter);
@@ -124,7 +124,7 @@ export class Network implements Links {
     }
   }
 
-  #count({ src, dest, type }: Letter): void {
+  #count({ src, dest, type }: Message): void {
     if (isClient(src) || isClient(dest)) {
       this.#withClients++;
       return;
@@ -135,7 +135,7 @@ export class Network implements Links {
   }
 
   /** Returns the link of a message. A client request and its response use the same link. */
-  #wireOf({ src, dest }: Letter): Wire | undefined {
+  #wireOf({ src, dest }: Message): Wire | undefined {
     const [from, to] = isClient(src)
       ? [CLIENT, dest]
       : isClient(dest)
@@ -144,14 +144,14 @@ export class Network implements Links {
     return this.#wires.get(`${from}>${to}`);
   }
 
-  #latencyMs({ src, dest }: Letter): number {
+  #latencyMs({ src, dest }: Message): number {
     const { latencyMs, latencyShape, random } = this.#options;
     if (latencyMs === 0 || isClient(src) || isClient(dest)) return 0;
     if (latencyShape === "uniform") return 2 * latencyMs * random();
     return latencyShape === "exponential" ? -Math.log(1 - random()) * latencyMs : latencyMs;
   }
 
-  #post(letter: Letter, delayMs: number): void {
+  #post(letter: Message, delayMs: number): void {
     if (delayMs === 0) return this.#arrive(letter);
     const { length } = letter.text;
     if (this.#pendingBytes + length > PENDING_BYTES_MAX) {
@@ -167,7 +167,7 @@ export class Network implements Links {
     this.#timers.add(timer);
   }
 
-  #arrive(letter: Letter): void {
+  #arrive(letter: Message): void {
     const wire = this.#wireOf(letter);
     if (wire?.effect !== undefined && !this.#passes(letter, wire, wire.effect)) return;
     const receiver = this.#receivers.get(letter.dest);
@@ -181,7 +181,7 @@ export class Network implements Links {
   }
 
   /** Returns true if the message is delivered now. Otherwise drops or holds it. */
-  #passes(letter: Letter, wire: Wire, effect: LinkEffect): boolean {
+  #passes(letter: Message, wire: Wire, effect: LinkEffect): boolean {
     const { counters } = wire;
     const { length } = letter.text;
     const lose = () => {

@@ -3,7 +3,7 @@
 
 import type { ChildProcess } from "node:child_process";
 import { ProgramProcess } from "../systems/program/process.ts";
-import { LineCutter } from "./line_splitter.ts";
+import { LineSplitter } from "./line_splitter.ts";
 
 /** Size of unread input above which further messages to the node are dropped. */
 const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
@@ -15,7 +15,7 @@ export class MessageProcess extends ProgramProcess {
   onFault: (text: string) => void = () => {};
   /** Called with each chunk on stderr. */
   onLog: (chunk: Uint8Array) => void = () => {};
-  #cutter: LineCutter | undefined;
+  #cutter: LineSplitter | undefined;
 
   /** Size of the unterminated line on stdout. */
   get unendedBytes(): number {
@@ -23,7 +23,7 @@ export class MessageProcess extends ProgramProcess {
   }
 
   protected override listen(child: ChildProcess): void {
-    const cutter = this.#cutter = new LineCutter((line) => this.onLine(line));
+    const cutter = this.#cutter = new LineSplitter((line) => this.onLine(line));
     child.stdout!.on("data", (chunk: Uint8Array) => {
       try {
         cutter.push(chunk);

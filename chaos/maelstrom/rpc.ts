@@ -1,8 +1,8 @@
 // RPC client and error codes of the Maelstrom protocol (see `doc/protocol.md` in Maelstrom).
 
 import type { Fields } from "./json.ts";
-import { fieldsOf, parseJson } from "./json.ts";
-import type { Letter, Network } from "./network.ts";
+import { asObject, parseJson } from "./json.ts";
+import type { Message, Network } from "./network.ts";
 
 /**
  * Definite errors: the operation did not and will not take effect. All other codes are indefinite.
@@ -96,8 +96,8 @@ export class Clients {
     });
   }
 
-  #take({ dest, text }: Letter): void {
-    const body = fieldsOf(fieldsOf(parseJson(text))?.body);
+  #take({ dest, text }: Message): void {
+    const body = asObject(asObject(parseJson(text))?.body);
     // Late and duplicate responses are dropped.
     if (body !== undefined) this.#waiting.get(`${dest} ${body.in_reply_to}`)?.resolve(body);
   }

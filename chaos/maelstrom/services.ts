@@ -4,7 +4,7 @@
 
 import type { Json } from "../../checker/mod.ts";
 import type { Random } from "../types.ts";
-import { type Fields, textOf } from "./json.ts";
+import { canonicalJson, type Fields } from "./json.ts";
 import { KEY_MISSING, NOT_SUPPORTED, PRECONDITION_FAILED } from "./rpc.ts";
 
 /** Handles a request and returns the response body, without `in_reply_to`. */
@@ -27,7 +27,9 @@ interface Effect {
 /** Evaluates a request against `present`, the key's value, which is undefined for a missing key. */
 function apply(request: Fields, present: Json | undefined): Effect {
   const { type, key, value, from, to } = request;
-  const missing = () => ({ answer: failure(KEY_MISSING, `key ${textOf(key)} does not exist`) });
+  const missing = () => ({
+    answer: failure(KEY_MISSING, `key ${canonicalJson(key)} does not exist`),
+  });
   if (type === "read") {
     return present === undefined ? missing() : { answer: { type: "read_ok", value: present } };
   }
@@ -35,8 +37,8 @@ function apply(request: Fields, present: Json | undefined): Effect {
   if (type !== "cas") return { answer: unknown(request) };
   const done = { answer: { type: "cas_ok" }, value: to ?? null };
   if (present === undefined) return request.create_if_not_exists === true ? done : missing();
-  if (textOf(present) === textOf(from)) return done;
-  const text = `the value is ${textOf(present)}, not ${textOf(from)}`;
+  if (canonicalJson(present) === canonicalJson(from)) return done;
+  const text = `the value is ${canonicalJson(present)}, not ${canonicalJson(from)}`;
   return { answer: failure(PRECONDITION_FAILED, text) };
 }
 
@@ -44,7 +46,7 @@ function apply(request: Fields, present: Json | undefined): Effect {
 export function linearizableStore(): Service {
   const values = new Map<string, Json>();
   return (_, request) => {
-    const key = textOf(request.key);
+    const key = canonicalJson(request.key);
     const { answer, value } = apply(request, values.get(key));
     if (value !== undefined) values.set(key, value);
     return answer;
@@ -72,7 +74,7 @@ export function sequentialStore(random: Random): Service {
     return later === undefined ? newest.get(key) : later.before;
   };
   return (client, request) => {
-    const key = textOf(request.key);
+    const key = canonicalJson(request.key);
     const oldest = Math.max(seen.get(client) ?? 0, version - changes.length);
     const at = oldest + Math.floor(random() * (version - oldest + 1));
     const old = apply(request, valueAt(key, at));
@@ -99,20 +101,20 @@ interface Stamped {
 }
 
 /** One replica of the last-write-wins store. */
-interface Copy {
+interface Replica {
   clock: number;
   readonly values: Map<string, Stamped>;
 }
 
-const COPIES = 2;
+const REPLICAS = 2;
 
 /**
  * Creates the `lww-kv` service. Replicas serve requests independently and are merged at random,
  * with the higher logical timestamp winning. Writes can be lost, and old values can reappear.
  */
 export function lastWriteWinsStore(random: Random): Service {
-  const copies = Array.from({ length: COPIES }, (): Copy => ({ clock: 0, values: new Map() }));
-  const draw = () => copies[Math.floor(random() * COPIES)]!;
+  const copies = Array.from({ length: REPLICAS }, (): Replica => ({ clock: 0, values: new Map() }));
+  const draw = () => copies[Math.floor(random() * REPLICAS)]!;
   return (_, request) => {
     const [from, into] = [draw(), draw()];
     into.clock = Math.max(into.clock, from.clock);
@@ -120,7 +122,7 @@ export function lastWriteWinsStore(random: Random): Service {
       if ((into.values.get(key)?.stamp ?? -1) < theirs.stamp) into.values.set(key, theirs);
     }
     const copy = draw();
-    const key = textOf(request.key);
+    const key = canonicalJson(request.key);
     const { answer, value } = apply(request, copy.values.get(key)?.value);
     if (value !== undefined) copy.values.set(key, { stamp: copy.clock++, value });
     return answer;

@@ -4,10 +4,10 @@
 
 import type { Json } from "../../checker/mod.ts";
 import { quantile } from "../report/data.ts";
-import type { Figure } from "../types.ts";
-import type { Conclusion, Flaw, RecordedCall } from "../workloads/types.ts";
-import { valueOf } from "./calls.ts";
-import { textOf } from "./json.ts";
+import type { Statistic } from "../types.ts";
+import type { Conclusion, RecordedCall, Violation } from "../workloads/types.ts";
+import { inputValue } from "./calls.ts";
+import { canonicalJson } from "./json.ts";
 
 /** Maximum number of nodes or elements listed in one message. */
 const NAMED_MAX = 5;
@@ -31,11 +31,11 @@ function listOf(texts: readonly string[]): string {
 }
 
 /** Reports the elements that appear more than once in a read. */
-function repeated(call: RecordedCall, elements: readonly Json[]): Flaw[] {
+function repeated(call: RecordedCall, elements: readonly Json[]): Violation[] {
   const seen = new Set<string>();
   const twice = new Set<string>();
   for (const element of elements) {
-    const text = textOf(element);
+    const text = canonicalJson(element);
     if (seen.has(text)) twice.add(text);
     seen.add(text);
   }
@@ -53,25 +53,25 @@ function repeated(call: RecordedCall, elements: readonly Json[]): Flaw[] {
  * @param noun the word for an element in messages, such as "message"
  * @param isComplete true if the final reads were made, so that a missing element is lost
  */
-export function concludeElements(
+export function checkElements(
   calls: readonly RecordedCall[],
   isAdd: (call: RecordedCall) => boolean,
   noun: string,
   isComplete: boolean,
 ): Conclusion {
   const reads: Read[] = [];
-  const flaws: Flaw[] = [];
+  const flaws: Violation[] = [];
   const elements = new Map<string, Element>();
   for (const call of calls) {
     const { outcome, doneMs = Infinity } = call;
     if (isAdd(call)) {
-      const text = textOf(valueOf(call));
+      const text = canonicalJson(inputValue(call));
       const knownMs = outcome?.type === "ok" ? doneMs : Infinity;
       elements.set(text, { text, add: call, knownMs, lastMissedMs: -Infinity });
     } else if (outcome?.type === "ok" && Array.isArray(outcome.output)) {
       const list = outcome.output as readonly Json[];
       flaws.push(...repeated(call, list));
-      reads.push({ call, elements: new Set(list.map(textOf)) });
+      reads.push({ call, elements: new Set(list.map(canonicalJson)) });
     }
   }
   for (const { call, elements: seen } of reads) {
@@ -100,7 +100,7 @@ export function concludeElements(
       call.atMs > element.knownMs && !seen.has(element.text)
     ),
   })).filter(({ by }) => by.length > 0);
-  flaws.push(...lost.map(({ element, by }): Flaw => ({
+  flaws.push(...lost.map(({ element, by }): Violation => ({
     message: `the ${noun} ${element.text}, ${
       element.add.outcome?.type === "ok" ? "acknowledged" : "received"
     } by ${element.add.node}, is missing from the final read of ${
@@ -117,7 +117,7 @@ export function concludeElements(
   };
 }
 
-function latencyFigure(known: readonly Element[], noun: string): Figure {
+function latencyFigure(known: readonly Element[], noun: string): Statistic {
   const tookMs = known.map(({ knownMs, lastMissedMs }) => Math.max(0, lastMissedMs - knownMs))
     .sort((a, b) => a - b);
   const at = (share: number) => Math.round(quantile(tookMs, share) || 0);

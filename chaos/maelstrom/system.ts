@@ -6,31 +6,31 @@
 
 import { ContractError } from "../api_probe.ts";
 import { seededRandom } from "../random.ts";
-import { PlacedNode } from "../systems/managed_node.ts";
-import type { Place } from "../systems/network_layout.ts";
-import { programCommand, programWords } from "../systems/program/command.ts";
-import { Reaping } from "../systems/program/reaper_client.ts";
+import { ManagedNode } from "../systems/managed_node.ts";
+import type { NodeLocation } from "../systems/network_layout.ts";
+import { parseProgramCommand, programCommand } from "../systems/program/command.ts";
+import { ReaperClient } from "../systems/program/reaper_client.ts";
 import type { CommandWords } from "../systems/program/shell_split.ts";
 import type {
   Ability,
-  Ask,
   Feature,
-  Figure,
-  NodeEnd,
-  Story,
+  NodeExit,
+  ReportContext,
+  SendRpc,
+  Statistic,
   System,
   SystemNode,
 } from "../types.ts";
 import { number } from "../report/format.ts";
 import { sleep } from "../sleep.ts";
-import { type Fields, fieldsOf, parseJson } from "./json.ts";
-import { Journal } from "./message_log.ts";
+import { asObject, type Fields, parseJson } from "./json.ts";
+import { MessageLog } from "./message_log.ts";
 import { Network } from "./network.ts";
 import { MessageProcess } from "./node.ts";
 import type { MaelstromOptions } from "./options.ts";
 import { Clients } from "./rpc.ts";
 import { allServices } from "./services.ts";
-import { TRAITS } from "../systems/capabilities.ts";
+import { CAPABILITIES } from "../systems/capabilities.ts";
 
 export const MAELSTROM_PREFIX = "maelstrom:";
 /** Timeout for `init_ok`. It is generous because runtimes such as the JVM start slowly. */
@@ -42,13 +42,13 @@ const LINE_POLL_MS = 250;
 const SHOWN_CHARACTERS_MAX = 200;
 const TYPES_SHOWN_MAX = 3;
 
-class MessageNode extends PlacedNode<MessageProcess> {
+class MessageNode extends ManagedNode<MessageProcess> {
   /** Incarnation counter, incremented whenever the process is started or stopped. */
   life = 0;
 }
 
-/** Builds the `Place` of a node. Nodes are addressed by name, so every address is the name. */
-function placeOf(name: string, dir: string): Place {
+/** Builds the `NodeLocation` of a node. Nodes are addressed by name, so every address is the name. */
+function buildLocation(name: string, dir: string): NodeLocation {
   return {
     name,
     http: name,
@@ -70,7 +70,7 @@ function protocolError(place: string, expected: string, got: string): ContractEr
 }
 
 /** Resolves when `isOver` returns true. Rejects if the node stalls in the middle of a line. */
-async function endsLines(
+async function watchForPartialLine(
   name: string,
   process: MessageProcess,
   isOver: () => boolean,
@@ -88,20 +88,20 @@ async function endsLines(
 
 export class MaelstromSystem implements System {
   readonly name: string;
-  readonly features: ReadonlySet<Feature> = new Set(TRAITS.maelstrom.features);
+  readonly features: ReadonlySet<Feature> = new Set(CAPABILITIES.maelstrom.features);
   readonly abilities: ReadonlySet<Ability>;
   readonly links: Network;
   readonly machines = undefined;
   readonly membership = undefined;
-  readonly ends: NodeEnd[] = [];
+  readonly ends: NodeExit[] = [];
   readonly nodes: readonly MessageNode[];
   readonly clients: Clients;
   readonly #clientOf = new Map<number, string>();
   readonly #words: CommandWords;
-  readonly #reaping = new Reaping();
-  readonly #journal: Journal;
+  readonly #reaping = new ReaperClient();
+  readonly #journal: MessageLog;
   /** ID of the client that sends the `init` messages. */
-  readonly #herald: string;
+  readonly #initClient: string;
 
   /**
    * @param command the node's command line
@@ -117,16 +117,16 @@ export class MaelstromSystem implements System {
   ) {
     this.name = MAELSTROM_PREFIX + command;
     this.abilities = new Set([
-      ...TRAITS.maelstrom.suffers,
+      ...CAPABILITIES.maelstrom.suffers,
       ...mayKill ? ["processes"] as const : [],
     ]);
-    this.#words = programWords(command, false);
-    this.#journal = new Journal(names);
+    this.#words = parseProgramCommand(command, false);
+    this.#journal = new MessageLog(names);
     const random = seededRandom(seed + 10);
     this.links = new Network(names, { latencyMs, latencyShape, random });
     this.clients = new Clients(this.links);
-    this.#herald = this.clients.open();
-    this.nodes = names.map((name) => this.#makeNode(placeOf(name, dir)));
+    this.#initClient = this.clients.open();
+    this.nodes = names.map((name) => this.#makeNode(buildLocation(name, dir)));
     if (showsLogs) {
       for (const { process } of this.nodes) {
         process.onLog = (chunk) => void Deno.stderr.writeSync(chunk);
@@ -134,7 +134,7 @@ export class MaelstromSystem implements System {
     }
     for (const [id, service] of allServices(random)) {
       this.links.attach(id, ({ src, text }) => {
-        const request = fieldsOf(fieldsOf(parseJson(text))?.body) ?? {};
+        const request = asObject(asObject(parseJson(text))?.body) ?? {};
         const answer = service(src, request);
         this.#send(id, src, { ...answer, in_reply_to: request.msg_id ?? null });
       });
@@ -144,13 +144,13 @@ export class MaelstromSystem implements System {
   }
 
   /** Returns the RPC function of a logical process. Each process has a separate client ID. */
-  askAs(process: number): Ask {
+  askAs(process: number): SendRpc {
     const client = this.#clientOf.get(process) ?? this.clients.open();
     this.#clientOf.set(process, client);
     return (node, body, timeoutMs) => this.clients.ask(client, node, body, timeoutMs);
   }
 
-  figures(calls: number): readonly Figure[] {
+  figures(calls: number): readonly Statistic[] {
     const { betweenNodes, withClients, lost, types } = this.links.traffic;
     const most = types.slice(0, TYPES_SHOWN_MAX).map(([type, count]) => `${number(count)} ${type}`);
     return [{
@@ -165,14 +165,14 @@ export class MaelstromSystem implements System {
     }];
   }
 
-  files(story: Story): Readonly<Record<string, string>> {
+  files(story: ReportContext): Readonly<Record<string, string>> {
     return {
       "messages.ndjson": this.#journal.lines(),
       "messages.svg": this.#journal.picture(story),
     };
   }
 
-  #makeNode(place: Place): MessageNode {
+  #makeNode(place: NodeLocation): MessageNode {
     const { name } = place;
     const process = new MessageProcess(
       place.logFile,
@@ -205,11 +205,11 @@ export class MaelstromSystem implements System {
     if (line.trim() === "") return;
     let message: Fields | undefined;
     try {
-      message = fieldsOf(JSON.parse(line));
+      message = asObject(JSON.parse(line));
     } catch {
       message = undefined;
     }
-    const body = fieldsOf(message?.body);
+    const body = asObject(message?.body);
     if (
       typeof message?.src !== "string" || typeof message.dest !== "string" || body === undefined
     ) {
@@ -229,11 +229,11 @@ export class MaelstromSystem implements System {
 
   async start(): Promise<void> {
     this.#journal.start();
-    await Promise.all(this.nodes.map((node) => this.#begin(node)));
+    await Promise.all(this.nodes.map((node) => this.#startNode(node)));
   }
 
   /** Starts the node's process, sends `init` and waits for `init_ok`. */
-  async #begin(node: MessageNode): Promise<void> {
+  async #startNode(node: MessageNode): Promise<void> {
     const { name, place, process } = node;
     const layout = {
       places: this.nodes.map(({ place }) => place),
@@ -244,17 +244,20 @@ export class MaelstromSystem implements System {
     process.start(programCommand(this.#words, place, layout));
     node.down = false;
     const life = ++node.life;
-    this.#journal.life("start", name);
+    this.#journal.recordLifecycle("start", name);
     this.links.attach(name, ({ text }) => {
       process.send(text);
     });
     const ids = this.nodes.map(({ name }) => name);
     const body = { type: "init", node_id: name, node_ids: ids };
     let isAnswered = false;
-    const asked = this.clients.ask(this.#herald, name, body, INIT_TIMEOUT_MS)
+    const asked = this.clients.ask(this.#initClient, name, body, INIT_TIMEOUT_MS)
       .finally(() => isAnswered = true);
     const isOver = () => isAnswered || node.life !== life;
-    const answer = await Promise.race([asked, endsLines(name, process, isOver).then(() => asked)]);
+    const answer = await Promise.race([
+      asked,
+      watchForPartialLine(name, process, isOver).then(() => asked),
+    ]);
     if (answer?.type === "init_ok" || node.life !== life) return;
     const got = answer === undefined
       ? `nothing within ${INIT_TIMEOUT_MS / 1000} s`
@@ -269,25 +272,25 @@ export class MaelstromSystem implements System {
   /** Restarts a node and waits for `init_ok`, the protocol's only readiness signal. */
   async restart(given: SystemNode): Promise<void> {
     const node = this.#own(given);
-    if (!node.running) await this.#begin(node);
+    if (!node.running) await this.#startNode(node);
   }
 
   /** Marks a node as down and detaches it from the network, so that messages to it are dropped. */
-  #end(given: SystemNode): MessageProcess {
+  #detach(given: SystemNode): MessageProcess {
     const node = this.#own(given);
     node.down = true;
     node.life++;
     this.links.attach(node.name, undefined);
-    this.#journal.life("end", node.name);
+    this.#journal.recordLifecycle("end", node.name);
     return node.process;
   }
 
   async kill(given: SystemNode): Promise<void> {
-    await this.#end(given).kill();
+    await this.#detach(given).kill();
   }
 
   terminate(given: SystemNode, timeoutMs: number): Promise<number> {
-    return this.#end(given).terminate(timeoutMs);
+    return this.#detach(given).terminate(timeoutMs);
   }
 
   async pause(given: SystemNode): Promise<void> {

@@ -9,7 +9,7 @@ function branches(topology: Topology): number {
 }
 
 /** Returns whether the nodes with indexes `a` and `b` are neighbours. */
-function touch(topology: Topology, count: number, a: number, b: number): boolean {
+function areNeighbours(topology: Topology, count: number, a: number, b: number): boolean {
   const [low, high] = a < b ? [a, b] : [b, a];
   if (low === high) return false;
   if (topology === "total") return true;
@@ -23,12 +23,12 @@ function touch(topology: Topology, count: number, a: number, b: number): boolean
   return Math.floor((high - 1) / branches(topology)) === low;
 }
 
-export function neighboursOf(
+export function buildTopology(
   topology: Topology,
   names: readonly string[],
 ): Readonly<Record<string, readonly string[]>> {
   return Object.fromEntries(names.map((name, a) => [
     name,
-    names.filter((_, b) => touch(topology, names.length, a, b)),
+    names.filter((_, b) => areNeighbours(topology, names.length, a, b)),
   ]));
 }

@@ -4,21 +4,21 @@
 import { CALL_MUTANTS } from "./catalogue/calls.ts";
 import { CLIENT_MUTANTS } from "./catalogue/clients.ts";
 import { CONFIGURATION_MUTANTS } from "./catalogue/configuration.ts";
-import { COPY_MUTANTS } from "./catalogue/client_cache.ts";
+import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
 import { ELECTION_MUTANTS } from "./catalogue/election.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
 import { LOG_MUTANTS } from "./catalogue/log.ts";
-import { LONG_VALUE_MUTANTS } from "./catalogue/collections.ts";
+import { COLLECTION_MUTANTS } from "./catalogue/collections.ts";
 import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
 import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
-import { SPREAD_MUTANTS } from "./catalogue/cross_partition.ts";
-import { UPKEEP_MUTANTS } from "./catalogue/maintenance.ts";
+import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
+import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
 import type { Mutant } from "./types.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -34,10 +34,10 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEVEL_MUTANTS,
   ...LEASE_MUTANTS,
   ...CALL_MUTANTS,
-  ...COPY_MUTANTS,
-  ...LONG_VALUE_MUTANTS,
-  ...SPREAD_MUTANTS,
+  ...CLIENT_CACHE_MUTANTS,
+  ...COLLECTION_MUTANTS,
+  ...CROSS_PARTITION_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,
-  ...UPKEEP_MUTANTS,
+  ...MAINTENANCE_MUTANTS,
 ];

@@ -13,7 +13,7 @@ const COPIED = [
 const SKIPPED = /^(node_modules|out|testdata|\..*)$|_test\.ts$/;
 
 /** Returns the mutant called `name`. Throws if there is none. */
-export function mutantNamed(name: string): Mutant {
+export function findMutant(name: string): Mutant {
   const mutant = MUTANTS.find((mutant) => mutant.name === name);
   if (mutant === undefined) throw new Error(`There is no mutant ${name}`);
   return mutant;
@@ -26,7 +26,7 @@ export function mutate(mutant: Mutant, text: string): string {
   return text.replace(mutant.target, () => mutant.replacement);
 }
 
-export class MutantTree {
+export class MutatedCheckout {
   readonly folder: string;
   /**
    * Original contents of the mutated file. The source checkout may have changed since it was
@@ -39,14 +39,14 @@ export class MutantTree {
   }
 
   /** Copies the current checkout to a temporary directory. */
-  static create(): MutantTree {
+  static create(): MutatedCheckout {
     const folder = Deno.makeTempDirSync({ prefix: "mutants-" });
     for (const path of COPIED) copy(new URL(path, ROOT), `${folder}/${path}`);
-    return new MutantTree(folder);
+    return new MutatedCheckout(folder);
   }
 
   /** Reverts the mutant from the previous call, then applies `mutant`, if given. */
-  become(mutant: Mutant | undefined): void {
+  switchTo(mutant: Mutant | undefined): void {
     if (this.#original !== undefined) {
       Deno.writeTextFileSync(this.#original.path, this.#original.text);
     }

@@ -2,18 +2,18 @@
 
 import { between, pick } from "../random.ts";
 import type {
-  Arena,
-  Bite,
+  ActiveFault,
+  FaultEffect,
   MachineChange,
   MachineCounters,
   MachineSettings,
   Nemesis,
+  NemesisContext,
   Random,
-  Strike,
   SystemNode,
 } from "../types.ts";
-import { rest } from "../sleep.ts";
-import { CHOICES, choose, namesOf } from "./targets.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
+import { CHOICES, choose, nodeNames } from "./targets.ts";
 
 const DAY_MS = 86_400_000;
 const STROBE_MS = 250;
@@ -26,20 +26,20 @@ function undone(settings: MachineSettings): MachineChange {
 }
 
 /** Applies settings to the targets until healed. `bite` describes the observed effect, if any. */
-async function strikeMachines(
-  { system }: Arena,
+async function injectMachineFault(
+  { system }: NemesisContext,
   targets: readonly SystemNode[],
   settings: (node: SystemNode) => MachineSettings,
   detail: string,
   bite: (now: MachineCounters, before: MachineCounters) => string | undefined,
-): Promise<Strike> {
+): Promise<ActiveFault> {
   const machines = system.machines!;
   const before = await Promise.all(targets.map((node) => machines.counters(node)));
   for (const node of targets) await machines.steer(node, settings(node));
   return {
-    targets: namesOf(targets),
+    targets: nodeNames(targets),
     detail,
-    async verify(): Promise<Bite> {
+    async verify(): Promise<FaultEffect> {
       const now = await Promise.all(targets.map((node) => machines.counters(node)));
       const said = now.flatMap((counters, i) => bite(counters, before[i]!) ?? []);
       return { bit: said.length > 0, detail: said.join(", ") };
@@ -50,7 +50,7 @@ async function strikeMachines(
   };
 }
 
-function clockBite({ wallErrorMs }: MachineCounters): string | undefined {
+function describeClockError({ wallErrorMs }: MachineCounters): string | undefined {
   const off = Math.abs(wallErrorMs) >= CLOCK_ERROR_MS_MIN;
   return off ? `a clock is off by ${(wallErrorMs / 1000).toFixed(2)} s` : undefined;
 }
@@ -72,7 +72,7 @@ const CLOCK_JUMP: Nemesis = {
     const jumps = new Map(targets.map(({ name }) => [name, jumpMs(arena.random)]));
     const settings = ({ name }: SystemNode) => ({ wallOffsetMs: jumps.get(name)! });
     const detail = targets.map(({ name }) => `${name} ${jumps.get(name)} ms`).join(", ");
-    return await strikeMachines(arena, targets, settings, detail, clockBite);
+    return await injectMachineFault(arena, targets, settings, detail, describeClockError);
   },
 };
 
@@ -89,7 +89,7 @@ const CLOCK_DRIFT: Nemesis = {
     );
     const settings = ({ name }: SystemNode) => ({ clockRate: rates.get(name)! });
     const detail = targets.map(({ name }) => `${name} x${rates.get(name)}`).join(", ");
-    return await strikeMachines(arena, targets, settings, detail, clockBite);
+    return await injectMachineFault(arena, targets, settings, detail, describeClockError);
   },
 };
 
@@ -103,19 +103,19 @@ const CLOCK_STROBE: Nemesis = {
     const machines = arena.system.machines!;
     const targets = await choose(arena, pick(arena.random, CHOICES));
     const wallOffsetMs = jumpMs(arena.random);
-    const made = await strikeMachines(
+    const made = await injectMachineFault(
       arena,
       targets,
       () => ({ wallOffsetMs }),
       `${wallOffsetMs} ms and back`,
-      clockBite,
+      describeClockError,
     );
     let healed = false;
-    let seen: Bite = { bit: false, detail: "" };
+    let seen: FaultEffect = { bit: false, detail: "" };
     const strobe = (async () => {
       for (let away = true; !healed; away = !away) {
         if (away) seen = await made.verify();
-        await rest(STROBE_MS, () => healed);
+        await sleepUnlessAborted(STROBE_MS, () => healed);
         for (const node of targets) {
           if (!healed) {
             await machines.steer(node, { wallOffsetMs: away ? undefined : wallOffsetMs });
@@ -146,7 +146,7 @@ const FULL_DISK: Nemesis = {
   async strike(arena) {
     const choice = pick(arena.random, CHOICES);
     const targets = await choose(arena, choice);
-    return await strikeMachines(
+    return await injectMachineFault(
       arena,
       targets,
       () => ({ quotaBytes: 0 }),
@@ -170,10 +170,16 @@ const SLOW_DISK: Nemesis = {
     const syncDelayMs = Math.round(between(arena.random, [20, 500]));
     const targets = await choose(arena, choice);
     const detail = `${choice}, ${syncDelayMs} ms`;
-    return await strikeMachines(arena, targets, () => ({ syncDelayMs }), detail, (now, before) => {
-      const times = now.delayedSyncs - before.delayedSyncs;
-      return times > 0 ? `${times} delayed fsyncs` : undefined;
-    });
+    return await injectMachineFault(
+      arena,
+      targets,
+      () => ({ syncDelayMs }),
+      detail,
+      (now, before) => {
+        const times = now.delayedSyncs - before.delayedSyncs;
+        return times > 0 ? `${times} delayed fsyncs` : undefined;
+      },
+    );
   },
 };
 

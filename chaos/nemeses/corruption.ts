@@ -4,10 +4,10 @@
 // the affected replicas, because a further loss could otherwise affect a majority.
 
 import { shuffled } from "../random.ts";
-import type { Arena, Nemesis, Strike, SystemNode } from "../types.ts";
+import type { ActiveFault, Nemesis, NemesisContext, SystemNode } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { DAMAGES } from "./corrupt_files.ts";
-import { choose, namesOf } from "./targets.ts";
+import { choose, nodeNames } from "./targets.ts";
 
 const SETTLE_TIMEOUT_MS = 60_000;
 const TERMINATE_TIMEOUT_MS = 15_000;
@@ -24,7 +24,11 @@ function logSince(node: SystemNode, length: number): string {
 }
 
 /** Applies the first applicable kind of corruption, trying the kinds in random order. */
-function damage(node: SystemNode, only: string | undefined, arena: Arena): string | undefined {
+function damage(
+  node: SystemNode,
+  only: string | undefined,
+  arena: NemesisContext,
+): string | undefined {
   const ways = only === undefined ? shuffled(arena.random, Object.keys(DAMAGES)) : [only];
   for (const way of ways) {
     const done = DAMAGES[way]!(node.dataDir, arena.random);
@@ -33,7 +37,10 @@ function damage(node: SystemNode, only: string | undefined, arena: Arena): strin
   return undefined;
 }
 
-async function strike(arena: Arena, only?: string): Promise<Strike | undefined> {
+async function injectCorruption(
+  arena: NemesisContext,
+  only?: string,
+): Promise<ActiveFault | undefined> {
   const { system } = arena;
   const membership = system.membership!;
   await membership.settled(SETTLE_TIMEOUT_MS);
@@ -47,7 +54,7 @@ async function strike(arena: Arena, only?: string): Promise<Strike | undefined> 
   const details = done.filter((detail) => detail !== undefined);
   if (details.length === 0) return undefined;
   return {
-    targets: namesOf(targets),
+    targets: nodeNames(targets),
     detail: details.join(", "),
     async verify() {
       const noticed = () =>
@@ -74,14 +81,14 @@ const DAMAGE: Nemesis = {
   needs: ["processes", "graceful-stop", "files", "membership"],
   layer: "nodes",
   pace: { quietMs: [1000, 2000], faultMs: [0, 500] },
-  strike: (arena) => strike(arena),
+  strike: (arena) => injectCorruption(arena),
 };
 
 export const DAMAGE_SINGLES: readonly Nemesis[] = Object.keys(DAMAGES).map((way) => ({
   ...DAMAGE,
   name: `damage-${way}`,
   summary: `Corrupts files of a stopped minority, always with ${way}`,
-  strike: (arena) => strike(arena, way),
+  strike: (arena) => injectCorruption(arena, way),
 }));
 
 export const DAMAGE_NEMESES: readonly Nemesis[] = [DAMAGE];

@@ -3,12 +3,8 @@
 
 import { split } from "../systems/network_layout.ts";
 import { programFile, userFolder } from "../systems/program/command.ts";
-import {
-  CommandLineError,
-  type CommandWords,
-  commandWords,
-} from "../systems/program/shell_split.ts";
-import type { Nemesis, Strike, SystemNode } from "../types.ts";
+import { CommandLineError, type CommandWords, shellSplit } from "../systems/program/shell_split.ts";
+import type { ActiveFault, Nemesis, SystemNode } from "../types.ts";
 import { choose } from "./targets.ts";
 
 const PARTS = /^([\w-]+):\s+(.+?)\s+\/\s+(.+)$/s;
@@ -32,8 +28,8 @@ interface Outcome {
 }
 
 /** Splits a command into arguments, expands environment variables and validates placeholders. */
-function wordsOf(command: string): CommandWords {
-  const words = commandWords(command, (name) => Deno.env.get(name));
+function parseCommandLine(command: string): CommandWords {
+  const words = shellSplit(command, (name) => Deno.env.get(name));
   for (const [, name] of command.matchAll(PLACEHOLDER)) {
     if (name! in PLACEHOLDERS) continue;
     const known = Object.keys(PLACEHOLDERS).map((one) => `{${one}}`).join(", ");
@@ -69,7 +65,7 @@ export function commandNemesis(text: string): Nemesis {
       "expected 'NAME: COMMAND / COMMAND', where the second command heals the fault",
     );
   }
-  const [begin, end] = [wordsOf(beginning!), wordsOf(ending!)];
+  const [begin, end] = [parseCommandLine(beginning!), parseCommandLine(ending!)];
   const isOfNode = text.search(PLACEHOLDER) >= 0;
   return {
     name,
@@ -77,7 +73,7 @@ export function commandNemesis(text: string): Nemesis {
     needs: [],
     layer: "machines",
     pace: { quietMs: [800, 2000], faultMs: [1200, 4000] },
-    async strike(arena): Promise<Strike> {
+    async strike(arena): Promise<ActiveFault> {
       const [node] = await choose(arena, arena.random() < 0.5 ? "leader" : "one");
       const begun = await run(begin, node!);
       return {

@@ -3,18 +3,18 @@
 
 import { between, pick } from "../random.ts";
 import { allLinks, CLIENT } from "../systems/network_layout.ts";
-import type { Arena, Link, LinkEffect, Nemesis, Random } from "../types.ts";
-import { Crowd, doorsOf } from "./misbehaving_clients.ts";
-import { strikeLinks } from "./network_partitions.ts";
-import { choose, namesOf } from "./targets.ts";
+import type { Link, LinkEffect, Nemesis, NemesisContext, Random } from "../types.ts";
+import { MisbehavingClients, readFrontends } from "./misbehaving_clients.ts";
+import { injectLinkFault } from "./network_partitions.ts";
+import { choose, nodeNames } from "./targets.ts";
 
 /** Returns all links between cluster members. */
-function peerLinks({ system }: Arena): Link[] {
-  return allLinks(namesOf(system.nodes)).filter(({ from }) => from !== CLIENT);
+function peerLinks({ system }: NemesisContext): Link[] {
+  return allLinks(nodeNames(system.nodes)).filter(({ from }) => from !== CLIENT);
 }
 
 /** Picks all peer links, the links of one node, or a random subset. */
-async function someLinks(arena: Arena): Promise<Link[]> {
+async function someLinks(arena: NemesisContext): Promise<Link[]> {
   const all = peerLinks(arena);
   const dice = arena.random();
   if (dice < 0.34) return all;
@@ -56,7 +56,7 @@ const SLOW: Nemesis = {
       ? `${effect.delayMs} ms + up to ${effect.jitterMs} ms${isNarrow ? ", limited bandwidth" : ""}`
       : "a different delay on each link";
     const links = await someLinks(arena);
-    const strike = await strikeLinks(arena, links, effect, detail);
+    const strike = await injectLinkFault(arena, links, effect, detail);
     if (!isEven) {
       for (const link of links) await arena.system.links!.set([link], slowness(arena.random));
     }
@@ -76,7 +76,7 @@ const FLAKY: Nemesis = {
     const detail = effect.kind === "reset"
       ? "all connections are reset"
       : `a reset about every ${meanMs} ms`;
-    return await strikeLinks(arena, await someLinks(arena), effect, detail);
+    return await injectLinkFault(arena, await someLinks(arena), effect, detail);
   },
 };
 
@@ -88,7 +88,7 @@ const STALL: Nemesis = {
   // The range covers stalls both shorter and longer than the nodes' idle timeout.
   pace: { quietMs: [500, 1500], faultMs: [300, 2500] },
   strike: async (arena) =>
-    await strikeLinks(arena, await someLinks(arena), { kind: "hold" }, "stalled"),
+    await injectLinkFault(arena, await someLinks(arena), { kind: "hold" }, "stalled"),
 };
 
 const LOSS: Nemesis = {
@@ -100,7 +100,7 @@ const LOSS: Nemesis = {
   async strike(arena) {
     const chance = pick(arena.random, [0.02, 0.1, 0.4]);
     const detail = `${100 * chance} % of packets`;
-    return await strikeLinks(arena, await someLinks(arena), { kind: "loss", chance }, detail);
+    return await injectLinkFault(arena, await someLinks(arena), { kind: "loss", chance }, detail);
   },
 };
 
@@ -111,7 +111,7 @@ const REPEAT: Nemesis = {
   layer: "links",
   pace: { quietMs: [300, 1000], faultMs: [2000, 5000] },
   strike: (arena) =>
-    strikeLinks(
+    injectLinkFault(
       arena,
       peerLinks(arena),
       { kind: "repeat", twice: 0.2, late: 0.2, renewMs: 1000 },
@@ -141,10 +141,10 @@ const CLIENTS: Nemesis = {
     const targets = await choose(arena, pick(arena.random, ["one", "leader", "all"]));
     const links = targets.map(({ name }) => ({ from: CLIENT, to: name }));
     const { effect, detail } = pick(arena.random, CLIENT_EFFECTS);
-    const strike = await strikeLinks(arena, links, effect, detail);
+    const strike = await injectLinkFault(arena, links, effect, detail);
     if (strike === undefined) return undefined;
-    const crowds = targets.map(doorsOf).filter((doors) => doors !== undefined)
-      .map((doors) => new Crowd(doors, arena.random, CROWD_COUNT));
+    const crowds = targets.map(readFrontends).filter((doors) => doors !== undefined)
+      .map((doors) => new MisbehavingClients(doors, arena.random, CROWD_COUNT));
     return {
       ...strike,
       async verify() {

@@ -2,7 +2,7 @@
 
 import { pick } from "../random.ts";
 import type { Nemesis } from "../types.ts";
-import { rest } from "../sleep.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
 
 const CHANGE_TIMEOUT_MS = 60_000;
 const TRANSFERS = 5;
@@ -51,7 +51,7 @@ const TRANSFER: Nemesis = {
     const done: string[] = [];
     for (let i = 0; i < TRANSFERS && !stopped(); i++) {
       done.push(await membership.transfer(random));
-      await rest(TRANSFER_GAP_MS * random(), stopped);
+      await sleepUnlessAborted(TRANSFER_GAP_MS * random(), stopped);
     }
     const count = accepted(done).length;
     return {

@@ -6,17 +6,17 @@ import { pick } from "../random.ts";
 import type { Random, SystemNode } from "../types.ts";
 
 /** Listen addresses of a Pontoon node, from its `node.started` log line. */
-export interface Doors {
+export interface Frontends {
   /** Address of the HTTP API and of Deno KV Connect. */
   readonly http: string;
   readonly redis?: string;
 }
 
 /** Returns the addresses from the node's last start, or undefined if its log has none. */
-export function doorsOf({ logFile }: Pick<SystemNode, "logFile">): Doors | undefined {
+export function readFrontends({ logFile }: Pick<SystemNode, "logFile">): Frontends | undefined {
   const lines = Deno.readTextFileSync(logFile).split("\n");
   const started = lines.findLast((line) => line.includes('"event":"node.started"'));
-  return started === undefined ? undefined : JSON.parse(started) as Doors;
+  return started === undefined ? undefined : JSON.parse(started) as Frontends;
 }
 
 const VALUES = 16;
@@ -87,7 +87,11 @@ export const REDIS_REQUESTS: typeof HTTP_REQUESTS = {
 };
 
 /** Overwrites two large values, which the requests read and which trigger watch events. */
-export async function writeLong(http: string, turn: number, given?: AbortSignal): Promise<void> {
+export async function writeLargeValues(
+  http: string,
+  turn: number,
+  given?: AbortSignal,
+): Promise<void> {
   const body = new Uint8Array(VALUE_BYTES);
   for (let at = 0; at < VALUE_BYTES; at += 50_000) {
     crypto.getRandomValues(body.subarray(at, at + 50_000));
@@ -101,19 +105,19 @@ export async function writeLong(http: string, turn: number, given?: AbortSignal)
 }
 
 /** Behaviours of a client after it has sent its request. */
-const WAYS = ["disconnects immediately", "aborts mid-read", "stops reading"] as const;
+const BEHAVIOURS = ["disconnects immediately", "aborts mid-read", "stops reading"] as const;
 
 /** A group of misbehaving clients for one node. */
-export class Crowd {
+export class MisbehavingClients {
   /** Number of abandoned responses, by kind. */
   readonly left = new Map<string, number>();
-  readonly #doors: Doors;
+  readonly #doors: Frontends;
   readonly #random: Random;
   readonly #open = new Set<Deno.Conn>();
   readonly #over = new AbortController();
   readonly #running: Promise<unknown>;
 
-  constructor(doors: Doors, random: Random, count: number) {
+  constructor(doors: Frontends, random: Random, count: number) {
     this.#doors = doors;
     this.#random = random;
     const clients = Array.from({ length: count }, () => this.#client());
@@ -129,7 +133,7 @@ export class Crowd {
 
   async #write(): Promise<void> {
     for (let i = 0; !this.#over.signal.aborted; i++) {
-      await writeLong(this.#doors.http, i, this.#over.signal);
+      await writeLargeValues(this.#doors.http, i, this.#over.signal);
       await this.#pause(i < VALUES ? 0 : 200);
     }
   }
@@ -140,9 +144,9 @@ export class Crowd {
       const isRedis = redis !== undefined && this.#random() < 0.25;
       const requests = isRedis ? REDIS_REQUESTS : HTTP_REQUESTS;
       const kind = pick(this.#random, Object.keys(requests));
-      const way = pick(this.#random, WAYS);
+      const way = pick(this.#random, BEHAVIOURS);
       try {
-        await this.#ask(isRedis ? redis : http, requests[kind]!(), way);
+        await this.#request(isRedis ? redis : http, requests[kind]!(), way);
         this.left.set(kind, (this.left.get(kind) ?? 0) + 1);
       } catch {
         // The node may be down or may have closed the connection.
@@ -151,7 +155,11 @@ export class Crowd {
     }
   }
 
-  async #ask(address: string, bytes: Uint8Array, way: typeof WAYS[number]): Promise<void> {
+  async #request(
+    address: string,
+    bytes: Uint8Array,
+    way: typeof BEHAVIOURS[number],
+  ): Promise<void> {
     const [hostname, port] = address.split(":");
     const connection = await Deno.connect({ hostname, port: Number(port) });
     this.#open.add(connection);

@@ -48,7 +48,7 @@ export interface Needs {
  *
  * @throws Error if a name is unknown
  */
-export function nemesesNamed(
+export function findNemeses(
   names: readonly string[],
   commands: readonly string[] = [],
 ): readonly Nemesis[] {
@@ -64,7 +64,7 @@ export function nemesesNamed(
 }
 
 /** Returns the setup that `nemeses` require. */
-export function needsOf(nemeses: readonly Nemesis[]): Needs {
+export function requiredSetup(nemeses: readonly Nemesis[]): Needs {
   const needs = new Set(nemeses.flatMap((nemesis) => nemesis.needs));
   return {
     proxy: needs.has("links") || needs.has("slow-links") || needs.has("frames"),
@@ -76,7 +76,7 @@ export function needsOf(nemeses: readonly Nemesis[]): Needs {
 /**
  * Splits `nemeses` into those that a system with `abilities` supports and those that it does not.
  */
-export function fitting(
+export function partitionBySupport(
   nemeses: readonly Nemesis[],
   abilities: ReadonlySet<Ability>,
 ): { readonly can: readonly Nemesis[]; readonly cannot: readonly Nemesis[] } {

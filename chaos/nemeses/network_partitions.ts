@@ -2,8 +2,16 @@
 // to the directed links to cut.
 
 import { pick, shuffled } from "../random.ts";
-import type { Arena, Link, LinkCounters, LinkEffect, Nemesis, Random, Strike } from "../types.ts";
-import { inTurn, minorityOf, namesOf } from "./targets.ts";
+import type {
+  ActiveFault,
+  Link,
+  LinkCounters,
+  LinkEffect,
+  Nemesis,
+  NemesisContext,
+  Random,
+} from "../types.ts";
+import { inTurn, minoritySize, nodeNames } from "./targets.ts";
 
 /** The links that a partition cuts, with a description. */
 export interface Cut {
@@ -36,7 +44,7 @@ function isolate(name: string, { names }: Shaped): Cut {
 export const SHAPES: Readonly<Record<string, (shaped: Shaped) => Cut>> = {
   /** The largest minority, cut off from the majority. */
   halves({ names }) {
-    const half = minorityOf(names.length);
+    const half = minoritySize(names.length);
     return apart(names.slice(0, half), names.slice(half));
   },
   /** A random split into two non-empty sides. */
@@ -97,12 +105,12 @@ const COUNTED = {
 } as const satisfies Partial<Record<keyof LinkCounters, string>>;
 
 /** Applies `effect` to `links` until healed. Returns undefined if there are no links to affect. */
-export async function strikeLinks(
-  { system }: Arena,
+export async function injectLinkFault(
+  { system }: NemesisContext,
   links: readonly Link[],
   effect: LinkEffect,
   detail: string,
-): Promise<Strike | undefined> {
+): Promise<ActiveFault | undefined> {
   const controls = system.links;
   if (controls === undefined || links.length === 0) return undefined;
   const before = await controls.counters(links);
@@ -126,12 +134,15 @@ export async function strikeLinks(
   };
 }
 
-async function strikeShape(arena: Arena, shape: string): Promise<Strike | undefined> {
+async function injectPartition(
+  arena: NemesisContext,
+  shape: string,
+): Promise<ActiveFault | undefined> {
   const { system, random } = arena;
-  const names = namesOf(inTurn(arena, "links"));
+  const names = nodeNames(inTurn(arena, "links"));
   const leader = (await system.leader())?.name ?? names[0]!;
   const { links, detail } = SHAPES[shape]!({ names, leader, random });
-  return await strikeLinks(arena, links, { kind: "blackhole" }, `${shape}: ${detail}`);
+  return await injectLinkFault(arena, links, { kind: "blackhole" }, `${shape}: ${detail}`);
 }
 
 const PARTITION: Nemesis = {
@@ -146,7 +157,7 @@ const PARTITION: Nemesis = {
     const shapes = Object.keys(SHAPES).filter((shape) =>
       shape !== "ring" || arena.system.nodes.length > 3
     );
-    return strikeShape(arena, pick(arena.random, shapes));
+    return injectPartition(arena, pick(arena.random, shapes));
   },
 };
 
@@ -154,7 +165,7 @@ export const PARTITION_SINGLES: readonly Nemesis[] = Object.keys(SHAPES).map((sh
   ...PARTITION,
   name: `partition-${shape}`,
   summary: `Partitions the network, always with the shape ${shape}`,
-  strike: (arena) => strikeShape(arena, shape),
+  strike: (arena) => injectPartition(arena, shape),
 }));
 
 export const PARTITION_NEMESES: readonly Nemesis[] = [PARTITION];

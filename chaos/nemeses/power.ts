@@ -2,10 +2,17 @@
 // fails, because the data that it covered may be lost (invariant: failed-sync-is-fatal).
 
 import { pick } from "../random.ts";
-import type { Arena, Machines, Nemesis, PowerCutLoss, Strike, SystemNode } from "../types.ts";
+import type {
+  ActiveFault,
+  Machines,
+  Nemesis,
+  NemesisContext,
+  PowerCutLoss,
+  SystemNode,
+} from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { rest } from "../sleep.ts";
-import { CHOICES, choose, namesOf } from "./targets.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
+import { CHOICES, choose, nodeNames } from "./targets.ts";
 
 /** Fsync delay before the power cut, so that unsynced writes accumulate. */
 const SLOW_SYNC_MS = 60;
@@ -23,11 +30,11 @@ function lost(losses: readonly PowerCutLoss[]): { bit: boolean; detail: string }
 
 /** Cuts the power of `targets` and clears their fsync faults. */
 async function cut(
-  { system, random }: Arena,
+  { system, random }: NemesisContext,
   machines: Machines,
   targets: readonly SystemNode[],
   detail: string,
-): Promise<Strike> {
+): Promise<ActiveFault> {
   // Cut all nodes concurrently, so that none has time to react to the loss of another.
   const cuts = targets.map((node) => machines.cutPower(node, random));
   const losses = await Promise.all(cuts);
@@ -35,7 +42,7 @@ async function cut(
     await machines.steer(node, { syncDelayMs: undefined, syncFails: undefined });
   }
   return {
-    targets: namesOf(targets),
+    targets: nodeNames(targets),
     detail,
     verify: () => lost(losses),
     async heal() {
@@ -55,7 +62,7 @@ const POWER_CUT: Nemesis = {
     const choice = pick(arena.random, CHOICES);
     const targets = await choose(arena, choice);
     for (const node of targets) await machines.steer(node, { syncDelayMs: SLOW_SYNC_MS });
-    await rest(SLOW_FOR_MS, arena.stopped);
+    await sleepUnlessAborted(SLOW_FOR_MS, arena.stopped);
     return await cut(arena, machines, targets, choice);
   },
 };

@@ -2,9 +2,9 @@
 // the page cache; see `power.ts` for faults that lose them.
 
 import { pick, shuffled } from "../random.ts";
-import type { Arena, Nemesis, Strike, SystemNode } from "../types.ts";
-import { rest } from "../sleep.ts";
-import { type Choice, CHOICES, choose, namesOf } from "./targets.ts";
+import type { ActiveFault, Nemesis, NemesisContext, SystemNode } from "../types.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
+import { type Choice, CHOICES, choose, nodeNames } from "./targets.ts";
 
 const TERMINATE_TIMEOUT_MS = 15_000;
 const READY_TIMEOUT_MS = 30_000;
@@ -18,13 +18,17 @@ const BEGIN_TIMEOUT_MS = 10_000;
 const STAGGER_MS = 400;
 
 /** Starts those of `nodes` that are not running. */
-async function restartAll(arena: Arena, nodes: readonly SystemNode[]): Promise<void> {
+async function restartAll(arena: NemesisContext, nodes: readonly SystemNode[]): Promise<void> {
   for (const node of nodes) await arena.system.restart(node);
 }
 
-function killed(arena: Arena, choice: string, targets: readonly SystemNode[]): Strike {
+function killed(
+  arena: NemesisContext,
+  choice: string,
+  targets: readonly SystemNode[],
+): ActiveFault {
   return {
-    targets: namesOf(targets),
+    targets: nodeNames(targets),
     detail: choice,
     verify: () => {
       const gone = targets.filter(({ running }) => !running);
@@ -41,9 +45,13 @@ function killed(arena: Arena, choice: string, targets: readonly SystemNode[]): S
   };
 }
 
-function paused({ system }: Arena, choice: string, targets: readonly SystemNode[]): Strike {
+function paused(
+  { system }: NemesisContext,
+  choice: string,
+  targets: readonly SystemNode[],
+): ActiveFault {
   return {
-    targets: namesOf(targets),
+    targets: nodeNames(targets),
     detail: choice,
     // `pause` has already confirmed with the kernel that each process is stopped.
     verify: () => ({ bit: true, detail: `${targets.length} processes are stopped` }),
@@ -53,13 +61,13 @@ function paused({ system }: Arena, choice: string, targets: readonly SystemNode[
   };
 }
 
-async function kill(arena: Arena, choice: Choice): Promise<Strike> {
+async function kill(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
   const targets = await choose(arena, choice);
   await Promise.all(targets.map((node) => arena.system.kill(node)));
   return killed(arena, choice, targets);
 }
 
-async function pause(arena: Arena, choice: Choice): Promise<Strike> {
+async function pause(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
   const targets = await choose(arena, choice);
   await Promise.all(targets.map((node) => arena.system.pause(node)));
   return paused(arena, choice, targets);
@@ -89,13 +97,13 @@ export const PROCESS_SINGLES: readonly Nemesis[] = CHOICES.flatMap((choice) => [
     ...KILL,
     name: `kill-${choice}`,
     summary: `SIGKILL, always to: ${choice}`,
-    strike: (arena: Arena) => kill(arena, choice),
+    strike: (arena: NemesisContext) => kill(arena, choice),
   },
   {
     ...PAUSE,
     name: `pause-${choice}`,
     summary: `SIGSTOP, always to: ${choice}`,
-    strike: (arena: Arena) => pause(arena, choice),
+    strike: (arena: NemesisContext) => pause(arena, choice),
   },
 ]);
 
@@ -117,7 +125,7 @@ const RESTART: Nemesis = {
     }
     const clean = codes.filter((code) => code === 0).length;
     return {
-      targets: namesOf(targets.slice(0, codes.length)),
+      targets: nodeNames(targets.slice(0, codes.length)),
       detail: "rolling",
       verify: () => ({
         bit: clean === codes.length,
@@ -141,7 +149,7 @@ const SWIZZLE: Nemesis = {
     const targets = shuffled(random, system.nodes).slice(0, count);
     for (const node of targets) {
       await (pauses ? system.pause(node) : system.kill(node));
-      await rest(random() * STAGGER_MS, stopped);
+      await sleepUnlessAborted(random() * STAGGER_MS, stopped);
     }
     const made = pauses ? paused(arena, "pause", targets) : killed(arena, "kill", targets);
     return {
@@ -150,7 +158,7 @@ const SWIZZLE: Nemesis = {
         for (const node of shuffled(random, targets)) {
           if (pauses) system.resume(node);
           else await system.restart(node);
-          await rest(random() * STAGGER_MS, stopped);
+          await sleepUnlessAborted(random() * STAGGER_MS, stopped);
         }
       },
     };

@@ -3,8 +3,16 @@
 // scheduler returns, even after an error.
 
 import { between, seededRandom, shuffled } from "../random.ts";
-import type { Arena, Fault, Layer, Nemesis, Random, Strike, System } from "../types.ts";
-import { rest } from "../sleep.ts";
+import type {
+  ActiveFault,
+  Fault,
+  Layer,
+  Nemesis,
+  NemesisContext,
+  Random,
+  System,
+} from "../types.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
 
 export interface ScheduleOptions {
   readonly nemeses: readonly Nemesis[];
@@ -20,7 +28,7 @@ export interface ScheduleOptions {
 
 /** Maximum extension of a fault that has not taken effect by its scheduled end. */
 const EXTENSION_MS = 2000;
-const ASK_AGAIN_MS = 200;
+const VERIFY_INTERVAL_MS = 200;
 const LAYERS: readonly Layer[] = ["nodes", "links", "machines"];
 
 class Schedule {
@@ -51,7 +59,7 @@ class Schedule {
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
-    const arena: Arena = { system, random, stopped };
+    const arena: NemesisContext = { system, random, stopped };
     try {
       while (!stopped()) {
         for (const nemesis of shuffled(random, track)) {
@@ -59,9 +67,9 @@ class Schedule {
           const pace = quietMs === undefined
             ? nemesis.pace.quietMs
             : [quietMs / 2, quietMs * 1.5] as const;
-          await rest(between(random, pace), stopped);
+          await sleepUnlessAborted(between(random, pace), stopped);
           if (stopped()) return;
-          await this.#strike(nemesis, arena);
+          await this.#inject(nemesis, arena);
         }
       }
     } catch (cause) {
@@ -70,7 +78,7 @@ class Schedule {
     }
   }
 
-  async #strike(nemesis: Nemesis, arena: Arena): Promise<void> {
+  async #inject(nemesis: Nemesis, arena: NemesisContext): Promise<void> {
     const atMs = performance.now();
     const strike = await nemesis.strike(arena);
     if (strike === undefined) return;
@@ -80,20 +88,20 @@ class Schedule {
       this.#options.onFault?.(this.faults[place], place);
     };
     tell({ untilMs: Infinity, bit: false, detail: strike.detail });
-    const bite = await this.#endure(nemesis, strike, arena);
+    const bite = await this.#holdAndHeal(nemesis, strike, arena);
     const detail = [strike.detail, bite.detail].filter((text) => text !== "").join("; ");
     tell({ untilMs: performance.now(), bit: bite.bit, detail });
   }
 
   /** Keeps a fault active for its duration, checks whether it took effect, and heals it. */
-  async #endure(nemesis: Nemesis, strike: Strike, { random, stopped }: Arena) {
+  async #holdAndHeal(nemesis: Nemesis, strike: ActiveFault, { random, stopped }: NemesisContext) {
     try {
-      await rest(between(random, nemesis.pace.faultMs), stopped);
+      await sleepUnlessAborted(between(random, nemesis.pace.faultMs), stopped);
       const deadlineMs = performance.now() + EXTENSION_MS;
       for (;;) {
         const bite = await strike.verify();
         if (bite.bit || stopped() || performance.now() > deadlineMs) return bite;
-        await rest(ASK_AGAIN_MS, stopped);
+        await sleepUnlessAborted(VERIFY_INTERVAL_MS, stopped);
       }
     } finally {
       await strike.heal();

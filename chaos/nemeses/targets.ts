@@ -1,7 +1,7 @@
 // Selects the target nodes of a fault.
 
 import { shuffled } from "../random.ts";
-import type { Arena, Layer, System, SystemNode } from "../types.ts";
+import type { Layer, NemesisContext, System, SystemNode } from "../types.ts";
 
 /** A rule for selecting target nodes. */
 export type Choice = "one" | "minority" | "majority" | "all" | "leader";
@@ -10,7 +10,7 @@ export type Choice = "one" | "minority" | "majority" | "all" | "leader";
 export const CHOICES: readonly Choice[] = ["one", "minority", "majority", "leader", "all"];
 
 /** Returns the size of the largest minority of `count` nodes, but at least 1. */
-export function minorityOf(count: number): number {
+export function minoritySize(count: number): number {
   return Math.max(1, Math.floor((count - 1) / 2));
 }
 
@@ -21,7 +21,7 @@ const firsts = new WeakMap<System, Map<string, number>>();
  * Returns the nodes in random order, with those least often chosen first in `layer` at the front.
  * Every node, and thus the leader, is soon targeted, even if the system does not report a leader.
  */
-export function inTurn({ system, random }: Arena, layer: Layer): SystemNode[] {
+export function inTurn({ system, random }: NemesisContext, layer: Layer): SystemNode[] {
   const counts = firsts.get(system) ?? new Map<string, number>();
   firsts.set(system, counts);
   const countOf = ({ name }: SystemNode) => counts.get(`${layer} ${name}`) ?? 0;
@@ -33,10 +33,10 @@ export function inTurn({ system, random }: Arena, layer: Layer): SystemNode[] {
 /**
  * Selects the nodes for `choice`. If no leader is known, "leader" selects the next node in turn.
  */
-export async function choose(arena: Arena, choice: Choice): Promise<SystemNode[]> {
+export async function choose(arena: NemesisContext, choice: Choice): Promise<SystemNode[]> {
   const { system } = arena;
   const { nodes } = system;
-  const minority = minorityOf(nodes.length);
+  const minority = minoritySize(nodes.length);
   if (choice === "all") return [...nodes];
   const leader = choice === "leader" ? await system.leader() : undefined;
   if (leader !== undefined) return [leader];
@@ -44,6 +44,6 @@ export async function choose(arena: Arena, choice: Choice): Promise<SystemNode[]
   return inTurn(arena, "nodes").slice(0, count);
 }
 
-export function namesOf(nodes: readonly SystemNode[]): string[] {
+export function nodeNames(nodes: readonly SystemNode[]): string[] {
   return nodes.map(({ name }) => name);
 }

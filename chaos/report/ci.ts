@@ -5,14 +5,14 @@ import { escapeHtml } from "./html.ts";
 import type { RunResults } from "../run_record.ts";
 
 /** The results of a run and the directory of its report. */
-export interface ToldRun {
+export interface ReportedRun {
   readonly results: RunResults;
   readonly dir: string;
 }
 
 const WORDS = { true: "held", false: "violation", unknown: "unknown" } as const;
 
-function wordOf({ valid }: RunResults): string {
+function verdictLabel({ valid }: RunResults): string {
   return WORDS[String(valid) as keyof typeof WORDS];
 }
 
@@ -23,7 +23,7 @@ function xml(text: string): string {
 }
 
 /** Returns one test case per run. A violation is a `failure`; an inconclusive run is an `error`. */
-export function junitXml(runs: readonly ToldRun[]): string {
+export function junitXml(runs: readonly ReportedRun[]): string {
   const cases = runs.map(({ results, dir }) => {
     const { name, valid, reason, elapsedMs } = results;
     const outcome = valid === true
@@ -55,12 +55,12 @@ function codeCell(text: string): string {
 }
 
 /** Returns a Markdown table with one row per run. */
-export function summaryTable(runs: readonly ToldRun[]): string {
+export function summaryTable(runs: readonly ReportedRun[]): string {
   const rows = runs.map(({ results }) => {
     const reason = results.valid === true ? "" : results.reason;
     const cells = [
       codeCell(results.name),
-      wordOf(results),
+      verdictLabel(results),
       codeCell(reason),
       codeCell(results.command),
     ];

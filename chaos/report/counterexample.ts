@@ -1,13 +1,13 @@
 // Presents a counterexample as a table: which node returned what and when, and why one response is
 // impossible.
 
-import type { Judgement } from "../check.ts";
+import type { CheckResult } from "../check.ts";
 import type { Fault } from "../types.ts";
 import type { RecordedCall } from "../workloads/types.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
 import { counted, number, seconds } from "./format.ts";
 
-export interface AccountRow {
+export interface CounterexampleRow {
   readonly atMs: number;
   readonly node: string;
   readonly client: number;
@@ -18,17 +18,17 @@ export interface AccountRow {
   readonly impossible: boolean;
 }
 
-export interface Account {
+export interface CounterexampleTable {
   /** One-sentence summary. Absent if no single earlier response contradicts the impossible one. */
   readonly sentence?: string;
-  readonly rows: readonly AccountRow[];
+  readonly rows: readonly CounterexampleRow[];
 }
 
 /** Matches the nemeses that restart a node. */
 const RESTARTS = /kill|restart|power-cut/;
 
 /** Describes what a response implies about its key, or returns undefined if that is not simple. */
-function said({ input, outcome }: RecordedCall): string | undefined {
+function describeResponse({ input, outcome }: RecordedCall): string | undefined {
   const { f, key, value } = input as { readonly f?: string; key?: unknown; value?: unknown };
   if (outcome?.type !== "ok" || key === undefined) return undefined;
   const output = outcome.output as { readonly status?: number; value?: unknown } | null;
@@ -63,9 +63,9 @@ function contradiction(
   const before =
     calls.filter((call) =>
       call !== wrong && call.doneMs !== undefined && call.doneMs <= wrong.atMs &&
-      said(call) !== undefined
+      describeResponse(call) !== undefined
     ).sort((a, b) => b.doneMs! - a.doneMs!)[0];
-  const answer = said(wrong);
+  const answer = describeResponse(wrong);
   if (before === undefined || answer === undefined) return undefined;
   const restarted = faults.some(({ kind, targets, untilMs }) =>
     RESTARTS.test(kind) && targets.includes(wrong.node) && untilMs > before.doneMs! &&
@@ -77,15 +77,15 @@ function contradiction(
     : restarted
     ? `the restarted ${wrong.node}`
     : wrong.node;
-  return `${before.node} had ${said(before)} ${since} earlier; ${who} ${answer}.`;
+  return `${before.node} had ${describeResponse(before)} ${since} earlier; ${who} ${answer}.`;
 }
 
 /** Builds the table. Returns undefined unless every counterexample operation is a recorded call. */
-export function accountOf(
-  judgement: Judgement,
+export function buildCounterexampleTable(
+  judgement: CheckResult,
   calls: readonly RecordedCall[],
   faults: readonly Fault[],
-): Account | undefined {
+): CounterexampleTable | undefined {
   const { verdict, operations } = judgement;
   const counterexample = verdict?.counterexample;
   if (counterexample === undefined) return undefined;
@@ -121,6 +121,6 @@ export function accountOf(
 }
 
 /** Returns the heading of the table. */
-export function accountTitle({ rows }: Account): string {
+export function counterexampleTitle({ rows }: CounterexampleTable): string {
   return `${counted(rows.length, "call")} that cannot be linearized`;
 }

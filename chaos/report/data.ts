@@ -3,10 +3,10 @@
 
 import { nemesesText } from "../options.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
-import type { Figure } from "../types.ts";
-import { type Account, accountOf } from "./counterexample.ts";
+import type { Statistic } from "../types.ts";
+import { buildCounterexampleTable, type CounterexampleTable } from "./counterexample.ts";
 import { shortInput, shortOutput } from "./format_call.ts";
-import { counted, number, seconds, subjectOf, titleOf, verdictWord } from "./format.ts";
+import { counted, describeSystem, formatTitle, number, seconds, verdictWord } from "./format.ts";
 
 /** Number of calls above which their descriptions are omitted, to limit the page size. */
 const TEXTS_MAX = 40_000;
@@ -51,7 +51,7 @@ export interface ReportData {
   readonly title: string;
   readonly word: string;
   readonly results: RunResults;
-  readonly figures: readonly Figure[];
+  readonly figures: readonly Statistic[];
   readonly subtitle: string;
   readonly durationMs: number;
   readonly nodes: readonly string[];
@@ -63,7 +63,7 @@ export interface ReportData {
   readonly spans: readonly PageSpan[];
   /** Indexes of the calls that are involved in a violation. */
   readonly marks: readonly number[];
-  readonly account?: Account;
+  readonly account?: CounterexampleTable;
   /** Paths of the other report files, relative to the page. */
   readonly files: readonly string[];
 }
@@ -102,7 +102,7 @@ function longestStall(
   return longest;
 }
 
-function figuresOf(record: RunRecord): Figure[] {
+function computeStats(record: RunRecord): Statistic[] {
   const { counts, calls, elapsedMs, elections, faults } = record;
   const took = calls.filter(({ outcome }) => outcome?.type === "ok")
     .map(({ atMs, doneMs }) => doneMs! - atMs).sort((a, b) => a - b);
@@ -146,7 +146,7 @@ function figuresOf(record: RunRecord): Figure[] {
   ];
 }
 
-function columnsOf(record: RunRecord, kinds: readonly string[]): CallColumns {
+function toColumns(record: RunRecord, kinds: readonly string[]): CallColumns {
   const { calls, nodes } = record;
   const nodeAt = new Map(nodes.map((node, i) => [node, i]));
   const kindAt = new Map(kinds.map((kind, i) => [kind, i]));
@@ -165,7 +165,7 @@ function columnsOf(record: RunRecord, kinds: readonly string[]): CallColumns {
 }
 
 /** Returns the indexes of the calls in the counterexample and in the workload's violations. */
-function marksOf({ judgement, calls }: RunRecord): number[] {
+function findViolationCalls({ judgement, calls }: RunRecord): number[] {
   const { verdict, operations, flaws } = judgement;
   const places = new Set([
     ...(verdict?.counterexample?.operations ?? []).map((id) => operations[id]!.call),
@@ -179,20 +179,20 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
   // Nodes that joined during the run appear only in the spans.
   const nodes = [...new Set([...record.nodes, ...spans.map(({ node }) => node)])];
   const kinds = [...new Set(record.calls.map(({ kind }) => kind))];
-  const account = accountOf(record.judgement, record.calls, faults);
+  const account = buildCounterexampleTable(record.judgement, record.calls, faults);
   const nodeAt = new Map(nodes.map((node, i) => [node, i]));
   return {
-    title: titleOf(record),
+    title: formatTitle(record),
     word: verdictWord(record.valid),
     results,
-    figures: [...figuresOf(record), ...record.figures ?? []],
-    subtitle: `${subjectOf(options)} · ${counted(options.nodes, "node")} · workload ` +
+    figures: [...computeStats(record), ...record.figures ?? []],
+    subtitle: `${describeSystem(options)} · ${counted(options.nodes, "node")} · workload ` +
       `${options.workload} · nemesis ${nemesesText(options.nemeses)} · seed ${options.seed}`,
     durationMs: Math.max(record.elapsedMs, 1),
     nodes,
     kinds,
     clients: options.concurrency,
-    calls: columnsOf({ ...record, nodes }, kinds),
+    calls: toColumns({ ...record, nodes }, kinds),
     faults: faults.map(({ kind, targets, atMs, untilMs, bit, detail }) => ({
       kind,
       targets: targets.map((target) => target.replace(/^(\w+)>(\w+)$/, "$1→$2")),
@@ -209,7 +209,7 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       from: tenth(fromMs),
       to: tenth(toMs),
     })),
-    marks: marksOf(record),
+    marks: findViolationCalls(record),
     ...(account === undefined ? {} : { account }),
     files: [
       "history.ndjson",

@@ -10,12 +10,12 @@ function edn(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(edn).join(" ")}]`;
   return `{${
     Object.entries(value).filter(([, field]) => field !== undefined)
-      .map(([key, field]) => `${keyOf(key)} ${edn(field)}`).join(", ")
+      .map(([key, field]) => `${formatKey(key)} ${edn(field)}`).join(", ")
   }}`;
 }
 
 /** Formats a map key as a keyword if possible, otherwise as a string. */
-function keyOf(key: string): string {
+function formatKey(key: string): string {
   return /^[A-Za-z][\w-]*$/.test(key) ? `:${key}` : JSON.stringify(key);
 }
 
@@ -34,12 +34,12 @@ interface Event {
 }
 
 /** Wraps a keyed value as `[key value]`, as `jepsen.independent` does. */
-function valueOf(input: Event["input"], value: unknown): unknown {
+function keyedValue(input: Event["input"], value: unknown): unknown {
   return input?.key === undefined ? value : [input.key, value];
 }
 
 /** Converts the lines of `history.ndjson` to EDN. */
-export function ednOf(lines: Iterable<string>): string {
+export function toEdn(lines: Iterable<string>): string {
   const open = new Map<number | string, Event>();
   const out: string[] = [];
   let index = 0;
@@ -57,7 +57,7 @@ export function ednOf(lines: Iterable<string>): string {
     ];
     if (event.process === "nemesis") fields.push(`:value ${edn(event.value)}`);
     else if (event.type === "invoke") {
-      fields.push(`:value ${edn(valueOf(event.input, event.input?.value))}`);
+      fields.push(`:value ${edn(keyedValue(event.input, event.input?.value))}`);
       fields.push(`:input ${edn(event.input)}`);
       fields.push(`:node ${edn(event.node)}`);
     } else {
@@ -68,7 +68,7 @@ export function ednOf(lines: Iterable<string>): string {
           (typeof event.output === "object" && !Array.isArray(event.output)
             ? undefined
             : event.output);
-      fields.push(`:value ${edn(valueOf(invoked?.input, value))}`);
+      fields.push(`:value ${edn(keyedValue(invoked?.input, value))}`);
       if (event.output !== undefined) fields.push(`:output ${edn(event.output)}`);
       if (event.error !== undefined) fields.push(`:error ${edn(event.error)}`);
       if (event.applied !== undefined) fields.push(`:applied ${event.applied}`);

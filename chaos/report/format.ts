@@ -1,6 +1,6 @@
 // Text formatting for reports: the one-sentence verdict, numbers and lists.
 
-import { nemesesText, type RunOptions, systemWords } from "../options.ts";
+import { nemesesText, type RunOptions, shortSystemName } from "../options.ts";
 import type { Fault } from "../types.ts";
 import type { Valid } from "../verdict.ts";
 import type { RunRecord } from "../run_record.ts";
@@ -36,11 +36,11 @@ const SYSTEM_NAMES: Readonly<Record<string, string>> = {
 };
 
 export function systemTitle(name: string): string {
-  return SYSTEM_NAMES[name] ?? systemWords(name);
+  return SYSTEM_NAMES[name] ?? shortSystemName(name);
 }
 
 /** Describes the system under test, including its mutant, if any. */
-export function subjectOf({ system, mutant }: Pick<RunOptions, "system" | "mutant">): string {
+export function describeSystem({ system, mutant }: Pick<RunOptions, "system" | "mutant">): string {
   const title = systemTitle(system);
   return mutant === undefined ? title : `${title} with the mutant ${mutant}`;
 }
@@ -61,7 +61,7 @@ export function faultsText({ faults }: { readonly faults: readonly Fault[] }): s
 }
 
 /** Property that each workload checks, if it is not single-key linearizability. */
-const PROMISES: Readonly<Record<string, string>> = {
+const CHECKED_PROPERTIES: Readonly<Record<string, string>> = {
   bank: "strictly serializable",
   txn: "strictly serializable",
   "list-append": "strictly serializable",
@@ -72,9 +72,9 @@ const PROMISES: Readonly<Record<string, string>> = {
 };
 
 /** Returns the verdict and its basis as one sentence. */
-export function sentenceOf(record: RunRecord): string {
+export function formatVerdict(record: RunRecord): string {
   const { valid, counts, options, elections, elapsedMs, judgement } = record;
-  const system = subjectOf(options);
+  const system = describeSystem(options);
   const done = counts.ok + counts.fail + counts.info;
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
   const what = `${counted(done, "operation")} of ${options.workload} by ` +
@@ -83,7 +83,7 @@ export function sentenceOf(record: RunRecord): string {
     return `${system} violated its guarantees: ${what}, ${
       faultsText(record)
     }, produced a history ` +
-      `that no ${PROMISES[options.workload] ?? "linearizable"} system allows.`;
+      `that no ${CHECKED_PROPERTIES[options.workload] ?? "linearizable"} system allows.`;
   }
   const changes = Math.max(0, elections.length - 1);
   const led = options.nodes === 1 || elections.length === 0
@@ -100,6 +100,6 @@ export function sentenceOf(record: RunRecord): string {
   return `${system} held: ${what}${shown}, ${faultsText(record)}${led}.`;
 }
 
-export function titleOf({ options }: Pick<RunRecord, "options">): string {
-  return `${subjectOf(options)}: ${options.workload} × ${nemesesText(options.nemeses)}`;
+export function formatTitle({ options }: Pick<RunRecord, "options">): string {
+  return `${describeSystem(options)}: ${options.workload} × ${nemesesText(options.nemeses)}`;
 }

@@ -2,7 +2,7 @@
 // axis, the checker's linearization or counterexample, the faults, and the command to repeat the
 // run.
 
-import { accountTitle } from "./counterexample.ts";
+import { counterexampleTitle } from "./counterexample.ts";
 import type { ReportData } from "./data.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "./html.ts";
 import { drawLatency, quantilesOf } from "./script/latency.ts";
@@ -87,7 +87,7 @@ function account({ account }: ReportData): string {
       escapeHtml(did)
     }</td><td>${escapeHtml(answered)}</td><td>${escapeHtml(note)}</td></tr>`
   ).join("\n");
-  return `<h2>${escapeHtml(accountTitle(account))}</h2>
+  return `<h2>${escapeHtml(counterexampleTitle(account))}</h2>
 <p class="lead">Minimal counterexample: these calls alone contradict each other.</p>
 <div class="card scroll"><table id="account"><thead><tr><th class="num">At</th><th>Node</th><th class="num">Client</th>
 <th>Request</th><th>Response</th><th>Explanation</th></tr></thead><tbody>${rows}</tbody></table></div>`;

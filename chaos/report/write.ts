@@ -5,16 +5,16 @@ import { renderPage } from "../../checker/mod.ts";
 import { okByKind } from "../coverage_checks.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
 import { reportData } from "./data.ts";
-import { ednOf } from "./edn.ts";
+import { toEdn } from "./edn.ts";
 import { reportPage } from "./page.ts";
-import { sentenceOf, titleOf } from "./format.ts";
+import { formatTitle, formatVerdict } from "./format.ts";
 
-export function resultsOf(record: RunRecord): RunResults {
+export function buildResults(record: RunRecord): RunResults {
   const { verdict, flaws } = record.judgement;
   return {
     name: record.name,
     valid: record.valid,
-    sentence: sentenceOf(record),
+    sentence: formatVerdict(record),
     reason: record.reason,
     ...(record.problem === undefined ? {} : { problem: record.problem }),
     interrupted: record.interrupted,
@@ -48,11 +48,11 @@ export function resultsOf(record: RunRecord): RunResults {
 
 /** Returns the contents of the files that are generated from `record`, by file name. */
 export function reportFiles(record: RunRecord): Record<string, string> {
-  const results = resultsOf(record);
+  const results = buildResults(record);
   const { verdict, operations, model } = record.judgement;
   const checkerPage = verdict === undefined || model === undefined
     ? undefined
-    : renderPage(operations, model, verdict, { title: titleOf(record) });
+    : renderPage(operations, model, verdict, { title: formatTitle(record) });
   return {
     ...record.files,
     "results.json": JSON.stringify(results, undefined, 2) + "\n",
@@ -63,7 +63,7 @@ export function reportFiles(record: RunRecord): Record<string, string> {
 /** Writes the report into `dir`, which already contains `history.ndjson` and the node logs. */
 export function writeReport(record: RunRecord, dir: string): void {
   const history = Deno.readTextFileSync(`${dir}/history.ndjson`);
-  const files = { "history.edn": ednOf(history.split("\n")), ...reportFiles(record) };
+  const files = { "history.edn": toEdn(history.split("\n")), ...reportFiles(record) };
   for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${dir}/${name}`, text);
   if (record.valid !== false) dropData(`${dir}/nodes`);
 }

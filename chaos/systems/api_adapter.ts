@@ -90,33 +90,33 @@ class RequestError extends Error {}
 
 type Json = Record<string, unknown>;
 
-function keyOf(document: Json): string {
+function parseKey(document: Json): string {
   if (typeof document.key === "string") return document.key;
   throw new RequestError("key is required");
 }
 
-function compareOf(document: Json): Compare {
-  const key = keyOf(document);
+function parseCompare(document: Json): Compare {
+  const key = parseKey(document);
   const op = (document.op ?? "=") as CompareOperator;
   if (typeof document.exists === "boolean") return { key, exists: document.exists };
   if (typeof document.revision === "number") return { key, op, revision: document.revision };
-  return { key, op, text: textOf(document) };
+  return { key, op, text: parseValue(document) };
 }
 
-function operationOf(document: Json): Operation {
-  const key = keyOf(document);
+function parseOperation(document: Json): Operation {
+  const key = parseKey(document);
   if (document.op === "get" || document.op === "delete") return { op: document.op, key };
-  if (document.op === "put") return { op: "put", key, text: textOf(document) };
+  if (document.op === "put") return { op: "put", key, text: parseValue(document) };
   throw new RequestError(`unknown operation ${document.op}`);
 }
 
-function textOf(document: Json): string {
+function parseValue(document: Json): string {
   if ("json" in document) return JSON.stringify(document.json);
   if (typeof document.value === "string") return JSON.stringify(document.value);
   throw new RequestError("value or json is required");
 }
 
-function conditionsOf(headers: Headers, key: string): Compare[] {
+function parseConditions(headers: Headers, key: string): Compare[] {
   const conditions: Compare[] = [];
   const match = headers.get("If-Match");
   if (match === "*") conditions.push({ key, exists: true });
@@ -135,7 +135,7 @@ async function handleKey(store: Store, request: Request, key: string): Promise<R
     if (found === undefined) return Response.json({ code: "not-found" }, { status: 404 });
     return Response.json({ key, value: JSON.parse(found.text), revision: found.revision });
   }
-  const conditions = conditionsOf(request.headers, key);
+  const conditions = parseConditions(request.headers, key);
   const ttl = new URL(request.url).searchParams.get("ttl");
   const lease = ttl === null ? {} : { ttlMs: 1000 * Number(ttl) };
   const operation: Operation = request.method === "PUT"
@@ -168,9 +168,9 @@ async function handleTransaction(store: Store, request: Request): Promise<Respon
   const document = await request.json();
   const list = (part: unknown) => (part ?? []) as Json[];
   const { succeeded, revision, results } = await store.transact(
-    list(document.if).map(compareOf),
-    list(document.then).map(operationOf),
-    list(document.else).map(operationOf),
+    list(document.if).map(parseCompare),
+    list(document.then).map(parseOperation),
+    list(document.else).map(parseOperation),
   );
   const done = list(succeeded ? document.then : document.else);
   const own = revision === undefined ? {} : { revision };

@@ -2,18 +2,18 @@
 
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
-import { TRAITS } from "./capabilities.ts";
+import { CAPABILITIES } from "./capabilities.ts";
 
 /** Systems in which the chaos runner must find a violation. */
-export const WRONG_SYSTEMS = ["wrong-lww", "wrong-stale", "wrong-unsynced"] as const;
+export const BUGGY_SYSTEMS = ["wrong-lww", "wrong-stale", "wrong-unsynced"] as const;
 
 const NODE = localPath("../buggy/node.ts", import.meta.url);
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net"];
 
-export function wrong(name: typeof WRONG_SYSTEMS[number]): SystemKind {
+export function buggySystem(name: typeof BUGGY_SYSTEMS[number]): SystemKind {
   return {
     name,
-    features: TRAITS.wrong.features,
+    features: CAPABILITIES.wrong.features,
     abilities: ["processes"],
     readyPath: "/health/ready",
     command: (place, layout) =>

@@ -2,9 +2,9 @@
 // needed to plan runs before a system is created.
 
 import type { Ability, Feature } from "../types.ts";
-import type { Foreign } from "./external/external_system.ts";
+import type { ExternalSystem } from "./external/external_system.ts";
 
-export interface Traits {
+export interface Capabilities {
   readonly features: readonly Feature[];
   /** Supported faults, excluding those that depend on the link mechanism. */
   readonly suffers: readonly Ability[];
@@ -16,7 +16,7 @@ const PROCESS = ["processes", "pauses"] as const;
 /**
  * Faults supported by every Pontoon system. Only plain `pontoon` also supports membership changes.
  */
-const DOOR = [
+const PONTOON_FAULTS = [
   ...PROCESS,
   "graceful-stop",
   "files",
@@ -27,7 +27,7 @@ const DOOR = [
   "frames",
 ] as const;
 
-export const TRAITS = {
+export const CAPABILITIES = {
   pontoon: {
     features: [
       "kv",
@@ -41,13 +41,13 @@ export const TRAITS = {
       "watch",
       "applied",
     ],
-    suffers: [...DOOR, "membership"],
+    suffers: [...PONTOON_FAULTS, "membership"],
     isLinked: true,
   },
-  "pontoon-redis": { features: ["kv", "sums", "queues"], suffers: DOOR, isLinked: true },
+  "pontoon-redis": { features: ["kv", "sums", "queues"], suffers: PONTOON_FAULTS, isLinked: true },
   "pontoon-deno-kv": {
     features: ["kv", "conditions", "txn", "sums"],
-    suffers: DOOR,
+    suffers: PONTOON_FAULTS,
     isLinked: true,
   },
   "deno-kv": {
@@ -67,15 +67,18 @@ export const TRAITS = {
     suffers: ["pauses", "links", "packet-loss", "slow-links", "frames"],
     isLinked: false,
   },
-} as const satisfies Record<string, Traits>;
+} as const satisfies Record<string, Capabilities>;
 
 /** Returns the traits of an external system. */
-export function foreignTraits({ features, suffers }: Foreign): Traits {
+export function externalCapabilities({ features, suffers }: ExternalSystem): Capabilities {
   return { features, suffers: [...PROCESS, ...suffers], isLinked: true };
 }
 
 /** Returns the faults that a system supports with the given link mechanism. */
-export function abilitiesOf({ suffers, isLinked }: Traits, net: "proxy" | "netns"): Ability[] {
+export function supportedFaults(
+  { suffers, isLinked }: Capabilities,
+  net: "proxy" | "netns",
+): Ability[] {
   if (!isLinked) return [...suffers];
   return net === "proxy"
     ? [...suffers, "links", "slow-links"]

@@ -5,26 +5,26 @@ import { ProxyLinks } from "../links/proxy_links.ts";
 import type {
   Ability,
   Feature,
-  Leases,
   Links,
   Machines,
   Membership,
-  NodeEnd,
+  NodeExit,
   PartitionStatus,
   System,
   SystemNode,
+  TtlBehaviour,
 } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { type Command, type NodeControl, NodeProcess } from "./node_process.ts";
-import { PlacedNode } from "./managed_node.ts";
-import type { Layout, Place } from "./network_layout.ts";
+import { ManagedNode } from "./managed_node.ts";
+import type { Layout, NodeLocation } from "./network_layout.ts";
 
 /** The system-specific parts of a `Cluster`. */
 export interface SystemKind {
   readonly name: string;
   readonly features: readonly Feature[];
   readonly abilities: readonly Ability[];
-  readonly leases?: Leases;
+  readonly leases?: TtlBehaviour;
   /** HTTP path that returns 2xx when a node is ready. */
   readonly readyPath: string;
   /** If true, any response from `readyPath` means ready, whatever its status. Default: false. */
@@ -32,21 +32,21 @@ export interface SystemKind {
   /**
    * Returns the command that starts a node. `joining` is true unless the node is an initial member.
    */
-  command(place: Place, layout: Layout, joining: boolean): Command;
+  command(place: NodeLocation, layout: Layout, joining: boolean): Command;
   /** Creates the controller of a node's process. Default: {@linkcode NodeProcess}. */
-  process?(place: Place, onOwnEnd: (code: number) => void): NodeControl;
+  process?(place: NodeLocation, onOwnEnd: (code: number) => void): NodeControl;
   /** Gateway process between the clients and the nodes. It is not subject to faults. */
   readonly companion?: Command;
   /** Queries a node for the term and leader of its partitions. */
-  status(place: Place, layout: Layout): Promise<readonly PartitionStatus[] | undefined>;
+  status(place: NodeLocation, layout: Layout): Promise<readonly PartitionStatus[] | undefined>;
   /**
    * Startup check, called once per ready node before the workload. Rejects if the node is unfit.
    */
-  examine?(place: Place, layout: Layout): Promise<void>;
+  examine?(place: NodeLocation, layout: Layout): Promise<void>;
   /**
    * Reads a node's wall clock. Default: `wallMs` in the `readyPath` response, or its `Date` header.
    */
-  clock?(place: Place): Promise<number>;
+  clock?(place: NodeLocation): Promise<number>;
   versions(): Promise<Record<string, string>>;
   /** Releases resources after all nodes have been stopped. */
   close?(): Promise<void>;
@@ -64,7 +64,7 @@ export interface ClusterOptions {
   /** Links to use instead of the proxy. The cluster closes them when it stops. */
   readonly links?: Links;
   /** Wraps a node's command, for example to run it in a network namespace. */
-  readonly wrap?: (command: Command, place: Place) => Command;
+  readonly wrap?: (command: Command, place: NodeLocation) => Command;
 }
 
 const START_TIMEOUT_MS = 40_000;
@@ -72,23 +72,23 @@ const PROBE_TIMEOUT_MS = 1000;
 /** Delay before a node that exited unexpectedly is restarted, as a supervisor would. */
 const RESTART_DELAY_MS = 500;
 /** Number of exits during one readiness wait after which the node is considered crash-looping. */
-const HOPELESS_ENDS = 6;
+const CRASH_LOOP_EXITS = 6;
 
 /** A node of a `Cluster`. */
-export class ClusterNode extends PlacedNode {
+export class ClusterNode extends ManagedNode {
   /** True if the node was due for an automatic restart while paused. `resume` then restarts it. */
   owedRestart = false;
   /** True if the node is not an initial member and must join through an existing member. */
   joining: boolean;
 
-  constructor(place: Place, joining: boolean, process: NodeControl) {
+  constructor(place: NodeLocation, joining: boolean, process: NodeControl) {
     super(place, process);
     this.joining = joining;
   }
 }
 
 /** Returns whether `url` responds with 2xx. */
-export async function answers(url: string): Promise<boolean> {
+export async function respondsOk(url: string): Promise<boolean> {
   const status = await statusAt(url);
   return status !== undefined && status >= 200 && status < 300;
 }
@@ -108,11 +108,11 @@ export class Cluster implements System {
   readonly name: string;
   readonly features: ReadonlySet<Feature>;
   readonly abilities: ReadonlySet<Ability>;
-  readonly leases: Leases | undefined;
+  readonly leases: TtlBehaviour | undefined;
   readonly machines: Machines | undefined;
   readonly membership: Membership | undefined;
   readonly layout: Layout;
-  readonly ends: NodeEnd[] = [];
+  readonly ends: NodeExit[] = [];
   readonly #options: ClusterOptions;
   readonly #everyone: readonly ClusterNode[];
   #members: ClusterNode[];
@@ -135,7 +135,7 @@ export class Cluster implements System {
     if (kind.abilities.includes("processes")) linked.push("pauses");
     this.abilities = new Set([...kind.abilities, ...linked]);
     this.#everyone = layout.places.map((place, i): ClusterNode => {
-      const onOwnEnd = (code: number) => this.#endedByItself(this.#everyone[i]!, code);
+      const onOwnEnd = (code: number) => this.#onUnexpectedExit(this.#everyone[i]!, code);
       const process = kind.process?.(place, onOwnEnd) ?? new NodeProcess(place.logFile, onOwnEnd);
       return new ClusterNode(place, i >= nodes, process);
     });
@@ -162,12 +162,12 @@ export class Cluster implements System {
     this.#links = links ??
       (layout.links.length > 0 ? await ProxyLinks.start(layout.links, seed) : undefined);
     for (const node of this.#members) await this.restart(node);
-    await this.#startCompanion();
+    await this.#startGateway();
     await this.ready(START_TIMEOUT_MS);
     for (const { place } of this.#members) await this.#options.kind.examine?.(place, layout);
   }
 
-  async #startCompanion(): Promise<void> {
+  async #startGateway(): Promise<void> {
     const { companion } = this.#options.kind;
     if (companion === undefined) return;
     const { logFile } = this.#members[0]!;
@@ -177,7 +177,7 @@ export class Cluster implements System {
     this.#companion.start(companion);
     const urls = this.#members.map(({ http }) => `http://${http}/health/ready`);
     await until("the gateway is ready", START_TIMEOUT_MS, async () => {
-      return (await Promise.all(urls.map(answers))).every(Boolean);
+      return (await Promise.all(urls.map(respondsOk))).every(Boolean);
     });
   }
 
@@ -225,7 +225,7 @@ export class Cluster implements System {
       let last: number | undefined;
       const serves = async () => {
         const ends = this.ends.slice(before).filter((end) => end.node === node.name);
-        if (ends.length >= HOPELESS_ENDS) {
+        if (ends.length >= CRASH_LOOP_EXITS) {
           const { code, reason } = ends.at(-1)!;
           throw new Error(
             `${node.name} exits on every start: ${reason || "no output"} (exit code ${code})`,
@@ -275,7 +275,7 @@ export class Cluster implements System {
     for (const end of ends) if (end.status === "rejected") throw end.reason;
   }
 
-  #endedByItself(node: ClusterNode, code: number): void {
+  #onUnexpectedExit(node: ClusterNode, code: number): void {
     this.ends.push({
       node: node.name,
       atMs: performance.now(),

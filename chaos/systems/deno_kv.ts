@@ -3,7 +3,7 @@
 
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
-import { TRAITS } from "./capabilities.ts";
+import { CAPABILITIES } from "./capabilities.ts";
 
 const NODE = localPath("./gateway.ts", import.meta.url);
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--unstable-kv"];
@@ -11,7 +11,7 @@ const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--unstable
 export function denoKv(): SystemKind {
   return {
     name: "deno-kv",
-    features: TRAITS["deno-kv"].features,
+    features: CAPABILITIES["deno-kv"].features,
     abilities: ["processes"],
     readyPath: "/health/ready",
     command: (place) =>

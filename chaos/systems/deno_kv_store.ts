@@ -17,7 +17,7 @@ type Entry = Deno.KvEntryMaybe<string | Deno.KvU64>;
  * Converts a 10-byte versionstamp to a number. Deno's counter is in the upper 8 bytes, and
  * Pontoon's is in the lower 8.
  */
-function revisionOf(versionstamp: string): number {
+function parseVersionstamp(versionstamp: string): number {
   const stamp = BigInt(`0x${versionstamp}`);
   return Number(stamp >= 1n << 64n ? stamp >> 16n : stamp);
 }
@@ -25,7 +25,7 @@ function revisionOf(versionstamp: string): number {
 function found(entry: Entry): Found | undefined {
   if (entry.versionstamp === null) return undefined;
   const text = entry.value instanceof Deno.KvU64 ? String(entry.value.value) : entry.value;
-  return { text, revision: revisionOf(entry.versionstamp) };
+  return { text, revision: parseVersionstamp(entry.versionstamp) };
 }
 
 /** Maximum number of attempts of a transaction that conflicts with others. */
@@ -37,7 +37,7 @@ const READ_MAX = 10;
 const OWN = -1;
 
 /** Replaces `OWN` with the commit revision in a read of the transaction's own write. */
-function dated(result: Result, revision: number): Result {
+function withCommitRevision(result: Result, revision: number): Result {
   if (result.op !== "get" || result.found?.revision !== OWN) return result;
   return { op: "get", found: { ...result.found, revision } };
 }
@@ -87,8 +87,12 @@ export class KvStore implements Store {
       }
       const committed = await this.#commit(atomic);
       if (committed.ok) {
-        const revision = revisionOf(committed.versionstamp);
-        return { succeeded, revision, results: results.map((one) => dated(one, revision)) };
+        const revision = parseVersionstamp(committed.versionstamp);
+        return {
+          succeeded,
+          revision,
+          results: results.map((one) => withCommitRevision(one, revision)),
+        };
       }
     }
     throw new StoreError(`the transaction conflicted in all ${TRIES_MAX} attempts`);

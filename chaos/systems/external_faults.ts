@@ -1,5 +1,5 @@
 // Implements `Machines` for unmodified programs. Wall clocks are skewed with libfaketime, if it is
-// installed, which affects neither Go programs nor monotonic time. Full disks use `SmallDisks`.
+// installed, which affects neither Go programs nor monotonic time. Full disks use `TmpfsDisks`.
 
 import { existsSync, writeFileSync } from "node:fs";
 import type {
@@ -12,8 +12,8 @@ import type {
   SystemNode,
 } from "../types.ts";
 import type { Cluster, SystemKind } from "./cluster.ts";
-import type { Place } from "./network_layout.ts";
-import { canMount, SmallDisks } from "./tmpfs_disks.ts";
+import type { NodeLocation } from "./network_layout.ts";
+import { canMount, TmpfsDisks } from "./tmpfs_disks.ts";
 
 /** Paths of libfaketime on Debian. */
 const LIBRARIES = ["x86_64", "aarch64"].map((machine) =>
@@ -54,7 +54,7 @@ export function withMachines(kind: SystemKind, suffers: readonly Ability[]): Sys
   const library = suffers.includes("clocks")
     ? LIBRARIES.find((path) => existsSync(path))
     : undefined;
-  const disks = suffers.includes("space") && canMount() ? new SmallDisks() : undefined;
+  const disks = suffers.includes("space") && canMount() ? new TmpfsDisks() : undefined;
   return {
     ...kind,
     abilities: [
@@ -98,16 +98,16 @@ export function withMachines(kind: SystemKind, suffers: readonly Ability[]): Sys
 
 class OutsideMachines implements Machines {
   readonly #cluster: Cluster;
-  readonly #clock: (place: Place) => Promise<number>;
-  readonly #disks: SmallDisks | undefined;
+  readonly #clock: (place: NodeLocation) => Promise<number>;
+  readonly #disks: TmpfsDisks | undefined;
   readonly #settings = new Map<string, MachineSettings>();
   /** Number of checks that found the disk full, by node. */
   readonly #full = new Map<string, number>();
 
   constructor(
     cluster: Cluster,
-    clock: (place: Place) => Promise<number>,
-    disks: SmallDisks | undefined,
+    clock: (place: NodeLocation) => Promise<number>,
+    disks: TmpfsDisks | undefined,
   ) {
     this.#cluster = cluster;
     this.#clock = clock;

@@ -1,15 +1,15 @@
-// Implements `SystemNode` from a node's addresses and paths (`Place`) and its process controller.
+// Implements `SystemNode` from a node's addresses and paths (`NodeLocation`) and its process controller.
 
 import type { SystemNode } from "../types.ts";
 import type { NodeControl } from "./node_process.ts";
-import type { Place } from "./network_layout.ts";
+import type { NodeLocation } from "./network_layout.ts";
 
-export class PlacedNode<Control extends NodeControl = NodeControl> implements SystemNode {
-  readonly place: Place;
+export class ManagedNode<Control extends NodeControl = NodeControl> implements SystemNode {
+  readonly place: NodeLocation;
   readonly process: Control;
   down = false;
 
-  constructor(place: Place, process: Control) {
+  constructor(place: NodeLocation, process: Control) {
     this.place = place;
     this.process = process;
   }

@@ -1,15 +1,15 @@
 // Registry and factory of the systems under test.
 
 import { resolve } from "node:path";
-import { createNetwork, namespaceOf, netnsObstacle } from "../links/netns.ts";
+import { createNetwork, namespaceName, netnsUnavailableReason } from "../links/netns.ts";
 import { NetnsLinks } from "../links/netns_links.ts";
 import { DEFAULTS, type MaelstromOptions } from "../maelstrom/options.ts";
 import { MAELSTROM_PREFIX, MaelstromSystem } from "../maelstrom/system.ts";
 import type { Ability, System } from "../types.ts";
 import { Cluster, type SystemKind } from "./cluster.ts";
 import { denoKv } from "./deno_kv.ts";
-import { foreignKind } from "./external/external_system.ts";
-import { FOREIGN } from "./external/mod.ts";
+import { externalKind } from "./external/external_system.ts";
+import { EXTERNAL_SYSTEMS } from "./external/mod.ts";
 import { COMMAND_PREFIX, program, programLinks, type ProgramOptions } from "./program/command.ts";
 import {
   allLinks,
@@ -20,23 +20,23 @@ import {
 } from "./network_layout.ts";
 import { withMachines } from "./external_faults.ts";
 import { pontoon } from "./pontoon.ts";
-import { throughDoor } from "./pontoon_frontends.ts";
-import { TRAITS } from "./capabilities.ts";
-import { wrong, WRONG_SYSTEMS } from "./buggy.ts";
+import { viaFrontend } from "./pontoon_frontends.ts";
+import { CAPABILITIES } from "./capabilities.ts";
+import { BUGGY_SYSTEMS, buggySystem } from "./buggy.ts";
 
-export { WRONG_SYSTEMS };
+export { BUGGY_SYSTEMS };
 export const SYSTEM_NAMES: readonly string[] = [
   "pontoon",
   "pontoon-redis",
   "pontoon-deno-kv",
   "deno-kv",
-  ...FOREIGN.map(({ name }) => name),
-  ...WRONG_SYSTEMS,
+  ...EXTERNAL_SYSTEMS.map(({ name }) => name),
+  ...BUGGY_SYSTEMS,
 ];
 
 /** Systems whose nodes advertise their own addresses, which bypasses the proxy. */
 export const ANNOUNCED: ReadonlySet<string> = new Set(
-  FOREIGN.filter(({ links }) => links === undefined).map(({ name }) => name),
+  EXTERNAL_SYSTEMS.filter(({ links }) => links === undefined).map(({ name }) => name),
 );
 
 /** Options for `createSystem`. */
@@ -65,7 +65,7 @@ export interface SystemOptions {
 }
 
 /** A resolved system: its factory and its node names, with the spares last. */
-interface Wanted {
+interface ResolvedSystem {
   readonly kind: (layout: Layout) => { readonly kind: SystemKind; readonly layout: Layout };
   readonly names: readonly string[];
   readonly nodes: number;
@@ -76,7 +76,7 @@ function namesOf(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `n${i + 1}`);
 }
 
-function wanted(options: SystemOptions): Wanted {
+function resolveSystem(options: SystemOptions): ResolvedSystem {
   const { name, nodes, spares = 0, faulty = false, root, flags } = options;
   const names = namesOf(nodes);
   const onMachines = (kind: SystemKind, suffers: readonly Ability[]) =>
@@ -87,7 +87,7 @@ function wanted(options: SystemOptions): Wanted {
     return name === "pontoon"
       ? { kind: plainly(nodeKind), names: namesOf(nodes + spares), nodes, shape: { framed: true } }
       : {
-        kind: (plain) => throughDoor(name, nodeKind, plain),
+        kind: (plain) => viaFrontend(name, nodeKind, plain),
         names,
         nodes,
         shape: { framed: true },
@@ -95,18 +95,18 @@ function wanted(options: SystemOptions): Wanted {
   }
   if (name === "deno-kv") {
     return {
-      kind: plainly(onMachines(denoKv(), TRAITS["deno-kv"].suffers)),
+      kind: plainly(onMachines(denoKv(), CAPABILITIES["deno-kv"].suffers)),
       names: namesOf(1),
       nodes: 1,
       shape: { peersByHttp: true },
     };
   }
-  const foreign = FOREIGN.find((one) => one.name === name);
+  const foreign = EXTERNAL_SYSTEMS.find((one) => one.name === name);
   if (foreign !== undefined) {
     const obstacle = foreign.obstacle();
     if (obstacle !== undefined) throw new Error(`Cannot use the system ${name}: ${obstacle}`);
     const kind = (plain: Layout) => {
-      const made = foreignKind(foreign, plain);
+      const made = externalKind(foreign, plain);
       return { ...made, kind: onMachines(made.kind, foreign.suffers) };
     };
     return { kind, names, nodes, shape: foreign.links ?? {} };
@@ -114,18 +114,18 @@ function wanted(options: SystemOptions): Wanted {
   if (name.startsWith(COMMAND_PREFIX)) {
     const given = { ...options.program, command: name.slice(COMMAND_PREFIX.length) };
     return {
-      kind: plainly(onMachines(program(given), TRAITS.program.suffers)),
+      kind: plainly(onMachines(program(given), CAPABILITIES.program.suffers)),
       names,
       nodes,
       shape: programLinks(given),
     };
   }
-  const kind = WRONG_SYSTEMS.find((one) => one === name);
+  const kind = BUGGY_SYSTEMS.find((one) => one === name);
   if (kind === undefined) {
     throw new Error(`Cannot find the system ${name}: ${SYSTEM_NAMES.join(", ")}`);
   }
   return {
-    kind: plainly(onMachines(wrong(kind), TRAITS.wrong.suffers)),
+    kind: plainly(onMachines(buggySystem(kind), CAPABILITIES.wrong.suffers)),
     names,
     nodes,
     shape: { peersByHttp: true },
@@ -149,7 +149,7 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     const command = options.name.slice(MAELSTROM_PREFIX.length);
     return new MaelstromSystem(command, ids, dir, seed, maelstrom, mayKill);
   }
-  const { kind, names, nodes, shape } = wanted(options);
+  const { kind, names, nodes, shape } = resolveSystem(options);
   if (net === "proxy" && ANNOUNCED.has(options.name)) {
     throw new Error(
       `Cannot proxy the links of ${options.name} because its nodes announce their own addresses: ` +
@@ -160,7 +160,7 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     const layout = loopbackLayout(names, dir, { ...shape, proxied: net === "proxy" });
     return new Cluster({ ...kind(layout), nodes, seed });
   }
-  const obstacle = netnsObstacle();
+  const obstacle = netnsUnavailableReason();
   if (obstacle !== undefined) throw new Error(`Cannot use --net netns: ${obstacle}`);
   const { addresses, hostAddress, tag } = await createNetwork(names);
   return new Cluster({
@@ -170,7 +170,7 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     links: await NetnsLinks.start({ addresses, hostAddress, tag }, allLinks(names)),
     wrap: ({ program, args, ...rest }, { name }) => ({
       program: "ip",
-      args: ["netns", "exec", namespaceOf(tag, names.indexOf(name)), program, ...args],
+      args: ["netns", "exec", namespaceName(tag, names.indexOf(name)), program, ...args],
       ...rest,
     }),
   });

@@ -6,7 +6,7 @@ import type { Link } from "../types.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 
 /** Addresses and paths of one node. */
-export interface Place {
+export interface NodeLocation {
   readonly name: string;
   /** Listen address of the HTTP API. */
   readonly http: string;
@@ -25,7 +25,7 @@ export interface Place {
 
 /** The nodes of a run and the links between them. */
 export interface Layout {
-  readonly places: readonly Place[];
+  readonly places: readonly NodeLocation[];
   /** Proxied links. Empty if there is no proxy. */
   readonly links: readonly ProxiedLink[];
   /** Returns the address that `from` must dial to reach `to`. */

@@ -6,10 +6,10 @@ import type { PartitionStatus } from "../types.ts";
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, ROOT } from "./deno_command.ts";
 import { FaultyMachines } from "./faulty_machines.ts";
-import type { Layout, Place } from "./network_layout.ts";
+import type { Layout, NodeLocation } from "./network_layout.ts";
 import { clusterView } from "./pontoon_api.ts";
 import { PontoonMembership } from "./pontoon_members.ts";
-import { TRAITS } from "./capabilities.ts";
+import { CAPABILITIES } from "./capabilities.ts";
 
 /** Options for the Pontoon nodes. */
 export interface PontoonOptions {
@@ -23,7 +23,7 @@ export interface PontoonOptions {
 
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sys=statfs"];
 
-async function status({ http }: Place): Promise<readonly PartitionStatus[]> {
+async function status({ http }: NodeLocation): Promise<readonly PartitionStatus[]> {
   const { members, partitions } = await clusterView(http);
   const nameOf = new Map(members.map(({ nodeId, name }) => [nodeId, name]));
   // Sort the meta group last, because the first entry must be a data partition.
@@ -36,7 +36,7 @@ async function status({ http }: Place): Promise<readonly PartitionStatus[]> {
 }
 
 function nodeArgs(
-  { name, dataDir, http, peer, clientHttp }: Place,
+  { name, dataDir, http, peer, clientHttp }: NodeLocation,
   layout: Layout,
   first: readonly string[],
   joining: boolean,
@@ -64,7 +64,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
   const script = root === ROOT ? nodeScript(path) : `${root}${path}`;
   return {
     name: "pontoon",
-    features: TRAITS.pontoon.features,
+    features: CAPABILITIES.pontoon.features,
     abilities: [
       ...["processes", "graceful-stop", "files", "membership", "moves"] as const,
       ...(faulty ? ["clocks", "space", "disks"] as const : []),

@@ -34,7 +34,11 @@ export async function clusterView(http: string): Promise<ClusterView> {
 /**
  * Posts an admin request and returns whether it was accepted. Rejects if the node does not respond.
  */
-export async function askForChange(http: string, path: string, body: unknown): Promise<boolean> {
+export async function postAdminRequest(
+  http: string,
+  path: string,
+  body: unknown,
+): Promise<boolean> {
   const response = await fetch(`http://${http}${path}`, {
     method: "POST",
     headers: { "content-type": "application/json" },

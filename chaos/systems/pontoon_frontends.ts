@@ -5,10 +5,10 @@ import { freePorts } from "../../scripts/support/ports.ts";
 import type { SystemKind } from "./cluster.ts";
 import { gatewayCommand, withGateways } from "./gateways.ts";
 import type { Layout } from "./network_layout.ts";
-import { TRAITS } from "./capabilities.ts";
+import { CAPABILITIES } from "./capabilities.ts";
 
 /** Puts a gateway for the named frontend in front of `nodes`, the plain Pontoon system. */
-export function throughDoor(
+export function viaFrontend(
   name: "pontoon-redis" | "pontoon-deno-kv",
   nodes: SystemKind,
   plain: Layout,
@@ -23,7 +23,7 @@ export function throughDoor(
   const kind: SystemKind = {
     ...nodes,
     name,
-    features: TRAITS[name].features,
+    features: CAPABILITIES[name].features,
     companion: gatewayCommand(name.slice("pontoon-".length), gateways),
     command: (place, _, joining) => {
       const i = plain.places.findIndex((one) => one.name === place.name);

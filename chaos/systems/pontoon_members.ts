@@ -4,8 +4,8 @@ import { unsyncedDirectory } from "../faulty/undo_journal.ts";
 import { pick } from "../random.ts";
 import type { Membership, Random, SystemNode } from "../types.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { answers, type Cluster, type ClusterNode } from "./cluster.ts";
-import { askForChange, type ClusterView, clusterView } from "./pontoon_api.ts";
+import { type Cluster, type ClusterNode, respondsOk } from "./cluster.ts";
+import { type ClusterView, clusterView, postAdminRequest } from "./pontoon_api.ts";
 
 /** Replication factor, if the cluster has enough nodes. */
 const REPLICATION = 3;
@@ -32,7 +32,7 @@ function nodeIdOf(view: ClusterView | undefined, { name }: SystemNode): string |
   return view?.members.find((member) => member.name === name)?.nodeId;
 }
 
-function told(what: string, accepted: boolean): string {
+function describeRequest(what: string, accepted: boolean): string {
   return accepted ? what : `${what}, rejected`;
 }
 
@@ -54,7 +54,7 @@ export class PontoonMembership implements Membership {
     await until(`${node.name} has joined`, timeoutMs, async () => {
       const view = await this.#anyView([node]);
       return view?.members.some(({ name }) => name === node.name) === true &&
-        await answers(`http://${node.directHttp}/health/ready`);
+        await respondsOk(`http://${node.directHttp}/health/ready`);
     });
     this.#cluster.admit(node);
   }
@@ -64,7 +64,11 @@ export class PontoonMembership implements Membership {
     await until(`the removal of ${node.name} is accepted`, timeoutMs, async () => {
       const view = await this.#anyView([node]);
       if (view !== undefined && !view.members.some(({ name }) => name === node.name)) return true;
-      return await this.#ask("/cluster/members", { action: "remove", node: node.name }, node);
+      return await this.#postToAnyNode(
+        "/cluster/members",
+        { action: "remove", node: node.name },
+        node,
+      );
     });
     await until(`${node.name} has left`, timeoutMs, async () => {
       const view = await this.#anyView([node]);
@@ -83,7 +87,7 @@ export class PontoonMembership implements Membership {
 
   async replace(given: SystemNode, timeoutMs: number): Promise<void> {
     const node = this.#cluster.own(given);
-    const says = (what: string) => answers(`http://${node.directHttp}/health/${what}`);
+    const says = (what: string) => respondsOk(`http://${node.directHttp}/health/${what}`);
     await until(`${node.name} may be stopped`, timeoutMs, () => says("stoppable"));
     await this.#empty(node);
     await this.#cluster.restart(node);
@@ -102,7 +106,7 @@ export class PontoonMembership implements Membership {
     const node = this.#cluster.own(given);
     const change = (action: string) =>
       until(`the ${action} of ${node.name} is accepted`, timeoutMs, () => {
-        return this.#ask("/cluster/members", { action, node: node.name });
+        return this.#postToAnyNode("/cluster/members", { action, node: node.name });
       });
     await change("drain");
     await until(`${node.name} is drained`, timeoutMs, async () => {
@@ -123,8 +127,8 @@ export class PontoonMembership implements Membership {
     if (partition === undefined || to.length === 0) return "no other voter is available";
     const target = pick(random, to).name;
     const body = { partition: partition.partition, to: target };
-    const accepted = await this.#ask("/cluster/transfer", body);
-    return told(`leadership of partition ${partition.partition} to ${target}`, accepted);
+    const accepted = await this.#postToAnyNode("/cluster/transfer", body);
+    return describeRequest(`leadership of partition ${partition.partition} to ${target}`, accepted);
   }
 
   async move(random: Random): Promise<string> {
@@ -138,8 +142,11 @@ export class PontoonMembership implements Membership {
     const to = this.#cluster.nodes.filter((node) => !has(node));
     if (from.length === 0 || to.length === 0) return "every node has a replica";
     const body = { from: pick(random, from).name, to: pick(random, to).name };
-    const accepted = await this.#ask(`/cluster/partitions/${partition}/move`, body);
-    return told(`replica of partition ${partition} from ${body.from} to ${body.to}`, accepted);
+    const accepted = await this.#postToAnyNode(`/cluster/partitions/${partition}/move`, body);
+    return describeRequest(
+      `replica of partition ${partition} from ${body.from} to ${body.to}`,
+      accepted,
+    );
   }
 
   /** Returns the cluster view of any running member that is not in `except`. */
@@ -155,11 +162,11 @@ export class PontoonMembership implements Membership {
     return undefined;
   }
 
-  async #ask(path: string, body: unknown, except?: ClusterNode): Promise<boolean> {
+  async #postToAnyNode(path: string, body: unknown, except?: ClusterNode): Promise<boolean> {
     for (const node of this.#cluster.nodes) {
       if (node.down || !node.running || node === except) continue;
       try {
-        if (await askForChange(node.directHttp, path, body)) return true;
+        if (await postAdminRequest(node.directHttp, path, body)) return true;
       } catch {
         // Try the next node.
       }

@@ -52,7 +52,7 @@ function removeLeftovers(): void {
   }
 }
 
-export class SmallDisks {
+export class TmpfsDisks {
   readonly #folders = new Set<string>();
 
   constructor() {

@@ -7,7 +7,7 @@
 import { appendKv } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
 import type { Random } from "../types.ts";
-import { kvRequest, placeOf, requestCall, undecided } from "./kv_calls.ts";
+import { appliedPosition, kvRequest, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
 /** Appends after which a new list is started, to keep values and model states small. */
@@ -49,7 +49,7 @@ function append(key: string, element: string): Call {
         );
         if (answer.kind !== "decided") return undecided(answer);
         // Under an idempotency key, 412 is as definite as 200: this round had no effect.
-        if (answer.status !== 412) return { type: "ok", output: null, ...placeOf(answer) };
+        if (answer.status !== 412) return { type: "ok", output: null, ...appliedPosition(answer) };
       }
       return { type: "fail", error: "conflict in every round" };
     },

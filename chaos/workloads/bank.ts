@@ -8,9 +8,9 @@ import type { Random } from "../types.ts";
 import { type GroupTxn, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";
 import type {
   Call,
-  Evidence,
-  Flaw,
   Outcome,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -129,8 +129,8 @@ class BankRun implements WorkloadRun {
     return this.#banks.map((bank) => readAll(bank, true));
   }
 
-  flaws({ calls }: Evidence): readonly Flaw[] {
-    const flaws: Flaw[] = [];
+  flaws({ calls }: RecordedRun): readonly Violation[] {
+    const flaws: Violation[] = [];
     for (const { kind, outcome, input, call } of calls) {
       if (kind !== "read" || outcome?.type !== "ok") continue;
       const { results = [] } = outcome.output as unknown as TxnOutput;

@@ -2,8 +2,8 @@
 // to its habit. Independent of the workload.
 
 import { pick } from "../random.ts";
-import type { Ask, Random, SystemNode } from "../types.ts";
-import { rest, sleep } from "../sleep.ts";
+import type { Random, SendRpc, SystemNode } from "../types.ts";
+import { sleep, sleepUnlessAborted } from "../sleep.ts";
 import type { Recorder } from "./recorder.ts";
 import { Session } from "./session.ts";
 import type { Call, Outcome, WorkloadRun } from "./types.ts";
@@ -31,7 +31,7 @@ export interface ClientOptions {
   /** Returns the most recently observed leader. */
   readonly leader: () => SystemNode | undefined;
   /** Returns the RPC function of a process. Only for Maelstrom systems. */
-  readonly askAs?: (process: number) => Ask;
+  readonly askAs?: (process: number) => SendRpc;
 }
 
 const SERVER_TIMEOUT_MS = 2000;
@@ -61,7 +61,7 @@ export class Clients {
   /** Runs all clients until `stopped` returns true and their last calls have completed. */
   async drive(): Promise<void> {
     const { concurrency, rate, stopped } = this.#options;
-    if (rate === 0) return await rest(Infinity, stopped);
+    if (rate === 0) return await sleepUnlessAborted(Infinity, stopped);
     await Promise.all(Array.from({ length: concurrency }, (_, i) => this.#client(i)));
   }
 

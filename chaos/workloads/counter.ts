@@ -8,9 +8,9 @@ import { getRequest, postRequest, requestCall } from "./kv_calls.ts";
 import type {
   Call,
   Conclusion,
-  Evidence,
-  Flaw,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -38,7 +38,7 @@ class CounterRun implements WorkloadRun {
     return this.#counters.map((counter) => reading(counter, LAST_ATTEMPTS_MAX));
   }
 
-  conclude({ calls }: Evidence): Conclusion {
+  conclude({ calls }: RecordedRun): Conclusion {
     const added = calls.filter(({ kind, outcome }) => kind === "add" && outcome?.type === "ok");
     return {
       flaws: this.#counters.flatMap((counter) => findMiscounts(calls, counter)),
@@ -102,7 +102,7 @@ interface Beginning {
  * Checks the results of {@linkcode addition} and {@linkcode reading} calls on one counter: values
  * must be within bounds, must not decrease, and must differ between increments.
  */
-export function findMiscounts(calls: readonly RecordedCall[], counter: string): Flaw[] {
+export function findMiscounts(calls: readonly RecordedCall[], counter: string): Violation[] {
   const own = calls.filter((call) =>
     inputOf(call).counter === counter && call.outcome?.type !== "fail"
   );
@@ -110,7 +110,7 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
     { at: call.call, call, isEnd: false },
     ...(call.return === undefined ? [] : [{ at: call.return, call, isEnd: true }]),
   ]).sort((a, b) => a.at - b.at);
-  const flaws: Flaw[] = [];
+  const flaws: Violation[] = [];
   const beginnings = new Map<RecordedCall, Beginning>();
   const sums = new Map<number, number>();
   let surely = 0;

@@ -2,20 +2,20 @@
 // violations.
 
 import type { Json, TransactionEvent, TransactionVerdict } from "../../checker/mod.ts";
-import type { Flaw, RecordedCall } from "./types.ts";
+import type { RecordedCall, Violation } from "./types.ts";
 
 /** Extracts the micro-operations of a call, as requested and as completed. */
-export interface StepsOf {
+export interface StepExtractor {
   asked(call: RecordedCall): Json;
   answered(call: RecordedCall, output: Json): Json;
 }
 
 /** Runs `check` on the calls and returns its anomalies. */
-export function cycleFlaws(
+export function findCycleAnomalies(
   calls: readonly RecordedCall[],
   check: (events: readonly TransactionEvent[]) => TransactionVerdict,
-  steps: StepsOf,
-): Flaw[] {
+  steps: StepExtractor,
+): Violation[] {
   const events: (TransactionEvent & { readonly index: number })[] = [];
   const places = new Map<number, RecordedCall>();
   for (const recorded of calls) {

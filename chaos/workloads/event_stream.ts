@@ -25,7 +25,7 @@ export class EventParser {
  * Yields the events of `body` until it ends or `signal` aborts, and propagates read errors. It does
  * not wait for the cancelled stream to close, which can be slow.
  */
-export async function* eventsOf(
+export async function* readEvents(
   body: ReadableStream<Uint8Array>,
   signal: AbortSignal,
 ): AsyncGenerator<StreamEvent> {

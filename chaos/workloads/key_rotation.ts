@@ -5,14 +5,14 @@ import { draw } from "../random.ts";
 import type { Random } from "../types.ts";
 
 /** An active entry of the pool. */
-export interface Place {
+export interface Slot {
   readonly number: number;
   /** Number of uses. The caller increments it. */
   uses: number;
 }
 
 export class Rotation {
-  readonly #places: Place[];
+  readonly #places: Slot[];
   readonly #usesMax: number;
   readonly #random: Random;
   #begun = 0;
@@ -23,7 +23,7 @@ export class Rotation {
     this.#places = Array.from({ length: places }, () => this.#begin());
   }
 
-  #begin(): Place {
+  #begin(): Slot {
     return { number: this.#begun++, uses: 0 };
   }
 
@@ -33,12 +33,12 @@ export class Rotation {
   }
 
   /** The active entries. */
-  get places(): readonly Place[] {
+  get places(): readonly Slot[] {
     return this.#places;
   }
 
   /** Returns a random active entry, replacing it first if it is used up. */
-  next(): Place {
+  next(): Slot {
     const at = draw(this.#random, this.#places.length);
     if (this.#places[at]!.uses >= this.#usesMax) this.#places[at] = this.#begin();
     return this.#places[at]!;

@@ -2,7 +2,7 @@
 
 import type { Json, KvInput } from "../../checker/mod.ts";
 import { ContractError } from "../api_probe.ts";
-import type { Answer, Decided, Request } from "./session.ts";
+import type { Decided, Request, RequestResult } from "./session.ts";
 import type { Call, Outcome } from "./types.ts";
 
 const DECIDED: Readonly<Record<KvInput["f"], readonly number[]>> = {
@@ -47,7 +47,7 @@ export function kvRequest(input: KvInput, ttlSeconds?: number): Request {
  *
  * @throws ContractError if a successful read has no value
  */
-function toldBy(f: KvInput["f"], { status, body }: Decided, tellsNew: boolean): Json {
+function toModelOutput(f: KvInput["f"], { status, body }: Decided, tellsNew: boolean): Json {
   const output: Record<string, Json> = tellsNew || f === "get" ? { status } : {};
   if (typeof body.revision === "number") output.revision = body.revision;
   if (f === "get" && status === 200) {
@@ -59,12 +59,12 @@ function toldBy(f: KvInput["f"], { status, body }: Decided, tellsNew: boolean): 
   return output;
 }
 
-export function undecided(answer: Answer & { kind: "refused" | "unknown" }): Outcome {
+export function undecided(answer: RequestResult & { kind: "refused" | "unknown" }): Outcome {
   return { type: answer.kind === "refused" ? "fail" : "info", error: answer.error };
 }
 
 /** Returns the applied index and partition of a response, if it has them. */
-export function placeOf(
+export function appliedPosition(
   { applied, partition }: { readonly applied?: number; readonly partition?: string },
 ): { applied?: number; partition?: string } {
   return {
@@ -102,7 +102,7 @@ export function requestCall(
     async perform(session) {
       const answer = await session.send(request, attemptsMax);
       if (answer.kind !== "decided") return undecided(answer);
-      return { type: "ok", output: tell(answer), ...placeOf(answer) };
+      return { type: "ok", output: tell(answer), ...appliedPosition(answer) };
     },
   };
 }
@@ -113,7 +113,7 @@ export function kvCall(input: KvInput, options: KvCallOptions = {}): Call {
     kind,
     input as unknown as Json,
     kvRequest(input, ttlSeconds),
-    (answer) => toldBy(input.f, answer, tellsNew),
+    (answer) => toModelOutput(input.f, answer, tellsNew),
     attemptsMax,
   );
 }

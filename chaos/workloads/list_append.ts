@@ -9,15 +9,15 @@
 import type { Json, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
 import type { Random } from "../types.ts";
-import { placeOf, undecided } from "./kv_calls.ts";
+import { appliedPosition, undecided } from "./kv_calls.ts";
 import { cyclesIn, type ListStep, listTransactions } from "./list_append_checker.ts";
 import { Rotation } from "./key_rotation.ts";
 import { isTagged, keyIn, txnOutput, txnRequest } from "./txn_calls.ts";
 import type {
   Call,
-  Evidence,
-  Flaw,
   Outcome,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -52,7 +52,7 @@ function transact(
   const keys = [...new Set(steps.map(([, key]) => key))];
   const changed = [...new Set(steps.flatMap(([f, key]) => f === "append" ? [key] : []))];
   // Applied indexes of different partitions are not comparable.
-  const places = isTagged(group) ? placeOf : () => ({});
+  const places = isTagged(group) ? appliedPosition : () => ({});
   const look = { f: "txn", then: keys.map((key) => ({ kind: "get", key } as const)) } as const;
   return {
     kind: changed.length === 0 ? "read" : "append",
@@ -128,7 +128,7 @@ class ListAppendRun implements WorkloadRun {
     return Array.from({ length: this.#groups.begun }, (_, i) => readAll(`${GROUP}${i}`, 50));
   }
 
-  flaws({ calls }: Evidence): readonly Flaw[] {
+  flaws({ calls }: RecordedRun): readonly Violation[] {
     return cyclesIn(calls);
   }
 }

@@ -6,8 +6,8 @@ import {
   type ConsistencyModel,
   type Json,
 } from "../../checker/mod.ts";
-import { cycleFlaws } from "./cycle_anomalies.ts";
-import type { Flaw, RecordedCall } from "./types.ts";
+import { findCycleAnomalies } from "./cycle_anomalies.ts";
+import type { RecordedCall, Violation } from "./types.ts";
 
 /** A micro-operation. The value of a read is null until the read completes. */
 export type ListStep = readonly [
@@ -40,8 +40,8 @@ export function listTransactions(): AnyModel {
 export function cyclesIn(
   calls: readonly RecordedCall[],
   consistency: ConsistencyModel = "strict-serializable",
-): Flaw[] {
-  return cycleFlaws(
+): Violation[] {
+  return findCycleAnomalies(
     calls,
     (events) => checkTransactions(events, { model: "list-append", consistency }),
     {

@@ -14,10 +14,10 @@ import type { Request, Session } from "./session.ts";
 import type {
   Call,
   Conclusion,
-  Evidence,
-  Flaw,
   Outcome,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -113,7 +113,7 @@ class LockRun implements WorkloadRun {
     return this.#locks.map((lock) => reading(counterOf(lock), LAST_ATTEMPTS_MAX));
   }
 
-  conclude(evidence: Evidence): Conclusion {
+  conclude(evidence: RecordedRun): Conclusion {
     const held = evidence.calls.filter(({ kind, outcome }) =>
       kind === "hold" && outcome?.type === "ok"
     );
@@ -167,7 +167,7 @@ function lockOf({ input }: RecordedCall): string {
  * Finds writes that follow a write with a newer token. Writes are ordered by applied index if all
  * have one, and otherwise by real time.
  */
-function findOldTokens(held: readonly RecordedCall[], lock: string): Flaw[] {
+function findOldTokens(held: readonly RecordedCall[], lock: string): Violation[] {
   const own = held.filter((call) => lockOf(call) === lock);
   const isTold = own.every((call) => heldBy(call).writes.every(([applied]) => applied > 0));
   const writes = own.flatMap((call) =>
@@ -179,7 +179,7 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Flaw[] {
     }))
   );
   const byEnd = writes.toSorted((a, b) => a.end - b.end);
-  const flaws: Flaw[] = [];
+  const flaws: Violation[] = [];
   let next = 0;
   let newest: (typeof writes)[number] | undefined;
   for (const one of writes.toSorted((a, b) => a.begin - b.begin)) {
@@ -202,8 +202,8 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Flaw[] {
 function findTwoHolders(
   held: readonly RecordedCall[],
   lock: string,
-  { faults }: Evidence,
-): Flaw[] {
+  { faults }: RecordedRun,
+): Violation[] {
   if (faults.some(({ kind }) => kind === "clock-drift")) return [];
   // Ignore clients whose lock may have expired before the response arrived.
   const claims = held

@@ -35,7 +35,7 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
 ];
 
 /** Returns the workloads that `offers` supports, with those most likely to find bugs first. */
-export function revealing(offers: readonly Feature[]): readonly string[] {
+export function rankWorkloads(offers: readonly Feature[]): readonly string[] {
   return [
     ...[register, txnWorkload, casRegister, bankWorkload, listAppendWorkload, setWorkload],
     ...[counterWorkload, lockWorkload, appendWorkload, ttlWorkload, watchWorkload, scanWorkload],
@@ -43,7 +43,7 @@ export function revealing(offers: readonly Feature[]): readonly string[] {
     .map(({ name }) => name);
 }
 
-export function workloadNamed(name: string): WorkloadDefinition {
+export function findWorkload(name: string): WorkloadDefinition {
   const found = [...WORKLOADS, ...MAELSTROM_WORKLOADS].find((workload) => workload.name === name);
   if (found === undefined) throw new Error(`Cannot find a workload named ${name}`);
   return found;

@@ -8,9 +8,9 @@ import { getRequest, postRequest, requestCall } from "./kv_calls.ts";
 import type {
   Call,
   Conclusion,
-  Evidence,
-  Flaw,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -48,7 +48,7 @@ function taking(queue: string): Call {
 }
 
 /** Builds a final read. Its output lists the waiting and the taken jobs. */
-function looking(queue: string): Call {
+function finalRead(queue: string): Call {
   return requestCall(
     "look",
     { f: "look", queue },
@@ -83,15 +83,15 @@ class QueueRun implements WorkloadRun {
   }
 
   after(): readonly Call[] {
-    return this.#queues.map((queue) => looking(queue));
+    return this.#queues.map((queue) => finalRead(queue));
   }
 
-  conclude({ calls }: Evidence): Conclusion {
+  conclude({ calls }: RecordedRun): Conclusion {
     const given = calls.filter(({ kind, outcome }) =>
       kind === "take" && outcome?.type === "ok" && outcome.output !== null
     );
     return {
-      flaws: this.#queues.flatMap((queue) => findMisgiven(calls, queue)),
+      flaws: this.#queues.flatMap((queue) => checkQueue(calls, queue)),
       holds: "no job was lost or delivered twice",
       figures: [{ label: "jobs", value: given.length.toLocaleString("en"), note: "delivered" }],
     };
@@ -99,10 +99,10 @@ class QueueRun implements WorkloadRun {
 }
 
 /** Checks one queue for duplicated and lost jobs, using its final read. */
-export function findMisgiven(calls: readonly RecordedCall[], queue: string): Flaw[] {
+export function checkQueue(calls: readonly RecordedCall[], queue: string): Violation[] {
   const own = calls.filter((call) => inputOf(call).queue === queue);
   const last = own.findLast(({ kind, outcome }) => kind === "look" && outcome?.type === "ok");
-  const flaws: Flaw[] = [];
+  const flaws: Violation[] = [];
   const givenBy = new Map<string, number>();
   for (const { kind, outcome, call } of own) {
     if (kind !== "take" || outcome?.type !== "ok" || typeof outcome.output !== "string") continue;

@@ -10,9 +10,9 @@ import {
   type TxnOutput,
   type TxnStep,
 } from "../../checker/mod.ts";
-import { cycleFlaws } from "./cycle_anomalies.ts";
+import { findCycleAnomalies } from "./cycle_anomalies.ts";
 import type { GroupTxn } from "./txn_calls.ts";
-import type { Flaw, RecordedCall } from "./types.ts";
+import type { RecordedCall, Violation } from "./types.ts";
 
 type RegisterStep = readonly [f: "r" | "w", key: string, value: Json];
 
@@ -49,7 +49,7 @@ class Versions {
         if (step.kind === "delete") this.deleted.add(step.key);
       }
       if (outcome?.type !== "ok") continue;
-      for (const [f, key, value, revision] of answeredBy(input, outcome.output)) {
+      for (const [f, key, value, revision] of observedSteps(input, outcome.output)) {
         if (f === "r" && value !== null) this.read.add(value);
         if (revision !== undefined) this.#values.set(`${revision} ${key}`, value);
       }
@@ -62,7 +62,7 @@ class Versions {
 }
 
 /** Yields the reads and writes that a response shows, each with its revision if that is known. */
-function* answeredBy(
+function* observedSteps(
   input: Json,
   output: Json,
 ): Generator<readonly ["r" | "w", string, Json, number | undefined]> {
@@ -100,7 +100,11 @@ function compared(compare: TxnCompare, holds: boolean, versions: Versions): Json
   return compare.revision === 0 ? null : versions.at(compare.key, compare.revision);
 }
 
-function answered(call: RecordedCall, output: Json, versions: Versions): readonly RegisterStep[] {
+function completedSteps(
+  call: RecordedCall,
+  output: Json,
+  versions: Versions,
+): readonly RegisterStep[] {
   const conditions = stepsOf(call.input).if ?? [];
   const { succeeded } = output as unknown as TxnOutput;
   const steps: RegisterStep[] = [];
@@ -110,15 +114,15 @@ function answered(call: RecordedCall, output: Json, versions: Versions): readonl
       if (value !== undefined) steps.push(["r", compare.key, value]);
     }
   }
-  for (const [f, key, value] of answeredBy(call.input, output)) steps.push([f, key, value]);
-  return told(call, steps, versions);
+  for (const [f, key, value] of observedSteps(call.input, output)) steps.push([f, key, value]);
+  return encodeDeletions(call, steps, versions);
 }
 
 /**
  * Returns the writes of a transaction without a response. It assumes the `then` branch, unless only
  * writes of the `else` branch were read.
  */
-function asked(call: RecordedCall, versions: Versions): readonly RegisterStep[] {
+function requestedSteps(call: RecordedCall, versions: Versions): readonly RegisterStep[] {
   const { then = [], else: otherwise = [] } = stepsOf(call.input);
   const wasRead = (step: TxnStep) => step.kind === "put" && versions.read.has(step.value);
   const branch = !then.some(wasRead) && otherwise.some(wasRead) ? otherwise : then;
@@ -129,14 +133,14 @@ function asked(call: RecordedCall, versions: Versions): readonly RegisterStep[] 
       ? [["w", step.key, null]]
       : []
   );
-  return told(call, writes, versions);
+  return encodeDeletions(call, writes, versions);
 }
 
 /**
  * Encodes each deletion as a write of a unique value. Keeps a read of an absent key only if the key
  * was never deleted, since it is ambiguous otherwise.
  */
-function told(
+function encodeDeletions(
   { call }: RecordedCall,
   steps: readonly RegisterStep[],
   versions: Versions,
@@ -155,17 +159,21 @@ function told(
 export function registerCycles(
   calls: readonly RecordedCall[],
   consistency: ConsistencyModel = "strict-serializable",
-): Flaw[] {
+): Violation[] {
   const versions = new Versions(calls);
-  return cycleFlaws(calls, (events: readonly TransactionEvent[]) =>
-    checkTransactions(events, {
-      model: "rw-register",
-      ...(consistency === "strict-serializable"
-        ? { versionOrders: ["linearizable-keys"] as const }
-        : { consistency }),
-      startsEmpty: true,
-    }), {
-    asked: (call) => asked(call, versions) as unknown as Json,
-    answered: (call, output) => answered(call, output, versions) as unknown as Json,
-  });
+  return findCycleAnomalies(
+    calls,
+    (events: readonly TransactionEvent[]) =>
+      checkTransactions(events, {
+        model: "rw-register",
+        ...(consistency === "strict-serializable"
+          ? { versionOrders: ["linearizable-keys"] as const }
+          : { consistency }),
+        startsEmpty: true,
+      }),
+    {
+      asked: (call) => requestedSteps(call, versions) as unknown as Json,
+      answered: (call, output) => completedSteps(call, output, versions) as unknown as Json,
+    },
+  );
 }

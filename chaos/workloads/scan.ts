@@ -5,16 +5,16 @@
 // must therefore appear exactly once (invariant: scan-consistency).
 
 import { type Json, kv, type KvInput, type Operation } from "../../checker/mod.ts";
-import { operationsOf } from "../operations.ts";
+import { toOperations } from "../operations.ts";
 import { pick } from "../random.ts";
 import type { Random } from "../types.ts";
 import { getRequest, kvCall, requestCall } from "./kv_calls.ts";
 import type {
   Call,
-  Evidence,
-  Flaw,
   Outcome,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -117,7 +117,7 @@ class ScanRun implements WorkloadRun {
 
   operations(calls: readonly RecordedCall[]): Operation[] {
     const partitions = partitionsOf(calls);
-    const plain = operationsOf(calls.filter(({ kind }) => kind !== "page"));
+    const plain = toOperations(calls.filter(({ kind }) => kind !== "page"));
     return [...plain, ...calls.flatMap((call) => this.#reads(call, partitions))];
   }
 
@@ -145,10 +145,10 @@ class ScanRun implements WorkloadRun {
     });
   }
 
-  flaws({ calls }: Evidence): readonly Flaw[] {
+  flaws({ calls }: RecordedRun): readonly Violation[] {
     return calls.flatMap((call) => {
       if (call.kind !== "page" || call.outcome?.type !== "ok") return [];
-      const message = pageFlaw(
+      const message = checkPage(
         call.input as unknown as ScanInput,
         call.outcome.output as unknown as ScanOutput,
       );
@@ -178,7 +178,7 @@ function isCovered(key: string, { reverse, behind }: ScanInput, output: ScanOutp
 }
 
 /** Checks one page's prefix, order and size. Returns a description of the violation, if any. */
-export function pageFlaw(input: ScanInput, output: ScanOutput): string | undefined {
+export function checkPage(input: ScanInput, output: ScanOutput): string | undefined {
   const { reverse, behind } = input;
   let last = behind;
   for (const { key } of output.keys) {

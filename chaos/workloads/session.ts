@@ -7,7 +7,7 @@
 
 import type { Json } from "../../checker/mod.ts";
 import { ContractError } from "../api_probe.ts";
-import type { Ask, SystemNode } from "../types.ts";
+import type { SendRpc, SystemNode } from "../types.ts";
 import { sleep } from "../sleep.ts";
 
 /** An HTTP request that can be sent to any node. */
@@ -24,7 +24,7 @@ export interface Request {
 }
 
 /** Outcome of one request, or of several attempts under one idempotency key. */
-export type Answer = Decided | {
+export type RequestResult = Decided | {
   readonly kind: "refused" | "unknown";
   readonly error: string;
 };
@@ -49,7 +49,7 @@ const PAUSE_MS_MAX = 640;
 
 export interface SessionOptions {
   /** RPC function. Only for Maelstrom systems. */
-  readonly ask?: Ask;
+  readonly ask?: SendRpc;
   /** Returns the node for an attempt, counted from 0. */
   readonly pick: (attempt: number) => SystemNode;
   /** Deadline sent to the server in `Pontoon-Timeout-Ms`. */
@@ -95,7 +95,7 @@ export class Session {
   }
 
   /** Sends a request once. */
-  async attempt(request: Request): Promise<Answer> {
+  async attempt(request: Request): Promise<RequestResult> {
     const { pick, serverTimeoutMs, clientTimeoutMs } = this.#options;
     const node = pick(this.#attempts++);
     const undecided = request.reads ? "refused" : "unknown";
@@ -146,7 +146,7 @@ export class Session {
   }
 
   /** Sends a request once, or with retries under the call's ID if `attemptsMax` exceeds 1. */
-  send(request: Request, attemptsMax = 1): Promise<Answer> {
+  send(request: Request, attemptsMax = 1): Promise<RequestResult> {
     return attemptsMax === 1 ? this.attempt(request) : this.persist(request, this.id, attemptsMax);
   }
 
@@ -156,11 +156,11 @@ export class Session {
    *
    * @returns unknown if any attempt was unknown and none was decided
    */
-  async persist(request: Request, key: string, attemptsMax: number): Promise<Answer> {
+  async persist(request: Request, key: string, attemptsMax: number): Promise<RequestResult> {
     const keyed = request.reads
       ? request
       : { ...request, headers: { ...request.headers, "Idempotency-Key": key } };
-    let worst: Answer | undefined;
+    let worst: RequestResult | undefined;
     for (let i = 0, pauseMs = PAUSE_MS;; i++, pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       const answer = await this.attempt(keyed);
       if (answer.kind === "decided") return answer;

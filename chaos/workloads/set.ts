@@ -55,7 +55,7 @@ function read(set: string, attemptsMax?: number): Call {
 }
 
 /** State of an active set. */
-interface Life {
+interface ActiveSet {
   readonly name: string;
   added: number;
   readonly removable: number[];
@@ -65,7 +65,7 @@ interface Life {
 
 class SetRun implements WorkloadRun {
   readonly model: AnyModel = setsByName();
-  readonly #lives: Life[];
+  readonly #lives: ActiveSet[];
   readonly #random: Random;
   readonly #names: string[] = [];
 
@@ -74,7 +74,7 @@ class SetRun implements WorkloadRun {
     this.#lives = Array.from({ length: keys }, () => this.#begin());
   }
 
-  #begin(): Life {
+  #begin(): ActiveSet {
     const name = `set${this.#names.length}`;
     this.#names.push(name);
     return { name, added: 0, removable: [], looksLeft: LOOKS_MAX };

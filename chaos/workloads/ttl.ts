@@ -8,21 +8,21 @@
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
 import { SEEN_WITHIN_MS } from "../leader_observer.ts";
 import { draw, pick } from "../random.ts";
-import type { Fault, Leases, Random } from "../types.ts";
+import type { Fault, Random, TtlBehaviour } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type {
   Call,
-  Evidence,
-  Flaw,
   Outcome,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
 } from "./types.ts";
 
 /** Default TTLs and lateness: the guaranteed 200 ms, plus 400 ms for a busy machine. */
-const LEASES: Leases = { ttlMs: [300, 500, 900, 1500, 2500], lateMs: 200 + 400 };
+const LEASES: TtlBehaviour = { ttlMs: [300, 500, 900, 1500, 2500], lateMs: 200 + 400 };
 /** Tolerance for early expiry, covering monotonic clock divergence and rounding. */
 const EARLY_SLACK_MS = 30;
 /** Time allowed for the system to recover after a fault. */
@@ -30,7 +30,7 @@ const SETTLE_MS = 4000;
 /** Maximum age of a vote that can still elect a leader. A longer election starts a new term. */
 const VOTE_AGE_MS = 1500;
 /** Time for which a key is still read after its deadline, to catch expiry that is seconds late. */
-const AFTERLIFE_MS = 4400;
+const READ_AFTER_DEADLINE_MS = 4400;
 
 interface Lease {
   readonly key: string;
@@ -43,7 +43,7 @@ class TtlRun implements WorkloadRun {
   readonly model = kv();
   readonly #random: Random;
   readonly #now: () => number;
-  readonly #times: Leases;
+  readonly #times: TtlBehaviour;
   /** Keys that are currently being read. */
   readonly #leases: Lease[] = [];
   readonly #leasesMax: number;
@@ -67,7 +67,11 @@ class TtlRun implements WorkloadRun {
       const value = ++this.#lastValue;
       const ttlMs = pick(this.#random, this.#times.ttlMs);
       const key = `t${value}`;
-      this.#leases.push({ key, ttlMs, untilMs: now + ttlMs + this.#times.lateMs + AFTERLIFE_MS });
+      this.#leases.push({
+        key,
+        ttlMs,
+        untilMs: now + ttlMs + this.#times.lateMs + READ_AFTER_DEADLINE_MS,
+      });
       return kvCall({ f: "put", key, value, ttl: ttlMs }, {
         kind: "lease",
         ttlSeconds: ttlMs / 1000,
@@ -90,8 +94,8 @@ class TtlRun implements WorkloadRun {
     );
   }
 
-  flaws(evidence: Evidence): readonly Flaw[] {
-    const flaws: Flaw[] = [];
+  flaws(evidence: RecordedRun): readonly Violation[] {
+    const flaws: Violation[] = [];
     const latestWriteMs = latestWrites(evidence.calls);
     for (const calls of byKey(evidence.calls).values()) {
       const lease = calls.find(({ kind }) => kind === "lease");
@@ -106,7 +110,14 @@ class TtlRun implements WorkloadRun {
           one.kind === "take" && one !== other && one.call < other.return!
         );
         if (isTaken && !saw(other, lease)) continue;
-        const flaw = judge(lease, other, ttlMs, this.#times.lateMs, latestWriteMs(other), evidence);
+        const flaw = checkExpiry(
+          lease,
+          other,
+          ttlMs,
+          this.#times.lateMs,
+          latestWriteMs(other),
+          evidence,
+        );
         if (flaw !== undefined) flaws.push({ message: flaw, calls: [lease.call, other.call] });
       }
     }
@@ -154,10 +165,10 @@ function latestWrites(calls: readonly RecordedCall[]): (before: RecordedCall) =>
  * stops mattering after the next election with correct clocks. That must hold for every partition,
  * because the key's partition is not known here.
  */
-function isClouded(
+function mayBeShortenedByClocks(
   atMs: number,
   doneMs: number,
-  { faults, elections }: Pick<Evidence, "faults" | "elections">,
+  { faults, elections }: Pick<RecordedRun, "faults" | "elections">,
 ): boolean {
   const partitions = [...new Set(elections.map(({ partition }) => partition))];
   const isOver = (fault: Fault) =>
@@ -183,7 +194,7 @@ function isClouded(
 function stepMs(
   atMs: number,
   doneMs: number,
-  { faults, elections }: Pick<Evidence, "faults" | "elections">,
+  { faults, elections }: Pick<RecordedRun, "faults" | "elections">,
 ): number {
   const stepped = elections.filter((election) =>
     election.atMs > atMs && election.atMs - SEEN_WITHIN_MS <= doneMs
@@ -200,13 +211,13 @@ function stepMs(
   return wasDelayed ? VOTE_AGE_MS : 0;
 }
 
-function judge(
+function checkExpiry(
   lease: RecordedCall,
   other: RecordedCall,
   ttlMs: number,
   lateMs: number,
   latestWriteMs: number,
-  evidence: Evidence,
+  evidence: RecordedRun,
 ): string | undefined {
   const { status } = (other.outcome as Outcome & { type: "ok" }).output as unknown as KvOutput;
   const key = (lease.input as unknown as KvInput).key;
@@ -214,7 +225,7 @@ function judge(
     // The key's age is at most the time from the put's request to this response.
     const agedMs = other.doneMs! - lease.atMs;
     const earliestMs = ttlMs - EARLY_SLACK_MS - stepMs(lease.atMs, other.doneMs!, evidence);
-    return agedMs < earliestMs && !isClouded(lease.atMs, other.doneMs!, evidence)
+    return agedMs < earliestMs && !mayBeShortenedByClocks(lease.atMs, other.doneMs!, evidence)
       ? `${key} had a TTL of ${ttlMs} ms but expired after at most ${agedMs.toFixed(0)} ms`
       : undefined;
   }

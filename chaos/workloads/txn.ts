@@ -6,14 +6,14 @@ import type { Json, KvInput, TxnCompare, TxnStep } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
-import { isTagged, keyIn, kvTxnByGroup, ofGroup, txnCall } from "./txn_calls.ts";
+import { forGroup, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";
 import { registerCycles } from "./rw_register_checker.ts";
 import { Rotation } from "./key_rotation.ts";
 import type {
   Call,
-  Evidence,
-  Flaw,
   Outcome,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -112,7 +112,7 @@ class TxnRun implements WorkloadRun {
       ? { f: "put", key, value }
       : { f: "delete", key };
     const call = kvCall(input, { kind: dice < 0.5 ? "get" : "put" });
-    return ofGroup(group, { ...call, input: { ...call.input as object, group } });
+    return forGroup(group, { ...call, input: { ...call.input as object, group } });
   }
 
   saw(call: Call, outcome: Outcome): void {
@@ -128,7 +128,7 @@ class TxnRun implements WorkloadRun {
     return readAll((input as { readonly group: string }).group, false);
   }
 
-  flaws({ calls }: Evidence): readonly Flaw[] {
+  flaws({ calls }: RecordedRun): readonly Violation[] {
     return registerCycles(calls);
   }
 

@@ -33,7 +33,7 @@ export function keyIn(group: string, name: string): string {
 /**
  * Strips revisions and applied indexes for untagged groups; they do not compare across partitions.
  */
-function toldOf(group: string, outcome: Outcome): Outcome {
+function normalizeOutcome(group: string, outcome: Outcome): Outcome {
   if (outcome.type !== "ok" || isTagged(group)) return outcome;
   const { results, ...output } = outcome.output as unknown as TxnOutput;
   const unplaced = (result: TxnStepResult) => ({ ...result, revision: undefined });
@@ -120,7 +120,7 @@ export function txnOutput(input: TxnInput, answer: Decided): TxnOutput {
 
 /** Builds a transaction call. If `persists`, it is retried under an idempotency key. */
 export function txnCall(kind: string, input: GroupTxn, persists: boolean): Call {
-  return ofGroup(
+  return forGroup(
     input.group,
     requestCall(
       kind,
@@ -132,7 +132,10 @@ export function txnCall(kind: string, input: GroupTxn, persists: boolean): Call 
   );
 }
 
-/** Wraps a call on the keys of `group`, normalizing its outcome with `toldOf`. */
-export function ofGroup(group: string, call: Call): Call {
-  return { ...call, perform: async (session) => toldOf(group, await call.perform(session)) };
+/** Wraps a call on the keys of `group`, normalizing its outcome with `normalizeOutcome`. */
+export function forGroup(group: string, call: Call): Call {
+  return {
+    ...call,
+    perform: async (session) => normalizeOutcome(group, await call.perform(session)),
+  };
 }

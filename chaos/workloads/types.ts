@@ -2,7 +2,7 @@
 // them.
 
 import type { AnyModel, AnyNondeterministicModel, Json, Operation } from "../../checker/mod.ts";
-import type { Fault, Figure, Leases, Random, SystemNode, Workload } from "../types.ts";
+import type { Fault, Random, Statistic, SystemNode, TtlBehaviour, Workload } from "../types.ts";
 import type { MaelstromOptions } from "../maelstrom/options.ts";
 import type { Election } from "../leader_observer.ts";
 import type { Session } from "./session.ts";
@@ -64,7 +64,7 @@ export interface WorkloadSettings {
   readonly hasIdempotency: boolean;
   /** True if a write's status shows whether the key is new. Default: true. */
   readonly tellsNew?: boolean;
-  readonly leases?: Leases | undefined;
+  readonly leases?: TtlBehaviour | undefined;
   /** Options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
   /** Returns the milliseconds since the start of the run. */
@@ -72,7 +72,7 @@ export interface WorkloadSettings {
 }
 
 /** The recorded data of a run, as input for a workload's own checks. */
-export interface Evidence {
+export interface RecordedRun {
   readonly calls: readonly RecordedCall[];
   /** Injected faults, with times in milliseconds since the start of the run. */
   readonly faults: readonly Fault[];
@@ -86,7 +86,7 @@ export interface Evidence {
 }
 
 /** A violation found by a workload's own checks. */
-export interface Flaw {
+export interface Violation {
   readonly message: string;
   /** `RecordedCall.call` positions of the calls involved. */
   readonly calls: readonly number[];
@@ -94,12 +94,12 @@ export interface Flaw {
 
 /** Result of a workload that has no linearizability model. */
 export interface Conclusion {
-  readonly flaws: readonly Flaw[];
+  readonly flaws: readonly Violation[];
   /** Property that was established if there is no violation. It completes the verdict sentence. */
   readonly holds: string;
   /** Reason why the check was inconclusive, if it was. */
   readonly undecided?: string;
-  readonly figures: readonly Figure[];
+  readonly figures: readonly Statistic[];
 }
 
 /** State of a workload during one run: its call generator and its checks. */
@@ -140,9 +140,9 @@ export interface WorkloadRun {
   /** Returns the operations for the checker. Default: all calls that did not fail. */
   operations?(calls: readonly RecordedCall[]): Operation[];
   /** Returns violations that the model cannot detect. */
-  flaws?(evidence: Evidence): readonly Flaw[];
+  flaws?(evidence: RecordedRun): readonly Violation[];
   /** Checks the run, for a workload without a model. */
-  conclude?(evidence: Evidence): Conclusion;
+  conclude?(evidence: RecordedRun): Conclusion;
 }
 
 export interface WorkloadDefinition extends Workload {

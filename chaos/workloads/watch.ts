@@ -14,10 +14,10 @@ import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type {
   Call,
-  Evidence,
-  Flaw,
   Outcome,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -84,10 +84,10 @@ class WatchRun implements WorkloadRun {
     return { "watch.ndjson": this.#lines.map((line) => `${line}\n`).join("") };
   }
 
-  flaws({ calls }: Evidence): readonly Flaw[] {
+  flaws({ calls }: RecordedRun): readonly Violation[] {
     const partitions = new Set(this.#watchers.flatMap(({ sessions }) => [...sessions.keys()]));
     if (partitions.size === 0) throw new Error("no watcher received any event");
-    const flaws: Flaw[] = [];
+    const flaws: Violation[] = [];
     for (const partition of partitions) {
       const writes = writesOf(calls, partition);
       this.#watchers.forEach((watcher, i) => {

@@ -4,8 +4,8 @@
 import type { Json, WatchedEvent, WatchPosition } from "../../checker/mod.ts";
 import { pick } from "../random.ts";
 import type { Random, SystemNode } from "../types.ts";
-import { rest } from "../sleep.ts";
-import { eventsOf, type StreamEvent } from "./event_stream.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
+import { readEvents, type StreamEvent } from "./event_stream.ts";
 
 /**
  * The events of one partition on one connection, up to a progress event or the connection's end.
@@ -58,7 +58,7 @@ export class Watcher {
     while (!stopped() && !this.#gone) {
       const [low, high] = CONNECTION_MS;
       await this.#connect(pick(random, nodes()), low + random() * (high - low), stopped);
-      await rest(PAUSE_MS, stopped);
+      await sleepUnlessAborted(PAUSE_MS, stopped);
     }
   }
 
@@ -75,7 +75,7 @@ export class Watcher {
       }
       const nodes = this.#options.nodes();
       await this.#connect(nodes[i % nodes.length]!, deadlineMs - performance.now(), done);
-      await rest(PAUSE_MS, done);
+      await sleepUnlessAborted(PAUSE_MS, done);
     }
   }
 
@@ -110,7 +110,7 @@ export class Watcher {
         return;
       }
       this.#connections++;
-      for await (const event of eventsOf(response.body!, abort.signal)) {
+      for await (const event of readEvents(response.body!, abort.signal)) {
         if (!this.#take(event, node)) return;
       }
     } catch {

@@ -8,10 +8,10 @@ import { registerCycles } from "./rw_register_checker.ts";
 import type {
   Call,
   Conclusion,
-  Evidence,
-  Flaw,
   Outcome,
   RecordedCall,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -22,29 +22,32 @@ const EVENTUAL = "eventual";
 const SEQUENTIAL = "strong-session-serializable";
 
 /** Cycle checkers, by workload name. */
-const JUDGES: Readonly<
-  Record<string, (calls: readonly RecordedCall[], model: ConsistencyModel) => Flaw[]>
+const CYCLE_CHECKERS: Readonly<
+  Record<string, (calls: readonly RecordedCall[], model: ConsistencyModel) => Violation[]>
 > = { register: registerCycles, txn: registerCycles, "list-append": cyclesIn };
 
-function modelOf(promise: string): ConsistencyModel | undefined {
+function parseModel(promise: string): ConsistencyModel | undefined {
   return promise === "sequential" ? SEQUENTIAL : consistencyNamed(promise);
 }
 
 /** Returns why `workload` cannot be checked against the model `promise`, or undefined if it can. */
-export function promiseObstacle(workload: string, promise: string): string | undefined {
+export function validateConsistencyModel(workload: string, promise: string): string | undefined {
   if (promise === EVENTUAL) {
     return workload === "register" ? undefined : `${EVENTUAL} requires the workload register`;
   }
-  if (modelOf(promise) === undefined) {
+  if (parseModel(promise) === undefined) {
     return "expected sequential, eventual, or a model such as snapshot-isolation or serializable";
   }
-  return workload in JUDGES
+  return workload in CYCLE_CHECKERS
     ? undefined
-    : `${promise} requires one of the workloads ${Object.keys(JUDGES).join(", ")}`;
+    : `${promise} requires one of the workloads ${Object.keys(CYCLE_CHECKERS).join(", ")}`;
 }
 
 /** Returns a variant of `workload` that is checked against the model `promise`. */
-export function underPromise(workload: WorkloadDefinition, promise: string): WorkloadDefinition {
+export function withConsistencyModel(
+  workload: WorkloadDefinition,
+  promise: string,
+): WorkloadDefinition {
   return {
     ...workload,
     start(settings) {
@@ -52,7 +55,7 @@ export function underPromise(workload: WorkloadDefinition, promise: string): Wor
       return promise === EVENTUAL
         ? new ConvergingRun(run, settings)
         : withoutModel(run, ({ calls }) => ({
-          flaws: JUDGES[workload.name]!(calls, modelOf(promise)!),
+          flaws: CYCLE_CHECKERS[workload.name]!(calls, parseModel(promise)!),
           holds: `no anomaly that ${promise} forbids`,
           figures: [],
         }));
@@ -63,7 +66,7 @@ export function underPromise(workload: WorkloadDefinition, promise: string): Wor
 /** Keeps the calls of `run`, but replaces its linearizability model with `conclude`. */
 function withoutModel(
   run: WorkloadRun,
-  conclude: (evidence: Evidence) => Conclusion,
+  conclude: (evidence: RecordedRun) => Conclusion,
 ): WorkloadRun {
   return {
     before: run.before,
@@ -127,7 +130,7 @@ class ConvergingRun implements WorkloadRun {
     return [...this.#last].filter(([, answers]) => new Set(answers.values()).size > 1);
   }
 
-  conclude({ calls, isComplete = false }: Evidence): Conclusion {
+  conclude({ calls, isComplete = false }: RecordedRun): Conclusion {
     const written = new Map<string, Set<Json>>();
     const acknowledged = new Set<string>();
     for (const { input, outcome } of calls) {
@@ -136,7 +139,7 @@ class ConvergingRun implements WorkloadRun {
       written.set(key, (written.get(key) ?? new Set()).add(value));
       if (outcome?.type === "ok") acknowledged.add(key);
     }
-    const flaws: Flaw[] = calls.flatMap(({ input, outcome, call }) => {
+    const flaws: Violation[] = calls.flatMap(({ input, outcome, call }) => {
       const { f, key } = input as unknown as KeyCall;
       const value = f === "get" && outcome?.type === "ok" ? valueIn(outcome) : null;
       return value === null || written.get(key)?.has(value) ? [] : [{

@@ -50,21 +50,21 @@ export async function readHistoryFile(
  * @throws HistoryError, Deno.errors.*
  */
 export async function* openHistory(path: string): AsyncGenerator<Uint8Array> {
-  const chunks = path === "-" ? Deno.stdin.readable : chunksOf(await fileIn(path));
+  const chunks = path === "-" ? Deno.stdin.readable : readChunks(await resolveHistoryFile(path));
   yield* withoutContainers(withLineFeeds(inUtf8(unzipped(chunks))));
 }
 
-async function fileIn(path: string): Promise<string> {
+async function resolveHistoryFile(path: string): Promise<string> {
   if (!(await Deno.stat(path)).isDirectory) return path;
   for (const name of NAMES) {
     const inside = `${path.replace(/\/+$/, "")}/${name}`;
     const found = await Deno.stat(inside).catch(() => undefined);
-    if (found !== undefined) return found.isDirectory ? await fileIn(inside) : inside;
+    if (found !== undefined) return found.isDirectory ? await resolveHistoryFile(inside) : inside;
   }
   throw new HistoryError(`the folder contains no history: expected one of ${NAMES.join(", ")}`);
 }
 
-async function* chunksOf(path: string): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+async function* readChunks(path: string): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   using file = await Deno.open(path, { read: true });
   const chunk = new Uint8Array(CHUNK_SIZE_BYTES);
   // Reading is cheap compared with parsing, and a synchronous read saves a thread hop per chunk.

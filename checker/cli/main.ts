@@ -11,7 +11,7 @@ import { readHistoryFile } from "./files.ts";
 import { type CliOptions, parseArguments, USAGE, UsageError } from "./options.ts";
 import { ProgressBar } from "./progress.ts";
 import { reportJson, reportText } from "./report.ts";
-import { judgeTransactions } from "./transactions.ts";
+import { checkTransactionsFile } from "./transactions.ts";
 
 const EXIT_LINEARIZABLE = 0;
 const EXIT_ILLEGAL = 1;
@@ -50,7 +50,7 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
   const bar = new ProgressBar(escapeControls(file));
   try {
     if (options.transactions !== undefined) {
-      return exitCode(await judgeTransactions(file, options.transactions, options));
+      return exitCode(await checkTransactionsFile(file, options.transactions, options));
     }
     const model = modelNamed(options.model);
     const history = await readHistoryFile(file, options);
@@ -110,7 +110,7 @@ function exitCode({ verdict }: Pick<Verdict | TransactionVerdict, "verdict">): n
 }
 
 /** Changes to the user's directory, because `deno task` starts commands in the repository root. */
-function enterCallersFolder(): void {
+function chdirToInitialCwd(): void {
   const { state } = Deno.permissions.querySync({ name: "env", variable: "INIT_CWD" });
   const folder = state === "granted" ? Deno.env.get("INIT_CWD") : undefined;
   // Outside the repository root, `INIT_CWD` was inherited from an unrelated task and must be
@@ -121,6 +121,6 @@ function enterCallersFolder(): void {
 }
 
 if (import.meta.main) {
-  enterCallersFolder();
+  chdirToInitialCwd();
   Deno.exit(await main(Deno.args));
 }

@@ -2,8 +2,12 @@
 
 import { escapeControls } from "../escape.ts";
 import type { ParsedHistory } from "../history/parse.ts";
-import { type AnyModel, type AnyNondeterministicModel, placed } from "../models/model.ts";
-import { rowsOf } from "../verdict/rows.ts";
+import {
+  type AnyModel,
+  type AnyNondeterministicModel,
+  preprocessHistory,
+} from "../models/model.ts";
+import { buildRows } from "../verdict/rows.ts";
 import type { Verdict } from "../verdict/types.ts";
 
 /** Maximum number of counterexample operations printed as text. */
@@ -31,8 +35,8 @@ export function reportText(
       `  ${counterexample.minimal ? "Minimal illegal" : "Illegal"} sub-history` +
         `${counterexample.verified ? ", verified" : ""}:`,
     );
-    const operations = placed(history.operations, model);
-    const rows = rowsOf(model as AnyModel, operations, counterexample, LISTED_MAX);
+    const operations = preprocessHistory(history.operations, model);
+    const rows = buildRows(model as AnyModel, operations, counterexample, LISTED_MAX);
     for (const { mark, text, why } of rows) {
       lines.push(`  ${mark} ${text}${why === "" ? "" : `: ${why}`}`);
     }

@@ -5,7 +5,7 @@ import { escapeControls } from "../escape.ts";
 import { logEvents } from "../history/logs.ts";
 import { detectFormat, type Format } from "../history/parse.ts";
 import { HistoryError } from "../history/types.ts";
-import { recordOf } from "../transactions/events.ts";
+import { buildRecord } from "../transactions/events.ts";
 import {
   type Anomaly,
   checkTransactions,
@@ -15,7 +15,7 @@ import {
 } from "../transactions/mod.ts";
 import { renderTransactionsPage } from "../transactions/page.ts";
 import { TransactionReader } from "../transactions/reader.ts";
-import type { TransactionRecord } from "../transactions/columnar_history.ts";
+import type { ColumnarHistory } from "../transactions/columnar_history.ts";
 import { describeTransaction } from "../transactions/format.ts";
 import { openHistory } from "./files.ts";
 import type { CliOptions } from "./options.ts";
@@ -62,7 +62,7 @@ export async function readTransactions(
   path: string,
   model: TransactionModel,
   format?: Format,
-): Promise<TransactionRecord> {
+): Promise<ColumnarHistory> {
   const reader = new TransactionReader(model);
   const logged: string[] = [];
   const decoder = new TextDecoder("utf-8", { fatal: true });
@@ -72,12 +72,12 @@ export async function readTransactions(
     if (isLog) logged.push(decoder.decode(chunk, { stream: true }));
     else reader.push(chunk);
   }
-  if (isLog) return recordOf(logEvents(logged.join("")), model);
+  if (isLog) return buildRecord(logEvents(logged.join("")), model);
   return reader.end();
 }
 
 /** Checks the history at `path`, prints the verdict, and writes the HTML report if requested. */
-export async function judgeTransactions(
+export async function checkTransactionsFile(
   path: string,
   options: TransactionOptions,
   { json, html, format }: Pick<CliOptions, "json" | "html" | "format">,
@@ -120,12 +120,12 @@ export function reportTransactions(file: string, verdict: TransactionVerdict): s
   for (const anomaly of verdict.anomalies) {
     const before = shown.get(anomaly.type) ?? 0;
     shown.set(anomaly.type, before + 1);
-    if (before < SHOWN_MAX) lines.push("", ...tell(anomaly).map((line) => `  ${line}`));
+    if (before < SHOWN_MAX) lines.push("", ...formatAnomaly(anomaly).map((line) => `  ${line}`));
   }
   return lines.map(escapeControls).join("\n");
 }
 
-function tell({ type, text, transactions, cycle, smallest }: Anomaly): string[] {
+function formatAnomaly({ type, text, transactions, cycle, smallest }: Anomaly): string[] {
   const lines = [`${type}: ${text}`];
   if (smallest === false) lines.push("A smaller example may exist: the search reached its limit.");
   transactions.forEach((transaction, i) =>

@@ -36,7 +36,7 @@ export function eventFrom(value: Json | undefined, line: number): HistoryEvent {
   if (type === "invoke" && f === undefined && fields.input === undefined) {
     throw new HistoryError('an invocation needs an "f" or an "input"', line);
   }
-  checkPlace(applied, partition, line);
+  validateLogPosition(applied, partition, line);
   // Reuse the parsed object. Copying millions of events would cost as much as parsing them.
   const event = fields as unknown as { type: EventType; line: number };
   event.line = line;
@@ -47,7 +47,7 @@ export function eventFrom(value: Json | undefined, line: number): HistoryEvent {
  * Validates the optional `applied` and `partition` fields, which locate an operation in the
  * system's log.
  */
-export function checkPlace(applied: unknown, partition: unknown, line: number): void {
+export function validateLogPosition(applied: unknown, partition: unknown, line: number): void {
   if (applied !== undefined && !isPosition(applied)) {
     throw new HistoryError('"applied" must be a number', line);
   }

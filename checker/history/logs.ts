@@ -28,7 +28,7 @@ export function isEventText(text: string): boolean {
 }
 
 /** Returns whether any line contains an event after a log prefix. */
-export function holdsLoggedEvent(text: string): boolean {
+export function containsLoggedEvent(text: string): boolean {
   return /^[^\n]*[\s|]:?[\w.-]+[\t ]+:(?:invoke|ok|fail|info)[\t ]+:[\w-]/m.test(text);
 }
 
@@ -63,7 +63,7 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
         process: /^\d+$/.test(process!) ? exactNumber(process!) : process!.replace(/^:/, ""),
         type: type!,
         f: f!,
-        ...(type === "info" ? {} : { value: valueOf(value, type!, number) }),
+        ...(type === "info" ? {} : { value: parseValue(value, type!, number) }),
       },
       number,
     );
@@ -74,7 +74,7 @@ export function* logEvents(text: string): Generator<HistoryEvent> {
  * Parses an event's value. Ignores the error text that follows a tab or the value of a failed
  * operation.
  */
-function valueOf(text: string | undefined, type: string, line: number): Json {
+function parseValue(text: string | undefined, type: string, line: number): Json {
   if (text === undefined) throw new HistoryError("the value is missing", line);
   const own = BEFORE_TAB.exec(text)![0];
   const reader = new EdnReader(own, line);

@@ -1,7 +1,7 @@
 // Streaming parser for NDJSON histories. Each line is either an event or, if it has a `call` field,
 // a complete operation. For speed, many lines are parsed with a single `JSON.parse` call.
 
-import { checkPlace, eventFrom } from "./events.ts";
+import { eventFrom, validateLogPosition } from "./events.ts";
 import { checkNesting, mayNestTooDeeply } from "./nesting.ts";
 import { comparePositions, isPosition, parseJson } from "./numbers.ts";
 import { OperationBuilder } from "./operations.ts";
@@ -54,7 +54,7 @@ export class NdjsonReader {
   }
 
   #lines(text: string): void {
-    const values = parseTogether(text);
+    const values = parseLinesAtOnce(text);
     if (values !== undefined) {
       for (const value of values) this.#value(value, this.#line++);
       return;
@@ -117,7 +117,7 @@ export class NdjsonReader {
       throw new HistoryError(`returns at ${end}, before its call at ${call}`, line);
     }
     if (input === undefined) throw new HistoryError('an operation needs an "input"', line);
-    checkPlace(fields.applied, fields.partition, line);
+    validateLogPosition(fields.applied, fields.partition, line);
     if (type !== undefined && type !== "ok" && type !== "fail" && type !== "info") {
       throw new HistoryError('"type" of an operation must be ok, fail or info', line);
     }
@@ -145,7 +145,7 @@ export function parseEventJson(text: string, line: number): Json {
 }
 
 /** Parses all lines in one call. Returns undefined unless every line is exactly one JSON object. */
-function parseTogether(text: string): Json[] | undefined {
+function parseLinesAtOnce(text: string): Json[] | undefined {
   let count = 0;
   for (let from = 0; from <= text.length;) {
     const found = text.indexOf("\n", from);

@@ -2,7 +2,7 @@
 // is the value of a register that has not been written. The wrong interpretation either hides a
 // lost write or reports a false violation.
 
-import { holdsTuples } from "./tuples.ts";
+import { usesTuples } from "./tuples.ts";
 import { isKnown, type Json, type NilMeaning, type Operation } from "./types.ts";
 
 const READS: ReadonlySet<unknown> = new Set(["read", "r"]);
@@ -30,7 +30,7 @@ export function applyNil(operations: readonly Operation[], meaning: NilMeaning):
     } else if (!Array.isArray(output)) {
       continue;
     } else if (reads && output.length === 2 && output[1] === null) {
-      if (!(tuples ??= holdsTuples(operations))) continue;
+      if (!(tuples ??= usesTuples(operations))) continue;
       count++;
       if (drop) operation.output = output.slice(0, 1);
     } else if (output.length > 0 && output.every(isStep)) {

@@ -20,7 +20,7 @@ interface Decimal {
   readonly exponent: number;
 }
 
-function decimalOf(literal: string): Decimal | undefined {
+function parseDecimal(literal: string): Decimal | undefined {
   const match = NUMBER.exec(literal);
   if (match === null) return undefined;
   const [, sign, whole, fraction = "", exponent = "0"] = match;
@@ -39,13 +39,15 @@ function decimalOf(literal: string): Decimal | undefined {
  * invalid.
  */
 export function exactNumber(literal: string): number | string {
-  const decimal = decimalOf(literal);
+  const decimal = parseDecimal(literal);
   if (decimal === undefined) return NaN;
   const { isNegative, digits, exponent } = decimal;
   if (digits === "") return 0;
   const number = Number(literal);
   if (digits.length <= DIGITS_SAFE && Math.abs(exponent) <= EXPONENT_SAFE) return number;
-  if (exponent >= 0 ? Number.isSafeInteger(number) : isSame(decimal, decimalOf(String(number)))) {
+  if (
+    exponent >= 0 ? Number.isSafeInteger(number) : isSame(decimal, parseDecimal(String(number)))
+  ) {
     return number;
   }
   const sign = isNegative ? "-" : "";
@@ -84,7 +86,7 @@ export function parseJson(text: string): Json {
 export function isPosition(value: unknown): value is number {
   if (typeof value === "number") return Number.isFinite(value);
   return typeof value === "string" && exactNumber(value) === value &&
-    Math.abs(decimalOf(value)!.exponent) <= ZEROS_MAX;
+    Math.abs(parseDecimal(value)!.exponent) <= ZEROS_MAX;
 }
 
 /** Compares two positions exactly. Returns a negative number, zero or a positive number. */
@@ -96,7 +98,7 @@ export function comparePositions(a: number | string, b: number | string): number
 
 /** Converts positions to integers by scaling them all by the same power of ten. */
 function scaled(positions: readonly (number | string)[]): bigint[] {
-  const decimals = positions.map((position) => decimalOf(String(position))!);
+  const decimals = positions.map((position) => parseDecimal(String(position))!);
   const scale = decimals.reduce((least, { exponent }) => Math.min(least, exponent), 0);
   return decimals.map(({ isNegative, digits, exponent }) => {
     const size = BigInt(digits + "0".repeat(digits === "" ? 0 : exponent - scale));

@@ -8,7 +8,7 @@ import { NdjsonReader } from "./ndjson.ts";
 import { applyNil } from "./nil.ts";
 import { numberPositions } from "./numbers.ts";
 import { OperationBuilder } from "./operations.ts";
-import { holdsLoggedEvent, isEventText, logEvents, porcupineKvEvents } from "./logs.ts";
+import { containsLoggedEvent, isEventText, logEvents, porcupineKvEvents } from "./logs.ts";
 import {
   type FailMeaning,
   HistoryError,
@@ -67,7 +67,7 @@ export function detectFormat(start: string): Format {
   // Check the character after the bracket too, because a log line may start with a bracketed time.
   if (/^([[(]\s*([[({#;\])]|$)|#)/.test(text)) return "edn";
   if (isEventText(text)) return "jepsen-txt";
-  if (/^[A-Z]+\s+[\w.$-]+\s+-/.test(text) || holdsLoggedEvent(text)) return "porcupine-etcd";
+  if (/^[A-Z]+\s+[\w.$-]+\s+-/.test(text) || containsLoggedEvent(text)) return "porcupine-etcd";
   throw new HistoryError(
     `unrecognized format (expected one of ${FORMATS.join(", ")}): the history starts with ${
       JSON.stringify(text.slice(0, 40))
@@ -121,7 +121,7 @@ export class HistoryReader {
     const reader = this.#ndjson ??
       (format === "json"
         ? readJson(this.#pending, fail)
-        : build(eventsOf(format, this.#pending), fail));
+        : build(parseEvents(format, this.#pending), fail));
     const operations = reader.end();
     // A history with events but no operations (only failures or nemesis events) is valid.
     if (reader.isEmpty) throw new HistoryError("the history is empty: it contains no events");
@@ -168,7 +168,7 @@ function build(events: Iterable<HistoryEvent>, fail: FailMeaning): OperationBuil
   return builder;
 }
 
-function eventsOf(format: Format, text: string): Iterable<HistoryEvent> {
+function parseEvents(format: Format, text: string): Iterable<HistoryEvent> {
   switch (format) {
     case "jepsen-txt":
     case "porcupine-etcd":

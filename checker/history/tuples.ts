@@ -15,7 +15,7 @@ const GIVING: ReadonlySet<unknown> = new Set(["write", "add", "remove", "contain
  *
  * @throws HistoryError if a response has a different key than its invocation.
  */
-export function holdsTuples(operations: readonly Operation[]): boolean {
+export function usesTuples(operations: readonly Operation[]): boolean {
   let certain = false;
   let asks = false;
   let unfit: Operation | undefined;
@@ -56,8 +56,8 @@ function isTuple(output: readonly Json[], key: Json): boolean {
 /**
  * Splits each tuple into `key` and `value`. Returns the input unchanged if it does not use tuples.
  */
-export function withoutTuples<Op extends Operation>(operations: readonly Op[]): readonly Op[] {
-  if (!holdsTuples(operations)) return operations;
+export function unwrapTuples<Op extends Operation>(operations: readonly Op[]): readonly Op[] {
+  if (!usesTuples(operations)) return operations;
   return operations.map((operation) => {
     const input = operation.input as Fields;
     const [key, value] = input.value as readonly Json[];

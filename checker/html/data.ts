@@ -5,7 +5,7 @@ import {
   type AnyModel,
   type AnyNondeterministicModel,
   deterministic,
-  placed,
+  preprocessHistory,
 } from "../models/model.ts";
 import type { PartitionVerdict, Verdict } from "../verdict/types.ts";
 
@@ -67,7 +67,7 @@ export function pageData(
   title: string,
 ): PageData {
   const model = deterministic(given);
-  const history = placed(recorded, model);
+  const history = preprocessHistory(recorded, model);
   const { counterexample } = verdict;
   const shown = counterexample === undefined
     ? (verdict.partitions.length === 1 ? 0 : -1)
@@ -75,13 +75,13 @@ export function pageData(
   const partIndex = new Map(verdict.partitions.map((part, i) => [part.key, i]));
   const partOf = history.map((operation) => partIndex.get(model.partition?.(operation) ?? 0) ?? 0);
   const ids = selectIds(history, partOf, shown, counterexample?.operations ?? []);
-  const places = placesOf(history, model, verdict, shown, counterexample?.prefix ?? []);
-  const rank = ranksOf(history, ids);
+  const places = replayOrders(history, model, verdict, shown, counterexample?.prefix ?? []);
+  const rank = computeRanks(history, ids);
   return {
     title,
     model: verdict.model,
     verdict: verdict.verdict,
-    summary: summaryOf(verdict),
+    summary: formatSummary(verdict),
     ...(verdict.reason === undefined ? {} : { reason: verdict.reason }),
     ...(counterexample === undefined ? {} : {
       explanation: counterexample.explanation,
@@ -118,7 +118,7 @@ export function pageData(
   };
 }
 
-function summaryOf(verdict: Verdict): string {
+function formatSummary(verdict: Verdict): string {
   const parts = verdict.partitions.length;
   return `${verdict.operationCount} operations, ${verdict.unknownOutcomeCount} of unknown outcome, ` +
     `${parts} partition${parts === 1 ? "" : "s"}, model ${verdict.model}, ` +
@@ -145,7 +145,7 @@ function selectIds(
   return [...new Set([...always, ...window])].sort((a, b) => a - b);
 }
 
-function ranksOf(history: readonly Operation[], ids: readonly number[]): Map<number, number> {
+function computeRanks(history: readonly Operation[], ids: readonly number[]): Map<number, number> {
   const positions = new Set<number>();
   for (const id of ids) {
     positions.add(history[id]!.call);
@@ -155,7 +155,7 @@ function ranksOf(history: readonly Operation[], ids: readonly number[]): Map<num
 }
 
 /** Returns the index and resulting state of each operation in its partition's linearization. */
-function placesOf(
+function replayOrders(
   history: readonly Operation[],
   model: AnyModel,
   verdict: Verdict,

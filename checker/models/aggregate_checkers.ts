@@ -28,7 +28,7 @@ interface Totals {
   validate?(operation: TotalOperation): string | undefined;
 }
 
-function judgedByFacts({ name, functions, flaws, validate }: Totals): Model<null, TotalOperation> {
+function aggregateModel({ name, functions, flaws, validate }: Totals): Model<null, TotalOperation> {
   return {
     name,
     init: () => null,
@@ -73,7 +73,7 @@ export function bank(total?: number): Model<null, TotalOperation> {
     operation.input.f === "read" && isKnown(operation) ? fieldsOf(operation.output) : undefined;
   const sumOf = (balances: { readonly [account: string]: Json | undefined }) =>
     Object.values(balances).reduce<number>((sum, balance) => sum + Number(balance), 0);
-  return judgedByFacts({
+  return aggregateModel({
     name: "bank",
     functions: ["transfer", "read"],
     flaws(history) {
@@ -105,7 +105,7 @@ export function bank(total?: number): Model<null, TotalOperation> {
  * amounts move the opposite bound.
  */
 export function counter(init = 0): Model<null, TotalOperation> {
-  return judgedByFacts({
+  return aggregateModel({
     name: "counter",
     functions: ["add", "read"],
     flaws(history) {
@@ -161,7 +161,7 @@ export function totalQueue(): Model<null, TotalOperation> {
     }
     return f === "drain" ? output as readonly Json[] : [output];
   };
-  return judgedByFacts({
+  return aggregateModel({
     name: "total-queue",
     functions: ["enqueue", "dequeue", "drain"],
     flaws(history) {

@@ -4,7 +4,7 @@
 import { isKnown } from "../history/types.ts";
 import { overCells } from "./independent_cells.ts";
 import type { Model } from "./model.ts";
-import { type AppendKvOperation, overReadTexts, readParts } from "./append_kv_prefixes.ts";
+import { type AppendKvOperation, prefixModel, readParts } from "./append_kv_prefixes.ts";
 import { badFunction, show } from "./values.ts";
 
 /** Creates the model. Keys are independent, so the state is the value of a single key. */
@@ -17,7 +17,7 @@ export function appendKv(init = ""): Model<string, AppendKvOperation> {
     step,
     observes: (operation) => operation.input.f === "get",
     irrelevant: (operations) => irrelevant(init, operations),
-    narrowed: (operations) => overReadTexts(init, operations),
+    narrowed: (operations) => prefixModel(init, operations),
     beginning,
     validate,
     describe,

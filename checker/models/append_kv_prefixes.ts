@@ -21,7 +21,7 @@ const UNREAD = -1;
  * A prefix, represented as the first `length` characters shared by the sorted results in [from,
  * to).
  */
-interface Beginning {
+interface Prefix {
   readonly from: number;
   readonly to: number;
   readonly length: number;
@@ -31,11 +31,11 @@ interface Beginning {
  * Implicit trie over the `get` results. Interns prefixes as integer states without copying any
  * strings.
  */
-class Beginnings {
+class PrefixTable {
   /** Distinct `get` results in sorted order, so that results with a common prefix are adjacent. */
   readonly #texts: readonly string[];
   readonly #numberOf: ReadonlyMap<string, number>;
-  readonly #all: Beginning[] = [];
+  readonly #all: Prefix[] = [];
   /** State of each known prefix, keyed by a combination of its `from` and `length`. */
   readonly #known = new Map<number, number>();
   readonly #lengthMax: number;
@@ -123,7 +123,7 @@ export function readParts(init: string, operations: readonly AppendKvOperation[]
   const read: ReadParts = { puts: new Set(), appends: new Set() };
   const putLengths = lengthsOf(puts);
   const appendLengths = lengthsOf(appends);
-  const sorted = [...answersOf(operations)].sort();
+  const sorted = [...collectGetResults(operations)].sort();
   for (let i = 0; i < sorted.length; i++) {
     const text = sorted[i]!;
     // Skip a prefix of the next result, which yields the same parts and more.
@@ -152,7 +152,7 @@ export function readParts(init: string, operations: readonly AppendKvOperation[]
   return read;
 }
 
-function answersOf(operations: readonly AppendKvOperation[]): ReadonlySet<string> {
+function collectGetResults(operations: readonly AppendKvOperation[]): ReadonlySet<string> {
   const answers = new Set<string>();
   for (const operation of operations) {
     if (isKnown(operation) && operation.input.f === "get") answers.add(operation.output as string);
@@ -167,11 +167,11 @@ function lengthsOf(texts: ReadonlySet<string>): readonly number[] {
 }
 
 /** Returns a model of one key with initial value `init`. It is valid only for these operations. */
-export function overReadTexts(
+export function prefixModel(
   init: string,
   operations: readonly AppendKvOperation[],
 ): Model<number, AppendKvOperation> {
-  const beginnings = new Beginnings(answersOf(operations));
+  const beginnings = new PrefixTable(collectGetResults(operations));
   const read = readParts(init, operations);
   const putLengths = lengthsOf(read.puts);
   return {

@@ -17,7 +17,7 @@ export type CollectionOperation = Operation<CollectionInput, Json>;
  * Returns the response if it is a boolean. Other responses, such as Jepsen's echoed value, are
  * ignored.
  */
-export function says(operation: CollectionOperation): boolean | undefined {
+export function booleanResponse(operation: CollectionOperation): boolean | undefined {
   return isKnown(operation) && typeof operation.output === "boolean" ? operation.output : undefined;
 }
 
@@ -35,7 +35,7 @@ export function mutex(
     hash: (state) => (typeof state === "number" ? state : state === null ? "free" : `"${state}`),
     step(state, operation) {
       // A response of `false`, or a failure, shows that the operation was not possible.
-      const refused = says(operation) === false || operation.failed === true;
+      const refused = booleanResponse(operation) === false || operation.failed === true;
       const possible = operation.input.f === "acquire"
         ? state === null
         : state !== null && (options.anyone === true || state === operation.process);
@@ -44,11 +44,11 @@ export function mutex(
       return operation.input.f === "acquire" ? operation.process : null;
     },
     observes: (operation) =>
-      isKnown(operation) && (says(operation) === false || operation.failed === true),
+      isKnown(operation) && (booleanResponse(operation) === false || operation.failed === true),
     validate: (operation) => badFunction(operation.input, ["acquire", "release"]),
     describe(operation) {
       const answer = isKnown(operation)
-        ? (says(operation) === false ? " -> refused" : "")
+        ? (booleanResponse(operation) === false ? " -> refused" : "")
         : " -> ?";
       return `${operation.input.f} by ${operation.process}${answer}`;
     },

@@ -1,6 +1,6 @@
 // Lifts the model of one object to many independent objects, so that a history is checked per key.
 
-import { withoutTuples } from "../history/tuples.ts";
+import { unwrapTuples } from "../history/tuples.ts";
 import type { Json, Operation, PartitionKey } from "../history/types.ts";
 import type { Model } from "./model.ts";
 import { canonical } from "./values.ts";
@@ -23,7 +23,7 @@ function keyOf(operation: Operation): Json | undefined {
 export function byKey<State, Op extends Operation>(one: Model<State, Op>): Model<State, Op> {
   return {
     ...one,
-    place: withoutTuples,
+    place: unwrapTuples,
     partition(operation): PartitionKey {
       const key = keyOf(operation);
       return key === undefined ? NO_KEY : canonical(key);

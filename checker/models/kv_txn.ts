@@ -8,7 +8,7 @@ import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { NondeterministicModel } from "./model.ts";
 import { kv, type KvInput, type KvOperation, type KvOutput, statusOf } from "./kv.ts";
 import { type Comparison, type RevisionRef, Revisions } from "./revisions.ts";
-import { placeByKeys } from "./txn_partitioning.ts";
+import { partitionByKeys } from "./txn_partitioning.ts";
 import { badFunction, canonical, equalValues, fieldsOf, show } from "./values.ts";
 
 /** A transaction condition. A missing key has revision 0, and only `!=` is true of its value. */
@@ -90,7 +90,7 @@ export function kvTxn(init: Json = null): NondeterministicModel<State, KvTxnOper
     init: () => initial,
     hash: hashState,
     partition: (operation) => operation.partition ?? 0,
-    place: (history) => placeByKeys(history, namedKeys),
+    place: (history) => partitionByKeys(history, namedKeys),
     steps: (state, operation) =>
       spontaneous(state, touchedKeys(operation)).flatMap((start) =>
         isTxn(operation) ? txnSteps(start, operation) : singleSteps(start, operation)

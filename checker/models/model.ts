@@ -282,7 +282,7 @@ export function deterministic(model: AnyModel | AnyNondeterministicModel): AnyMo
 }
 
 /** Applies the model's `place` preprocessing, if it has any. */
-export function placed(
+export function preprocessHistory(
   history: readonly Operation[],
   model: AnyModel | AnyNondeterministicModel,
 ): readonly Operation[] {

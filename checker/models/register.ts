@@ -36,12 +36,12 @@ function casPair(operation: RegisterOperation): readonly [Json, Json] {
 }
 
 /** Returns whether a read's result is unknown or was not recorded. */
-function saysNothing(operation: RegisterOperation): boolean {
+function hasNoResult(operation: RegisterOperation): boolean {
   return !isKnown(operation) || operation.output === undefined;
 }
 
 /** Returns whether a CAS failed because the value differed from the expected one. */
-function refused(operation: RegisterOperation): boolean {
+function isFailedCas(operation: RegisterOperation): boolean {
   return isKnown(operation) && (operation.failed === true || operation.output === false);
 }
 
@@ -58,15 +58,15 @@ function model(
     step(state, operation) {
       const { f, value } = operation.input;
       if (f === "read") {
-        return saysNothing(operation) || equalValues(state, operation.output) ? state : undefined;
+        return hasNoResult(operation) || equalValues(state, operation.output) ? state : undefined;
       }
       if (f === "write") return value ?? null;
       const [from, to] = casPair(operation);
       const matches = equalValues(state, from);
-      if (refused(operation)) return matches ? undefined : state;
+      if (isFailedCas(operation)) return matches ? undefined : state;
       return matches ? to : undefined;
     },
-    observes: (operation) => operation.input.f === "read" || refused(operation),
+    observes: (operation) => operation.input.f === "read" || isFailedCas(operation),
     identity,
     access(operation): RegisterAccess | undefined {
       const { f, value } = operation.input;
@@ -82,11 +82,11 @@ function model(
       const { f, value } = operation.input;
       if (f === "read") {
         const found = operation.output;
-        return saysNothing(operation) || found === undefined ? undefined : { found, left: found };
+        return hasNoResult(operation) || found === undefined ? undefined : { found, left: found };
       }
       if (f === "write") return { left: value ?? null };
       const [from, to] = casPair(operation);
-      if (refused(operation)) return undefined;
+      if (isFailedCas(operation)) return undefined;
       return isKnown(operation) ? { found: from, left: to } : { left: to };
     },
     irrelevant: (operations) => irrelevant(init, operations),
@@ -94,10 +94,10 @@ function model(
     beginning,
     tokens(operation) {
       const { f, value } = operation.input;
-      if (f === "read") return saysNothing(operation) ? [] : [valueKey(operation.output)];
+      if (f === "read") return hasNoResult(operation) ? [] : [valueKey(operation.output)];
       if (f === "write") return [valueKey(value)];
       // A failed CAS may depend on any other value.
-      return refused(operation) ? undefined : casPair(operation).map(valueKey);
+      return isFailedCas(operation) ? undefined : casPair(operation).map(valueKey);
     },
     validate(operation) {
       const { f, value } = operation.input ?? {};
@@ -116,7 +116,7 @@ function model(
       if (f === "write") return `write(${show(value)})${known ? "" : " -> ?"}`;
       const [from, to] = casPair(operation);
       return `cas(${show(from)}, ${show(to)}) -> ${
-        known ? (refused(operation) ? "refused" : "done") : "?"
+        known ? (isFailedCas(operation) ? "refused" : "done") : "?"
       }`;
     },
     describeState: show,
@@ -133,12 +133,12 @@ function identity(operation: RegisterOperation): string | number {
   const { f, value } = operation.input;
   if (f === "write") return numbered(0, value) ?? `w${valueKey(value)}`;
   if (f === "read") {
-    return saysNothing(operation)
+    return hasNoResult(operation)
       ? "r"
       : numbered(1, operation.output) ?? `r${valueKey(operation.output)}`;
   }
   const [from, to] = casPair(operation);
-  const kind = refused(operation) ? 2 : 3;
+  const kind = isFailedCas(operation) ? 2 : 3;
   const small = numbered(kind, from, to);
   if (small !== undefined) return small;
   // The length prefix keeps the concatenation unambiguous.
@@ -156,7 +156,7 @@ function numbered(kind: number, a: Json | undefined, b: Json = 0): number | unde
 function beginning(operation: RegisterOperation): RegisterOperation | undefined {
   const { f, key } = operation.input;
   if (f === "write") return operation;
-  if (refused(operation) || (f === "read" && saysNothing(operation))) return undefined;
+  if (isFailedCas(operation) || (f === "read" && hasNoResult(operation))) return undefined;
   const value = f === "read" ? operation.output ?? null : casPair(operation)[1];
   return { ...operation, input: { f: "write", ...(key === undefined ? {} : { key }), value } };
 }
@@ -181,8 +181,8 @@ function irrelevant(init: Json, operations: readonly RegisterOperation[]): reado
     const { f, value } = operation.input;
     if (f === "write") made.add(valueKey(value));
     if (!isKnown(operation)) continue;
-    if (refused(operation)) refusals = true;
-    else if (f === "read" && !saysNothing(operation)) needed.add(valueKey(operation.output));
+    if (isFailedCas(operation)) refusals = true;
+    else if (f === "read" && !hasNoResult(operation)) needed.add(valueKey(operation.output));
     else if (f === "cas") {
       const [from, to] = casPair(operation);
       needed.add(valueKey(from));
@@ -192,9 +192,9 @@ function irrelevant(init: Json, operations: readonly RegisterOperation[]): reado
   const pairs = unknown.filter((i) => operations[i]!.input.f === "cas").map((i) =>
     casPair(operations[i]!).map(valueKey) as [string | number, string | number]
   );
-  spread(made, pairs);
+  closeOver(made, pairs);
   const possible = pairs.filter(([from]) => made.has(from));
-  spread(needed, possible.map(([from, to]) => [to, from]));
+  closeOver(needed, possible.map(([from, to]) => [to, from]));
   return unknown.filter((i) => {
     const { f, value } = operations[i]!.input;
     if (f === "read") return true;
@@ -205,7 +205,7 @@ function irrelevant(init: Json, operations: readonly RegisterOperation[]): reado
 }
 
 /** Extends `values` to its transitive closure under `pairs`. */
-function spread(
+function closeOver(
   values: Set<string | number>,
   pairs: readonly (readonly [from: string | number, to: string | number])[],
 ): void {
@@ -235,7 +235,7 @@ function blur(operations: readonly RegisterOperation[]): ReadonlyMap<number, Reg
     const { f } = operation.input;
     if (f === "cas") mentioned.add(valueKey(casPair(operation)[0]));
     else if (f === "write" && !isKnown(operation)) unknown.push(position);
-    else if (f === "read" && !saysNothing(operation)) mentioned.add(valueKey(operation.output));
+    else if (f === "read" && !hasNoResult(operation)) mentioned.add(valueKey(operation.output));
   });
   const blurred = new Map<number, RegisterOperation>();
   if (mentioned.has(valueKey(UNSEEN))) return blurred;

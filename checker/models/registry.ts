@@ -24,18 +24,18 @@ type Factory = (init: Json | undefined) => AnyModel | AnyNondeterministicModel;
 const FACTORIES: Readonly<Record<string, Factory>> = {
   "register": (init) => register(init ?? null),
   "cas-register": (init) => casRegister(init ?? null),
-  "multi-register": (init) => multiRegister(mapOf("multi-register", init)),
-  "append-kv": (init) => appendKv(textOf("append-kv", init)),
-  "append-kv-whole": (init) => appendKvWhole(textOf("append-kv-whole", init)),
+  "multi-register": (init) => multiRegister(requireMap("multi-register", init)),
+  "append-kv": (init) => appendKv(requireString("append-kv", init)),
+  "append-kv-whole": (init) => appendKvWhole(requireString("append-kv-whole", init)),
   "kv": (init) => kv(init ?? null),
   "kv-txn": (init) => kvTxn(init ?? null),
-  "set": (init) => set(listOf("set", init)),
+  "set": (init) => set(requireList("set", init)),
   "mutex": () => mutex(),
   "semaphore": () => mutex({ anyone: true }),
-  "fifo-queue": (init) => fifoQueue(listOf("fifo-queue", init)),
+  "fifo-queue": (init) => fifoQueue(requireList("fifo-queue", init)),
   "total-queue": () => totalQueue(),
-  "counter": (init) => counter(numberOf("counter", init)),
-  "bank": (init) => bank(numberOf("bank", init)),
+  "counter": (init) => counter(requireNumber("counter", init)),
+  "bank": (init) => bank(requireNumber("bank", init)),
 };
 
 export const MODEL_NAMES: readonly string[] = Object.keys(FACTORIES);
@@ -86,7 +86,7 @@ export function parseLooseJson(text: string): Json {
   }
 }
 
-function mapOf(name: string, init: Json | undefined): Record<string, Json> {
+function requireMap(name: string, init: Json | undefined): Record<string, Json> {
   if (init === undefined || init === null) return {};
   const fields = fieldsOf(init);
   if (fields === undefined) {
@@ -95,7 +95,7 @@ function mapOf(name: string, init: Json | undefined): Record<string, Json> {
   return fields as Record<string, Json>;
 }
 
-function listOf(name: string, init: Json | undefined): readonly Json[] {
+function requireList(name: string, init: Json | undefined): readonly Json[] {
   if (init === undefined || init === null) return [];
   if (!Array.isArray(init)) {
     throw new TypeError(`the initial value of ${name} must be a list: got ${show(init)}`);
@@ -103,7 +103,7 @@ function listOf(name: string, init: Json | undefined): readonly Json[] {
   return init;
 }
 
-function numberOf(name: string, init: Json | undefined): number | undefined {
+function requireNumber(name: string, init: Json | undefined): number | undefined {
   if (init === undefined || init === null) return undefined;
   if (typeof init !== "number") {
     throw new TypeError(`the initial value of ${name} must be a number: got ${show(init)}`);
@@ -111,7 +111,7 @@ function numberOf(name: string, init: Json | undefined): number | undefined {
   return init;
 }
 
-function textOf(name: string, init: Json | undefined): string {
+function requireString(name: string, init: Json | undefined): string {
   if (init === undefined || init === null) return "";
   if (typeof init !== "string") {
     throw new TypeError(`the initial value of ${name} must be a string: got ${show(init)}`);

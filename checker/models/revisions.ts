@@ -60,7 +60,7 @@ export class Revisions {
       newest.highest = Math.min(newest.highest, revision - gap(newest.key, key));
     }
     this.#passed(revision, key);
-    return this.#settle();
+    return this.#propagateBounds();
   }
 
   /** Records a write at an unknown revision and returns its symbol. */
@@ -86,7 +86,7 @@ export class Revisions {
       symbol.lowest = Math.max(symbol.lowest, comparison === "=" ? revision : revision + 1);
     }
     if (comparison === "!=") symbol.not = [...symbol.not, revision];
-    return this.#settle();
+    return this.#propagateBounds();
   }
 
   /** Adds the negation of `ref comparison revision`. Returns false if it is unsatisfiable. */
@@ -99,7 +99,7 @@ export class Revisions {
    * Propagates bounds along the chain in both directions. Returns false if an interval becomes
    * empty.
    */
-  #settle(): boolean {
+  #propagateBounds(): boolean {
     const symbols = this.#symbols;
     for (let i = 0; i < symbols.length; i++) {
       const symbol = symbols[i]!;

@@ -1,7 +1,7 @@
 // Model of a set of JSON values, with one independent set per `key`.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
-import { type CollectionOperation, describe, says } from "./collections.ts";
+import { booleanResponse, type CollectionOperation, describe } from "./collections.ts";
 import { ElementSet, hashOfAll } from "./element_set.ts";
 import { byKey } from "./keyed.ts";
 import type { Aspect, Model } from "./model.ts";
@@ -41,7 +41,7 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
   const initial = ElementSet.of(init.map(canonical));
   const observes = (operation: CollectionOperation) =>
     operation.input.f === "read" || operation.input.f === "contains" ||
-    says(operation) === false;
+    booleanResponse(operation) === false;
   const sets: Model<ElementSet, CollectionOperation> = byKey({
     name: "set",
     init: () => initial,
@@ -56,7 +56,7 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
       }
       const element = canonical(value);
       const present = state.has(element);
-      const answer = says(operation);
+      const answer = booleanResponse(operation);
       if (f === "contains") return answer === undefined || answer === present ? state : undefined;
       const changes = f === "add" ? !present : present;
       if (answer !== undefined && answer !== changes) return undefined;
@@ -68,7 +68,9 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
       const { f, value } = operation.input;
       if (initial.size > 0) return undefined;
       if (f === "add") {
-        return says(operation) === false ? undefined : { kind: "add", element: canonical(value) };
+        return booleanResponse(operation) === false
+          ? undefined
+          : { kind: "add", element: canonical(value) };
       }
       if (f !== "read" || (isKnown(operation) && operation.output === undefined)) return undefined;
       const seen = isKnown(operation) ? operation.output as readonly Json[] : [];
@@ -141,7 +143,9 @@ function irrelevantAdds(operations: readonly CollectionOperation[]): readonly nu
       for (const element of (operation.output ?? []) as readonly Json[]) {
         needed.add(canonical(element));
       }
-    } else if (says(operation) !== undefined) needed.add(canonical(operation.input.value));
+    } else if (booleanResponse(operation) !== undefined) {
+      needed.add(canonical(operation.input.value));
+    }
   }
   return operations.flatMap((operation, position) =>
     !isKnown(operation) && operation.input.f === "add" &&

@@ -47,7 +47,7 @@ class Groups {
  * @param keysOf Returns the keys that an operation names explicitly, excluding ranges.
  * @throws HistoryError if a partition cannot be inferred.
  */
-export function placeByKeys<Op extends Operation>(
+export function partitionByKeys<Op extends Operation>(
   history: readonly Op[],
   keysOf: (operation: Op) => ReadonlySet<string>,
 ): readonly Op[] {

@@ -10,7 +10,7 @@ import { classify } from "./states.ts";
  * An encoded partition. Entries are numbered from 1 in recorded order, and entry 0 is the list's
  * sentinel. At equal positions, calls precede returns, which makes those operations concurrent.
  */
-export interface Problem {
+export interface EncodedHistory {
   /** The original model, or its `narrowed` form for these operations. */
   readonly model: AnyModel;
   /**
@@ -49,13 +49,13 @@ export interface ProblemOptions {
   readonly ownStates?: boolean;
 }
 
-export function layOut(
+export function encodeHistory(
   model: AnyModel,
   operations: readonly Operation[],
   ids: Int32Array,
   options: ProblemOptions = {},
-): Problem {
-  const dropped = options.keepIrrelevant ? new Set<number>() : irrelevantOf(model, operations);
+): EncodedHistory {
+  const dropped = options.keepIrrelevant ? new Set<number>() : findIrrelevant(model, operations);
   const byCall: number[] = [];
   const optional: number[] = [];
   for (let i = 0; i < operations.length; i++) {
@@ -77,9 +77,9 @@ export function layOut(
     knownCount,
     classOf,
     classes,
-    early: earlyOf(searched, sorted),
-    priority: prioritiesOf(model, sorted, knownCount),
-    ...entriesOf(sorted, knownCount),
+    early: computeEarlyFlags(searched, sorted),
+    priority: computePriorities(model, sorted, knownCount),
+    ...buildEntries(sorted, knownCount),
     droppedCount: dropped.size,
   };
 }
@@ -93,7 +93,7 @@ function idsOf(ids: Int32Array, order: readonly number[]): Int32Array {
 /**
  * Returns the operations of unknown outcome that can be dropped: observers and `Model.irrelevant`.
  */
-function irrelevantOf(model: AnyModel, operations: readonly Operation[]): Set<number> {
+function findIrrelevant(model: AnyModel, operations: readonly Operation[]): Set<number> {
   const dropped = new Set<number>();
   let unknown = false;
   for (let i = 0; i < operations.length; i++) {
@@ -125,7 +125,7 @@ function isSorted(order: readonly number[], operations: readonly Operation[]): b
   return true;
 }
 
-function earlyOf(model: AnyModel, sorted: readonly Operation[]): Uint8Array {
+function computeEarlyFlags(model: AnyModel, sorted: readonly Operation[]): Uint8Array {
   const early = new Uint8Array(sorted.length);
   if (model.early === undefined && model.observes === undefined) return early;
   for (let i = 0; i < sorted.length; i++) {
@@ -134,7 +134,7 @@ function earlyOf(model: AnyModel, sorted: readonly Operation[]): Uint8Array {
   return early;
 }
 
-function prioritiesOf(
+function computePriorities(
   model: AnyModel,
   sorted: readonly Operation[],
   knownCount: number,
@@ -145,7 +145,7 @@ function prioritiesOf(
   return priority;
 }
 
-function entriesOf(sorted: readonly Operation[], knownCount: number) {
+function buildEntries(sorted: readonly Operation[], knownCount: number) {
   const byReturn = returnOrder(sorted, knownCount);
   const count = 2 * knownCount + 1;
   const entries = new Int32Array(count);

@@ -45,7 +45,7 @@ interface Span {
 
 /** Checks one partition. The result refers to operations by their index in `operations`. */
 export function checkQueue(model: AnyModel, operations: readonly Operation[]): ZoneResult {
-  const found = elementsOf(model, operations);
+  const found = collectElements(model, operations);
   if ("kind" in found) return found;
   const { elements, empties, unanswered } = found;
   if (unanswered.length === 0) return arrange(operations, elements, empties);
@@ -53,7 +53,7 @@ export function checkQueue(model: AnyModel, operations: readonly Operation[]): Z
   // did.
   const taken = arrange(operations, elements.filter(({ dequeue }) => dequeue !== -1), empties);
   if (taken.kind === "illegal") return taken;
-  takeAway(operations, elements, empties, unanswered);
+  assignUnknownDequeues(operations, elements, empties, unanswered);
   const mended = arrange(operations, elements, empties);
   return mended.kind === "linearizable" ? mended : INAPPLICABLE;
 }
@@ -68,7 +68,7 @@ function arrange(
   const empties: Empty[] = [];
   for (const operation of emptied) {
     const { call, return: end } = operations[operation]!;
-    const at = freeMoment(occupied, call);
+    const at = firstEmptyPosition(occupied, call);
     if (at > end!) {
       return { kind: "illegal", conflict: [operation, ...occupying(elements, call, end!)] };
     }
@@ -98,7 +98,7 @@ function arrange(
  * was certainly enqueued before a dequeued element or before an empty dequeue. The element with the
  * earliest deadline gets the earliest dequeue.
  */
-function takeAway(
+function assignUnknownDequeues(
   operations: readonly Operation[],
   elements: readonly Element[],
   empties: readonly number[],
@@ -130,7 +130,7 @@ function takeAway(
   }
 }
 
-function elementsOf(
+function collectElements(
   model: AnyModel,
   operations: readonly Operation[],
 ): ZoneResult | {
@@ -196,7 +196,7 @@ function union(elements: readonly Element[]): Span[] {
 }
 
 /** Returns the earliest position at or after `call` at which the queue may be empty. */
-function freeMoment(occupied: readonly Span[], call: number): number {
+function firstEmptyPosition(occupied: readonly Span[], call: number): number {
   let low = 0;
   let high = occupied.length;
   while (low < high) {

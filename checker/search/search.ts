@@ -17,7 +17,7 @@
 // - A configuration is pruned if `Model.hopeless` holds for a pending operation.
 
 import { Configurations, type PagePool } from "./configurations.ts";
-import type { Problem } from "./encoded_history.ts";
+import type { EncodedHistory } from "./encoded_history.ts";
 import { IMPOSSIBLE, StateTable } from "./states.ts";
 
 export type SearchOutcome = "linearizable" | "illegal" | "steps-exhausted" | "memory-exhausted";
@@ -31,7 +31,7 @@ const MEMORY_CHECK_STEPS = 1024;
 const TIME_CHECK_STEPS = 100;
 
 export class Search {
-  readonly problem: Problem;
+  readonly problem: EncodedHistory;
   readonly states: StateTable;
   readonly #configurations: Configurations;
 
@@ -87,7 +87,7 @@ export class Search {
   readonly refusedIn = new Set<number>();
   #watched = -1;
 
-  constructor(problem: Problem, pool: PagePool) {
+  constructor(problem: EncodedHistory, pool: PagePool) {
     this.problem = problem;
     const { knownCount, operations } = problem;
     const optionalCount = operations.length - knownCount;

@@ -29,13 +29,13 @@ export interface Unsourced {
 }
 
 /** Checks one partition. Returns undefined if it finds no violation. */
-export function findUnsourced(
+export function findStaleRead(
   model: AnyModel,
   operations: readonly Operation[],
 ): Unsourced | undefined {
   if (model.flow === undefined) return undefined;
   const flows = operations.map((operation) => model.flow!(operation));
-  const sources = sourcesOf(model, operations, flows);
+  const sources = indexWrites(model, operations, flows);
   const finders: number[] = [];
   const showing: number[] = [];
   operations.forEach((operation, i) => {
@@ -64,7 +64,7 @@ export function findUnsourced(
 }
 
 /** Returns the possible writes of each value, sorted by call. */
-function sourcesOf(
+function indexWrites(
   model: AnyModel,
   operations: readonly Operation[],
   flows: readonly (Flow | undefined)[],

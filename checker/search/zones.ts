@@ -63,15 +63,15 @@ interface Clusters {
 /** Checks one partition. The result refers to operations by their index in `operations`. */
 export function checkZones(model: AnyModel, operations: readonly Operation[]): ZoneResult {
   if (model.access === undefined || model.initialValue === undefined) return INAPPLICABLE;
-  const clusters = clustersOf(model, operations);
+  const clusters = buildClusters(model, operations);
   if (clusters === undefined) return INAPPLICABLE;
   if ("kind" in clusters) return clusters;
   const conflict = findConflict(clusters);
   if (conflict !== undefined) return { kind: "illegal", conflict };
-  return { kind: "linearizable", order: orderOf(clusters, operations) };
+  return { kind: "linearizable", order: buildOrder(clusters, operations) };
 }
 
-function clustersOf(
+function buildClusters(
   model: AnyModel,
   operations: readonly Operation[],
 ): Clusters | ZoneResult | undefined {
@@ -200,7 +200,7 @@ function firstWhere(sorted: Int32Array, holds: (element: number) => boolean): nu
  * before the first forward zone that ends after its own zone, with ties broken by latest call.
  * Within a cluster, the write comes first and the reads follow in call order.
  */
-function orderOf(clusters: Clusters, operations: readonly Operation[]): Int32Array {
+function buildOrder(clusters: Clusters, operations: readonly Operation[]): Int32Array {
   const { count, latestCall, earliestReturn, clusterOf, write } = clusters;
   const forward = forwardZones(clusters);
   const gap = new Float64Array(count);

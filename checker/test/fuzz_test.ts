@@ -5,7 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { check, type CheckOptions } from "../check.ts";
 import type { Operation } from "../history/types.ts";
-import { deterministic, placed } from "../models/model.ts";
+import { deterministic, preprocessHistory } from "../models/model.ts";
 import { register } from "../models/register.ts";
 import { findFlaw } from "../search/verify.ts";
 import { isLinearizable } from "./brute_force.ts";
@@ -25,7 +25,7 @@ const WAYS: readonly CheckOptions[] = [
 function verifyProof(shape: Shape, given: readonly Operation[], way: CheckOptions): void {
   const verdict = check(given, shape.model, way);
   const model = deterministic(shape.model);
-  const history = placed(given, shape.model);
+  const history = preprocessHistory(given, shape.model);
   if (verdict.verdict === "linearizable") {
     for (const part of verdict.partitions) {
       const members = new Set<number>();

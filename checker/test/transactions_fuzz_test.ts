@@ -5,8 +5,8 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Json } from "../history/types.ts";
 import {
+  FULLY_CHECKED_MODELS,
   impliedAnomalies,
-  JUDGED_IN_FULL,
   ruledOut,
   strongestOf,
   timeOrderOf,
@@ -152,7 +152,7 @@ function compare(
   const others = found.filter((type) => !/^(G0|G1c|G-|G2)/.test(type));
   assertEquals([...ruledOut(found)].sort(), [...ruledOut([...others, ...expected])].sort(), name);
   const impossible = ruledOut([...others, ...expected, ...inSessions]);
-  const possible = [...JUDGED_IN_FULL].filter((model) =>
+  const possible = [...FULLY_CHECKED_MODELS].filter((model) =>
     !impossible.has(model) && (timeOrderOf(model) === "none" || timeOrderOf(model) === order ||
       order === "realtime")
   );

@@ -2,12 +2,12 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { HistoryError } from "../history/types.ts";
-import { recordOf } from "../transactions/events.ts";
+import { buildRecord } from "../transactions/events.ts";
 import type { ToldTransaction, TransactionModel } from "../transactions/mod.ts";
 import { TransactionReader } from "../transactions/reader.ts";
-import type { TransactionRecord } from "../transactions/columnar_history.ts";
+import type { ColumnarHistory } from "../transactions/columnar_history.ts";
 
-function tell(record: TransactionRecord): Omit<ToldTransaction, "line">[] {
+function tell(record: ColumnarHistory): Omit<ToldTransaction, "line">[] {
   return Array.from({ length: record.length }, (_, t) => {
     const { line: _line, ...told } = record.tell(t);
     return told;
@@ -74,7 +74,7 @@ const FILES = {
 
 for (const [name, text] of Object.entries(FILES)) {
   Deno.test(`TransactionReader reads ${name} with any chunk size`, () => {
-    const expected = tell(recordOf(EVENTS, "list-append"));
+    const expected = tell(buildRecord(EVENTS, "list-append"));
     assertEquals(expected.length, 4);
     for (const piece of [Infinity, 1, 2, 7, 64]) {
       assertEquals(tell(read(text, undefined, piece)), expected);

@@ -16,7 +16,7 @@ import {
   parseHistory,
   register,
 } from "../mod.ts";
-import { rowsOf } from "../verdict/rows.ts";
+import { buildRows } from "../verdict/rows.ts";
 import { parseArguments, UsageError } from "../cli/options.ts";
 import { randomFrom, randomHistory, SHAPES } from "./random_history.ts";
 
@@ -280,7 +280,7 @@ Deno.test("counterexample rows include the node and time when the history record
   const rows = (lines: readonly object[]) => {
     const { operations } = parseHistory(lines.map((line) => JSON.stringify(line)).join("\n"));
     const { counterexample } = check(operations, register(0));
-    return rowsOf(register(0), operations, counterexample!, 9).map(({ mark, text, why }) =>
+    return buildRows(register(0), operations, counterexample!, 9).map(({ mark, text, why }) =>
       `${mark} ${text}: ${why}`
     );
   };

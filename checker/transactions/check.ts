@@ -9,7 +9,7 @@ import {
   CONSISTENCY_MODELS,
   type ConsistencyModel,
   forbids,
-  JUDGED_IN_FULL,
+  FULLY_CHECKED_MODELS,
   ruledOut,
   strongestOf,
   type TimeOrder,
@@ -19,11 +19,11 @@ import {
   weakestOf,
 } from "./consistency.ts";
 import { findCycles, type SearchLimits, sessionTypes } from "./cycles.ts";
-import { recordOf } from "./events.ts";
+import { buildRecord } from "./events.ts";
 import { Findings } from "./findings.ts";
 import { GraphBuilder } from "./graph.ts";
 import { ListAnalysis } from "./lists.ts";
-import { FAIL, INFO, TransactionRecord } from "./columnar_history.ts";
+import { ColumnarHistory, FAIL, INFO } from "./columnar_history.ts";
 import { RegisterAnalysis } from "./registers.ts";
 import { addTime } from "./realtime_order.ts";
 import type { TransactionInput, TransactionOptions, TransactionVerdict } from "./types.ts";
@@ -46,32 +46,32 @@ const EXAMPLES_MAX_DEFAULT = 10;
  * verdict.anomalyTypes; // ["G2-item"]
  * ```
  *
- * @param history Events in recorded order, complete operations, or a `TransactionRecord`.
+ * @param history Events in recorded order, complete operations, or a `ColumnarHistory`.
  * @throws HistoryError if the history is malformed, has no transactions, or writes a value to a key
  * twice.
  */
 export function checkTransactions(
-  history: Iterable<TransactionInput> | TransactionRecord,
+  history: Iterable<TransactionInput> | ColumnarHistory,
   options: TransactionOptions,
 ): TransactionVerdict {
   const startedAt = performance.now();
   const { model, consistency = "strict-serializable" } = options;
-  const record = history instanceof TransactionRecord ? history : recordOf(history, model);
+  const record = history instanceof ColumnarHistory ? history : buildRecord(history, model);
   if (record.length === 0) throw new HistoryError("the history contains no transactions");
   const given = options.versionOrders ?? [];
   const implied = model === "rw-register"
     ? versionOrdersOf(consistency).filter((order) => !given.includes(order))
     : [];
   const judgeBy = (orders: readonly VersionOrder[]) =>
-    judge(record, options, [...given, ...orders], startedAt);
+    analyze(record, options, [...given, ...orders], startedAt);
   const all = judgeBy(implied);
   if (implied.length === 0 || all.findings.types.length === 0) {
-    return verdictOf(record, consistency, all, ruledOut(all.findings.types), startedAt);
+    return buildVerdict(record, consistency, all, ruledOut(all.findings.types), startedAt);
   }
   // An anomaly that depends on an implied version order rules out only the models that imply that
   // order. Add the orders one at a time to attribute each anomaly correctly.
   const impossible = new Set<ConsistencyModel>();
-  let telling: Judgement | undefined;
+  let telling: AnalysisResult | undefined;
   for (let count = 0; count <= implied.length; count++) {
     const orders = implied.slice(0, count);
     const judged = count === implied.length ? all : judgeBy(orders);
@@ -81,10 +81,10 @@ export function checkTransactions(
     }
     if (impossible.has(consistency)) telling ??= judged;
   }
-  return verdictOf(record, consistency, telling ?? all, impossible, startedAt);
+  return buildVerdict(record, consistency, telling ?? all, impossible, startedAt);
 }
 
-interface Judgement {
+interface AnalysisResult {
   readonly findings: Findings;
   readonly order: TimeOrder;
   /** Cycle types that exist under process order alone, without real-time order. */
@@ -92,12 +92,12 @@ interface Judgement {
   readonly isEmpty: boolean;
 }
 
-function judge(
-  record: TransactionRecord,
+function analyze(
+  record: ColumnarHistory,
   options: TransactionOptions,
   versionOrders: readonly VersionOrder[],
   startedAt: number,
-): Judgement {
+): AnalysisResult {
   const { model, consistency = "strict-serializable", startsEmpty = false } = options;
   const findings = new Findings(options.examplesMax ?? EXAMPLES_MAX_DEFAULT);
   const analysis: Analysis = model === "list-append"
@@ -112,13 +112,13 @@ function judge(
   const limits = { isOver: () => performance.now() - startedAt >= timeoutMs };
   findCycles(record, builder.build(), order, precedes, analysis, findings, limits);
   const sessions = findings.types.some((type) => type.endsWith("-realtime"))
-    ? sessionTypesOf(record, analysis, findings, limits)
+    ? findSessionCycleTypes(record, analysis, findings, limits)
     : [];
   return { findings, order, sessions, isEmpty };
 }
 
-function sessionTypesOf(
-  record: TransactionRecord,
+function findSessionCycleTypes(
+  record: ColumnarHistory,
   analysis: Analysis,
   findings: Findings,
   limits: SearchLimits,
@@ -129,10 +129,10 @@ function sessionTypesOf(
   return sessionTypes(record, builder.build(), precedes, analysis, findings.types, limits);
 }
 
-function verdictOf(
-  record: TransactionRecord,
+function buildVerdict(
+  record: ColumnarHistory,
   consistency: ConsistencyModel,
-  { findings, order, sessions, isEmpty }: Judgement,
+  { findings, order, sessions, isEmpty }: AnalysisResult,
   impossible: ReadonlySet<ConsistencyModel>,
   startedAt: number,
 ): TransactionVerdict {
@@ -149,7 +149,7 @@ function verdictOf(
   const sessionless = ruledOut(sessions);
   // A model can be reported as possible only if the time order that it requires was checked.
   const possible = CONSISTENCY_MODELS.filter((model) =>
-    JUDGED_IN_FULL.has(model) && !impossible.has(model) && !undecided.has(model) &&
+    FULLY_CHECKED_MODELS.has(model) && !impossible.has(model) && !undecided.has(model) &&
     !sessionless.has(model) &&
     isWithin(timeOrderOf(model), order)
   );

@@ -85,7 +85,7 @@ export type EventKind = "invoke" | "ok" | "fail" | "info";
  * A transactional history in columns. Invariant: transactions are ordered by completion, and those
  * without one come last. The steps of transaction `t` are in [firstStep[t], firstStep[t + 1]).
  */
-export class TransactionRecord {
+export class ColumnarHistory {
   readonly model: TransactionModel;
   readonly names: ValueNames = new ValueNames();
   /** Versions of the lists. For `list-append`, the value of a read is a node of this tree. */

@@ -173,7 +173,7 @@ export const CONSISTENCY_MODELS = Object.keys(MODELS) as readonly ConsistencyMod
  * Models for which the checker detects every violation that is visible without predicate reads. It
  * can rule out the other models, but cannot confirm them.
  */
-export const JUDGED_IN_FULL: ReadonlySet<ConsistencyModel> = new Set<ConsistencyModel>([
+export const FULLY_CHECKED_MODELS: ReadonlySet<ConsistencyModel> = new Set<ConsistencyModel>([
   "read-uncommitted",
   "read-committed",
   "consistent-view",

@@ -20,7 +20,7 @@ export interface SearchArea {
   readonly starts: readonly number[];
   /**
    * Component of each node. A cycle stays within one component. For an `apart` class there are two
-   * entries per node (see `apartComponentsOf`).
+   * entries per node (see `findNonadjacentComponents`).
    */
   readonly areaOf: Int32Array;
   /** Optional topological ranks. A node with a lower rank than the start cannot reach the start. */

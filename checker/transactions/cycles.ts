@@ -24,10 +24,10 @@ import {
 } from "./cycle_search.ts";
 import { Findings } from "./findings.ts";
 import {
-  apartComponentsOf,
   type Components,
-  componentsOf,
   DATA,
+  findComponents,
+  findNonadjacentComponents,
   type Graph,
   PROCESS,
   REALTIME,
@@ -35,7 +35,7 @@ import {
   WR,
   WW,
 } from "./graph.ts";
-import type { TransactionRecord } from "./columnar_history.ts";
+import type { ColumnarHistory } from "./columnar_history.ts";
 import type { Anomaly, Dependency } from "./types.ts";
 import { describeValue } from "./format.ts";
 
@@ -54,7 +54,7 @@ export interface SearchLimits {
 }
 
 export function findCycles(
-  record: TransactionRecord,
+  record: ColumnarHistory,
   graph: Graph,
   order: TimeOrder,
   precedes: Precedes,
@@ -63,11 +63,11 @@ export function findCycles(
   { isOver }: SearchLimits,
 ): void {
   const time = order === "none" ? 0 : order === "process" ? PROCESS : REALTIME;
-  const all = componentsOf(graph, DATA | time);
+  const all = findComponents(graph, DATA | time);
   if (all.members.length === 0) return;
   const search = new CycleSearch(graph, precedes, isOver);
-  const teller = new Teller(record, analysis, findings);
-  const data = time === 0 ? all : componentsOf(graph, DATA, all);
+  const teller = new CycleReporter(record, analysis, findings);
+  const data = time === 0 ? all : findComponents(graph, DATA, all);
   const dataLevel = new Level(graph, data, 0, "");
   /** Components that contain a cycle of data dependencies alone. */
   const withData = new Set<number>();
@@ -82,7 +82,7 @@ export function findCycles(
       searchComponent(search, timeLevel, component, () => true, teller);
     }
   });
-  searchForNews(search, timeLevel, withData, order, [], findings, teller);
+  searchForNewTypes(search, timeLevel, withData, order, [], findings, teller);
 }
 
 /**
@@ -91,32 +91,32 @@ export function findCycles(
  * strong-session models as well.
  */
 export function sessionTypes(
-  record: TransactionRecord,
+  record: ColumnarHistory,
   graph: Graph,
   precedes: Precedes,
   analysis: Analysis,
   known: readonly AnomalyType[],
   { isOver }: SearchLimits,
 ): readonly AnomalyType[] {
-  const all = componentsOf(graph, DATA | PROCESS);
+  const all = findComponents(graph, DATA | PROCESS);
   if (all.members.length === 0) return [];
   const findings = new Findings(0);
-  const teller = new Teller(record, analysis, findings);
+  const teller = new CycleReporter(record, analysis, findings);
   const level = new Level(graph, all, PROCESS, "-process");
   const search = new CycleSearch(graph, precedes, isOver);
-  searchForNews(search, level, all.members.keys(), "process", known, findings, teller);
+  searchForNewTypes(search, level, all.members.keys(), "process", known, findings, teller);
   return [...findings.types, ...findings.undecided];
 }
 
 /** Searches only for cycle types that would rule out a model that `known` and `findings` do not. */
-function searchForNews(
+function searchForNewTypes(
   search: CycleSearch,
   level: Level,
   components: Iterable<number>,
   order: "process" | "realtime",
   known: readonly AnomalyType[],
   findings: Findings,
-  teller: Teller,
+  teller: CycleReporter,
 ): void {
   let news = new Set<CycleType>();
   let typeCount = -1;
@@ -170,7 +170,7 @@ class Level {
     });
     switch (name) {
       case "G0":
-        this.#writes ??= componentsOf(this.#graph, WW | time, this.components);
+        this.#writes ??= findComponents(this.#graph, WW | time, this.components);
         return [{ first: WW, rest: WW | time, apart: false }, inside(this.#writes)];
       case "G1c":
         return [{ first: WR, rest: WW | WR | time, apart: false }, inside(this.#flowing())];
@@ -179,7 +179,7 @@ class Level {
         return [{ first: RW, rest: WW | WR | time, apart: false }, area];
       }
       case "G-nonadjacent-item": {
-        this.#apart ??= apartComponentsOf(this.#graph, DATA | time, this.components);
+        this.#apart ??= findNonadjacentComponents(this.#graph, DATA | time, this.components);
         const areaOf = this.#apart.of;
         const starts = all.filter((t) => areaOf[t * 2]! >= 0);
         return [{ first: RW, rest: DATA | time, apart: true }, { starts, areaOf }];
@@ -190,7 +190,7 @@ class Level {
   }
 
   #flowing(): Components {
-    return this.#flows ??= componentsOf(this.#graph, WW | WR | this.#time, this.components);
+    return this.#flows ??= findComponents(this.#graph, WW | WR | this.#time, this.components);
   }
 }
 
@@ -199,7 +199,7 @@ function searchComponent(
   level: Level,
   component: number,
   isWanted: (type: CycleType) => boolean,
-  teller: Teller,
+  teller: CycleReporter,
 ): void {
   const found = new Set<string>();
   for (const name of CLASSES) {
@@ -214,12 +214,12 @@ function searchComponent(
 }
 
 /** Converts cycles to reported anomalies. */
-class Teller {
-  readonly #record: TransactionRecord;
+class CycleReporter {
+  readonly #record: ColumnarHistory;
   readonly #analysis: Analysis;
   readonly #findings: Findings;
 
-  constructor(record: TransactionRecord, analysis: Analysis, findings: Findings) {
+  constructor(record: ColumnarHistory, analysis: Analysis, findings: Findings) {
     this.#record = record;
     this.#analysis = analysis;
     this.#findings = findings;
@@ -232,15 +232,15 @@ class Teller {
    */
   tell({ steps, smallest }: FoundCycle, looked: CycleType): CycleType {
     let cycle = this.#explain(steps, true);
-    if (typeOf(cycle) !== looked) {
-      const known = ruledOut([...this.#findings.types, typeOf(cycle)]);
+    if (classifyCycle(cycle) !== looked) {
+      const known = ruledOut([...this.#findings.types, classifyCycle(cycle)]);
       if ([...ruledOut([looked])].some((model) => !known.has(model))) {
         cycle = this.#explain(steps, false);
       }
     }
-    const type = typeOf(cycle);
+    const type = classifyCycle(cycle);
     this.#findings.add(type, (): Omit<Anomaly, "type"> => ({
-      text: meaningOf(type),
+      text: describeCycleType(type),
       transactions: steps.map(({ from }) => this.#record.tell(from)),
       cycle,
       smallest,
@@ -263,7 +263,12 @@ class Teller {
         return { type: "process", from, to, text };
       }
       const reason = this.#analysis.explain(step, asSeen);
-      return { ...reason, from, to, text: textOf(reason, one, two, this.#record.model) };
+      return {
+        ...reason,
+        from,
+        to,
+        text: describeDependency(reason, one, two, this.#record.model),
+      };
     });
   }
 
@@ -274,7 +279,7 @@ class Teller {
   }
 }
 
-function textOf(
+function describeDependency(
   { type, key, value, next }: Reason,
   one: string,
   two: string,
@@ -319,13 +324,13 @@ const COUNTED: Readonly<Record<string, string>> = {
   realtime: " The cycle depends on real-time order.",
 };
 
-function meaningOf(type: CycleType): string {
+function describeCycleType(type: CycleType): string {
   const [, name, order] = /^(.*?)(?:-(process|realtime))?$/.exec(type)!;
   return MEANINGS[name as DataCycle] + (order === undefined ? "" : COUNTED[order]);
 }
 
 /** Classifies a cycle by its edge types, regardless of the class that was searched for. */
-function typeOf(cycle: readonly Dependency[]): CycleType {
+function classifyCycle(cycle: readonly Dependency[]): CycleType {
   const types = cycle.map(({ type }) => type);
   const rws = types.filter((type) => type === "rw").length;
   const isApart = types.every((type, i) => type !== "rw" || types.at(i - 1) !== "rw");

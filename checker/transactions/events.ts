@@ -1,4 +1,4 @@
-// Builds a `TransactionRecord` from events or operations that are given as objects.
+// Builds a `ColumnarHistory` from events or operations that are given as objects.
 
 import { isPosition, numberPositions } from "../history/numbers.ts";
 import {
@@ -10,10 +10,10 @@ import {
 } from "../history/types.ts";
 import { Column } from "./columns.ts";
 import {
+  ColumnarHistory,
   NEVER,
   type PackedSteps,
   stepKindOf,
-  TransactionRecord,
   unknownStep,
   WRITE,
 } from "./columnar_history.ts";
@@ -35,13 +35,13 @@ type AnyEvent = HistoryEvent & { readonly index?: number };
 
 /** Builds a record incrementally from events or operations. */
 export class RecordBuilder {
-  readonly record: TransactionRecord;
+  readonly record: ColumnarHistory;
   readonly #operations: Operation[] = [];
   readonly #steps = new Column();
   #hasEvents = false;
 
   constructor(model: TransactionModel) {
-    this.record = new TransactionRecord(model);
+    this.record = new ColumnarHistory(model);
   }
 
   /**
@@ -72,14 +72,14 @@ export class RecordBuilder {
    *
    * @throws HistoryError if the history is malformed.
    */
-  finish(): TransactionRecord {
+  finish(): ColumnarHistory {
     if (this.#operations.length > 0 && this.#hasEvents) {
       throw new HistoryError(
         "a history must contain either events or complete operations, not both",
       );
     }
     numberPositions(this.#operations);
-    for (const event of eventsOf(this.#operations)) this.#pushEvent(event);
+    for (const event of toEvents(this.#operations)) this.#pushEvent(event);
     this.record.finish();
     return this.record;
   }
@@ -149,10 +149,10 @@ export class RecordBuilder {
  *
  * @throws HistoryError if the history is malformed.
  */
-export function recordOf(
+export function buildRecord(
   history: Iterable<TransactionInput>,
   model: TransactionModel,
-): TransactionRecord {
+): ColumnarHistory {
   const builder = new RecordBuilder(model);
   for (const item of history) builder.push(item);
   return builder.finish();
@@ -162,7 +162,7 @@ export function recordOf(
  * Converts operations to sorted events. At equal positions calls come first, which makes them
  * concurrent.
  */
-function eventsOf(operations: readonly Operation[]): AnyEvent[] {
+function toEvents(operations: readonly Operation[]): AnyEvent[] {
   const events: { readonly at: number; readonly rank: 0 | 1; readonly event: AnyEvent }[] = [];
   for (const operation of operations) {
     const { process, line, call } = operation;

@@ -123,7 +123,7 @@ export interface Components {
  * @param mask Edge types to follow. `VIA` edges are always followed.
  * @param within If given, restricts the search to these components.
  */
-export function componentsOf(graph: Graph, mask: number, within?: Components): Components {
+export function findComponents(graph: Graph, mask: number, within?: Components): Components {
   const { nodeCount, transactionCount, first, target, type } = graph;
   const allowed = mask | VIA;
   const order = new Int32Array(nodeCount);
@@ -205,7 +205,11 @@ export function componentsOf(graph: Graph, mask: number, within?: Components): C
  * Finds the components for paths without adjacent `RW` edges. Each node is split in two:
  * `2 * node + 1` if it was reached by an `RW` edge, and `2 * node` otherwise.
  */
-export function apartComponentsOf(graph: Graph, mask: number, within: Components): Components {
+export function findNonadjacentComponents(
+  graph: Graph,
+  mask: number,
+  within: Components,
+): Components {
   const { transactionCount, nodeCount, first, target, type } = graph;
   const builder = new GraphBuilder(transactionCount * 2, nodeCount * 2);
   for (let node = 0; node < nodeCount; node++) {
@@ -222,5 +226,5 @@ export function apartComponentsOf(graph: Graph, mask: number, within: Components
       builder.add(node * 2 + 1, kind === VIA ? to + 1 : to, kind);
     }
   }
-  return componentsOf(builder.build(), mask);
+  return findComponents(builder.build(), mask);
 }

@@ -9,17 +9,17 @@ import type { Analysis, Reason } from "./analysis.ts";
 import type { Step } from "./cycle_search.ts";
 import type { Findings } from "./findings.ts";
 import { type GraphBuilder, RW, WR, WW } from "./graph.ts";
-import { FAIL, OK, READ, type TransactionRecord, UNSEEN, WRITE } from "./columnar_history.ts";
+import { type ColumnarHistory, FAIL, OK, READ, UNSEEN, WRITE } from "./columnar_history.ts";
 import type { ToldTransaction } from "./types.ts";
 import { describeValue as show } from "./format.ts";
-import { Writers } from "./write_index.ts";
+import { WriteIndex } from "./write_index.ts";
 
 const NONE = -1;
 
 export class ListAnalysis implements Analysis {
-  readonly #record: TransactionRecord;
+  readonly #record: ColumnarHistory;
   readonly #findings: Findings;
-  readonly #writers: Writers;
+  readonly #writers: WriteIndex;
   /**
    * Append that created each version, or {@linkcode NONE} for an empty list or an unwritten
    * element.
@@ -47,11 +47,11 @@ export class ListAnalysis implements Analysis {
   /** Possibly committed appends of each key that are missing from its longest list. */
   readonly #unseen = new Map<number, number[]>();
 
-  constructor(record: TransactionRecord, findings: Findings) {
+  constructor(record: ColumnarHistory, findings: Findings) {
     this.#record = record;
     this.#findings = findings;
-    this.#writers = new Writers(record);
-    for (const [pair] of this.#writers.repeated) this.#writers.refuseRepeated(pair);
+    this.#writers = new WriteIndex(record);
+    for (const [pair] of this.#writers.repeated) this.#writers.throwRepeated(pair);
     const { versions, keyCount } = record;
     this.#append = new Int32Array(versions.length).fill(NONE);
     this.#aborted = new Int32Array(versions.length);
@@ -80,7 +80,7 @@ export class ListAnalysis implements Analysis {
       if (parent < 0) continue;
       const append = this.#writers.find(versions.key.items[node]!, versions.value.items[node]!);
       this.#append[node] = append;
-      const isAborted = append !== NONE && !this.#writers.mayCount(append);
+      const isAborted = append !== NONE && !this.#writers.mayHaveCommitted(append);
       this.#aborted[node] = this.#aborted[parent]! + (isAborted ? 1 : 0);
       this.#garbage[node] = this.#garbage[parent]! + (append === NONE ? 1 : 0);
       const key = versions.key.items[node]!;
@@ -106,14 +106,14 @@ export class ListAnalysis implements Analysis {
         const append = this.#append[node]!;
         if (append === NONE || this.#place[append] !== versions.depthOf(node)) continue;
         this.#successor[append] = next;
-        if (!this.#writers.mayCount(append)) continue;
+        if (!this.#writers.mayHaveCommitted(append)) continue;
         if (next === NONE) this.#latest[key] = append;
         next = append;
       }
       this.#earliest[key] = next;
     }
     for (let append = 0; append < this.#writers.length; append++) {
-      if (this.#place[append] !== 0 || !this.#writers.mayCount(append)) continue;
+      if (this.#place[append] !== 0 || !this.#writers.mayHaveCommitted(append)) continue;
       const key = this.#writers.keyOf(append);
       const unseen = this.#unseen.get(key);
       if (unseen === undefined) this.#unseen.set(key, [append]);
@@ -239,22 +239,22 @@ export class ListAnalysis implements Analysis {
           continue;
         }
         if (value === UNSEEN) continue;
-        if (repeats.size > 0 && repeats.has(value)) this.#tellRepeats(t, s);
+        if (repeats.size > 0 && repeats.has(value)) this.#reportDuplicates(t, s);
         if (!isOk) continue;
         if (!isInternalTold) isInternalTold = this.#checkInternal(t, from, s);
         if (readKey[key] !== t + 1) {
           readKey[key] = t + 1;
           firstRead[key] = value;
         }
-        if (this.#aborted[value] !== 0) this.#tellAborted(t, s);
-        if (this.#garbage[value] !== 0) this.#tellGarbage(t, s);
+        if (this.#aborted[value] !== 0) this.#reportAborted(t, s);
+        if (this.#garbage[value] !== 0) this.#reportGarbage(t, s);
         const append = this.#append[value]!;
         if (append === NONE || this.#writers.isFinal.items[append] === 1) continue;
         const writer = this.#writers.transaction.items[append]!;
-        if (writer !== t) this.#tellIntermediate(t, s, writer);
+        if (writer !== t) this.#reportIntermediate(t, s, writer);
       }
     }
-    for (const [version, transactions] of colliding) this.#tellLostUpdate(version, transactions);
+    for (const [version, transactions] of colliding) this.#reportLostUpdate(version, transactions);
   }
 
   /** Returns the versions that contain a duplicate element. */
@@ -356,12 +356,12 @@ export class ListAnalysis implements Analysis {
     return false;
   }
 
-  #tellAborted(t: number, s: number): void {
+  #reportAborted(t: number, s: number): void {
     const version = this.#record.stepValue.items[s]!;
     this.#findings.add("G1a", () => {
       const append = this.#lastWhere(
         version,
-        (made) => made !== NONE && !this.#writers.mayCount(made),
+        (made) => made !== NONE && !this.#writers.mayHaveCommitted(made),
       );
       const name = this.#key(this.#record.stepKey.items[s]!);
       const element = this.#value(this.#append[append]!);
@@ -377,7 +377,7 @@ export class ListAnalysis implements Analysis {
     }, this.#aborted[version]!);
   }
 
-  #tellGarbage(t: number, s: number): void {
+  #reportGarbage(t: number, s: number): void {
     const version = this.#record.stepValue.items[s]!;
     this.#findings.add("garbage-read", () => {
       const node = this.#lastWhere(version, (made) => made === NONE);
@@ -392,7 +392,7 @@ export class ListAnalysis implements Analysis {
     }, this.#garbage[version]!);
   }
 
-  #tellIntermediate(t: number, s: number, writer: number): void {
+  #reportIntermediate(t: number, s: number, writer: number): void {
     this.#findings.add("G1b", () => {
       const version = this.#record.stepValue.items[s]!;
       const name = this.#key(this.#record.stepKey.items[s]!);
@@ -407,7 +407,7 @@ export class ListAnalysis implements Analysis {
     });
   }
 
-  #tellRepeats(t: number, s: number): void {
+  #reportDuplicates(t: number, s: number): void {
     this.#findings.add("duplicate-elements", () => {
       const list = this.#record.list(this.#record.stepValue.items[s]!);
       const name = this.#key(this.#record.stepKey.items[s]!);
@@ -424,7 +424,7 @@ export class ListAnalysis implements Analysis {
     });
   }
 
-  #tellLostUpdate(version: number, transactions: readonly number[]): void {
+  #reportLostUpdate(version: number, transactions: readonly number[]): void {
     this.#findings.add("lost-update", () => {
       const name = this.#key(this.#record.versions.key.items[version]!);
       const list = this.#record.list(version);
@@ -444,7 +444,7 @@ export class ListAnalysis implements Analysis {
     const writer = this.#writers.transaction.items;
     for (let append = 0; append < this.#writers.length; append++) {
       const next = this.#successor[append]!;
-      if (next === NONE || !this.#writers.mayCount(append)) continue;
+      if (next === NONE || !this.#writers.mayHaveCommitted(append)) continue;
       if (writer[append] !== writer[next]) graph.add(writer[append]!, writer[next]!, WW);
     }
     /** Readers of the latest version, for each key that has unobserved appends. */
@@ -455,7 +455,7 @@ export class ListAnalysis implements Analysis {
         const version = stepValue.items[s]!;
         if (stepKind.items[s] === WRITE || version === UNSEEN) continue;
         const append = this.#append[version]!;
-        if (append !== NONE && this.#writers.mayCount(append) && writer[append] !== t) {
+        if (append !== NONE && this.#writers.mayHaveCommitted(append) && writer[append] !== t) {
           graph.add(writer[append]!, t, WR);
         }
         const key = stepKey.items[s]!;

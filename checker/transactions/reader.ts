@@ -11,12 +11,12 @@ import { HistoryError, type Json } from "../history/types.ts";
 import { Column } from "./columns.ts";
 import { RecordBuilder } from "./events.ts";
 import {
+  type ColumnarHistory,
   type EventKind,
   INLINE_MAX,
   NIL,
   READ,
   stepKindOf,
-  type TransactionRecord,
   WRITE,
 } from "./columnar_history.ts";
 import type { TransactionInput, TransactionModel } from "./types.ts";
@@ -65,7 +65,7 @@ for (
 ) CLASS[end] = 2;
 
 /** Fields of the alternative event and operation formats, which the fast path does not handle. */
-const TELLING: ReadonlySet<string> = new Set(["call", "return", "input", "output"]);
+const SLOW_PATH_FIELDS: ReadonlySet<string> = new Set(["call", "return", "input", "output"]);
 const EVENT_KINDS: ReadonlySet<string> = new Set(["invoke", "ok", "fail", "info"]);
 
 /**
@@ -74,7 +74,7 @@ const EVENT_KINDS: ReadonlySet<string> = new Set(["invoke", "ok", "fail", "info"
  */
 export class TransactionReader {
   readonly #builder: RecordBuilder;
-  readonly #record: TransactionRecord;
+  readonly #record: ColumnarHistory;
   readonly #steps = new Column();
   readonly #decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   #bytes: Uint8Array = new Uint8Array();
@@ -105,7 +105,7 @@ export class TransactionReader {
     this.#bytes = this.#bytes.slice(this.#read(false));
   }
 
-  end(): TransactionRecord {
+  end(): ColumnarHistory {
     this.#read(true);
     if (this.#isEmpty) throw new HistoryError("the history is empty: it contains no events");
     if (this.#close > 0) {
@@ -284,7 +284,7 @@ export class TransactionReader {
           hasSteps = true;
           break;
         default:
-          if (TELLING.has(field)) return UNUSUAL;
+          if (SLOW_PATH_FIELDS.has(field)) return UNUSUAL;
           at = this.#scalar(at);
       }
       if (at < 0) return at;
@@ -427,7 +427,7 @@ export class TransactionReader {
       if (isString ? c === QUOTE : CLASS[c] !== 0) break;
       if (c < SPACE || c > 126 || c === BACKSLASH) return UNUSUAL;
     }
-    this.#text = wordOf(bytes, from, at);
+    this.#text = decodeWord(bytes, from, at);
     return isString ? at + 1 : at;
   }
 }
@@ -452,7 +452,7 @@ const COMMON_BY_LENGTH: readonly (readonly string[])[] = Array.from(
   (_, length) => COMMON.filter((word) => word.length === length),
 );
 
-function wordOf(bytes: Uint8Array, from: number, to: number): string {
+function decodeWord(bytes: Uint8Array, from: number, to: number): string {
   const common = COMMON_BY_LENGTH[to - from];
   if (common !== undefined) {
     for (const word of common) {

@@ -5,10 +5,10 @@
 import type { TimeOrder } from "./consistency.ts";
 import type { Precedes } from "./cycle_search.ts";
 import { type GraphBuilder, PROCESS, REALTIME, VIA } from "./graph.ts";
-import { FAIL, OK, type TransactionRecord } from "./columnar_history.ts";
+import { type ColumnarHistory, FAIL, OK } from "./columnar_history.ts";
 
 /** A chain of hubs. Completions have an edge into the chain, and invocations an edge out of it. */
-class Line {
+class HubChain {
   readonly #graph: GraphBuilder;
   readonly #type: number;
   #hub = -1;
@@ -42,7 +42,7 @@ class Line {
  */
 const NOTHING = 0x7fffffff;
 
-export function timeline(record: TransactionRecord): Int32Array {
+export function timeline(record: ColumnarHistory): Int32Array {
   const events = new Int32Array(record.eventCount).fill(NOTHING);
   for (let t = 0; t < record.length; t++) {
     if (record.outcome.items[t] === FAIL) continue;
@@ -56,14 +56,14 @@ export function timeline(record: TransactionRecord): Int32Array {
  * Adds the edges for `order` and returns a function that compares two transactions in that order.
  */
 export function addTime(
-  record: TransactionRecord,
+  record: ColumnarHistory,
   graph: GraphBuilder,
   order: TimeOrder,
 ): Precedes {
   const { call, end, outcome, process } = record;
   if (order === "none") return () => false;
   if (order === "realtime") {
-    const line = new Line(graph, REALTIME);
+    const line = new HubChain(graph, REALTIME);
     for (const event of timeline(record)) {
       if (event === NOTHING) continue;
       if (event < 0) line.call(~event);
@@ -72,11 +72,11 @@ export function addTime(
     return (from, to) => end.items[from]! < call.items[to]!;
   }
   // The record lists each process's transactions in order, even if their invocations are missing.
-  const lines = new Map<number, Line>();
+  const lines = new Map<number, HubChain>();
   for (let t = 0; t < record.length; t++) {
     if (outcome.items[t] === FAIL) continue;
     let line = lines.get(process.items[t]!);
-    if (line === undefined) lines.set(process.items[t]!, line = new Line(graph, PROCESS));
+    if (line === undefined) lines.set(process.items[t]!, line = new HubChain(graph, PROCESS));
     line.call(t);
     if (outcome.items[t] === OK) line.end(t);
   }

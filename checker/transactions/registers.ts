@@ -8,19 +8,19 @@ import { Column, PairTable } from "./columns.ts";
 import type { Step } from "./cycle_search.ts";
 import type { Findings } from "./findings.ts";
 import { type GraphBuilder, RW, VIA, WR, WW } from "./graph.ts";
-import { FAIL, NIL, OK, type TransactionRecord, UNSEEN, WRITE } from "./columnar_history.ts";
+import { type ColumnarHistory, FAIL, NIL, OK, UNSEEN, WRITE } from "./columnar_history.ts";
 import type { VersionOrder } from "./consistency.ts";
-import { contradictionOf, type Touch } from "./version_contradictions.ts";
+import { findVersionCycle, type Touch } from "./version_contradictions.ts";
 import {
   eventsByKey,
+  InferredVersionOrder,
   NEVER_CALLED,
   NEVER_ENDED,
-  VersionOrderOf,
   VersionPairs,
   type VersionSource,
 } from "./version_orders.ts";
 import { describeValue as show } from "./format.ts";
-import { Writers } from "./write_index.ts";
+import { WriteIndex } from "./write_index.ts";
 
 const NONE = -1;
 
@@ -30,9 +30,9 @@ export interface RegisterOptions {
 }
 
 export class RegisterAnalysis implements Analysis {
-  readonly #record: TransactionRecord;
+  readonly #record: ColumnarHistory;
   readonly #findings: Findings;
-  readonly #writers: Writers;
+  readonly #writers: WriteIndex;
   /**
    * One entry per transaction and key, with the version that it first read (`#found`) and last
    * wrote (`#left`), or `NONE`. The entries of transaction `t` start at `#first[t]`.
@@ -43,12 +43,12 @@ export class RegisterAnalysis implements Analysis {
   readonly #left = new Column();
   /** Version IDs of the (key, value) pairs that transactions read or wrote. */
   readonly #versions = new PairTable();
-  readonly #order: VersionOrderOf;
+  readonly #order: InferredVersionOrder;
 
-  constructor(record: TransactionRecord, findings: Findings, options: RegisterOptions) {
+  constructor(record: ColumnarHistory, findings: Findings, options: RegisterOptions) {
     this.#record = record;
     this.#findings = findings;
-    this.#writers = new Writers(record);
+    this.#writers = new WriteIndex(record);
     if (this.#writers.repeated.size > 0) {
       findings.remarks.push({
         type: "repeated-value",
@@ -59,8 +59,11 @@ export class RegisterAnalysis implements Analysis {
     }
     this.#listTouches();
     this.#checkTransactions();
-    this.#order = new VersionOrderOf(this.#versionKeys(), this.#sources(options.versionOrders));
-    this.#tellVersionCycles(options.versionOrders);
+    this.#order = new InferredVersionOrder(
+      this.#versionKeys(),
+      this.#sources(options.versionOrders),
+    );
+    this.#reportVersionCycles(options.versionOrders);
     this.#checkUnwritten(options.startsEmpty);
   }
 
@@ -99,7 +102,7 @@ export class RegisterAnalysis implements Analysis {
     const value = this.#versions.second.items[version]!;
     if (value === NIL) return NONE;
     const pair = this.#writers.find(this.#versions.first.items[version]!, value);
-    if (pair === NONE || !this.#writers.mayCount(pair)) return NONE;
+    if (pair === NONE || !this.#writers.mayHaveCommitted(pair)) return NONE;
     if (this.#writers.isFinal.items[pair] === 0 || this.#writers.repeated.has(pair)) return NONE;
     return this.#writers.transaction.items[pair]!;
   }
@@ -119,7 +122,7 @@ export class RegisterAnalysis implements Analysis {
           const expected = state.get(key);
           if (expected !== undefined && expected !== value && !isTold) {
             isTold = true;
-            this.#tellInternal(t, key, expected, value);
+            this.#reportInternal(t, key, expected, value);
           }
           if (value !== NIL) this.#checkRead(t, key, value, expected === undefined);
         }
@@ -129,7 +132,7 @@ export class RegisterAnalysis implements Analysis {
     this.#checkUpdates();
   }
 
-  #tellInternal(t: number, key: number, expected: number, value: number): void {
+  #reportInternal(t: number, key: number, expected: number, value: number): void {
     this.#findings.add("internal", () => {
       const [k, e, v] = [this.#record.keyOf(key), ...this.#values(expected, value)];
       return {
@@ -146,7 +149,7 @@ export class RegisterAnalysis implements Analysis {
   #checkRead(t: number, key: number, value: number, isExternal: boolean): void {
     const pair = this.#writers.find(key, value);
     if (pair === NONE) return;
-    if (this.#writers.repeated.has(pair)) this.#writers.refuseRepeated(pair);
+    if (this.#writers.repeated.has(pair)) this.#writers.throwRepeated(pair);
     const writer = this.#writers.transaction.items[pair]!;
     const tell = (text: (key: string, value: string) => string) => () => {
       const [k, v] = [this.#record.keyOf(key), this.#record.names.valueOf(value)];
@@ -163,7 +166,7 @@ export class RegisterAnalysis implements Analysis {
         "future-read",
         tell((k, v) => `T1 read ${k} as ${v} before it wrote that value.`),
       );
-    } else if (!this.#writers.mayCount(pair)) {
+    } else if (!this.#writers.mayHaveCommitted(pair)) {
       this.#findings.add(
         "G1a",
         tell((k, v) => `T1 read ${k} as ${v}, which was written by the failed transaction T2.`),
@@ -197,7 +200,7 @@ export class RegisterAnalysis implements Analysis {
     }
     for (const [version, transactions] of colliding) {
       this.#findings.add("lost-update", () => {
-        const [k, v] = this.#tellVersion(version);
+        const [k, v] = this.#decodeVersion(version);
         const names = transactions.map((_, i) => `T${i + 1}`);
         return {
           key: k,
@@ -287,12 +290,12 @@ export class RegisterAnalysis implements Analysis {
     return { end, call };
   }
 
-  #tellVersionCycles(orders: readonly VersionOrder[]): void {
+  #reportVersionCycles(orders: readonly VersionOrder[]): void {
     for (const { key, versions, sources } of this.#order.cycles) {
       this.#findings.add("cyclic-versions", () => {
         const k = this.#record.keyOf(key);
-        const value = (version: number) => this.#tellVersion(version)[1];
-        const circle = contradictionOf(this.#touchesOf(new Set(versions)), orders);
+        const value = (version: number) => this.#decodeVersion(version)[1];
+        const circle = findVersionCycle(this.#touchesOf(new Set(versions)), orders);
         if (circle === undefined) {
           const values = versions.map(value);
           return {
@@ -377,7 +380,7 @@ export class RegisterAnalysis implements Analysis {
           continue;
         }
         this.#findings.add("garbage-read", () => {
-          const [k, v] = this.#tellVersion(version);
+          const [k, v] = this.#decodeVersion(version);
           return {
             key: k,
             values: [v],
@@ -495,12 +498,12 @@ export class RegisterAnalysis implements Analysis {
         const key = this.#key.items[i]!;
         if (this.#key.items[j] !== key || after === NONE) continue;
         if (!this.#order.isBefore(key, before, after)) continue;
-        const [k, value] = this.#tellVersion(before);
+        const [k, value] = this.#decodeVersion(before);
         return {
           type: type === WW ? "ww" : "rw",
           key: k,
           value,
-          next: this.#tellVersion(after)[1],
+          next: this.#decodeVersion(after)[1],
         };
       }
     }
@@ -512,13 +515,13 @@ export class RegisterAnalysis implements Analysis {
     for (let i = this.#first.items[to]!; i < this.#first.items[to + 1]!; i++) {
       const found = this.#found.items[i]!;
       if (found === NONE || this.#writerOf(found) !== from) continue;
-      const [key, value] = this.#tellVersion(found);
+      const [key, value] = this.#decodeVersion(found);
       return { type: "wr", key, value };
     }
     return undefined;
   }
 
-  #tellVersion(version: number): [key: Json, value: Json] {
+  #decodeVersion(version: number): [key: Json, value: Json] {
     return [
       this.#record.keyOf(this.#versions.first.items[version]!),
       this.#record.names.valueOf(this.#versions.second.items[version]!),

@@ -36,7 +36,7 @@ const TOUCHES_MAX = 1_000;
  * @param touches Accesses to the cyclic versions, in recorded order.
  * @returns Undefined if there are too many accesses or `orders` produce no cycle.
  */
-export function contradictionOf(
+export function findVersionCycle(
   touches: readonly Touch[],
   orders: readonly VersionOrder[],
 ): readonly VersionStep[] | undefined {
@@ -60,7 +60,7 @@ export function contradictionOf(
   }
   let shortest: readonly VersionStep[] | undefined;
   for (const start of next.keys()) {
-    const circle = circleFrom(start, next);
+    const circle = findCycleFrom(start, next);
     if (circle !== undefined && !(shortest !== undefined && shortest.length <= circle.length)) {
       shortest = circle;
     }
@@ -68,7 +68,7 @@ export function contradictionOf(
   return shortest;
 }
 
-function circleFrom(
+function findCycleFrom(
   start: number,
   next: ReadonlyMap<number, readonly VersionStep[]>,
 ): readonly VersionStep[] | undefined {

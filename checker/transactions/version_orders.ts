@@ -4,7 +4,7 @@
 // is ignored for the key.
 
 import { Column } from "./columns.ts";
-import { componentsOf, type Graph, GraphBuilder, WW } from "./graph.ts";
+import { findComponents, type Graph, GraphBuilder, WW } from "./graph.ts";
 import type { VersionOrder } from "./consistency.ts";
 
 /** Versions of one key whose inferred order is cyclic. */
@@ -44,7 +44,7 @@ export interface VersionSource {
 }
 
 /** The acyclic version order that results from merging the sources. */
-export class VersionOrderOf {
+export class InferredVersionOrder {
   readonly cycles: VersionCycle[] = [];
   /** Graph of the explicit (earlier, later) pairs. */
   readonly later: Graph;
@@ -63,7 +63,7 @@ export class VersionOrderOf {
         addPairs(graph, one.source.pairs, keyOf, one.except);
         if (one.source.times !== undefined) addLines(graph, one.source.times, keyOf, one.except);
       }
-      for (const versions of componentsOf(graph.build(), WW).members) {
+      for (const versions of findComponents(graph.build(), WW).members) {
         const key = keyOf[versions[0]!]!;
         except.add(key);
         this.cycles.push({ key, versions, sources: [...names] });

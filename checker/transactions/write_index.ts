@@ -3,11 +3,11 @@
 
 import { HistoryError } from "../history/types.ts";
 import { Column, PairTable } from "./columns.ts";
-import { FAIL, type TransactionRecord, WRITE } from "./columnar_history.ts";
+import { type ColumnarHistory, FAIL, WRITE } from "./columnar_history.ts";
 
 /** Assigns consecutive IDs to the written (key, value) pairs and records their writers. */
-export class Writers {
-  readonly #record: TransactionRecord;
+export class WriteIndex {
+  readonly #record: ColumnarHistory;
   readonly #pairs = new PairTable();
   /** Writer of each pair. A possibly committed writer takes precedence over a failed one. */
   readonly transaction: Column = new Column();
@@ -19,7 +19,7 @@ export class Writers {
    */
   readonly repeated: Map<number, number> = new Map();
 
-  constructor(record: TransactionRecord) {
+  constructor(record: ColumnarHistory) {
     this.#record = record;
     const { firstStep, stepKind, stepKey, stepValue, outcome } = record;
     // Per key, 1 + the last transaction seen writing it. Steps are scanned backwards, so the final
@@ -64,12 +64,12 @@ export class Writers {
   }
 
   /** Returns whether the pair's transaction may have committed. */
-  mayCount(pair: number): boolean {
+  mayHaveCommitted(pair: number): boolean {
     return this.#record.outcome.items[this.transaction.items[pair]!] !== FAIL;
   }
 
   /** Throws a `HistoryError` that identifies both writers of a repeated pair. */
-  refuseRepeated(pair: number): never {
+  throwRepeated(pair: number): never {
     const record = this.#record;
     const place = (t: number) => {
       const line = record.line.items[t]!;

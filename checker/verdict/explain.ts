@@ -5,7 +5,7 @@
 import { isKnown, type Operation, type PartitionKey } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import { PagePool } from "../search/configurations.ts";
-import { layOut } from "../search/encoded_history.ts";
+import { encodeHistory } from "../search/encoded_history.ts";
 import { Search } from "../search/search.ts";
 import {
   type Budget,
@@ -99,7 +99,7 @@ function searchFor(
   pool: PagePool,
 ): Search | undefined {
   const laidOut = (ownStates: boolean) =>
-    new Search(layOut(model, operations, Int32Array.from(ids), { ownStates }), pool);
+    new Search(encodeHistory(model, operations, Int32Array.from(ids), { ownStates }), pool);
   // Ignore the deadline if there is no earlier search to fall back on.
   const isOver = first === undefined ? undefined : budget.expired;
   let search = laidOut(true);
@@ -164,7 +164,7 @@ function describe(
     prefix: [...search.order()],
     states,
     explanation: [
-      inWords(model, subHistory, blocked, states, all.size, open),
+      formatExplanation(model, subHistory, blocked, states, all.size, open),
       ...relatives(model, whole, subHistory, blocked),
     ].join(" "),
   };
@@ -194,7 +194,7 @@ function byCall({ operations, ids }: SubHistory): SubHistory {
 /** Formats the operation's node or process, its time if recorded, and its line or position. */
 function where({ process, node, calledMs, line, call }: Operation): string {
   const who = typeof node === "string" ? node : `process ${process}`;
-  const when = typeof calledMs === "number" ? ` at ${moment(calledMs)}` : "";
+  const when = typeof calledMs === "number" ? ` at ${formatTime(calledMs)}` : "";
   return `${who}${when}, ${line === undefined ? `called at ${call}` : `line ${line}`}`;
 }
 
@@ -203,7 +203,7 @@ function where({ process, node, calledMs, line, call }: Operation): string {
  */
 const RUN_MS_MAX = 1e11;
 
-function moment(timeMs: number): string {
+function formatTime(timeMs: number): string {
   if (timeMs < RUN_MS_MAX) return `${(timeMs / 1000).toFixed(3)} s`;
   const parts = [timeMs / 3_600_000 % 24, timeMs / 60_000 % 60, timeMs / 1000 % 60];
   const clock = parts.map((part) => String(Math.floor(part)).padStart(2, "0")).join(":");
@@ -246,7 +246,7 @@ function relatives(
   ];
 }
 
-function inWords(
+function formatExplanation(
   model: AnyModel,
   { operations, ids }: SubHistory,
   blocked: number,

@@ -16,7 +16,7 @@
 import { isKnown, type Operation } from "../history/types.ts";
 import type { AnyModel } from "../models/model.ts";
 import type { PagePool } from "../search/configurations.ts";
-import { layOut } from "../search/encoded_history.ts";
+import { encodeHistory } from "../search/encoded_history.ts";
 import { Search } from "../search/search.ts";
 
 /** Resource limits shared by all searches of one minimization. */
@@ -51,7 +51,7 @@ export function searchAll(
   pool: PagePool,
 ): { readonly search: Search; readonly legal: boolean } | undefined {
   if (budget.stepsLeft <= 0 || budget.expired()) return undefined;
-  const search = new Search(layOut(model, operations, Int32Array.from(ids)), pool);
+  const search = new Search(encodeHistory(model, operations, Int32Array.from(ids)), pool);
   const slice = 100_000;
   for (;;) {
     const before = search.steps;

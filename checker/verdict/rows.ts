@@ -21,7 +21,7 @@ export interface CounterexampleRow {
  * Returns up to `rowsMax` rows. `operations` is the history that the counterexample's indexes refer
  * to.
  */
-export function rowsOf(
+export function buildRows(
   model: AnyModel,
   operations: readonly Operation[],
   counterexample: Counterexample,

@@ -131,7 +131,12 @@ class WatchCheck {
         const event = this.#numbered(told);
         this.#order(previous, event, at, i);
         if (!this.#isWatched(event.key)) {
-          this.#flaw("not-watched", at, i, `${text(event)} is for a key that is not watched`);
+          this.#reportViolation(
+            "not-watched",
+            at,
+            i,
+            `${text(event)} is for a key that is not watched`,
+          );
         } else this.#cause(event, at, i);
         if (previous !== undefined) this.#gaps(previous, event, at, i);
         if (previous === undefined || compare(event, previous) > 0) previous = event;
@@ -168,38 +173,51 @@ class WatchCheck {
     return this.#options.includes?.(key) ?? true;
   }
 
-  #flaw(kind: WatchFlawKind, session: number, event: number, message: string): void {
+  #reportViolation(kind: WatchFlawKind, session: number, event: number, message: string): void {
     this.#flaws.push({ kind, session, event, message });
   }
 
   #order(previous: WatchPosition | undefined, event: WatchedEvent, at: number, i: number): void {
     if (previous === undefined) return;
     const order = compare(event, previous);
-    if (order === 0) this.#flaw("repeated", at, i, `${text(event)} was already delivered`);
-    else if (order < 0) {
-      this.#flaw("out-of-order", at, i, `${text(event)} comes after position ${place(previous)}`);
+    if (order === 0) {
+      this.#reportViolation("repeated", at, i, `${text(event)} was already delivered`);
+    } else if (order < 0) {
+      this.#reportViolation(
+        "out-of-order",
+        at,
+        i,
+        `${text(event)} comes after position ${place(previous)}`,
+      );
     }
   }
 
   /** Matches the event to the write that caused it, or reports a violation. */
   #cause(event: WatchedEvent, at: number, i: number): void {
     const same = this.#byRevision.get(event.revision) ?? [];
-    const cause = same.find((write) => tells(event, write) && !this.#told.has(write));
+    const cause = same.find((write) => matchesWrite(event, write) && !this.#told.has(write));
     if (cause !== undefined) {
       this.#told.add(cause);
       return;
     }
-    if (same.some((write) => tells(event, write))) return;
+    if (same.some((write) => matchesWrite(event, write))) return;
     if (event.kind === "expire" && this.#options.expires) return;
     const own = same.find((write) => write.key === event.key);
     if (own !== undefined) {
       const wanted = `${own.kind} ${show(own.key)}${
         own.kind === "put" ? ` = ${show(own.value)}` : ""
       }`;
-      this.#flaw("different", at, i, `${text(event)}, but revision ${event.revision} is ${wanted}`);
+      this.#reportViolation(
+        "different",
+        at,
+        i,
+        `${text(event)}, but revision ${event.revision} is ${wanted}`,
+      );
       return;
     }
-    const unknown = this.#unknown.findIndex((write) => write !== undefined && tells(event, write));
+    const unknown = this.#unknown.findIndex((write) =>
+      write !== undefined && matchesWrite(event, write)
+    );
     if (unknown >= 0) {
       // A write of unknown outcome took effect here, so record its revision.
       const write = { ...this.#unknown[unknown]!, revision: event.revision };
@@ -208,7 +226,7 @@ class WatchCheck {
       this.#told.add(write);
       return;
     }
-    this.#flaw("invented", at, i, `${text(event)} has no matching write`);
+    this.#reportViolation("invented", at, i, `${text(event)} has no matching write`);
   }
 
   /** Reports the acknowledged writes strictly between two positions that have no event. */
@@ -221,7 +239,7 @@ class WatchCheck {
     }
     for (const write of missing) {
       this.#told.add(write);
-      this.#flaw(
+      this.#reportViolation(
         "gap",
         at,
         i,
@@ -255,7 +273,7 @@ class WatchCheck {
   }
 }
 
-function tells(event: WatchedEvent, write: WatchedWrite): boolean {
+function matchesWrite(event: WatchedEvent, write: WatchedWrite): boolean {
   if (event.key !== write.key || event.kind !== write.kind) return false;
   return event.kind !== "put" || event.value === undefined || write.value === undefined ||
     equalValues(event.value, write.value);

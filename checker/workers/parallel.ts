@@ -4,7 +4,7 @@
 
 import { check, type CheckOptions, EASY_ONLY_REASON } from "../check.ts";
 import type { Operation } from "../history/types.ts";
-import { deterministic, placed } from "../models/model.ts";
+import { deterministic, preprocessHistory } from "../models/model.ts";
 import type { Counterexample, PartitionVerdict, Verdict } from "../verdict/types.ts";
 import type { AnyModelReference, WorkerHandle, WorkerRequest } from "./protocol.ts";
 import { resolveModel } from "./resolve.ts";
@@ -39,7 +39,7 @@ export async function checkParallel(
   const aside = first.partitions.filter((part) => part.reason === EASY_ONLY_REASON);
   if (first.verdict !== "unknown" || aside.length === 0) return first;
   const partition = deterministic(model).partition;
-  const history = placed(recorded, model);
+  const history = preprocessHistory(recorded, model);
   const shareOf = new Map(aside.map((part, i) => [part.key, i % Math.min(jobs, aside.length)]));
   const shares: Share[] = Array.from({ length: Math.min(jobs, aside.length) }, () => ({ ids: [] }));
   history.forEach((operation, id) => {

@@ -13,8 +13,8 @@ import { residentBytes, TestCluster, type TestNode } from "../support/cluster.ts
 import { sleep } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
 import { h2load } from "./support/h2load.ts";
-import { flagsOf } from "./support/flags.ts";
-import { OpenLoop, shotsRow } from "./support/open_loop.ts";
+import { readFlags } from "./support/flags.ts";
+import { latencyRow, OpenLoop } from "./support/open_loop.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const VALUE_SIZE_BYTES = 128;
@@ -154,8 +154,8 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
       const t3 = load.nowMs();
       await sleep(1000); // Wait for the last responses.
       const without = [...between(t0, t1), ...between(t2, t3)];
-      const beside = { what: `without ${round}`, ...shotsRow(without, t1 - t0 + t3 - t2) };
-      const during = { what: `during ${round}`, ...shotsRow(between(t1, t2), t2 - t1) };
+      const beside = { what: `without ${round}`, ...latencyRow(without, t1 - t0 + t3 - t2) };
+      const during = { what: `during ${round}`, ...latencyRow(between(t1, t2), t2 - t1) };
       rows.push(beside, during);
       ratios.push(Number(during["p99 ms"]) / Number(beside["p99 ms"]));
       content = end.document.content;
@@ -210,7 +210,7 @@ async function measureRestore(file: string): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const flags = flagsOf({
+  const flags = readFlags({
     ...{ keys: 1_000_000, seconds: 20, rate: "", rounds: 1, file: "" },
     ...{ "no-restore": false, "restore-only": false },
   });

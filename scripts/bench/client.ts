@@ -6,10 +6,10 @@
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, residentBytes, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { besideRedis } from "./sdk_vs_ioredis.ts";
+import { compareWithIoredis } from "./sdk_vs_ioredis.ts";
 import {
+  alternateRounds,
   closedLoop as loop,
-  inTurns,
   type Loop,
   median,
   ownCpuMs,
@@ -123,7 +123,7 @@ async function overhead(kv: Kv, cluster: TestCluster): Promise<void> {
   for (const [name, { bare, sdk }] of Object.entries(operations)) {
     await closedLoop(bare, 1);
     await closedLoop(sdk, 1);
-    const runs = await inTurns(rounds, {
+    const runs = await alternateRounds(rounds, {
       bare: () => closedLoop(bare),
       sdk: () => closedLoop(sdk),
     });
@@ -216,7 +216,7 @@ async function txn(kv: Kv): Promise<void> {
   };
   await closedLoop(put, 1);
   await closedLoop(commit, 1);
-  const runs = await inTurns(rounds, {
+  const runs = await alternateRounds(rounds, {
     puts: () => closedLoop(put),
     commits: () => closedLoop(commit),
   });
@@ -344,7 +344,9 @@ async function watch(kv: Kv): Promise<void> {
  * Runs the `redis` part. It starts its own clusters, so it must not overlap with the shared one.
  */
 async function redis(): Promise<void> {
-  for await (const figures of besideRedis(rounds, seconds, flags.against, flags["in-flight"])) {
+  for await (
+    const figures of compareWithIoredis(rounds, seconds, flags.against, flags["in-flight"])
+  ) {
     const { runtime, operation, inFlight, perSecond: rate, ...ratios } = figures;
     const told = Object.entries(ratios).map(([name, ratio]) => `${name} ${ratio}`).join(", ");
     row("redis", `${operation}, ${inFlight} in flight, ${runtime}`, perSecond(Number(rate)), told);

@@ -6,7 +6,7 @@
 import { peakResidentBytes, TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
 import { h2load } from "./support/h2load.ts";
-import { flagsOf } from "./support/flags.ts";
+import { readFlags } from "./support/flags.ts";
 import { printTable } from "./support/report.ts";
 
 const CONNECTIONS = 16;
@@ -60,7 +60,7 @@ async function measure(
   };
 }
 
-const flags = flagsOf({ sizes: [1024, 4096, 16_384, 65_536], seconds: 2, nodes: 3 });
+const flags = readFlags({ sizes: [1024, 4096, 16_384, 65_536], seconds: 2, nodes: 3 });
 const rows: Record<string, unknown>[] = [];
 for (const sizeBytes of flags.sizes) {
   for (const kind of ["off", "zstd"]) {

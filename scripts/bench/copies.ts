@@ -6,11 +6,11 @@
 import { connect } from "../../src/client/mod.ts";
 import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { flagsOf } from "./support/flags.ts";
+import { readFlags } from "./support/flags.ts";
 
 const KEYS = 1000;
 
-const { copies, seconds, partitions } = flagsOf({ copies: 50, seconds: 10, partitions: 8 });
+const { copies, seconds, partitions } = readFlags({ copies: 50, seconds: 10, partitions: 8 });
 await using cluster = TestCluster.start({ nodes: 3, partitions });
 await cluster.ready(120_000);
 const urls = cluster.nodes.map(({ http }) => http);

@@ -10,8 +10,8 @@
 import { existsSync } from "node:fs";
 import { cpuMs, type TestCluster, type TestNode } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
-import { inTurns, type Loop, median, ratio } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, type Loop, median, ratio } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { redisBenchmarkFor } from "./support/redis_benchmark.ts";
 import { printTable, writeJson } from "./support/report.ts";
@@ -128,7 +128,13 @@ async function measure(
   return { perSecond: loaded.perSecond * load.size, leaderUs, followerUs };
 }
 
-const flags = flagsOf({ rounds: 3, seconds: 4, connections: [1, 64, 256], only: "", against: "" });
+const flags = readFlags({
+  rounds: 3,
+  seconds: 4,
+  connections: [1, 64, 256],
+  only: "",
+  against: "",
+});
 needPrograms("wrk redis-tools", "wrk", "redis-benchmark");
 const only = flags.only?.split(",");
 const hasRedis = (checkout?: string) =>
@@ -148,7 +154,7 @@ for (const load of LOADS.filter(({ name }) => only?.includes(name) ?? true)) {
   });
   for (const [, cluster] of able) await measure(cluster, load, 64, WARM_UP_SECONDS);
   for (const connections of flags.connections) {
-    const costs = await inTurns(
+    const costs = await alternateRounds(
       flags.rounds,
       Object.fromEntries(able.map(([name, cluster]) => {
         return [name, () => measure(cluster, load, connections, flags.seconds)];

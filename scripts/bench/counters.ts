@@ -5,8 +5,15 @@
 //   deno task bench:counters [--seconds 3] [--rounds 4]
 
 import { TestCluster } from "../support/cluster.ts";
-import { closedLoop, inTurns, type Loop, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import {
+  alternateRounds,
+  closedLoop,
+  type Loop,
+  median,
+  ratio,
+  timeMs,
+} from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 
 const CLIENTS = 64;
 const RATE_MIN = 0.6;
@@ -22,7 +29,7 @@ async function send(url: string, method: string, body: string): Promise<Record<s
   return await response.json();
 }
 
-const { seconds, rounds } = flagsOf({ seconds: 3, rounds: 4 });
+const { seconds, rounds } = readFlags({ seconds: 3, rounds: 4 });
 await using cluster = TestCluster.start({ nodes: 3 });
 await cluster.ready(120_000);
 const at = `http://${(await cluster.leader()).http}`;
@@ -33,7 +40,10 @@ const load = (request: () => Promise<unknown>, forSeconds = seconds) =>
   closedLoop(CLIENTS, forSeconds, request);
 await load(put, 1);
 const warmUp = await load(increment, 1);
-const rates = await inTurns(rounds, { puts: () => load(put), increments: () => load(increment) });
+const rates = await alternateRounds(rounds, {
+  puts: () => load(put),
+  increments: () => load(increment),
+});
 const perSecond = (loops: readonly Loop[]) => loops.map((loop) => loop.perSecond);
 const total = rates.increments.reduce((sum, { count }) => sum + count, warmUp.count);
 console.log(
@@ -48,7 +58,7 @@ const operations = Array.from({ length: OPERATIONS }, (_, i) => ({
   ...(i % 2 === 0 ? { value: "12345678" } : {}),
 }));
 const document = JSON.stringify({ then: operations });
-const times = await inTurns(60, {
+const times = await alternateRounds(60, {
   singles: () => timeMs(put),
   transactions: () => timeMs(() => send(`${at}/txn`, "POST", document)),
 });

@@ -9,12 +9,12 @@ import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { EtcdCluster, grpcBody, grpcTxnBody } from "./support/etcd.ts";
 import { GrpcConnection } from "./support/grpc_connection.ts";
 import { HttpConnection, type HttpRequest } from "./support/http_connection.ts";
-import { closedLoop, inTurns, median, ratio } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, closedLoop, median, ratio } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const flags = flagsOf({ rounds: 5, seconds: 1, "warm-up": 20, "in-flight": [1, 64, 256] });
+const flags = readFlags({ rounds: 5, seconds: 1, "warm-up": 20, "in-flight": [1, 64, 256] });
 needPrograms("etcd-server", "etcd");
 
 const KEY_COUNT = 20_000;
@@ -145,7 +145,7 @@ async function compare(): Promise<void> {
     rounds.map((round) => round[name]);
   for (const inFlight of flags["in-flight"]) {
     for (const workload of Object.keys(WORKLOADS)) {
-      const { pontoon, etcd } = await inTurns(flags.rounds, {
+      const { pontoon, etcd } = await alternateRounds(flags.rounds, {
         pontoon: () => measure(stores.pontoon, workload, inFlight, flags.seconds),
         etcd: () => measure(stores.etcd, workload, inFlight, flags.seconds),
       });

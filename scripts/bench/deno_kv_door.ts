@@ -7,8 +7,8 @@
 
 import { sleep } from "../support/wait.ts";
 import { cpuMs, TestCluster } from "../support/cluster.ts";
-import { closedLoop, inTurns, median } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, closedLoop, median } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const KEYS = 10_000;
@@ -63,7 +63,7 @@ async function longestWaitMs(cluster: TestCluster): Promise<number> {
   return Math.round(longestMs);
 }
 
-const { rounds, seconds } = flagsOf({ rounds: 3, seconds: 3 });
+const { rounds, seconds } = readFlags({ rounds: 3, seconds: 3 });
 Deno.env.set("DENO_KV_ACCESS_TOKEN", "any");
 await using cluster = TestCluster.start({ nodes: 3 });
 await cluster.ready();
@@ -81,7 +81,7 @@ try {
       await rate(remote, WARM_UP_SECONDS);
       await rate(file, WARM_UP_SECONDS);
       const costs: number[] = [];
-      const rates = await inTurns(rounds, {
+      const rates = await alternateRounds(rounds, {
         cluster: async () => {
           const beforeMs = cpuMs(pid);
           const { count, perSecond } = await rate(remote, seconds);

@@ -6,10 +6,10 @@
 
 import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { numbersOf } from "./support/flags.ts";
+import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const [[ROUNDS]] = numbersOf("deno task bench:durability [ROUNDS]", "20");
+const [[ROUNDS]] = readNumbers("deno task bench:durability [ROUNDS]", "20");
 const WRITERS = 16;
 const LOAD_MS = 1500;
 

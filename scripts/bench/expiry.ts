@@ -10,7 +10,7 @@ import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { putAll } from "./support/fill.ts";
 import { quantile } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { readFlags } from "./support/flags.ts";
 
 const BATCH = 1000;
 const BASELINE_MS = 3000;
@@ -20,7 +20,7 @@ async function count(http: string): Promise<number> {
   return (await response.json()).count;
 }
 
-const { keys, seconds, nodes } = flagsOf({ keys: 300_000, seconds: 60, nodes: 3 });
+const { keys, seconds, nodes } = readFlags({ keys: 300_000, seconds: 60, nodes: 3 });
 await using cluster = TestCluster.start({ nodes });
 await cluster.ready();
 const { http } = await cluster.leader();

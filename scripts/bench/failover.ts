@@ -7,11 +7,11 @@
 import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { median } from "./support/measure.ts";
-import { numbersOf } from "./support/flags.ts";
-import { RelayedCluster } from "./support/proxied_cluster.ts";
+import { readNumbers } from "./support/flags.ts";
+import { ProxiedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const [[ROUNDS]] = numbersOf("deno task bench:failover [ROUNDS]", "20");
+const [[ROUNDS]] = readNumbers("deno task bench:failover [ROUNDS]", "20");
 const LOAD_CONNECTIONS = 8;
 
 /** Writes continuously through `nodes` until aborted. */
@@ -85,7 +85,7 @@ async function measure({ strike, heal, ...fault }: Fault): Promise<number[]> {
 
 const LOG = ["--log-level", "info"];
 await using cluster = TestCluster.start({ nodes: 3, flags: LOG });
-await using relayed = new RelayedCluster(LOG);
+await using relayed = new ProxiedCluster(LOG);
 const FAULTS: Readonly<Record<string, Fault>> = {
   SIGKILL: {
     barMs: 600,
@@ -103,8 +103,8 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   "silent blackhole": {
     barMs: 1200,
     cluster: relayed.cluster,
-    strike: ({ name }) => relayed.swallow(name),
-    heal: () => relayed.swallow(undefined),
+    strike: ({ name }) => relayed.blackhole(name),
+    heal: () => relayed.blackhole(undefined),
   },
 };
 const rows = [];

@@ -8,11 +8,11 @@ import { connect, type Kv } from "../../src/client/mod.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
-import { flagsOf } from "./support/flags.ts";
+import { readFlags } from "./support/flags.ts";
 import { writeJson } from "./support/report.ts";
 
 const MAIN = decodeURIComponent(new URL("../../src/cli/main.ts", import.meta.url).pathname);
-const { keys, seconds, writers } = flagsOf({ keys: 20_000, seconds: 15, writers: 8 });
+const { keys, seconds, writers } = readFlags({ keys: 20_000, seconds: 15, writers: 8 });
 const flags = ["--log-level", "error"];
 
 await using old = TestCluster.start({ nodes: 3, partitions: 8, flags });

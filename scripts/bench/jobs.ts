@@ -6,10 +6,10 @@
 
 import { TestCluster } from "../support/cluster.ts";
 import { until } from "../support/wait.ts";
-import { inTurns, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, median, ratio, timeMs } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
-import { answers, RedisServer } from "./support/redis_server.ts";
+import { acceptsCommands, RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 /**
@@ -55,7 +55,7 @@ const CONCURRENCY = 50;
 let queues = 0;
 
 /** Adds all jobs concurrently and returns the time until one worker has completed them. */
-async function carryOut(port: number, jobs: number): Promise<number> {
+async function runJobs(port: number, jobs: number): Promise<number> {
   const name = `queue-${queues++}`;
   const options = {
     connection: { host: "127.0.0.1", port, maxRetriesPerRequest: null },
@@ -86,18 +86,18 @@ async function carryOut(port: number, jobs: number): Promise<number> {
   return tookMs;
 }
 
-const { jobs, rounds } = flagsOf({ jobs: 500, rounds: 5 });
+const { jobs, rounds } = readFlags({ jobs: 500, rounds: 5 });
 needPrograms("redis", "redis-server", "redis-cli");
 await using cluster = TestCluster.start({ nodes: 3, partitions: 1, redis: true });
 await using redis = new RedisServer("always");
 await cluster.ready(60_000);
 const leader = await cluster.leaderOf("any");
 const other = cluster.nodes.find((node) => node !== leader)!;
-await until("Redis responds", 20_000, () => answers(redis.port));
-const times = await inTurns(rounds, {
-  "Redis, always": () => carryOut(redis.port, jobs),
-  "the leader": () => carryOut(leader.redis.plain, jobs),
-  "another node": () => carryOut(other.redis.plain, jobs),
+await until("Redis responds", 20_000, () => acceptsCommands(redis.port));
+const times = await alternateRounds(rounds, {
+  "Redis, always": () => runJobs(redis.port, jobs),
+  "the leader": () => runJobs(leader.redis.plain, jobs),
+  "another node": () => runJobs(other.redis.plain, jobs),
 });
 const besides = times["Redis, always"];
 const rows = Object.entries(times).map(([asked, own]) => ({

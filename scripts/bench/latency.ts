@@ -10,9 +10,9 @@
 import type { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
-import { inTurns } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
-import { OpenLoop, shotsRow } from "./support/open_loop.ts";
+import { alternateRounds } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
+import { latencyRow, OpenLoop } from "./support/open_loop.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";
 import { wrk } from "./support/wrk.ts";
@@ -20,7 +20,7 @@ import { wrk } from "./support/wrk.ts";
 const KEYS = 10_000;
 const VALUE = "v".repeat(128);
 const SLOTS = 4;
-const { seconds, share, against } = flagsOf({ seconds: 60, share: 0.3, against: "" });
+const { seconds, share, against } = readFlags({ seconds: 60, share: 0.3, against: "" });
 await using versions = await startVersions(against, () => {
   return { nodes: 3, flags: ["--log-level", "warn"] };
 });
@@ -52,8 +52,12 @@ for (const method of ["PUT", "GET"] as const) {
     return loop.results;
   };
   const runs = clusters.map(([name, cluster]) => [name, () => run(cluster)] as const);
-  for (const [cluster, results] of Object.entries(await inTurns(SLOTS, Object.fromEntries(runs)))) {
-    rows.push({ cluster, method, ...shotsRow(results.flat(), ownMs) });
+  for (
+    const [cluster, results] of Object.entries(
+      await alternateRounds(SLOTS, Object.fromEntries(runs)),
+    )
+  ) {
+    rows.push({ cluster, method, ...latencyRow(results.flat(), ownMs) });
   }
 }
 printTable(rows);

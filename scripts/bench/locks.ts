@@ -7,15 +7,15 @@
 import { connect } from "../../src/client/mod.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
-import { closedLoop, inTurns, median, ratio } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, closedLoop, median, ratio } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 
 const HANDOVERS_PER_SECOND_MIN = 300;
 const COUNTING_CLIENTS = 64;
 /** Delay between a node's recovery and the next kill. */
 const CALM_MS = 2000;
 
-const { seconds, rounds, clients, kills } = flagsOf({
+const { seconds, rounds, clients, kills } = readFlags({
   seconds: 5,
   rounds: 3,
   clients: 8,
@@ -28,7 +28,7 @@ await using kv = await connect(cluster.nodes.map(({ http }) => http));
 
 let last = 0;
 let written = 0;
-const rates = await inTurns(rounds, {
+const rates = await alternateRounds(rounds, {
   handovers: async () => {
     const { perSecond } = await closedLoop(clients, seconds, async () => {
       await using lease = await kv.lock("handed over");

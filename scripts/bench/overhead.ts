@@ -8,12 +8,12 @@ import { createHash } from "node:crypto";
 import { until } from "../support/wait.ts";
 import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { h2load } from "./support/h2load.ts";
-import { inTurns, median } from "./support/measure.ts";
-import { numbersOf } from "./support/flags.ts";
+import { alternateRounds, median } from "./support/measure.ts";
+import { readNumbers } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const [[ROUNDS], [SECONDS]] = numbersOf("deno task bench:overhead [ROUNDS [SECONDS]]", "6", "4");
+const [[ROUNDS], [SECONDS]] = readNumbers("deno task bench:overhead [ROUNDS [SECONDS]]", "6", "4");
 const CONNECTIONS = 64;
 const SCRAPE_MS = 1000;
 /** Duration of the JIT warm-up. Without it, results varied by 25% in either direction. */
@@ -111,7 +111,7 @@ async function measure({ name, flags, env, scrape }: Variant): Promise<number> {
   return perSecond;
 }
 
-const rates = await inTurns(
+const rates = await alternateRounds(
   ROUNDS,
   Object.fromEntries(VARIANTS.map((variant) => [variant.name, () => measure(variant)])),
 );

@@ -4,12 +4,12 @@
 //
 //   deno task bench:pauses [KEYS] [VALUE_BYTES]
 
-import { numbersOf } from "./support/flags.ts";
+import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
-import { imageChunks, Store, type StoreState } from "../../src/store/mod.ts";
+import { encodeSnapshot, Store, type StoreState } from "../../src/store/mod.ts";
 import { type EncodedPut, Records } from "../../src/store/records/records.ts";
 
-const [[KEYS], [VALUE_BYTES]] = numbersOf(
+const [[KEYS], [VALUE_BYTES]] = readNumbers(
   "deno task bench:pauses [KEYS] [VALUE_BYTES]",
   "10000000",
   "128",
@@ -113,7 +113,7 @@ const empty = new Store().freeze();
 const clones = new Steps();
 let frozen: StoreState = empty;
 clones.measure(() => frozen = { ...empty, records: records.clone() });
-const chunks = imageChunks(frozen);
+const chunks = encodeSnapshot(frozen);
 run("replace during a snapshot", KEYS / 20, replace, () => {
   const startedMs = threadMs();
   while (threadMs() - startedMs < SNAPSHOT_SLICE_MS && !chunks.next().done);

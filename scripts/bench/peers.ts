@@ -20,12 +20,12 @@ import { EtcdCluster } from "./support/etcd.ts";
 import { loadEtcd } from "./support/etcd_load.ts";
 import { h2load } from "./support/h2load.ts";
 import { median, ratio } from "./support/measure.ts";
-import { numbersOf } from "./support/flags.ts";
+import { readNumbers } from "./support/flags.ts";
 import { Background, hasPrograms, needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { wrk } from "./support/wrk.ts";
 
-const [[ROUNDS], [SECONDS], CONNECTIONS] = numbersOf(
+const [[ROUNDS], [SECONDS], CONNECTIONS] = readNumbers(
   "deno task bench:peers [ROUNDS [SECONDS [CONNECTIONS,…]]]",
   "5",
   "4",

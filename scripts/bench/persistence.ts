@@ -6,11 +6,11 @@
 import { TestCluster } from "../support/cluster.ts";
 import { h2load } from "./support/h2load.ts";
 import { median, ratio } from "./support/measure.ts";
-import { numbersOf } from "./support/flags.ts";
+import { readNumbers } from "./support/flags.ts";
 import { needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const [[ROUNDS], [SECONDS]] = numbersOf(
+const [[ROUNDS], [SECONDS]] = readNumbers(
   "deno task bench:persistence [ROUNDS [SECONDS]]",
   "3",
   "3",

@@ -11,11 +11,11 @@ import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { until } from "../support/wait.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { loadEtcd } from "./support/etcd_load.ts";
-import { inTurns, median } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, median } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { hasPrograms, needPrograms } from "./support/programs.ts";
 import { redisBenchmarkFor } from "./support/redis_benchmark.ts";
-import { answers, RedisServer } from "./support/redis_server.ts";
+import { acceptsCommands, RedisServer } from "./support/redis_server.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const CONNECTIONS = 64;
@@ -73,7 +73,7 @@ async function measure(
 }
 
 async function main(): Promise<void> {
-  const flags = flagsOf({ rounds: 3, seconds: 4, pipelines: [1, 16, 64], partitions: 8 });
+  const flags = readFlags({ rounds: 3, seconds: 4, pipelines: [1, 16, 64], partitions: 8 });
   const { partitions, seconds } = flags;
   needPrograms("redis", "redis-server", "redis-benchmark");
   await using cluster = TestCluster.start({ nodes: 3, partitions, redis: true });
@@ -95,7 +95,7 @@ async function main(): Promise<void> {
       ]),
   ];
   for (const port of [always.port, everysec.port, door.plain]) {
-    await until(`port ${port} responds`, 20_000, () => answers(port));
+    await until(`port ${port} responds`, 20_000, () => acceptsCommands(port));
   }
   await using etcd = hasPrograms("etcd", "h2load") ? await EtcdCluster.start(3) : undefined;
   const folder = Deno.makeTempDirSync({ prefix: "pontoon-bench-" });
@@ -112,7 +112,7 @@ async function main(): Promise<void> {
   const rows: Record<string, unknown>[] = [];
   for (const test of ["set", "get"] as const) {
     for (const pipeline of flags.pipelines) {
-      const all = await inTurns(
+      const all = await alternateRounds(
         flags.rounds,
         Object.fromEntries(targets.map((target) => {
           return [target.name, () => measure(target, test, pipeline, seconds)];

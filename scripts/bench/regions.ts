@@ -6,23 +6,23 @@
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { sleep } from "../support/wait.ts";
 import { median, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
-import { Passage } from "./support/link_delay.ts";
-import { RelayedCluster } from "./support/proxied_cluster.ts";
+import { readFlags } from "./support/flags.ts";
+import { LinkDelayModel } from "./support/link_delay.ts";
+import { ProxiedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const KEYS = 1000;
 /** Number of warm-up calls, during which the client learns which node is nearest. */
 const FIRST_CALLS = 10;
 const STALE = { consistency: "stale" } as const;
-const flags = flagsOf({ "away-ms": 80, calls: 15, partitions: 8 });
+const flags = readFlags({ "away-ms": 80, calls: 15, partitions: 8 });
 const { "away-ms": awayMs, calls, partitions } = flags;
 
 /** Returns a `fetch` that adds the inter-region delay and loss for every node except `near`. */
 function farFetch(near: string, lossChance: number): typeof fetch {
   return async (input, init) => {
     const isNear = new URL(String(input)).host === near;
-    const passage = new Passage(isNear ? 0 : awayMs / 2, isNear ? 0 : lossChance);
+    const passage = new LinkDelayModel(isNear ? 0 : awayMs / 2, isNear ? 0 : lossChance);
     await passage.next();
     const answer = await fetch(input, init);
     await passage.next();
@@ -73,7 +73,7 @@ async function changeSeen(writer: Kv, kv: Kv, key: string): Promise<string> {
 
 const rows: Record<string, string>[] = [];
 for (const lossChance of [0, 0.01]) {
-  await using relayed = new RelayedCluster(["--log-level", "error"], partitions, {
+  await using relayed = new ProxiedCluster(["--log-level", "error"], partitions, {
     delayMs: awayMs / 2,
     lossChance,
   });

@@ -59,7 +59,7 @@ class Load {
   }
 }
 
-async function says(node: TestNode, what: "ready" | "stoppable"): Promise<boolean> {
+async function isHealthy(node: TestNode, what: "ready" | "stoppable"): Promise<boolean> {
   try {
     const url = `http://${node.http}/health/${what}`;
     const response = await fetch(url, { signal: AbortSignal.timeout(3000) });
@@ -90,15 +90,17 @@ async function replaceAll(isMoved: boolean) {
   const startedMs = performance.now();
   for (const [i, node] of [...cluster.nodes].entries()) {
     await until("all nodes are ready", TIMEOUT_MS, async () => {
-      return (await Promise.all(cluster.nodes.map((one) => says(one, "ready")))).every(Boolean);
+      return (await Promise.all(cluster.nodes.map((one) => isHealthy(one, "ready")))).every(
+        Boolean,
+      );
     });
-    await until(`${node.name} may be stopped`, TIMEOUT_MS, () => says(node, "stoppable"));
+    await until(`${node.name} may be stopped`, TIMEOUT_MS, () => isHealthy(node, "stoppable"));
     away = node;
     await cluster.kill(node);
     const next = away = cluster.nodes[i] = successor(node, isMoved);
     const seed = cluster.nodes.find((one) => one !== next)!;
     cluster.spawn(next, isMoved ? ["--join", seed.peer] : []);
-    await until(`${node.name} has its data again`, TIMEOUT_MS, () => says(next, "ready"));
+    await until(`${node.name} has its data again`, TIMEOUT_MS, () => isHealthy(next, "ready"));
     away = undefined;
   }
   const tookMs = performance.now() - startedMs;

@@ -8,11 +8,11 @@ import { run } from "../support/run.ts";
 import { sleep, until } from "../support/wait.ts";
 import { isReady, peakResidentBytes, residentBytes, TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
-import { numbersOf } from "./support/flags.ts";
+import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { SNAPSHOT_LOG_BYTES } from "../../src/base/limits.ts";
 
-const [[KEYS]] = numbersOf("deno task bench:restart [KEYS]", "1000000");
+const [[KEYS]] = readNumbers("deno task bench:restart [KEYS]", "1000000");
 const VALUE = "v".repeat(128);
 /** Size of one put in the log. */
 const LOG_BYTES_EACH = 215;

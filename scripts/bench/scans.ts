@@ -6,8 +6,8 @@
 
 import { cpuMs, type TestCluster } from "../support/cluster.ts";
 import { fill } from "./support/fill.ts";
-import { closedLoop, inTurns, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, closedLoop, median, ratio, timeMs } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";
 
@@ -38,7 +38,7 @@ async function measure({ nodes }: TestCluster, query: string) {
   return { perSecond, singleMs: median(times), cpuMs: (used() - usedBefore) / count };
 }
 
-const flags = flagsOf({ partitions: [8, 64, 1024], against: "" });
+const flags = readFlags({ partitions: [8, 64, 1024], against: "" });
 const rows: Record<string, unknown>[] = [];
 for (const partitions of flags.partitions) {
   await using versions = await startVersions(flags.against, () => {
@@ -48,7 +48,7 @@ for (const partitions of flags.partitions) {
   const putOf = (i: number) => ({ key: `k${String(i).padStart(5, "0")}`, value: VALUE });
   for (const [, { nodes }] of clusters) await fill(nodes[0].http, KEYS, putOf);
   for (const [list, query] of Object.entries(LISTS)) {
-    const measured = await inTurns(
+    const measured = await alternateRounds(
       ROUNDS,
       Object.fromEntries(clusters.map(([name, one]) => [name, () => measure(one, query)])),
     );

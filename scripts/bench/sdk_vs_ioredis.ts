@@ -3,14 +3,14 @@
 
 import type { TestCluster } from "../support/cluster.ts";
 import { ClientLoader, type ClientResult, RUNTIMES } from "./support/client_load.ts";
-import { inTurns, median, ratio } from "./support/measure.ts";
+import { alternateRounds, median, ratio } from "./support/measure.ts";
 import { startVersions } from "./support/versions.ts";
 
 /**
  * Yields the SDK's results as ratios to those of ioredis. If `against` names a checkout, ioredis
  * uses a cluster built from it, and both clusters run throughout.
  */
-export async function* besideRedis(
+export async function* compareWithIoredis(
   rounds: number,
   seconds: number,
   against: string | undefined,
@@ -27,7 +27,7 @@ export async function* besideRedis(
       for (const inFlight of inFlights) {
         const load = { runtime, operation, inFlight, seconds };
         const redis = `127.0.0.1:${other.nodes[0].redis.plain}`;
-        const { sdk, ioredis } = await inTurns(rounds, {
+        const { sdk, ioredis } = await alternateRounds(rounds, {
           sdk: () =>
             loader.load({ ...load, kind: "sdk", address: own.nodes[0].http, pids: pidsOf(own) }),
           ioredis: () =>

@@ -12,9 +12,9 @@ import { NODE_V8_FLAGS } from "../support/node_flags.ts";
 import { quantile } from "./support/measure.ts";
 import {
   encodeEnvelope,
+  encodeSnapshot,
   type Envelope,
-  imageChunks,
-  ImageLoader,
+  SnapshotDecoder,
   stateHash,
   Store,
 } from "../../src/store/mod.ts";
@@ -145,7 +145,7 @@ function main(): void {
   const encodeMs = performance.now();
   let longestMs = 0;
   let beforeMs = encodeMs;
-  for (const chunk of imageChunks(frozen)) {
+  for (const chunk of encodeSnapshot(frozen)) {
     chunks.push(chunk);
     const nowMs = performance.now();
     longestMs = Math.max(longestMs, nowMs - beforeMs);
@@ -196,7 +196,7 @@ function load(path: string, hash: string): void {
   const header = new Uint8Array(4);
   let buffer = new Uint8Array(0);
   let elapsedMs = 0;
-  const loader = new ImageLoader(store);
+  const loader = new SnapshotDecoder(store);
   while (file.readSync(header) === header.length) {
     const [length] = new Uint32Array(header.buffer);
     if (length > buffer.length) buffer = new Uint8Array(length * 2);

@@ -8,7 +8,7 @@ import { sleep, until } from "../support/wait.ts";
 import { cpuMs, residentBytes, TestCluster } from "../support/cluster.ts";
 import { freePorts } from "../support/ports.ts";
 import { fill } from "./support/fill.ts";
-import { flagsOf } from "./support/flags.ts";
+import { readFlags } from "./support/flags.ts";
 import { Background } from "./support/programs.ts";
 
 const VALUE = "v".repeat(128);
@@ -124,7 +124,7 @@ async function bareCost(count: number): Promise<Row[]> {
 }
 
 async function main(): Promise<void> {
-  const flags = flagsOf({ watchers: 5000, records: 200_000, nodes: 3, json: false });
+  const flags = readFlags({ watchers: 5000, records: 200_000, nodes: 3, json: false });
   const { watchers, records, nodes, json } = flags;
   const rows: Row[] = [];
   {

@@ -4,8 +4,8 @@
 
 import { Redis } from "ioredis";
 import { residentBytes, TestCluster } from "../support/cluster.ts";
-import { measureCarrying } from "./support/snapshot_transfer.ts";
-import { closedLoop, inTurns } from "./support/measure.ts";
+import { measureSnapshotTransfer } from "./support/snapshot_transfer.ts";
+import { alternateRounds, closedLoop } from "./support/measure.ts";
 import { partsAndFlags } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
@@ -121,7 +121,7 @@ async function measureCommands(
         const call = () => redis.call(name, `${kind} ${count}`, ...words(count));
         return (await closedLoop(IN_FLIGHT, seconds, call)).perSecond;
       };
-      const rates = await inTurns(ROUNDS, { few: rate(FEW), many: rate(many) });
+      const rates = await alternateRounds(ROUNDS, { few: rate(FEW), many: rate(many) });
       const best = { few: Math.max(...rates.few), many: Math.max(...rates.many) };
       rows.push({
         kind,
@@ -158,7 +158,7 @@ const rows = kinds.length > 0 ? await measureCommands(kinds, members, nodes, sec
 printTable(rows);
 if (parts.includes("carrying")) {
   const plain = { name: "MSET", fill: (i: number) => [`key:${i}`, `value ${i}`] };
-  const carried = await measureCarrying({
+  const carried = await measureSnapshotTransfer({
     nothing: () => Promise.resolve(),
     "plain keys": (redis) => fill(redis, undefined, plain, members),
     "a sorted set": (redis) => fill(redis, "sorted set", KINDS.zset, members),

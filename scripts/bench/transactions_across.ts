@@ -7,8 +7,8 @@
 import { TestCluster } from "../support/cluster.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { loadEtcd } from "./support/etcd_load.ts";
-import { inTurns, median, ratio, timeMs } from "./support/measure.ts";
-import { flagsOf } from "./support/flags.ts";
+import { alternateRounds, median, ratio, timeMs } from "./support/measure.ts";
+import { readFlags } from "./support/flags.ts";
 import { hasPrograms, needPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { wrk } from "./support/wrk.ts";
@@ -47,7 +47,7 @@ async function send(url: string, method: string, body: string): Promise<void> {
   if (!response.ok) throw new Error(`${method} ${url}: ${response.status} ${text}`);
 }
 
-const { seconds, rounds } = flagsOf({ seconds: 3, rounds: 5 });
+const { seconds, rounds } = readFlags({ seconds: 3, rounds: 5 });
 needPrograms("wrk", "wrk");
 await using cluster = TestCluster.start({ nodes: 3, partitions: PARTITIONS });
 await cluster.ready(120_000);
@@ -59,7 +59,7 @@ await cluster.ready(120_000);
 
 let sent = 0;
 const latencies = () =>
-  inTurns(LATENCIES, {
+  alternateRounds(LATENCIES, {
     puts: () => timeMs(() => send(`http://${host}/key/p${sent++}`, "PUT", VALUE)),
     spans: () =>
       timeMs(() => send(`http://${host}/txn`, "POST", BODIES["cross-partition"][sent++])),
@@ -77,7 +77,7 @@ const load = async (bodies: readonly string[], forSeconds: number) => {
   return perSecond;
 };
 for (const bodies of Object.values(BODIES)) await load(bodies, seconds);
-const rates = await inTurns(rounds, {
+const rates = await alternateRounds(rounds, {
   "single-partition": () => load(BODIES["single-partition"], seconds),
   "cross-partition": () => load(BODIES["cross-partition"], seconds),
 });

@@ -9,7 +9,7 @@ import type { NodeState, NodeStatus } from "./status.ts";
 /** Time after which a stopping node is killed. A node's own limit for a graceful stop is 5 s. */
 const STOP_TIMEOUT_MS = 8000;
 /** Time after which a previously responsive node is considered hung and is killed. */
-const STANDSTILL_MS = 10_000;
+const HUNG_AFTER_MS = 10_000;
 
 export class Cluster {
   #nodes: readonly NodeProcess[];
@@ -26,7 +26,7 @@ export class Cluster {
   constructor(
     shape: ClusterShape,
     onEnd: (node: NodeProcess) => void,
-    standstillMs = STANDSTILL_MS,
+    standstillMs = HUNG_AFTER_MS,
   ) {
     this.#standstillMs = standstillMs;
     this.#partitions = shape.partitions;

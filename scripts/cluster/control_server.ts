@@ -4,7 +4,7 @@
 // membership.
 
 import { join } from "node:path";
-import { askLocal } from "./local_http.ts";
+import { requestLocal } from "./local_http.ts";
 import { ClusterError, type NodeSpec } from "./options.ts";
 
 /**
@@ -37,7 +37,7 @@ function controlPath(dataDir: string): string {
   return join(dataDir, CONTROL_FILE);
 }
 
-async function answer(control: ClusterControl, request: Request): Promise<Response> {
+async function handleRequest(control: ClusterControl, request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);
   const [, collection, name] = pathname.split("/");
   if (collection !== "nodes") return new Response("not found", { status: 404 });
@@ -62,7 +62,7 @@ export function serveControl(dataDir: string, control: ClusterControl): () => Pr
     if (request.headers.get("authorization") !== `Bearer ${token}`) {
       return new Response("invalid control token", { status: 403 });
     }
-    return answer(control, request).catch((cause) =>
+    return handleRequest(control, request).catch((cause) =>
       new Response(cause instanceof Error ? cause.message : String(cause), { status: 409 })
     );
   });
@@ -125,7 +125,7 @@ export class RemoteControl {
       headers: { authorization: `Bearer ${token}` },
       timeoutMs: CONTROL_TIMEOUT_MS,
     };
-    const { status, body } = await askLocal(`127.0.0.1:${port}`, `/nodes${path}`, request)
+    const { status, body } = await requestLocal(`127.0.0.1:${port}`, `/nodes${path}`, request)
       .catch(() => {
         throw this.#absent();
       });

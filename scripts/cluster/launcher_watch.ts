@@ -40,7 +40,7 @@ function programName(args: readonly string[]): string {
  * Classifies a process by its arguments. Returns undefined if it cannot be part of a launcher
  * chain.
  */
-export function programOf(args: readonly string[]): Ancestor["program"] | undefined {
+export function classifyProcess(args: readonly string[]): Ancestor["program"] | undefined {
   const name = programName(args);
   if (LAUNCHERS.has(name)) return "launcher";
   // A shell without `-c` is interactive and ends the chain, because the cluster may outlive it.
@@ -57,7 +57,7 @@ export async function findLauncherChain(pid: number): Promise<Ancestor[]> {
   for (let level = 0; level < LEVELS_MAX && pid > 1; level++) {
     const [table, args] = await Promise.all([readProcesses([pid]), readArguments(pid)]);
     const info = table?.get(pid);
-    const program = programOf(args);
+    const program = classifyProcess(args);
     if (info === undefined || program === undefined) return [];
     chain.push({ pid, parentPid: info.parentPid, program });
     if (program === "launcher") return chain;
@@ -73,7 +73,7 @@ export async function findLauncherChain(pid: number): Promise<Ancestor[]> {
  * which never happens here. The only visible effect is one extra voluntary context switch of the
  * otherwise sleeping shell.
  */
-export class ChainJudge {
+export class LauncherMonitor {
   readonly #chain: readonly Ancestor[];
   #last: ReadonlyMap<number, ProcessInfo> | undefined;
 
@@ -87,7 +87,7 @@ export class ChainJudge {
    * @param table The current process table.
    * @param undisturbed False if a pause may have woken the processes since the previous snapshot.
    */
-  judge(table: ReadonlyMap<number, ProcessInfo>, undisturbed: boolean): string | undefined {
+  check(table: ReadonlyMap<number, ProcessInfo>, undisturbed: boolean): string | undefined {
     const last = this.#last;
     this.#last = table;
     for (const { pid, parentPid, program } of this.#chain) {
@@ -143,13 +143,13 @@ export async function watchLauncher(
 ): Promise<void> {
   const chain = await findLauncherChain(parentPid);
   if (chain.length === 0) return;
-  const judge = new ChainJudge(chain);
+  const judge = new LauncherMonitor(chain);
   const pauses = new PauseDetector();
   const pids = chain.map(({ pid }) => pid);
   const poll = async () => {
     const table = await readProcesses(pids);
     const undisturbed = !pauses.paused() && infers;
-    const cause = table && judge.judge(table, undisturbed);
+    const cause = table && judge.check(table, undisturbed);
     if (cause !== undefined) return onGone(cause);
     Deno.unrefTimer(setTimeout(poll, POLL_INTERVAL_MS));
   };

@@ -3,8 +3,8 @@
 
 import { request as open } from "node:http";
 
-const ANSWER_TIMEOUT_MS = 1000;
-const ANSWER_SIZE_BYTES_MAX = 16 * 1024 * 1024;
+const RESPONSE_TIMEOUT_MS = 1000;
+const RESPONSE_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface LocalRequest {
   readonly method?: string;
@@ -12,17 +12,17 @@ export interface LocalRequest {
   readonly timeoutMs?: number;
 }
 
-export interface LocalAnswer {
+export interface LocalResponse {
   readonly status: number;
   readonly body: string;
 }
 
 /** Sends one request to `address` (host:port). Rejects if no complete response arrives in time. */
-export function askLocal(
+export function requestLocal(
   address: string,
   path: string,
-  { method = "GET", headers, timeoutMs = ANSWER_TIMEOUT_MS }: LocalRequest = {},
-): Promise<LocalAnswer> {
+  { method = "GET", headers, timeoutMs = RESPONSE_TIMEOUT_MS }: LocalRequest = {},
+): Promise<LocalResponse> {
   return new Promise((resolve, reject) => {
     const options = { method, headers, agent: false, signal: AbortSignal.timeout(timeoutMs) };
     const request = open(`http://${address}${path}`, options, (response) => {
@@ -30,7 +30,7 @@ export function askLocal(
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {
         text += chunk;
-        if (text.length > ANSWER_SIZE_BYTES_MAX) request.destroy(new Error("response too large"));
+        if (text.length > RESPONSE_SIZE_BYTES_MAX) request.destroy(new Error("response too large"));
       });
       response.on("end", () => resolve({ status: response.statusCode ?? 0, body: text }));
       response.on("error", reject);

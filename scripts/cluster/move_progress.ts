@@ -16,8 +16,8 @@ export class MoveProgress {
   }
 
   /** Returns the lines to print for a new poll. `views` has one entry per node that responded. */
-  look(views: readonly ClusterView[]): string[] {
-    const newest = newestOf(views);
+  update(views: readonly ClusterView[]): string[] {
+    const newest = newestView(views);
     if (newest === undefined) return [];
     for (const { nodeId, name } of newest.members) this.#names.set(nodeId, name);
     const lines: string[] = [];
@@ -75,7 +75,7 @@ function partitionName(partition: number): string {
 }
 
 /** Returns the view with the highest map epoch. */
-export function newestOf(views: readonly ClusterView[]): ClusterView | undefined {
+export function newestView(views: readonly ClusterView[]): ClusterView | undefined {
   return views.reduce<ClusterView | undefined>(
     (newest, view) => newest === undefined || view.epoch > newest.epoch ? view : newest,
     undefined,
@@ -88,5 +88,5 @@ export function newestOf(views: readonly ClusterView[]): ClusterView | undefined
  */
 export function isSettled(views: readonly ClusterView[]): boolean {
   const plan = views.find((view) => view.plan !== undefined)?.plan;
-  return plan?.waiting === 0 && newestOf(views)?.moves.length === 0;
+  return plan?.waiting === 0 && newestView(views)?.moves.length === 0;
 }

@@ -154,7 +154,7 @@ export class NodeProcess {
   /** Returns a one-line reason for the exit, preferably from this run's log. */
   reason(): string {
     if (this.#killedFor !== undefined) return this.#killedFor;
-    const said = lastWords(this.#logTail());
+    const said = lastLogLines(this.#logTail());
     if (said !== undefined) return said;
     const { code, signal } = this.#end ?? { code: null, signal: null };
     if (signal !== null) return `killed by ${signal}`;
@@ -187,7 +187,7 @@ export class NodeProcess {
  *
  * @returns Undefined if the log has no such line.
  */
-export function lastWords(log: string): string | undefined {
+export function lastLogLines(log: string): string | undefined {
   for (const line of log.split("\n").reverse()) {
     if (line.startsWith("pontoon: ")) return line.slice("pontoon: ".length);
     if (line.startsWith("error")) return line;

@@ -1,7 +1,7 @@
 // Polls a node's readiness and partition status over HTTP. The poll has a timeout and never throws:
 // an unreachable node is reported as `silent`.
 
-import { askLocal } from "./local_http.ts";
+import { requestLocal } from "./local_http.ts";
 
 /** One node's view of a partition. */
 export interface PartitionStatus {
@@ -19,7 +19,7 @@ export interface Observation {
 
 const SILENT: Observation = { health: "silent", partitions: [] };
 
-function partitionsOf(body: string): PartitionStatus[] {
+function parsePartitions(body: string): PartitionStatus[] {
   const { members, partitions } = JSON.parse(body) as {
     members: { nodeId: string; name: string }[];
     partitions: {
@@ -40,12 +40,12 @@ function partitionsOf(body: string): PartitionStatus[] {
 export async function observe(address: string): Promise<Observation> {
   try {
     const [ready, cluster] = await Promise.all([
-      askLocal(address, "/health/ready"),
-      askLocal(address, "/cluster"),
+      requestLocal(address, "/health/ready"),
+      requestLocal(address, "/cluster"),
     ]);
     return {
       health: ready.status === 200 ? "ready" : "not ready",
-      partitions: cluster.status === 200 ? partitionsOf(cluster.body) : [],
+      partitions: cluster.status === 200 ? parsePartitions(cluster.body) : [],
     };
   } catch {
     return SILENT;

@@ -20,7 +20,7 @@ const isLinux = Deno.build.os === "linux";
  * Returns the command's output, or undefined if it cannot be run. The exit code is ignored, because
  * it is nonzero whenever a process does not exist.
  */
-async function outputOf(command: string, args: string[]): Promise<string | undefined> {
+async function readOutput(command: string, args: string[]): Promise<string | undefined> {
   try {
     const { stdout } = await new Deno.Command(command, {
       args,
@@ -76,8 +76,8 @@ export async function readProcesses(
 ): Promise<Map<number, ProcessInfo> | undefined> {
   const wanted = [Deno.pid, ...pids];
   const text = isLinux
-    ? await outputOf("cat", wanted.map((pid) => `/proc/${pid}/status`))
-    : await outputOf("ps", ["-o", "pid=,ppid=,stat=", "-p", wanted.join(",")]);
+    ? await readOutput("cat", wanted.map((pid) => `/proc/${pid}/status`))
+    : await readOutput("ps", ["-o", "pid=,ppid=,stat=", "-p", wanted.join(",")]);
   if (text === undefined) return undefined;
   const found = isLinux ? parseStatusFiles(text) : parsePs(text);
   const table = new Map(found.map((info) => [info.pid, info]));
@@ -90,9 +90,9 @@ export async function readProcesses(
  */
 export async function readArguments(pid: number): Promise<string[]> {
   if (isLinux) {
-    const text = await outputOf("cat", [`/proc/${pid}/cmdline`]);
+    const text = await readOutput("cat", [`/proc/${pid}/cmdline`]);
     return text?.split("\0").filter((part) => part !== "") ?? [];
   }
-  const text = await outputOf("ps", ["-o", "command=", "-p", String(pid)]);
+  const text = await readOutput("ps", ["-o", "command=", "-p", String(pid)]);
   return text?.trim().split(/\s+/) ?? [];
 }

@@ -1,7 +1,7 @@
 // Renders the metrics reference by scraping a placeholder node that has a value for every metric.
 
-import { metricsDocument } from "../../src/http/metrics.ts";
-import { Meters, OPERATIONS } from "../../src/node/metrics.ts";
+import { renderPrometheusText } from "../../src/http/metrics.ts";
+import { NodeMetrics, OPERATIONS } from "../../src/node/metrics.ts";
 import type { NodeService } from "../../src/node/service.ts";
 import { code, table } from "./markdown.ts";
 
@@ -14,14 +14,14 @@ function createPlaceholderNode(): NodeService {
   const partitions = [withOnes({ replicas: [withOnes()] })];
   return {
     clusterId: "placeholder",
-    meters: { ...new Meters(), answers: new Map([[OPERATIONS[0], new Map([[200, 1]])]]) },
+    meters: { ...new NodeMetrics(), answers: new Map([[OPERATIONS[0], new Map([[200, 1]])]]) },
     cluster: () => withOnes({ partitions, members: [], moves: [], routing: [] }),
-    figures: () => withOnes({ partitions, memory: withOnes(), links: [withOnes()] }),
+    stats: () => withOnes({ partitions, memory: withOnes(), links: [withOnes()] }),
   } as unknown as NodeService;
 }
 
 export async function renderMetrics(): Promise<string> {
-  const { text } = await metricsDocument(createPlaceholderNode(), true);
+  const { text } = await renderPrometheusText(createPlaceholderNode(), true);
   const families = text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n(.*)/gm);
   const rows = [...families].map(([, name, help, type, sample]) => {
     const labels = [...sample.matchAll(/(\w+)="/g)].map(([, label]) => label)

@@ -2,7 +2,7 @@
 // returns even if a grandchild keeps the pipes open.
 
 /** The result of a command. */
-export interface Ended {
+export interface ProcessResult {
   /** The exit code, or -1 after a timeout. */
   readonly code: number;
   readonly timedOut: boolean;
@@ -112,7 +112,7 @@ export async function runBounded(
     timeoutMs: number;
     yields?: boolean;
   },
-): Promise<Ended> {
+): Promise<ProcessResult> {
   const began = performance.now();
   const niceness = options.yields ? NICENESS : 0;
   const shell = Deno.build.os !== "windows";

@@ -9,7 +9,7 @@ const POLL_MS = 1_000;
 const EXIT_INTERRUPTED = 130;
 
 /** Installs the handlers that kill all running tests and exit. */
-export function endWithParent(): void {
+export function exitWithParent(): void {
   const end = (cause: string) => {
     killAll();
     console.log(`\nstopped: ${cause}`);

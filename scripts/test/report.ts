@@ -10,7 +10,7 @@ function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`.padStart(8);
 }
 
-function foldersOf(results: readonly FileResult[]): [string, number, number][] {
+function sumByFolder(results: readonly FileResult[]): [string, number, number][] {
   const folders = new Map<string, [string, number, number]>();
   for (const { path, durationMs } of results) {
     const folder = path.includes("/") ? path.slice(0, path.lastIndexOf("/")) : path;
@@ -47,7 +47,7 @@ export function summarize(
   const wall = `${seconds(wallMs).trim()} wall-clock time`;
   const busy = processorMs === undefined ? "" : `, ${seconds(processorMs).trim()} CPU time`;
   const lines = ["", `Time by folder (${wall}${busy})`];
-  for (const [folder, totalMs, files] of foldersOf(results)) {
+  for (const [folder, totalMs, files] of sumByFolder(results)) {
     lines.push(`  ${seconds(totalMs)}  ${folder}${files > 1 ? `  ${files} files` : ""}`);
   }
   lines.push("", "Slowest files");

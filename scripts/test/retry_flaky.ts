@@ -5,19 +5,19 @@
 import type { FileResult } from "./run_file.ts";
 
 /** If more files than this fail, load is not the cause, and none is retried. */
-export const SECOND_RUNS_MAX = 3;
+export const RETRIED_FILES_MAX = 3;
 
 /** Returns the paths to retry. The list is empty if no file failed or too many did. */
-export function worthSecondRun(results: readonly FileResult[]): string[] {
+export function selectRetries(results: readonly FileResult[]): string[] {
   const failed = results.filter((result) => result.failed > 0);
-  return failed.length > SECOND_RUNS_MAX ? [] : failed.map(({ path }) => path);
+  return failed.length > RETRIED_FILES_MAX ? [] : failed.map(({ path }) => path);
 }
 
 /**
  * Returns the first results, with each file that passed its retry marked as flaky instead of
  * failed.
  */
-export function withSecondRuns(
+export function mergeRetries(
   first: readonly FileResult[],
   second: readonly FileResult[],
 ): FileResult[] {

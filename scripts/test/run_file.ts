@@ -1,7 +1,7 @@
 // Runs test files in a child process and counts their results. A file that fails to load, times
 // out, crashes or declares no test counts as failed, so that silence never looks like success.
 
-import { type Ended, runBounded } from "./bounded_process.ts";
+import { type ProcessResult, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
 
 /** The result of one test file. */
@@ -24,7 +24,7 @@ function testsAreRequired(): boolean {
   return Deno.env.get("PONTOON_TEST_REQUIRE") === "1";
 }
 
-function needsIn(output: string): string[] {
+function parseNeeds(output: string): string[] {
   const lines = output.matchAll(/^\s*skipped: (needs .*\S)\s*$/gm);
   return [...lines].map(([, reason]) => reason);
 }
@@ -43,7 +43,7 @@ function readReport(path: URL): TestCase[] {
  *
  * @param required whether a missing program is a failure rather than a skip
  */
-export function judge(
+export function countResults(
   path: string,
   cases: readonly TestCase[],
   ended: { code: number; timedOut: boolean; output: string; durationMs: number },
@@ -52,7 +52,7 @@ export function judge(
   const count = (outcome: TestCase["outcome"]) =>
     cases.filter((test) => test.outcome === outcome).length;
   const failures = cases.filter((test) => test.outcome === "failed").map((test) => test.name);
-  const needs = needsIn(ended.output);
+  const needs = parseNeeds(ended.output);
   // A test can be marked as ignored, print what it lacks and return, or do both.
   const said = required ? 0 : Math.max(0, needs.length - count("skipped"));
   const skipped = count("skipped") + Math.min(said, count("passed"));
@@ -91,7 +91,7 @@ async function runModule(
   module: string,
   name: string,
   options: RunFileOptions,
-): Promise<{ ended: Ended; cases: TestCase[] }> {
+): Promise<{ ended: ProcessResult; cases: TestCase[] }> {
   const junit = new URL(`${name}.xml`, options.outDir);
   await Deno.remove(junit).catch(() => {});
   const ended = await runBounded(Deno.execPath(), {
@@ -116,7 +116,7 @@ async function runModule(
 
 export async function runTestFile(path: string, options: RunFileOptions): Promise<FileResult> {
   const { ended, cases } = await runModule(path, path.replaceAll("/", "__"), options);
-  return judge(path, cases, ended, testsAreRequired());
+  return countResults(path, cases, ended, testsAreRequired());
 }
 
 /**
@@ -140,7 +140,7 @@ export async function runTogether(
   const first = paths.map((path) => {
     const own = cases.filter((test) => test.path === path);
     const durationMs = own.reduce((sum, test) => sum + test.durationMs, 0);
-    return judge(path, own, { ...ended, durationMs }, testsAreRequired());
+    return countResults(path, own, { ...ended, durationMs }, testsAreRequired());
   });
   if (first.every(({ failed, needs }) => failed === 0 && needs.length === 0)) return first;
   const again: FileResult[] = [];

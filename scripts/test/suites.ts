@@ -34,7 +34,7 @@ export const QUICK_TIMEOUT_MS = 120_000;
 
 const UNIT = { gate: true, alone: false, shares: true, timeoutMs: QUICK_TIMEOUT_MS } as const;
 /** Unit tests that take seconds of CPU time each, and are therefore left out of the gate. */
-const DEAR = { ...UNIT, gate: false } as const;
+const SLOW_UNIT = { ...UNIT, gate: false } as const;
 const LONG = { gate: false, alone: false, shares: false, timeoutMs: 240_000 } as const;
 const PROCESSES = { gate: false, alone: true, shares: false, timeoutMs: 240_000 } as const;
 
@@ -67,17 +67,17 @@ export const SUITES: readonly Suite[] = [
   { path: "test/wal/power_cut_test.ts", ...LONG },
   { path: "test/http/property_test.ts", ...LONG },
   { path: "test/sim", ...LONG, shares: true },
-  { path: "test/sim/quiescence_test.ts", ...DEAR },
-  { path: "test/sim/routing_test.ts", ...DEAR },
-  { path: "test/sim/handover_test.ts", ...DEAR },
-  { path: "test/wal/crash_test.ts", ...DEAR },
-  { path: "test/wal/damage_test.ts", ...DEAR },
-  { path: "test/store/envelope_test.ts", ...DEAR },
-  { path: "test/store/records_test.ts", ...DEAR },
-  { path: "test/store/ordered_index_test.ts", ...DEAR },
-  { path: "test/transport/corruption_test.ts", ...DEAR },
-  { path: "test/backup/long_export_test.ts", ...DEAR },
-  { path: "test/faulty/faulty_disk_test.ts", ...DEAR },
+  { path: "test/sim/quiescence_test.ts", ...SLOW_UNIT },
+  { path: "test/sim/routing_test.ts", ...SLOW_UNIT },
+  { path: "test/sim/handover_test.ts", ...SLOW_UNIT },
+  { path: "test/wal/crash_test.ts", ...SLOW_UNIT },
+  { path: "test/wal/damage_test.ts", ...SLOW_UNIT },
+  { path: "test/store/envelope_test.ts", ...SLOW_UNIT },
+  { path: "test/store/records_test.ts", ...SLOW_UNIT },
+  { path: "test/store/ordered_index_test.ts", ...SLOW_UNIT },
+  { path: "test/transport/corruption_test.ts", ...SLOW_UNIT },
+  { path: "test/backup/long_export_test.ts", ...SLOW_UNIT },
+  { path: "test/faulty/faulty_disk_test.ts", ...SLOW_UNIT },
   { path: "test/sim/expiry_test.ts", ...UNIT },
   { path: "test/sim/metrics_test.ts", ...UNIT },
   { path: "test/sim/clock_test.ts", ...UNIT },
@@ -114,7 +114,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/scripts/build_docs_test.ts", ...UNIT },
   { path: "test/scripts/cluster_parts_test.ts", ...UNIT },
   { path: "test/chaos", ...UNIT },
-  { path: "test/redis", ...DEAR },
+  { path: "test/redis", ...SLOW_UNIT },
   { path: "test/redis/e2e", ...PROCESSES },
   { path: "test/redis/against_redis_test.ts", ...PROCESSES },
   { path: "test/cli", ...LONG },
@@ -133,7 +133,7 @@ export const SUITES: readonly Suite[] = [
 const UNNAMED: Suite = { path: "", ...PROCESSES };
 
 /** Returns the suite with the longest path that contains `path`. */
-export function suiteOf(path: string, suites: readonly Suite[] = SUITES): Suite {
+export function findSuite(path: string, suites: readonly Suite[] = SUITES): Suite {
   let found = UNNAMED;
   for (const suite of suites) {
     const holds = path === suite.path || path.startsWith(`${suite.path}/`);
@@ -160,7 +160,7 @@ export function findTestFiles(root: URL): TestFile[] {
   const files: TestFile[] = [];
   for (const name of TEST_ROOTS) {
     try {
-      for (const path of walk(root, name)) files.push({ path, suite: suiteOf(path) });
+      for (const path of walk(root, name)) files.push({ path, suite: findSuite(path) });
     } catch (cause) {
       if (!(cause instanceof Deno.errors.NotFound)) throw cause;
     }

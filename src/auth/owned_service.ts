@@ -28,7 +28,7 @@ export function ownedService(node: NodeService, scope: Scope, digest: Digest): N
     if (command.kind !== "txn") return command;
     const uses = (test: (operation: TxnOperation) => boolean) =>
       command.then.some(test) || command.else.some(test);
-    const prefixes = uses(attachesToEarlierLease) ? principal.prefixes : undefined;
+    const prefixes = uses(attachesToExistingLease) ? principal.prefixes : undefined;
     const isNeeded = prefixes !== undefined || uses(({ kind }) => kind === "grant");
     return isNeeded && mayNameOwner() ? { ...command, caller: { owner, prefixes } } : command;
   };
@@ -39,10 +39,10 @@ export function ownedService(node: NodeService, scope: Scope, digest: Digest): N
       write: (command, idempotency, options) =>
         service.write(ownLeases(command), ownIdempotency(idempotency), options),
       // A cross-partition transaction cannot use leases.
-      transact: (command, idempotency, options) =>
-        service.transact(command, ownIdempotency(idempotency), options),
-      writeEach: (changes, ...rest) =>
-        service.writeEach(
+      transactCrossPartition: (command, idempotency, options) =>
+        service.transactCrossPartition(command, ownIdempotency(idempotency), options),
+      writeBatch: (changes, ...rest) =>
+        service.writeBatch(
           changes.map((change) => ({ ...change, idempotency: ownIdempotency(change.idempotency) })),
           ...rest,
         ),
@@ -52,7 +52,7 @@ export function ownedService(node: NodeService, scope: Scope, digest: Digest): N
   );
 }
 
-function attachesToEarlierLease(operation: TxnOperation): boolean {
+function attachesToExistingLease(operation: TxnOperation): boolean {
   const expiry = "expiry" in operation ? operation.expiry : undefined;
   return expiry?.kind === "lease" && expiry.lease !== 0;
 }

@@ -36,7 +36,7 @@ export const BlockType = {
   Trailer: 7,
   /** Item chunks of large collections. They precede the records that they belong to. */
   Items: 8,
-  /** JSON {@linkcode CommonMoment}: a consistent cut. */
+  /** JSON {@linkcode CutRecord}: a consistent cut. */
   Moment: 9,
 } as const;
 
@@ -64,7 +64,7 @@ function isBlockType(type: number): type is BlockType {
   return type >= BlockType.Header && type <= BlockType.Moment;
 }
 
-function checksumOf(header: Uint8Array, payload: Uint8Array): number {
+function computeChecksum(header: Uint8Array, payload: Uint8Array): number {
   return crc32(payload, crc32(header.subarray(0, CHECKSUM_OFFSET)));
 }
 
@@ -81,7 +81,7 @@ export function encodeBlock(block: Block): Uint8Array<ArrayBuffer> {
   view.setUint32(14, sequence);
   view.setUint32(18, payload.length);
   bytes.set(payload, BLOCK_HEADER_SIZE_BYTES);
-  view.setUint32(CHECKSUM_OFFSET, checksumOf(bytes, payload));
+  view.setUint32(CHECKSUM_OFFSET, computeChecksum(bytes, payload));
   return bytes;
 }
 
@@ -129,27 +129,29 @@ export class BlockReader {
    */
   next(): Block | undefined {
     if (this.#buffered < BLOCK_HEADER_SIZE_BYTES) return undefined;
-    const header = this.#joined(BLOCK_HEADER_SIZE_BYTES).subarray(0, BLOCK_HEADER_SIZE_BYTES);
+    const header = this.#contiguous(BLOCK_HEADER_SIZE_BYTES).subarray(0, BLOCK_HEADER_SIZE_BYTES);
     const view = new DataView(header.buffer, header.byteOffset, header.byteLength);
     if (!bytesEqual(header.subarray(0, MAGIC.length), MAGIC)) {
-      throw this.#damage("bad magic number");
+      throw this.#corruptionError("bad magic number");
     }
     const length = view.getUint32(18);
     if (length > BLOCK_PAYLOAD_SIZE_BYTES_MAX) {
-      throw this.#damage(`payload length of ${length} bytes exceeds the limit`);
+      throw this.#corruptionError(`payload length of ${length} bytes exceeds the limit`);
     }
     const sizeBytes = BLOCK_HEADER_SIZE_BYTES + length;
     if (this.#buffered < sizeBytes) return undefined;
-    const bytes = this.#joined(sizeBytes);
+    const bytes = this.#contiguous(sizeBytes);
     const payload = bytes.slice(BLOCK_HEADER_SIZE_BYTES, sizeBytes);
-    if (checksumOf(header, payload) !== view.getUint32(CHECKSUM_OFFSET)) {
-      throw this.#damage("checksum mismatch");
+    if (computeChecksum(header, payload) !== view.getUint32(CHECKSUM_OFFSET)) {
+      throw this.#corruptionError("checksum mismatch");
     }
     const [type, flags] = [header[4], header[5]];
     const sequence = view.getUint32(14);
-    if (sequence !== this.#sequence) throw this.#damage(`unexpected sequence number ${sequence}`);
+    if (sequence !== this.#sequence) {
+      throw this.#corruptionError(`unexpected sequence number ${sequence}`);
+    }
     if (!isBlockType(type) || flags !== 0) {
-      throw this.#damage(`written by a newer version (type ${type}, flags ${flags})`);
+      throw this.#corruptionError(`written by a newer version (type ${type}, flags ${flags})`);
     }
     const [partition, run] = [view.getUint32(6), view.getUint32(10)];
     this.#parts[0] = bytes.subarray(sizeBytes);
@@ -160,7 +162,7 @@ export class BlockReader {
   }
 
   /** Returns the first buffer, after merging all buffers if it is shorter than `count` bytes. */
-  #joined(count: number): Uint8Array<ArrayBuffer> {
+  #contiguous(count: number): Uint8Array<ArrayBuffer> {
     const [first] = this.#parts;
     if (first.length >= count) return first;
     const joined = new Uint8Array(this.#buffered);
@@ -173,7 +175,7 @@ export class BlockReader {
     return joined;
   }
 
-  #damage(what: string): CodecError {
+  #corruptionError(what: string): CodecError {
     return new CodecError(`block ${this.#sequence} at byte ${this.#offset}: ${what}`);
   }
 }

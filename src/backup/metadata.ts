@@ -62,7 +62,7 @@ export interface ChangesGone {
  * A consistent cut: one applied index per partition, with no transaction partly applied. All
  * changes up to the cut precede this block in the file.
  */
-export interface CommonMoment {
+export interface CutRecord {
   /** Time at which the cut was found, by the backup client's clock. */
   readonly wallMs: number;
   readonly partitions: readonly {
@@ -96,7 +96,7 @@ export interface FileTrailer {
   readonly sha256: string;
 }
 
-export function encodeDocument(document: unknown): Uint8Array<ArrayBuffer> {
+export function encodeMetadata(document: unknown): Uint8Array<ArrayBuffer> {
   return utf8Bytes(JSON.stringify(document));
 }
 
@@ -106,7 +106,7 @@ function fail(what: string): never {
   throw new CodecError(`Cannot decode backup metadata: ${what}`);
 }
 
-function fieldsOf(value: unknown, what: string): Fields {
+function requireObject(value: unknown, what: string): Fields {
   return typeof value === "object" && value !== null && !Array.isArray(value)
     ? value as Fields
     : fail(`${what} is not an object`);
@@ -114,7 +114,7 @@ function fieldsOf(value: unknown, what: string): Fields {
 
 function parse(payload: Uint8Array): Fields {
   try {
-    return fieldsOf(JSON.parse(utf8TextOrUndefined(payload) ?? "null"), "it");
+    return requireObject(JSON.parse(utf8TextOrUndefined(payload) ?? "null"), "it");
   } catch (cause) {
     if (cause instanceof CodecError) throw cause;
     fail("it is not JSON");
@@ -145,12 +145,12 @@ function checkVersion(fields: Fields): number {
 }
 
 function contentPart(value: unknown, name: string): ContentPart {
-  const fields = fieldsOf(value, name);
+  const fields = requireObject(value, name);
   return { count: integer(fields, "count"), hash: text(fields, "hash", /^[\da-f]{32}$/) };
 }
 
-function contentOf(fields: Fields): Content {
-  const content = fieldsOf(fields.content, "content");
+function decodeContent(fields: Fields): Content {
+  const content = requireObject(fields.content, "content");
   return {
     lasting: contentPart(content.lasting, "lasting"),
     expiring: contentPart(content.expiring, "expiring"),
@@ -165,7 +165,7 @@ export function decodeHeader(payload: Uint8Array): FileHeader {
     version: text(fields, "version"),
     createdMs: integer(fields, "createdMs"),
     partitions: list(fields, "partitions").map((item) => {
-      const one = fieldsOf(item, "a partition");
+      const one = requireObject(item, "a partition");
       const slots = list(one, "slots").map((pair): [number, number] => {
         const ends = Array.isArray(pair) ? pair : fail("a slot range is not a pair");
         return [integer({ start: ends[0] }, "start"), integer({ end: ends[1] }, "end")];
@@ -192,7 +192,7 @@ export function decodeBegin(payload: Uint8Array): CopyBegin {
 
 export function decodeEnd(payload: Uint8Array): CopyEnd {
   const fields = parse(payload);
-  return { content: contentOf(fields), stateHash: text(fields, "stateHash", /^[\da-f]{16}$/) };
+  return { content: decodeContent(fields), stateHash: text(fields, "stateHash", /^[\da-f]{16}$/) };
 }
 
 export function decodeChangesGone(payload: Uint8Array): ChangesGone {
@@ -200,12 +200,12 @@ export function decodeChangesGone(payload: Uint8Array): ChangesGone {
 }
 
 /** Decodes a consistent cut. A node's response has no `wallMs`, which then defaults to 0. */
-export function decodeMoment(payload: Uint8Array): CommonMoment {
+export function decodeCut(payload: Uint8Array): CutRecord {
   const fields = parse(payload);
   return {
     wallMs: fields.wallMs === undefined ? 0 : integer(fields, "wallMs"),
     partitions: list(fields, "partitions").map((item) => {
-      const one = fieldsOf(item, "a partition");
+      const one = requireObject(item, "a partition");
       return {
         partition: integer(one, "partition"),
         applied: integer(one, "applied"),
@@ -219,18 +219,18 @@ export function decodeTrailer(payload: Uint8Array): FileTrailer {
   const fields = parse(payload);
   return {
     finishedMs: integer(fields, "finishedMs"),
-    content: contentOf(fields),
+    content: decodeContent(fields),
     sha256: text(fields, "sha256", /^[\da-f]{64}$/),
     partitions: list(fields, "partitions").map((item) => {
-      const one = fieldsOf(item, "a partition");
-      const position = fieldsOf(one.changesTo, "changesTo");
+      const one = requireObject(item, "a partition");
+      const position = requireObject(one.changesTo, "changesTo");
       return {
         partition: integer(one, "partition"),
         run: integer(one, "run"),
         applied: integer(one, "applied"),
         timeMs: integer(one, "timeMs"),
         stateHash: text(one, "stateHash"),
-        content: contentOf(one),
+        content: decodeContent(one),
         changesTo: {
           revision: integer(position, "revision"),
           subIndex: integer(position, "subIndex"),

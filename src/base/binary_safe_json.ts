@@ -40,7 +40,7 @@ export function writeByteJson(write: (quote: Quote) => string): string {
   return isUtf8(bytesFromLatin1(document)) ? document : write(quoteBytes);
 }
 
-function bytesOfText(text: string): string {
+function unescapeBytes(text: string): string {
   if (isAscii(text)) return text;
   return text.split(LONE_SURROGATES).map((part, i) =>
     i % 2 === 1
@@ -62,17 +62,17 @@ export function parseByteJson(document: string): { value: unknown; bytesOf: Quot
   if (!WIDE_ESCAPE.test(document)) return { value: JSON.parse(document), bytesOf: asIs };
   const text = utf8TextOrUndefined(bytesFromLatin1(document));
   if (text === undefined) throw new SyntaxError("Cannot parse JSON: it is not valid UTF-8");
-  return { value: JSON.parse(text), bytesOf: bytesOfText };
+  return { value: JSON.parse(text), bytesOf: unescapeBytes };
 }
 
 // The remaining functions narrow parsed JSON values, and throw `TypeError` on any other type.
 
-export function listOf(value: unknown): readonly unknown[] {
+export function expectArray(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value;
   throw new TypeError("expected a JSON array");
 }
 
-export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
+export function expectObject(value: unknown): Readonly<Record<string, unknown>> {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) {
     return value as Record<string, unknown>;
   }
@@ -80,7 +80,7 @@ export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
 }
 
 /** Returns the bytes of a JSON string. Also accepts a number, which handwritten JSON often has. */
-export function textOf(value: unknown, bytesOf: Quote): string {
+export function expectBytes(value: unknown, bytesOf: Quote): string {
   if (typeof value === "string") return bytesOf(value);
   if (typeof value === "number") return String(value);
   throw new TypeError("expected a JSON string or number");

@@ -28,11 +28,11 @@ export class Heap<Item> {
     const last = this.#items.pop();
     if (last === undefined || this.#items.length === 0) return;
     this.#items[0] = last;
-    this.moved();
+    this.siftDownFirst();
   }
 
   /** Restores the heap order after the key of the first item has increased. */
-  moved(): void {
+  siftDownFirst(): void {
     const items = this.#items;
     const { length } = items;
     const item = items[0];

@@ -3,7 +3,7 @@
 const LINES_PER_SECOND_MAX = 10;
 const SECOND_MS = 1000;
 
-export class LineAllowance {
+export class LogRateLimiter {
   #secondFromMs = -Infinity;
   #lines = 0;
   #left = 0;

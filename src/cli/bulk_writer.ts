@@ -12,21 +12,21 @@ import {
 } from "../client/mod.ts";
 import { latin1OfKey } from "../client/encoding/key.ts";
 import type { Context } from "./context.ts";
-import { Exit, exitCodeOf, messageOf } from "./exit.ts";
-import { keyText, textOf } from "./format.ts";
+import { errorMessage, Exit, toExitCode } from "./exit.ts";
+import { keyText, tryDecodeUtf8 } from "./format.ts";
 
-/** A batch is full at `COUNT_A_PARTITION` operations per partition, but at least `COUNT_MIN`. */
+/** A batch is full at `COUNT_PER_PARTITION` operations per partition, but at least `COUNT_MIN`. */
 const COUNT_MIN = 1600;
-const COUNT_A_PARTITION = 200;
+const COUNT_PER_PARTITION = 200;
 /** Buffered size at which a batch is full regardless of its count. */
 const SIZE_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum operations in flight, chosen so that a node completes them within one attempt. */
-const AT_ONCE = 4000;
+const IN_FLIGHT_MAX = 4000;
 /** Minimum timeout. A cluster under bulk load responds more slowly than an idle one. */
 const TIMEOUT_MS_MIN = 60_000;
 
 /** Returns the abort signal and timeout for a bulk load request. */
-export function patience(
+export function bulkCallOptions(
   { interrupted, timeoutMs }: Pick<Context, "interrupted" | "timeoutMs">,
 ): { readonly signal: AbortSignal; readonly timeoutMs: number } {
   return { signal: interrupted, timeoutMs: Math.max(timeoutMs, TIMEOUT_MS_MIN) };
@@ -44,7 +44,7 @@ interface Waiting {
 /** Handler for a rejected operation. Returns false if it cannot handle the error. */
 type Rescue = (operation: BatchOperation, error: PontoonError) => boolean;
 
-export class Filler {
+export class BulkWriter {
   /** Number of operations applied. */
   made = 0;
   /** Number of conditional puts skipped because the key existed. */
@@ -81,7 +81,7 @@ export class Filler {
 
   /** Whether the caller should flush. */
   get isFull(): boolean {
-    const wanted = Math.max(COUNT_MIN, COUNT_A_PARTITION * this.#partitions.size);
+    const wanted = Math.max(COUNT_MIN, COUNT_PER_PARTITION * this.#partitions.size);
     return this.#waiting.size >= wanted || this.#sizeBytes >= SIZE_BYTES_MAX;
   }
 
@@ -110,9 +110,9 @@ export class Filler {
       else if (!rescue?.(operation, result.error)) {
         if (result.error.retryable) throw result.error;
         const { key } = operation;
-        const name = keyText(typeof key === "string" ? key : textOf(key) ?? key);
+        const name = keyText(typeof key === "string" ? key : tryDecodeUtf8(key) ?? key);
         const where = line === undefined ? name : `Line ${line}, ${name}`;
-        throw new Exit(exitCodeOf(result.error), `${where}: ${messageOf(result.error)}`);
+        throw new Exit(toExitCode(result.error), `${where}: ${errorMessage(result.error)}`);
       }
     }
   }
@@ -127,9 +127,9 @@ async function runByPartition(
   const partitions = operations.map(({ key }) => kv.partitionOf(key));
   const order = [...operations.keys()].sort((a, b) => partitions[a] - partitions[b] || a - b);
   const results: BatchResult[] = [];
-  for (let at = 0; at < order.length; at += AT_ONCE) {
-    const places = order.slice(at, at + AT_ONCE);
-    const done = await kv.batch(places.map((place) => operations[place]), patience(context));
+  for (let at = 0; at < order.length; at += IN_FLIGHT_MAX) {
+    const places = order.slice(at, at + IN_FLIGHT_MAX);
+    const done = await kv.batch(places.map((place) => operations[place]), bulkCallOptions(context));
     done.forEach((result, i) => results[places[i]] = result);
   }
   return results;

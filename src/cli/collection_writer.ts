@@ -5,7 +5,7 @@ import { type Entry, type Key, type Kv, PontoonError } from "../client/mod.ts";
 import { latin1OfKey } from "../client/encoding/key.ts";
 import type { Context } from "./context.ts";
 import { entryDocument, jsonLine } from "./format.ts";
-import { patience } from "./bulk_writer.ts";
+import { bulkCallOptions } from "./bulk_writer.ts";
 
 /** One page of a collection's items. */
 export interface ItemsPart {
@@ -26,13 +26,13 @@ export interface PartsOptions {
 }
 
 /** Maximum attempts to read a list that keeps changing between pages. */
-const BEGINNINGS_MAX = 100;
+const ATTEMPTS_MAX = 100;
 
 /**
  * Yields a collection's pages, or nothing if the key is absent. Restarts at part 1 if a list
  * changes between pages.
  */
-async function* partsOf(
+async function* readParts(
   kv: Kv,
   key: Key,
   options: PartsOptions,
@@ -46,7 +46,7 @@ async function* partsOf(
       return;
     } catch (cause) {
       const hasChanged = cause instanceof PontoonError && cause.code === "condition-failed";
-      if (!hasChanged || beginnings >= BEGINNINGS_MAX) throw cause;
+      if (!hasChanged || beginnings >= ATTEMPTS_MAX) throw cause;
     }
   }
 }
@@ -57,7 +57,7 @@ export async function* linesOfParts(
   { key }: Entry<unknown>,
   options: PartsOptions,
 ): AsyncGenerator<string, void, void> {
-  for await (const { page, ...place } of partsOf(kv, key, options)) {
+  for await (const { page, ...place } of readParts(kv, key, options)) {
     yield `${
       jsonLine({ ...entryDocument(page), value: page.value, encoding: "json", ...place })
     }\n`;
@@ -71,8 +71,8 @@ export async function copyParts(
   key: Key,
   context: Pick<Context, "interrupted" | "timeoutMs">,
 ): Promise<void> {
-  const writer = new PartsWriter(target, context);
-  for await (const { page, ...place } of partsOf(source, key, { signal: context.interrupted })) {
+  const writer = new CollectionWriter(target, context);
+  for await (const { page, ...place } of readParts(source, key, { signal: context.interrupted })) {
     const { value: items, contentType, ttlMs } = page;
     await writer.add({ key, items, contentType, ttlMs, ...place }, false);
   }
@@ -80,7 +80,7 @@ export async function copyParts(
 }
 
 /** Writes large collections part by part, one collection at a time. */
-export class PartsWriter {
+export class CollectionWriter {
   readonly #kv: Kv;
   readonly #context: Pick<Context, "interrupted" | "timeoutMs">;
   /** The partly written collection. */
@@ -104,7 +104,7 @@ export class PartsWriter {
    */
   async add(given: ItemsPart, ifAbsent: boolean): Promise<boolean> {
     const { key, items, contentType = "", part, more, ttlMs } = given;
-    const options = patience(this.#context);
+    const options = bulkCallOptions(this.#context);
     const isFirst = part === 1;
     if (isFirst) {
       await this.end();
@@ -135,6 +135,6 @@ export class PartsWriter {
     const open = this.#open;
     this.#open = undefined;
     this.#isLeft = false;
-    if (open !== undefined) await this.#kv.delete(open.key, patience(this.#context));
+    if (open !== undefined) await this.#kv.delete(open.key, bulkCallOptions(this.#context));
   }
 }

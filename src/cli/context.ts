@@ -6,7 +6,7 @@ import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import { connect, type Hooks, type Key, type Kv, type ReadOptions } from "../client/mod.ts";
 import { usage } from "./exit.ts";
 import {
-  bytesOfBase64,
+  decodeBase64,
   jsonLine,
   type OutputForm,
   parseDuration,
@@ -120,7 +120,7 @@ export class Context {
 
   /** Parses a key argument, which is base64url with `--key64`. Throws `TypeError`. */
   key(text: string): Key {
-    return this.options.key64 ? bytesOfBase64(text) : text;
+    return this.options.key64 ? decodeBase64(text) : text;
   }
 
   /** Prints a line to standard output. */
@@ -134,7 +134,7 @@ export class Context {
   }
 
   /** Prints a result as `document`, `text` or `raw`, depending on the output format. */
-  tell(document: unknown, text: string, raw = text): void {
+  printResult(document: unknown, text: string, raw = text): void {
     const form = this.form();
     if (form === "json") this.printJson(document);
     else this.print(form === "raw" ? raw : text);

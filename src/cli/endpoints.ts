@@ -15,7 +15,7 @@ export interface Endpoint {
 }
 
 /** One node's response, or the reason why there was none. */
-export interface NodeAnswer<T> {
+export interface NodeResponse<T> {
   readonly endpoint: Endpoint;
   /** The parsed JSON body of a 200 response, or of a 503 response from a health route. */
   readonly body?: T;
@@ -24,36 +24,36 @@ export interface NodeAnswer<T> {
   readonly durationMs: number;
 }
 
-export function urlOf(address: string, scheme = "http:"): string {
+export function toBaseUrl(address: string, scheme = "http:"): string {
   return (/^https?:\/\//.test(address) ? address : `${scheme}//${address}`).replace(/\/+$/, "");
 }
 
 /** Request options. A {@linkcode Context} satisfies this interface. */
-export interface Asking {
+export interface NodeRequestOptions {
   readonly timeoutMs: number;
   readonly token: string | undefined;
 }
 
 /** Sends a GET request to one node. Reports failures in the result and never throws. */
-export async function ask<T>(
-  asking: Asking,
+export async function queryNode<T>(
+  asking: NodeRequestOptions,
   endpoint: Endpoint,
   path: string,
-): Promise<NodeAnswer<T>> {
+): Promise<NodeResponse<T>> {
   const { via, name } = endpoint;
-  if (via === undefined) return await askAt(asking, endpoint, path);
+  if (via === undefined) return await queryUrl(asking, endpoint, path);
   const [own, other] = await Promise.all([
-    askAt<T>(asking, endpoint, path),
-    askAt<T>(asking, { url: via, name }, path),
+    queryUrl<T>(asking, endpoint, path),
+    queryUrl<T>(asking, { url: via, name }, path),
   ]);
   return own.status === 0 ? other : own;
 }
 
-async function askAt<T>(
-  { token, timeoutMs }: Asking,
+async function queryUrl<T>(
+  { token, timeoutMs }: NodeRequestOptions,
   endpoint: Endpoint,
   path: string,
-): Promise<NodeAnswer<T>> {
+): Promise<NodeResponse<T>> {
   const startedMs = performance.now();
   const took = () => performance.now() - startedMs;
   try {
@@ -69,7 +69,7 @@ async function askAt<T>(
     if (status === 200 || status === 503 && path.startsWith("/health")) {
       return { endpoint, body: JSON.parse(text) as T, status, durationMs: took() };
     }
-    return { endpoint, status, error: `status ${status}${detailOf(text)}`, durationMs: took() };
+    return { endpoint, status, error: `status ${status}${parseDetail(text)}`, durationMs: took() };
   } catch (error) {
     const words = error instanceof Error && error.name === "TimeoutError"
       ? "timed out"
@@ -79,7 +79,7 @@ async function askAt<T>(
 }
 
 /** Returns a problem document's `detail` as a message suffix, or an empty string. */
-function detailOf(text: string): string {
+function parseDetail(text: string): string {
   try {
     const { detail } = JSON.parse(text);
     return typeof detail === "string" ? `: ${detail}` : "";
@@ -89,27 +89,27 @@ function detailOf(text: string): string {
 }
 
 /** Sends the same request to all endpoints concurrently and returns the results in order. */
-export function askAll<T>(
-  asking: Asking,
+export function queryAllNodes<T>(
+  asking: NodeRequestOptions,
   endpoints: readonly Endpoint[],
   path: string,
-): Promise<NodeAnswer<T>[]> {
-  return Promise.all(endpoints.map((endpoint) => ask<T>(asking, endpoint, path)));
+): Promise<NodeResponse<T>[]> {
+  return Promise.all(endpoints.map((endpoint) => queryNode<T>(asking, endpoint, path)));
 }
 
 /** Returns the cluster view with the highest epoch. */
-export function newestOf<View extends ClusterView>(
-  answers: readonly Pick<NodeAnswer<View>, "body">[],
+export function newestView<View extends ClusterView>(
+  answers: readonly Pick<NodeResponse<View>, "body">[],
 ): View | undefined {
   return answers.flatMap(({ body }) => body ?? []).toSorted((a, b) => b.epoch - a.epoch)[0];
 }
 
 /** Returns all members in the newest cluster map, plus any other nodes in `--endpoints`. */
-export async function endpointsOf(context: Context): Promise<Endpoint[]> {
-  const given = context.endpoints.map((address) => ({ url: urlOf(address), name: address }));
+export async function discoverEndpoints(context: Context): Promise<Endpoint[]> {
+  const given = context.endpoints.map((address) => ({ url: toBaseUrl(address), name: address }));
   const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, 2000) };
-  const answers = await askAll<ClusterView>(asking, given, "/cluster");
-  const newest = newestOf(answers);
+  const answers = await queryAllNodes<ClusterView>(asking, given, "/cluster");
+  const newest = newestView(answers);
   const scheme = new URL(given[0].url).protocol;
   if (newest === undefined) return given;
   const reached = new Map(
@@ -118,7 +118,7 @@ export async function endpointsOf(context: Context): Promise<Endpoint[]> {
     ),
   );
   const members = newest.members.map(({ nodeId, http, name }): Endpoint => {
-    const url = urlOf(http, scheme);
+    const url = toBaseUrl(http, scheme);
     const via = reached.get(nodeId);
     return via === undefined || via === url ? { url, name } : { url, name, via };
   });

@@ -45,7 +45,7 @@ const CONFLICT_CODES: ReadonlySet<string> = new Set(["conflict", "condition-fail
 const NOT_FOUND_CODES: ReadonlySet<string> = new Set(["not-found", "unknown-member"]);
 
 /** Returns the exit code for an error. */
-export function exitCodeOf(error: unknown): ExitCode {
+export function toExitCode(error: unknown): ExitCode {
   if (error instanceof Exit) return error.code;
   if (error instanceof TypeError || error instanceof RangeError) return EXIT.usage;
   if (!(error instanceof PontoonError)) return EXIT.error;
@@ -56,7 +56,7 @@ export function exitCodeOf(error: unknown): ExitCode {
 }
 
 /** Returns the user-facing message for an error. */
-export function messageOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   if (!(error instanceof PontoonError)) {
     return error instanceof Error ? error.message : String(error);
   }

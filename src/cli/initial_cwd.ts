@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Changes to `INIT_CWD`. Does nothing without permission to read that variable. */
-export function enterCallersFolder(): void {
+export function chdirToInitialCwd(): void {
   if (Deno.permissions.querySync({ name: "env", variable: "INIT_CWD" }).state !== "granted") return;
   const folder = Deno.env.get("INIT_CWD");
   // Outside the repository root, `INIT_CWD` was inherited from an unrelated parent task.

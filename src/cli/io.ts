@@ -61,7 +61,9 @@ export function outputTo(file: FileLike): Output {
         } catch (cause) {
           if (cause instanceof Deno.errors.BrokenPipe) closed = true;
           else if (cause instanceof Deno.errors.WouldBlock) waitSync(FULL_PIPE_WAIT_MS);
-          else throw new OutputError(`Cannot write the output: ${reasonOf(cause)}`, { cause });
+          else {throw new OutputError(`Cannot write the output: ${osErrorMessage(cause)}`, {
+              cause,
+            });}
         }
       }
     },
@@ -89,7 +91,7 @@ function waitSync(durationMs: number): void {
 }
 
 /** Returns an error's message without the "(os error N)" suffix. */
-export function reasonOf(cause: unknown): string {
+export function osErrorMessage(cause: unknown): string {
   const message = cause instanceof Error ? cause.message : String(cause);
   return message.replace(/ \(os error \d+\)/, "");
 }

@@ -1,8 +1,8 @@
 // Entry point of the `kv` command-line client (`deno task kv`).
 
-import { enterCallersFolder } from "./initial_cwd.ts";
+import { chdirToInitialCwd } from "./initial_cwd.ts";
 import { processIo } from "./io.ts";
 import { runCommandLine } from "./program.ts";
 
-enterCallersFolder();
+chdirToInitialCwd();
 Deno.exit(await runCommandLine(Deno.args, processIo()));

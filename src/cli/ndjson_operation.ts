@@ -2,20 +2,20 @@
 // ambiguous field is a `TypeError`, never ignored.
 
 import type { BatchOperation, Key } from "../client/mod.ts";
-import { memberText } from "../client/encoding/json_slices.ts";
+import { fieldSource } from "../client/encoding/json_slices.ts";
 import { isJsonType, JSON_TYPE } from "../client/encoding/value.ts";
-import { bytesOfBase64 } from "./format.ts";
+import { decodeBase64 } from "./format.ts";
 
 type Members = Readonly<Record<string, unknown>>;
 
 /** A parsed line and its source text, which preserves the exact digits of numbers. */
-export interface LineDocument {
+export interface OperationJson {
   readonly text: string;
   readonly members: Members;
 }
 
 /** Returns advice for common mistakes that make a line invalid JSON, or an empty string. */
-function hintOf(text: string): string {
+function syntaxHint(text: string): string {
   if (/^\s*[[\]]|^\s*\{.*\}\s*,\s*$/.test(text)) {
     return "expected one object per line, without an enclosing array: convert with jq -c '.[]' FILE";
   }
@@ -27,7 +27,7 @@ function hintOf(text: string): string {
 }
 
 /** Parses a line as a JSON object. Throws `TypeError`. */
-export function parseDocument(text: string): LineDocument {
+export function parseDocument(text: string): OperationJson {
   let members: unknown;
   let reason = "";
   try {
@@ -38,12 +38,12 @@ export function parseDocument(text: string): LineDocument {
   if (typeof members === "object" && members !== null && !Array.isArray(members)) {
     return { text, members: members as Members };
   }
-  const hint = hintOf(text) || reason || "got another JSON value";
+  const hint = syntaxHint(text) || reason || "got another JSON value";
   throw new TypeError(`not a JSON object: ${hint}`);
 }
 
 /** Throws `TypeError` if the line has a field that is not in `known`. */
-export function assertKnown({ members }: LineDocument, known: readonly string[]): void {
+export function assertKnown({ members }: OperationJson, known: readonly string[]): void {
   const unknown = Object.keys(members).find((name) => !known.includes(name));
   if (unknown === undefined) return;
   throw new TypeError(
@@ -52,8 +52,8 @@ export function assertKnown({ members }: LineDocument, known: readonly string[])
 }
 
 /** Returns a field, or undefined if it is absent or null. Throws `TypeError` on a wrong type. */
-function memberOf<T extends "string" | "number">(
-  { members }: LineDocument,
+function readField<T extends "string" | "number">(
+  { members }: OperationJson,
   name: string,
   type: T,
 ): (T extends "string" ? string : number) | undefined {
@@ -66,27 +66,27 @@ function memberOf<T extends "string" | "number">(
 }
 
 /** Parses `key` or `key64`. Throws `TypeError`. */
-export function keyOf(document: LineDocument): Key {
-  const key = memberOf(document, "key", "string");
-  const key64 = memberOf(document, "key64", "string");
+export function parseKey(document: OperationJson): Key {
+  const key = readField(document, "key", "string");
+  const key64 = readField(document, "key64", "string");
   if ((key === undefined) === (key64 === undefined)) {
     throw new TypeError("exactly one of key and key64 is required");
   }
-  return key ?? bytesOfBase64(key64!);
+  return key ?? decodeBase64(key64!);
 }
 
 /** Parses `ttl` (seconds) or `ttlMs` into milliseconds, if present. Throws `TypeError`. */
-export function ttlMsOf(document: LineDocument): number | undefined {
-  const ttlMs = memberOf(document, "ttlMs", "number");
-  const ttl = memberOf(document, "ttl", "number");
+export function parseTtlMs(document: OperationJson): number | undefined {
+  const ttlMs = readField(document, "ttlMs", "number");
+  const ttl = readField(document, "ttl", "number");
   if (ttl === undefined) return ttlMs;
   if (ttlMs !== undefined) throw new TypeError("ttl cannot be combined with ttlMs");
   return ttl * 1000;
 }
 
 /** Parses `part` and `more`. Returns undefined for a complete value. Throws `TypeError`. */
-export function partOf(
-  { members: { part, more } }: LineDocument,
+export function parsePart(
+  { members: { part, more } }: OperationJson,
 ): { readonly part: number; readonly more: boolean } | undefined {
   if (part === undefined) return undefined;
   if (!Number.isSafeInteger(part) || part as number < 1 || typeof more !== "boolean") {
@@ -95,8 +95,8 @@ export function partOf(
   return { part: part as number, more };
 }
 
-function revisionOf(document: LineDocument): number | undefined {
-  return memberOf(document, "ifRevision", "number");
+function parseIfRevision(document: OperationJson): number | undefined {
+  return readField(document, "ifRevision", "number");
 }
 
 /** Interpretation of a string that has a JSON content type and no `encoding`. */
@@ -110,18 +110,18 @@ interface LineValue {
 }
 
 /** Returns the exact source text of a field's value. */
-function exact({ text }: LineDocument, name: string): string {
-  return memberText(text, name)!.trim();
+function exact({ text }: OperationJson, name: string): string {
+  return fieldSource(text, name)!.trim();
 }
 
 /**
  * Parses `value` or `json`, with `encoding` and `contentType`. Throws `TypeError`. Exports need
  * `jsonStrings` to be `text`.
  */
-export function valueOf(document: LineDocument, jsonStrings: JsonStrings): LineValue {
+export function parseValue(document: OperationJson, jsonStrings: JsonStrings): LineValue {
   const { members } = document;
-  const given = memberOf(document, "contentType", "string");
-  const encoding = memberOf(document, "encoding", "string");
+  const given = readField(document, "contentType", "string");
+  const encoding = readField(document, "encoding", "string");
   const isJson = given !== undefined && isJsonType(given);
   if ("json" in members === ("value" in members)) {
     throw new TypeError("exactly one of value and json is required");
@@ -145,7 +145,7 @@ export function valueOf(document: LineDocument, jsonStrings: JsonStrings): LineV
   const plain = { value, contentType: given, isGuess: false };
   switch (encoding) {
     case "base64":
-      return { ...plain, value: bytesOfBase64(value) };
+      return { ...plain, value: decodeBase64(value) };
     case "json":
       return { ...plain, contentType: given ?? JSON_TYPE };
     case undefined:
@@ -179,15 +179,15 @@ const OPERATION_MEMBERS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Parses a line of `kv batch`. Throws `TypeError`. */
-export function batchOperationOf(text: string): BatchOperation {
+export function parseBatchOperation(text: string): BatchOperation {
   const document = parseDocument(text);
-  const op = memberOf(document, "op", "string") ?? "";
+  const op = readField(document, "op", "string") ?? "";
   if (!Object.hasOwn(OPERATION_MEMBERS, op)) throw new TypeError("op must be get, put or delete");
   assertKnown(document, OPERATION_MEMBERS[op]);
-  const key = keyOf(document);
+  const key = parseKey(document);
   if (op === "get") return { op, key };
-  const ifRevision = revisionOf(document);
+  const ifRevision = parseIfRevision(document);
   if (op === "delete") return { op, key, ifRevision };
-  const { value, contentType } = valueOf(document, "text");
-  return { op: "put", key, value, contentType, ttlMs: ttlMsOf(document), ifRevision };
+  const { value, contentType } = parseValue(document, "text");
+  return { op: "put", key, value, contentType, ttlMs: parseTtlMs(document), ifRevision };
 }

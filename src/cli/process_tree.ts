@@ -5,7 +5,7 @@ import { constants } from "node:os";
 import process from "node:process";
 import type { Signal } from "./io.ts";
 
-const LOOK_INTERVAL_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** Conventional shell exit codes. */
 const NOT_RUN = 126;
 const NOT_FOUND = 127;
@@ -62,12 +62,12 @@ export class ProcessTree {
   /** Returns the exit code once the whole tree has exited. Rejects with {@linkcode NotRun}. */
   async ended(): Promise<number> {
     const code = await this.#exit;
-    while (this.#isThere()) await new Promise((resolve) => setTimeout(resolve, LOOK_INTERVAL_MS));
+    while (this.#isRunning()) await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
     return code;
   }
 
   /** Reports whether any descendant is still running after the root has exited. */
-  #isThere(): boolean {
+  #isRunning(): boolean {
     if (this.#isApart && !send(-this.#root.pid!, 0)) return false;
     const members = this.#members();
     return members === undefined ? this.#isApart : members.length > 0;

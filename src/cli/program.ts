@@ -8,14 +8,14 @@ import { addClusterCommands } from "./commands/cluster.ts";
 import { addCoordinationCommands } from "./commands/coordination.ts";
 import { addCompletionCommand } from "./commands/completion.ts";
 import { addDenoKvCommands } from "./commands/deno_kv.ts";
-import { addDumpCommands } from "./commands/export.ts";
+import { addExportImportCommands } from "./commands/export.ts";
 import { addFollowCommand } from "./commands/follow.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addTopCommand } from "./commands/top.ts";
 import { addWriteCommands } from "./commands/write.ts";
 import { Context, type GlobalOptions, type Run } from "./context.ts";
 import { PONTOON_VERSION } from "../base/version.ts";
-import { EXIT, EXIT_HELP, exitCodeOf, messageOf } from "./exit.ts";
+import { errorMessage, EXIT, EXIT_HELP, toExitCode } from "./exit.ts";
 import { printableLines } from "./format.ts";
 import type { Io } from "./io.ts";
 
@@ -65,7 +65,7 @@ export function createProgram(io: Io): Command {
   addReadCommands(program, run);
   addWriteCommands(program, run);
   addCoordinationCommands(program, run);
-  addDumpCommands(program, run);
+  addExportImportCommands(program, run);
   addBackupCommands(program, run);
   addFollowCommand(program, run);
   addDenoKvCommands(program, run);
@@ -123,8 +123,8 @@ export async function runCommandLine(args: readonly string[], io: Io): Promise<n
       // Requested help is not an error. In other cases commander has already printed a message.
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
-    const message = messageOf(error);
+    const message = errorMessage(error);
     if (message !== "") io.err.write(`kv: ${printableLines(message)}\n`);
-    return exitCodeOf(error);
+    return toExitCode(error);
   }
 }

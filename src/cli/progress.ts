@@ -1,7 +1,7 @@
 // Progress bar on standard error with a count, a rate and the estimated time left. Without a
 // terminal, only the final summary is printed.
 
-import { durationText, fitted, grouped } from "./format.ts";
+import { durationText, formatCount, truncate } from "./format.ts";
 import type { Output } from "./io.ts";
 
 const REDRAW_MS = 100;
@@ -30,7 +30,7 @@ export class Progress {
     const nowMs = performance.now();
     if (!this.#output.isTerminal || nowMs - this.#drawnMs < REDRAW_MS) return;
     this.#drawnMs = nowMs;
-    this.#output.write(`\r\x1b[2K${fitted(this.#line(nowMs), this.#output.columns() - 1)}`);
+    this.#output.write(`\r\x1b[2K${truncate(this.#line(nowMs), this.#output.columns() - 1)}`);
   }
 
   /** Erases the bar so that other output can be printed. */
@@ -44,16 +44,16 @@ export class Progress {
     const elapsedMs = performance.now() - this.#startedMs;
     const rate = this.#count / Math.max(elapsedMs, 1) * 1000;
     this.#output.write(
-      `${this.#verb} ${grouped(this.#count)} keys in ${durationText(elapsedMs)} (${
-        grouped(rate)
+      `${this.#verb} ${formatCount(this.#count)} keys in ${durationText(elapsedMs)} (${
+        formatCount(rate)
       }/s)\n`,
     );
   }
 
   #line(nowMs: number): string {
     const elapsedMs = Math.max(nowMs - this.#startedMs, 1);
-    const rate = `${grouped(this.#count / elapsedMs * 1000)} keys/s`;
-    const count = `${grouped(this.#count)} keys`;
+    const rate = `${formatCount(this.#count / elapsedMs * 1000)} keys/s`;
+    const count = `${formatCount(this.#count)} keys`;
     const total = this.#total;
     if (total === undefined || total === 0) return `${this.#verb}  ${count}  ${rate}`;
     const share = Math.min(1, this.#done / total);

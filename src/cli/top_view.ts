@@ -1,19 +1,19 @@
 // Pure functions that compute statistics from consecutive cluster samples and render `kv top`.
 
 import type { ClusterView } from "../client/mod.ts";
-import { durationText, fitted, grouped, tableLines } from "./format.ts";
-import { newestOf, type NodeAnswer } from "./endpoints.ts";
+import { durationText, formatCount, tableLines, truncate } from "./format.ts";
+import { newestView, type NodeResponse } from "./endpoints.ts";
 
 /** One sample of all nodes. */
-export interface Look {
+export interface Sample {
   readonly atMs: number;
-  readonly nodes: readonly NodeAnswer<ClusterView>[];
+  readonly nodes: readonly NodeResponse<ClusterView>[];
   /** Latency of a linearizable read, or undefined if it failed. */
   readonly readMs: number | undefined;
 }
 
 /** Statistics of one partition between two samples. */
-interface PartitionFigures {
+interface PartitionStats {
   readonly partition: number;
   readonly leader: string;
   readonly term: number;
@@ -24,7 +24,7 @@ interface PartitionFigures {
 }
 
 /** Statistics of one node between two samples. */
-interface NodeFigures {
+interface NodeStats {
   readonly name: string;
   readonly url: string;
   readonly up: boolean;
@@ -35,10 +35,10 @@ interface NodeFigures {
   readonly answerMs: number;
 }
 
-export interface Figures {
+export interface Stats {
   readonly epoch: number;
-  readonly nodes: readonly NodeFigures[];
-  readonly partitions: readonly PartitionFigures[];
+  readonly nodes: readonly NodeStats[];
+  readonly partitions: readonly PartitionStats[];
   readonly entriesPerSecond: number;
   readonly readMs: number | undefined;
 }
@@ -47,12 +47,12 @@ export interface Figures {
 export const HISTORY_MAX = 60;
 const BARS = "▁▂▃▄▅▆▇█";
 
-function viewsOf(look: Look): ClusterView[] {
+function collectViews(look: Sample): ClusterView[] {
   return look.nodes.flatMap(({ body }) => body ?? []);
 }
 
 /** Returns the highest commit index that any node reports for a partition. */
-function commitOf(views: readonly ClusterView[], partition: number): number {
+function highestCommitIndex(views: readonly ClusterView[], partition: number): number {
   let commitIndex = 0;
   for (const view of views) {
     for (const one of view.partitions) {
@@ -63,13 +63,13 @@ function commitOf(views: readonly ClusterView[], partition: number): number {
 }
 
 /** Computes the statistics between two samples. `before` is undefined for the first sample. */
-export function figuresOf(before: Look | undefined, now: Look): Figures {
-  const views = viewsOf(now);
-  const newest = newestOf(now.nodes);
-  const earlier = before === undefined ? [] : viewsOf(before);
+export function computeStats(before: Sample | undefined, now: Sample): Stats {
+  const views = collectViews(now);
+  const newest = newestView(now.nodes);
+  const earlier = before === undefined ? [] : collectViews(before);
   const seconds = before === undefined ? 0 : (now.atMs - before.atMs) / 1000;
   const names = new Map((newest?.members ?? []).map(({ nodeId, name }) => [nodeId, name]));
-  const partitions = (newest?.routing ?? []).map(({ partition }): PartitionFigures => {
+  const partitions = (newest?.routing ?? []).map(({ partition }): PartitionStats => {
     // Among the replicas that know a leader, trust the one with the highest term.
     const seen = views.flatMap((view) =>
       view.partitions.filter((one) => one.partition === partition)
@@ -78,8 +78,8 @@ export function figuresOf(before: Look | undefined, now: Look): Figures {
     const leaderId = seen.find(({ leaderNodeId }) => leaderNodeId !== undefined)?.leaderNodeId;
     const leading = views.find(({ nodeId }) => nodeId === leaderId)?.partitions
       .find((one) => one.partition === partition);
-    const commitIndex = commitOf(views, partition);
-    const commitBefore = commitOf(earlier, partition);
+    const commitIndex = highestCommitIndex(views, partition);
+    const commitBefore = highestCommitIndex(earlier, partition);
     const entries = seconds > 0 && commitBefore > 0 ? (commitIndex - commitBefore) / seconds : 0;
     return {
       partition,
@@ -91,7 +91,7 @@ export function figuresOf(before: Look | undefined, now: Look): Figures {
       health: leading?.health ?? seen[0]?.health ?? "unknown",
     };
   });
-  const nodes = now.nodes.map(({ endpoint, body, durationMs }): NodeFigures => {
+  const nodes = now.nodes.map(({ endpoint, body, durationMs }): NodeStats => {
     const member = newest?.members.find(({ name }) => name === endpoint.name);
     const led = partitions.filter(({ leader }) => leader === endpoint.name);
     return {
@@ -118,7 +118,7 @@ export function figuresOf(before: Look | undefined, now: Look): Figures {
 }
 
 /** Renders a sparkline with one character per value, scaled to the maximum. */
-function curve(values: readonly number[]): string {
+function sparkline(values: readonly number[]): string {
   const highest = Math.max(...values, 0);
   return values.map((value) =>
     highest === 0
@@ -147,7 +147,7 @@ const GREEN = "32";
 const YELLOW = "33";
 
 /** Renders the lines that fit on the screen. `history` is ordered oldest first. */
-export function screenLines(history: readonly Figures[], options: ScreenOptions): string[] {
+export function screenLines(history: readonly Stats[], options: ScreenOptions): string[] {
   const { columns, rows, colour } = options;
   const paint = (code: string, text: string) => colour ? `\x1b[${code}m${text}\x1b[0m` : text;
   const now = history.at(-1)!;
@@ -167,13 +167,13 @@ export function screenLines(history: readonly Figures[], options: ScreenOptions)
   const rates = recent.map(({ entriesPerSecond }) => entriesPerSecond);
   const reads = recent.flatMap(({ readMs }) => readMs === undefined ? [] : [readMs]);
   const figure = (title: string, value: string, more: string, values: readonly number[]) =>
-    fitted(`${title.padEnd(9)}${value.padStart(10)}  ${more.padEnd(20)}`, columns) +
-    (columns > 56 ? ` ${curve(values)}` : "");
+    truncate(`${title.padEnd(9)}${value.padStart(10)}  ${more.padEnd(20)}`, columns) +
+    (columns > 56 ? ` ${sparkline(values)}` : "");
   lines.push(
     figure(
       "entries",
-      `${grouped(now.entriesPerSecond)}/s`,
-      `peak ${grouped(Math.max(...rates))}/s`,
+      `${formatCount(now.entriesPerSecond)}/s`,
+      `peak ${formatCount(Math.max(...rates))}/s`,
       rates,
     ),
     figure(
@@ -199,7 +199,7 @@ export function screenLines(history: readonly Figures[], options: ScreenOptions)
 
 type Paint = (code: string, text: string) => string;
 
-function nodeLines(figures: Figures, columns: number, paint: Paint): string[] {
+function nodeLines(figures: Stats, columns: number, paint: Paint): string[] {
   const [title, ...rows] = tableLines(
     figures.nodes.map((node) => ({
       node: node.name,
@@ -210,7 +210,7 @@ function nodeLines(figures: Figures, columns: number, paint: Paint): string[] {
       "entries/s": node.entriesPerSecond,
       answersIn: node.up ? durationText(node.answerMs) : "-",
     })),
-    grouped,
+    formatCount,
     columns,
   );
   return [
@@ -220,7 +220,7 @@ function nodeLines(figures: Figures, columns: number, paint: Paint): string[] {
 }
 
 /** Renders the partition table, sorted with unhealthy partitions first and then by throughput. */
-function partitionLines(figures: Figures, columns: number, paint: Paint): string[] {
+function partitionLines(figures: Stats, columns: number, paint: Paint): string[] {
   const sorted = figures.partitions.toSorted((a, b) =>
     Number(a.health === "ok") - Number(b.health === "ok") ||
     b.entriesPerSecond - a.entriesPerSecond || a.partition - b.partition
@@ -235,7 +235,7 @@ function partitionLines(figures: Figures, columns: number, paint: Paint): string
       lag,
       health,
     })),
-    grouped,
+    formatCount,
     columns,
   );
   return [
@@ -247,13 +247,13 @@ function partitionLines(figures: Figures, columns: number, paint: Paint): string
 }
 
 /** Formats a sample as one line, for output that is not a terminal. */
-export function plainLine(figures: Figures): string {
+export function plainLine(figures: Stats): string {
   const down = figures.nodes.filter(({ up }) => !up).map(({ name }) => name);
   const leads = figures.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");
   const lag = Math.max(0, ...figures.partitions.map((one) => one.lag));
   const read = figures.readMs === undefined ? "failed" : `${figures.readMs.toFixed(1)} ms`;
   return `${
-    grouped(figures.entriesPerSecond)
+    formatCount(figures.entriesPerSecond)
   } entries/s  read ${read}  leads ${leads}  lag ${lag}` +
     (down.length === 0 ? "" : `  down ${down.join(" ")}`);
 }

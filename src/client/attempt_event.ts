@@ -3,10 +3,10 @@
 import type { Call } from "./calls/call.ts";
 import type { PooledNode } from "./calls/node_pool.ts";
 import type { AttemptEvent } from "./types.ts";
-import { type Answer, verdictOf } from "./calls/retry_policy.ts";
+import { type CallResponse, classifyResponse } from "./calls/retry_policy.ts";
 
 /** Describes attempt `number` of a call. `result` is the attempt's response or its error. */
-export function attemptEvent(
+export function buildAttemptEvent(
   call: Call,
   { url }: PooledNode,
   number: number,
@@ -14,12 +14,12 @@ export function attemptEvent(
   result: unknown,
 ): AttemptEvent {
   const { method, route, partition } = call.request;
-  const answer = result instanceof Error ? undefined : result as Answer;
+  const answer = result instanceof Error ? undefined : result as CallResponse;
   const status = answer?.status ?? 0;
   let code: string | undefined;
   if (answer === undefined) code = result instanceof Error ? result.name : String(result);
   else {
-    const verdict = verdictOf(answer, false);
+    const verdict = classifyResponse(answer, false);
     if (verdict.kind !== "decided") code = verdict.error.code;
   }
   return {

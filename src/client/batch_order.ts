@@ -9,7 +9,7 @@ function isPlainWrite(operation: BatchOperation | undefined): boolean {
 }
 
 /** Returns the zero-based round of each operation. `keys[i]` is the key of `operations[i]`. */
-export function roundsOf(
+export function assignRounds(
   operations: readonly BatchOperation[],
   keys: readonly string[],
 ): readonly number[] {
@@ -49,7 +49,7 @@ export function planRounds(
 ): number[][][] {
   const rounds: number[][][] = [];
   const openReads = new Map<string, number[]>();
-  roundsOf(operations, keys).forEach((round, place) => {
+  assignRounds(operations, keys).forEach((round, place) => {
     const key = keys[place];
     const isRead = operations[place].op === "get";
     const shared = isRead ? openReads.get(key) : undefined;

@@ -1,13 +1,13 @@
 // Polls for changes with `GET /watch?until=now`, a finite event stream. A truncated response is
 // discarded entirely (invariant: apply-complete-polls).
 
-import type { Caller } from "./calls/call_executor.ts";
+import type { CallExecutor } from "./calls/call_executor.ts";
 import { PontoonError } from "./error.ts";
 import { latin1OfBound, withQuery } from "./encoding/key.ts";
 import { partitionOfPrefix } from "./list.ts";
 import { EventParser, type ServerEvent } from "./watches/sse.ts";
 import type { CallOptions, Change, Changes, ChangesOptions, WatchSelector } from "./types.ts";
-import { eventOf, watchParameter } from "./watches/watch.ts";
+import { decodeWatchEvent, watchParameter } from "./watches/watch.ts";
 
 /** Undecoded result of one poll. */
 export interface Poll {
@@ -24,7 +24,7 @@ export interface Poll {
  * retained.
  */
 export async function poll(
-  caller: Caller,
+  caller: CallExecutor,
   selector: WatchSelector,
   after: string | undefined,
   { keysOnly = false, timeoutMs, signal }: CallOptions & { readonly keysOnly?: boolean } = {},
@@ -64,13 +64,13 @@ function cutShort(last: ServerEvent | undefined): PontoonError {
 
 /** Implements {@linkcode Kv.changes}. */
 export async function changes<T>(
-  caller: Caller,
+  caller: CallExecutor,
   selector: WatchSelector,
   { after, json, ...options }: ChangesOptions,
 ): Promise<Changes<T>> {
   const { events, cursor, applied } = await poll(caller, selector, after, options);
   const given = events.flatMap((event) => {
-    const { cursor: _, ...change } = eventOf<T>({ ...event, id: cursor }, { json }) ??
+    const { cursor: _, ...change } = decodeWatchEvent<T>({ ...event, id: cursor }, { json }) ??
       { cursor, type: "progress" };
     return change.type === "progress" ? [] : [change as Change<T>];
   });

@@ -1,9 +1,9 @@
 // Range deletion. The cluster deletes the keys incrementally, and the call waits for completion,
 // using one idempotency key for all attempts.
 
-import type { Caller } from "./calls/call_executor.ts";
+import type { CallExecutor } from "./calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "./calls/failures.ts";
-import { selectorOf } from "./validate_options.ts";
+import { normalizeSelector } from "./validate_options.ts";
 import { type Key, withQuery } from "./encoding/key.ts";
 import { selectorParameters } from "./list.ts";
 import { randomId } from "./calls/session.ts";
@@ -22,11 +22,11 @@ interface ClearDocument {
 
 /** Implements {@linkcode Kv.clear}. */
 export async function clearRange(
-  caller: Caller,
+  caller: CallExecutor,
   selector: ListSelector | Key,
   { signal, timeoutMs = TIMEOUT_MS_MAX }: CallOptions,
 ): Promise<ClearResult> {
-  const bounds = selectorParameters(selectorOf(selector));
+  const bounds = selectorParameters(normalizeSelector(selector));
   if (bounds.length === 0) {
     throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');
   }

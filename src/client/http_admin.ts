@@ -1,15 +1,15 @@
 // Implements `Admin` over the HTTP API. A change that may have been applied is never retried.
 
 import type { Admin, ClusterView } from "./admin.ts";
-import type { Caller } from "./calls/call_executor.ts";
+import type { CallExecutor } from "./calls/call_executor.ts";
 import { PontoonError } from "./error.ts";
 import type { CallOptions } from "./types.ts";
-import { type Answer, type Verdict, verdictOf } from "./calls/retry_policy.ts";
+import { type CallResponse, classifyResponse, type RetryDecision } from "./calls/retry_policy.ts";
 
 export class HttpAdmin implements Admin {
-  readonly #caller: Caller;
+  readonly #caller: CallExecutor;
 
-  constructor(caller: Caller) {
+  constructor(caller: CallExecutor) {
     this.#caller = caller;
   }
 
@@ -20,7 +20,7 @@ export class HttpAdmin implements Admin {
       target: "/cluster",
       partition: undefined,
       kind: "read",
-      judge: verdictOfView,
+      judge: classifyViewResponse,
     }, options);
     return answer.document as ClusterView;
   }
@@ -80,7 +80,7 @@ export class HttpAdmin implements Admin {
     await this.#post(target, document, options);
   }
 
-  #post(target: string, document: unknown, options?: CallOptions): Promise<Answer> {
+  #post(target: string, document: unknown, options?: CallOptions): Promise<CallResponse> {
     return this.#caller.call({
       method: "POST",
       route: target.replace(/\d+/, ":id"),
@@ -97,8 +97,8 @@ export class HttpAdmin implements Admin {
  * Classifies a response to `GET /cluster`. A node that has just started has no map, so retry
  * elsewhere.
  */
-function verdictOfView(answer: Answer): Verdict {
-  const verdict = verdictOf(answer, false);
+function classifyViewResponse(answer: CallResponse): RetryDecision {
+  const verdict = classifyResponse(answer, false);
   if (verdict.kind !== "decided") return verdict;
   const { members } = answer.document as ClusterView;
   if (members.length > 0) return verdict;

@@ -3,7 +3,7 @@
 
 import { ttlSeconds } from "./encoding/records.ts";
 import type { Conflict, DeleteOptions, Revision } from "./types.ts";
-import type { Answer } from "./calls/retry_policy.ts";
+import type { CallResponse } from "./calls/retry_policy.ts";
 
 /** Options for an increment. All numbers are signed 64-bit integers. */
 export interface IncrementOptions extends DeleteOptions {
@@ -29,27 +29,29 @@ export interface IncrementResult {
 }
 
 /** Formats an integer in decimal. Throws `RangeError`. */
-function wholeText(number: number | bigint, name: string): string {
+function formatInteger(number: number | bigint, name: string): string {
   if (typeof number === "bigint" || Number.isSafeInteger(number)) return String(number);
   throw new RangeError(`${name} must be a safe integer or a bigint: got ${number}`);
 }
 
 /** Encodes the amount and options of an increment as JSON fields. Throws `RangeError`. */
-export function incrementMembers(
+export function encodeIncrementFields(
   by: number | bigint,
   options: IncrementOptions,
 ): Readonly<Record<string, unknown>> {
   const { initial, min, max, beyond, ttlMs } = options;
-  const members: Record<string, unknown> = { by: wholeText(by, "by"), beyond };
+  const members: Record<string, unknown> = { by: formatInteger(by, "by"), beyond };
   for (const [name, number] of Object.entries({ initial, min, max })) {
-    if (number !== undefined) members[name] = wholeText(number, name);
+    if (number !== undefined) members[name] = formatInteger(number, name);
   }
   if (ttlMs !== undefined) members.ttl = ttlMs === null ? null : ttlSeconds(ttlMs);
   return members;
 }
 
 /** Decodes the response to an increment, which has status 200 or 412. */
-export function incrementResultOf({ status, document }: Answer): IncrementResult | Conflict {
+export function decodeIncrementResult(
+  { status, document }: CallResponse,
+): IncrementResult | Conflict {
   const { value, revision = 0 } = document as { value: string; revision?: number };
   return status === 412 ? { ok: false, revision } : { ok: true, value: BigInt(value), revision };
 }

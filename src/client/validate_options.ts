@@ -5,7 +5,7 @@ import type { Key } from "./encoding/key.ts";
 import type { ListSelector } from "./types.ts";
 
 /** Maps option names of other stores and of the HTTP API to the SDK's names. */
-const MEANT: Readonly<Record<string, string>> = {
+const SDK_OPTION_NAMES: Readonly<Record<string, string>> = {
   ttl: "ttlMs, in milliseconds",
   ttlSeconds: "ttlMs, in milliseconds",
   ex: "ttlMs, in milliseconds",
@@ -18,17 +18,17 @@ const MEANT: Readonly<Record<string, string>> = {
   ifVersion: "ifRevision",
 };
 
-/** Throws `TypeError` if `options` has a name from `MEANT`. */
-export function refuseMisnamed(options: object): void {
+/** Throws `TypeError` if `options` has a name from `SDK_OPTION_NAMES`. */
+export function rejectMisnamedOptions(options: object): void {
   for (const name in options) {
-    if (Object.hasOwn(MEANT, name)) {
-      throw new TypeError(`Unknown option "${name}": it is called ${MEANT[name]}`);
+    if (Object.hasOwn(SDK_OPTION_NAMES, name)) {
+      throw new TypeError(`Unknown option "${name}": it is called ${SDK_OPTION_NAMES[name]}`);
     }
   }
 }
 
 /** Throws `RangeError` if a value is less than 1 or is not a number. */
-export function refuseBelowOne(numbers: Readonly<Record<string, number>>): void {
+export function requirePositive(numbers: Readonly<Record<string, number>>): void {
   for (const [name, value] of Object.entries(numbers)) {
     if (!(value >= 1)) throw new RangeError(`${name} must be at least 1: got ${value}`);
   }
@@ -38,7 +38,7 @@ export function refuseBelowOne(numbers: Readonly<Record<string, number>>): void 
  * Normalizes a selector: a string or byte array is a prefix. Throws `TypeError` for a non-empty
  * object without `prefix`, `start` or `end`, which would otherwise select every key.
  */
-export function selectorOf(selector: ListSelector | Key): ListSelector {
+export function normalizeSelector(selector: ListSelector | Key): ListSelector {
   if (typeof selector === "string" || selector instanceof Uint8Array) return { prefix: selector };
   const names = Object.keys(selector);
   if (names.length === 0 || names.some((name) => /^(?:prefix|start|end)$/.test(name))) {

@@ -1,18 +1,18 @@
 // Formats cluster events as text for the dashboard's timeline.
 
-import type { HappeningRow } from "./view.ts";
-import { capital } from "./finding.ts";
-import { duration, partitionsText, way } from "./format.ts";
+import type { EventRow } from "./view.ts";
+import { capitalize } from "./finding.ts";
+import { describeMove, duration, partitionsText } from "./format.ts";
 
 /** Severity of an event, which determines its colour. */
-type HappeningTone = "bad" | "change" | "good" | "plain";
+type EventTone = "bad" | "change" | "good" | "plain";
 
-interface HappeningWords {
-  readonly tone: HappeningTone;
+interface EventText {
+  readonly tone: EventTone;
   readonly text: string;
 }
 
-function elected({ member, count, partitions, term }: HappeningRow): string {
+function elected({ member, count, partitions, term }: EventRow): string {
   const many = count > partitions.length;
   const what = many
     ? `${count} partitions`
@@ -23,7 +23,7 @@ function elected({ member, count, partitions, term }: HappeningRow): string {
 }
 
 /** Describes an event. An unknown kind from a newer version is displayed by name. */
-export function happeningWords(one: HappeningRow): HappeningWords {
+export function describeEvent(one: EventRow): EventText {
   const { kind, member, count, durationMs = 0, partitions } = one;
   switch (kind) {
     case "elected":
@@ -49,14 +49,17 @@ export function happeningWords(one: HappeningRow): HappeningWords {
     case "move-began":
       return {
         tone: "plain",
-        text: `${capital(partitionsText(partitions))} started moving ${way(one)}`,
+        text: `${capitalize(partitionsText(partitions))} started moving ${describeMove(one)}`,
       };
     case "move-done":
-      return { tone: "good", text: `${capital(partitionsText(partitions))} moved ${way(one)}` };
+      return {
+        tone: "good",
+        text: `${capitalize(partitionsText(partitions))} moved ${describeMove(one)}`,
+      };
     case "move-cancelled":
       return {
         tone: "change",
-        text: `The move of ${partitionsText(partitions)} ${way(one)} was cancelled`,
+        text: `The move of ${partitionsText(partitions)} ${describeMove(one)} was cancelled`,
       };
     case "disk-low":
       return { tone: "bad", text: `${member}’s disk is full: it rejects writes` };

@@ -1,7 +1,14 @@
 // Health checks that derive findings from a dashboard view: lost quorum, missing leaders, stuck
 // locks, unreachable members, exhausted resources and damaged replicas. All are pure functions.
 
-import { capital, dataPartitions, type Finding, isSilent, sinceLast, voters } from "./finding.ts";
+import {
+  capitalize,
+  dataPartitions,
+  type Finding,
+  isUnreachable,
+  sinceLast,
+  voters,
+} from "./finding.ts";
 import type { DashboardView, MemberRow, PartitionRow } from "./view.ts";
 import { bytes, counted, duration, list, partitionsText } from "./format.ts";
 
@@ -15,10 +22,13 @@ const MEMORY_SHORT_SHARE = 0.9;
 const SLOW_DISK_SHOWN_MS = 60_000;
 
 /** Returns the number of usable voters and the quorum size. */
-function quorumOf(view: DashboardView, partition: PartitionRow): { alive: number; needed: number } {
+function countQuorum(
+  view: DashboardView,
+  partition: PartitionRow,
+): { alive: number; needed: number } {
   const all = voters(partition);
   const alive = all.filter(({ member, trouble }) =>
-    !isSilent(view.members[member]) && !trouble?.startsWith("corrupt")
+    !isUnreachable(view.members[member]) && !trouble?.startsWith("corrupt")
   );
   return { alive: alive.length, needed: (all.length >> 1) + 1 };
 }
@@ -29,10 +39,10 @@ export function leaderless(view: DashboardView): Finding[] {
   const gone = view.partitions.filter(({ leader }) => leader === undefined);
   // The leader is known but unreachable, and no successor has been elected yet.
   const mute = view.partitions.filter(({ leader }) =>
-    leader !== undefined && isSilent(view.members[leader])
+    leader !== undefined && isUnreachable(view.members[leader])
   );
   const stuck = gone.filter((row) => {
-    const { alive, needed } = quorumOf(view, row);
+    const { alive, needed } = countQuorum(view, row);
     return alive < needed;
   });
   const findings: Finding[] = [];
@@ -41,7 +51,7 @@ export function leaderless(view: DashboardView): Finding[] {
     const partitions = between.map(({ partition }) => partition);
     findings.push({
       tone: "busy",
-      what: `${capital(partitionsText(partitions))} ${
+      what: `${capitalize(partitionsText(partitions))} ${
         between.length === 1 ? "is changing its leader" : "are changing their leaders"
       }.`,
       doing: "Requests wait for a few milliseconds.",
@@ -56,12 +66,12 @@ export function leaderless(view: DashboardView): Finding[] {
     const partitions = stuck.map(({ partition }) => partition);
     const missing = new Set(
       stuck.flatMap((row) => voters(row).map(({ member }) => view.members[member]))
-        .filter(isSilent).map(({ name }) => name),
+        .filter(isUnreachable).map(({ name }) => name),
     );
     const names = [...missing];
     findings.push({
       tone: "broken",
-      what: `${capital(partitionsText(partitions))} ${
+      what: `${capitalize(partitionsText(partitions))} ${
         stuck.length === 1 ? "has lost quorum and is" : "have lost quorum and are"
       } unavailable.`,
       forMs: longest(stuck),
@@ -82,7 +92,7 @@ export function leaderless(view: DashboardView): Finding[] {
     findings.push({
       tone: "broken",
       what: formerly.size === 0
-        ? `${capital(partitionsText(partitions))} ${
+        ? `${capitalize(partitionsText(partitions))} ${
           electing.length === 1 ? "has" : "have"
         } no leader.`
         : `${list([...formerly])} stopped responding while leading ${partitionsText(partitions)}.`,
@@ -99,7 +109,7 @@ export function leaderless(view: DashboardView): Finding[] {
 /** Reports whether the leader was lost only just now, with all voters still reachable. */
 function isHandover(view: DashboardView, row: PartitionRow): boolean {
   return row.leaderlessMs !== undefined && row.leaderlessMs < HANDOVER_MS_MAX &&
-    voters(row).every(({ member }) => !isSilent(view.members[member]));
+    voters(row).every(({ member }) => !isUnreachable(view.members[member]));
 }
 
 function longest(rows: readonly PartitionRow[]): number | undefined {
@@ -113,7 +123,7 @@ export function lockedKeys(view: DashboardView): Finding[] {
     if (row.locks === undefined) return [];
     const { count, forMs, keys, partitions } = row.locks;
     const lost = view.partitions.filter((other) => {
-      const { alive, needed } = quorumOf(view, other);
+      const { alive, needed } = countQuorum(view, other);
       return partitions.includes(other.partition) && alive < needed;
     });
     const named = lost.map(({ partition }) => partition);
@@ -139,13 +149,13 @@ export function lockedKeys(view: DashboardView): Finding[] {
   });
 }
 
-export function silentMembers(view: DashboardView): Finding[] {
-  return view.members.filter(isSilent).map((member): Finding => {
+export function unreachableMembers(view: DashboardView): Finding[] {
+  return view.members.filter(isUnreachable).map((member): Finding => {
     const index = view.members.indexOf(member);
     const held = dataPartitions(view)
       .filter(({ replicas }) => replicas.some((replica) => replica.member === index));
     const atTheEdge = held.filter((row) => {
-      const { alive, needed } = quorumOf(view, row);
+      const { alive, needed } = countQuorum(view, row);
       return alive === needed;
     });
     const isElecting = held.some(({ leader }) => leader === undefined || leader === index);
@@ -162,14 +172,14 @@ export function silentMembers(view: DashboardView): Finding[] {
           : `No data is lost${
             isElecting ? "" : " and all requests are served"
           }, but another failure would stop ${counted(atTheEdge.length, "partition")}.`
-      } ${whatFollows(view, member, held.length, forMs)}`.trim(),
+      } ${describeRepair(view, member, held.length, forMs)}`.trim(),
       members: [member.name],
     };
   });
 }
 
 /** Describes what the cluster will do about an unreachable member's replicas. */
-function whatFollows(
+function describeRepair(
   view: DashboardView,
   member: MemberRow,
   held: number,
@@ -183,7 +193,7 @@ function whatFollows(
     } in progress.`;
   }
   const copies = Math.max(...dataPartitions(view).map((row) => voters(row).length));
-  const others = view.members.filter((one) => !isSilent(one) && one.state === "active").length;
+  const others = view.members.filter((one) => !isUnreachable(one) && one.state === "active").length;
   if (others < copies) {
     return `No other node can take its replicas: restart it, or add ${
       others + 1 === view.members.length ? "a node" : "nodes"
@@ -284,7 +294,7 @@ export function damagedReplicas(view: DashboardView): Finding[] {
     const partitions = waiting.map(({ partition }) => partition);
     found.push({
       tone: "busy",
-      what: `${capital(partitionsText(partitions))} ${
+      what: `${capitalize(partitionsText(partitions))} ${
         waiting.length === 1 ? "has a replica" : "have replicas"
       } waiting for a snapshot.`,
       doing: "These replicas cannot serve or lead until their leader has sent the snapshot.",
@@ -297,7 +307,7 @@ export function damagedReplicas(view: DashboardView): Finding[] {
 export function laggingReplicas(view: DashboardView): Finding[] {
   const behind = view.partitions.filter(({ replicas }) =>
     replicas.some((replica) =>
-      replica.change !== "adding" && !isSilent(view.members[replica.member]) &&
+      replica.change !== "adding" && !isUnreachable(view.members[replica.member]) &&
       Math.max(replica.behind ?? 0, replica.unapplied ?? 0) >= BEHIND_ENTRIES
     )
   );

@@ -24,7 +24,7 @@ export interface Finding {
 /**
  * Reports whether a member is unreachable from this node, or suspect or dead according to gossip.
  */
-export function isSilent({ isSelf, reachable, status }: MemberRow): boolean {
+export function isUnreachable({ isSelf, reachable, status }: MemberRow): boolean {
   return !isSelf && (!reachable || status !== "alive");
 }
 
@@ -48,6 +48,6 @@ export function sinceLast(
   return last === undefined ? undefined : Math.max(0, view.atMs - last.atMs);
 }
 
-export function capital(text: string): string {
+export function capitalize(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }

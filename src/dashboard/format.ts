@@ -75,7 +75,7 @@ export function partitionsText(partitions: readonly number[], most = 5): string 
 }
 
 /** Describes the source and destination of a move. */
-export function way(
+export function describeMove(
   { to = [], from = [] }: { readonly to?: readonly string[]; readonly from?: readonly string[] },
 ): string {
   if (from.length === 0) return `to ${list(to)}`;

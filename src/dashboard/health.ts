@@ -8,16 +8,16 @@ import {
   laggingReplicas,
   leaderless,
   lockedKeys,
-  silentMembers,
   slowDisks,
+  unreachableMembers,
 } from "./faults.ts";
 import { dataPartitions, type Finding, type Tone } from "./finding.ts";
 import {
   farMembers,
   fewNodes,
   leavingMembers,
-  movesUnderWay,
-  versionsApart,
+  mixedVersions,
+  movesInProgress,
   wrongClocks,
 } from "./notices.ts";
 import type { DashboardView } from "./view.ts";
@@ -37,34 +37,36 @@ interface Health {
 
 const ORDER: readonly Tone[] = ["broken", "degraded", "busy", "note", "well"];
 /** Grace period in which a newly started node discovers its peers and the leaders. */
-const FINDING_MS = 10_000;
+const STARTUP_GRACE_MS = 10_000;
 
-export function healthOf(view: DashboardView): Health {
-  const starting = ownStart(view);
+export function summarizeHealth(view: DashboardView): Health {
+  const starting = startupStatus(view);
   if (starting !== undefined) return { tone: "busy", ...starting, more: [] };
   const findings = [
     ...leaderless(view),
     ...lockedKeys(view),
-    ...silentMembers(view),
+    ...unreachableMembers(view),
     ...fullDisks(view),
     ...fullMemories(view),
     ...damagedReplicas(view),
     ...laggingReplicas(view),
     ...slowDisks(view),
     ...leavingMembers(view),
-    ...movesUnderWay(view),
+    ...movesInProgress(view),
     ...wrongClocks(view),
     ...farMembers(view),
-    ...versionsApart(view),
+    ...mixedVersions(view),
     ...fewNodes(view),
   ].sort((a, b) => ORDER.indexOf(a.tone) - ORDER.indexOf(b.tone));
   const [first, ...more] = findings;
-  if (first === undefined || first.tone === "note") return { ...allWell(view), more: findings };
+  if (first === undefined || first.tone === "note") {
+    return { ...healthySummary(view), more: findings };
+  }
   return { tone: first.tone, sentence: first.what, doing: first.doing, forMs: first.forMs, more };
 }
 
 /** Describes this node's own startup, during which its incomplete view would raise false alarms. */
-function ownStart(view: DashboardView): { sentence: string; doing: string } | undefined {
+function startupStatus(view: DashboardView): { sentence: string; doing: string } | undefined {
   if (view.waitsFor?.startsWith("loading")) {
     return {
       sentence: "This node is loading its data.",
@@ -72,14 +74,14 @@ function ownStart(view: DashboardView): { sentence: string; doing: string } | un
     };
   }
   const uptimeMs = view.members.find(({ isSelf }) => isSelf)?.uptimeMs ?? Infinity;
-  if (view.waitsFor === undefined || uptimeMs >= FINDING_MS) return undefined;
+  if (view.waitsFor === undefined || uptimeMs >= STARTUP_GRACE_MS) return undefined;
   return {
     sentence: "This node has just started.",
     doing: "It is connecting to the other nodes and catching up.",
   };
 }
 
-function allWell(view: DashboardView): { tone: Tone; sentence: string; doing: string } {
+function healthySummary(view: DashboardView): { tone: Tone; sentence: string; doing: string } {
   const partitions = dataPartitions(view).length;
   if (partitions === 0) {
     return {

@@ -3,7 +3,7 @@
 
 import { type Finding, sinceLast } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
-import { bytes, counted, duration, list, way } from "./format.ts";
+import { bytes, counted, describeMove, duration, list } from "./format.ts";
 
 /** Clock offset at which a notice is shown. */
 const CLOCK_ERROR_MS = 1_000;
@@ -39,7 +39,7 @@ function blockedText({ plan }: DashboardView): string {
   return reason === undefined ? "" : ` Blocked: ${reason}.`;
 }
 
-export function movesUnderWay(view: DashboardView): Finding[] {
+export function movesInProgress(view: DashboardView): Finding[] {
   const { moves, plan } = view;
   if (moves.length === 0) return [];
   const waiting = plan?.waiting ?? 0;
@@ -54,7 +54,7 @@ export function movesUnderWay(view: DashboardView): Finding[] {
   return [{
     tone: "busy",
     what: moves.length === 1
-      ? `Partition ${partition} is moving ${way({ to, from })}.`
+      ? `Partition ${partition} is moving ${describeMove({ to, from })}.`
       : `${counted(moves.length, "partition")} are moving.`,
     doing: [
       moves.length === 1 ? progress : "",
@@ -99,7 +99,7 @@ export function farMembers({ members }: DashboardView): Finding[] {
   }];
 }
 
-export function versionsApart({ members }: DashboardView): Finding[] {
+export function mixedVersions({ members }: DashboardView): Finding[] {
   const versions = [...new Set(members.flatMap(({ version }) => version ?? []))].sort();
   if (versions.length < 2) return [];
   return [{

@@ -8,7 +8,7 @@ type MemberIndex = number;
  * Latency histogram since node start. `counts` has one non-cumulative bucket per bound in
  * `DURATION_BOUNDS_SECONDS`, plus an overflow bucket.
  */
-export interface WorkRow {
+export interface OperationStatsRow {
   readonly count: number;
   readonly sumSeconds: number;
   readonly counts: readonly number[];
@@ -59,7 +59,7 @@ export interface MemberRow {
   readonly distanceMs?: number;
   /** Time since its last report arrived. */
   readonly reportAgeMs?: number;
-  readonly work?: Readonly<Record<WorkName, WorkRow>>;
+  readonly work?: Readonly<Record<WorkName, OperationStatsRow>>;
 }
 
 /** One replica of a partition. */
@@ -117,7 +117,7 @@ export interface MoveRow {
 }
 
 /** A cluster event, or `count` consecutive events of the same kind. */
-export interface HappeningRow {
+export interface EventRow {
   readonly atMs: number;
   readonly kind: string;
   /** Name of the affected member. */
@@ -153,7 +153,7 @@ export interface DashboardView {
     readonly blocked: readonly { readonly partition: number; readonly reason: string }[];
   };
   /** Recent events, oldest first. */
-  readonly happenings: readonly HappeningRow[];
+  readonly happenings: readonly EventRow[];
 }
 
 /**
@@ -166,7 +166,10 @@ export type DashboardFrame =
   & { readonly whole: boolean };
 
 /** Applies a frame to the previous view. */
-export function viewAfter(before: DashboardView | undefined, frame: DashboardFrame): DashboardView {
+export function applyFrame(
+  before: DashboardView | undefined,
+  frame: DashboardFrame,
+): DashboardView {
   const { whole, happenings, partitions, ...rest } = frame;
   if (whole || before === undefined) {
     return { ...rest, partitions, happenings: happenings ?? [] };

@@ -12,19 +12,19 @@ const MARK = /^\{deno\/([A-Za-z0-9._-]{1,64})\}:/;
 export type KeyPart = Uint8Array | string | bigint | number | boolean;
 
 /** Parses a stored key into its Deno KV database and parts. Returns undefined for any other key. */
-export function denoKvKeyOf(
+export function parseDenoKvKey(
   key: string | Uint8Array,
 ): { readonly database: string; readonly parts: readonly KeyPart[] } | undefined {
   const bytes = typeof key === "string" ? new TextEncoder().encode(key) : key;
   const head = String.fromCharCode(...bytes.subarray(0, 80));
   const found = MARK.exec(head);
   if (found === null) return undefined;
-  const parts = partsOf(bytes.subarray(found[0].length));
+  const parts = decodeKeyParts(bytes.subarray(found[0].length));
   return parts && { database: found[1], parts };
 }
 
 /** Decodes the parts of an encoded key. Returns undefined if the encoding is invalid. */
-export function partsOf(bytes: Uint8Array): KeyPart[] | undefined {
+export function decodeKeyParts(bytes: Uint8Array): KeyPart[] | undefined {
   const parts: KeyPart[] = [];
   let at = 0;
   while (at < bytes.length) {

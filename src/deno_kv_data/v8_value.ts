@@ -14,7 +14,7 @@ const DEPTH_MAX = 100;
 export class V8ValueError extends Error {}
 
 /** Deserializes a value. Throws `V8ValueError`. */
-export function v8ValueOf(bytes: Uint8Array): unknown {
+export function deserializeV8(bytes: Uint8Array): unknown {
   const reader = new Reader(bytes);
   return reader.whole();
 }
@@ -208,9 +208,9 @@ class Reader {
 }
 
 /** Formats a value on one line, in JavaScript-like syntax. */
-export function textOfValue(value: unknown, depth = 0): string {
+export function formatValue(value: unknown, depth = 0): string {
   if (depth > DEPTH_MAX) return "…";
-  const inner = (part: unknown) => textOfValue(part, depth + 1);
+  const inner = (part: unknown) => formatValue(part, depth + 1);
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "string") return JSON.stringify(value);
   if (typeof value === "number") return Object.is(value, -0) ? "-0" : String(value);
@@ -236,14 +236,14 @@ export function textOfValue(value: unknown, depth = 0): string {
  * Formats a stored Deno KV value on one line. Returns undefined for other content types or invalid
  * data.
  */
-export function denoKvValueText(contentType: string, bytes: Uint8Array): string | undefined {
+export function formatDenoKvValue(contentType: string, bytes: Uint8Array): string | undefined {
   if (contentType === "application/vnd.deno.kv.u64" && bytes.length === 8) {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     return `KvU64(${view.getBigUint64(0, true)})`;
   }
   if (contentType !== "application/vnd.deno.kv.v8") return undefined;
   try {
-    return textOfValue(v8ValueOf(bytes));
+    return formatValue(deserializeV8(bytes));
   } catch (error) {
     if (error instanceof V8ValueError || error instanceof SyntaxError) return undefined;
     throw error;

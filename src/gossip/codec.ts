@@ -5,9 +5,9 @@ import type { NodeId } from "../base/ids.ts";
 import {
   type Envelope,
   type GossipMessage,
-  type News,
-  NEWS_PER_MESSAGE_MAX,
   STATUSES,
+  type Update,
+  UPDATES_PER_MESSAGE_MAX,
 } from "./types.ts";
 
 /** First byte of a gossip datagram. Snapshot transfer datagrams start with 1 to 5. */
@@ -33,11 +33,11 @@ export function encodeEnvelope({ message, news }: Envelope): Uint8Array<ArrayBuf
   writer.u8(GOSSIP_DATAGRAM).u8(KINDS.indexOf(message.kind)).u32(message.sequence);
   if (message.kind === "pingReq") writeNodeId(writer, message.target);
   writer.u8(news.length);
-  for (const item of news) writeNews(writer, item);
+  for (const item of news) writeUpdate(writer, item);
   return writer.take();
 }
 
-function writeNews(writer: BytesWriter, news: News): void {
+function writeUpdate(writer: BytesWriter, news: Update): void {
   writeNodeId(writer, news.nodeId);
   writer.u8(STATUSES.indexOf(news.status));
   writeNodeId(writer, news.by);
@@ -54,10 +54,10 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   if (reader.u8() !== GOSSIP_DATAGRAM) throw new CodecError("not a gossip datagram");
   const message = readMessage(reader);
   const count = reader.u8();
-  if (count > NEWS_PER_MESSAGE_MAX + 1) {
+  if (count > UPDATES_PER_MESSAGE_MAX + 1) {
     throw new CodecError(`too many updates in one datagram: ${count}`);
   }
-  const news = Array.from({ length: count }, () => readNews(reader));
+  const news = Array.from({ length: count }, () => readUpdate(reader));
   reader.end();
   return { message, news };
 }
@@ -77,7 +77,7 @@ function readMessage(reader: BytesReader): GossipMessage {
   }
 }
 
-function readNews(reader: BytesReader): News {
+function readUpdate(reader: BytesReader): Update {
   const nodeId = readNodeId(reader);
   const status = STATUSES[reader.u8()];
   if (status === undefined) throw new CodecError("unknown member status");
@@ -87,7 +87,7 @@ function readNews(reader: BytesReader): News {
     by: readNodeId(reader),
     incarnation: reader.integer(),
     version: reader.u32(),
-    epoch: reader.integer() as News["epoch"],
+    epoch: reader.integer() as Update["epoch"],
     load: {
       requestsPerSecond: reader.u32(),
       leaderCount: reader.u16(),

@@ -18,24 +18,24 @@ import { Probe } from "./probe.ts";
 import { Suspicions } from "./suspicions.ts";
 import {
   type Envelope,
-  FIGURES_INTERVAL_MS,
   type GossipMessage,
+  HEALTH_MULTIPLIER_MAX,
   INDIRECT_PROBES,
-  type LoadFigures,
-  type MemberNews,
-  type News,
+  LOAD_UPDATE_INTERVAL_MS,
+  type LoadStats,
+  type MemberUpdate,
   NO_LOAD,
   PROBE_INTERVAL_MS,
   PROBE_TIMEOUT_MS,
   type Status,
-  UNWELLNESS_MAX,
+  type Update,
 } from "./types.ts";
 
 /**
  * Range of incarnation numbers reserved for each process start. More refutations than this would
  * overlap with the next start's range.
  */
-const INCARNATIONS_PER_LIFE = 2 ** 26;
+const INCARNATIONS_PER_BOOT = 2 ** 26;
 
 interface GossipOptions {
   readonly nodeId: NodeId;
@@ -73,9 +73,9 @@ export class Gossip {
    * Lifeguard's local health multiplier, 0 when healthy. It stretches probe timeouts while this
    * node appears to be the slow party.
    */
-  #unwellness = 0;
-  #own: News;
-  #toldFiguresMs = -Infinity;
+  #healthMultiplier = 0;
+  #own: Update;
+  #loadPublishedMs = -Infinity;
   #newestEpoch = 0 as LogIndex;
 
   constructor(options: GossipOptions) {
@@ -88,7 +88,7 @@ export class Gossip {
       nodeId: options.nodeId,
       status: "alive",
       by: options.nodeId,
-      incarnation: (options.boots + 1) * INCARNATIONS_PER_LIFE,
+      incarnation: (options.boots + 1) * INCARNATIONS_PER_BOOT,
       version: 0,
       epoch: 0 as LogIndex,
       load: NO_LOAD,
@@ -96,7 +96,7 @@ export class Gossip {
   }
 
   /** Returns this node's view of every other member. */
-  members(): MemberNews[] {
+  members(): MemberUpdate[] {
     return [...this.#table.all()].filter(({ nodeId }) => nodeId !== this.#options.nodeId);
   }
 
@@ -105,27 +105,27 @@ export class Gossip {
   }
 
   get unwellness(): number {
-    return this.#unwellness;
+    return this.#healthMultiplier;
   }
 
   /** Sets the member list from the cluster map. The list may include this node. */
   setMembers(nodeIds: readonly NodeId[], nowMs: number): void {
     this.#table.setMembers([...new Set([...nodeIds, this.#options.nodeId])], nowMs);
-    this.#table.take(this.#own, nowMs);
+    this.#table.merge(this.#own, nowMs);
     this.#suspicions.keep((nodeId) => this.#table.get(nodeId) !== undefined);
   }
 
   /**
    * Updates this node's epoch and load. A new epoch is published immediately, and other changes at
-   * most once per `FIGURES_INTERVAL_MS`.
+   * most once per `LOAD_UPDATE_INTERVAL_MS`.
    */
-  setFigures(epoch: LogIndex, load: LoadFigures, nowMs: number): void {
+  setLocalState(epoch: LogIndex, load: LoadStats, nowMs: number): void {
     const moved = epoch !== this.#own.epoch;
-    if (!moved && nowMs - this.#toldFiguresMs < FIGURES_INTERVAL_MS) return;
-    this.#toldFiguresMs = nowMs;
+    if (!moved && nowMs - this.#loadPublishedMs < LOAD_UPDATE_INTERVAL_MS) return;
+    this.#loadPublishedMs = nowMs;
     this.#own = { ...this.#own, epoch, load, version: this.#own.version + 1 };
     this.#newestEpoch = Math.max(this.#newestEpoch, epoch) as LogIndex;
-    this.#table.take(this.#own, nowMs);
+    this.#table.merge(this.#own, nowMs);
   }
 
   /** Pings a member immediately. Call this when a link to it is established. */
@@ -139,7 +139,7 @@ export class Gossip {
   tick(nowMs: number): void {
     const gapMs = nowMs - (this.#lastTickMs ?? nowMs);
     this.#lastTickMs = nowMs;
-    if (gapMs > PROBE_INTERVAL_MS) this.#wokeUp(gapMs, nowMs);
+    if (gapMs > PROBE_INTERVAL_MS) this.#handlePause(gapMs, nowMs);
     this.#expireRelays(nowMs);
     this.#tickProbe(nowMs);
     for (const nodeId of this.#suspicions.due(nowMs)) this.#declareDead(nodeId, nowMs);
@@ -150,10 +150,10 @@ export class Gossip {
    * Handles a pause of this process. Missing messages during the pause are not evidence that other
    * members have failed.
    */
-  #wokeUp(gapMs: number, nowMs: number): void {
+  #handlePause(gapMs: number, nowMs: number): void {
     this.#probe = undefined;
     this.#suspicions.postpone(gapMs);
-    this.#unwellness = Math.min(UNWELLNESS_MAX, this.#unwellness + 1);
+    this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
     this.#nextRoundMs = nowMs;
   }
 
@@ -168,7 +168,7 @@ export class Gossip {
   #startRound(nowMs: number): void {
     const target = this.#nextTarget();
     const distanceMs = target === undefined ? 0 : this.#options.distanceMs(target);
-    const patience = 1 + this.#unwellness;
+    const patience = 1 + this.#healthMultiplier;
     // Allow one round trip for the direct ping and two for an indirect ping through an equally
     // distant member.
     this.#nextRoundMs = nowMs + (PROBE_INTERVAL_MS + 3 * distanceMs) * patience;
@@ -206,44 +206,44 @@ export class Gossip {
           .map(({ nodeId }) => nodeId),
       ).slice(0, INDIRECT_PROBES);
       const { target, sequence } = probe;
-      probe.askedHelpers(
+      probe.recordIndirectPings(
         helpers.filter((to) => this.#send(to, { kind: "pingReq", sequence, target })).length,
       );
     }
-    if (!probe.isOver(nowMs)) return;
+    if (!probe.isExpired(nowMs)) return;
     this.#probe = undefined;
     // Missing nacks suggest that this node, not the target, has the problem.
     const delta = probe.helperCount === 0 ? 1 : probe.helperCount - probe.nackCount;
-    this.#unwellness = Math.min(UNWELLNESS_MAX, this.#unwellness + delta);
+    this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + delta);
     const member = this.#table.get(probe.target);
     if (member === undefined || member.status === "dead") return;
     const by = this.#options.nodeId;
-    this.#take({ ...member, status: "suspect", by }, by, nowMs);
+    this.#applyUpdate({ ...member, status: "suspect", by }, by, nowMs);
   }
 
   #declareDead(nodeId: NodeId, nowMs: number): void {
     const member = this.#table.get(nodeId);
     if (member?.status !== "suspect") return;
-    this.#take({ ...member, status: "dead" }, this.#options.nodeId, nowMs);
+    this.#applyUpdate({ ...member, status: "dead" }, this.#options.nodeId, nowMs);
   }
 
   // -------------------------------------------------------------------------------------- messages
 
   receive(from: NodeId, { message, news }: Envelope, nowMs: number): void {
-    for (const item of news) this.#take(item, from, nowMs);
+    for (const item of news) this.#applyUpdate(item, from, nowMs);
     switch (message.kind) {
       case "ping":
         return void this.#send(from, { kind: "ack", sequence: message.sequence });
       case "ack":
-        return this.#answered(message.sequence);
+        return this.#handleAck(message.sequence);
       case "pingReq":
-        return this.#pingFor(from, message.sequence, message.target, nowMs);
+        return this.#relayPing(from, message.sequence, message.target, nowMs);
       case "nack":
-        if (this.#probe?.sequence === message.sequence) this.#probe.nacked();
+        if (this.#probe?.sequence === message.sequence) this.#probe.recordNack();
     }
   }
 
-  #pingFor(to: NodeId, sequence: number, target: NodeId, nowMs: number): void {
+  #relayPing(to: NodeId, sequence: number, target: NodeId, nowMs: number): void {
     if (target === this.#options.nodeId) return void this.#send(to, { kind: "ack", sequence });
     if (this.#table.get(target) === undefined) {
       return void this.#send(to, { kind: "nack", sequence });
@@ -261,7 +261,7 @@ export class Gossip {
   /**
    * Handles a direct or relayed ack. An ack after the ping timeout still counts within its round.
    */
-  #answered(sequence: number): void {
+  #handleAck(sequence: number): void {
     const relay = this.#relayed.get(sequence);
     if (relay !== undefined) {
       this.#relayed.delete(sequence);
@@ -269,16 +269,16 @@ export class Gossip {
     }
     if (this.#probe?.sequence !== sequence) return;
     this.#probe = undefined;
-    this.#unwellness = Math.max(0, this.#unwellness - 1);
+    this.#healthMultiplier = Math.max(0, this.#healthMultiplier - 1);
   }
 
-  #take(news: News, from: NodeId, nowMs: number): void {
-    if (news.nodeId === this.#options.nodeId) return this.#heardOfSelf(news, nowMs);
+  #applyUpdate(news: Update, from: NodeId, nowMs: number): void {
+    if (news.nodeId === this.#options.nodeId) return this.#refuteSuspicion(news, nowMs);
     if (news.epoch > this.#newestEpoch) {
       this.#newestEpoch = news.epoch;
       this.#options.onEpoch(news.epoch, from);
     }
-    const before = this.#table.take(news, nowMs);
+    const before = this.#table.merge(news, nowMs);
     const now = this.#table.get(news.nodeId);
     if (now === undefined) return;
     if (now.status === "suspect") {
@@ -286,7 +286,7 @@ export class Gossip {
         const { nodeId, incarnation } = now;
         const confirmed = this.#suspicions
           .raise(nodeId, incarnation, news.by, this.#table.size, nowMs);
-        if (confirmed) this.#table.retell(nodeId, news.by);
+        if (confirmed) this.#table.requeue(nodeId, news.by);
       }
     } else {
       this.#suspicions.clear(now.nodeId);
@@ -295,11 +295,11 @@ export class Gossip {
   }
 
   /** Refutes a report that this node is suspect or dead by raising its incarnation number. */
-  #heardOfSelf(news: News, nowMs: number): void {
+  #refuteSuspicion(news: Update, nowMs: number): void {
     if (news.status === "alive" || news.incarnation < this.#own.incarnation) return;
     this.#own = { ...this.#own, incarnation: news.incarnation + 1, version: 1 };
-    this.#unwellness = Math.min(UNWELLNESS_MAX, this.#unwellness + 1);
-    this.#table.take(this.#own, nowMs);
+    this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
+    this.#table.merge(this.#own, nowMs);
   }
 
   #message(kind: "ping"): GossipMessage {

@@ -3,37 +3,37 @@
 
 import type { NodeId } from "../base/ids.ts";
 import {
-  type MemberNews,
   MEMBERS_MAX,
-  type News,
-  NEWS_PER_MESSAGE_MAX,
+  type MemberUpdate,
   NO_LOAD,
   RETRANSMIT_MULTIPLIER,
   type Status,
   STATUSES,
+  type Update,
+  UPDATES_PER_MESSAGE_MAX,
 } from "./types.ts";
 
 /** Maximum number of updates to select. One slot is reserved for the recipient's own status. */
-const PICKED_MAX = NEWS_PER_MESSAGE_MAX - 1;
+const PICKED_MAX = UPDATES_PER_MESSAGE_MAX - 1;
 
 /** Returns true if update `a` overrides update `b` for the same node. */
-function overrides(a: Pick<News, "incarnation" | "status">, b: typeof a): boolean {
+function overrides(a: Pick<Update, "incarnation" | "status">, b: typeof a): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
   return STATUSES.indexOf(a.status) > STATUSES.indexOf(b.status);
 }
 
-function isFresher(a: News, b: News): boolean {
+function isFresher(a: Update, b: Update): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
   return a.version > b.version;
 }
 
 export class MemberTable {
-  readonly #members = new Map<NodeId, MemberNews>();
+  readonly #members = new Map<NodeId, MemberUpdate>();
   /**
    * Number of times that each node's current state has been sent. An entry is removed when it
    * reaches the retransmit limit.
    */
-  readonly #told = new Map<NodeId, number>();
+  readonly #sendCounts = new Map<NodeId, number>();
   /** Nodes not yet included in the current round-robin pass of `#addFiller`. */
   #filler: NodeId[] = [];
 
@@ -43,7 +43,7 @@ export class MemberTable {
     for (const nodeId of this.#members.keys()) {
       if (wanted.has(nodeId)) continue;
       this.#members.delete(nodeId);
-      this.#told.delete(nodeId);
+      this.#sendCounts.delete(nodeId);
     }
     for (const nodeId of wanted) {
       if (this.#members.has(nodeId)) continue;
@@ -53,7 +53,7 @@ export class MemberTable {
         by: nodeId,
         incarnation: 0,
         version: 0,
-        epoch: 0 as News["epoch"],
+        epoch: 0 as Update["epoch"],
         load: NO_LOAD,
         sinceMs: nowMs,
       });
@@ -64,11 +64,11 @@ export class MemberTable {
     return this.#members.size;
   }
 
-  get(nodeId: NodeId): MemberNews | undefined {
+  get(nodeId: NodeId): MemberUpdate | undefined {
     return this.#members.get(nodeId);
   }
 
-  all(): IterableIterator<MemberNews> {
+  all(): IterableIterator<MemberUpdate> {
     return this.#members.values();
   }
 
@@ -76,7 +76,7 @@ export class MemberTable {
    * Merges an update if it is newer. Returns the previous status if the status changed. Updates
    * about unknown nodes are ignored, because the cluster map defines the membership.
    */
-  take(news: News, nowMs: number): Status | undefined {
+  merge(news: Update, nowMs: number): Status | undefined {
     const known = this.#members.get(news.nodeId);
     if (known === undefined) return undefined;
     const newer = overrides(news, known);
@@ -96,27 +96,27 @@ export class MemberTable {
       load: figures.load,
       sinceMs: turned ? nowMs : known.sinceMs,
     });
-    this.#told.set(news.nodeId, 0);
+    this.#sendCounts.set(news.nodeId, 0);
     return changed ? known.status : undefined;
   }
 
   /** Requeues a suspicion for dissemination, attributed to the confirming member `by`. */
-  retell(nodeId: NodeId, by: NodeId): void {
+  requeue(nodeId: NodeId, by: NodeId): void {
     const known = this.#members.get(nodeId);
     if (known === undefined) return;
     this.#members.set(nodeId, { ...known, by });
-    this.#told.set(nodeId, 0);
+    this.#sendCounts.set(nodeId, 0);
   }
 
   /** Selects the updates to piggyback: the least-sent updates first, then one older record. */
-  pick(): News[] {
+  pick(): Update[] {
     const limit = RETRANSMIT_MULTIPLIER * Math.ceil(Math.log2(this.size + 1));
-    const fresh = [...this.#told].sort((a, b) => a[1] - b[1]).slice(0, PICKED_MAX);
-    const picked: News[] = [];
+    const fresh = [...this.#sendCounts].sort((a, b) => a[1] - b[1]).slice(0, PICKED_MAX);
+    const picked: Update[] = [];
     for (const [nodeId, times] of fresh) {
       picked.push(this.#members.get(nodeId)!);
-      if (times + 1 >= limit) this.#told.delete(nodeId);
-      else this.#told.set(nodeId, times + 1);
+      if (times + 1 >= limit) this.#sendCounts.delete(nodeId);
+      else this.#sendCounts.set(nodeId, times + 1);
     }
     if (picked.length < PICKED_MAX) this.#addFiller(picked);
     return picked;
@@ -126,7 +126,7 @@ export class MemberTable {
    * Adds one record in round-robin order. This anti-entropy step eventually reaches nodes that the
    * bounded retransmissions missed.
    */
-  #addFiller(picked: News[]): void {
+  #addFiller(picked: Update[]): void {
     for (let tries = 0; tries < this.size; tries++) {
       if (this.#filler.length === 0) this.#filler = [...this.#members.keys()];
       const member = this.#members.get(this.#filler.pop()!);

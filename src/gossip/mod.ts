@@ -3,8 +3,8 @@
 export { decodeEnvelope, encodeEnvelope, GOSSIP_DATAGRAM } from "./codec.ts";
 export { Gossip } from "./gossip.ts";
 export {
-  type LoadFigures,
-  type MemberNews,
+  type LoadStats,
+  type MemberUpdate,
   NO_LOAD,
   PROBE_INTERVAL_MS,
   type Status,

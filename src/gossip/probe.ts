@@ -33,16 +33,16 @@ export class Probe {
     return !this.#asked && nowMs >= this.#indirectAtMs;
   }
 
-  askedHelpers(count: number): void {
+  recordIndirectPings(count: number): void {
     this.#asked = true;
     this.#helperCount = count;
   }
 
-  nacked(): void {
+  recordNack(): void {
     this.#nackCount = Math.min(this.#nackCount + 1, this.#helperCount);
   }
 
-  isOver(nowMs: number): boolean {
+  isExpired(nowMs: number): boolean {
     return nowMs >= this.#endAtMs;
   }
 }

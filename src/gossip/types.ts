@@ -10,7 +10,7 @@ export const STATUSES = ["alive", "suspect", "dead"] as const;
 export type Status = typeof STATUSES[number];
 
 /** Self-reported load of a node. It is advisory, for operators and leader placement. */
-export interface LoadFigures {
+export interface LoadStats {
   /** Client requests per second, averaged over the last few seconds. */
   readonly requestsPerSecond: number;
   /** Number of groups that the node leads. */
@@ -21,7 +21,7 @@ export interface LoadFigures {
   readonly diskFreeBytes: number;
 }
 
-export const NO_LOAD: LoadFigures = {
+export const NO_LOAD: LoadStats = {
   requestsPerSecond: 0,
   leaderCount: 0,
   replicaCount: 0,
@@ -30,7 +30,7 @@ export const NO_LOAD: LoadFigures = {
 };
 
 /** A gossip update about one node. */
-export interface News {
+export interface Update {
   readonly nodeId: NodeId;
   readonly status: Status;
   /** For a suspect, the member whose probe failed. For a live node, the node itself. */
@@ -43,11 +43,11 @@ export interface News {
   readonly version: number;
   /** Epoch of the newest map that the node knows. */
   readonly epoch: LogIndex;
-  readonly load: LoadFigures;
+  readonly load: LoadStats;
 }
 
 /** This node's view of a member. */
-export interface MemberNews extends News {
+export interface MemberUpdate extends Update {
   /** Monotonic time of the last transition between alive and unresponsive (suspect or dead). */
   readonly sinceMs: number;
 }
@@ -63,7 +63,7 @@ export type GossipMessage =
 /** A message and its piggybacked updates. */
 export interface Envelope {
   readonly message: GossipMessage;
-  readonly news: readonly News[];
+  readonly news: readonly Update[];
 }
 
 /** Protocol period. One member is probed per period. */
@@ -83,11 +83,11 @@ export const CONFIRMATIONS_MAX = 3;
 /** Number of times that an update is sent, scaled by ceil(log2(member count + 1)). */
 export const RETRANSMIT_MULTIPLIER = 3;
 /** Maximum number of updates per message, excluding the sender's. Keeps messages under 3 KiB. */
-export const NEWS_PER_MESSAGE_MAX = 20;
+export const UPDATES_PER_MESSAGE_MAX = 20;
 /** Maximum local health multiplier, in additional protocol periods (Lifeguard §IV-A). */
-export const UNWELLNESS_MAX = 7;
+export const HEALTH_MULTIPLIER_MAX = 7;
 /** Minimum interval between load updates. */
-export const FIGURES_INTERVAL_MS = 2000;
+export const LOAD_UPDATE_INTERVAL_MS = 2000;
 /**
  * Maximum number of monitored nodes. It bounds memory and is far above the supported cluster size.
  */

@@ -3,29 +3,31 @@
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { ANSWER_CHUNK_SIZE_BYTES } from "../base/limits.ts";
-import type { LongAnswer } from "../node/response_budget.ts";
+import type { StreamedResponse } from "../node/response_budget.ts";
 
-function* piecesOf(bytes: Uint8Array<ArrayBuffer>): Generator<Uint8Array<ArrayBuffer>, void> {
+function* splitIntoChunks(
+  bytes: Uint8Array<ArrayBuffer>,
+): Generator<Uint8Array<ArrayBuffer>, void> {
   for (let at = 0; at < bytes.length; at += ANSWER_CHUNK_SIZE_BYTES) {
     yield bytes.subarray(at, at + ANSWER_CHUNK_SIZE_BYTES);
   }
 }
 
 /** Converts `response` to a chunked response that releases `room` when it ends. */
-export async function inPieces(response: Response, room: LongAnswer): Promise<Response> {
+export async function chunked(response: Response, room: StreamedResponse): Promise<Response> {
   if (response.body === null) {
     room.end();
     return response;
   }
   const bytes = await response.bytes();
-  const given = new Response(bodyInPieces(bytes, room), response);
+  const given = new Response(chunkedBody(bytes, room), response);
   given.headers.set("content-length", String(bytes.length));
   return given;
 }
 
-function bodyInPieces(bytes: Uint8Array<ArrayBuffer>, room: LongAnswer): BodyInit {
+function chunkedBody(bytes: Uint8Array<ArrayBuffer>, room: StreamedResponse): BodyInit {
   room.hold(bytes.length);
-  return room.stream(piecesOf(bytes), undefined, false);
+  return room.stream(splitIntoChunks(bytes), undefined, false);
 }
 
 /**
@@ -36,7 +38,7 @@ function bodyInPieces(bytes: Uint8Array<ArrayBuffer>, room: LongAnswer): BodyIni
 export function documentBody(
   parts: Iterator<string, void>,
   heldBytes: number,
-  open: () => LongAnswer,
+  open: () => StreamedResponse,
 ): BodyInit {
   let text = "";
   /** Appends parts until a chunk is full. Returns whether the body is complete. */
@@ -53,7 +55,7 @@ export function documentBody(
   room.hold(Math.max(heldBytes, text.length));
   function* chunks(): Generator<Uint8Array<ArrayBuffer>, void> {
     for (let isComplete = false; text !== ""; isComplete ||= fill()) {
-      yield* piecesOf(utf8Bytes(text));
+      yield* splitIntoChunks(utf8Bytes(text));
       text = "";
     }
   }

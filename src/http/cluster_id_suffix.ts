@@ -15,26 +15,26 @@ type Marking = Pick<NodeService, "clusterId" | "dataPartitions" | "levelOf">;
  * Returns this cluster's suffix. It is empty, and no suffix is checked, until the cluster ID is
  * known.
  */
-export function clusterMark({ clusterId }: Pick<NodeService, "clusterId">): string {
+export function clusterIdSuffix({ clusterId }: Pick<NodeService, "clusterId">): string {
   return clusterId.slice(0, MARK_LENGTH);
 }
 
 /**
  * Returns the suffix to append, including its dot. It is empty until every node can parse suffixes.
  */
-export function markToGive(service: Marking): string {
+export function suffixForNewCursors(service: Marking): string {
   const [partition] = service.dataPartitions();
-  const isKnown = partition !== undefined && service.levelOf(partition) >= Level.ClusterMarks;
-  return isKnown ? `.${clusterMark(service)}` : "";
+  const isKnown = partition !== undefined && service.levelOf(partition) >= Level.ClusterIdSuffixes;
+  return isKnown ? `.${clusterIdSuffix(service)}` : "";
 }
 
 /** Strips the suffix from a cursor. Returns undefined if another cluster issued the cursor. */
-export function ownCursor(
+export function stripClusterIdSuffix(
   text: string,
   service: Pick<NodeService, "clusterId">,
 ): string | undefined {
   const dot = text.lastIndexOf(".");
   if (dot < 0) return text;
-  const own = clusterMark(service);
+  const own = clusterIdSuffix(service);
   return own === "" || text.slice(dot + 1) === own ? text.slice(0, dot) : undefined;
 }

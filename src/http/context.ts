@@ -1,12 +1,12 @@
 // Dependencies shared by all route handlers.
 
 import type { NodeInfo, Scope } from "../auth/mod.ts";
-import type { Answers } from "../node/response_budget.ts";
+import type { ResponseBudget } from "../node/response_budget.ts";
 import type { NodeService } from "../node/service.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
 import type { BodyReader } from "./request_body.ts";
 
-export interface RouteParts {
+export interface RouteDeps {
   readonly service: NodeService;
   /** The rights that `service` enforces. Undefined if authentication is disabled. */
   readonly scope?: Scope | undefined;
@@ -17,8 +17,8 @@ export interface RouteParts {
   /** Timeout for requests that do not specify one. */
   readonly requestTimeoutMs: number;
   readonly bodies: BodyReader;
-  readonly answers: Answers;
+  readonly answers: ResponseBudget;
 }
 
 /** Dependencies of an object that serves all principals. Its `service` cannot access keys. */
-export type NodeWideParts = Omit<RouteParts, "service"> & { readonly service: NodeInfo };
+export type NodeWideDeps = Omit<RouteDeps, "service"> & { readonly service: NodeInfo };

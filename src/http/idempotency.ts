@@ -37,16 +37,16 @@ export interface RequestIdentity {
 }
 
 /** Headers that identify a write across retries. */
-export type PlaceHeaders = Pick<RequestHeaders, "idempotencyKey" | "session">;
+export type IdempotencyHeaders = Pick<RequestHeaders, "idempotencyKey" | "session">;
 
 /**
  * Derives the idempotency headers for each operation of a batch, whose results are cached
  * individually (invariant: request-fingerprint). Operation i uses `KEY/i`, or the session's
  * sequence number plus i. Throws `RequestError`.
  */
-export function placesOf(
-  { idempotencyKey, session }: PlaceHeaders,
-): (index: number) => PlaceHeaders {
+export function deriveBatchHeaders(
+  { idempotencyKey, session }: IdempotencyHeaders,
+): (index: number) => IdempotencyHeaders {
   if (session === null) {
     return (index) => ({
       idempotencyKey: idempotencyKey === null ? null : `${idempotencyKey}/${index}`,
@@ -61,7 +61,7 @@ export function placesOf(
 }
 
 /** Reports whether a write has an idempotency header, valid or not. */
-export function asksForIdempotency({ idempotencyKey, session }: RequestHeaders): boolean {
+export function hasIdempotencyHeader({ idempotencyKey, session }: RequestHeaders): boolean {
   return idempotencyKey !== null || session !== null;
 }
 
@@ -69,8 +69,8 @@ export function asksForIdempotency({ idempotencyKey, session }: RequestHeaders):
  * Builds a write's idempotency record. Returns undefined, without hashing, if the write has no
  * idempotency header. Throws `RequestError`.
  */
-export function idempotencyOf(
-  headers: PlaceHeaders,
+export function parseIdempotency(
+  headers: IdempotencyHeaders,
   digest: Digest,
   identity: RequestIdentity,
   body: Uint8Array,
@@ -81,7 +81,7 @@ export function idempotencyOf(
     return {
       kind: "key",
       key: checkedKey(idempotencyKey),
-      fingerprint: fingerprintOf(digest, identity, body),
+      fingerprint: computeFingerprint(digest, identity, body),
     };
   }
   const [, sessionId, sequence, acknowledged, , quick] = matchSession(session, idempotencyKey);
@@ -91,7 +91,7 @@ export function idempotencyOf(
     sequence: Number(sequence),
     acknowledgedThrough: Number(acknowledged),
     fingerprint: quick === undefined
-      ? fingerprintOf(digest, identity, body)
+      ? computeFingerprint(digest, identity, body)
       : quickFingerprint(digest, identity, body),
   };
 }
@@ -100,7 +100,7 @@ export function idempotencyOf(
  * Throws `RequestError` if a cross-partition write uses a session without `;scope=all`. The `ack`
  * of such a session is valid for one partition only.
  */
-export function checkScope({ session }: PlaceHeaders): void {
+export function checkScope({ session }: IdempotencyHeaders): void {
   if (session === null || matchSession(session, null)[4] !== undefined) return;
   throw new RequestError(
     "cross-partition",
@@ -138,7 +138,7 @@ function checkedKey(key: string): string {
  * Computes a SHA-256 fingerprint. JSON delimits the fields, and the body is hashed separately to
  * avoid a copy.
  */
-function fingerprintOf(
+function computeFingerprint(
   digest: Digest,
   identity: RequestIdentity,
   body: Uint8Array,

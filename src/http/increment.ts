@@ -2,7 +2,7 @@
 // 2^53 are given as decimal strings. Invalid input throws `RequestError`.
 
 import type { Expiry, IncrementOperation, Key } from "../store/types.ts";
-import { jsonOf } from "./json/document.ts";
+import { parseSmallJson } from "./json/document.ts";
 import { TTL_SECONDS_MAX, TTL_SECONDS_MIN } from "./keys/ttl.ts";
 import { RequestError } from "./problem.ts";
 import { TEXT_TYPE } from "./value_format.ts";
@@ -25,7 +25,7 @@ interface IncrementMembers {
 const NAMES: ReadonlySet<string> = new Set(["by", "initial", "min", "max", "beyond", "ttl"]);
 const BEYOND: ReadonlySet<unknown> = new Set([undefined, "fail", "clamp", "wrap"]);
 
-function wholeOf(value: unknown, name: string): bigint | undefined {
+function parseInt64(value: unknown, name: string): bigint | undefined {
   if (value === undefined) return undefined;
   const isWhole = typeof value === "number"
     ? Number.isSafeInteger(value)
@@ -39,7 +39,7 @@ function wholeOf(value: unknown, name: string): bigint | undefined {
 }
 
 /** Parses a `ttl` field. Returns undefined if it is absent. */
-export function expiryOf(ttl: unknown): Expiry | undefined {
+export function parseExpiry(ttl: unknown): Expiry | undefined {
   if (ttl === undefined) return undefined;
   if (ttl === null) return { kind: "none" };
   if (typeof ttl === "number" && ttl >= TTL_SECONDS_MIN && ttl <= TTL_SECONDS_MAX) {
@@ -52,32 +52,32 @@ export function expiryOf(ttl: unknown): Expiry | undefined {
 }
 
 /** Validates the field values of an increment and builds the operation. */
-export function incrementOf(key: Key, members: IncrementMembers): IncrementOperation {
+export function parseIncrement(key: Key, members: IncrementMembers): IncrementOperation {
   const { beyond } = members;
   if (!BEYOND.has(beyond)) {
     throw new RequestError("invalid-body", "beyond: must be fail, clamp or wrap");
   }
-  const min = wholeOf(members.min, "min");
-  const max = wholeOf(members.max, "max");
+  const min = parseInt64(members.min, "min");
+  const max = parseInt64(members.max, "max");
   if (min !== undefined && max !== undefined && min > max) {
     throw new RequestError("invalid-body", `min ${min} is above max ${max}`);
   }
   return {
     kind: "increment",
     key,
-    amount: wholeOf(members.by, "by") ?? 1n,
-    initial: wholeOf(members.initial, "initial"),
+    amount: parseInt64(members.by, "by") ?? 1n,
+    initial: parseInt64(members.initial, "initial"),
     min,
     max,
     beyond,
-    expiry: expiryOf(members.ttl),
+    expiry: parseExpiry(members.ttl),
     contentType: TEXT_TYPE,
   };
 }
 
 /** Parses a JSON request body into an increment operation. */
-export function incrementOfBody(key: Key, body: Uint8Array): IncrementOperation {
-  const document = jsonOf(body);
+export function parseIncrementBody(key: Key, body: Uint8Array): IncrementOperation {
+  const document = parseSmallJson(body);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
   const stray = isObject ? Object.keys(document as object).find((name) => !NAMES.has(name)) : "";
   if (stray !== undefined) {
@@ -87,5 +87,5 @@ export function incrementOfBody(key: Key, body: Uint8Array): IncrementOperation 
       `The body must be a JSON object with only the fields ${names}; {} adds 1`,
     );
   }
-  return incrementOf(key, document as IncrementMembers);
+  return parseIncrement(key, document as IncrementMembers);
 }

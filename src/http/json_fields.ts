@@ -22,7 +22,7 @@ function textBytes(text: string, what: string): Uint8Array<ArrayBuffer> {
 }
 
 /** Parses a key from the field `name` or `name64`. Exactly one must be present. */
-export function keyOf(text: string | undefined, base64: string | undefined, name: string): Key {
+export function parseKey(text: string | undefined, base64: string | undefined, name: string): Key {
   if ((text === undefined) === (base64 === undefined)) {
     throw new RequestError("invalid-body", `Exactly one of ${name} and ${name}64 is required`);
   }
@@ -38,7 +38,7 @@ interface ValueMembers {
 }
 
 /** Returns the bytes of the value. */
-export function valueOf(members: ValueMembers): Uint8Array<ArrayBuffer> {
+export function parseValue(members: ValueMembers): Uint8Array<ArrayBuffer> {
   const { value, encoding, json } = members;
   if ((value === undefined) === (json === undefined)) {
     throw new RequestError("invalid-body", "Exactly one of value and json is required");
@@ -58,12 +58,12 @@ export function valueOf(members: ValueMembers): Uint8Array<ArrayBuffer> {
 }
 
 /** Returns the value and content type to store, after checking the size limit. */
-export function storedValueOf(
+export function parseStoredValue(
   members: ValueMembers & { readonly contentType?: string },
   key: Key,
   valueSizeBytesMax: number,
 ): { value: Uint8Array<ArrayBuffer>; contentType: string } {
-  const value = valueOf(members);
+  const value = parseValue(members);
   if (value.length > valueSizeBytesMax) {
     throw new RequestError(
       "value-too-large",

@@ -7,17 +7,17 @@
 import { assert } from "../base/assert.ts";
 import { ADMIN_BODY_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { missingRole, type Principal } from "../auth/mod.ts";
-import { Audit, documentNeeds, forbidden } from "./access/mod.ts";
+import { Audit, forbidden, requiredPermissions } from "./access/mod.ts";
 import type { ApiDocument } from "./openapi/docs_page.ts";
 import type { RouteDescription, SchemaRoute } from "./openapi/schema_route.ts";
 import { parseDocument } from "./json/document.ts";
 import { RequestHeaders, requireJson } from "./request_headers.ts";
 import { parseQuery, partitionIn } from "./request_key.ts";
 import type { ApiDescription, DocumentRoute, Route, RouteHost } from "./route.ts";
-import type { RouteTarget } from "./route_context.ts";
+import type { RouteContext } from "./route_context.ts";
 import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/time_slices.ts";
-import { refuseConditions, refuseUnmet } from "./unsupported_headers.ts";
+import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
 
 /** Lazily loaded modules, shared by the whole process. */
 interface Loaded {
@@ -47,7 +47,7 @@ async function load(): Promise<void> {
   loaded = { documents, descriptions, api: await import("./openapi/spec.ts") };
 }
 
-export class DocumentRoutes implements ApiDescription {
+export class JsonRoutes implements ApiDescription {
   readonly #host: () => RouteHost;
   #audit: Audit | undefined;
   #routes: ReadonlyMap<Route, SchemaRoute> | undefined;
@@ -71,7 +71,7 @@ export class DocumentRoutes implements ApiDescription {
     const { api, descriptions } = loaded!;
     return api.describeApi(ROUTES.flatMap((route) => {
       const description = documents.get(route)?.description ?? descriptions.get(route);
-      return description === undefined ? [] : api.configsOf(route, description);
+      return description === undefined ? [] : api.toRouteConfigs(route, description);
     }));
   }
 
@@ -79,13 +79,13 @@ export class DocumentRoutes implements ApiDescription {
   async post(
     route: DocumentRoute,
     request: Request,
-    { path, query, principal, client }: RouteTarget,
+    { path, query, principal, client }: RouteContext,
   ): Promise<Response> {
     parseQuery(query, []);
     const headers = new RequestHeaders(request.headers);
     requireJson(headers);
-    refuseUnmet(request.headers, "POST", headers.contentLength);
-    refuseConditions(request.headers);
+    rejectUnsupportedHeaders(request.headers, "POST", headers.contentLength);
+    rejectConditionalHeaders(request.headers);
     const { bodies, clock, service, log } = this.#host();
     if (route.role === "document" && principal !== undefined && !mayUseDocuments(principal)) {
       return forbidden(principal, "the role read or write");
@@ -93,7 +93,7 @@ export class DocumentRoutes implements ApiDescription {
     const { bodySizeBytesMax = ADMIN_BODY_SIZE_BYTES_MAX } = route;
     const body = await bodies.read(request, headers.contentLength, bodySizeBytesMax);
     const document = await parseDocument(body, service.valueSizeBytesMax, new TimeSlices(clock));
-    const refused = principal && refusal(route, document, principal);
+    const refused = principal && authorizeBody(route, document, principal);
     if (refused !== undefined) return refused;
     const checked = (await this.#load()).get(route);
     assert(checked !== undefined, `${path} has no schema`);
@@ -105,7 +105,7 @@ export class DocumentRoutes implements ApiDescription {
     });
     if (route.role === "admin") {
       this.#audit ??= new Audit(clock, log);
-      this.#audit.answered(principal?.name ?? null, path, document, response.status);
+      this.#audit.logOperation(principal?.name ?? null, path, document, response.status);
     }
     return response;
   }
@@ -125,13 +125,13 @@ function mayUseDocuments({ roles }: Principal): boolean {
 }
 
 /** Returns a 403 response unless the principal may perform every operation in `document`. */
-function refusal(
+function authorizeBody(
   { keys }: DocumentRoute,
   document: unknown,
   principal: Principal,
 ): Response | undefined {
   if (keys === undefined) return undefined;
-  const needs = documentNeeds(document, keys);
+  const needs = requiredPermissions(document, keys);
   const missing = missingRole(principal, needs.roles);
   if (missing !== undefined) return forbidden(principal, `the role ${missing}`);
   const { prefixes } = principal;

@@ -5,8 +5,8 @@
 
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
-import { type NodeFigures, OPERATIONS, type PartitionFigures } from "../node/metrics.ts";
-import { DOOR_REFUSALS } from "./access/permissions.ts";
+import { type NodeStats, OPERATIONS, type PartitionStats } from "../node/metrics.ts";
+import { ACCESS_DENIALS } from "./access/permissions.ts";
 import type { NodeService } from "../node/service.ts";
 
 type Labels = Record<string, string>;
@@ -93,7 +93,7 @@ class Families {
 function addAll(families: Families, service: NodeService, isDetailed: boolean | undefined): void {
   const { meters } = service;
   const view = service.cluster();
-  const figures = service.figures();
+  const figures = service.stats();
   families.add(
     "histogram",
     "request_duration_seconds",
@@ -120,7 +120,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     "refused_total",
     "Requests rejected before routing: missing or invalid token, insufficient permissions, rate limit exceeded, or unknown Host.",
     (name) =>
-      DOOR_REFUSALS.map((reason) => sample(name, meters.turnedAway.get(reason) ?? 0, { reason })),
+      ACCESS_DENIALS.map((reason) => sample(name, meters.turnedAway.get(reason) ?? 0, { reason })),
   );
   families.timed(
     "log_sync_duration_seconds",
@@ -230,11 +230,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
 function addSums(
   gauge: Families["gauge"],
   view: ReturnType<NodeService["cluster"]>,
-  replicas: readonly PartitionFigures[],
+  replicas: readonly PartitionStats[],
 ): void {
-  const most = (value: (one: PartitionFigures) => number) =>
+  const most = (value: (one: PartitionStats) => number) =>
     replicas.reduce((most, one) => Math.max(most, value(one)), 0);
-  const sum = (value: (one: PartitionFigures) => number) =>
+  const sum = (value: (one: PartitionStats) => number) =>
     replicas.reduce((sum, one) => sum + value(one), 0);
   gauge(
     "partitions",
@@ -281,7 +281,7 @@ function addSums(
   );
 }
 
-function addLinks(families: Families, links: NodeFigures["links"]): void {
+function addLinks(families: Families, links: NodeStats["links"]): void {
   const each = families.each(links, ({ to }) => ({ peer: to }));
   each("link_up", "1 while the link to the peer is connected.", ({ up }) => up);
   each("link_queued_bytes", "Bytes queued for sending to the peer.", (link) => link.queuedBytes);
@@ -351,7 +351,7 @@ function addPartitions(families: Families, view: ReturnType<NodeService["cluster
   each("partition_snapshot_bytes", "Size of the last snapshot.", (one) => one.snapshotBytes);
 }
 
-function addReplicas(families: Families, partitions: readonly PartitionFigures[]): void {
+function addReplicas(families: Families, partitions: readonly PartitionStats[]): void {
   const each = families.each(partitions, ({ partition }) => ({ partition: `${partition}` }));
   each("partition_sessions", "Client sessions in the idempotency table.", (one) => one.sessions);
   each(
@@ -388,7 +388,7 @@ function addReplicas(families: Families, partitions: readonly PartitionFigures[]
 }
 
 /** Renders the node's current metrics. Every sample has a `cluster` label. */
-export async function metricsDocument(
+export async function renderPrometheusText(
   service: NodeService,
   isDetailed?: boolean,
 ): Promise<{ contentType: string; text: string }> {

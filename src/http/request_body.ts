@@ -4,7 +4,7 @@
 import { concatBytes, NO_BYTES } from "../base/bytes.ts";
 import { BODY_WHOLE_SIZE_BYTES_MAX } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
-import { type StepClock, stepClockOf } from "../node/coarse_clock.ts";
+import { type CoarseClock, getCoarseClock } from "../node/coarse_clock.ts";
 import { RequestError } from "./problem.ts";
 
 /** Frequency of the shared timeout check. A stall is detected up to a quarter of `idleMs` late. */
@@ -19,7 +19,7 @@ function stalled(idleMs: number): RequestError {
   return new RequestError("body-timeout", `Timed out after waiting ${idleMs} ms for the body`);
 }
 
-function brokenOff(cause: unknown): RequestError {
+function incomplete(cause: unknown): RequestError {
   const words = cause instanceof Error ? cause.message : String(cause);
   return new RequestError("body-incomplete", `The body is incomplete: ${words}`);
 }
@@ -39,7 +39,7 @@ interface PendingRead {
 
 export class BodyReader {
   readonly #clock: Clock;
-  readonly #stepClock: StepClock;
+  readonly #stepClock: CoarseClock;
   readonly #idleMs: number;
   /** Pending reads, oldest first. One timer serves all of them. */
   readonly #pending = new Set<PendingRead>();
@@ -48,7 +48,7 @@ export class BodyReader {
   /** Creates a reader that rejects a body after it has stalled for `idleMs`. */
   constructor(clock: Clock, idleMs: number) {
     this.#clock = clock;
-    this.#stepClock = stepClockOf(clock);
+    this.#stepClock = getCoarseClock(clock);
     this.#idleMs = idleMs;
   }
 
@@ -105,7 +105,7 @@ export class BodyReader {
       if (!isOver) receiver.onBody(body);
     }, (cause) => {
       this.#pending.delete(pending);
-      fail(brokenOff(cause));
+      fail(incomplete(cause));
     });
   }
 
@@ -149,7 +149,7 @@ export class BodyReader {
         resolve(chunk);
       }, (cause) => {
         this.#pending.delete(pending);
-        reject(brokenOff(cause));
+        reject(incomplete(cause));
       });
     });
   }

@@ -3,12 +3,12 @@
 // The client's address and abort signal are fetched lazily, because getting them from the HTTP
 // server costs more than serving a short request.
 
-import type { Client } from "../node/response_budget.ts";
+import type { RequestClient } from "../node/response_budget.ts";
 import type { RequestEnvironment } from "./access/mod.ts";
 import type { Principal } from "../auth/mod.ts";
-import type { CallGate, RouteTarget } from "./route_context.ts";
+import type { CallGate, RouteContext } from "./route_context.ts";
 
-export class RequestTarget implements RouteTarget, Client {
+export class RequestContext implements RouteContext, RequestClient {
   readonly path: string;
   readonly query: string;
   readonly gate: CallGate | undefined;
@@ -29,7 +29,7 @@ export class RequestTarget implements RouteTarget, Client {
     this.#environment = environment;
   }
 
-  get client(): Client {
+  get client(): RequestClient {
     return this;
   }
 

@@ -183,7 +183,7 @@ export function forwardMode(header: string | null): ForwardMode {
 }
 
 /** Parses `Pontoon-Timeout-Ms`. Throws `RequestError`. */
-export function timeoutMsOf(header: string | null, defaultMs: number): number {
+export function parseTimeoutMs(header: string | null, defaultMs: number): number {
   if (header === null) return defaultMs;
   const timeoutMs = /^\d{1,6}$/.test(header) ? Number(header) : 0;
   if (timeoutMs < 1 || timeoutMs > REQUEST_TIMEOUT_MS_MAX) {
@@ -196,10 +196,10 @@ export function timeoutMsOf(header: string | null, defaultMs: number): number {
 }
 
 /** Parses the forwarding mode and the timeout. Throws `RequestError`. */
-export function requestOptionsOf(headers: RequestHeaders, defaultMs: number): RequestOptions {
+export function parseRequestOptions(headers: RequestHeaders, defaultMs: number): RequestOptions {
   return {
     forward: forwardMode(headers.forward),
-    timeoutMs: timeoutMsOf(headers.timeoutMs, defaultMs),
+    timeoutMs: parseTimeoutMs(headers.timeoutMs, defaultMs),
   };
 }
 

@@ -171,7 +171,7 @@ export function parseQuery(query: string, allowed: readonly string[]): Map<strin
 }
 
 /** Parses a boolean parameter. A parameter without a value is true. Throws `RequestError`. */
-export function flagOf(parameters: ReadonlyMap<string, string>, name: string): boolean {
+export function parseFlag(parameters: ReadonlyMap<string, string>, name: string): boolean {
   const text = parameters.get(name);
   if (text === undefined || text === "false") return false;
   if (text === "" || text === "true") return true;

@@ -7,8 +7,8 @@ import type { BackupRoutes } from "./backup/backup_routes.ts";
 import type { DashboardRoutes } from "./dashboard/routes.ts";
 import type { RouteDescription, SchemaRoute } from "./openapi/schema_route.ts";
 import type { KeyRoutes } from "./keys/key_routes.ts";
-import type { RouteParts } from "./context.ts";
-import type { RouteTarget } from "./route_context.ts";
+import type { RouteDeps } from "./context.ts";
+import type { RouteContext } from "./route_context.ts";
 import type { WatchRoute } from "./watch/watch_route.ts";
 
 /** Path template of a key, and the prefix of its subresources such as `/ttl`. */
@@ -18,7 +18,7 @@ export const KEY_PATH = "/key/{key}";
  * The objects that a handler works with. `service` is limited to the request's principal; the
  * node-wide objects below are given that service with each call.
  */
-export interface RouteHost extends RouteParts {
+export interface RouteHost extends RouteDeps {
   readonly keys: KeyRoutes;
   readonly watches: WatchRoute;
   readonly backups: BackupRoutes;
@@ -39,7 +39,7 @@ export interface ApiDescription {
 export type Handler = (
   request: Request,
   host: RouteHost,
-  target: RouteTarget,
+  target: RouteContext,
 ) => Response | Promise<Response>;
 
 /**

@@ -1,6 +1,6 @@
 // Types for the per-request context that handlers receive with the `Request`.
 
-import type { Client } from "../node/response_budget.ts";
+import type { RequestClient } from "../node/response_budget.ts";
 import type { Principal, Role } from "../auth/mod.ts";
 
 /**
@@ -18,7 +18,7 @@ export interface CallGate {
   ask(request: Request): Response | Promise<Response>;
 }
 
-export interface RouteTarget {
+export interface RouteContext {
   /** Undecoded path and query. The query excludes the "?". */
   readonly path: string;
   readonly query: string;
@@ -26,5 +26,5 @@ export interface RouteTarget {
   readonly principal?: Principal;
   /** Set only for a route that `carries` calls. */
   readonly gate?: CallGate;
-  readonly client: Client;
+  readonly client: RequestClient;
 }

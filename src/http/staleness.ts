@@ -12,7 +12,7 @@ const NO_BOUNDS: StaleBounds = {};
 /**
  * Parses `consistency`, `maxStaleness` and the `Pontoon-Min-Applied` header. Throws `RequestError`.
  */
-export function consistencyOf(
+export function parseConsistency(
   parameters: ReadonlyMap<string, string>,
   minAppliedHeader: string | null = null,
 ): Consistency {
@@ -24,14 +24,14 @@ export function consistencyOf(
       `consistency=${consistency}: must be "linearizable" or "stale"`,
     );
   }
-  const minApplied = minAppliedHeader === null ? undefined : indexOf(minAppliedHeader);
+  const minApplied = minAppliedHeader === null ? undefined : parseMinApplied(minAppliedHeader);
   if (consistency !== "stale") {
     if (maxStaleness === undefined) return undefined;
     throw new RequestError("invalid-parameter", "maxStaleness requires consistency=stale");
   }
   if (maxStaleness === undefined && minApplied === undefined) return NO_BOUNDS;
   return {
-    ...(maxStaleness === undefined ? {} : { maxStalenessMs: millisecondsOf(maxStaleness) }),
+    ...(maxStaleness === undefined ? {} : { maxStalenessMs: parseMaxStaleness(maxStaleness) }),
     ...(minApplied === undefined ? {} : { minApplied }),
   };
 }
@@ -42,7 +42,7 @@ export function appendStaleness(headers: Headers, stale: Staleness | undefined):
   if (ageMs !== undefined) headers.append("pontoon-staleness-ms", String(Math.ceil(ageMs)));
 }
 
-function millisecondsOf(text: string): number {
+function parseMaxStaleness(text: string): number {
   const ms = /^\d{1,9}$/.test(text) ? Number(text) : Infinity;
   if (ms > STALENESS_MS_MAX) {
     throw new RequestError(
@@ -53,7 +53,7 @@ function millisecondsOf(text: string): number {
   return ms;
 }
 
-function indexOf(text: string): number {
+function parseMinApplied(text: string): number {
   const index = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (!Number.isSafeInteger(index)) {
     throw new RequestError(

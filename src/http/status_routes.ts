@@ -3,7 +3,7 @@
 
 import { wantsPage } from "./dashboard/routes.ts";
 import { failureResponse, RequestError } from "./problem.ts";
-import { RequestHeaders, timeoutMsOf } from "./request_headers.ts";
+import { parseTimeoutMs, RequestHeaders } from "./request_headers.ts";
 import { parseQuery } from "./request_key.ts";
 import type { Handler, Route, RouteHost } from "./route.ts";
 
@@ -67,7 +67,7 @@ export const metrics: Handler = async (_request, { service, watches }, { query }
     throw new RequestError("invalid-parameter", `partitions=${wish}: must be true or false`);
   }
   service.meters.watchers = watches.count;
-  const { metricsDocument } = await import("./metrics.ts");
+  const { renderPrometheusText: metricsDocument } = await import("./metrics.ts");
   const { contentType, text } = await metricsDocument(
     service,
     wish === undefined ? undefined : wish === "true",
@@ -94,9 +94,9 @@ export const docs: Handler = bare(async ({ description }) =>
 export const hashes: Handler = async (request, { service }, { path, query }) => {
   const parameters = parseQuery(query, ["partition", "applied"]);
   const headers = new RequestHeaders(request.headers);
-  const timeoutMs = timeoutMsOf(headers.timeoutMs, HASH_TIMEOUT_MS);
-  const partition = wholeNumber(parameters, "partition");
-  const applied = wholeNumber(parameters, "applied");
+  const timeoutMs = parseTimeoutMs(headers.timeoutMs, HASH_TIMEOUT_MS);
+  const partition = parseIntegerParameter(parameters, "partition");
+  const applied = parseIntegerParameter(parameters, "applied");
   if (partition === undefined && applied !== undefined) {
     throw new RequestError("invalid-parameter", "applied requires the partition parameter");
   }
@@ -106,7 +106,10 @@ export const hashes: Handler = async (request, { service }, { path, query }) => 
   return Response.json({ node: answer.nodeId, partitions: answer.partitions });
 };
 
-function wholeNumber(parameters: ReadonlyMap<string, string>, name: string): number | undefined {
+function parseIntegerParameter(
+  parameters: ReadonlyMap<string, string>,
+  name: string,
+): number | undefined {
   const text = parameters.get(name);
   if (text === undefined) return undefined;
   const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;

@@ -11,7 +11,7 @@ const CONDITIONS = ["if-match", "if-none-match"];
  * Throws `RequestError` if a write has an unsupported header. `contentLength` is the value of
  * `Content-Length`, if any.
  */
-export function refuseUnmet(
+export function rejectUnsupportedHeaders(
   headers: Headers,
   method: string,
   contentLength: string | null,
@@ -52,7 +52,7 @@ export function refuseUnmet(
  * Throws `RequestError` for conditional headers, on routes that take conditions in the body or not
  * at all.
  */
-export function refuseConditions(headers: Headers): void {
+export function rejectConditionalHeaders(headers: Headers): void {
   for (const name of CONDITIONS) {
     if (!headers.has(name)) continue;
     throw new RequestError(

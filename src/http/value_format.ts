@@ -4,7 +4,7 @@
 import { bytesFromLatin1, isAscii, isUtf8, utf8TextOrUndefined } from "../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
 import { CONTENT_TYPE_SIZE_BYTES_MAX } from "../base/limits.ts";
-import { isLong, plainValue, type StoredValue } from "../store/mod.ts";
+import { isCollectionMarker, plainValue, type StoredValue } from "../store/mod.ts";
 import type { RecordView } from "../store/types.ts";
 import { encodeBase64Url } from "./base64url.ts";
 import { checkJson } from "./json/document.ts";
@@ -84,7 +84,7 @@ export function valueMembers(value: string, contentType: string): string {
  * `"long":true`.
  */
 export function storedMembers(value: StoredValue, contentType: string): string {
-  return isLong(value) ? '"long":true' : valueMembers(plainValue(value), contentType);
+  return isCollectionMarker(value) ? '"long":true' : valueMembers(plainValue(value), contentType);
 }
 
 const TEXT_TYPE_JSON = JSON.stringify(TEXT_TYPE);

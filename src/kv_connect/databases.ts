@@ -8,15 +8,15 @@ import type { PartitionId } from "../base/ids.ts";
 import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
 import type {
   Failure,
-  ManyReadAnswer,
   NodeService,
+  ReadManyResponse,
   RequestOptions,
-  WriteAnswer,
+  WriteResponse,
 } from "../node/service.ts";
 import { WriteSession } from "../node/write_session.ts";
-import type { Client } from "../node/response_budget.ts";
+import type { RequestClient } from "../node/response_budget.ts";
 import type { Digest, Random } from "../platform/ports.ts";
-import { plainValue, tableFullText, wholeValue } from "../store/mod.ts";
+import { expectInlineValue, formatTableFull, plainValue } from "../store/mod.ts";
 import type {
   Expiry,
   Key,
@@ -28,15 +28,15 @@ import type {
 import {
   CONTENT_TYPES,
   type Database,
-  databaseIdOf,
   encodeGeneration,
-  encodingOf,
+  encodeVersionstamp,
+  formatDatabaseId,
   type Generation,
   generationDigits,
   nextGeneration,
+  parseRevision,
   readGeneration,
-  revisionOf,
-  versionstampOf,
+  toEncoding,
 } from "./key_layout.ts";
 import {
   type AtomicWrite,
@@ -47,8 +47,8 @@ import {
   MutationType,
   type ReadRange,
 } from "./messages.ts";
-import { type Held, isPlainSum, withSums } from "./numeric_sums.ts";
-import { Refusal, refusalOf } from "./errors.ts";
+import { type CurrentValue, isPlainSum, withSums } from "./numeric_sums.ts";
+import { KvConnectError, toKvConnectError } from "./errors.ts";
 
 export interface DatabasesOptions {
   readonly service: NodeService;
@@ -75,7 +75,7 @@ const U64_SIZE_BYTES = 8;
 const ATTEMPTS_MAX = 30;
 
 export interface ReadOptions {
-  readonly client?: Client;
+  readonly client?: RequestClient;
   /** Whether to return large values without copying them. The caller must then call `release`. */
   readonly inPlace?: true;
 }
@@ -89,8 +89,8 @@ export interface Snapshot {
   readonly release?: () => void;
 }
 
-function demand(holds: boolean, message: string): asserts holds {
-  if (!holds) throw new Refusal(400, message);
+function requireValid(holds: boolean, message: string): asserts holds {
+  if (!holds) throw new KvConnectError(400, message);
 }
 
 /** Size of the database ID cache, which saves computing a hash for every request. */
@@ -133,7 +133,7 @@ export class Databases {
     const cluster = this.#cluster();
     let id = this.#shared.ids.get(name);
     if (id === undefined) {
-      id = databaseIdOf(this.#options.digest.sha256(utf8Bytes(`${cluster}/${name}`)));
+      id = formatDatabaseId(this.#options.digest.sha256(utf8Bytes(`${cluster}/${name}`)));
       if (this.#shared.ids.size === IDS_KNOWN_MAX) this.#shared.ids.clear();
       // Do not cache the ID yet, because it changes when the node joins a cluster.
       if (cluster !== "") this.#shared.ids.set(name, id);
@@ -146,30 +146,30 @@ export class Databases {
     return this.#shared.clusterId ||= this.#options.service.cluster().clusterId;
   }
 
-  #request(client?: Client): RequestOptions {
+  #request(client?: RequestClient): RequestOptions {
     return { forward: "forward", timeoutMs: this.#options.requestTimeoutMs, client };
   }
 
   // Generations.
 
   /**
-   * Returns the database's generation in this cluster, creating it if necessary. Throws `Refusal`.
+   * Returns the database's generation in this cluster, creating it if necessary. Throws `KvConnectError`.
    */
   async open(database: Database): Promise<Generation> {
     const known = this.#shared.generations.get(database.name);
     if (known !== undefined) return known;
     const { records: [record] } = await this.#read(database, [database.generationKey], []);
-    return await this.#own(database, record);
+    return await this.#claimGeneration(database, record);
   }
 
   /**
    * Returns the generation in `record` if it belongs to this cluster, or else commits a new one.
    */
-  async #own(database: Database, record: RecordView | undefined): Promise<Generation> {
+  async #claimGeneration(database: Database, record: RecordView | undefined): Promise<Generation> {
     const found = readGeneration(record);
     const clusterId = this.#cluster();
     if (clusterId === "") {
-      throw new Refusal(503, "Not applied: this node does not belong to a cluster yet");
+      throw new KvConnectError(503, "Not applied: this node does not belong to a cluster yet");
     }
     if (found?.clusterId === clusterId) {
       this.#shared.generations.set(database.name, found);
@@ -190,9 +190,11 @@ export class Databases {
     }
     // Another node won the race, so use the generation that it wrote.
     const got = result.kind === "txn" ? result.results[0] : undefined;
-    if (got?.kind === "get" && !got.omitted) return await this.#own(database, got.record);
+    if (got?.kind === "get" && !got.omitted) {
+      return await this.#claimGeneration(database, got.record);
+    }
     const { records: [current] } = await this.#read(database, [key], []);
-    return await this.#own(database, current);
+    return await this.#claimGeneration(database, current);
   }
 
   // Reads.
@@ -202,7 +204,7 @@ export class Databases {
     keys: readonly Key[],
     ranges: readonly ReadRange[],
     { client, inPlace }: ReadOptions = {},
-  ): Promise<ManyReadAnswer> {
+  ): Promise<ReadManyResponse> {
     const { service } = this.#options;
     const answer = await service.readMany(service.partitionOf(database.generationKey), {
       keys,
@@ -214,25 +216,25 @@ export class Databases {
       })),
       inPlace,
     }, this.#request(client));
-    if (!answer.ok) throw refusalOf({ ...answer, outcome: "none" });
+    if (!answer.ok) throw toKvConnectError({ ...answer, outcome: "none" });
     return answer;
   }
 
-  /** Reads all ranges at one applied index. Throws `Refusal`. */
+  /** Reads all ranges at one applied index. Throws `KvConnectError`. */
   async read(
     database: Database,
     ranges: readonly ReadRange[],
     options?: ReadOptions,
   ): Promise<Snapshot> {
-    demand(ranges.length <= LIMITS.ranges, `Too many ranges (max ${LIMITS.ranges})`);
+    requireValid(ranges.length <= LIMITS.ranges, `Too many ranges (max ${LIMITS.ranges})`);
     let entries = 0;
     for (const { start, end, limit } of ranges) {
       const longest = Math.max(start.length, end.length);
-      demand(longest <= LIMITS.keySizeBytes + 1, "A range bound is too long");
-      demand(limit > 0, "The limit of a range must be positive");
+      requireValid(longest <= LIMITS.keySizeBytes + 1, "A range bound is too long");
+      requireValid(limit > 0, "The limit of a range must be positive");
       entries += limit;
     }
-    demand(entries <= LIMITS.entries, `Too many entries (max ${LIMITS.entries})`);
+    requireValid(entries <= LIMITS.entries, `Too many entries (max ${LIMITS.entries})`);
     // A get arrives as a single-key range. A point lookup is cheaper than a range scan.
     const isKey = ({ start, end, reverse }: ReadRange) => !reverse && end === `${start}\0`;
     const single = ranges.filter(isKey);
@@ -265,16 +267,16 @@ export class Databases {
       this.#shared.generations.set(database.name, found);
       return found;
     }
-    return this.#own(database, record);
+    return this.#claimGeneration(database, record);
   }
 
-  /** Reads up to ten keys at one applied index. Throws `Refusal`. */
+  /** Reads up to ten keys at one applied index. Throws `KvConnectError`. */
   async readKeys(
     database: Database,
     keys: readonly string[],
     options?: ReadOptions,
   ): Promise<Snapshot> {
-    demand(keys.length <= LIMITS.watchedKeys, `Too many keys (max ${LIMITS.watchedKeys})`);
+    requireValid(keys.length <= LIMITS.watchedKeys, `Too many keys (max ${LIMITS.watchedKeys})`);
     return await this.read(
       database,
       keys.map((key) => ({ start: key, end: `${key}\0`, limit: 1, reverse: false })),
@@ -284,43 +286,43 @@ export class Databases {
 
   // Writes.
 
-  async #commit(database: Database, command: TxnCommand): Promise<WriteAnswer> {
+  async #commit(database: Database, command: TxnCommand): Promise<WriteResponse> {
     const { service, random } = this.#options;
     const partition = service.partitionOf(database.generationKey);
     let session = this.#shared.sessions.get(partition);
     if (session === undefined) {
       this.#shared.sessions.set(partition, session = new WriteSession(random));
     }
-    const answer: WriteAnswer | Failure = await session.run((idempotency) =>
+    const answer: WriteResponse | Failure = await session.run((idempotency) =>
       service.write(command, idempotency, this.#request())
     );
-    if (!answer.ok) throw refusalOf(answer);
+    if (!answer.ok) throw toKvConnectError(answer);
     return answer;
   }
 
   /**
-   * Commits a write. Returns its versionstamp, or undefined if a check failed. Throws `Refusal`.
+   * Commits a write. Returns its versionstamp, or undefined if a check failed. Throws `KvConnectError`.
    */
   async write(
     database: Database,
     write: AtomicWrite,
   ): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    demand(
+    requireValid(
       write.enqueueCount === 0,
       "Queues are not supported: use the Pontoon SDK's queue (docs/reference/deno-kv.md)",
     );
-    demand(write.checks.length <= LIMITS.checks, `Too many checks (max ${LIMITS.checks})`);
-    demand(
+    requireValid(write.checks.length <= LIMITS.checks, `Too many checks (max ${LIMITS.checks})`);
+    requireValid(
       write.mutations.length <= LIMITS.mutations,
       `Too many mutations (max ${LIMITS.mutations})`,
     );
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const owned = await this.open(database);
       const { generation } = owned;
-      const compares = comparesOf(database, write.checks, generation);
+      const compares = toCompares(database, write.checks, generation);
       if (compares === undefined) return undefined;
       const { generationKey: key } = database;
-      const added = await this.#addedTo(database, write.mutations);
+      const added = await this.#readSumTargets(database, write.mutations);
       const mutations = withSums(
         write.mutations,
         new Map(added.map(({ clientKey, record }) => [clientKey, heldIn(record)])),
@@ -338,7 +340,7 @@ export class Databases {
           ...compares,
           ...unchanged,
         ],
-        then: mutations.map((mutation) => operationOf(database, mutation, generation)),
+        then: mutations.map((mutation) => toOperation(database, mutation, generation)),
         else: [key, ...unchanged.map((compare) => compare.key)].map((key) => ({
           kind: "get",
           key,
@@ -347,16 +349,16 @@ export class Databases {
       });
       const { result } = answer.applied;
       if (result.kind === "txn-failed") {
-        throw new Refusal(
+        throw new KvConnectError(
           400,
           `Not applied: the key of mutation ${result.operation + 1} does not hold a KvU64`,
         );
       }
       if (result.kind === "idempotency-table-full") {
-        throw new Refusal(503, `Not applied: ${tableFullText(result)}`);
+        throw new KvConnectError(503, `Not applied: ${formatTableFull(result)}`);
       }
-      if (result.kind !== "txn") throw new Refusal(400, `Not applied: ${result.kind}`);
-      if (result.succeeded) return versionstampOf(generation, result.revision);
+      if (result.kind !== "txn") throw new KvConnectError(400, `Not applied: ${result.kind}`);
+      if (result.succeeded) return encodeVersionstamp(generation, result.revision);
       const [now, ...others] = result.results.filter((got) => got.kind === "get");
       // Nothing was applied. If a replay omits the generation, the next attempt reads it again.
       const found = now.omitted ? undefined : readGeneration(now.record);
@@ -366,11 +368,11 @@ export class Databases {
         return undefined;
       }
     }
-    throw new Refusal(503, "Not applied: too many conflicts with concurrent writes");
+    throw new KvConnectError(503, "Not applied: too many conflicts with concurrent writes");
   }
 
   /** Reads the current records of the keys that have a `number` or `bigint` sum. */
-  async #addedTo(
+  async #readSumTargets(
     database: Database,
     mutations: readonly Mutation[],
   ): Promise<{ clientKey: string; record: RecordView | undefined }[]> {
@@ -381,11 +383,11 @@ export class Databases {
   }
 }
 
-function heldIn(record: RecordView | undefined): Held | undefined {
+function heldIn(record: RecordView | undefined): CurrentValue | undefined {
   return record &&
     {
-      data: bytesFromLatin1(plainValue(wholeValue(record.value))),
-      encoding: encodingOf(record.contentType),
+      data: bytesFromLatin1(plainValue(expectInlineValue(record.value))),
+      encoding: toEncoding(record.contentType),
     };
 }
 
@@ -393,7 +395,7 @@ function heldIn(record: RecordView | undefined): Held | undefined {
  * Converts checks to comparisons. Returns undefined if a check is certain to fail because its
  * versionstamp is not from this generation.
  */
-function comparesOf(
+function toCompares(
   database: Database,
   checks: readonly Check[],
   generation: number,
@@ -404,26 +406,26 @@ function comparesOf(
       compares.push({ target: "exists", key: database.key(key), exists: false });
       continue;
     }
-    const revision = revisionOf(versionstamp, generation);
+    const revision = parseRevision(versionstamp, generation);
     if (revision === undefined) return undefined;
     compares.push({ target: "revision", key: database.key(key), operator: "=", revision });
   }
   return compares;
 }
 
-function expiryOf({ expiresAtMs }: Mutation): Expiry {
+function toExpiry({ expiresAtMs }: Mutation): Expiry {
   return expiresAtMs > 0 ? { kind: "at", timeMs: expiresAtMs } : { kind: "none" };
 }
 
-function operationOf(database: Database, mutation: Mutation, generation: number): TxnOperation {
+function toOperation(database: Database, mutation: Mutation, generation: number): TxnOperation {
   const { type, data, encoding } = mutation;
   const key = database.key(mutation.key);
-  demand(mutation.key.length > 0, "A key cannot be empty");
-  demand(
+  requireValid(mutation.key.length > 0, "A key cannot be empty");
+  requireValid(
     mutation.key.length <= LIMITS.keySizeBytes,
     `Key too large for write (max ${LIMITS.keySizeBytes} bytes)`,
   );
-  demand(
+  requireValid(
     data.length <= LIMITS.valueSizeBytes,
     `Value too large (max ${LIMITS.valueSizeBytes} bytes)`,
   );
@@ -433,8 +435,8 @@ function operationOf(database: Database, mutation: Mutation, generation: number)
         kind: "put",
         key,
         value: data,
-        contentType: contentTypeOf(mutation),
-        expiry: expiryOf(mutation),
+        contentType: toContentType(mutation),
+        expiry: toExpiry(mutation),
       };
     case MutationType.Delete:
       return { kind: "delete", key };
@@ -444,13 +446,13 @@ function operationOf(database: Database, mutation: Mutation, generation: number)
         prefix: `${key}\x02${generationDigits(generation)}`,
         suffix: "\0",
         value: data,
-        contentType: contentTypeOf(mutation),
-        expiry: expiryOf(mutation),
+        contentType: toContentType(mutation),
+        expiry: toExpiry(mutation),
       };
     case MutationType.Sum:
     case MutationType.Min:
     case MutationType.Max: {
-      demand(
+      requireValid(
         encoding === Encoding.U64 && data.length === U64_SIZE_BYTES,
         "The operand of a sum, min or max must be a KvU64",
       );
@@ -461,13 +463,13 @@ function operationOf(database: Database, mutation: Mutation, generation: number)
       return { kind, key, operand, contentType, expiry: { kind: "none" } };
     }
     default:
-      throw new Refusal(400, `Unknown mutation type ${type}`);
+      throw new KvConnectError(400, `Unknown mutation type ${type}`);
   }
 }
 
-function contentTypeOf({ encoding, data }: Mutation): string {
+function toContentType({ encoding, data }: Mutation): string {
   const contentType = CONTENT_TYPES[encoding as Encoding];
-  demand(contentType !== undefined, `Unknown value encoding ${encoding}`);
-  demand(encoding !== Encoding.U64 || data.length === U64_SIZE_BYTES, "A KvU64 has 8 bytes");
+  requireValid(contentType !== undefined, `Unknown value encoding ${encoding}`);
+  requireValid(encoding !== Encoding.U64 || data.length === U64_SIZE_BYTES, "A KvU64 has 8 bytes");
   return contentType;
 }

@@ -7,7 +7,7 @@
 import type { Failure } from "../node/service.ts";
 
 /** An error that the routes convert to a plain-text response. */
-export class Refusal extends Error {
+export class KvConnectError extends Error {
   readonly status: number;
 
   constructor(status: 400 | 401 | 403 | 404 | 405 | 409 | 413 | 503, message: string) {
@@ -20,13 +20,13 @@ export class Refusal extends Error {
 /** Failure codes for which a retry cannot succeed. */
 const FINAL: ReadonlySet<string> = new Set(["feature-level", "conflict", "read-too-large"]);
 
-export function refusalOf(failure: Failure): Refusal {
+export function toKvConnectError(failure: Failure): KvConnectError {
   if (failure.outcome === "unknown") {
-    return new Refusal(
+    return new KvConnectError(
       409,
       `The outcome of this write is unknown: ${failure.detail}. Read before you retry it`,
     );
   }
-  if (failure.code === "forbidden") return new Refusal(403, failure.detail);
-  return new Refusal(FINAL.has(failure.code) ? 400 : 503, `Not applied: ${failure.detail}`);
+  if (failure.code === "forbidden") return new KvConnectError(403, failure.detail);
+  return new KvConnectError(FINAL.has(failure.code) ? 400 : 503, `Not applied: ${failure.detail}`);
 }

@@ -12,10 +12,10 @@ import type { Revision } from "../base/ids.ts";
 import type { Key, RecordView } from "../store/types.ts";
 import {
   contentLength,
-  contentOf,
+  expectInlineValue,
+  getPlainContent,
   plainValue,
   UNSIGNED_64_TYPE,
-  wholeValue,
 } from "../store/mod.ts";
 import { Encoding, type KvEntry } from "./messages.ts";
 
@@ -31,7 +31,7 @@ export const CONTENT_TYPES: Readonly<Record<Encoding, string>> = {
 };
 
 /** Returns the hash tag that prefixes all keys of a database, or undefined for an invalid name. */
-export function tagOf(name: string): string | undefined {
+export function databaseTag(name: string): string | undefined {
   return NAME.test(name) ? `{deno/${name}}` : undefined;
 }
 
@@ -42,7 +42,7 @@ export class Database {
   readonly generationKey: Key;
 
   constructor(name: string) {
-    const tag = tagOf(name);
+    const tag = databaseTag(name);
     if (tag === undefined) throw new RangeError(`Invalid database name: ${name}`);
     this.name = name;
     this.prefix = `${tag}:`;
@@ -54,13 +54,16 @@ export class Database {
   }
 
   entry(record: RecordView, generation: number): KvEntry {
-    const encoding = encodingOf(record.contentType);
+    const encoding = toEncoding(record.contentType);
     return {
       key: record.key.slice(this.prefix.length),
       valueLength: contentLength(record),
-      value: () => encoding === Encoding.V8 ? readableByNode(contentOf(record)) : contentOf(record),
+      value: () =>
+        encoding === Encoding.V8
+          ? readableByNode(getPlainContent(record))
+          : getPlainContent(record),
       encoding,
-      versionstamp: versionstampOf(generation, record.revision),
+      versionstamp: encodeVersionstamp(generation, record.revision),
     };
   }
 }
@@ -79,12 +82,15 @@ function readableByNode(value: Uint8Array | string): Uint8Array | string {
   return readable;
 }
 
-export function encodingOf(contentType: string): Encoding {
+export function toEncoding(contentType: string): Encoding {
   if (contentType === CONTENT_TYPES[Encoding.V8]) return Encoding.V8;
   return contentType === CONTENT_TYPES[Encoding.U64] ? Encoding.U64 : Encoding.Bytes;
 }
 
-export function versionstampOf(generation: number, revision: Revision): Uint8Array<ArrayBuffer> {
+export function encodeVersionstamp(
+  generation: number,
+  revision: Revision,
+): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(VERSIONSTAMP_SIZE_BYTES);
   const view = new DataView(bytes.buffer);
   view.setUint16(0, generation);
@@ -93,7 +99,7 @@ export function versionstampOf(generation: number, revision: Revision): Uint8Arr
 }
 
 /** Extracts a versionstamp's revision. Returns undefined if it is invalid for this generation. */
-export function revisionOf(versionstamp: Uint8Array, generation: number): Revision | undefined {
+export function parseRevision(versionstamp: Uint8Array, generation: number): Revision | undefined {
   const view = new DataView(versionstamp.buffer, versionstamp.byteOffset, versionstamp.length);
   if (versionstamp.length !== VERSIONSTAMP_SIZE_BYTES || view.getUint16(0) !== generation) {
     return undefined;
@@ -124,7 +130,7 @@ export function encodeGeneration({ generation, clusterId }: Generation): Uint8Ar
 /** Parses the generation record. Returns undefined if it is absent or malformed. */
 export function readGeneration(record: RecordView | undefined): Generation | undefined {
   if (record === undefined) return undefined;
-  const found = /^(\d{1,5}) (\S+)$/.exec(plainValue(wholeValue(record.value)));
+  const found = /^(\d{1,5}) (\S+)$/.exec(plainValue(expectInlineValue(record.value)));
   return found === null ? undefined : { generation: Number(found[1]), clusterId: found[2] };
 }
 
@@ -135,7 +141,7 @@ export function nextGeneration(found: Generation | undefined, clusterId: string)
 }
 
 /** Formats a hash of the cluster ID and database name as a UUID, which is the same on all nodes. */
-export function databaseIdOf(hash: Uint8Array): string {
+export function formatDatabaseId(hash: Uint8Array): string {
   const hex = Array.from(hash.subarray(0, 16), (byte) => byte.toString(16).padStart(2, "0")).join(
     "",
   );

@@ -4,7 +4,7 @@
 import { latin1FromBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
 import { ANSWER_CHUNK_SIZE_BYTES } from "../base/limits.ts";
-import { type Field, fieldSize, fieldsOf, MessageWriter } from "./protobuf.ts";
+import { type Field, fieldSize, MessageWriter, readFields } from "./protobuf.ts";
 
 /** Value encodings, numbered as in the schema. */
 export const Encoding = { V8: 1, U64: 2, Bytes: 3 } as const;
@@ -54,14 +54,14 @@ const SUCCESS = 1;
 const CHECK_FAILURE = 2;
 const NO_BYTES = new Uint8Array();
 
-function bytesOf(field: Field): Uint8Array {
+function requireBytes(field: Field): Uint8Array {
   if (field.bytes === undefined) {
     throw new CodecError(`Cannot read message: field ${field.number} is not length-delimited`);
   }
   return field.bytes;
 }
 
-function numberOf(field: Field): number {
+function requireVarint(field: Field): number {
   if (field.varint === undefined) {
     throw new CodecError(`Cannot read message: field ${field.number} is not a varint`);
   }
@@ -71,14 +71,14 @@ function numberOf(field: Field): number {
 /** Decodes the ranges of a `snapshot_read` request. */
 export function readSnapshotRead(message: Uint8Array): ReadRange[] {
   const ranges: ReadRange[] = [];
-  for (const field of fieldsOf(message)) {
+  for (const field of readFields(message)) {
     if (field.number !== 1) continue;
     const range = { start: "", end: "", limit: 0, reverse: false };
-    for (const part of fieldsOf(bytesOf(field))) {
-      if (part.number === 1) range.start = latin1FromBytes(bytesOf(part));
-      else if (part.number === 2) range.end = latin1FromBytes(bytesOf(part));
-      else if (part.number === 3) range.limit = numberOf(part);
-      else if (part.number === 4) range.reverse = numberOf(part) !== 0;
+    for (const part of readFields(requireBytes(field))) {
+      if (part.number === 1) range.start = latin1FromBytes(requireBytes(part));
+      else if (part.number === 2) range.end = latin1FromBytes(requireBytes(part));
+      else if (part.number === 3) range.limit = requireVarint(part);
+      else if (part.number === 4) range.reverse = requireVarint(part) !== 0;
     }
     ranges.push(range);
   }
@@ -89,9 +89,9 @@ export function readAtomicWrite(message: Uint8Array): AtomicWrite {
   const checks: Check[] = [];
   const mutations: Mutation[] = [];
   let enqueueCount = 0;
-  for (const field of fieldsOf(message)) {
-    if (field.number === 1) checks.push(readCheck(bytesOf(field)));
-    else if (field.number === 2) mutations.push(readMutation(bytesOf(field)));
+  for (const field of readFields(message)) {
+    if (field.number === 1) checks.push(readCheck(requireBytes(field)));
+    else if (field.number === 2) mutations.push(readMutation(requireBytes(field)));
     else if (field.number === 3) enqueueCount++;
   }
   return { checks, mutations, enqueueCount };
@@ -100,23 +100,23 @@ export function readAtomicWrite(message: Uint8Array): AtomicWrite {
 function readCheck(message: Uint8Array): Check {
   let key = "";
   let versionstamp = NO_BYTES;
-  for (const part of fieldsOf(message)) {
-    if (part.number === 1) key = latin1FromBytes(bytesOf(part));
-    else if (part.number === 2) versionstamp = bytesOf(part) as Uint8Array<ArrayBuffer>;
+  for (const part of readFields(message)) {
+    if (part.number === 1) key = latin1FromBytes(requireBytes(part));
+    else if (part.number === 2) versionstamp = requireBytes(part) as Uint8Array<ArrayBuffer>;
   }
   return { key, versionstamp };
 }
 
 function readMutation(message: Uint8Array): Mutation {
   const mutation = { type: 0, key: "", data: NO_BYTES as Uint8Array, encoding: 0, expiresAtMs: 0 };
-  for (const part of fieldsOf(message)) {
-    if (part.number === 1) mutation.key = latin1FromBytes(bytesOf(part));
-    else if (part.number === 3) mutation.type = numberOf(part);
-    else if (part.number === 4) mutation.expiresAtMs = numberOf(part);
+  for (const part of readFields(message)) {
+    if (part.number === 1) mutation.key = latin1FromBytes(requireBytes(part));
+    else if (part.number === 3) mutation.type = requireVarint(part);
+    else if (part.number === 4) mutation.expiresAtMs = requireVarint(part);
     else if (part.number === 2) {
-      for (const value of fieldsOf(bytesOf(part))) {
-        if (value.number === 1) mutation.data = bytesOf(value);
-        else if (value.number === 2) mutation.encoding = numberOf(value);
+      for (const value of readFields(requireBytes(part))) {
+        if (value.number === 1) mutation.data = requireBytes(value);
+        else if (value.number === 2) mutation.encoding = requireVarint(value);
       }
     }
   }
@@ -125,11 +125,11 @@ function readMutation(message: Uint8Array): Mutation {
 
 export function readWatch(message: Uint8Array): string[] {
   const keys: string[] = [];
-  for (const field of fieldsOf(message)) {
+  for (const field of readFields(message)) {
     if (field.number !== 1) continue;
     let key = "";
-    for (const part of fieldsOf(bytesOf(field))) {
-      if (part.number === 1) key = latin1FromBytes(bytesOf(part));
+    for (const part of readFields(requireBytes(field))) {
+      if (part.number === 1) key = latin1FromBytes(requireBytes(part));
     }
     keys.push(key);
   }
@@ -198,4 +198,4 @@ export function watchFrame(entries: readonly (KvEntry | undefined)[]): Uint8Arra
 }
 
 /** Keep-alive frame with an empty message. */
-export const SIGN_OF_LIFE: Uint8Array<ArrayBuffer> = new Uint8Array(4);
+export const KEEP_ALIVE_FRAME: Uint8Array<ArrayBuffer> = new Uint8Array(4);

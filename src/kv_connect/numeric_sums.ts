@@ -4,9 +4,9 @@
 // These values are V8-serialized, which the store cannot interpret. Each sum is therefore computed
 // here and becomes a set, which `databases.ts` makes conditional on the revision that it read.
 
-import { v8ValueOf } from "../deno_kv_data/v8_value.ts";
+import { deserializeV8 } from "../deno_kv_data/v8_value.ts";
 import { Encoding, type Mutation, MutationType } from "./messages.ts";
-import { Refusal } from "./errors.ts";
+import { KvConnectError } from "./errors.ts";
 
 const VERSION_TAG = 0xff;
 /** V8 serialization format version. Later versions encode numbers identically. */
@@ -14,7 +14,7 @@ const VERSION = 15;
 const U64_SIZE_BYTES = 8;
 
 /** A key's value, including the effect of earlier mutations in the same write. */
-export interface Held {
+export interface CurrentValue {
   readonly data: Uint8Array;
   readonly encoding: number;
 }
@@ -24,9 +24,9 @@ export function isPlainSum({ type, encoding }: Mutation): boolean {
 }
 
 /** Decodes a V8-serialized `number` or `bigint`. Returns undefined for any other value. */
-function numberIn(data: Uint8Array): number | bigint | undefined {
+function decodeNumber(data: Uint8Array): number | bigint | undefined {
   try {
-    const value = v8ValueOf(data);
+    const value = deserializeV8(data);
     return typeof value === "number" || typeof value === "bigint" ? value : undefined;
   } catch {
     return undefined;
@@ -51,9 +51,9 @@ function v8Bytes(value: number | bigint): Uint8Array {
   return Uint8Array.of(VERSION_TAG, VERSION, "Z".charCodeAt(0), ...head, size, ...digits);
 }
 
-function sumOf(held: Held | undefined, operand: Uint8Array): Held {
-  const amount = numberIn(operand);
-  if (amount === undefined) throw new Refusal(400, "The operand of a sum must be a number");
+function computeSum(held: CurrentValue | undefined, operand: Uint8Array): CurrentValue {
+  const amount = decodeNumber(operand);
+  if (amount === undefined) throw new KvConnectError(400, "The operand of a sum must be a number");
   if (held === undefined) return { data: operand, encoding: Encoding.V8 };
   if (held.encoding === Encoding.U64 && held.data.length === U64_SIZE_BYTES) {
     if (typeof amount === "bigint" && amount === BigInt.asUintN(64, amount)) {
@@ -63,7 +63,7 @@ function sumOf(held: Held | undefined, operand: Uint8Array): Held {
       return { data, encoding: Encoding.U64 };
     }
   } else if (held.encoding === Encoding.V8) {
-    const before = numberIn(held.data);
+    const before = decodeNumber(held.data);
     if (typeof before === "bigint" && typeof amount === "bigint") {
       return { data: v8Bytes(before + amount), encoding: Encoding.V8 };
     }
@@ -71,7 +71,7 @@ function sumOf(held: Held | undefined, operand: Uint8Array): Held {
       return { data: v8Bytes(before + amount), encoding: Encoding.V8 };
     }
   }
-  throw new Refusal(400, "Not applied: a sum needs two numbers of the same type");
+  throw new KvConnectError(400, "Not applied: a sum needs two numbers of the same type");
 }
 
 /**
@@ -79,21 +79,21 @@ function sumOf(held: Held | undefined, operand: Uint8Array): Held {
  */
 export function withSums(
   mutations: readonly Mutation[],
-  held: ReadonlyMap<string, Held | undefined>,
+  held: ReadonlyMap<string, CurrentValue | undefined>,
 ): Mutation[] {
   const now = new Map(held);
   return mutations.map((mutation): Mutation => {
     const { type, key, data, encoding } = mutation;
     if (!now.has(key)) return mutation;
     if (isPlainSum(mutation)) {
-      const sum = sumOf(now.get(key), data);
+      const sum = computeSum(now.get(key), data);
       now.set(key, sum);
       return { ...mutation, ...sum, type: MutationType.Set };
     }
     if (type === MutationType.Set) now.set(key, { data, encoding });
     else if (type === MutationType.Delete) now.set(key, undefined);
     else if (type !== MutationType.SetStamped) {
-      throw new Refusal(
+      throw new KvConnectError(
         400,
         "An atomic operation cannot mix plain sums and KvU64 mutations on one key",
       );

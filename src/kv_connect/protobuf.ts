@@ -22,7 +22,7 @@ export interface Field {
 }
 
 /** Yields a message's fields in order, skipping fixed-width ones. Throws `CodecError`. */
-export function* fieldsOf(message: Uint8Array): Generator<Field> {
+export function* readFields(message: Uint8Array): Generator<Field> {
   let at = 0;
   const next = (): number => {
     if (at >= message.length) throw new CodecError("Cannot read message: it ends within a number");

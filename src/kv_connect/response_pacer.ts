@@ -8,9 +8,9 @@
 import type { Clock } from "../platform/ports.ts";
 
 /** Responses per turn. Fewer cost extra turns, and more leave the client idle. */
-export const AT_ONCE = 16;
+export const RESPONSES_PER_TURN = 16;
 
-export class Pace {
+export class ResponsePacer {
   readonly #clock: Pick<Clock, "defer">;
   /** Number of responses released in this turn. */
   #count = 0;
@@ -24,22 +24,22 @@ export class Pace {
 
   /** Returns undefined if a response may be sent now, or else a promise for its turn. */
   turn(): Promise<void> | undefined {
-    this.#countAnew();
-    if (this.#count < AT_ONCE) {
+    this.#scheduleNextTurn();
+    if (this.#count < RESPONSES_PER_TURN) {
       this.#count++;
       return undefined;
     }
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  #countAnew(): void {
+  #scheduleNextTurn(): void {
     if (this.#isCounting) return;
     this.#isCounting = true;
     this.#clock.defer(() => {
       this.#isCounting = false;
-      const next = this.#waiting.splice(0, AT_ONCE);
+      const next = this.#waiting.splice(0, RESPONSES_PER_TURN);
       this.#count = next.length;
-      if (next.length > 0) this.#countAnew();
+      if (next.length > 0) this.#scheduleNextTurn();
       for (const resolve of next) resolve();
     });
   }

@@ -10,9 +10,9 @@ import {
   READ_SIZE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
-import { Database, tagOf } from "./key_layout.ts";
+import { Database, databaseTag } from "./key_layout.ts";
 import { Databases, ENTRY_SIZE_BYTES_MAX } from "./databases.ts";
-import type { Answers, Client, LongAnswer } from "../node/response_budget.ts";
+import type { RequestClient, ResponseBudget, StreamedResponse } from "../node/response_budget.ts";
 import type { NodeService } from "../node/service.ts";
 import {
   atomicWriteOutput,
@@ -23,8 +23,8 @@ import {
   readWatch,
   snapshotReadOutput,
 } from "./messages.ts";
-import { Pace } from "./response_pacer.ts";
-import { Refusal } from "./errors.ts";
+import { ResponsePacer } from "./response_pacer.ts";
+import { KvConnectError } from "./errors.ts";
 import { watchFrames } from "./watch.ts";
 
 const PREFIX = "/kv/";
@@ -49,7 +49,7 @@ export interface KvConnectOptions {
   readonly digest: Digest;
   readonly random: Random;
   readonly log: Log;
-  readonly answers: Answers;
+  readonly answers: ResponseBudget;
   readonly requestTimeoutMs: number;
   /** Reads the whole body, or rejects with an error whose `status` is below 500. */
   readBody(request: Request, sizeBytesMax: number): Promise<Uint8Array>;
@@ -58,7 +58,7 @@ export interface KvConnectOptions {
 /**
  * Parses a KV Connect path into a database name and an action. Returns undefined for other paths.
  */
-export function kvConnectPathOf(
+export function parseKvConnectPath(
   path: string,
 ): { readonly name: string; readonly action: string } | undefined {
   if (!path.startsWith(PREFIX)) return undefined;
@@ -68,20 +68,20 @@ export function kvConnectPathOf(
 }
 
 /** Returns the key prefix of the database in a path, or undefined if the path has no valid name. */
-export function databaseTagOf(path: string): string | undefined {
-  const named = kvConnectPathOf(path);
-  return named && tagOf(named.name);
+export function parseDatabaseTag(path: string): string | undefined {
+  const named = parseKvConnectPath(path);
+  return named && databaseTag(named.name);
 }
 
 export class KvConnectRoutes {
   readonly #options: Omit<KvConnectOptions, "service">;
   readonly #databases: Databases;
   #watchCount = 0;
-  readonly #pace: Pace;
+  readonly #pace: ResponsePacer;
 
   constructor(options: KvConnectOptions) {
     this.#options = options;
-    this.#pace = new Pace(options.clock);
+    this.#pace = new ResponsePacer(options.clock);
     this.#databases = new Databases(options);
   }
 
@@ -89,14 +89,14 @@ export class KvConnectRoutes {
   async handle(
     request: Request,
     service: NodeService,
-    { path, client }: { readonly path: string; readonly client: Client },
+    { path, client }: { readonly path: string; readonly client: RequestClient },
   ): Promise<Response> {
     try {
-      const response = await this.#answer(request, service, path, client);
+      const response = await this.#dispatch(request, service, path, client);
       await this.#pace.turn();
       return response;
     } catch (error) {
-      if (error instanceof Refusal) return textResponse(error.status, error.message);
+      if (error instanceof KvConnectError) return textResponse(error.status, error.message);
       if (error instanceof CodecError) return textResponse(400, error.message);
       const status = (error as { status?: unknown }).status;
       if (typeof status === "number" && status < 500) {
@@ -111,16 +111,16 @@ export class KvConnectRoutes {
     }
   }
 
-  async #answer(
+  async #dispatch(
     request: Request,
     service: NodeService,
     path: string,
-    client: Client,
+    client: RequestClient,
   ): Promise<Response> {
-    const named = kvConnectPathOf(path);
-    if (named === undefined) throw new Refusal(404, "Unknown KV Connect path");
-    if (tagOf(named.name) === undefined) {
-      throw new Refusal(
+    const named = parseKvConnectPath(path);
+    if (named === undefined) throw new KvConnectError(404, "Unknown KV Connect path");
+    if (databaseTag(named.name) === undefined) {
+      throw new KvConnectError(
         404,
         "A database name must have 1 to 64 letters, digits, dots, dashes or underscores",
       );
@@ -153,7 +153,10 @@ export class KvConnectRoutes {
     const supported = supportedVersions(body);
     const version = VERSIONS.find((version) => supported.includes(version));
     if (version === undefined) {
-      throw new Refusal(400, `This server supports KV Connect versions ${VERSIONS.join(" and ")}`);
+      throw new KvConnectError(
+        400,
+        `This server supports KV Connect versions ${VERSIONS.join(" and ")}`,
+      );
     }
     await databases.open(database);
     const token = /^Bearer +(\S+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
@@ -175,7 +178,7 @@ export class KvConnectRoutes {
   #checkHeaders(headers: Headers, database: Database): void {
     const id = headers.get("x-denokv-database-id") ?? headers.get("x-transaction-domain-id");
     if (id !== null && id !== this.#databases.idOf(database)) {
-      throw new Refusal(401, "The database ID has changed: exchange metadata again");
+      throw new KvConnectError(401, "The database ID has changed: exchange metadata again");
     }
   }
 
@@ -183,7 +186,7 @@ export class KvConnectRoutes {
     databases: Databases,
     database: Database,
     ranges: readonly ReadRange[],
-    client: Client,
+    client: RequestClient,
   ): Promise<Response> {
     const sizeBytes = readSizeMax(ranges);
     if (sizeBytes <= ANSWER_CHUNK_SIZE_BYTES) {
@@ -203,11 +206,11 @@ export class KvConnectRoutes {
     }
   }
 
-  async #begin(client: Client, sizeBytes: number): Promise<LongAnswer> {
+  async #begin(client: RequestClient, sizeBytes: number): Promise<StreamedResponse> {
     const { answers, requestTimeoutMs } = this.#options;
     const answer = await answers.begin(client, sizeBytes, requestTimeoutMs);
     if (answer !== undefined) return answer;
-    throw new Refusal(
+    throw new KvConnectError(
       503,
       "Not applied: too many large responses are waiting for clients to read them",
     );
@@ -217,11 +220,11 @@ export class KvConnectRoutes {
     service: NodeService,
     database: Database,
     keys: readonly string[],
-    client: Client,
+    client: RequestClient,
   ): Promise<Response> {
-    if (keys.length === 0) throw new Refusal(400, "A watch needs at least one key");
+    if (keys.length === 0) throw new KvConnectError(400, "A watch needs at least one key");
     if (this.#watchCount >= KV_CONNECT_WATCHES_MAX) {
-      throw new Refusal(503, "Not applied: this node has too many watches");
+      throw new KvConnectError(503, "Not applied: this node has too many watches");
     }
     const answer = await this.#begin(client, readSizeMax([{ limit: keys.length }]));
     this.#watchCount++;
@@ -256,7 +259,7 @@ function supportedVersions(body: Uint8Array): unknown[] {
   } catch {
     // Invalid JSON is rejected below, like any other body without versions.
   }
-  throw new Refusal(400, 'Expected {"supportedVersions":[…]}');
+  throw new KvConnectError(400, 'Expected {"supportedVersions":[…]}');
 }
 
 function textResponse(status: number, text: string): Response {

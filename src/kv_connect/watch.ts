@@ -5,16 +5,16 @@
 // has consumed the previous frame. Intermediate states may therefore be skipped, a trimmed history
 // is harmless, and no backlog builds up for a slow client.
 
-import type { EventsAnswer, Failure, NodeService } from "../node/service.ts";
-import type { LongAnswer } from "../node/response_budget.ts";
+import type { EventsResponse, Failure, NodeService } from "../node/service.ts";
+import type { StreamedResponse } from "../node/response_budget.ts";
 import type { Clock } from "../platform/ports.ts";
 import { WHOLE_REVISION } from "../store/mod.ts";
 import type { Database } from "./key_layout.ts";
 import type { Databases, Snapshot } from "./databases.ts";
-import { type KvEntry, SIGN_OF_LIFE, watchFrame } from "./messages.ts";
+import { KEEP_ALIVE_FRAME, type KvEntry, watchFrame } from "./messages.ts";
 
 /** Keep-alive interval. Clients treat a silent stream as a lost connection. */
-const SIGN_OF_LIFE_INTERVAL_MS = 5000;
+const KEEP_ALIVE_INTERVAL_MS = 5000;
 /** Delay after a failed read or wait. */
 const RETRY_MS = 100;
 
@@ -33,12 +33,12 @@ export async function* watchFrames(
   database: Database,
   keys: readonly string[],
   now: Snapshot | undefined,
-  answer: Pick<LongAnswer, "signal" | "hold">,
+  answer: Pick<StreamedResponse, "signal" | "hold">,
 ): AsyncGenerator<Uint8Array<ArrayBuffer>, void> {
   const { clock } = host;
   const { signal } = answer;
-  const bell = new Bell(clock);
-  signal.addEventListener("abort", () => bell.ring());
+  const bell = new WakeupEvent(clock);
+  signal.addEventListener("abort", () => bell.notify());
   let sent: string | undefined;
   let sentMs = clock.monotonicMs();
   let hasChanged = false;
@@ -48,7 +48,7 @@ export async function* watchFrames(
       const state = entries.map((entry) => entry?.versionstamp.join(".") ?? "").join("/");
       nextChange(host, database, keys, now, signal).then(() => {
         hasChanged = true;
-        bell.ring();
+        bell.notify();
       });
       now = undefined; // Drop the snapshot so that it is not retained while waiting.
       if (state === sent) continue;
@@ -61,16 +61,16 @@ export async function* watchFrames(
       hasChanged = false;
       readAgain(host, database, keys, signal).then((snapshot) => {
         now = snapshot;
-        bell.ring();
+        bell.notify();
       });
     } else {
-      const leftMs = sentMs + SIGN_OF_LIFE_INTERVAL_MS - clock.monotonicMs();
+      const leftMs = sentMs + KEEP_ALIVE_INTERVAL_MS - clock.monotonicMs();
       if (leftMs > 0) {
-        await bell.rung(leftMs);
+        await bell.wait(leftMs);
         continue;
       }
       sentMs = clock.monotonicMs();
-      yield SIGN_OF_LIFE;
+      yield KEEP_ALIVE_FRAME;
     }
   }
 }
@@ -87,7 +87,7 @@ async function nextChange(
   const waits = keys.map((key) =>
     service.events(partition, position, { kind: "key", key: database.key(key) }, true)
   );
-  const { promise, resolve } = Promise.withResolvers<EventsAnswer | Failure | undefined>();
+  const { promise, resolve } = Promise.withResolvers<EventsResponse | Failure | undefined>();
   const stop = () => resolve(undefined);
   signal.addEventListener("abort", stop);
   for (const { result } of waits) result.then(resolve);
@@ -119,7 +119,7 @@ function pause(clock: Clock): Promise<void> {
 }
 
 /** Auto-reset event with a timeout, which wakes the watch loop. */
-class Bell {
+class WakeupEvent {
   readonly #clock: Clock;
   #wasRung = false;
   #wake = () => {};
@@ -128,13 +128,13 @@ class Bell {
     this.#clock = clock;
   }
 
-  ring(): void {
+  notify(): void {
     this.#wasRung = true;
     this.#wake();
   }
 
-  /** Waits up to `limitMs` for `ring`. Returns immediately if it has rung since the last call. */
-  async rung(limitMs: number): Promise<void> {
+  /** Waits up to `limitMs` for `notify`. Returns immediately if it has rung since the last call. */
+  async wait(limitMs: number): Promise<void> {
     if (!this.#wasRung) {
       await new Promise<void>((resolve) => {
         const timer = this.#clock.setTimer(limitMs, resolve);

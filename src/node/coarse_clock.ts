@@ -4,16 +4,16 @@
 
 import type { Clock } from "../platform/ports.ts";
 
-export type StepClock = Pick<Clock, "monotonicMs">;
+export type CoarseClock = Pick<Clock, "monotonicMs">;
 
 const STEP: Promise<void> = Promise.resolve();
-const KNOWN = new WeakMap<StepClock, StepClock>();
+const KNOWN = new WeakMap<CoarseClock, CoarseClock>();
 
 /**
  * Returns the coarse clock for `clock`. All callers share one, so only the first in a step reads
  * the real clock.
  */
-export function stepClockOf(clock: StepClock): StepClock {
+export function getCoarseClock(clock: CoarseClock): CoarseClock {
   const known = KNOWN.get(clock);
   if (known !== undefined) return known;
   let nowMs: number | undefined;

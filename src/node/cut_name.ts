@@ -8,10 +8,10 @@ const OWNER_SUFFIX = /_([0-9a-f]{16})$/;
 export const OWNER_TAG_BYTES = 8;
 
 /** Appends the owner's tag to a unique id. `owner` is undefined if the node has no tokens. */
-export function formatMomentName(id: string, owner: string | undefined): string {
+export function formatCutName(id: string, owner: string | undefined): string {
   return owner === undefined ? id : `${id}_${owner}`;
 }
 
-export function parseMomentOwner(name: string): string | undefined {
+export function parseCutOwner(name: string): string | undefined {
   return OWNER_SUFFIX.exec(name)?.[1];
 }

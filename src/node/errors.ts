@@ -2,7 +2,7 @@
 // the error codes.
 
 import type { PartitionId } from "../base/ids.ts";
-import type { ProposalOutcome, ProposalRefusal } from "../replica/proposals.ts";
+import type { ProposalOutcome, ProposalRejection } from "../replica/proposals.ts";
 import type { Key } from "../store/types.ts";
 import type { ReadOutcome } from "../replica/reads.ts";
 import type { Failure } from "./api_types.ts";
@@ -35,7 +35,7 @@ export function busy(keys: readonly Key[]): Failure {
  * Returns the error for a command that some member may not support. It is not a 503, which clients
  * would retry indefinitely.
  */
-export function aboveLevel(needed: number, level: number): Failure {
+export function featureLevelError(needed: number, level: number): Failure {
   return failure(
     "feature-level",
     "none",
@@ -62,7 +62,7 @@ export function unknownPartition(partition: PartitionId): Failure {
 }
 
 /** Errors for rejected proposals and reads, by reason. */
-const REFUSALS: Readonly<Record<ProposalRefusal | Exclude<ReadOutcome, "ready">, Failure>> = {
+const REFUSALS: Readonly<Record<ProposalRejection | Exclude<ReadOutcome, "ready">, Failure>> = {
   "not-leader": NOT_LEADER,
   overloaded: failure(
     "overloaded",

@@ -20,7 +20,7 @@ export interface MemoryState {
 export const OPERATIONS = ["put", "get", "delete", "ttl", "txn", "batch", "scan"] as const;
 export type Operation = typeof OPERATIONS[number];
 
-export class Meters {
+export class NodeMetrics {
   /** Latency from a request's arrival to its response, including forwarding. */
   readonly requests: Readonly<Record<Operation, DurationHistogram>> = Object.fromEntries(
     OPERATIONS.map((operation) => [operation, new DurationHistogram()]),
@@ -67,7 +67,7 @@ export class Meters {
 }
 
 /** Gauges of one data replica. */
-export interface PartitionFigures {
+export interface PartitionStats {
   readonly partition: PartitionId;
   /** Number of client sessions in the idempotency table. */
   readonly sessions: number;
@@ -88,8 +88,8 @@ export interface PartitionFigures {
 }
 
 /** Gauges of the node, sampled on request. */
-export interface NodeFigures {
-  readonly partitions: readonly PartitionFigures[];
+export interface NodeStats {
+  readonly partitions: readonly PartitionStats[];
   readonly requestsInFlight: number;
   readonly logBytes: number;
   readonly diskFreeBytes: number;

@@ -9,7 +9,7 @@
 //             key: u16 length, bytes | index in `contentTypes` u16 | revision f64
 //             | create revision f64 | expiry f64 (0 for none) | value (store/value.ts)
 //
-// A multi-partition page requires `Level.JointPages`:
+// A multi-partition page requires `Level.MultiPartitionScans`:
 //
 //   request:  kind u8 = 18 | partitions: u16 count, u32 each | flags and the rest as above
 //   response: the same header with `partCount`
@@ -18,10 +18,10 @@
 
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
-import { keptRecord, type PageQuery, readStoredBytes, writeRecordValue } from "../store/mod.ts";
+import { copyRecord, type PageQuery, readStoredBytes, writeRecordValue } from "../store/mod.ts";
 import type { RecordView } from "../store/types.ts";
-import { openAnswer, packedWith, RequestKind } from "./peer_codec.ts";
-import type { Failure, JointPage, PageAnswer, ReadAt } from "./api_types.ts";
+import { encodeResponse, openResponse, RequestKind } from "./peer_codec.ts";
+import type { Failure, MultiPartitionPage, PageResponse, ReadAt } from "./api_types.ts";
 import type { WireRecordList } from "./wire_types.ts";
 
 const REVERSE = 1;
@@ -37,11 +37,11 @@ export function encodePageRequest(
   return withQuery(new BytesWriter(1024).u8(RequestKind.Page).u32(partition), query);
 }
 
-export function encodeJointRequest(
+export function encodeMultiPageRequest(
   partitions: readonly PartitionId[],
   query: PageQuery,
 ): Uint8Array<ArrayBuffer> {
-  const writer = new BytesWriter(1024).u8(RequestKind.JointPage).u16(partitions.length);
+  const writer = new BytesWriter(1024).u8(RequestKind.MultiPartitionPage).u16(partitions.length);
   for (const partition of partitions) writer.u32(partition);
   return withQuery(writer, query);
 }
@@ -57,7 +57,7 @@ function withQuery(writer: BytesWriter, query: PageQuery): Uint8Array<ArrayBuffe
 }
 
 /** Decodes the body that follows the kind. Throws `CodecError`. */
-export function readJointRequest(
+export function readMultiPageRequest(
   reader: BytesReader,
 ): { readonly partitions: readonly PartitionId[]; readonly query: PageQuery } {
   const partitions = Array.from({ length: reader.u16() }, () => reader.u32());
@@ -88,21 +88,23 @@ export function readPageRequest(reader: BytesReader): PageQuery {
   };
 }
 
-export function encodePageAnswer(answer: PageAnswer | Failure): Uint8Array<ArrayBuffer> {
-  if (!answer.ok) return packedWith(answer, (writer) => writer);
+export function encodePageResponse(answer: PageResponse | Failure): Uint8Array<ArrayBuffer> {
+  if (!answer.ok) return encodeResponse(answer, (writer) => writer);
   const { records } = answer;
-  const types = typePlaces(records);
-  return packedWith({ ...answer, ...sizesOf(records, types) }, (writer) => {
+  const types = indexContentTypes(records);
+  return encodeResponse({ ...answer, ...describeRecords(records, types) }, (writer) => {
     for (const record of records) writeRecord(writer, record, types);
     return writer;
   });
 }
 
-export function encodeJointAnswer({ parts, places, ...page }: JointPage): Uint8Array<ArrayBuffer> {
+export function encodeMultiPageResponse(
+  { parts, places, ...page }: MultiPartitionPage,
+): Uint8Array<ArrayBuffer> {
   const { records } = page;
-  const types = typePlaces(records);
-  const header = { ok: true, ...page, ...sizesOf(records, types), partCount: parts.length };
-  return packedWith(header, (writer) => {
+  const types = indexContentTypes(records);
+  const header = { ok: true, ...page, ...describeRecords(records, types), partCount: parts.length };
+  return encodeResponse(header, (writer) => {
     for (const { partition, appliedIndex, timeMs } of parts) {
       writer.u32(partition).f64(appliedIndex).f64(timeMs);
     }
@@ -112,7 +114,7 @@ export function encodeJointAnswer({ parts, places, ...page }: JointPage): Uint8A
 }
 
 /** Assigns an index to each distinct content type. */
-function typePlaces(records: readonly RecordView[]): ReadonlyMap<string, number> {
+function indexContentTypes(records: readonly RecordView[]): ReadonlyMap<string, number> {
   const places = new Map<string, number>();
   for (const { contentType } of records) {
     if (!places.has(contentType)) places.set(contentType, places.size);
@@ -120,7 +122,7 @@ function typePlaces(records: readonly RecordView[]): ReadonlyMap<string, number>
   return places;
 }
 
-function sizesOf(
+function describeRecords(
   records: readonly RecordView[],
   types: ReadonlyMap<string, number>,
 ): WireRecordList & { records: undefined } {
@@ -139,8 +141,8 @@ function writeRecord(
 }
 
 /** Decodes the response to a `Page` request. Throws `CodecError`. */
-export function decodePageAnswer(bytes: Uint8Array): PageAnswer | Failure {
-  const { header, reader } = openAnswer(bytes);
+export function decodePageResponse(bytes: Uint8Array): PageResponse | Failure {
+  const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
   const { recordCount, contentTypes, ...answer } = header;
   const records: RecordView[] = [];
@@ -150,11 +152,11 @@ export function decodePageAnswer(bytes: Uint8Array): PageAnswer | Failure {
 }
 
 /**
- * Decodes the response to a `JointPage` request, or returns undefined if it is an error. Throws
+ * Decodes the response to a `MultiPartitionPage` request, or returns undefined if it is an error. Throws
  * `CodecError`.
  */
-export function decodeJointAnswer(bytes: Uint8Array): JointPage | undefined {
-  const { header, reader } = openAnswer(bytes);
+export function decodeMultiPageResponse(bytes: Uint8Array): MultiPartitionPage | undefined {
+  const { header, reader } = openResponse(bytes);
   if (!header.ok) return undefined;
   const { partCount, recordCount, contentTypes, count, rest } = header;
   if (!Array.isArray(rest)) {
@@ -192,5 +194,5 @@ function readRecord(reader: BytesReader, contentTypes: unknown): RecordView {
   const createRevision = reader.integer();
   const expiresAtMs = reader.integer() || undefined;
   const record = { key, contentType, revision, createRevision, expiresAtMs };
-  return keptRecord(record, readStoredBytes(reader));
+  return copyRecord(record, readStoredBytes(reader));
 }

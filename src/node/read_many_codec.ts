@@ -22,9 +22,9 @@ import {
   recordSizeBytes,
   writeRecordValue,
 } from "../store/mod.ts";
-import type { ManyReadQuery, ManyReadRange, RecordView, SeenKeys } from "../store/types.ts";
-import { openAnswer, packedWith, RequestKind } from "./peer_codec.ts";
-import type { Failure, ManyReadAnswer, ReadAt } from "./api_types.ts";
+import type { ManyReadQuery, ManyReadRange, ReadSet, RecordView } from "../store/types.ts";
+import { encodeResponse, openResponse, RequestKind } from "./peer_codec.ts";
+import type { Failure, ReadAt, ReadManyResponse } from "./api_types.ts";
 
 const REVERSE = 1;
 const HAS_END = 2;
@@ -62,7 +62,7 @@ export function encodeManyReadRequest(
   partition: PartitionId,
   { keys, ranges, sizeBytesMax }: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
-  const writer = new BytesWriter(1024).u8(RequestKind.Together).u32(partition).u16(keys.length);
+  const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
   writer.u8(ranges.length);
   for (const { start, end, limit, reverse } of ranges) {
@@ -92,12 +92,12 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
 }
 
 export function encodeNextRequest(read: number, received: number): Uint8Array<ArrayBuffer> {
-  return new BytesWriter(16).u8(RequestKind.TogetherNext).f64(read).u32(received).take();
+  return new BytesWriter(16).u8(RequestKind.ReadManyNext).f64(read).u32(received).take();
 }
 
 export function encodeUnchangedRequest(
   partition: PartitionId,
-  { appliedIndex, keys }: SeenKeys,
+  { appliedIndex, keys }: ReadSet,
 ): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024).u8(RequestKind.Unchanged).u32(partition).f64(appliedIndex);
   writer.u16(keys.length);
@@ -109,7 +109,7 @@ export function encodeUnchangedRequest(
 }
 
 /** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
-export function readUnchangedRequest(reader: BytesReader): SeenKeys {
+export function readUnchangedRequest(reader: BytesReader): ReadSet {
   const appliedIndex = reader.integer();
   const keys = Array.from({ length: reader.u16() }, () => {
     const key = readKey(reader);
@@ -140,7 +140,7 @@ export function encodePiece(
     (sum, item) => sum + (item === undefined ? 0 : recordSizeBytes(item) + RECORD_OVERHEAD_BYTES),
     1024,
   );
-  return packedWith({ ...header, itemCount: items.length }, (writer) => {
+  return encodeResponse({ ...header, itemCount: items.length }, (writer) => {
     for (const item of items) writeItem(writer, item);
     return writer;
   }, roomBytes);
@@ -157,7 +157,7 @@ function writeItem(writer: BytesWriter, item: RecordView | undefined): void {
 
 /** Decodes one piece of a response. Throws `CodecError`. */
 export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece | Failure {
-  const { header, reader } = openAnswer(bytes);
+  const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
   const { itemCount, rangeCounts = [], ...answer } = header;
   if (!Array.isArray(rangeCounts)) {
@@ -186,7 +186,7 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
 }
 
 /** Builds the response from its first piece and all its items. */
-export function assembled(piece: ManyReadPiece, items: Items): ManyReadAnswer {
+export function assembleResponse(piece: ManyReadPiece, items: Items): ReadManyResponse {
   const { partition, appliedIndex, timeMs, keyCount, rangeCounts } = piece;
   let at = keyCount;
   const ranges = rangeCounts.map((count) => items.slice(at, at += count) as RecordView[]);

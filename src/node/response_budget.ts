@@ -8,7 +8,7 @@ import { ANSWER_STALLED_MS_MAX, ANSWER_YIELDS_MS, ANSWERS_WAITING_MAX } from "..
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 
 /** The client that is waiting for a response. */
-export interface Client {
+export interface RequestClient {
   /**
    * Name that the client's memory is counted under: the name of its bearer token, or its address.
    */
@@ -39,13 +39,13 @@ const CLIENT_SHARE = 0.5;
 const SWEEP_MS = 1_000;
 
 interface Waiting {
-  readonly client: Client;
+  readonly client: RequestClient;
   readonly sizeBytes: number;
   readonly timer: TimerHandle;
-  settle(answer: LongAnswer | undefined): void;
+  settle(answer: StreamedResponse | undefined): void;
 }
 
-export class Answers {
+export class ResponseBudget {
   readonly #clock: Clock;
   readonly #sizeBytesMax: number;
   #sizeBytes = 0;
@@ -53,15 +53,15 @@ export class Answers {
   /** Requests that wait for memory, in FIFO order. A client that has used its share is skipped. */
   readonly #waiting = new Set<Waiting>();
   /** Streams whose most recent chunk is still unread, oldest first. */
-  readonly #unread = new Set<LongAnswer>();
+  readonly #unread = new Set<StreamedResponse>();
   #sweep: TimerHandle | undefined;
   /**
    * The response that may produce chunks in this turn of the event loop. `#turns` queues the
    * others.
    */
-  #turnOf: LongAnswer | undefined;
+  #turnOf: StreamedResponse | undefined;
   #turnEnd: TimerHandle | undefined;
-  readonly #turns: { readonly answer: LongAnswer; readonly go: () => void }[] = [];
+  readonly #turns: { readonly answer: StreamedResponse; readonly go: () => void }[] = [];
 
   constructor(clock: Clock, sizeBytesMax: number) {
     this.#clock = clock;
@@ -79,19 +79,19 @@ export class Answers {
    * end or stream the response.
    */
   begin(
-    client: Client,
+    client: RequestClient,
     wantedBytes: number,
     timeoutMs: number,
-  ): LongAnswer | Promise<LongAnswer | undefined> {
+  ): StreamedResponse | Promise<StreamedResponse | undefined> {
     // On a node with little memory, the largest responses reserve a client's entire share.
     const sizeBytes = Math.min(wantedBytes, CLIENT_SHARE * this.#sizeBytesMax);
-    if (this.#hasRoom(client, sizeBytes) || this.#makeRoom(client, sizeBytes)) {
+    if (this.#hasCapacity(client, sizeBytes) || this.#evictUnread(client, sizeBytes)) {
       return this.#admit(client, sizeBytes);
     }
     if (this.#waiting.size >= ANSWERS_WAITING_MAX) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(timeoutMs, () => settle(undefined));
-      const settle = (answer: LongAnswer | undefined) => {
+      const settle = (answer: StreamedResponse | undefined) => {
         this.#waiting.delete(waiting);
         timer.cancel();
         client.signal.removeEventListener("abort", leave);
@@ -105,11 +105,11 @@ export class Answers {
   }
 
   /** Starts a response without a reservation. The caller reports its size with `hold`. */
-  open(client: Client): LongAnswer {
+  open(client: RequestClient): StreamedResponse {
     return this.#admit(client, 0);
   }
 
-  #hasRoom({ name }: Client, sizeBytes: number): boolean {
+  #hasCapacity({ name }: RequestClient, sizeBytes: number): boolean {
     const own = (this.#byClient.get(name) ?? 0) + sizeBytes;
     return own <= CLIENT_SHARE * this.#sizeBytesMax &&
       this.#sizeBytes + sizeBytes <= this.#sizeBytesMax;
@@ -119,18 +119,18 @@ export class Answers {
    * Aborts responses that have been unread for `ANSWER_YIELDS_MS` until `sizeBytes` fit. Returns
    * whether they fit.
    */
-  #makeRoom(client: Client, sizeBytes: number): boolean {
+  #evictUnread(client: RequestClient, sizeBytes: number): boolean {
     for (const answer of this.#unread) {
       if (this.#clock.monotonicMs() - answer.unreadSinceMs < ANSWER_YIELDS_MS) return false;
-      answer.cut();
-      if (this.#hasRoom(client, sizeBytes)) return true;
+      answer.abort();
+      if (this.#hasCapacity(client, sizeBytes)) return true;
     }
     return false;
   }
 
-  #admit(client: Client, sizeBytes: number): LongAnswer {
+  #admit(client: RequestClient, sizeBytes: number): StreamedResponse {
     this.#count(client.name, sizeBytes);
-    return new LongAnswer(client.name, sizeBytes, {
+    return new StreamedResponse(client.name, sizeBytes, {
       turn: (answer) => this.#turn(answer),
       count: (name, change) => this.#count(name, change),
       read: (answer) => void this.#unread.delete(answer),
@@ -153,7 +153,7 @@ export class Answers {
     else this.#byClient.set(name, own);
     if (change > 0) return;
     for (const { client, sizeBytes, settle } of this.#waiting) {
-      if (this.#hasRoom(client, sizeBytes)) settle(this.#admit(client, sizeBytes));
+      if (this.#hasCapacity(client, sizeBytes)) settle(this.#admit(client, sizeBytes));
     }
   }
 
@@ -161,7 +161,7 @@ export class Answers {
    * Waits until `answer` may produce a chunk. Only one response does so per turn of the event loop;
    * otherwise all other work would wait for one chunk from every response.
    */
-  #turn(answer: LongAnswer): Promise<void> | undefined {
+  #turn(answer: StreamedResponse): Promise<void> | undefined {
     if (this.#turnOf === answer) return undefined;
     if (this.#turnOf !== undefined) {
       return new Promise((go) => this.#turns.push({ answer, go }));
@@ -188,7 +188,7 @@ export class Answers {
     for (const answer of this.#unread) {
       const limitMs = this.#waiting.size > 0 ? ANSWER_YIELDS_MS : ANSWER_STALLED_MS_MAX;
       if (nowMs - answer.unreadSinceMs < limitMs) break;
-      answer.cut();
+      answer.abort();
     }
     if (this.#unread.size > 0) {
       this.#sweep = this.#clock.setTimer(SWEEP_MS, () => this.#endStalled());
@@ -197,27 +197,27 @@ export class Answers {
 }
 
 /** Callbacks from a response to the budget. */
-interface Keeper {
-  turn(answer: LongAnswer): Promise<void> | undefined;
+interface BudgetCallbacks {
+  turn(answer: StreamedResponse): Promise<void> | undefined;
   count(client: string, change: number): void;
   /** Records that the client has requested more data. */
-  read(answer: LongAnswer): void;
-  over(answer: LongAnswer): void;
+  read(answer: StreamedResponse): void;
+  over(answer: StreamedResponse): void;
   /** Records that a chunk was sent and the client has not yet requested the next. */
-  unread(answer: LongAnswer): void;
+  unread(answer: StreamedResponse): void;
 }
 
 /** One response in flight, with its memory reservation. */
-export class LongAnswer {
+export class StreamedResponse {
   readonly #client: string;
-  readonly #keeper: Keeper;
+  readonly #keeper: BudgetCallbacks;
   #sizeBytes: number;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #ending: AbortController | undefined;
   #isOver = false;
   unreadSinceMs = 0;
 
-  constructor(client: string, sizeBytes: number, keeper: Keeper) {
+  constructor(client: string, sizeBytes: number, keeper: BudgetCallbacks) {
     this.#client = client;
     this.#sizeBytes = sizeBytes;
     this.#keeper = keeper;
@@ -258,7 +258,7 @@ export class LongAnswer {
   }
 
   /** Aborts the response. The client sees a truncated stream. */
-  cut(): void {
+  abort(): void {
     if (!this.#isOver) {
       this.#controller?.error(new Error("Response aborted: the client is not reading it"));
     }

@@ -1,9 +1,9 @@
 // The monitoring interface of a node: metrics, health checks and views of the cluster.
 
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
-import type { ClusterView, Failure, HashesAnswer, RequestOptions } from "./api_types.ts";
-import type { Meters, NodeFigures } from "./metrics.ts";
-import type { Happening } from "./report/event_log.ts";
+import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api_types.ts";
+import type { NodeMetrics, NodeStats } from "./metrics.ts";
+import type { ClusterEvent } from "./report/event_log.ts";
 import type { KnownReport } from "./report/report_collector.ts";
 import type { Readiness } from "./report/readiness.ts";
 import type { SlowRequests } from "./report/slow_requests.ts";
@@ -17,18 +17,18 @@ export interface OverviewSource {
    */
   reports(): ReadonlyMap<NodeId, KnownReport>;
   /** Returns the recent cluster events, oldest first. */
-  happenings(): readonly Happening[];
+  happenings(): readonly ClusterEvent[];
   follow(onChange: () => void): () => void;
 }
 
 /** Status of the node and its cluster. No method throws. */
 export interface StatusService {
   /** The node's metrics. The HTTP layer records its own in them too. */
-  readonly meters: Meters;
+  readonly meters: NodeMetrics;
   readonly overview: OverviewSource;
   /** The slow request log, for use by the HTTP layer. */
-  readonly slowRequests: Pick<SlowRequests, "isSlow" | "tell">;
-  figures(): NodeFigures;
+  readonly slowRequests: Pick<SlowRequests, "isSlow" | "record">;
+  stats(): NodeStats;
   cluster(): ClusterView;
   /**
    * Returns the state hashes of all local replicas, or of one replica once it has reached index
@@ -37,7 +37,7 @@ export interface StatusService {
   stateHashes(
     wanted: { readonly partition: PartitionId; readonly applied: LogIndex } | undefined,
     options: RequestOptions,
-  ): Promise<HashesAnswer | Failure>;
+  ): Promise<HashesResponse | Failure>;
   /**
    * Returns whether the node is ready for traffic: it has caught up with its leaders and is not
    * stopping.

@@ -13,7 +13,7 @@ const PATIENCE_OF_MANY = 3;
 /**
  * Returns the timeout multiplier. Nodes may disagree on it temporarily, which affects only speed.
  */
-export function patienceOf(
+export function timeoutMultiplier(
   { members, partitions, replication }: Pick<ClusterMap, "members" | "partitions" | "replication">,
 ): number {
   const copies = Math.min(replication, members.length);

@@ -2,7 +2,7 @@
 //
 //   request:  kind u8 = 9 | partition u32 | revision f64 | sub-index u32 | wait in ms u32
 //             | filter u8 (0 prefix, 1 key) | prefix or key: u16 length, bytes
-//             | optional, from Level.LongDocuments: documents u8 (0 all, 1 latest)
+//             | optional, from Level.CollectionDocuments: documents u8 (0 all, 1 latest)
 //   response: the JSON header of peer_codec.ts with `eventCount`, then per event:
 //             revision f64 | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire)
 //             | key: u16 length, bytes
@@ -13,8 +13,8 @@ import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { PartitionId } from "../base/ids.ts";
 import { readStoredValue, writeStoredValue } from "../store/mod.ts";
 import type { WatchEvent, WatchFilter } from "../store/types.ts";
-import { openAnswer, packedWith, RequestKind } from "./peer_codec.ts";
-import type { EventQuery, EventsAnswer, Failure } from "./api_types.ts";
+import { encodeResponse, openResponse, RequestKind } from "./peer_codec.ts";
+import type { EventQuery, EventsResponse, Failure } from "./api_types.ts";
 
 const KINDS = ["put", "delete", "expire"] as const;
 const DOCUMENTS = ["all", "latest"] as const;
@@ -52,10 +52,10 @@ export function readEventsRequest(reader: BytesReader): EventsRequest {
   return { position, waitMs, filter: { ...filter, documents } };
 }
 
-export function encodeEventsAnswer(answer: EventsAnswer | Failure): Uint8Array<ArrayBuffer> {
-  if (!answer.ok) return packedWith(answer, (writer) => writer);
+export function encodeEventsResponse(answer: EventsResponse | Failure): Uint8Array<ArrayBuffer> {
+  if (!answer.ok) return encodeResponse(answer, (writer) => writer);
   const { events } = answer;
-  return packedWith({ ...answer, events: undefined, eventCount: events.length }, (writer) => {
+  return encodeResponse({ ...answer, events: undefined, eventCount: events.length }, (writer) => {
     for (const event of events) writeEvent(writer, event);
     return writer;
   });
@@ -72,8 +72,8 @@ function writeEvent(writer: BytesWriter, event: WatchEvent): void {
 }
 
 /** Decodes the response to an `Events` request. Throws `CodecError`. */
-export function decodeEventsAnswer(bytes: Uint8Array): EventsAnswer | Failure {
-  const { header, reader } = openAnswer(bytes);
+export function decodeEventsResponse(bytes: Uint8Array): EventsResponse | Failure {
+  const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
   const { eventCount, ...answer } = header;
   const events: WatchEvent[] = [];

@@ -7,11 +7,11 @@
 import type { MetaResult } from "../partition/mod.ts";
 import type { ItemsQuery, RecordView } from "../store/types.ts";
 import type * as Api from "./api_types.ts";
-import type { ControlAnswer, ControlQuestion } from "./cluster/control_messages.ts";
+import type { ControlRequest, ControlResponse } from "./cluster/control_messages.ts";
 import type { RequestKind } from "./peer_codec.ts";
 import type { ManyReadPiece } from "./read_many_codec.ts";
 import type { NodeReport } from "./report/node_report.ts";
-import type { SurveyAnswer } from "./routing/leader_discovery.ts";
+import type { LeadsResponse } from "./routing/leader_discovery.ts";
 import type * as Wire from "./wire_types.ts";
 
 /**
@@ -52,19 +52,19 @@ type Without<T, Key extends keyof T> = Omit<T, Key>;
 export type WireChecks = [
   AssertNone<Difference<`${RequestKind}`, `${keyof Wire.WireResponses}`>>,
   AssertNone<Difference<Api.Failure, Wire.WireFailure>>,
-  AssertNone<Difference<Api.WriteAnswer, Wire.WireWriteResponse>>,
-  AssertNone<Difference<Api.ReadAnswer, Wire.WireReadResponse>>,
+  AssertNone<Difference<Api.WriteResponse, Wire.WireWriteResponse>>,
+  AssertNone<Difference<Api.ReadResponse, Wire.WireReadResponse>>,
   AssertNone<Difference<ItemsQuery, Wire.WireItemsRequest>>,
-  AssertNone<Difference<Api.ItemsAnswer, Wire.WireItemsResponse>>,
+  AssertNone<Difference<Api.ItemsResponse, Wire.WireItemsResponse>>,
   AssertNone<
     Difference<
-      Without<Api.PageAnswer, "records">,
+      Without<Api.PageResponse, "records">,
       Without<Wire.WirePageResponse, keyof Wire.WireRecordList>
     >
   >,
   AssertNone<
     Difference<
-      Without<Api.JointPage, "parts" | "records" | "places">,
+      Without<Api.MultiPartitionPage, "parts" | "records" | "places">,
       Without<Wire.WireMultiPageResponse, "ok" | "partCount" | keyof Wire.WireRecordList>
     >
   >,
@@ -73,19 +73,22 @@ export type WireChecks = [
   >,
   AssertNone<
     Difference<
-      Without<Api.ManyReadAnswer, "records" | "ranges" | "release">,
+      Without<Api.ReadManyResponse, "records" | "ranges" | "release">,
       Without<Wire.WireFirstPieceResponse, "itemCount" | "keyCount" | "rangeCounts" | "rest">
     >
   >,
-  AssertNone<Difference<Api.UnchangedAnswer, Wire.WireUnchangedResponse>>,
+  AssertNone<Difference<Api.ValidationResponse, Wire.WireUnchangedResponse>>,
   AssertNone<
-    Difference<Without<Api.EventsAnswer, "events">, Without<Wire.WireEventsResponse, "eventCount">>
+    Difference<
+      Without<Api.EventsResponse, "events">,
+      Without<Wire.WireEventsResponse, "eventCount">
+    >
   >,
-  AssertNone<Difference<Api.MomentLook, Wire.WireCutRequest>>,
-  AssertNone<Difference<Api.MomentView, Wire.WireCutResponse>>,
+  AssertNone<Difference<Api.CutProbe, Wire.WireCutRequest>>,
+  AssertNone<Difference<Api.CutProbeResult, Wire.WireCutResponse>>,
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
-  AssertNone<Difference<SurveyAnswer, Wire.WireLeadsResponse>>,
+  AssertNone<Difference<LeadsResponse, Wire.WireLeadsResponse>>,
   AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,
-  AssertNone<Difference<ControlQuestion, Wire.WireControlRequest>>,
-  AssertNone<Difference<ControlAnswer, Wire.WireControlResponse>>,
+  AssertNone<Difference<ControlRequest, Wire.WireControlRequest>>,
+  AssertNone<Difference<ControlResponse, Wire.WireControlResponse>>,
 ];

@@ -11,7 +11,7 @@
 // (invariant: map-is-desired-state).
 
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
-import { memberOf, withEntry } from "./apply_members.ts";
+import { findMember, withEntry } from "./apply_members.ts";
 import type { BeginMove, CancelMove, RecordConfiguration } from "./commands.ts";
 import {
   type ClusterMap,
@@ -24,31 +24,31 @@ import {
   REPLICATION_MAX,
   RETIRED_KEPT_MAX,
 } from "./map.ts";
-import { changed, type MetaOutcome, refused, UNCHANGED } from "./result.ts";
+import { changed, type MetaOutcome, rejected, UNCHANGED } from "./result.ts";
 
 export function beginMove(map: ClusterMap, epoch: LogIndex, command: BeginMove): MetaOutcome {
   const entry = map.partitions[command.partition];
   if (entry === undefined) return unknownPartition(command.partition);
   if (entry.move !== undefined) {
     if (isSameMove(entry, entry.move, command)) return UNCHANGED;
-    return refused(
+    return rejected(
       "move-in-progress",
       `partition ${entry.partition} already has a move in progress`,
     );
   }
   if (!sameIds(idsOf(entry.replicas), command.expected)) {
-    return refused(
+    return rejected(
       "stale",
       `the voters of partition ${entry.partition} have changed since the move was planned`,
     );
   }
-  const wrong = refuseMembers(map, entry, command) ?? refuseReplicas(entry, command);
-  if (wrong !== undefined) return refused("invalid-move", wrong);
+  const wrong = validateNodes(map, entry, command) ?? validateReplicas(entry, command);
+  if (wrong !== undefined) return rejected("invalid-move", wrong);
   const next = isMeta(entry)
     ? beginMetaMove(entry, epoch, command)
     : beginDataMove(entry, epoch, command);
   if (next.dropping.length > DROPPING_MAX) {
-    return refused("limit", "too many replaced replicas are still in the meta group; try again");
+    return rejected("limit", "too many replaced replicas are still in the meta group; try again");
   }
   return changed({ ...map, epoch, partitions: withEntry(map, next) });
 }
@@ -64,14 +64,14 @@ function isSameMove(entry: PartitionEntry, move: Move, command: BeginMove): bool
     nodes.length === adding.length && nodes.every((nodeId, i) => nodeId === adding[i]);
 }
 
-function refuseMembers(
+function validateNodes(
   map: ClusterMap,
   entry: PartitionEntry,
   command: BeginMove,
 ): string | undefined {
   for (let i = 0; i < command.add.length; i++) {
     const nodeId = command.add[i];
-    const member = memberOf(map, nodeId);
+    const member = findMember(map, nodeId);
     if (member === undefined) return `node ${nodeId} is not a member`;
     if (member.state !== "active") {
       return `${member.name} is ${member.state} and accepts no new replicas`;
@@ -87,7 +87,7 @@ function refuseMembers(
   return undefined;
 }
 
-function refuseReplicas(entry: PartitionEntry, command: BeginMove): string | undefined {
+function validateReplicas(entry: PartitionEntry, command: BeginMove): string | undefined {
   const { add, remove, replace } = command;
   if (add.length + remove.length + replace.length === 0) return "nothing to do";
   const voters = new Set(idsOf(entry.replicas));
@@ -100,7 +100,7 @@ function refuseReplicas(entry: PartitionEntry, command: BeginMove): string | und
     if (!voters.has(replicaId) && !learners.has(replicaId)) {
       return `replica ${replicaId} is not a current voter or learner`;
     }
-    const newest = newestLearnerOn(entry, nodeOf(entry, replicaId));
+    const newest = newestLearnerOn(entry, findNode(entry, replicaId));
     if (newest?.replicaId === replicaId && add.includes(newest.nodeId)) {
       return `replica ${replicaId} is both promoted and replaced`;
     }
@@ -115,8 +115,8 @@ function refuseReplicas(entry: PartitionEntry, command: BeginMove): string | und
 }
 
 function beginDataMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMove): PartitionEntry {
-  const removing = refsOf(entry.replicas, [...command.remove, ...command.replace]);
-  const replaced = refsOf(entry.replicas, command.replace);
+  const removing = selectRefs(entry.replicas, [...command.remove, ...command.replace]);
+  const replaced = selectRefs(entry.replicas, command.replace);
   const nodes = [...command.add, ...replaced.map((ref) => ref.nodeId)];
   const adding = nodes.map((nodeId, i) => ({ replicaId: entry.nextReplicaId + i, nodeId }));
   return {
@@ -137,7 +137,7 @@ function beginMetaMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMov
   let nextReplicaId = entry.nextReplicaId;
   for (const nodeId of command.add) adding.push(newestLearnerOn(entry, nodeId)!);
   for (const replicaId of command.replace) {
-    const nodeId = nodeOf(entry, replicaId);
+    const nodeId = findNode(entry, replicaId);
     const learner = learners.findIndex((ref) => ref.replicaId === replicaId);
     if (learner !== -1) {
       learners.splice(learner, 1);
@@ -153,8 +153,8 @@ function beginMetaMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMov
     }
     adding.push(fresh);
   }
-  const removing = refsOf(entry.replicas, command.replace);
-  const demoting = refsOf(entry.replicas, command.remove);
+  const removing = selectRefs(entry.replicas, command.replace);
+  const demoting = selectRefs(entry.replicas, command.remove);
   const next: PartitionEntry = {
     ...entry,
     learners: learners.sort(byReplicaId),
@@ -170,11 +170,11 @@ export function cancelMove(map: ClusterMap, epoch: LogIndex, command: CancelMove
   if (entry === undefined) return unknownPartition(command.partition);
   const { move } = entry;
   if (move === undefined || move.beganEpoch !== command.beganEpoch) {
-    return refused("no-such-move", `partition ${entry.partition} has no such move`);
+    return rejected("no-such-move", `partition ${entry.partition} has no such move`);
   }
   if (move.cancelEpoch !== undefined) return UNCHANGED;
   if (move.phase === "promoted") {
-    return refused(
+    return rejected(
       "too-late",
       "the group has already entered the new configuration, so the move cannot be cancelled",
     );
@@ -202,13 +202,13 @@ export function recordConfiguration(
   const named = [...command.voters, ...command.votersOutgoing, ...command.learners];
   const stranger = named.find((replicaId) => replicaId >= entry.nextReplicaId);
   if (stranger !== undefined || command.voters.length === 0) {
-    return refused(
+    return rejected(
       "unexpected-configuration",
       `partition ${entry.partition} reported an unexpected replica: ${stranger ?? "none"}`,
     );
   }
-  const next = settleDropping(
-    settleMove(noteProgress(entry, command), epoch, command),
+  const next = completeDrops(
+    completeMove(recordProgress(entry, command), epoch, command),
     epoch,
     command,
   );
@@ -216,7 +216,7 @@ export function recordConfiguration(
   return changed({ ...map, epoch, partitions: withEntry(map, next) });
 }
 
-function noteProgress(entry: PartitionEntry, conf: RecordConfiguration): PartitionEntry {
+function recordProgress(entry: PartitionEntry, conf: RecordConfiguration): PartitionEntry {
   const { move } = entry;
   const noted = conf.confIndex === entry.confIndex
     ? entry
@@ -231,7 +231,7 @@ function isUntouched(move: Move, conf: RecordConfiguration): boolean {
     [...move.removing, ...move.demoting].every((ref) => conf.voters.includes(ref.replicaId));
 }
 
-function settleMove(
+function completeMove(
   entry: PartitionEntry,
   epoch: LogIndex,
   conf: RecordConfiguration,
@@ -261,7 +261,7 @@ function settleMove(
   return gone(move.adding) ? { ...settled, retired: retire(entry, move.adding, epoch) } : entry;
 }
 
-function settleDropping(
+function completeDrops(
   entry: PartitionEntry,
   epoch: LogIndex,
   conf: RecordConfiguration,
@@ -288,12 +288,12 @@ function newestLearnerOn(entry: PartitionEntry, nodeId: string): ReplicaRef | un
   return entry.learners.findLast((ref) => ref.nodeId === nodeId);
 }
 
-function nodeOf(entry: PartitionEntry, replicaId: ReplicaId): string {
+function findNode(entry: PartitionEntry, replicaId: ReplicaId): string {
   const ref = [...entry.replicas, ...entry.learners].find((other) => other.replicaId === replicaId);
   return ref?.nodeId ?? "";
 }
 
-function refsOf(refs: readonly ReplicaRef[], ids: readonly ReplicaId[]): ReplicaRef[] {
+function selectRefs(refs: readonly ReplicaRef[], ids: readonly ReplicaId[]): ReplicaRef[] {
   return refs.filter((ref) => ids.includes(ref.replicaId));
 }
 
@@ -311,5 +311,5 @@ function byReplicaId(a: ReplicaRef, b: ReplicaRef): number {
 }
 
 function unknownPartition(partition: PartitionId): MetaOutcome {
-  return refused("unknown-partition", `there is no partition ${partition}`);
+  return rejected("unknown-partition", `there is no partition ${partition}`);
 }

@@ -4,7 +4,7 @@ import { type LogIndex, META_PARTITION } from "../base/ids.ts";
 import { withEntry } from "./apply_members.ts";
 import type { PreferZone, RaiseLevel } from "./commands.ts";
 import type { ClusterMap } from "./map.ts";
-import { changed, type MetaOutcome, refused, UNCHANGED } from "./result.ts";
+import { changed, type MetaOutcome, rejected, UNCHANGED } from "./result.ts";
 
 /**
  * Sets or clears the preferred zone for a partition's leader. The preference has no effect if the
@@ -14,7 +14,7 @@ export function preferZone(map: ClusterMap, epoch: LogIndex, command: PreferZone
   const { partition, zone } = command;
   const entry = map.partitions[partition];
   if (entry === undefined || partition === META_PARTITION) {
-    return refused("unknown-partition", `there is no data partition ${partition}`);
+    return rejected("unknown-partition", `there is no data partition ${partition}`);
   }
   if (entry.preferredZone === zone) return UNCHANGED;
   const { preferredZone: _, ...rest } = entry;
@@ -32,7 +32,7 @@ export function raiseLevel(map: ClusterMap, epoch: LogIndex, command: RaiseLevel
   const same = members.length === map.members.length &&
     map.members.every(({ nodeId }, i) => nodeId === members[i]);
   if (!same) {
-    return refused("stale", "the members have changed since their feature levels were checked");
+    return rejected("stale", "the members have changed since their feature levels were checked");
   }
   return changed({ ...map, epoch, level });
 }

@@ -6,7 +6,7 @@
 // single-genesis).
 
 import type { NodeId } from "../base/ids.ts";
-import { FieldReader, jsonBytes, PartitionFormatError, readDocument } from "./strict_json.ts";
+import { FieldReader, jsonBytes, parseJsonObject, PartitionFormatError } from "./strict_json.ts";
 import {
   type ClusterMap,
   GENESIS_INDEX,
@@ -18,16 +18,16 @@ import {
   PARTITIONS_MAX,
   type ReplicaRef,
   REPLICATION_MAX,
-  slotsOf,
+  splitSlots,
 } from "./map.ts";
 import {
-  contradictionIn,
-  contradictionInMembers,
   encodeLevel,
   readClusterId,
   readLevel,
+  validateMap,
+  validateMembers,
 } from "./map_codec.ts";
-import { byNodeId, detailsOf, readDetails, readNodeId } from "./members.ts";
+import { byNodeId, canonicalDetails, readDetails, readNodeId } from "./members.ts";
 import { initialPlacement, metaPlacement } from "./initial_placement.ts";
 
 export type GenesisMember = MemberDetails & { readonly nodeId: NodeId };
@@ -52,7 +52,7 @@ export function encodeGenesis(genesis: Genesis): Uint8Array<ArrayBuffer> {
     partitionCount: genesis.partitionCount,
     members: genesis.members.toSorted(byNodeId).map((member) => ({
       nodeId: member.nodeId,
-      ...detailsOf(member),
+      ...canonicalDetails(member),
     })),
   });
 }
@@ -62,7 +62,7 @@ export function encodeGenesis(genesis: Genesis): Uint8Array<ArrayBuffer> {
  * unknown version.
  */
 export function decodeGenesis(bytes: Uint8Array): Genesis {
-  const fields = readDocument(bytes, "genesis record");
+  const fields = parseJsonObject(bytes, "genesis record");
   const level = readLevel(fields);
   const genesis: Genesis = {
     level,
@@ -78,7 +78,7 @@ export function decodeGenesis(bytes: Uint8Array): Genesis {
   };
   fields.end();
   if (genesis.members.length === 0) fields.fail("members", "at least one member is required");
-  const wrong = contradictionInMembers(activeMembers(genesis));
+  const wrong = validateMembers(activeMembers(genesis));
   if (wrong !== undefined) fields.fail("members", wrong);
   return genesis;
 }
@@ -95,7 +95,7 @@ export function initialMap(genesis: Genesis): ClusterMap {
     learners: metaRefs.slice(voters.length),
     nextReplicaId: metaRefs.length + 1,
   }];
-  const slots = slotsOf(genesis.partitionCount);
+  const slots = splitSlots(genesis.partitionCount);
   const placed = initialPlacement(genesis.partitionCount, members, genesis.replication);
   for (let i = 0; i < genesis.partitionCount; i++) {
     partitions.push({
@@ -113,7 +113,7 @@ export function initialMap(genesis: Genesis): ClusterMap {
     members,
     partitions,
   };
-  const contradiction = contradictionIn(map);
+  const contradiction = validateMap(map);
   if (contradiction !== undefined) {
     throw new PartitionFormatError(`Cannot use genesis record: ${contradiction}`);
   }
@@ -123,7 +123,7 @@ export function initialMap(genesis: Genesis): ClusterMap {
 function activeMembers(genesis: Genesis): Member[] {
   return genesis.members.toSorted(byNodeId).map((member): Member => ({
     nodeId: member.nodeId,
-    ...detailsOf(member),
+    ...canonicalDetails(member),
     state: "active",
   }));
 }

@@ -43,12 +43,12 @@ export function hashWith(seed: Hash64, integer: number): Hash64 {
 }
 
 /** Formats the hash as 16 lower-case hex digits. */
-export function hexOfHash(hash: Hash64): string {
+export function hashToHex(hash: Hash64): string {
   return hash.high.toString(16).padStart(8, "0") + hash.low.toString(16).padStart(8, "0");
 }
 
 /** Maps the hash's top 52 bits to the open interval (0, 1). */
-export function unitOfHash(hash: Hash64): number {
+export function hashToUnit(hash: Hash64): number {
   return (hash.high * 2 ** 20 + (hash.low >>> 12) + 0.5) / 2 ** 52;
 }
 

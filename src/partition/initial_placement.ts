@@ -3,7 +3,7 @@
 
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { balance, spread, type StepRules } from "./balance.ts";
-import { Layout, type LayoutNode } from "./placement_model.ts";
+import { PlacementModel, type PlacementNode } from "./placement_model.ts";
 import type { MemberDetails } from "./map.ts";
 
 type Candidate = MemberDetails & { readonly nodeId: NodeId };
@@ -11,8 +11,10 @@ type Candidate = MemberDetails & { readonly nodeId: NodeId };
 /** Step costs for a new cluster, in which no move copies data. */
 const NO_DATA: StepRules = { cost: () => "planned", left: () => false, moved: () => {} };
 
-function layoutOf(members: readonly Candidate[]): Layout {
-  return new Layout(members.map((member): LayoutNode => ({ ...member, eligible: true })));
+function buildPlacementModel(members: readonly Candidate[]): PlacementModel {
+  return new PlacementModel(
+    members.map((member): PlacementNode => ({ ...member, eligible: true })),
+  );
 }
 
 /**
@@ -24,7 +26,7 @@ export function initialPlacement(
   members: readonly Candidate[],
   replication: number,
 ): NodeId[][] {
-  const layout = layoutOf(members);
+  const layout = buildPlacementModel(members);
   const partitions = Array.from({ length: partitionCount }, (_, i): PartitionId => i + 1);
   for (const partition of partitions) {
     const copies = Math.min(replication, members.length);
@@ -41,7 +43,7 @@ export function initialPlacement(
 
 /** Returns the nodes for the meta group's initial voters. */
 export function metaPlacement(members: readonly Candidate[], voterCount: number): NodeId[] {
-  const layout = layoutOf(members);
+  const layout = buildPlacementModel(members);
   while (layout.holders(0).length < voterCount) layout.add(0, layout.bestTarget(0));
   return layout.holders(0).map((node) => layout.nodes[node].nodeId);
 }

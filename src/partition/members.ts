@@ -49,7 +49,7 @@ export function readDetails(fields: FieldReader): MemberDetails {
 }
 
 /** Returns only the `MemberDetails` fields of `source`, in canonical order. */
-export function detailsOf(source: MemberDetails): MemberDetails {
+export function canonicalDetails(source: MemberDetails): MemberDetails {
   const { name, peer, http, host, zone, weight } = source;
   return {
     name,

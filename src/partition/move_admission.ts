@@ -13,7 +13,7 @@ import { type ClusterStatus, isDamaged } from "./status.ts";
  * last active member, or one of its partitions may lack a quorum or a destination node. Admin
  * operations use this check, and the planner makes the same checks itself.
  */
-export function drainObstacle(
+export function drainBlocker(
   map: ClusterMap,
   nodeId: NodeId,
   status: ClusterStatus,
@@ -33,7 +33,7 @@ export function drainObstacle(
  * may be invalid, a destination may be down, or the current or resulting voters may lack a live
  * quorum.
  */
-export function moveObstacle(
+export function moveBlocker(
   map: ClusterMap,
   command: BeginMove,
   status: ClusterStatus,
@@ -67,15 +67,15 @@ export interface MoveLimits {
   readonly movesMax: number;
   /** Maximum number of replicas being added to one node. */
   readonly addingPerNodeMax: number;
-  /** Value of `addingPerNodeMax` that applies to low-priority steps (see `isCalm`). */
+  /** Value of `addingPerNodeMax` that applies to low-priority steps (see `isLowPriority`). */
   readonly calmAddingPerNodeMax: number;
 }
 
-const CALM_REASONS: readonly StepReason[] = ["spread", "balance"];
+const LOW_PRIORITY_REASONS: readonly StepReason[] = ["spread", "balance"];
 
 /** Returns true for low-priority steps (spreading and balancing), which yield to client traffic. */
-export function isCalm({ reason }: PlannedStep): boolean {
-  return CALM_REASONS.includes(reason);
+export function isLowPriority({ reason }: PlannedStep): boolean {
+  return LOW_PRIORITY_REASONS.includes(reason);
 }
 
 /**
@@ -101,7 +101,7 @@ export function admitSteps(
     const { command } = step;
     if (command.kind === "beginMove") {
       const nodes = receivers(map, command);
-      const calm = isCalm(step);
+      const calm = isLowPriority(step);
       const addingMax = calm ? limits.calmAddingPerNodeMax : limits.addingPerNodeMax;
       const full = nodes.some((id) =>
         (adding.get(id) ?? 0) >= addingMax || (calm && resting.has(id))

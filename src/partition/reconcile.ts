@@ -85,7 +85,7 @@ export interface ConfigurationChange {
   readonly replicaId: ReplicaId;
 }
 
-export type IntentStep =
+export type ReconcileStep =
   /**
    * Propose one entry with all `changes` and with `epoch` as its context ({@linkcode encodeEpoch}).
    * Several changes use joint consensus with automatic leaving.
@@ -120,7 +120,10 @@ export function decodeEpoch(bytes: Uint8Array): LogIndex | undefined {
 }
 
 /** Builds the command that reports a configuration to the meta group. */
-export function recordOf(entry: PartitionEntry, conf: GroupConfiguration): RecordConfiguration {
+export function buildConfigurationReport(
+  entry: PartitionEntry,
+  conf: GroupConfiguration,
+): RecordConfiguration {
   return {
     kind: "recordConfiguration",
     partition: entry.partition,
@@ -141,7 +144,7 @@ export function nextStep(
   entry: PartitionEntry,
   epoch: LogIndex,
   group: GroupStatus,
-): IntentStep | null {
+): ReconcileStep | null {
   const conf = group.configuration;
   if (epoch < conf.confEpoch) return wait("the local map is older than the configuration");
   if (group.busy) return wait("an earlier step is still in progress");
@@ -155,7 +158,7 @@ export function nextStep(
     conf.learnersNext.length === 0,
     "learnersNext must be empty outside a joint configuration",
   );
-  const cancelling = isWithdrawable(entry.move, conf);
+  const cancelling = isCancellable(entry.move, conf);
   const changes = learnerChanges(entry, conf, cancelling);
   if (changes.length > 0) return { kind: "change", changes, epoch };
   if (needsFence(entry, conf, cancelling)) {
@@ -172,7 +175,7 @@ export function nextStep(
  * Returns true if cancellation was requested and is still possible: no new replica is a voter yet,
  * and every departing voter is still a voter.
  */
-function isWithdrawable(move: Move | undefined, conf: GroupConfiguration): boolean {
+function isCancellable(move: Move | undefined, conf: GroupConfiguration): boolean {
   return move !== undefined && move.cancelEpoch !== undefined &&
     !move.adding.some((ref) => conf.voters.includes(ref.replicaId)) &&
     [...move.removing, ...move.demoting].every((ref) => conf.voters.includes(ref.replicaId));
@@ -217,7 +220,7 @@ function moveStep(
   move: Move,
   epoch: LogIndex,
   group: GroupStatus,
-): IntentStep {
+): ReconcileStep {
   const { self, configuration: conf } = group;
   const promoting = move.adding.filter((ref) => !conf.voters.includes(ref.replicaId));
   const lagging = promoting.find((ref) => !isCaughtUp(ref.replicaId, group));
@@ -230,18 +233,21 @@ function moveStep(
   if (promoting.length + leaving.length + removing.length === 0) return record(entry, conf);
 
   if (leaving.includes(self)) {
-    const heir = bestHeir(conf.voters.filter((id) => !leaving.includes(id)), group);
+    const heir = bestTransferee(conf.voters.filter((id) => !leaving.includes(id)), group);
     if (heir !== undefined) return { kind: "transfer", to: heir };
     // No remaining voter can become leader, so promote the new replicas first and transfer later.
     if (promoting.length === 0) return wait("no other voter can take over as leader");
-    return guarded(entry, group, [...conf.voters, ...promoting.map((ref) => ref.replicaId)], {
+    return requireLiveQuorum(entry, group, [
+      ...conf.voters,
+      ...promoting.map((ref) => ref.replicaId),
+    ], {
       kind: "change",
       changes: promoting.map(promote),
       epoch,
     });
   }
   const demoting = move.demoting.filter((ref) => leaving.includes(ref.replicaId));
-  return guarded(entry, group, idsOf(targetVoters(entry, move)), {
+  return requireLiveQuorum(entry, group, idsOf(targetVoters(entry, move)), {
     kind: "change",
     changes: [
       ...promoting.map(promote),
@@ -258,12 +264,12 @@ function targetVoters(entry: PartitionEntry, move: Move): ReplicaRef[] {
 }
 
 /** Returns `step`, or a wait if the resulting voters would lack a live majority. */
-function guarded(
+function requireLiveQuorum(
   entry: PartitionEntry,
   group: GroupStatus,
   votersAfter: readonly ReplicaId[],
-  step: IntentStep,
-): IntentStep {
+  step: ReconcileStep,
+): ReconcileStep {
   const live = votersAfter.filter((id) =>
     id === group.self || group.progress.get(id)?.recentActive
   );
@@ -280,7 +286,7 @@ function isCaughtUp(replicaId: ReplicaId, group: GroupStatus): boolean {
 }
 
 /** Returns the active voter with the highest match index. Ties go to the lowest ID. */
-function bestHeir(voters: readonly ReplicaId[], group: GroupStatus): ReplicaId | undefined {
+function bestTransferee(voters: readonly ReplicaId[], group: GroupStatus): ReplicaId | undefined {
   let best: ReplicaId | undefined;
   let bestMatch = -1;
   for (const replicaId of voters.toSorted((a, b) => a - b)) {
@@ -296,11 +302,11 @@ function promote({ replicaId }: ReplicaRef): ConfigurationChange {
   return { type: "addVoter", replicaId };
 }
 
-function record(entry: PartitionEntry, conf: GroupConfiguration): IntentStep {
-  return { kind: "record", command: recordOf(entry, conf) };
+function record(entry: PartitionEntry, conf: GroupConfiguration): ReconcileStep {
+  return { kind: "record", command: buildConfigurationReport(entry, conf) };
 }
 
-function wait(reason: string): IntentStep {
+function wait(reason: string): ReconcileStep {
   return { kind: "wait", reason };
 }
 

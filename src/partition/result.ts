@@ -4,7 +4,7 @@ import type { LogIndex } from "../base/ids.ts";
 import type { ClusterMap } from "./map.ts";
 
 /** Reason that a command was rejected. A rejected command leaves the map unchanged. */
-export type MetaRefusal =
+export type MetaRejection =
   | "unknown-member"
   | "unknown-partition"
   /** A name or address belongs to another member, or the node exists with different details. */
@@ -31,17 +31,17 @@ export type MetaResult =
    * Success. `changed` is false if the command had no effect, and `epoch` is the resulting epoch.
    */
   | { readonly ok: true; readonly changed: boolean; readonly epoch: LogIndex }
-  | { readonly ok: false; readonly code: MetaRefusal; readonly detail: string };
+  | { readonly ok: false; readonly code: MetaRejection; readonly detail: string };
 
 /** Effect of a command on the map. */
 export type MetaOutcome =
   | { readonly kind: "map"; readonly map: ClusterMap }
   | { readonly kind: "unchanged" }
-  | { readonly kind: "refused"; readonly code: MetaRefusal; readonly detail: string };
+  | { readonly kind: "refused"; readonly code: MetaRejection; readonly detail: string };
 
 export const UNCHANGED: MetaOutcome = { kind: "unchanged" };
 
-export function refused(code: MetaRefusal, detail: string): MetaOutcome {
+export function rejected(code: MetaRejection, detail: string): MetaOutcome {
   return { kind: "refused", code, detail };
 }
 

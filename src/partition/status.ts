@@ -28,7 +28,7 @@ export interface ClusterStatus {
 }
 
 /** Status of a fully healthy cluster. */
-export const ALL_WELL: ClusterStatus = {
+export const ALL_HEALTHY: ClusterStatus = {
   down: new Set(),
   dead: new Set(),
   full: new Set(),
@@ -54,7 +54,7 @@ export function lostVoters(entry: PartitionEntry, status: ClusterStatus): Replic
   const isReplacedInPlace = ({ replicaId, nodeId }: ReplicaRef) =>
     move !== undefined && move.adding.some((ref) => ref.nodeId === nodeId) &&
     move.removing.some((ref) => ref.replicaId === replicaId);
-  return votersOf(entry)
+  return effectiveVoters(entry)
     .filter((ref) => isDamaged(status, entry.partition, ref.replicaId) || isReplacedInPlace(ref))
     .map(({ replicaId }) => replicaId);
 }
@@ -65,10 +65,10 @@ export function lostVoters(entry: PartitionEntry, status: ClusterStatus): Replic
  * promoted.
  */
 export function hasLostQuorum(entry: PartitionEntry, status: ClusterStatus): boolean {
-  const count = votersOf(entry).length;
+  const count = effectiveVoters(entry).length;
   return 2 * (count - lostVoters(entry, status).length) <= count;
 }
 
-function votersOf(entry: PartitionEntry): readonly ReplicaRef[] {
+function effectiveVoters(entry: PartitionEntry): readonly ReplicaRef[] {
   return entry.move?.phase === "promoted" ? intendedVoters(entry) : entry.replicas;
 }

@@ -17,7 +17,7 @@ export function jsonBytes(value: unknown): Uint8Array<ArrayBuffer> {
 }
 
 /** Parses UTF-8 JSON as one object. Throws PartitionFormatError. */
-export function readDocument(bytes: Uint8Array, what: string): FieldReader {
+export function parseJsonObject(bytes: Uint8Array, what: string): FieldReader {
   const text = utf8TextOrUndefined(bytes);
   if (text === undefined) throw new PartitionFormatError(`Cannot read ${what}: it is not UTF-8`);
   let value: unknown;

@@ -58,7 +58,7 @@ export class DiskError extends Error {
 /**
  * Returns whether a call failed for lack of disk space or descriptors, so that a retry may succeed.
  */
-export function isWantOfRoom(error: unknown): error is DiskError {
+export function isOutOfSpace(error: unknown): error is DiskError {
   return error instanceof DiskError && (error.code === "no-space" || error.code === "no-files");
 }
 

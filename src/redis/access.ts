@@ -5,7 +5,7 @@ import { latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 
 export interface Access {
   /** Returns whether clients must currently authenticate. */
-  isGuarded(): boolean;
+  requiresAuth(): boolean;
   /** Returns a token's current principal, or undefined if the token is unknown. */
   find(token: string): Principal | undefined;
   /**
@@ -18,13 +18,13 @@ export interface Access {
 
 /** Access without authentication: every client may run every command. */
 export const OPEN_ACCESS: Access = {
-  isGuarded: () => false,
+  requiresAuth: () => false,
   find: () => undefined,
   begin: () => undefined,
   end: () => {},
 };
 
 /** Returns the principal's name as a Redis user name: UTF-8 bytes in a latin1 string. */
-export function userNameOf({ name }: Principal): string {
+export function encodeUserName({ name }: Principal): string {
   return latin1FromBytes(utf8Bytes(name));
 }

@@ -3,9 +3,9 @@
 
 import { allowsKey, covers, type Principal, type Role } from "../auth/mod.ts";
 import type { Key } from "../store/types.ts";
-import { userNameOf } from "./access.ts";
+import { encodeUserName } from "./access.ts";
 import type { Client } from "./client.ts";
-import { type Command, keysOf } from "./commands/command.ts";
+import { type Command, extractKeys } from "./commands/command.ts";
 import { CommandError } from "../redis_data/command_error.ts";
 import type { RedisContext } from "./context.ts";
 import { NO_AUTH, WRONG_PASS } from "./errors.ts";
@@ -31,26 +31,26 @@ export function login(
   token: string,
 ): void {
   const { access } = server;
-  if (!access.isGuarded()) {
+  if (!access.requiresAuth()) {
     if (user === DEFAULT_USER) return;
     throw new CommandError(WRONG_PASS);
   }
   const principal = access.find(token);
   if (principal === undefined) throw new CommandError(WRONG_PASS);
-  const isNamed = user === undefined || user === DEFAULT_USER || user === userNameOf(principal);
+  const isNamed = user === undefined || user === DEFAULT_USER || user === encodeUserName(principal);
   if (!isNamed) throw new CommandError(WRONG_PASS);
-  dropWhatExceeds(client, server, principal);
+  dropRevokedState(client, server, principal);
   client.token = token;
   client.principal = principal;
 }
 
 /** Returns whether the client's token is currently valid, or no authentication is required. */
-export function isProven(client: Client, server: Server): boolean {
+export function isAuthenticated(client: Client, server: Server): boolean {
   const { access } = server;
-  if (!access.isGuarded()) return true;
+  if (!access.requiresAuth()) return true;
   // Look the token up again, because tokens may have been reloaded.
   const current = client.token === undefined ? undefined : access.find(client.token);
-  dropWhatExceeds(client, server, current);
+  dropRevokedState(client, server, current);
   // Keep the principal of a removed token, because commands in flight treat a missing principal as
   // unrestricted.
   client.principal = current ?? client.principal;
@@ -62,7 +62,7 @@ export function isProven(client: Client, server: Server): boolean {
  * tracking, and returns true. A subscriber or a client-side cache would not notice that messages
  * stop, so its connection is closed.
  */
-function dropWhatExceeds(client: Client, server: Server, next: Principal | undefined): boolean {
+function dropRevokedState(client: Client, server: Server, next: Principal | undefined): boolean {
   if (client.principal === undefined || covers(next, client.principal)) return false;
   if (client.transaction !== undefined) client.transaction.isBroken = true;
   if (client.watched.size > 0) client.isUnwatched = true;
@@ -77,12 +77,12 @@ export function endIfRevoked(client: Client, server: Server): void {
   const { token, receivesPushes } = client;
   if (token === undefined || !receivesPushes && client.endWait === undefined) return;
   const current = server.access.find(token);
-  if (!dropWhatExceeds(client, server, current)) return;
+  if (!dropRevokedState(client, server, current)) return;
   client.endWait?.(current === undefined ? new ErrorReply(NO_AUTH) : REDUCED);
-  if (receivesPushes) client.line.cut();
+  if (receivesPushes) client.line.close();
 }
 
-function rolesFor(command: Command, words: readonly string[]): readonly Role[] {
+function requiredRoles(command: Command, words: readonly string[]): readonly Role[] {
   const { flags, roles } = command;
   if (roles !== undefined) return roles(words);
   if (flags.includes("admin")) return ["admin"];
@@ -102,8 +102,8 @@ export function admit(
   words: readonly string[],
 ): Principal | undefined {
   const { access } = server;
-  if (!access.isGuarded()) return undefined;
-  const isProvenNow = isProven(client, server);
+  if (!access.requiresAuth()) return undefined;
+  const isProvenNow = isAuthenticated(client, server);
   if (command.flags.includes("no_auth")) return undefined;
   const { principal } = client;
   if (!isProvenNow || principal === undefined) throw new CommandError(NO_AUTH);
@@ -119,7 +119,7 @@ export function admit(
  */
 export function countMalformed(client: Client, server: Server): void {
   const { access } = server;
-  if (!isProven(client, server) || client.principal === undefined) return;
+  if (!isAuthenticated(client, server) || client.principal === undefined) return;
   const refusal = access.begin(client.principal);
   if (refusal !== undefined) throw new CommandError(`TRYAGAIN ${refusal}`);
   access.end(client.principal);
@@ -131,12 +131,12 @@ export function checkRights(
   command: Command,
   words: readonly string[],
 ): void {
-  if (rolesFor(command, words).some((role) => !principal.roles.has(role))) {
+  if (requiredRoles(command, words).some((role) => !principal.roles.has(role))) {
     throw new CommandError(
       `NOPERM this user has no permissions to run the '${command.name}' command`,
     );
   }
-  checkKeys(principal, keysOf(command, words));
+  checkKeys(principal, extractKeys(command, words));
 }
 
 /** Throws `CommandError` if any key is outside the principal's prefixes. */

@@ -6,12 +6,12 @@ import type { Address } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
 import type { Principal } from "../auth/mod.ts";
 import type { Command } from "./commands/command.ts";
-import type { Listening } from "./push/channels.ts";
+import type { SubscriptionKind } from "./push/channels.ts";
 import type { PushReply, Reply, RespVersion } from "../redis_data/resp/reply.ts";
 import type { Tracked } from "./push/tracking.ts";
 
 /** A request with its resolved command, as queued between MULTI and EXEC. */
-export interface Queued {
+export interface QueuedCommand {
   readonly command: Command;
   readonly words: readonly string[];
   /** Database of the request. Defaults to 0. */
@@ -22,7 +22,7 @@ export interface Queued {
  * Version of a key at the time of WATCH. Sent as JSON when EXEC is forwarded: do not rename the
  * properties.
  */
-export interface Sight {
+export interface WatchedVersion {
   /** Revision of the key, or 0 if it was absent. */
   readonly revision: Revision;
   /** Applied index of the partition at that time. */
@@ -31,7 +31,7 @@ export interface Sight {
 
 /** An open MULTI block. */
 export interface Transaction {
-  readonly queued: Queued[];
+  readonly queued: QueuedCommand[];
   /** Whether a request was rejected, in which case EXEC aborts. */
   isBroken: boolean;
   sizeBytes: number;
@@ -40,20 +40,24 @@ export interface Transaction {
 }
 
 /** Operations on the connection that are available to commands. */
-export interface Line {
+export interface ConnectionHandle {
   /** Sends an out-of-band push message. */
   push(reply: PushReply): void;
   /**
    * Prepares for a blocking command: flushes the earlier replies, and calls `onGone` if the client
    * disconnects while the command is blocked.
    */
-  watchOver(onGone: () => void): void;
+  watchForDisconnect(onGone: () => void): void;
   /** Closes the connection immediately, dropping unsent replies. */
-  cut(): void;
+  close(): void;
 }
 
 /** Stub connection of a forwarded command, whose real connection is on the forwarding node. */
-export const NO_LINE: Line = { push: () => {}, watchOver: () => {}, cut: () => {} };
+export const NO_CONNECTION: ConnectionHandle = {
+  push: () => {},
+  watchForDisconnect: () => {},
+  close: () => {},
+};
 
 export class Client {
   resp: RespVersion = 2;
@@ -67,11 +71,11 @@ export class Client {
   principal: Principal | undefined;
   transaction: Transaction | undefined;
   /** Keys that must not change before EXEC. */
-  readonly watched = new Map<Key, Sight>();
+  readonly watched = new Map<Key, WatchedVersion>();
   /** Whether a WATCH failed or was revoked. EXEC must then abort instead of running unprotected. */
   isUnwatched = false;
   /** Subscribed channels and patterns. */
-  readonly listening: Readonly<Record<Listening, Set<string>>> = {
+  readonly listening: Readonly<Record<SubscriptionKind, Set<string>>> = {
     channel: new Set(),
     pattern: new Set(),
     shard: new Set(),
@@ -90,16 +94,16 @@ export class Client {
   lastUsedMs: number;
 
   /**
-   * `isStrict` is true on the cluster-mode port, where the node serves only the keys that it leads
+   * `isClusterMode` is true on the cluster-mode port, where the node serves only the keys that it leads
    * and redirects the others with MOVED.
    */
   constructor(
     readonly id: number,
     readonly remote: Address,
     readonly local: Address,
-    readonly isStrict: boolean,
+    readonly isClusterMode: boolean,
     readonly connectedMs: number,
-    readonly line: Line,
+    readonly line: ConnectionHandle,
   ) {
     this.lastUsedMs = connectedMs;
   }
@@ -116,7 +120,7 @@ export class Client {
 
   /** Whether this client represents a command that another node has forwarded. */
   get isForwarded(): boolean {
-    return this.line === NO_LINE;
+    return this.line === NO_CONNECTION;
   }
 
   /** Stops watching all keys. */

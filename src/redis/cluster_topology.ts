@@ -2,7 +2,7 @@
 // slots that it leads. The cluster map does not contain these addresses, so they come from node
 // reports, which are polled only while clients need them.
 
-import { slotOf } from "../base/slot.ts";
+import { hashSlot } from "../base/slot.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { NodeService } from "../node/service.ts";
 import type { Address, Clock, TimerHandle } from "../platform/ports.ts";
@@ -10,10 +10,10 @@ import type { Key } from "../store/types.ts";
 import { ErrorReply } from "../redis_data/resp/reply.ts";
 
 /** Time for which polling continues after the last `refresh`. */
-const INTEREST_MS = 60_000;
+const POLLING_DURATION_MS = 60_000;
 /** Maximum time that `refresh` waits for a missing report. */
-const PATIENCE_MS = 1_000;
-const LOOK_INTERVAL_MS = 20;
+const REFRESH_TIMEOUT_MS = 1_000;
+const POLL_INTERVAL_MS = 20;
 
 /** A member as Redis Cluster clients see it: a master, possibly without slots. */
 export interface Master {
@@ -28,7 +28,7 @@ export interface Master {
 }
 
 /** Converts a node ID to the 40-character form of Redis Cluster. */
-export function clusterIdOf(nodeId: NodeId): string {
+export function toClusterNodeId(nodeId: NodeId): string {
   return nodeId.padEnd(40, "0").slice(0, 40);
 }
 
@@ -39,7 +39,7 @@ export function parseAddress(address: Address): { host: string; port: number } {
   return { host, port: Number(address.slice(colon + 1)) };
 }
 
-export class Directory {
+export class ClusterTopology {
   readonly #service: NodeService;
   readonly #clock: Clock;
   readonly #addresses = new Map<NodeId, Address>();
@@ -51,19 +51,19 @@ export class Directory {
     this.#clock = clock;
   }
 
-  /** Resolves when every reachable member has reported, or after `PATIENCE_MS`. */
+  /** Resolves when every reachable member has reported, or after `REFRESH_TIMEOUT_MS`. */
   async refresh(): Promise<void> {
     this.#follow();
-    const deadlineMs = this.#clock.monotonicMs() + PATIENCE_MS;
+    const deadlineMs = this.#clock.monotonicMs() + REFRESH_TIMEOUT_MS;
     while (!this.#isComplete() && this.#clock.monotonicMs() < deadlineMs) {
-      await new Promise<void>((resolve) => this.#clock.setTimer(LOOK_INTERVAL_MS, resolve));
+      await new Promise<void>((resolve) => this.#clock.setTimer(POLL_INTERVAL_MS, resolve));
     }
   }
 
   #follow(): void {
     this.#unfollow ??= this.#service.overview.follow(() => {});
     this.#endOfInterest?.cancel();
-    this.#endOfInterest = this.#clock.setTimer(INTEREST_MS, () => this.stop());
+    this.#endOfInterest = this.#clock.setTimer(POLLING_DURATION_MS, () => this.stop());
   }
 
   stop(): void {
@@ -97,7 +97,7 @@ export class Directory {
         .flatMap((partition) => partition.slots)
         .map(([start, end]) => [start, end - 1] as const)
         .sort(([a], [b]) => a - b);
-      const id = clusterIdOf(nodeId);
+      const id = toClusterNodeId(nodeId);
       return [{ nodeId, id, ...parseAddress(address), isReachable: reachable, slots }];
     });
   }
@@ -111,6 +111,6 @@ export class Directory {
     const partition = this.#service.partitionOf(key);
     const leader = routing.find((entry) => entry.partition === partition)?.leader;
     const address = leader === undefined ? undefined : this.#addresses.get(leader);
-    return address === undefined ? undefined : new ErrorReply(`MOVED ${slotOf(key)} ${address}`);
+    return address === undefined ? undefined : new ErrorReply(`MOVED ${hashSlot(key)} ${address}`);
   }
 }

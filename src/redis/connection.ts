@@ -9,7 +9,7 @@ import {
   REDIS_REPLY_SIZE_BYTES_MAX,
 } from "../base/limits.ts";
 import type { Address, Connection } from "../platform/ports.ts";
-import { Client, type Line } from "./client.ts";
+import { Client, type ConnectionHandle } from "./client.ts";
 import type { RedisContext } from "./context.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
 import { Pipeline } from "./execution/pipeline.ts";
@@ -28,23 +28,23 @@ const WEB_REQUEST = /^(?:post|host:)$/i;
 /** Time allowed at shutdown for reading data that the client has already sent. */
 const LAST_READ_MS = 20;
 
-export interface Acceptance {
+export interface ConnectionOptions {
   readonly id: number;
   readonly local: Address;
-  readonly isStrict: boolean;
+  readonly isClusterMode: boolean;
   /** Callback that receives every change of `heldBytes`. It may close any connection. */
   readonly onHeldChange: (differenceBytes: number) => void;
 }
 
-export class ClientConnection implements Line {
+export class ClientConnection implements ConnectionHandle {
   readonly client: Client;
   /** Buffered request and reply bytes, as last reported to the server. */
   heldBytes = 0;
   readonly #context: RedisContext;
   readonly #connection: Connection;
-  readonly #onHeldChange: Acceptance["onHeldChange"];
+  readonly #onHeldChange: ConnectionOptions["onHeldChange"];
   readonly #parser = new RequestParser();
-  readonly #answers = new ReplyBuffer();
+  readonly #replies = new ReplyBuffer();
   readonly #pipeline: Pipeline;
   /**
    * Reader that keeps reading during a blocking command, which is the only way to detect a
@@ -63,20 +63,20 @@ export class ClientConnection implements Line {
   /** Whether the last read filled the buffer, so that more data has probably arrived. */
   #hasMore = false;
   #isFinishing = false;
-  #isCut = false;
+  #isClosed = false;
   readonly #ended = Promise.withResolvers<void>();
 
-  constructor(context: RedisContext, connection: Connection, acceptance: Acceptance) {
-    const { id, local, isStrict, onHeldChange } = acceptance;
+  constructor(context: RedisContext, connection: Connection, acceptance: ConnectionOptions) {
+    const { id, local, isClusterMode, onHeldChange } = acceptance;
     this.#onHeldChange = onHeldChange;
     this.#context = context;
     this.#connection = connection;
     const nowMs = context.clock.monotonicMs();
-    this.client = new Client(id, connection.remote, local, isStrict, nowMs, this);
+    this.client = new Client(id, connection.remote, local, isClusterMode, nowMs, this);
     this.#pipeline = new Pipeline(context, this.client, {
-      answer: (reply) => this.#answer(reply),
-      unsentBytes: () => this.#answers.length,
-      relieve: () => this.#write(),
+      answer: (reply) => this.#queueReply(reply),
+      unsentBytes: () => this.#replies.length,
+      waitForDrain: () => this.#write(),
     });
   }
 
@@ -85,26 +85,28 @@ export class ClientConnection implements Line {
     try {
       await this.#serve();
     } finally {
-      this.cut();
+      this.close();
       this.#ended.resolve();
     }
   }
 
   #countHeld(): void {
     const before = this.heldBytes;
-    this.heldBytes = this.#isCut ? 0 : this.#answers.length + this.#parser.heldBytes;
+    this.heldBytes = this.#isClosed ? 0 : this.#replies.length + this.#parser.heldBytes;
     this.#onHeldChange(this.heldBytes - before);
   }
 
   async #serve(): Promise<void> {
     const { client } = this;
     for (;;) {
-      const { requests, fault } = this.#received();
+      const { requests, fault } = this.#parseRequests();
       if (requests.length > 0) {
         client.lastUsedMs = this.#context.clock.monotonicMs();
         await this.#pipeline.run(requests);
       }
-      if (fault !== undefined) this.#answer(new ErrorReply(`ERR Protocol error: ${fault.message}`));
+      if (fault !== undefined) {
+        this.#queueReply(new ErrorReply(`ERR Protocol error: ${fault.message}`));
+      }
       if (!await this.#write() || fault !== undefined || client.isLeaving) return;
       if (requests.length === REDIS_PIPELINE_MAX) continue; // more may be buffered
       if (!this.#hasMore) {
@@ -117,10 +119,10 @@ export class ClientConnection implements Line {
   }
 
   push(reply: PushReply): void {
-    const before = this.#answers.length;
-    this.#answers.add(reply, this.client.resp);
-    this.#pushedBytes += this.#answers.length - before;
-    if (this.#pushedBytes > REDIS_PUSHED_SIZE_BYTES_MAX) return this.cut();
+    const before = this.#replies.length;
+    this.#replies.add(reply, this.client.resp);
+    this.#pushedBytes += this.#replies.length - before;
+    if (this.#pushedBytes > REDIS_PUSHED_SIZE_BYTES_MAX) return this.close();
     const waits = this.#isReading || this.client.endWait !== undefined;
     if (!waits || this.#isPushing) return;
     this.#isPushing = true;
@@ -132,10 +134,10 @@ export class ClientConnection implements Line {
   }
 
   /** Parses up to `REDIS_PIPELINE_MAX` complete requests from the buffered input. */
-  #received(): { requests: Request[]; fault: ProtocolError | undefined } {
+  #parseRequests(): { requests: Request[]; fault: ProtocolError | undefined } {
     const requests: Request[] = [];
     const { access } = this.#context;
-    this.#parser.isStranger = access.isGuarded() && this.client.token === undefined;
+    this.#parser.isUnauthenticated = access.requiresAuth() && this.client.token === undefined;
     try {
       while (requests.length < REDIS_PIPELINE_MAX) {
         const request = this.#parser.next();
@@ -153,13 +155,13 @@ export class ClientConnection implements Line {
     return { requests, fault: undefined };
   }
 
-  #answer(reply: Reply): void {
+  #queueReply(reply: Reply): void {
     const { client } = this;
-    if (this.#isCut) return;
+    if (this.#isClosed) return;
     switch (client.silence) {
       case "none":
-        if (this.#answers.add(reply, client.resp, REDIS_REPLY_SIZE_BYTES_MAX)) return;
-        return void this.#answers.add(REPLY_TOO_LARGE, client.resp);
+        if (this.#replies.add(reply, client.resp, REDIS_REPLY_SIZE_BYTES_MAX)) return;
+        return void this.#replies.add(REPLY_TOO_LARGE, client.resp);
       case "this and next":
         client.silence = "next";
         return;
@@ -168,20 +170,20 @@ export class ClientConnection implements Line {
     }
   }
 
-  watchOver(onGone: () => void): void {
+  watchForDisconnect(onGone: () => void): void {
     void this.#write();
     this.#ahead ??= new ReadAhead(this.#connection);
     this.#ahead.watch(onGone);
   }
 
   /** Feeds the parser from the read-ahead buffer. Returns false if the client has disconnected. */
-  async #readOn(ahead: ReadAhead): Promise<boolean> {
+  async #readBuffered(ahead: ReadAhead): Promise<boolean> {
     const chunks = await ahead.take();
     if (ahead.isOver) this.#ahead = undefined;
     for (const chunk of chunks) {
       this.#context.tally.counts.readBytes += chunk.length;
       for (let at = 0; at < chunk.length;) {
-        const room = this.#parser.room();
+        const room = this.#parser.freeSpace();
         const piece = chunk.subarray(at, at + room.length);
         room.set(piece);
         this.#parser.filled(piece.length);
@@ -196,8 +198,8 @@ export class ClientConnection implements Line {
   async #read(): Promise<boolean> {
     this.#isReading = true;
     try {
-      if (this.#ahead !== undefined) return await this.#readOn(this.#ahead);
-      const room = this.#parser.room();
+      if (this.#ahead !== undefined) return await this.#readBuffered(this.#ahead);
+      const room = this.#parser.freeSpace();
       if (this.#parser.heldBytes > REDIS_READ_SIZE_BYTES_MAX) {
         this.#stalledSinceMs = this.#context.clock.monotonicMs();
         this.#countHeld();
@@ -222,7 +224,7 @@ export class ClientConnection implements Line {
    */
   async #write(): Promise<boolean> {
     while (this.#writing !== undefined) await this.#writing;
-    if (this.#answers.length === 0) return true;
+    if (this.#replies.length === 0) return true;
     try {
       return await (this.#writing = this.#writeOut());
     } finally {
@@ -232,14 +234,14 @@ export class ClientConnection implements Line {
 
   async #writeOut(): Promise<boolean> {
     try {
-      while (this.#answers.length > 0) {
+      while (this.#replies.length > 0) {
         this.#stalledSinceMs = this.#context.clock.monotonicMs();
         this.#countHeld();
-        const answers = this.#answers.take();
+        const answers = this.#replies.take();
         await this.#connection.write(answers);
         this.#context.tally.counts.writtenBytes += answers.length;
         // Write one piece per event-loop turn, so that a large reply does not block other clients.
-        if (this.#answers.length > 0) {
+        if (this.#replies.length > 0) {
           await new Promise<void>((go) => this.#context.clock.defer(go));
         }
       }
@@ -247,7 +249,7 @@ export class ClientConnection implements Line {
       this.#pushedBytes = 0;
       return true;
     } catch {
-      this.cut(); // From now on replies are dropped instead of queued.
+      this.close(); // From now on replies are dropped instead of queued.
       return false;
     } finally {
       this.#stalledSinceMs = undefined;
@@ -265,13 +267,13 @@ export class ClientConnection implements Line {
     this.client.endWait?.(UNBLOCKED);
     if (this.#isReading) {
       // Give the pending read time to return data that has already arrived.
-      this.#context.clock.setTimer(LAST_READ_MS, () => this.#isReading && this.cut());
+      this.#context.clock.setTimer(LAST_READ_MS, () => this.#isReading && this.close());
     }
     return this.#ended.promise;
   }
 
-  cut(): void {
-    this.#isCut = true;
+  close(): void {
+    this.#isClosed = true;
     this.#countHeld();
     this.#connection.close();
   }

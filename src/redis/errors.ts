@@ -21,7 +21,7 @@ export const CROSS_PARTITION =
 export const NO_AUTH = "NOAUTH Authentication required.";
 export const WRONG_PASS = "WRONGPASS invalid username-password pair or user is disabled.";
 /** Error for a large collection on a node that has no replica of its partition. */
-export const TOO_LONG_HERE =
+export const NO_LOCAL_REPLICA =
   "ERR Cannot access a large collection: this node has no replica of it; connect to a node that has one";
 const TOO_LONG = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 

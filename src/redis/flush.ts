@@ -16,7 +16,7 @@ const PAGE: Omit<PageQuery, "start" | "end"> = {
 };
 
 /** Deletes the keys in `ranges` and records each step in `outcome`. Returns the failure that stopped it. */
-export async function clearPartition(
+export async function flushPartition(
   service: NodeService,
   partition: PartitionId,
   ranges: readonly KeyRange[],

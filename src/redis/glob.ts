@@ -116,7 +116,7 @@ function matches(
 }
 
 /** Compiles a pattern. Throws CommandError if it is too long. */
-export function matcherOf(pattern: string): Matcher {
+export function compileMatcher(pattern: string): Matcher {
   if (pattern === "*") return () => true;
   if (!/[*?[\\]/.test(pattern)) return (text) => text === pattern;
   spend(Cost.key + pattern.length * Cost.element);
@@ -127,14 +127,14 @@ export function matcherOf(pattern: string): Matcher {
 /** Matches within `units` of work. An input that would take more does not match. */
 export type BoundedMatcher = (text: string, units: number) => boolean;
 
-/** Compiles a pattern that is matched outside any request's budget. Throws as `matcherOf`. */
+/** Compiles a pattern that is matched outside any request's budget. Throws as `compileMatcher`. */
 export function compileBoundedMatcher(pattern: string): BoundedMatcher {
   const compiled = compile(pattern);
   return (text, units) => matches(compiled, text, units / Cost.comparison, () => {});
 }
 
 /** Returns the literal prefix that every matching string starts with. */
-export function prefixOf(pattern: string): string {
+export function literalPrefix(pattern: string): string {
   const end = pattern.search(/[*?[\\]/);
   if (end < 0) return pattern;
   let prefix = pattern.slice(0, end);

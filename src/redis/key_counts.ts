@@ -5,7 +5,12 @@ import type { PartitionId } from "../base/ids.ts";
 import type { NodeService, RequestOptions } from "../node/service.ts";
 import type { Clock } from "../platform/ports.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
-import { DATABASES, type KeyRange, OTHERS, rangesOfDatabase } from "../redis_data/databases.ts";
+import {
+  DATABASES,
+  type KeyRange,
+  PREFIXED_DATABASES_RANGE,
+  rangesOfDatabase,
+} from "../redis_data/databases.ts";
 
 /** Time for which counts are cached, because some clients send INFO on every connect. */
 const COUNTED_FOR_MS = 5000;
@@ -51,7 +56,7 @@ export class KeyCounts {
   async #count(): Promise<void> {
     const others: number[] = new Array(DATABASES - 1).fill(0);
     for (const partition of this.#service.dataPartitions()) {
-      if (await this.#countIn(partition, OTHERS, 1) === 0) continue;
+      if (await this.#countIn(partition, PREFIXED_DATABASES_RANGE, 1) === 0) continue;
       for (let i = 0; i < others.length; i++) {
         const [range] = rangesOfDatabase(i + 1);
         others[i] += await this.#countIn(partition, range, Infinity);

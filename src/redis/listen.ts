@@ -2,9 +2,9 @@
 // logged, and the node keeps running without it.
 
 import type { Address } from "../platform/ports.ts";
-import { type DoorOptions, RedisServer } from "./server.ts";
+import { RedisServer, type RedisServerOptions } from "./server.ts";
 
-export interface Ports {
+export interface ListenAddresses {
   readonly plain: Address;
   readonly strict: Address;
   /** Address of the cluster-mode port that is advertised to clients. */
@@ -16,7 +16,7 @@ export interface Ports {
   readonly advertisePlain?: Address;
 }
 
-export interface OpenDoor {
+export interface RunningRedisServer {
   /** Bound address of the standalone port. */
   readonly address: Address;
   /** Address to which cluster-aware clients are redirected for the keys that this node leads. */
@@ -26,11 +26,14 @@ export interface OpenDoor {
 }
 
 /** Starts the server. Returns undefined if the standalone port cannot be bound. */
-export async function openDoor(options: DoorOptions, ports: Ports): Promise<OpenDoor | undefined> {
+export async function startRedisServer(
+  options: RedisServerOptions,
+  ports: ListenAddresses,
+): Promise<RunningRedisServer | undefined> {
   const server = new RedisServer(options);
-  const bind = async (address: Address, isStrict: boolean): Promise<Address | undefined> => {
+  const bind = async (address: Address, isClusterMode: boolean): Promise<Address | undefined> => {
     try {
-      return await server.listen(address, isStrict);
+      return await server.listen(address, isClusterMode);
     } catch (cause) {
       options.log.log("warn", "cannot open Redis port", {
         event: "redis.listen_failed",

@@ -1,7 +1,7 @@
 // Converts store results and command errors to Redis replies.
 
 import type { PartitionTimeMs, TxnOperationResult } from "../store/types.ts";
-import type { Work } from "./commands/command.ts";
+import type { OperationPlan } from "./commands/command.ts";
 import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS } from "./errors.ts";
 import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";
@@ -9,8 +9,8 @@ import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";
 /**
  * Builds a command's reply from its results, or returns the error of its first failed operation.
  */
-export function replyOf(
-  work: Work,
+export function buildReply(
+  work: OperationPlan,
   results: readonly TxnOperationResult[],
   timeMs: PartitionTimeMs,
 ): Reply {

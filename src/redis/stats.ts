@@ -15,7 +15,7 @@ const NOTHING = {
 
 type Counts = typeof NOTHING;
 
-export class Tally {
+export class RedisStats {
   /** Highest memory usage that INFO has observed. */
   peakBytes = 0;
   #counts: Counts = { ...NOTHING };

@@ -6,9 +6,9 @@ import { bytesFromLatin1, isUtf8 } from "../base/bytes.ts";
 import { Slab } from "../base/codec.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
 import type { CommandValue, StoredValue } from "../store/mod.ts";
-import { commandValueLength, plainLength, wholeValue } from "../store/mod.ts";
+import { commandValueLength, expectInlineValue, plainLength } from "../store/mod.ts";
 import type { ContentType, RecordView } from "../store/types.ts";
-import type { Work } from "./commands/command.ts";
+import type { OperationPlan } from "./commands/command.ts";
 import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS, WRONG_TYPE } from "./errors.ts";
 import { DeferredString, type ErrorReply } from "../redis_data/resp/reply.ts";
@@ -24,7 +24,7 @@ export interface Written {
 /** Allocator for values that live only until the log has copied them. */
 const slab = new Slab();
 
-export function written(text: string): Written {
+export function toStoreValue(text: string): Written {
   const value = slab.latin1(text);
   return { value, contentType: isUtf8(value) ? TEXT_TYPE : BYTES_TYPE };
 }
@@ -45,7 +45,7 @@ export function checkString(record: RecordView | undefined): void {
  * Returns a record's value as a latin1 string, or null if it is absent. Throws like {@linkcode
  * checkString}.
  */
-export function stringOf(record: RecordView | undefined): string | null {
+export function readString(record: RecordView | undefined): string | null {
   checkString(record);
   return record === undefined ? null : readValue(record.value);
 }
@@ -57,8 +57,8 @@ export function deferString({ value }: RecordView): string | DeferredString {
 }
 
 /** Converts a stored value to the form that a put carries, without decompressing it. */
-export function commandValueOf(value: StoredValue): CommandValue {
-  const stored = wholeValue(value);
+export function toCommandValue(value: StoredValue): CommandValue {
+  const stored = expectInlineValue(value);
   return typeof stored === "string"
     ? bytesFromLatin1(stored)
     : { ...stored, zstd: bytesFromLatin1(stored.zstd) };
@@ -67,7 +67,10 @@ export function commandValueOf(value: StoredValue): CommandValue {
 const TOO_LONG = OPERATION_ERRORS["value-too-large"];
 
 /** Returns an error if any operation would write a value larger than `sizeBytesMax`. */
-export function tooLong({ operations }: Work, sizeBytesMax: number): ErrorReply | undefined {
+export function checkValueSizes(
+  { operations }: OperationPlan,
+  sizeBytesMax: number,
+): ErrorReply | undefined {
   const isTooLong = operations.some((operation) =>
     "value" in operation && commandValueLength(operation.value) > sizeBytesMax
   );

@@ -4,7 +4,7 @@
 import type { PartitionId } from "../base/ids.ts";
 import type { RecordView, TxnOperation, TxnOperationResult } from "../store/types.ts";
 import { recordOf } from "./commands/read_helpers.ts";
-import type { KeyspaceAnswer } from "./execution/keyspace_results.ts";
+import type { KeyspaceResult } from "./execution/keyspace_results.ts";
 import type { Keyspace } from "./execution/keyspace.ts";
 import { kindOf } from "../redis_data/codec.ts";
 
@@ -27,12 +27,12 @@ export function withType(
  * Corrects all results of a submission. It re-reads the keys of the operations that failed with
  * `not-a-number`.
  */
-export async function withTypes(
+export async function mapWrongTypeErrors(
   keyspace: Keyspace,
   partition: PartitionId,
   operations: readonly TxnOperation[],
-  outcome: KeyspaceAnswer,
-): Promise<KeyspaceAnswer> {
+  outcome: KeyspaceResult,
+): Promise<KeyspaceResult> {
   if (!outcome.ok || !outcome.results.some(isNoNumber)) return outcome;
   const looks = operations.flatMap((operation, i) =>
     isNoNumber(outcome.results[i]) && "key" in operation

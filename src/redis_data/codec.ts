@@ -13,33 +13,33 @@
 
 import type { ContentType } from "../store/types.ts";
 import {
-  listOf,
-  membersOf,
+  expectArray,
+  expectBytes,
+  expectObject,
   parseByteJson,
   type Quote,
-  textOf,
   writeByteJson,
 } from "../base/binary_safe_json.ts";
-import { type LongDraft, scoreText } from "../store/mod.ts";
-import { LongHash, LongList, LongSet, LongSortedSet } from "./large_collections.ts";
-import { LongStream } from "./large_stream.ts";
+import { type CollectionEditBuilder, formatScore } from "../store/mod.ts";
+import { LargeHash, LargeList, LargeSet, LargeSortedSet } from "./large_collections.ts";
+import { LargeStream } from "./large_stream.ts";
 import { type Scored, SortedSet } from "./sorted_set.ts";
 import { Stream } from "./stream.ts";
-import { streamDocument, streamOf } from "./stream_json.ts";
+import { decodeStream, encodeStream } from "./stream_json.ts";
 import { Cost } from "./budget.ts";
 import { REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../base/limits.ts";
 
 /** In-memory type of each kind of collection, either decoded from JSON or large. */
-export interface StructureKinds {
-  readonly hash: Map<string, string> | LongHash;
-  readonly list: string[] | LongList;
-  readonly set: Set<string> | LongSet;
-  readonly zset: SortedSet | LongSortedSet;
+export interface CollectionKinds {
+  readonly hash: Map<string, string> | LargeHash;
+  readonly list: string[] | LargeList;
+  readonly set: Set<string> | LargeSet;
+  readonly zset: SortedSet | LargeSortedSet;
   readonly stream: Stream;
 }
 
 /** In-memory types of inline collections. */
-export interface ShortKinds {
+export interface InlineKinds {
   readonly hash: Map<string, string>;
   readonly list: string[];
   readonly set: Set<string>;
@@ -48,14 +48,14 @@ export interface ShortKinds {
 }
 
 /** Kind of collection, as named by Redis's TYPE command. */
-export type Kind = keyof StructureKinds;
-export type Structure = StructureKinds[Kind];
-export type ShortStructure = ShortKinds[Kind];
-export type LongStructure = LongHash | LongList | LongSet | LongSortedSet | LongStream;
+export type Kind = keyof CollectionKinds;
+export type Structure = CollectionKinds[Kind];
+export type InlineCollection = InlineKinds[Kind];
+export type LargeCollection = LargeHash | LargeList | LargeSet | LargeSortedSet | LargeStream;
 /** Kinds whose key is deleted together with the last member. */
 export type CollectionKind = Exclude<Kind, "stream">;
-export type Collection = StructureKinds[CollectionKind];
-type ShortCollection = ShortKinds[CollectionKind];
+export type Collection = CollectionKinds[CollectionKind];
+type ShortCollection = InlineKinds[CollectionKind];
 
 export const CONTENT_TYPES: Readonly<Record<Kind, ContentType>> = {
   hash: "application/x-redis-hash+json",
@@ -72,7 +72,7 @@ export function kindOf(contentType: ContentType): Kind | undefined {
   return contentType.startsWith("application/x-redis-") ? KINDS.get(contentType) : undefined;
 }
 
-export function emptyStructure<K extends CollectionKind>(kind: K): ShortKinds[K] {
+export function emptyCollection<K extends CollectionKind>(kind: K): InlineKinds[K] {
   const structure: ShortCollection = kind === "hash"
     ? new Map()
     : kind === "list"
@@ -80,23 +80,26 @@ export function emptyStructure<K extends CollectionKind>(kind: K): ShortKinds[K]
     : kind === "set"
     ? new Set()
     : new SortedSet();
-  return structure as ShortKinds[K];
+  return structure as InlineKinds[K];
 }
 
 const LONG_KINDS = {
-  hash: LongHash,
-  list: LongList,
-  set: LongSet,
-  zset: LongSortedSet,
-  stream: LongStream,
+  hash: LargeHash,
+  list: LargeList,
+  set: LargeSet,
+  zset: LargeSortedSet,
+  stream: LargeStream,
 } as const;
 
 /** Wraps a working copy of items as a large collection of the given kind. */
-export function longStructure<K extends Kind>(kind: K, draft: LongDraft): StructureKinds[K] {
-  return new LONG_KINDS[kind](draft) as StructureKinds[K];
+export function openLargeCollection<K extends Kind>(
+  kind: K,
+  draft: CollectionEditBuilder,
+): CollectionKinds[K] {
+  return new LONG_KINDS[kind](draft) as CollectionKinds[K];
 }
 
-export function isLongStructure(structure: Structure): structure is LongStructure {
+export function isLargeCollection(structure: Structure): structure is LargeCollection {
   return "draft" in structure;
 }
 
@@ -105,13 +108,13 @@ export function sizeOf(structure: Collection): number {
 }
 
 /** Returns whether a collection is empty and its key must be deleted. Empty streams are kept. */
-export function isNothing(structure: Structure): boolean {
+export function isEmptyCollection(structure: Structure): boolean {
   return !(structure instanceof Stream) && sizeOf(structure) === 0;
 }
 
 // --------------------------------------------------------------------------------------------- writing
 
-function documentOf(structure: ShortCollection, quote: Quote): string {
+function encodeJson(structure: ShortCollection, quote: Quote): string {
   if (structure instanceof Map) {
     return `{${
       Array.from(structure, ([field, value]) => `${quote(field)}:${quote(value)}`).join()
@@ -119,7 +122,7 @@ function documentOf(structure: ShortCollection, quote: Quote): string {
   }
   if (structure instanceof SortedSet) {
     const pairs = structure.ranked.map(({ member, score }) =>
-      `[${quote(member)},${scoreText(score)}]`
+      `[${quote(member)},${formatScore(score)}]`
     );
     return `[${pairs.join()}]`;
   }
@@ -127,7 +130,7 @@ function documentOf(structure: ShortCollection, quote: Quote): string {
 }
 
 /** Returns the units of work needed to store a collection. Its members may share strings. */
-export function storageCost(structure: ShortStructure): number {
+export function storageCost(structure: InlineCollection): number {
   let count = 0;
   let sizeBytes = 0;
   const add = (text: string) => {
@@ -156,30 +159,30 @@ export function storageCost(structure: ShortStructure): number {
 }
 
 /** Encodes a collection as JSON in a latin1 string. */
-export function encodeStructure(structure: ShortStructure): string {
+export function encodeCollection(structure: InlineCollection): string {
   return structure instanceof Stream
-    ? streamDocument(structure)
-    : writeByteJson((quote) => documentOf(structure, quote));
+    ? encodeStream(structure)
+    : writeByteJson((quote) => encodeJson(structure, quote));
 }
 
 // --------------------------------------------------------------------------------------------- reading
 
-function scoredOf(pair: unknown, bytesOf: (text: string) => string): Scored {
-  const [member, score] = listOf(pair);
+function decodeScored(pair: unknown, bytesOf: (text: string) => string): Scored {
+  const [member, score] = expectArray(pair);
   if (typeof score !== "number") throw new TypeError("the score is not a number");
-  return { member: textOf(member, bytesOf), score };
+  return { member: expectBytes(member, bytesOf), score };
 }
 
 /**
  * Decodes a collection. Returns undefined if the JSON is invalid, which is possible because other
  * frontends can write any bytes.
  */
-export function decodeStructure<K extends Kind>(
+export function decodeStoredCollection<K extends Kind>(
   kind: K,
   document: string,
-): ShortKinds[K] | undefined {
+): InlineKinds[K] | undefined {
   try {
-    return (kind === "stream" ? streamIn(document) : decoded(kind, document)) as ShortKinds[K];
+    return (kind === "stream" ? streamIn(document) : decoded(kind, document)) as InlineKinds[K];
   } catch {
     return undefined;
   }
@@ -187,7 +190,7 @@ export function decodeStructure<K extends Kind>(
 
 function streamIn(document: string): Stream {
   const { value, bytesOf } = parseByteJson(document);
-  return streamOf(value, bytesOf);
+  return decodeStream(value, bytesOf);
 }
 
 function decoded(kind: CollectionKind, document: string): ShortCollection {
@@ -195,18 +198,18 @@ function decoded(kind: CollectionKind, document: string): ShortCollection {
   switch (kind) {
     case "hash":
       return new Map(
-        Object.entries(membersOf(value)).map((
+        Object.entries(expectObject(value)).map((
           [field, text],
-        ) => [bytesOf(field), textOf(text, bytesOf)]),
+        ) => [bytesOf(field), expectBytes(text, bytesOf)]),
       );
     case "list":
-      return listOf(value).map((member) => textOf(member, bytesOf));
+      return expectArray(value).map((member) => expectBytes(member, bytesOf));
     case "set":
-      return new Set(listOf(value).map((member) => textOf(member, bytesOf)));
+      return new Set(expectArray(value).map((member) => expectBytes(member, bytesOf)));
     case "zset": {
       const scores = new Map<string, Scored>();
-      for (const pair of listOf(value)) {
-        const scored = scoredOf(pair, bytesOf);
+      for (const pair of expectArray(value)) {
+        const scored = decodeScored(pair, bytesOf);
         scores.set(scored.member, scored);
       }
       return new SortedSet(scores.values());

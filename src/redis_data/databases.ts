@@ -23,7 +23,7 @@ export interface KeyRange {
 }
 
 /** Range that contains databases 1 to 15. */
-export const OTHERS: KeyRange = { start: NAME, end: NAME_END };
+export const PREFIXED_DATABASES_RANGE: KeyRange = { start: NAME, end: NAME_END };
 
 const FIRST: readonly KeyRange[] = [
   { start: "", end: NAME },
@@ -38,14 +38,14 @@ export function rangesOfDatabase(database: number): readonly KeyRange[] {
 }
 
 /** Returns whether a store key belongs to the database. */
-export function holdsKey(database: number, key: Key): boolean {
+export function belongsToDatabase(database: number, key: Key): boolean {
   return database === 0 ? !key.startsWith(NAME) : key.startsWith(prefixOfDatabase(database));
 }
 
 const NAMED = new RegExp(`^${NAME}(\\d{1,2})/`);
 
 /** Splits a store key into its database and the key that Redis clients see. */
-export function nameOfKey(key: Key): { readonly database: number; readonly name: Key } {
+export function splitDatabaseKey(key: Key): { readonly database: number; readonly name: Key } {
   const found = key.startsWith(NAME) ? NAMED.exec(key) : null;
   return found === null
     ? { database: 0, name: key }

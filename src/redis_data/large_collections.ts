@@ -4,7 +4,14 @@
 
 import { latin1FromRange } from "../base/bytes.ts";
 import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../base/limits.ts";
-import { compareBytes, Item, type ItemList, LongDraft, NewItem, scoreAt } from "../store/mod.ts";
+import {
+  CollectionEditBuilder,
+  compareBytes,
+  type CountedBTree,
+  Item,
+  NewItem,
+  scoreAt,
+} from "../store/mod.ts";
 import { CommandError } from "./command_error.ts";
 import type { Scored } from "./sorted_set.ts";
 import { Cost, spend, spendBytes } from "./budget.ts";
@@ -13,7 +20,7 @@ const made = new NewItem();
 const seen = new Item();
 
 /** A working copy of a large collection that charges its edits to the request's budget. */
-export class MeteredDraft extends LongDraft {
+export class MeteredDraft extends CollectionEditBuilder {
   override splice(number: number, place: number, removed: number, item?: ItemBytes): void {
     spend(item === undefined ? Cost.edit : editCost(item));
     super.splice(number, place, removed, item);
@@ -34,8 +41,8 @@ function editCost({ at, end }: ItemBytes): number {
   return Cost.edit + (end - at) * Cost.scannedByte;
 }
 
-/** Returns the index of the key in `item`, like `ItemList.find`, and charges the search. */
-export function findKey(list: ItemList, { bytes, keyAt, end }: NewItem): number {
+/** Returns the index of the key in `item`, like `CountedBTree.find`, and charges the search. */
+export function findKey(list: CountedBTree, { bytes, keyAt, end }: NewItem): number {
   spend(Cost.search + (end - keyAt) * Cost.scannedByte);
   return list.find(bytes, keyAt, end);
 }
@@ -67,7 +74,7 @@ export function checkCount(count: number): void {
 
 /** Decodes the items in [from, to). Throws `CommandError` if there are too many. */
 export function readItems<T>(
-  list: ItemList,
+  list: CountedBTree,
   from: number,
   to: number,
   valueOf: (item: Item) => T,
@@ -84,10 +91,10 @@ export function readItems<T>(
 }
 
 /** Base class of large collections, which are modified through a working copy. */
-abstract class LongCollection {
-  readonly draft: LongDraft;
+abstract class LargeCollectionBase {
+  readonly draft: CollectionEditBuilder;
 
-  constructor(draft: LongDraft) {
+  constructor(draft: CollectionEditBuilder) {
     this.draft = draft;
   }
 
@@ -98,7 +105,7 @@ abstract class LongCollection {
   /**
    * Returns the index at which a key is or would be. The list's `found` is set if it is present.
    */
-  protected placeOf(list: ItemList, key: string): number {
+  protected placeOf(list: CountedBTree, key: string): number {
     return findKey(list, made.begin(key.length).text(key));
   }
 
@@ -106,7 +113,7 @@ abstract class LongCollection {
   protected readonly byKey: number = 0;
 
   /** Returns the index of the first item whose key is greater than `key`. */
-  placeAfter(key: string): number {
+  indexAfter(key: string): number {
     const list = this.draft.list(this.byKey);
     const place = this.placeOf(list, key);
     return list.found ? place + 1 : place;
@@ -121,7 +128,7 @@ abstract class LongCollection {
   }
 }
 
-export class LongHash extends LongCollection implements Iterable<[string, string]> {
+export class LargeHash extends LargeCollectionBase implements Iterable<[string, string]> {
   get(field: string): string | undefined {
     const list = this.draft.list(0);
     const place = this.placeOf(list, field);
@@ -163,7 +170,7 @@ export class LongHash extends LongCollection implements Iterable<[string, string
   }
 }
 
-export class LongSet extends LongCollection implements Iterable<string> {
+export class LargeSet extends LargeCollectionBase implements Iterable<string> {
   has(member: string): boolean {
     const list = this.draft.list(0);
     this.placeOf(list, member);
@@ -191,7 +198,7 @@ export class LongSet extends LongCollection implements Iterable<string> {
 }
 
 /** A large list, with the subset of the array interface that list commands use. */
-export class LongList extends LongCollection implements Iterable<string> {
+export class LargeList extends LargeCollectionBase implements Iterable<string> {
   get length(): number {
     return this.size;
   }
@@ -259,17 +266,17 @@ function scoredIn({ bytes, keyAt, valueAt }: Item): Scored {
  * removal deletes them only from list 0. The orphaned entries in list 1 are ignored, and
  * `sorted_set_gc.ts` deletes them incrementally (invariant: sorted-set-indexes).
  */
-export class LongSortedSet extends LongCollection {
+export class LargeSortedSet extends LargeCollectionBase {
   protected override readonly byKey = 1;
 
   /** Whether list 1 has orphaned entries. */
-  get hasLeftovers(): boolean {
+  get hasOrphans(): boolean {
     return this.draft.list(1).size > this.size;
   }
 
   /** Returns whether an entry of list 1 is orphaned. */
-  #isLeftover({ member, score }: Scored): boolean {
-    if (!this.hasLeftovers) return false;
+  #isOrphan({ member, score }: Scored): boolean {
+    if (!this.hasOrphans) return false;
     this.#placeOf(member, score);
     return !this.draft.list(0).found;
   }
@@ -286,7 +293,7 @@ export class LongSortedSet extends LongCollection {
   #scoreAt(place: number, member: string): number | undefined {
     const { bytes, valueAt } = this.draft.list(1).at(place, seen);
     const score = scoreAt(bytes, valueAt);
-    return this.#isLeftover({ member, score }) ? undefined : score;
+    return this.#isOrphan({ member, score }) ? undefined : score;
   }
 
   rank(member: string): number | undefined {
@@ -345,11 +352,11 @@ export class LongSortedSet extends LongCollection {
    * Examines `count` entries of list 1, after `after` or from the start, and removes the orphaned
    * ones. Returns the last member examined, or undefined at the end of the list.
    */
-  tidy(after: string | undefined, count: number): string | undefined {
-    let place = after === undefined ? 0 : this.placeAfter(after);
+  collectGarbage(after: string | undefined, count: number): string | undefined {
+    let place = after === undefined ? 0 : this.indexAfter(after);
     const items = this.byMember(place, place + count);
     for (const item of items) {
-      if (this.#isLeftover(item)) this.draft.splice(1, place, 1);
+      if (this.#isOrphan(item)) this.draft.splice(1, place, 1);
       else place++;
     }
     return items.length === count ? items[count - 1].member : undefined;
@@ -365,6 +372,6 @@ export class LongSortedSet extends LongCollection {
 
   /** Removes the orphaned entries from a page of list 1. */
   membersOf(items: readonly Scored[]): readonly Scored[] {
-    return this.hasLeftovers ? items.filter((item) => !this.#isLeftover(item)) : items;
+    return this.hasOrphans ? items.filter((item) => !this.#isOrphan(item)) : items;
   }
 }

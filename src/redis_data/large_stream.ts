@@ -3,12 +3,12 @@
 // the metadata of the stream, its groups and their consumers is loaded in full.
 
 import {
-  bytesOfId,
-  bytesOfNumber,
+  type CollectionEditBuilder,
+  encodeStreamId,
+  encodeStreamNumber,
   Item,
-  type LongDraft,
+  lengthPrefixed,
   NewItem,
-  sizedText,
   StreamItemReader,
 } from "../store/mod.ts";
 import { findKey, keyIn, readItems, valueIn } from "./large_collections.ts";
@@ -25,12 +25,17 @@ const CONSUMER_OFFSET = 16;
 const made = new NewItem();
 const seen = new Item();
 
-function find(draft: LongDraft, list: number, key: string): number {
+function find(draft: CollectionEditBuilder, list: number, key: string): number {
   return findKey(draft.list(list), made.begin(key.length).text(key));
 }
 
 /** Sets a key's value, or deletes the key if `value` is undefined. */
-function put(draft: LongDraft, list: number, key: string, value: string | undefined): void {
+function put(
+  draft: CollectionEditBuilder,
+  list: number,
+  key: string,
+  value: string | undefined,
+): void {
   const place = find(draft, list, key);
   const removed = draft.list(list).found ? 1 : 0;
   const item = value === undefined ? undefined : made.begin(key.length).text(key).text(value);
@@ -39,17 +44,17 @@ function put(draft: LongDraft, list: number, key: string, value: string | undefi
 
 function encodeId(id: StreamId): string {
   spend(Cost.search);
-  return bytesOfId(id);
+  return encodeStreamId(id);
 }
 
 function idIn(bytes: string): StreamId {
   return new StreamItemReader(bytes).id() as StreamId;
 }
 
-class LongEntries implements ItemsById<Entry> {
-  readonly #draft: LongDraft;
+class LargeEntries implements ItemsById<Entry> {
+  readonly #draft: CollectionEditBuilder;
 
-  constructor(draft: LongDraft) {
+  constructor(draft: CollectionEditBuilder) {
     this.#draft = draft;
   }
 
@@ -84,7 +89,8 @@ class LongEntries implements ItemsById<Entry> {
     if (count > 0) this.#draft.splice(ENTRIES, from, count);
     for (const { id, fields, values } of added) {
       const key = encodeId(id);
-      const value = fields.map((field, i) => sizedText(field) + sizedText(values[i])).join("");
+      const value = fields.map((field, i) => lengthPrefixed(field) + lengthPrefixed(values[i]))
+        .join("");
       this.#draft.append(ENTRIES, 1, [made.begin(key.length).text(key).text(value)]);
     }
   }
@@ -95,12 +101,12 @@ class LongEntries implements ItemsById<Entry> {
 }
 
 /** The pending entries of one group, in ID order. */
-class LongPending implements PendingItems {
-  readonly #draft: LongDraft;
+class LargePending implements PendingItems {
+  readonly #draft: CollectionEditBuilder;
   readonly #group: string;
 
   /** `group` is the encoded key prefix of the group. */
-  constructor(draft: LongDraft, group: string) {
+  constructor(draft: CollectionEditBuilder, group: string) {
     this.#draft = draft;
     this.#group = group;
   }
@@ -158,14 +164,14 @@ class LongPending implements PendingItems {
   }
 
   #index(consumer: string, idBytes: string, value: "" | undefined): void {
-    put(this.#draft, BY_CONSUMER, this.#group + sizedText(consumer) + idBytes, value);
+    put(this.#draft, BY_CONSUMER, this.#group + lengthPrefixed(consumer) + idBytes, value);
   }
 
   put({ id, consumer, deliveredMs, deliveries }: Pending): void {
     const idBytes = encodeId(id);
     const { place, owner } = this.#locate(idBytes);
     const item = made.begin(this.#group.length + idBytes.length).text(this.#group).text(idBytes)
-      .text(bytesOfNumber(deliveredMs)).text(bytesOfNumber(deliveries)).text(consumer);
+      .text(encodeStreamNumber(deliveredMs)).text(encodeStreamNumber(deliveries)).text(consumer);
     this.#draft.splice(PENDING, place, owner === undefined ? 0 : 1, item);
     if (owner === consumer) return;
     if (owner !== undefined) this.#index(owner, idBytes, undefined);
@@ -186,16 +192,16 @@ class LongPending implements PendingItems {
   }
 
   countOf(consumer: string): number {
-    const [from, to] = this.#range(BY_CONSUMER, this.#group + sizedText(consumer));
+    const [from, to] = this.#range(BY_CONSUMER, this.#group + lengthPrefixed(consumer));
     return to - from;
   }
 
   of(consumer: string, after: StreamId | undefined, countMax: number): Pending[] {
-    const prefix = this.#group + sizedText(consumer);
+    const prefix = this.#group + lengthPrefixed(consumer);
     const [first, end] = this.#range(BY_CONSUMER, prefix);
     let from = first;
     if (after !== undefined) {
-      from = find(this.#draft, BY_CONSUMER, prefix + bytesOfId(after));
+      from = find(this.#draft, BY_CONSUMER, prefix + encodeStreamId(after));
       if (this.#draft.list(BY_CONSUMER).found) from++;
     }
     const list = this.#draft.list(BY_CONSUMER);
@@ -206,20 +212,20 @@ class LongPending implements PendingItems {
   }
 }
 
-export class LongStream extends Stream {
-  readonly draft: LongDraft;
+export class LargeStream extends Stream {
+  readonly draft: CollectionEditBuilder;
   /** Contents of the metadata list as of the last `flush`. */
-  readonly #facts = new Map<string, string>();
+  readonly #metadata = new Map<string, string>();
 
-  constructor(draft: LongDraft) {
-    super(new LongEntries(draft));
+  constructor(draft: CollectionEditBuilder) {
+    super(new LargeEntries(draft));
     this.draft = draft;
     const list = draft.list(FACTS);
     for (
       const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
     ) {
       spend(Cost.key); // Parsing the item here, and comparing it in `flush`.
-      this.#facts.set(key, value);
+      this.#metadata.set(key, value);
       const place = new StreamItemReader(key);
       const held = new StreamItemReader(value);
       if (!place.hasMore) {
@@ -235,18 +241,18 @@ export class LongStream extends Stream {
       }
       const last = held.id() as StreamId;
       const read = held.number();
-      const pending = new LongPending(draft, sizedText(name));
+      const pending = new LargePending(draft, lengthPrefixed(name));
       this.groups.set(name, new ConsumerGroup(last, read < 0 ? undefined : read, pending));
     }
   }
 
   override pendingFor(group: string): PendingItems {
-    return new LongPending(this.draft, sizedText(group));
+    return new LargePending(this.draft, lengthPrefixed(group));
   }
 
   override removeGroup(name: string): boolean {
     for (const list of [PENDING, BY_CONSUMER]) {
-      const group = sizedText(name);
+      const group = lengthPrefixed(name);
       const from = find(this.draft, list, group);
       const count = find(this.draft, list, group + BEYOND_IDS) - from;
       if (count > 0) this.draft.splice(list, from, count);
@@ -258,19 +264,19 @@ export class LongStream extends Stream {
   flush(): void {
     const now = new Map([[
       "",
-      bytesOfId(this.last) + bytesOfId(this.deleted) + bytesOfNumber(this.added),
+      encodeStreamId(this.last) + encodeStreamId(this.deleted) + encodeStreamNumber(this.added),
     ]]);
     for (const [name, { last, read, seenMs }] of this.groups) {
-      const group = sizedText(name);
-      now.set(group, bytesOfId(last) + bytesOfNumber(read ?? -1));
-      for (const [consumer, ms] of seenMs) now.set(`${group}\0${consumer}`, bytesOfNumber(ms));
+      const group = lengthPrefixed(name);
+      now.set(group, encodeStreamId(last) + encodeStreamNumber(read ?? -1));
+      for (const [consumer, ms] of seenMs) now.set(`${group}\0${consumer}`, encodeStreamNumber(ms));
     }
-    for (const key of new Set([...this.#facts.keys(), ...now.keys()])) {
+    for (const key of new Set([...this.#metadata.keys(), ...now.keys()])) {
       const value = now.get(key);
-      if (value === this.#facts.get(key)) continue;
+      if (value === this.#metadata.get(key)) continue;
       put(this.draft, FACTS, key, value);
-      if (value === undefined) this.#facts.delete(key);
-      else this.#facts.set(key, value);
+      if (value === undefined) this.#metadata.delete(key);
+      else this.#metadata.set(key, value);
     }
   }
 }

@@ -5,9 +5,9 @@ import {
   compareIds,
   countBefore,
   idAfter,
+  indexOfId,
   type ItemsById,
   millisecondsOf,
-  placeOf,
   type StreamId,
   ZERO_ID,
 } from "./stream_id.ts";
@@ -76,7 +76,7 @@ export class Stream {
   }
 
   find(id: StreamId): Entry | undefined {
-    const place = placeOf(this.entries, id);
+    const place = indexOfId(this.entries, id);
     return place === undefined ? undefined : this.entries.at(place);
   }
 
@@ -117,7 +117,7 @@ export class Stream {
 
   /** Deletes an entry. Returns false if it did not exist. */
   delete(id: StreamId): boolean {
-    const place = placeOf(this.entries, id);
+    const place = indexOfId(this.entries, id);
     if (place === undefined) return false;
     this.entries.splice(place, 1);
     if (compareIds(id, this.deleted) > 0) this.deleted = id;

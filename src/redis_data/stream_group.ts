@@ -1,7 +1,7 @@
 // Consumer group of a stream. Each entry is delivered to one consumer of the group, and stays in
 // the pending entries list until it is acknowledged.
 
-import { compareIds, countBefore, type ItemsById, placeOf, type StreamId } from "./stream_id.ts";
+import { compareIds, countBefore, indexOfId, type ItemsById, type StreamId } from "./stream_id.ts";
 import { Cost, spend } from "./budget.ts";
 
 /** A delivered but unacknowledged entry. The entry itself may have been deleted since. */
@@ -70,7 +70,7 @@ export class ConsumerGroup {
   }
 
   find(id: StreamId): Pending | undefined {
-    const place = placeOf(this.pending, id);
+    const place = indexOfId(this.pending, id);
     return place === undefined ? undefined : this.pending.at(place);
   }
 
@@ -86,14 +86,14 @@ export class ConsumerGroup {
   release(id: StreamId): boolean {
     if (this.pending.release !== undefined) return this.pending.release(id);
     spend(Cost.search);
-    const place = placeOf(this.pending, id);
+    const place = indexOfId(this.pending, id);
     if (place === undefined) return false;
     this.pending.splice(place, 1);
     return true;
   }
 
   /** Removes a consumer and discards its pending entries. Returns their number. */
-  dismiss(consumer: string): number {
+  removeConsumer(consumer: string): number {
     const own = this.pendingOf(consumer);
     for (const { id } of own) this.release(id);
     this.seenMs.delete(consumer);

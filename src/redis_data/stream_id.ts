@@ -15,7 +15,7 @@ export const ZERO_ID: StreamId = "0-0";
 export const GREATEST_ID: StreamId = `${NUMBER_MAX}-${NUMBER_MAX}`;
 export const GREATEST_SEQUENCE = String(NUMBER_MAX);
 
-function numbersOf(id: string): [ms: bigint, sequence: bigint] {
+function splitId(id: string): [ms: bigint, sequence: bigint] {
   const dash = id.indexOf("-");
   return [BigInt(id.slice(0, dash)), BigInt(id.slice(dash + 1))];
 }
@@ -23,14 +23,14 @@ function numbersOf(id: string): [ms: bigint, sequence: bigint] {
 /** Returns whether a value is an ID in canonical form. */
 export function isStreamId(text: unknown): text is StreamId {
   if (typeof text !== "string" || !ID.test(text)) return false;
-  return text.length < WIDE_LENGTH || numbersOf(text).every((number) => number <= NUMBER_MAX);
+  return text.length < WIDE_LENGTH || splitId(text).every((number) => number <= NUMBER_MAX);
 }
 
 /**
  * Parses a client's ID into canonical form, with `sequence` as the default. Returns undefined if it
  * is invalid.
  */
-export function streamIdOf(text: string, sequence = "0"): StreamId | undefined {
+export function parseStreamId(text: string, sequence = "0"): StreamId | undefined {
   if (isStreamId(text)) return text;
   const match = LOOSE_ID.exec(text);
   if (match === null) return undefined;
@@ -55,14 +55,14 @@ export function millisecondsOf(id: StreamId): string {
 
 /** Returns the successor of an ID, or undefined if it is the greatest. */
 export function idAfter(id: StreamId): StreamId | undefined {
-  const [ms, sequence] = numbersOf(id);
+  const [ms, sequence] = splitId(id);
   if (sequence < NUMBER_MAX) return `${ms}-${sequence + 1n}`;
   return ms < NUMBER_MAX ? `${ms + 1n}-0` : undefined;
 }
 
 /** Returns the predecessor of an ID, or undefined if it is the smallest. */
 export function idBefore(id: StreamId): StreamId | undefined {
-  const [ms, sequence] = numbersOf(id);
+  const [ms, sequence] = splitId(id);
   if (sequence > 0n) return `${ms}-${sequence - 1n}`;
   return ms > 0n ? `${ms - 1n}-${NUMBER_MAX}` : undefined;
 }
@@ -94,7 +94,7 @@ export function countBefore<T extends { readonly id: StreamId }>(
 }
 
 /** Returns the index of the item with this ID, if there is one. */
-export function placeOf<T extends { readonly id: StreamId }>(
+export function indexOfId<T extends { readonly id: StreamId }>(
   items: ItemsById<T>,
   id: StreamId,
 ): number | undefined {

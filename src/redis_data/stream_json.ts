@@ -15,7 +15,7 @@
 //
 // The metadata follows the entries, so that an append changes only a suffix of the JSON.
 
-import { listOf, membersOf, type Quote, writeByteJson } from "../base/binary_safe_json.ts";
+import { expectArray, expectObject, type Quote, writeByteJson } from "../base/binary_safe_json.ts";
 import { type Entry, Stream } from "./stream.ts";
 import { ConsumerGroup, type Pending } from "./stream_group.ts";
 import { compareIds, isStreamId, type StreamId } from "./stream_id.ts";
@@ -38,21 +38,21 @@ class FieldLists {
   }
 }
 
-function pendingDocument({ id, deliveredMs, deliveries }: Pending): string {
+function encodePending({ id, deliveredMs, deliveries }: Pending): string {
   return `["${id}",${deliveredMs},${deliveries}]`;
 }
 
-function groupDocument(group: ConsumerGroup, quote: Quote): string {
+function encodeGroup(group: ConsumerGroup, quote: Quote): string {
   const pending = Map.groupBy(group.pending.slice(), ({ consumer }) => consumer);
   const consumers = Array.from(group.seenMs, ([name, seenMs]) => {
-    const own = (pending.get(name) ?? []).map(pendingDocument);
+    const own = (pending.get(name) ?? []).map(encodePending);
     return `${quote(name)}:{"seen":${seenMs},"pending":[${own.join()}]}`;
   });
   const { last, read = null } = group;
   return `{"last":"${last}","read":${read},"consumers":{${consumers.join()}}}`;
 }
 
-function rowsOf(entries: readonly Entry[], lists: FieldLists, quote: Quote): string {
+function encodeRows(entries: readonly Entry[], lists: FieldLists, quote: Quote): string {
   const rows = entries.map(({ id, fields, values }) => [id, lists.placeOf(fields), ...values]);
   // One `JSON.stringify` call is much faster than quoting each string separately.
   if (quote === JSON.stringify) return JSON.stringify(rows).slice(1, -1);
@@ -62,15 +62,15 @@ function rowsOf(entries: readonly Entry[], lists: FieldLists, quote: Quote): str
 }
 
 /** Encodes a stream as JSON in a latin1 string. */
-export function streamDocument(stream: Stream): string {
+export function encodeStream(stream: Stream): string {
   const { last, added, deleted } = stream;
   const lists = new FieldLists();
-  const rows = writeByteJson((quote) => rowsOf(stream.entries.slice(), lists, quote));
+  const rows = writeByteJson((quote) => encodeRows(stream.entries.slice(), lists, quote));
   const tail = writeByteJson((quote) => {
     const fields = lists.all.map((list) => `[${list.map(quote).join()}]`);
     const groups = Array.from(
       stream.groups,
-      ([name, group]) => `${quote(name)}:${groupDocument(group, quote)}`,
+      ([name, group]) => `${quote(name)}:${encodeGroup(group, quote)}`,
     );
     return `],"fields":[${fields.join()}],"last":"${last}","added":${added},"deleted":"${deleted}",` +
       `"groups":{${groups.join()}}}`;
@@ -85,19 +85,19 @@ function check(condition: boolean): asserts condition {
   if (!condition) throw new TypeError("not a valid stream");
 }
 
-function textsOf(value: unknown, bytesOf: Quote): string[] {
-  return listOf(value).map((text) => {
+function decodeStrings(value: unknown, bytesOf: Quote): string[] {
+  return expectArray(value).map((text) => {
     check(typeof text === "string");
     return bytesOf(text);
   });
 }
 
-function idOf(value: unknown): StreamId {
+function decodeId(value: unknown): StreamId {
   check(isStreamId(value));
   return value;
 }
 
-function countOf(value: unknown): number {
+function decodeCount(value: unknown): number {
   check(typeof value === "number" && Number.isInteger(value) && value >= 0);
   return value;
 }
@@ -106,51 +106,51 @@ function checkOrder(items: readonly { readonly id: StreamId }[]): void {
   for (let i = 1; i < items.length; i++) check(compareIds(items[i - 1].id, items[i].id) < 0);
 }
 
-function groupOf(value: unknown, bytesOf: Quote): ConsumerGroup {
-  const { last, read, consumers } = membersOf(value);
+function decodeGroup(value: unknown, bytesOf: Quote): ConsumerGroup {
+  const { last, read, consumers } = expectObject(value);
   const pending: Pending[] = [];
-  const seenMs = Object.entries(membersOf(consumers)).map(([name, value]) => {
-    const { seen, pending: own } = membersOf(value);
+  const seenMs = Object.entries(expectObject(consumers)).map(([name, value]) => {
+    const { seen, pending: own } = expectObject(value);
     const consumer = bytesOf(name);
-    for (const one of listOf(own)) {
-      const [id, deliveredMs, deliveries] = listOf(one);
+    for (const one of expectArray(own)) {
+      const [id, deliveredMs, deliveries] = expectArray(one);
       pending.push({
-        id: idOf(id),
+        id: decodeId(id),
         consumer,
-        deliveredMs: countOf(deliveredMs),
-        deliveries: countOf(deliveries),
+        deliveredMs: decodeCount(deliveredMs),
+        deliveries: decodeCount(deliveries),
       });
     }
-    return [consumer, countOf(seen)] as const;
+    return [consumer, decodeCount(seen)] as const;
   });
   pending.sort((a, b) => compareIds(a.id, b.id));
   checkOrder(pending);
-  const known = read === null ? undefined : countOf(read);
-  return new ConsumerGroup(idOf(last), known, pending, new Map(seenMs));
+  const known = read === null ? undefined : decodeCount(read);
+  return new ConsumerGroup(decodeId(last), known, pending, new Map(seenMs));
 }
 
 /** Builds a stream from parsed JSON. Throws `TypeError` if it is not a valid stream. */
-export function streamOf(value: unknown, bytesOf: Quote): Stream {
-  const { entries, fields, last, added, deleted, groups } = membersOf(value);
-  const lists = listOf(fields).map((list) => textsOf(list, bytesOf));
-  const all = listOf(entries).map((entry): Entry => {
-    const [id, place, ...values] = listOf(entry);
-    const own = lists[countOf(place)];
+export function decodeStream(value: unknown, bytesOf: Quote): Stream {
+  const { entries, fields, last, added, deleted, groups } = expectObject(value);
+  const lists = expectArray(fields).map((list) => decodeStrings(list, bytesOf));
+  const all = expectArray(entries).map((entry): Entry => {
+    const [id, place, ...values] = expectArray(entry);
+    const own = lists[decodeCount(place)];
     check(own !== undefined && own.length > 0 && own.length === values.length);
-    return { id: idOf(id), fields: own, values: textsOf(values, bytesOf) };
+    return { id: decodeId(id), fields: own, values: decodeStrings(values, bytesOf) };
   });
   checkOrder(all);
   const stream = new Stream(
     all,
     new Map(
-      Object.entries(membersOf(groups)).map(([name, group]) =>
-        [bytesOf(name), groupOf(group, bytesOf)] as const
+      Object.entries(expectObject(groups)).map(([name, group]) =>
+        [bytesOf(name), decodeGroup(group, bytesOf)] as const
       ),
     ),
   );
-  stream.last = idOf(last);
-  stream.added = countOf(added);
-  stream.deleted = idOf(deleted);
+  stream.last = decodeId(last);
+  stream.added = decodeCount(added);
+  stream.deleted = decodeId(deleted);
   check(all.length === 0 || compareIds(all[all.length - 1].id, stream.last) <= 0);
   check(stream.added >= all.length);
   return stream;

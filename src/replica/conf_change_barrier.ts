@@ -8,9 +8,9 @@
 import type { LogIndex, Term } from "../base/ids.ts";
 import { NO_DATA, type RawNode } from "../raft/mod.ts";
 
-export class Confirmation {
+export class ConfChangeBarrier {
   /** Barrier entry for the configuration at `confIndex`. */
-  #telling: { confIndex: LogIndex; term: Term; index: LogIndex } | undefined;
+  #barrier: { confIndex: LogIndex; term: Term; index: LogIndex } | undefined;
 
   /**
    * Proposes the barrier entry for the configuration at `confIndex`. Returns false if it is
@@ -19,7 +19,7 @@ export class Confirmation {
   begin(leader: RawNode, confIndex: LogIndex): boolean {
     const result = leader.proposeBatch([NO_DATA]);
     if (result.kind !== "appended") return false;
-    this.#telling = { confIndex, term: result.term, index: result.index };
+    this.#barrier = { confIndex, term: result.term, index: result.index };
     return true;
   }
 
@@ -28,7 +28,7 @@ export class Confirmation {
    * configuration in the current term.
    */
   isDone(leader: RawNode, confIndex: LogIndex): boolean | undefined {
-    const telling = this.#telling;
+    const telling = this.#barrier;
     if (telling?.confIndex !== confIndex || telling.term !== leader.term) return undefined;
     return leader.committed >= telling.index;
   }

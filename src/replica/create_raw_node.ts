@@ -21,7 +21,7 @@ const HEARTBEAT_TICKS = 2;
  * Creates a Raft core. `applied` is the state machine's applied index, and `patience` multiplies
  * the election timeout.
  */
-export function newCore(
+export function createRawNode(
   id: ReplicaId,
   storage: Storage,
   applied: LogIndex,

@@ -2,21 +2,21 @@
 // (`store/entries/batched_entry.ts`), and the result records which changes of each proposal are in
 // each entry.
 
-import { ChangeCursor, EntryGatherer } from "../store/mod.ts";
+import { BatchedEntryBuilder, ChangeCursor } from "../store/mod.ts";
 
-interface ProposedTogether {
+interface ProposalBase {
   readonly count: number;
   /** Whether the changes may share an entry, with each other or with other proposals. */
   readonly shares: boolean;
 }
 
 /** Individually submitted commands. */
-export interface ProposedCommands extends ProposedTogether {
+export interface ProposedCommands extends ProposalBase {
   readonly envelopes: readonly Uint8Array[];
 }
 
 /** Changes submitted by one request. */
-export interface ProposedChanges extends ProposedTogether {
+export interface ProposedChanges extends ProposalBase {
   readonly envelopes?: undefined;
   /** Length-prefixed changes. */
   readonly data: Uint8Array;
@@ -42,9 +42,9 @@ export interface ProposedEntry<P> {
 }
 
 /** Packs a queue of proposals into entries, preserving their order. */
-export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntry<P>[] {
+export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEntry<P>[] {
   const entries: ProposedEntry<P>[] = [];
-  let gatherer = new EntryGatherer();
+  let gatherer = new BatchedEntryBuilder();
   let parts: Part<P>[] = [];
   const close = () => {
     if (parts.length === 0) return;
@@ -52,7 +52,7 @@ export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntr
     // A single command needs no batch wrapper.
     const alone = parts.length === 1 && count === 1 ? envelopes?.[first] : undefined;
     entries.push({ data: alone ?? gatherer.take(), isShared: alone === undefined, parts });
-    gatherer = new EntryGatherer();
+    gatherer = new BatchedEntryBuilder();
     parts = [];
   };
   for (const proposal of queue) {
@@ -60,7 +60,7 @@ export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntr
     let first = 0;
     if (!proposal.shares) {
       close();
-      entries.push(...entriesAlone(proposal));
+      entries.push(...packUnbatched(proposal));
     } else if (proposal.envelopes !== undefined) {
       const { envelopes } = proposal;
       for (let place = 0; place < count; place++) {
@@ -103,7 +103,7 @@ export function entriesOf<P extends Proposed>(queue: readonly P[]): ProposedEntr
  * Creates one entry per change, for proposals that must not be batched or when the feature level
  * does not support batching.
  */
-function entriesAlone<P extends Proposed>(proposal: P & Proposed): ProposedEntry<P>[] {
+function packUnbatched<P extends Proposed>(proposal: P & Proposed): ProposedEntry<P>[] {
   let envelopes: readonly Uint8Array[];
   if (proposal.envelopes !== undefined) envelopes = proposal.envelopes;
   else {

@@ -4,12 +4,12 @@ import type { LogIndex, ReplicaId } from "../base/ids.ts";
 import type { RawNode } from "../raft/mod.ts";
 
 /** Returns true if replica `id` has responded since the last quorum check, or is quiesced. */
-export function hears(leader: RawNode, id: ReplicaId): boolean {
+export function isRecentlyActive(leader: RawNode, id: ReplicaId): boolean {
   return leader.status().progress.some((one) => one.id === id && one.recentActive);
 }
 
 /** Returns the match index of replica `id`, or undefined if it is not a member. */
-export function matchOf(leader: RawNode, id: ReplicaId): LogIndex | undefined {
+export function findMatchIndex(leader: RawNode, id: ReplicaId): LogIndex | undefined {
   return leader.status().progress.find((one) => one.id === id)?.match;
 }
 
@@ -17,7 +17,7 @@ export function matchOf(leader: RawNode, id: ReplicaId): LogIndex | undefined {
  * Returns the best leadership transfer target: the active voter with the highest match index that
  * satisfies `mayLead`. Returns undefined if no follower qualifies.
  */
-export function bestHeir(
+export function bestTransferee(
   leader: RawNode,
   mayLead: (replicaId: ReplicaId) => boolean = () => true,
 ): ReplicaId | undefined {

@@ -2,7 +2,7 @@
 // between the types of `replica/` and those of `wal/` and `snapshot/`.
 
 import type { LogIndex, PartitionId } from "../base/ids.ts";
-import { levelOfEntry } from "../base/levels.ts";
+import { readEntryLevel } from "../base/levels.ts";
 import {
   type AppliedConfiguration,
   decodeConfiguration,
@@ -29,7 +29,7 @@ export const NO_SNAPSHOT: SnapshotPoint = {
   },
 };
 
-function markerOf(point: SnapshotPoint): SnapshotMarker {
+function toSnapshotMarker(point: SnapshotPoint): SnapshotMarker {
   return {
     index: point.index,
     term: point.term,
@@ -38,7 +38,7 @@ function markerOf(point: SnapshotPoint): SnapshotMarker {
 }
 
 /** Converts a WAL snapshot marker to a `SnapshotPoint`. */
-export function pointOf(marker: SnapshotMarker | null): SnapshotPoint {
+export function toSnapshotPoint(marker: SnapshotMarker | null): SnapshotPoint {
   if (marker === null) return NO_SNAPSHOT;
   const configuration = decodeConfiguration(marker.confState);
   return { index: marker.index, term: marker.term, configuration };
@@ -66,7 +66,7 @@ export class SharedGroupLog implements GroupLog {
 
   append({ hardState, entries, snapshot }: LogAppend, onDurable: () => void): void {
     let level = 0;
-    for (const { data } of entries) level = Math.max(level, levelOfEntry(data));
+    for (const { data } of entries) level = Math.max(level, readEntryLevel(data));
     this.#wal.requireLevel(level);
     this.#onAppend(entries);
     this.#wal.append(
@@ -74,7 +74,7 @@ export class SharedGroupLog implements GroupLog {
         group: this.#group,
         hardState,
         entries,
-        snapshot: snapshot === null ? null : markerOf(snapshot),
+        snapshot: snapshot === null ? null : toSnapshotMarker(snapshot),
       },
       snapshot === null ? onDurable : () => {
         this.#snapshots.removeOlder(this.#group, snapshot.index);
@@ -100,7 +100,7 @@ export class SharedGroupLog implements GroupLog {
   }
 
   snapshotTaken(point: SnapshotPoint): void {
-    this.#wal.snapshotTaken(this.#group, markerOf(point), () => {
+    this.#wal.snapshotTaken(this.#group, toSnapshotMarker(point), () => {
       this.#snapshots.removeOlder(this.#group, point.index);
     });
   }
@@ -121,17 +121,17 @@ export class SharedGroupSnapshots implements GroupSnapshots {
   }
 
   get latest(): SnapshotFile | undefined {
-    return described(this.#store.latest(this.#group));
+    return toSnapshotFile(this.#store.latest(this.#group));
   }
 
   find(index: LogIndex): SnapshotFile | undefined {
-    return described(this.#store.find(this.#group, index));
+    return toSnapshotFile(this.#store.find(this.#group, index));
   }
 
   async write(point: SnapshotPoint, chunks: Iterator<Uint8Array>): Promise<SnapshotFile> {
-    const metadata = { group: this.#group, ...markerOf(point) };
+    const metadata = { group: this.#group, ...toSnapshotMarker(point) };
     const file = await this.#store.write({ metadata, chunks: () => chunks });
-    return described(file)!;
+    return toSnapshotFile(file)!;
   }
 
   read(file: SnapshotFile): AsyncIterable<Uint8Array> {
@@ -154,7 +154,7 @@ export class SharedGroupSnapshots implements GroupSnapshots {
   }
 }
 
-function described(file: StoredSnapshotFile | undefined): SnapshotFile | undefined {
+function toSnapshotFile(file: StoredSnapshotFile | undefined): SnapshotFile | undefined {
   if (file === undefined) return undefined;
-  return { point: pointOf(file.metadata), sizeBytes: file.sizeBytes };
+  return { point: toSnapshotPoint(file.metadata), sizeBytes: file.sizeBytes };
 }

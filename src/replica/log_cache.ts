@@ -22,7 +22,7 @@ import type { GroupSnapshots, SnapshotPoint } from "./storage_interfaces.ts";
 const KEPT_SHARE = 1 / 2;
 
 /** Size limits for the cache. See `trim`. */
-export interface WindowLimits {
+export interface LogCacheLimits {
   /** Normal limit, which covers slightly lagging followers. */
   readonly bytesMax: number;
   /** Higher limit that applies while a follower catches up from a snapshot. */
@@ -37,7 +37,7 @@ export interface RecoveredLog {
   readonly entries: readonly Entry[];
 }
 
-export class WindowStorage implements Storage {
+export class LogCacheStorage implements Storage {
   readonly #memory = new MemoryStorage();
   readonly #hardState: HardState;
   readonly #confState: ConfState;
@@ -48,7 +48,7 @@ export class WindowStorage implements Storage {
    * index of its snapshot, or the start of the cache if no snapshot is ready. Empty unless this
    * replica has been the leader.
    */
-  readonly #helped = new Map<ReplicaId, LogIndex>();
+  readonly #retainedAfter = new Map<ReplicaId, LogIndex>();
 
   constructor(
     recovered: RecoveredLog,
@@ -60,7 +60,7 @@ export class WindowStorage implements Storage {
     this.#snapshots = snapshots;
     this.#onSnapshotWanted = onSnapshotWanted;
     if (recovered.snapshot.index > 0) {
-      this.applySnapshot(metadataOf(recovered.snapshot));
+      this.applySnapshot(toSnapshotMetadata(recovered.snapshot));
     }
     if (recovered.entries.length > 0) this.#memory.append(recovered.entries);
   }
@@ -92,12 +92,12 @@ export class WindowStorage implements Storage {
       // A replica ignores a snapshot whose configuration does not include it.
       !isMember(latest.point.configuration.confState, to)
     ) {
-      this.#helped.set(to, this.#memory.firstIndex() - 1);
+      this.#retainedAfter.set(to, this.#memory.firstIndex() - 1);
       this.#onSnapshotWanted();
       return null;
     }
-    this.#helped.set(to, latest.point.index);
-    return { data: NO_BYTES, metadata: metadataOf(latest.point) };
+    this.#retainedAfter.set(to, latest.point.index);
+    return { data: NO_BYTES, metadata: toSnapshotMetadata(latest.point) };
   }
 
   append(entries: readonly Entry[]): void {
@@ -111,8 +111,8 @@ export class WindowStorage implements Storage {
   /**
    * Stops retaining entries for an unreachable replica. The core requests a snapshot again later.
    */
-  giveUp(id: ReplicaId): void {
-    this.#helped.delete(id);
+  stopRetaining(id: ReplicaId): void {
+    this.#retainedAfter.delete(id);
   }
 
   /**
@@ -125,7 +125,7 @@ export class WindowStorage implements Storage {
    */
   trim(
     appliedIndex: LogIndex,
-    { bytesMax, helpingBytesMax }: WindowLimits,
+    { bytesMax, helpingBytesMax }: LogCacheLimits,
     matchOf: (id: ReplicaId) => LogIndex | undefined,
   ): void {
     const { heldBytes } = this.#memory;
@@ -136,10 +136,10 @@ export class WindowStorage implements Storage {
     const share = 1 - KEPT_SHARE * bytesMax / heldBytes;
     const count = Math.floor((this.#memory.lastIndex() - first + 1) * share);
     let upTo = Math.min(appliedIndex, first + count);
-    if (heldBytes > helpingBytesMax) this.#helped.clear();
-    for (const [id, promised] of this.#helped) {
+    if (heldBytes > helpingBytesMax) this.#retainedAfter.clear();
+    for (const [id, promised] of this.#retainedAfter) {
       const match = matchOf(id);
-      if (match === undefined || match >= upTo) this.#helped.delete(id);
+      if (match === undefined || match >= upTo) this.#retainedAfter.delete(id);
       else upTo = Math.min(upTo, Math.max(promised, match));
     }
     if (upTo >= first) this.#memory.compact(upTo);
@@ -147,6 +147,6 @@ export class WindowStorage implements Storage {
 }
 
 /** Converts a snapshot point to the Raft core's snapshot metadata. */
-export function metadataOf(point: SnapshotPoint): SnapshotMetadata {
+export function toSnapshotMetadata(point: SnapshotPoint): SnapshotMetadata {
   return { index: point.index, term: point.term, confState: point.configuration.confState };
 }

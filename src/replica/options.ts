@@ -4,10 +4,10 @@ import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
 import type { Clock, Log, Random } from "../platform/ports.ts";
 import type { GroupLog, GroupSnapshots, ReplicaLinks } from "./storage_interfaces.ts";
 import type { StateMachine } from "./state_machine.ts";
-import type { NoticeBoard } from "./batching/commit_piggyback.ts";
-import type { ProposalRounds } from "./batching/proposal_batcher.ts";
-import type { ReadRounds } from "./batching/read_index_batcher.ts";
-import type { WindowLimits } from "./log_cache.ts";
+import type { CommitUpdateFlusher } from "./batching/commit_piggyback.ts";
+import type { ProposalBatcher } from "./batching/proposal_batcher.ts";
+import type { ReadIndexBatcher } from "./batching/read_index_batcher.ts";
+import type { LogCacheLimits } from "./log_cache.ts";
 
 /**
  * Reason for stopping a replica. `stopping` means that the node is shutting down. `not-leader`
@@ -32,13 +32,13 @@ export interface ReplicaOptions<Result> {
   /** Runs `work` after the current turn's appends and messages have been flushed. */
   readonly afterFlush: (work: () => void) => void;
   /** Node-wide proposal batcher. `readRounds` and `notices` are also shared by all groups. */
-  readonly proposalRounds: ProposalRounds;
-  readonly readRounds: ReadRounds;
-  readonly notices: NoticeBoard;
+  readonly proposalRounds: ProposalBatcher;
+  readonly readRounds: ReadIndexBatcher;
+  readonly notices: CommitUpdateFlusher;
   /** Amount of log written since the last snapshot that triggers a new snapshot. */
   readonly snapshotLogBytes: number;
   /** Returns the memory limits for applied entries that are cached for lagging followers. */
-  readonly windowLimits: () => WindowLimits;
+  readonly windowLimits: () => LogCacheLimits;
   /** Decodes the map epoch from a membership change's context, if it has one. */
   readonly epochOf: (context: Uint8Array) => LogIndex | undefined;
   /** Terminates the process when a snapshot cannot be loaded. */

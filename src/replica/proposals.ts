@@ -13,7 +13,7 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
 import {
-  entriesOf,
+  packEntries,
   type Part,
   type Proposed,
   type ProposedChanges,
@@ -29,11 +29,11 @@ export type ProposalOutcome<Result> =
 
 export type ProposalFailure =
   /** Definitely not applied: it never entered a log, or another entry committed at its index. */
-  | { readonly kind: "none"; readonly reason: ProposalRefusal }
+  | { readonly kind: "none"; readonly reason: ProposalRejection }
   /** Possibly applied: it entered the log, but this replica does not know the result. */
   | { readonly kind: "unknown"; readonly reason: string };
 
-export type ProposalRefusal = "not-leader" | "overloaded" | "timeout" | "superseded" | "stopping";
+export type ProposalRejection = "not-leader" | "overloaded" | "timeout" | "superseded" | "stopping";
 
 /**
  * Receiver for the outcomes of a proposal's changes.
@@ -122,7 +122,7 @@ class Commands<Result> implements ProposedCommands, Outcomes<Result> {
 }
 
 /** Returns the number of requests in a part. A multi-change proposal counts as one request. */
-function requestsOf({ proposal, count }: Part<Proposed>): number {
+function countRequests({ proposal, count }: Part<Proposed>): number {
   return proposal.envelopes === undefined ? 1 : count;
 }
 
@@ -132,7 +132,7 @@ class Waiter<Result> {
   readonly #isShared: boolean;
   readonly #parts: readonly Part<Proposal<Result>>[];
   /** Whether each part has already been given an outcome. Undefined until a part expires. */
-  #told: boolean[] | undefined;
+  #notified: boolean[] | undefined;
   /** Number of requests that are still waiting. */
   left = 0;
   /** Earliest deadline of the waiting parts. */
@@ -142,7 +142,7 @@ class Waiter<Result> {
     this.term = term;
     this.#isShared = isShared;
     this.#parts = parts;
-    for (let i = 0; i < parts.length; i++) this.left += requestsOf(parts[i]);
+    for (let i = 0; i < parts.length; i++) this.left += countRequests(parts[i]);
     this.#findDeadline();
   }
 
@@ -150,7 +150,7 @@ class Waiter<Result> {
     this.deadlineMs = Infinity;
     for (let i = 0; i < this.#parts.length; i++) {
       const { deadlineMs } = this.#parts[i].proposal;
-      if (deadlineMs < this.deadlineMs && !this.#told?.[i]) this.deadlineMs = deadlineMs;
+      if (deadlineMs < this.deadlineMs && !this.#notified?.[i]) this.deadlineMs = deadlineMs;
     }
   }
 
@@ -161,7 +161,7 @@ class Waiter<Result> {
     let place = 0;
     for (let i = 0; i < this.#parts.length; i++) {
       const { proposal, first, count } = this.#parts[i];
-      if (!this.#told?.[i]) proposal.applied(first, count, results, place, index);
+      if (!this.#notified?.[i]) proposal.applied(first, count, results, place, index);
       place += count;
     }
   }
@@ -169,7 +169,7 @@ class Waiter<Result> {
   fail(failure: ProposalFailure): void {
     for (let i = 0; i < this.#parts.length; i++) {
       const { proposal, first, count } = this.#parts[i];
-      if (!this.#told?.[i]) proposal.failed(first, count, failure);
+      if (!this.#notified?.[i]) proposal.failed(first, count, failure);
     }
   }
 
@@ -177,12 +177,12 @@ class Waiter<Result> {
   expire(nowMs: number): number {
     if (this.deadlineMs > nowMs) return 0;
     const before = this.left;
-    this.#told ??= this.#parts.map(() => false);
+    this.#notified ??= this.#parts.map(() => false);
     for (const [i, part] of this.#parts.entries()) {
       const { proposal, first, count } = part;
-      if (this.#told[i] || proposal.deadlineMs > nowMs) continue;
-      this.#told[i] = true;
-      this.left -= requestsOf(part);
+      if (this.#notified[i] || proposal.deadlineMs > nowMs) continue;
+      this.#notified[i] = true;
+      this.left -= countRequests(part);
       proposal.failed(first, count, {
         kind: "unknown",
         reason: "not committed within the deadline",
@@ -193,7 +193,7 @@ class Waiter<Result> {
   }
 }
 
-function sizeBytesOf(proposal: Proposed): number {
+function measureProposalBytes(proposal: Proposed): number {
   if (proposal.envelopes === undefined) return proposal.data.length;
   return proposal.envelopes.reduce((sum, { length }) => sum + length, 0);
 }
@@ -204,9 +204,9 @@ interface Displaced<Result> {
 }
 
 /** Rejects a proposal that never entered the log. */
-export function refuse(
+export function rejectProposal(
   proposal: Pick<Proposal<never>, "count" | "failed">,
-  reason: ProposalRefusal,
+  reason: ProposalRejection,
 ): void {
   proposal.failed(0, proposal.count, { kind: "none", reason });
 }
@@ -255,7 +255,7 @@ export class Proposals<Result> {
     settle: Settle<Result>,
     shares: boolean,
   ): void {
-    if (!this.#takes(envelope.length)) return settle({ kind: "none", reason: "overloaded" });
+    if (!this.#tryReserve(envelope.length)) return settle({ kind: "none", reason: "overloaded" });
     if (this.#commands?.admits(shares, deadlineMs) !== true) {
       this.#queue.push(this.#commands = new Commands(shares, deadlineMs));
     }
@@ -264,7 +264,7 @@ export class Proposals<Result> {
 
   /** Queues a multi-change proposal, or rejects it as `overloaded` if the queue is full. */
   add(proposal: Changes<Result>): void {
-    if (!this.#takes(proposal.data.length)) return refuse(proposal, "overloaded");
+    if (!this.#tryReserve(proposal.data.length)) return rejectProposal(proposal, "overloaded");
     this.#queue.push(proposal);
     this.#commands = undefined;
   }
@@ -273,7 +273,7 @@ export class Proposals<Result> {
    * Reserves queue space for one request. Returns false if it does not fit. An empty queue accepts
    * any size.
    */
-  #takes(sizeBytes: number): boolean {
+  #tryReserve(sizeBytes: number): boolean {
     if (this.#queuedBytes + sizeBytes > this.#queueBytesMax && this.#queue.length > 0) return false;
     this.#queuedBytes += sizeBytes;
     this.#queuedRequests++;
@@ -290,7 +290,7 @@ export class Proposals<Result> {
     this.#queuedBytes = 0;
     this.#queuedRequests = 0;
     this.#commands = undefined;
-    return entriesOf(queue);
+    return packEntries(queue);
   }
 
   /** Registers waiters for a batch that was appended in `term`, starting at `firstIndex`. */
@@ -313,7 +313,7 @@ export class Proposals<Result> {
   }
 
   /** Rejects a batch that never entered the log. */
-  refuse(batch: readonly ProposedEntry<Proposal<Result>>[], reason: ProposalRefusal): void {
+  reject(batch: readonly ProposedEntry<Proposal<Result>>[], reason: ProposalRejection): void {
     for (const { parts } of batch) {
       for (const { proposal, first, count } of parts) {
         proposal.failed(first, count, { kind: "none", reason });
@@ -357,13 +357,13 @@ export class Proposals<Result> {
    * entries.
    */
   coveredBySnapshot(index: LogIndex): void {
-    this.#giveUp(
+    this.#failAsUnknown(
       (at) => at <= index,
       "a snapshot replaced the log at this entry",
     );
   }
 
-  #giveUp(isLost: (index: LogIndex) => boolean, reason: string): void {
+  #failAsUnknown(isLost: (index: LogIndex) => boolean, reason: string): void {
     const lost: Waiter<Result>[] = [];
     for (const [at, waiter] of this.#waiting) {
       if (!isLost(at)) continue;
@@ -388,10 +388,10 @@ export class Proposals<Result> {
       this.#queue = this.#queue.filter((proposal) => proposal.deadlineMs > nowMs);
       this.#commands = undefined;
       for (const proposal of late) {
-        this.#queuedBytes -= sizeBytesOf(proposal);
-        this.#queuedRequests -= requestsOf({ proposal, first: 0, count: proposal.count });
+        this.#queuedBytes -= measureProposalBytes(proposal);
+        this.#queuedRequests -= countRequests({ proposal, first: 0, count: proposal.count });
       }
-      for (const proposal of late) refuse(proposal, "timeout");
+      for (const proposal of late) rejectProposal(proposal, "timeout");
     }
     for (const [index, waiter] of this.#waiting) {
       this.#waitingCount -= waiter.expire(nowMs);
@@ -403,8 +403,8 @@ export class Proposals<Result> {
   }
 
   /** Fails all proposals: queued proposals as not applied, and appended proposals as unknown. */
-  stop(refusal: ProposalRefusal): void {
-    this.refuse(this.take(), refusal);
-    this.#giveUp(() => true, "the replica stopped before the entry committed");
+  stop(refusal: ProposalRejection): void {
+    this.reject(this.take(), refusal);
+    this.#failAsUnknown(() => true, "the replica stopped before the entry committed");
   }
 }

@@ -6,7 +6,7 @@ import { type Message, MessageType, type RawNode } from "../raft/mod.ts";
 /** Number of idle ticks after which a leader quiesces its group. */
 const IDLE_TICKS = 10;
 
-export class GroupSleep {
+export class Quiescer {
   readonly #core: RawNode;
   readonly #mayBegin: () => boolean;
   /** Ticks since the last proposal, read or non-heartbeat message. */
@@ -23,7 +23,7 @@ export class GroupSleep {
   }
 
   /** Resets the idle timer after a proposal or read. */
-  putOff(): void {
+  resetIdleTimer(): void {
     this.#idleTicks = 0;
   }
 
@@ -41,7 +41,7 @@ export class GroupSleep {
       // delayed Quiesce message from a disconnected leader from quiescing this replica.
       this.#core.step({ ...message, type: MessageType.Heartbeat, index: 0, logTerm: 0 });
     } else {
-      if (!isPulse(message.type)) this.#idleTicks = 0;
+      if (!isIdleTraffic(message.type)) this.#idleTicks = 0;
       this.#core.step(message);
     }
   }
@@ -60,7 +60,7 @@ export class GroupSleep {
   }
 
   /** Returns true if the group quiesced or woke since the last call. */
-  hasTurned(): boolean {
+  hasChangedState(): boolean {
     if (this.#wasAsleep === this.#core.quiescent) return false;
     this.#wasAsleep = this.#core.quiescent;
     return true;
@@ -68,7 +68,7 @@ export class GroupSleep {
 }
 
 /** Returns true for messages that an idle group also sends. */
-function isPulse(type: MessageType): boolean {
+function isIdleTraffic(type: MessageType): boolean {
   return type === MessageType.Heartbeat || type === MessageType.HeartbeatResponse ||
     type === MessageType.Quiesce;
 }

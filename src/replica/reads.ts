@@ -6,7 +6,7 @@
 // *Invariant:* a read is served only by a round that started after the read arrived.
 
 import type { LogIndex } from "../base/ids.ts";
-import { BatchFill } from "./batching/batch_policy.ts";
+import { AdaptiveBatchPolicy } from "./batching/batch_policy.ts";
 
 /**
  * Outcome of a read. `ready` means that the state machine has reached the read index and the read
@@ -51,7 +51,7 @@ export class Reads {
   #rounds: Round[] = [];
   #confirmed: Confirmed[] = [];
   #nextContext = 1;
-  readonly #fill = new BatchFill();
+  readonly #fill = new AdaptiveBatchPolicy();
   readonly #queueMax: number;
 
   constructor(queueMax: number) {
@@ -79,7 +79,7 @@ export class Reads {
     if (this.#isLate(nowMs)) return 0;
     const queued = this.#queue.length;
     if (queued === 0 || this.#rounds.length >= ROUNDS_MAX) return undefined;
-    return this.#fill.holdMs(queued, this.pending - queued, nowMs);
+    return this.#fill.lingerMs(queued, this.pending - queued, nowMs);
   }
 
   /**

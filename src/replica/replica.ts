@@ -29,30 +29,30 @@ import {
   type Ready,
   Role,
 } from "../raft/mod.ts";
-import { CommitNotices } from "./batching/commit_piggyback.ts";
+import { DeferredCommitUpdates } from "./batching/commit_piggyback.ts";
 import { type AppliedConfiguration, isMember } from "./configuration.ts";
-import { Confirmation } from "./conf_change_barrier.ts";
-import { newCore } from "./create_raw_node.ts";
-import { DurableOrder } from "./storage_ack_queue.ts";
-import { Electors } from "./voter_clocks.ts";
-import { matchOf } from "./followers.ts";
-import { GroupRounds } from "./batching/group_batching.ts";
-import { GroupSleep } from "./quiescence.ts";
+import { ConfChangeBarrier } from "./conf_change_barrier.ts";
+import { createRawNode } from "./create_raw_node.ts";
+import { StorageAckQueue } from "./storage_ack_queue.ts";
+import { VoterClocks } from "./voter_clocks.ts";
+import { findMatchIndex } from "./followers.ts";
+import { GroupBatching } from "./batching/group_batching.ts";
+import { Quiescer } from "./quiescence.ts";
 import type { SnapshotFile } from "./storage_interfaces.ts";
 import type { SharedResults, StateMachine } from "./state_machine.ts";
 import type { EndReason, ReplicaOptions } from "./options.ts";
 import {
   type Changes,
   type ProposalOutcome,
-  type ProposalRefusal,
+  type ProposalRejection,
   Proposals,
-  refuse,
+  rejectProposal,
 } from "./proposals.ts";
 import { type ReadOutcome, Reads } from "./reads.ts";
 import { Snapshotting } from "./snapshotting.ts";
-import { StateLoading } from "./snapshot_loader.ts";
-import { type RecoveredLog, type WindowLimits, WindowStorage } from "./log_cache.ts";
-import { WorkTimes } from "./stage_timings.ts";
+import { SnapshotLoader } from "./snapshot_loader.ts";
+import { type LogCacheLimits, LogCacheStorage, type RecoveredLog } from "./log_cache.ts";
+import { StageTimings } from "./stage_timings.ts";
 
 /** Synchronous callbacks through which a replica notifies the node. */
 export interface ReplicaObserver {
@@ -79,19 +79,19 @@ export class Replica<Result = unknown> {
   readonly group: PartitionId;
   readonly id: ReplicaId;
   readonly machine: StateMachine<Result>;
-  readonly times = new WorkTimes();
+  readonly times = new StageTimings();
   readonly #core: RawNode;
-  readonly #storage: WindowStorage;
+  readonly #storage: LogCacheStorage;
   readonly #options: Options<Result>;
   readonly #proposals: Proposals<Result | undefined>;
   readonly #reads: Reads;
-  readonly #rounds: GroupRounds<Result | undefined>;
-  readonly #sleep: GroupSleep;
+  readonly #rounds: GroupBatching<Result | undefined>;
+  readonly #sleep: Quiescer;
   /** Wall clocks of the voters that elected this replica. */
-  readonly electors: Electors;
+  readonly electors: VoterClocks;
   #configuration: AppliedConfiguration;
-  readonly #confirmation = new Confirmation();
-  readonly #notices: CommitNotices;
+  readonly #confirmation = new ConfChangeBarrier();
+  readonly #notices: DeferredCommitUpdates;
   /** Term and vote most recently submitted to the WAL. */
   #durable: HardState;
   #appliedIndex: LogIndex;
@@ -99,8 +99,8 @@ export class Replica<Result = unknown> {
   #role: Role = Role.Follower;
   #leader: ReplicaId = NONE;
   #term: Term;
-  readonly #loading: StateLoading;
-  readonly #order = new DurableOrder((responses) => this.#deliver(responses));
+  readonly #loading: SnapshotLoader;
+  readonly #order = new StorageAckQueue((responses) => this.#deliver(responses));
   /** Index of the latest snapshot that replaced the log since this process started. */
   #restoredIndex: LogIndex = 0;
   #awaitingSnapshot: boolean;
@@ -123,7 +123,7 @@ export class Replica<Result = unknown> {
     this.machine = options.machine;
     this.#proposals = new Proposals(PROPOSAL_QUEUE_BYTES_MAX);
     this.#reads = new Reads(REQUESTS_IN_FLIGHT_MAX);
-    this.#notices = new CommitNotices(options.notices, (message) => {
+    this.#notices = new DeferredCommitUpdates(options.notices, (message) => {
       options.links.send(message.to, message);
     });
     this.#configuration = recovered.snapshot.configuration;
@@ -132,15 +132,15 @@ export class Replica<Result = unknown> {
     this.#term = recovered.hardState.term;
     this.#durable = recovered.hardState;
     this.#awaitingSnapshot = options.awaitingSnapshot;
-    this.electors = new Electors(options.clock);
-    this.#loading = new StateLoading(
+    this.electors = new VoterClocks(options.clock);
+    this.#loading = new SnapshotLoader(
       options.machine,
       options.snapshots,
       options.clock,
       (reason, cause) => options.onFatal(`Group ${options.group}: ${reason}`, cause),
       options.awaitingSnapshot,
     );
-    this.#storage = new WindowStorage(recovered, options.snapshots, () => {
+    this.#storage = new LogCacheStorage(recovered, options.snapshots, () => {
       // If the snapshot in progress turns out to be insufficient, the core requests another.
       if (!this.#snapshotting.writing) this.#snapshotting.want();
     });
@@ -157,14 +157,14 @@ export class Replica<Result = unknown> {
       sent: (to, delivered) => this.#core.reportSnapshot(to, delivered),
     });
     const { index } = recovered.snapshot;
-    this.#core = newCore(options.id, this.#storage, index, options.random, options.patience);
-    this.#rounds = new GroupRounds(options, {
+    this.#core = createRawNode(options.id, this.#storage, index, options.random, options.patience);
+    this.#rounds = new GroupBatching(options, {
       core: this.#core,
       proposals: this.#proposals,
       reads: this.#reads,
       times: this.times,
     });
-    this.#sleep = new GroupSleep(this.#core, () => this.#isRestful() && options.maySleep());
+    this.#sleep = new Quiescer(this.#core, () => this.#isIdle() && options.maySleep());
   }
 
   get appliedIndex(): LogIndex {
@@ -269,7 +269,7 @@ export class Replica<Result = unknown> {
   }
 
   /** Returns true if nothing is waiting for a tick or a message. */
-  #isRestful(): boolean {
+  #isIdle(): boolean {
     return this.serving && !this.#snapshotting.writing &&
       this.#proposals.queued === 0 && this.#proposals.waiting === 0 && this.#reads.pending === 0 &&
       this.#appliedIndex === this.#core.committed;
@@ -280,16 +280,16 @@ export class Replica<Result = unknown> {
    * restarted. If `id` was the leader, a voter also forgets it (invariant: safe-quiescence). Has no
    * effect on an active replica.
    */
-  doubt(id: ReplicaId): void {
+  suspectPeer(id: ReplicaId): void {
     if (this.#stopped || !this.#core.quiescent) return;
     // Wake first, which notifies the leader. If it is alive, it responds before an election starts.
-    this.#rouse();
+    this.#unquiesce();
     // A learner cannot campaign, so it keeps its known leader.
     const isLearner = this.#configuration.confState.learners.includes(this.id);
     if (id === this.#leader && !isLearner) this.#core.forgetLeader();
   }
 
-  #rouse(): void {
+  #unquiesce(): void {
     this.#sleep.wake();
     this.#options.wake();
   }
@@ -304,7 +304,7 @@ export class Replica<Result = unknown> {
     settle: (outcome: ProposalOutcome<Result | undefined>) => void,
     shares = false,
   ): void {
-    const reason = this.#refusal;
+    const reason = this.#rejection;
     if (reason !== undefined) return settle({ kind: "none", reason });
     this.#proposals.addCommand(data, deadlineMs, settle, shares);
     this.#proposed();
@@ -312,19 +312,19 @@ export class Replica<Result = unknown> {
 
   /** Proposes several changes from one request. */
   proposeMany(proposal: Changes<Result | undefined>): void {
-    const reason = this.#refusal;
-    if (reason !== undefined) return refuse(proposal, reason);
+    const reason = this.#rejection;
+    if (reason !== undefined) return rejectProposal(proposal, reason);
     this.#proposals.add(proposal);
     this.#proposed();
   }
 
-  get #refusal(): ProposalRefusal | undefined {
+  get #rejection(): ProposalRejection | undefined {
     if (this.#stopped) return this.#endReason;
     return this.isLeader ? undefined : "not-leader";
   }
 
   #proposed(): void {
-    this.#sleep.putOff();
+    this.#sleep.resetIdleTimer();
     this.#rounds.noteProposals();
     this.#options.wake();
   }
@@ -334,7 +334,7 @@ export class Replica<Result = unknown> {
     if (this.#stopped) settle(this.#endReason);
     else if (!this.isLeader) settle("not-leader");
     else {
-      this.#sleep.putOff();
+      this.#sleep.resetIdleTimer();
       this.#reads.enqueue(deadlineMs, settle);
       this.#rounds.wantReads();
       this.#options.wake();
@@ -358,7 +358,7 @@ export class Replica<Result = unknown> {
     const { confIndex } = this.#configuration;
     const isDone = this.#confirmation.isDone(this.#core, confIndex);
     if (isDone !== undefined) return isDone;
-    if (this.#confirmation.begin(this.#core, confIndex)) this.#rouse();
+    if (this.#confirmation.begin(this.#core, confIndex)) this.#unquiesce();
     return false;
   }
 
@@ -404,8 +404,8 @@ export class Replica<Result = unknown> {
    */
   peerLost(id: ReplicaId): void {
     if (this.#stopped) return;
-    this.#rouse();
-    this.#storage.giveUp(id);
+    this.#unquiesce();
+    this.#storage.stopRetaining(id);
     this.#core.reportUnreachable(id);
     if (this.isLeader || id !== this.#leader) return;
     this.#core.forgetLeader();
@@ -448,7 +448,7 @@ export class Replica<Result = unknown> {
     if (this.#committed.length > 0) this.#options.afterFlush(this.#applyCommitted);
     this.#rounds.noteProposals();
     this.#snapshotting.maybeTake();
-    if (!this.#sleep.hasTurned()) return;
+    if (!this.#sleep.hasChangedState()) return;
     // A quiesced group has no lagging followers, so the entry cache can be emptied.
     if (this.asleep) this.#trimWindow({ ...this.#options.windowLimits(), bytesMax: 0 });
     this.#options.observer.onQuiescence(this as Replica);
@@ -501,7 +501,7 @@ export class Replica<Result = unknown> {
       changed = true;
       if (this.#role === Role.Leader && softState.role !== Role.Leader) {
         this.#reads.lostLeadership();
-        this.#proposals.refuse(this.#proposals.take(), "not-leader");
+        this.#proposals.reject(this.#proposals.take(), "not-leader");
       }
       this.#role = softState.role;
       this.#leader = softState.leader;
@@ -596,11 +596,11 @@ export class Replica<Result = unknown> {
     this.#trimWindow(this.#options.windowLimits());
   }
 
-  #trimWindow(limits: WindowLimits): void {
+  #trimWindow(limits: LogCacheLimits): void {
     // Do not compact past the stable index, because the unstable entries must stay contiguous with
     // storage.
     const doneIndex = Math.min(this.#appliedIndex, this.#core.stableIndex);
-    this.#storage.trim(doneIndex, limits, (id) => matchOf(this.#core, id));
+    this.#storage.trim(doneIndex, limits, (id) => findMatchIndex(this.#core, id));
   }
 
   #applyConfChange(index: LogIndex, change: AnyConfChange): void {

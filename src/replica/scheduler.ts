@@ -6,7 +6,7 @@
 // 2. Flush the WAL and the peer links once for all groups.
 // 3. Run deferred work that no other node is waiting for, and flush again.
 //
-// Turns are limited to about `STRETCH_MS_MAX`. Groups that did not run go first in the next turn,
+// Turns are limited to about `TURN_MS_MAX`. Groups that did not run go first in the next turn,
 // so a busy group cannot starve the others.
 
 import { assert } from "../base/assert.ts";
@@ -14,17 +14,17 @@ import type { PartitionId } from "../base/ids.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 
 /** Time after which a turn stops running groups, flushes and lets the node read new requests. */
-const STRETCH_MS_MAX = 8;
+const TURN_MS_MAX = 8;
 
 /** A task that performs a bounded amount of pending work each time that it is scheduled. */
-export interface Turning {
+export interface Schedulable {
   turn(): void;
 }
 
 export class Scheduler {
   readonly #clock: Clock;
   readonly #flush: () => void;
-  readonly #members = new Map<PartitionId, Turning>();
+  readonly #members = new Map<PartitionId, Schedulable>();
   #awake = new Set<PartitionId>();
   /** Empty set that replaces `#awake` during a turn, to avoid an allocation. */
   #spare = new Set<PartitionId>();
@@ -46,7 +46,7 @@ export class Scheduler {
     this.#flush = flush;
   }
 
-  add(group: PartitionId, member: Turning): void {
+  add(group: PartitionId, member: Schedulable): void {
     this.#members.set(group, member);
   }
 
@@ -113,7 +113,7 @@ export class Scheduler {
     this.#awake = this.#spare;
     this.#coming = waiting;
     for (const group of waiting) {
-      if (this.#clock.monotonicMs() - startedMs >= STRETCH_MS_MAX) break;
+      if (this.#clock.monotonicMs() - startedMs >= TURN_MS_MAX) break;
       waiting.delete(group);
       this.#members.get(group)?.turn();
     }
@@ -137,7 +137,7 @@ export class Scheduler {
     for (const work of this.#late) {
       this.#late.delete(work);
       work();
-      if (this.#clock.monotonicMs() - startedMs >= STRETCH_MS_MAX) break;
+      if (this.#clock.monotonicMs() - startedMs >= TURN_MS_MAX) break;
     }
     this.#isLate = false;
     this.#flush();

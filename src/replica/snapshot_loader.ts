@@ -13,7 +13,7 @@ const SLICE_MS = 1;
 /** Pause duration as a multiple of the preceding loading time. */
 const PAUSE_RATIO = 2;
 
-export class StateLoading {
+export class SnapshotLoader {
   readonly #clock: Clock;
   readonly #machine: StateMachine<unknown>;
   readonly #snapshots: GroupSnapshots;

@@ -8,7 +8,7 @@ import { type Message, MessageType, newMessage, NO_DATA } from "../raft/mod.ts";
 import type { SnapshotPoint } from "./storage_interfaces.ts";
 import type { StateMachine } from "./state_machine.ts";
 import type { ReplicaOptions } from "./options.ts";
-import { metadataOf } from "./log_cache.ts";
+import { toSnapshotMetadata } from "./log_cache.ts";
 
 /** Delay after a failed snapshot write. An immediate retry would not help on a full disk. */
 const RETRY_MS = 1000;
@@ -34,7 +34,7 @@ export class Snapshotting {
   readonly #options: Options;
   readonly #replica: SnapshottingReplica;
   /** Index of the last snapshot sent to each follower that lost its state. */
-  readonly #helped = new Map<ReplicaId, LogIndex>();
+  readonly #lastSentIndex = new Map<ReplicaId, LogIndex>();
   #writing = false;
   #wanted = false;
 
@@ -102,7 +102,7 @@ export class Snapshotting {
       file !== undefined && message.snapshot !== null,
       "the snapshot offered to the core must exist",
     );
-    const snapshot = { ...message.snapshot, metadata: metadataOf(file.point) };
+    const snapshot = { ...message.snapshot, metadata: toSnapshotMetadata(file.point) };
     links.sendSnapshot(message.to, file, { ...message, snapshot }).then((delivered) => {
       if (this.#replica.stopped()) return;
       this.#replica.sent(message.to, delivered);
@@ -119,16 +119,16 @@ export class Snapshotting {
     const { id, snapshots, links, wake } = this.#options;
     const file = snapshots.latest;
     // A follower that asks again after receiving this snapshot needs a newer snapshot.
-    const isOld = file !== undefined && this.#helped.get(to) === file.point.index &&
+    const isOld = file !== undefined && this.#lastSentIndex.get(to) === file.point.index &&
       file.point.index < this.#replica.point().index;
     if (file === undefined || isOld) {
       this.#wanted = true;
       return wake();
     }
-    this.#helped.set(to, file.point.index);
+    this.#lastSentIndex.set(to, file.point.index);
     const message = newMessage(MessageType.Snapshot, to, id);
     message.term = this.#replica.term();
-    message.snapshot = { data: NO_DATA, metadata: metadataOf(file.point) };
+    message.snapshot = { data: NO_DATA, metadata: toSnapshotMetadata(file.point) };
     links.sendSnapshot(to, file, message);
   }
 }

@@ -26,7 +26,7 @@ interface RoundTimes {
   confirmedMs: number;
 }
 
-export class WorkTimes {
+export class StageTimings {
   readonly #batches: BatchTimes[] = [];
   /** Total number of batches recorded. The newest is at `(#count - 1) % BATCHES_KEPT`. */
   #count = 0;
@@ -66,7 +66,7 @@ export class WorkTimes {
   }
 
   /** Returns the batch that contains `index`, if it is still retained. */
-  batchOf(index: LogIndex): BatchTimes | undefined {
+  findBatch(index: LogIndex): BatchTimes | undefined {
     let found: BatchTimes | undefined;
     for (const batch of this.#newestFirst()) {
       if (batch.index < index) break;

@@ -6,7 +6,7 @@ import type { LogIndex, Term } from "../base/ids.ts";
  * Immutable view of a state machine. It is cheap to create and is read lazily while the machine
  * keeps applying entries.
  */
-export interface MachineImage {
+export interface StateSnapshot {
   /** Returns the encoded state. Every call starts at the beginning and yields the same bytes. */
   chunks(): Iterator<Uint8Array>;
   /** Releases the view's memory for reuse. If omitted, garbage collection frees it. */
@@ -42,7 +42,7 @@ export interface StateMachine<Result = unknown> {
     data: Uint8Array,
     wanted: boolean,
   ): Result | SharedResults<Result>;
-  image(): MachineImage;
+  image(): StateSnapshot;
   /** Starts loading a snapshot of approximately `sizeBytes`. */
   beginLoad(sizeBytes: number): MachineLoader;
   /** Returns a hash that is equal on all replicas with the same applied index. */

@@ -6,15 +6,15 @@
 
 import type { Message } from "../raft/mod.ts";
 
-interface Order {
+interface StorageRequest {
   readonly responses: readonly Message[];
   isDone: boolean;
 }
 
-export class DurableOrder {
+export class StorageAckQueue {
   readonly #deliver: (responses: readonly Message[]) => void;
   /** Durable requests awaiting delivery, oldest first. *Invariant:* the first is not complete. */
-  readonly #pending: Order[] = [];
+  readonly #pending: StorageRequest[] = [];
 
   constructor(deliver: (responses: readonly Message[]) => void) {
     this.#deliver = deliver;

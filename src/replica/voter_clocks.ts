@@ -4,7 +4,7 @@
 import type { ReplicaId, Term } from "../base/ids.ts";
 import type { Clock } from "../platform/ports.ts";
 
-export class Electors {
+export class VoterClocks {
   readonly #clock: Clock;
   /** Wall clock of each voter that granted a vote in `#term`, and the monotonic time of receipt. */
   readonly #grants = new Map<ReplicaId, { readonly wallMs: number; readonly heardMs: number }>();

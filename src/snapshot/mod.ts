@@ -1,7 +1,7 @@
 // Raft snapshot files and their transfer between nodes. Start with `store.ts`. The byte layout is
 // in `format.ts`.
 
-export { Gate } from "./semaphore.ts";
+export { Semaphore } from "./semaphore.ts";
 export * from "./types.ts";
 export { SnapshotStore } from "./store.ts";
 export { SnapshotReceiver } from "./receiver.ts";

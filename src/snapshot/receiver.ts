@@ -19,7 +19,7 @@ import {
   type Offer,
   type Piece,
   ReceiveState,
-  type Refuse,
+  type Reject,
   type ToReceiver,
   type ToSender,
 } from "./transfer.ts";
@@ -65,7 +65,9 @@ export class SnapshotReceiver {
    * transfers are dropped.
    */
   receive(from: string, message: ToReceiver, reply: (message: ToSender) => void): void {
-    const group = message.kind === "offer" ? message.metadata.group : this.#groupOf(from, message);
+    const group = message.kind === "offer"
+      ? message.metadata.group
+      : this.#findGroup(from, message);
     if (group === undefined) return;
     const turn = (this.#turns.get(group) ?? Promise.resolve()).then(async () => {
       try {
@@ -87,7 +89,7 @@ export class SnapshotReceiver {
     }
   }
 
-  #groupOf(from: string, piece: Piece): PartitionId | undefined {
+  #findGroup(from: string, piece: Piece): PartitionId | undefined {
     for (const [group, incoming] of this.#incoming) {
       if (incoming.from === from && incoming.offer.transfer === piece.transfer) return group;
     }
@@ -103,7 +105,7 @@ export class SnapshotReceiver {
   async #onOffer(from: string, offer: Offer, reply: Incoming["reply"]): Promise<void> {
     const { store, clock, isWanted } = this.#options;
     const { metadata, transfer } = offer;
-    const refuse = (reason: Refuse["reason"]) => reply({ kind: "refuse", transfer, reason });
+    const refuse = (reason: Reject["reason"]) => reply({ kind: "refuse", transfer, reason });
     const earlier = this.#incoming.get(metadata.group);
     if (earlier !== undefined) {
       this.#drop(earlier);
@@ -114,7 +116,7 @@ export class SnapshotReceiver {
       }
     }
     if (!isWanted(metadata)) return refuse("not-wanted");
-    if (!this.#hasPlace()) return refuse("busy");
+    if (!this.#hasCapacity()) return refuse("busy");
     const path = store.partPath(metadata);
     store.removeParts(metadata.group, path);
     if (store.disk.freeBytes() < offer.sizeBytes) return refuse("no-space");
@@ -133,7 +135,7 @@ export class SnapshotReceiver {
     reply(incoming.state.accept());
   }
 
-  #hasPlace(): boolean {
+  #hasCapacity(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     for (const incoming of [...this.#incoming.values()]) {
       if (nowMs - incoming.lastMs > IDLE_MS_MAX) this.#drop(incoming);
@@ -177,15 +179,15 @@ export class SnapshotReceiver {
     const incoming = this.#incoming.get(group);
     if (incoming === undefined || incoming.from !== from) return;
     incoming.lastMs = this.#options.clock.monotonicMs();
-    const verdict = incoming.state.judge(piece);
+    const verdict = incoming.state.classify(piece);
     if (verdict === "reply") incoming.reply(incoming.state.accept());
     if (verdict !== "take") return;
     const whole = piece.last
       ? piece.bytes.length === FOOTER_BYTES && incoming.chain.closedBy(piece.bytes)
       : acceptFrames(piece.bytes, incoming.chain);
-    if (!whole) return this.#refuse(incoming, "damaged");
+    if (!whole) return this.#reject(incoming, "damaged");
     await incoming.file.write(piece.bytes, piece.offset);
-    incoming.state.took(piece.bytes.length);
+    incoming.state.advance(piece.bytes.length);
     if (piece.last) await this.#install(incoming);
     else incoming.reply(incoming.state.accept());
   }
@@ -201,7 +203,7 @@ export class SnapshotReceiver {
   }
 
   /** Rejects the transfer and discards the data received so far. */
-  #refuse(incoming: Incoming, reason: Refuse["reason"]): void {
+  #reject(incoming: Incoming, reason: Reject["reason"]): void {
     this.#drop(incoming);
     this.#options.store.discard(incoming.path);
     incoming.reply({ kind: "refuse", transfer: incoming.offer.transfer, reason });
@@ -211,7 +213,7 @@ export class SnapshotReceiver {
     const incoming = this.#incoming.get(group);
     if (!(error instanceof DiskError)) throw error;
     if (incoming === undefined) return;
-    this.#refuse(incoming, error.code === "no-space" ? "no-space" : "damaged");
+    this.#reject(incoming, error.code === "no-space" ? "no-space" : "damaged");
   }
 }
 

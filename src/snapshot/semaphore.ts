@@ -3,7 +3,7 @@
 
 import { assert } from "../base/assert.ts";
 
-export class Gate {
+export class Semaphore {
   readonly #runningMax: number;
   readonly #waiting: (() => void)[] = [];
   #running = 0;

@@ -42,7 +42,7 @@ export interface SendOutcome {
   readonly damaged: boolean;
 }
 
-function outcomeOf({ delivered, reason }: { delivered: boolean; reason: string }): SendOutcome {
+function toSendOutcome({ delivered, reason }: { delivered: boolean; reason: string }): SendOutcome {
   return { delivered, reason, damaged: false };
 }
 
@@ -86,7 +86,7 @@ export class SnapshotSender {
       for (;;) {
         const nowMs = clock.monotonicMs();
         const step = this.#state.step(nowMs);
-        if (step.kind === "ended") return outcomeOf(step);
+        if (step.kind === "ended") return toSendOutcome(step);
         if (!this.#state.accepted) {
           if (nowMs >= offerDueMs) {
             const sent = send({ kind: "offer", transfer, metadata, sizeBytes, context });

@@ -8,7 +8,7 @@ import type { LogIndex, PartitionId, Term } from "../base/ids.ts";
 import { type Clock, type Disk, type DiskFile, type Log, type Process } from "../platform/ports.ts";
 import { hasFooterSync, readHeaderSync, SnapshotFileReader } from "./file_reader.ts";
 import { SnapshotFileWriter } from "./file_writer.ts";
-import { Gate } from "./semaphore.ts";
+import { Semaphore } from "./semaphore.ts";
 import {
   SnapshotError,
   type SnapshotFile,
@@ -35,7 +35,7 @@ interface SnapshotStoreOptions {
 }
 
 /** Returns the base file name of a snapshot, without an extension. */
-function nameOf(group: PartitionId, index: LogIndex, term: Term): string {
+function formatBaseName(group: PartitionId, index: LogIndex, term: Term): string {
   return `${group}-${String(index).padStart(16, "0")}-${term}`;
 }
 
@@ -46,7 +46,7 @@ export class SnapshotStore {
   readonly #files = new Map<PartitionId, SnapshotFile[]>();
   readonly #writing = new Set<PartitionId>();
   /** Semaphore that limits concurrent writes across groups. */
-  readonly #gate = new Gate(SNAPSHOT_WRITES_MAX);
+  readonly #gate = new Semaphore(SNAPSHOT_WRITES_MAX);
   #closed = false;
 
   private constructor(options: SnapshotStoreOptions) {
@@ -95,7 +95,7 @@ export class SnapshotStore {
   }
 
   #name({ group, index, term }: SnapshotMetadata): string {
-    return nameOf(group, index, term);
+    return formatBaseName(group, index, term);
   }
 
   #add(file: SnapshotFile): void {

@@ -42,14 +42,14 @@ interface Done {
   readonly transfer: number;
 }
 
-export interface Refuse {
+export interface Reject {
   readonly kind: "refuse";
   readonly transfer: number;
   readonly reason: "busy" | "no-space" | "damaged" | "not-wanted";
 }
 
 export type ToReceiver = Offer | Piece;
-export type ToSender = Accept | Done | Refuse;
+export type ToSender = Accept | Done | Reject;
 export type TransferMessage = ToReceiver | ToSender;
 
 /** The sender's next action. */
@@ -167,10 +167,10 @@ export class ReceiveState {
   }
 
   /**
-   * Classifies a piece. For "take", store it and call `took`. For "drop", ignore it. For "reply",
+   * Classifies a piece. For "take", store it and call `advance`. For "drop", ignore it. For "reply",
    * ignore it and send `accept()` to report the gap.
    */
-  judge(piece: Piece): "take" | "drop" | "reply" {
+  classify(piece: Piece): "take" | "drop" | "reply" {
     if (piece.transfer !== this.transfer || piece.offset < this.#expected) return "drop";
     if (piece.offset === this.#expected) return "take";
     if (this.#gapReported) return "drop";
@@ -178,7 +178,7 @@ export class ReceiveState {
     return "reply";
   }
 
-  took(lengthBytes: number): void {
+  advance(lengthBytes: number): void {
     this.#expected += lengthBytes;
     this.#gapReported = false;
   }

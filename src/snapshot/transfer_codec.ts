@@ -8,12 +8,12 @@
 // | done   | 4      | f64 transfer                                                               |
 // | refuse | 5      | f64 transfer, u8 reason                                                    |
 
-import type { Refuse, TransferMessage } from "./transfer.ts";
+import type { Reject, TransferMessage } from "./transfer.ts";
 
 const KIND = { offer: 1, piece: 2, accept: 3, done: 4, refuse: 5 } as const;
 /** Maximum size of an encoded configuration. The largest joint configuration is far smaller. */
 const CONF_STATE_BYTES_MAX = 64 * 1024;
-const REASONS: readonly Refuse["reason"][] = ["busy", "no-space", "damaged", "not-wanted"];
+const REASONS: readonly Reject["reason"][] = ["busy", "no-space", "damaged", "not-wanted"];
 
 export function encodeTransferMessage(message: TransferMessage): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(messageBytes(message));
@@ -70,7 +70,7 @@ function messageBytes(message: TransferMessage): number {
 export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | undefined {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length < 9) return undefined;
-  const transfer = wholeNumber(view, 1);
+  const transfer = readSafeInteger(view, 1);
   if (transfer === undefined) return undefined;
   switch (view.getUint8(0)) {
     case KIND.offer: {
@@ -81,9 +81,9 @@ export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | unde
         return undefined;
       }
       if (confStateEnd + 4 + view.getUint32(confStateEnd, true) !== bytes.length) return undefined;
-      const index = wholeNumber(view, 13);
-      const term = wholeNumber(view, 21);
-      const sizeBytes = wholeNumber(view, 29);
+      const index = readSafeInteger(view, 13);
+      const term = readSafeInteger(view, 21);
+      const sizeBytes = readSafeInteger(view, 29);
       if (index === undefined || term === undefined || sizeBytes === undefined) return undefined;
       return {
         kind: "offer",
@@ -99,7 +99,7 @@ export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | unde
       };
     }
     case KIND.piece: {
-      const offset = bytes.length < 18 ? undefined : wholeNumber(view, 9);
+      const offset = bytes.length < 18 ? undefined : readSafeInteger(view, 9);
       if (offset === undefined) return undefined;
       return {
         kind: "piece",
@@ -110,7 +110,7 @@ export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | unde
       };
     }
     case KIND.accept: {
-      const offset = bytes.length === 17 ? wholeNumber(view, 9) : undefined;
+      const offset = bytes.length === 17 ? readSafeInteger(view, 9) : undefined;
       return offset === undefined ? undefined : { kind: "accept", transfer, offset };
     }
     case KIND.done:
@@ -125,7 +125,7 @@ export function decodeTransferMessage(bytes: Uint8Array): TransferMessage | unde
 }
 
 /** Reads the f64 at `at`, or returns undefined if it is not a non-negative safe integer. */
-function wholeNumber(view: DataView, at: number): number | undefined {
+function readSafeInteger(view: DataView, at: number): number | undefined {
   const value = view.getFloat64(at, true);
   return Number.isSafeInteger(value) && value >= 0 ? value : undefined;
 }

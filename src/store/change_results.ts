@@ -40,12 +40,16 @@ export class ChangeResults {
   at(place: number): Applied {
     const code: ChangeCode = this.#codes[place];
     if (code === ChangeCode.Other) return this.#others.get(place)!;
-    return { result: resultOf(code, this.index), appliedIndex: this.index, replayed: false };
+    return {
+      result: expandChangeCode(code, this.index),
+      appliedIndex: this.index,
+      replayed: false,
+    };
   }
 }
 
 /** Expands the code of a write in the entry at `index` into its result. */
-export function resultOf(code: ChangeCode, index: LogIndex): CommandResult {
+export function expandChangeCode(code: ChangeCode, index: LogIndex): CommandResult {
   const revision: number = index; // A revision is the log index of the change.
   switch (code) {
     case ChangeCode.Deleted:

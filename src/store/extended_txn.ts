@@ -5,7 +5,7 @@ import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
 import { Overlay } from "./commands/overlay.ts";
 import { runExtendedTxn, type TxnOutcome } from "./commands/run_txn.ts";
-import { DocumentRenderer } from "./collections/documents.ts";
+import { CollectionRenderer } from "./collections/documents.ts";
 import { emitChange, removeKey } from "./mutations.ts";
 import { evaluateCompare } from "./reads.ts";
 import type { PartitionState } from "./state.ts";
@@ -56,7 +56,7 @@ export function newOverlay(state: PartitionState, command: TxnCommand): Overlay 
 }
 
 /** Returns a renderer, or undefined below the level at which transactions render collections. */
-export function newRenderer(state: PartitionState): DocumentRenderer | undefined {
-  if (state.level < Level.LongDocuments) return undefined;
-  return new DocumentRenderer(TXN_DOCUMENTS_WORK_BYTES_MAX);
+export function newRenderer(state: PartitionState): CollectionRenderer | undefined {
+  if (state.level < Level.CollectionDocuments) return undefined;
+  return new CollectionRenderer(TXN_DOCUMENTS_WORK_BYTES_MAX);
 }

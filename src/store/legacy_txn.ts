@@ -5,9 +5,9 @@
 // logs contain it, so its behaviour must not change.
 
 import { TXN_RANGE_KEYS_MAX, VALUE_SIZE_BYTES_MAX_DEFAULT } from "../base/limits.ts";
-import { holdsForLong } from "./commands/run_txn.ts";
+import { compareCollection } from "./commands/run_txn.ts";
 import { newOverlay, newRenderer } from "./extended_txn.ts";
-import type { DocumentRenderer } from "./collections/documents.ts";
+import type { CollectionRenderer } from "./collections/documents.ts";
 import { getLiveOrReap, putKey, removeKey } from "./mutations.ts";
 import { evaluateCompare, getRecord, liveInRange } from "./reads.ts";
 import type { PartitionState } from "./state.ts";
@@ -18,7 +18,7 @@ import type {
   TxnOperation,
   TxnOperationResult,
 } from "./types.ts";
-import { isLong } from "./value.ts";
+import { isCollectionMarker } from "./value.ts";
 
 /** Evaluates the comparisons, and applies one branch directly to the state. */
 export function applyLegacyTxn(state: PartitionState, command: TxnCommand): CommandResult {
@@ -28,7 +28,7 @@ export function applyLegacyTxn(state: PartitionState, command: TxnCommand): Comm
     if (state.records.longCount > 0 && comparesCollection(state, compare)) {
       // The entry carries no limits, and a node's settings must not affect a comparison.
       const limit = VALUE_SIZE_BYTES_MAX_DEFAULT;
-      const verdict = holdsForLong(compare, newOverlay(state, command), renderer, limit);
+      const verdict = compareCollection(compare, newOverlay(state, command), renderer, limit);
       if (verdict === undefined) return { kind: "long-value" };
       succeeded &&= verdict;
     } else succeeded &&= evaluateCompare(state, compare);
@@ -40,7 +40,7 @@ export function applyLegacyTxn(state: PartitionState, command: TxnCommand): Comm
 }
 
 function comparesCollection(state: PartitionState, { target, key }: TxnCompare): boolean {
-  return target === "value" && isLong(getRecord(state, key)?.value);
+  return target === "value" && isCollectionMarker(getRecord(state, key)?.value);
 }
 
 /**
@@ -62,14 +62,14 @@ function countRangeKeys(state: PartitionState, operations: readonly TxnOperation
 function applyOperation(
   state: PartitionState,
   operation: TxnOperation,
-  renderer: DocumentRenderer | undefined,
+  renderer: CollectionRenderer | undefined,
 ): TxnOperationResult {
   switch (operation.kind) {
     case "get": {
       const record = getRecord(state, operation.key);
       if (record === undefined) return { kind: "get", revision: 0 };
       const { key, contentType, revision } = record;
-      if (!isLong(record.value)) return { kind: "get", revision, record };
+      if (!isCollectionMarker(record.value)) return { kind: "get", revision, record };
       // The node's local limit is safe here, because a format-1 result is cached without its
       // records.
       const version = { base: state.records.lists(key)!, edits: [] };

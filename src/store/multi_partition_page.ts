@@ -44,7 +44,7 @@ interface Head {
 /**
  * Reads one page from `stores`. With "stop", the page ends before a key that is locked for reading.
  */
-export function readJointPage(
+export function readMultiPartitionPage(
   stores: readonly Store[],
   query: PageQuery,
   atLocks: "stop" | "pass",
@@ -111,7 +111,7 @@ function merged(
     if (records.length > 0 && workBytes > READ_DOCUMENTS_WORK_BYTES_MAX) break;
     examined++;
     last = head.key;
-    const record = stores[head.place].shownOnPage(head.record, query.want === "keys");
+    const record = stores[head.place].copyForPage(head.record, query.want === "keys");
     if (record !== undefined) {
       records.push(record);
       places.push(head.place);
@@ -122,7 +122,7 @@ function merged(
     else {
       head.record = next.value;
       head.key = next.value.key;
-      heads.moved();
+      heads.siftDownFirst();
     }
     head = heads.first;
   }

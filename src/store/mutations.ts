@@ -4,7 +4,7 @@
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { isLiveAt } from "./comparisons.ts";
-import type { Place } from "./records/record_heap.ts";
+import type { RecordAddress } from "./records/record_heap.ts";
 import type { StoredRecord } from "./records/records.ts";
 import type { PartitionState } from "./state.ts";
 import type { Key, PartitionTimeMs } from "./types.ts";
@@ -73,7 +73,7 @@ export function removeKey(
  * Publishes the change at the address `place` to the history and the listener, and detaches its
  * key from any lease.
  */
-export function emitChange(state: PartitionState, place: Place): void {
+export function emitChange(state: PartitionState, place: RecordAddress): void {
   if (state.leases.keyCount > 0) {
     const { heap } = state.records;
     state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));

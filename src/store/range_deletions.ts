@@ -6,12 +6,12 @@
 import type { Revision } from "../base/ids.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
 import { isLiveAt } from "./comparisons.ts";
-import type { Locks } from "./txn/lock_table.ts";
+import type { LockTable } from "./txn/lock_table.ts";
 import type { Records } from "./records/records.ts";
 import type { Key, PartitionTimeMs, SteadyTimeMs } from "./types.ts";
 
 /** Immutable state of one range deletion. */
-export interface Clearing {
+export interface RangeDeletion {
   /**
    * Revision of the entry that started the deletion. Only keys with a lower revision are removed.
    */
@@ -25,36 +25,36 @@ export interface Clearing {
   readonly forgottenMs?: SteadyTimeMs;
 }
 
-export class Clearings {
+export class RangeDeletions {
   /** Deletions in ascending order of ID. */
-  #all: readonly Clearing[];
+  #all: readonly RangeDeletion[];
 
-  constructor(all: readonly Clearing[] = []) {
+  constructor(all: readonly RangeDeletion[] = []) {
     this.#all = all;
   }
 
   /** Returns a copy in constant time. The array is never modified in place, so it can be shared. */
-  clone(): Clearings {
-    return new Clearings(this.#all);
+  clone(): RangeDeletions {
+    return new RangeDeletions(this.#all);
   }
 
-  all(): readonly Clearing[] {
+  all(): readonly RangeDeletion[] {
     return this.#all;
   }
 
-  get(id: Revision): Clearing | undefined {
+  get(id: Revision): RangeDeletion | undefined {
     return this.#all.find((one) => one.id === id);
   }
 
   /** Oldest unfinished deletion, which the next step advances. */
-  get current(): Clearing | undefined {
+  get current(): RangeDeletion | undefined {
     return this.#all.length === 0
       ? undefined
       : this.#all.find(({ forgottenMs }) => forgottenMs === undefined);
   }
 
   /** Adds a deletion with the highest ID so far. Returns false if too many are unfinished. */
-  begin(clearing: Clearing): boolean {
+  begin(clearing: RangeDeletion): boolean {
     if (this.#all.length >= CLEARINGS_MAX) {
       const done = this.#all.findIndex(({ forgottenMs }) => forgottenMs !== undefined);
       if (done < 0) return false;
@@ -65,19 +65,19 @@ export class Clearings {
   }
 
   /** Replaces the deletion that has the same ID. */
-  update(clearing: Clearing): void {
+  update(clearing: RangeDeletion): void {
     this.#all = this.#all.map((one) => one.id === clearing.id ? clearing : one);
   }
 
   /** Marks a deletion as finished, and starts its retention period. */
-  finish(clearing: Clearing, steadyMs: SteadyTimeMs): void {
+  finish(clearing: RangeDeletion, steadyMs: SteadyTimeMs): void {
     this.update({ ...clearing, forgottenMs: steadyMs + IDEMPOTENCY_RETENTION_MS });
   }
 
   /** Drops finished deletions whose retention has expired. */
   purge(steadyMs: SteadyTimeMs): void {
     if (this.#all.length === 0) return;
-    const isOver = ({ forgottenMs }: Clearing) =>
+    const isOver = ({ forgottenMs }: RangeDeletion) =>
       forgottenMs !== undefined && forgottenMs <= steadyMs;
     if (this.#all.some(isOver)) this.#all = this.#all.filter((one) => !isOver(one));
   }
@@ -88,12 +88,12 @@ export class Clearings {
  * Returns the keys to remove and the start of the following step, which is undefined at the end of
  * the range.
  */
-export function stepOf(
-  { id, next, end }: Clearing,
+export function planDeletionStep(
+  { id, next, end }: RangeDeletion,
   records: Records,
   timeMs: PartitionTimeMs,
   limit: number,
-  locks: Locks,
+  locks: LockTable,
 ): { readonly doomed: readonly Key[]; readonly next: Key | undefined } {
   const doomed: Key[] = [];
   let last: Key | undefined;

@@ -6,14 +6,14 @@
 
 import { prefixEnd } from "../base/bytes.ts";
 import { ITEMS_PAGE_SIZE_BYTES_MAX, READ_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
-import { holds, isLiveAt, liveIn } from "./comparisons.ts";
-import type { HistoryBounds, HistoryPiece, WatchPosition } from "./watch_history.ts";
-import type { LongVersion } from "./collections/documents.ts";
+import { evaluateRecordCompare, isLiveAt, liveIn } from "./comparisons.ts";
+import type { HistoryBatch, HistoryBounds, WatchPosition } from "./watch_history.ts";
+import type { CollectionVersion } from "./collections/documents.ts";
 import {
-  documentOf,
   itemsAfter,
   mayFitDocument,
   measureDocumentWork,
+  renderCollectionJson,
 } from "./collections/layouts.ts";
 import { type Page, type PageQuery, readPage } from "./scan_page.ts";
 import { type ManyRead, readMany } from "./read_many.ts";
@@ -26,13 +26,13 @@ import type {
   ItemsQuery,
   Key,
   ManyReadQuery,
+  ReadSet,
   RecordView,
-  SeenKeys,
   TxnCompare,
   WatchEvent,
   WatchFilter,
 } from "./types.ts";
-import { isLong } from "./value.ts";
+import { isCollectionMarker } from "./value.ts";
 
 /** Record of a key, with one page of its items if it is a large collection. */
 export interface ItemsRead {
@@ -60,7 +60,7 @@ export function readRecord(state: PartitionState, key: Key): RecordView | undefi
  */
 export function readItems(state: PartitionState, { key, after, itemsMax }: ItemsQuery): ItemsRead {
   const record = getRecord(state, key);
-  if (record === undefined || !isLong(record.value)) return { record };
+  if (record === undefined || !isCollectionMarker(record.value)) return { record };
   const bounds = { itemsMax, sizeBytesMax: ITEMS_PAGE_SIZE_BYTES_MAX };
   const page = itemsAfter(record.contentType, state.records.lists(key)!, after, bounds);
   return page === undefined
@@ -81,7 +81,7 @@ export function scanRange(
   const leases = state.leases.clone();
   const stepsMs = state.stepsMs;
   return liveIn(state.records.clone().range(start, end, reverse), state.timeMs)
-    .map((record) => leases.shown(record.view(), stepsMs));
+    .map((record) => leases.withLeaseExpiry(record.view(), stepsMs));
 }
 
 /**
@@ -157,7 +157,7 @@ export function measureRenderWork(state: PartitionState, record: RecordView): nu
  * revision proves this for an existing key. An absent key may have been created and deleted, so
  * it is checked against the watch history (invariant: validated-multi-partition-read).
  */
-export function validateReadSet(state: PartitionState, { appliedIndex, keys }: SeenKeys): boolean {
+export function validateReadSet(state: PartitionState, { appliedIndex, keys }: ReadSet): boolean {
   const missing = new Set<Key>();
   for (const { key, revision } of keys) {
     if (isLockedForReading(state, key)) return false;
@@ -174,7 +174,9 @@ export function evaluateCompare(state: PartitionState, compare: TxnCompare): boo
     const { key, revision } = compare;
     return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);
   }
-  if (compare.target !== "prefix") return holds(compare, getRecord(state, compare.key));
+  if (compare.target !== "prefix") {
+    return evaluateRecordCompare(compare, getRecord(state, compare.key));
+  }
   const live = liveInRange(state, compare.key, prefixEnd(compare.key));
   return !live.next().done === compare.exists;
 }
@@ -196,7 +198,7 @@ export function readHistory(
   position: WatchPosition,
   filter: WatchFilter,
   bounds: HistoryBounds,
-): HistoryPiece | undefined {
+): HistoryBatch | undefined {
   const piece = state.history.read(position, filter, bounds);
   if (piece === undefined || state.leases.keyCount === 0) return piece;
   return { ...piece, events: piece.events.map((event) => prepareEvent(state, event)) };
@@ -207,7 +209,7 @@ export function findVersionAfter(
   state: PartitionState,
   event: WatchEvent,
   wanted: "all" | "latest",
-): LongVersion | undefined {
+): CollectionVersion | undefined {
   const { key, revision } = event;
   const isLatest = state.records.get(key)?.revision === revision &&
     !state.history.changesAgain(key, event);
@@ -231,9 +233,9 @@ function prepareForClient(state: PartitionState, record: RecordView): RecordView
  * maximum value size.
  */
 function renderCollection(state: PartitionState, record: RecordView): RecordView {
-  if (!isLong(record.value)) return record;
+  if (!isCollectionMarker(record.value)) return record;
   const lists = state.records.lists(record.key)!;
-  const value = documentOf(record.contentType, lists, state.documentSizeBytesMax);
+  const value = renderCollectionJson(record.contentType, lists, state.documentSizeBytesMax);
   return value === undefined ? record : { ...record, value };
 }
 
@@ -242,5 +244,5 @@ function withLeaseExpiry<View extends Pick<RecordView, "key" | "revision" | "exp
   state: PartitionState,
   view: View,
 ): View {
-  return state.leases.keyCount === 0 ? view : state.leases.shown(view, state.stepsMs);
+  return state.leases.keyCount === 0 ? view : state.leases.withLeaseExpiry(view, state.stepsMs);
 }

@@ -24,7 +24,7 @@ export interface PageQuery {
 }
 
 /** Query that reads no records, and only obtains the applied index of a linearizable read. */
-export const LOOK: PageQuery = {
+export const INDEX_ONLY_QUERY: PageQuery = {
   start: "",
   end: undefined,
   reverse: false,

@@ -31,7 +31,7 @@
 //   13 committed     attempt | participants (`txn/codec.ts`) | time, ms
 //   14 abort marker  attempt
 //
-// Level `LongValues` adds:
+// Level `LargeCollections` adds:
 //
 //   15 collection items  key | u32 length, an edit that appends to one list (`collections/edits.ts`)
 //
@@ -39,28 +39,28 @@
 
 import { assert } from "../base/assert.ts";
 import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
-import { BytesReader, BytesWriter, CodecError, wholeNumber } from "../base/codec.ts";
+import { BytesReader, BytesWriter, checkSafeInteger, CodecError } from "../base/codec.ts";
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
-import { Clearings } from "./range_deletions.ts";
+import { RangeDeletions } from "./range_deletions.ts";
 import {
-  Dedupe,
+  type CachedResult,
+  IdempotencyTable,
   ownedName,
   type Purge,
-  type RememberedOutcome,
   splitOwnedName,
 } from "./idempotency_table.ts";
 import { FINGERPRINT_SIZE_BYTES } from "./entries/envelope.ts";
-import { History, type WatchPosition } from "./watch_history.ts";
+import { WatchHistory, type WatchPosition } from "./watch_history.ts";
 import { Leases } from "./leases.ts";
-import { piecesOf } from "./collections/edits.ts";
+import { encodeItemChunks } from "./collections/edits.ts";
 import { ANONYMOUS, readOwner, writeOwner } from "./owners.ts";
-import type { Place } from "./records/record_heap.ts";
+import type { RecordAddress } from "./records/record_heap.ts";
 import type { RecordPage } from "./records/record_page.ts";
 import { type EncodedPut, Records } from "./records/records.ts";
 import { readResult, writeResult } from "./entries/result_codec.ts";
 import type { StoreState, TimeSteps } from "./state.ts";
 import type { Store } from "./store.ts";
-import { isBinding, readPrepared, Transactions } from "./txn/participant_state.ts";
+import { isBinding, ParticipantState, readPrepared } from "./txn/participant_state.ts";
 import { ATTEMPT, PARTICIPANTS } from "./txn/codec.ts";
 import { readVeto, writeVeto } from "./txn/veto.ts";
 import { encodedLengthAt, hashedLengthAt } from "./value.ts";
@@ -106,7 +106,7 @@ function isCounted(item: Item, level: number): boolean {
     ? Level.Leases
     : item < Item.Items
     ? Level.Transactions
-    : Level.LongValues;
+    : Level.LargeCollections;
   return level >= needed;
 }
 
@@ -126,7 +126,7 @@ const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
  * Yields the snapshot chunks of `state`, which must be frozen (see {@linkcode Store.freeze}).
  * Chunks for "hashed" use omit the zstd frames of compressed values and cannot be loaded.
  */
-export function* imageChunks(
+export function* encodeSnapshot(
   state: StoreState,
   use: "loaded" | "hashed" = "loaded",
 ): Generator<Uint8Array<ArrayBuffer>> {
@@ -175,7 +175,7 @@ function* writeItems(
     const length = hashed ? hashedLengthAt(page.bytes, valueAt) : page.valueLength(valueAt);
     writer.range(page.bytes, valueAt, valueAt + length);
   };
-  for (const place of records.places("", undefined)) {
+  for (const place of records.addresses("", undefined)) {
     const page = heap.pageOf(place);
     const at = heap.offsetOf(place);
     begin(Item.Record);
@@ -188,7 +188,7 @@ function* writeItems(
     writer.raw(sessionIdBytes(id));
     yield void writer.f64(session.acknowledgedThrough).f64(session.lastUsedMs);
   }
-  for (const outcome of dedupe.places()) {
+  for (const outcome of dedupe.sessionResults()) {
     const id = beginOwned(Item.Place, outcome.sessionId);
     writer.raw(sessionIdBytes(id)).f64(outcome.sequence);
     yield writeOutcome(writer, outcome);
@@ -244,12 +244,12 @@ function* writeItems(
     PARTICIPANTS.write(writer, participants);
     yield void writer.f64(timeMs);
   }
-  for (const attempt of transactions.promises()) {
+  for (const attempt of transactions.abortMarkers()) {
     begin(Item.Promise);
     yield ATTEMPT.write(writer, attempt);
   }
   for (const [key, lists] of records.longValues()) {
-    for (const edits of piecesOf(lists)) {
+    for (const edits of encodeItemChunks(lists)) {
       begin(Item.Items);
       yield void writer.u16(key.length).latin1(key).u32(edits.length).raw(edits);
     }
@@ -262,7 +262,7 @@ function sessionIdBytes(id: string): Uint8Array {
   return bytes;
 }
 
-function writeOutcome(writer: BytesWriter, outcome: RememberedOutcome): void {
+function writeOutcome(writer: BytesWriter, outcome: CachedResult): void {
   writer.latin1(outcome.fingerprint).f64(outcome.index);
   writeResult(writer, outcome.result);
 }
@@ -282,14 +282,14 @@ const NO_PUT: EncodedPut = {
 };
 
 /** Streaming snapshot decoder, which rebuilds a state from its chunks in order. */
-export class ImageLoader {
+export class SnapshotDecoder {
   readonly #target: Store;
   readonly #records = new Records();
-  readonly #dedupe = new Dedupe();
-  readonly #history = new History(this.#records.heap);
+  readonly #dedupe = new IdempotencyTable();
+  readonly #history = new WatchHistory(this.#records.heap);
   readonly #leases = new Leases();
-  readonly #clearings = new Clearings();
-  readonly #transactions = new Transactions();
+  readonly #clearings = new RangeDeletions();
+  readonly #transactions = new ParticipantState();
   readonly #counts = new Array<number>(Item.Items + 1).fill(0);
   #level: number = Level.First;
   #timeMs = 0;
@@ -311,7 +311,7 @@ export class ImageLoader {
   }
 
   /**
-   * Loads the next chunk. Throws `CodecError` on bytes that {@linkcode imageChunks} did not
+   * Loads the next chunk. Throws `CodecError` on bytes that {@linkcode encodeSnapshot} did not
    * produce.
    */
   push(chunk: Uint8Array): void {
@@ -372,7 +372,7 @@ export class ImageLoader {
           lastUsedMs: reader.integer(),
         });
       case Item.Place:
-        return this.#dedupe.restorePlace({
+        return this.#dedupe.restoreSessionResult({
           sessionId: ownedName(hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)), owner),
           sequence: reader.integer(),
           ...readOutcome(reader),
@@ -437,7 +437,7 @@ export class ImageLoader {
         return this.#transactions.remember({ attempt, participants, timeMs: reader.integer() });
       }
       case Item.Promise:
-        return this.#transactions.promise(ATTEMPT.read(reader));
+        return this.#transactions.markAborted(ATTEMPT.read(reader));
     }
   }
 
@@ -481,7 +481,7 @@ export class ImageLoader {
       put.keyLength = view.getUint16(at);
       const revisionAt = put.keyAt + put.keyLength;
       if (revisionAt + 8 > chunk.length) throw cutOff();
-      put.revision = wholeNumber(view.getFloat64(revisionAt));
+      put.revision = checkSafeInteger(view.getFloat64(revisionAt));
       at = this.#rest(put, revisionAt + 8);
       if (this.#records.append(put) === 0) {
         throw new CodecError("Cannot load state: keys are not in ascending order");
@@ -501,8 +501,8 @@ export class ImageLoader {
     const { bytes } = put;
     put.typeAt = at + 17;
     if (put.typeAt > bytes.length) throw cutOff();
-    put.createRevision = wholeNumber(this.#view.getFloat64(at));
-    put.expiresAtMs = wholeNumber(this.#view.getFloat64(at + 8)) || undefined;
+    put.createRevision = checkSafeInteger(this.#view.getFloat64(at));
+    put.expiresAtMs = checkSafeInteger(this.#view.getFloat64(at + 8)) || undefined;
     put.typeLength = bytes[put.typeAt - 1];
     put.valueAt = put.typeAt + put.typeLength;
     return put.valueAt + encodedLengthAt(bytes, put.valueAt);
@@ -516,7 +516,7 @@ export class ImageLoader {
     this.#lastChange = { revision, subIndex };
   }
 
-  #change(reader: BytesReader, chunk: Uint8Array, revision: number): Place {
+  #change(reader: BytesReader, chunk: Uint8Array, revision: number): RecordAddress {
     const kind = CHANGE_KINDS[reader.u8()];
     if (kind === undefined) throw new CodecError("Cannot load state: unknown change kind");
     const keyLength = reader.u16();
@@ -571,7 +571,7 @@ function cutOff(): CodecError {
   return new CodecError("Cannot load state: a chunk ends in the middle of a record");
 }
 
-function readOutcome(reader: BytesReader): RememberedOutcome {
+function readOutcome(reader: BytesReader): CachedResult {
   return {
     fingerprint: reader.latin1(FINGERPRINT_SIZE_BYTES),
     index: reader.integer(),

@@ -5,7 +5,7 @@
 // is not cryptographic.
 
 import { crc32 } from "node:zlib";
-import { imageChunks } from "./snapshot_codec.ts";
+import { encodeSnapshot } from "./snapshot_codec.ts";
 import type { StoreState } from "./state.ts";
 
 /**
@@ -24,7 +24,7 @@ export function stateHash(state: StoreState): string {
 export function* stateHashSteps(state: StoreState): Generator<void, string> {
   let checksum = 0;
   let mixed = 0x9747b28c;
-  for (const chunk of imageChunks(state, "hashed")) {
+  for (const chunk of encodeSnapshot(state, "hashed")) {
     checksum = crc32(chunk, checksum);
     mixed = mix(mixed, chunk);
     yield;

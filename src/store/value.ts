@@ -32,10 +32,10 @@ export interface CompressedValue extends PlainFacts {
 }
 
 /** Inline value: plain bytes as a latin1 string, or a compressed value. */
-export type WholeValue = string | CompressedValue;
+export type InlineValue = string | CompressedValue;
 
 /** Marker for a large collection, whose items are stored outside the record (`long/`). */
-export interface LongMark {
+export interface CollectionMarker {
   /**
    * Description of the change in a watch event (`collections/change.ts`). It is empty in a live record.
    */
@@ -43,19 +43,19 @@ export interface LongMark {
 }
 
 /** Value of a record. */
-export type StoredValue = WholeValue | LongMark;
+export type StoredValue = InlineValue | CollectionMarker;
 
 /** Marker in the live record of a large collection. */
-export const LONG_MARK: LongMark = { long: "" };
+export const COLLECTION_MARKER: CollectionMarker = { long: "" };
 
 /** Returns `value`, and asserts that it is not a collection marker. */
-export function wholeValue(value: StoredValue): WholeValue {
-  assert(!isLong(value), "a collection marker must not be read as an inline value");
+export function expectInlineValue(value: StoredValue): InlineValue {
+  assert(!isCollectionMarker(value), "a collection marker must not be read as an inline value");
   return value;
 }
 
 /** Returns whether `value` is the marker of a large collection. */
-export function isLong(value: unknown): value is LongMark {
+export function isCollectionMarker(value: unknown): value is CollectionMarker {
   return typeof value === "object" && value !== null && "long" in value;
 }
 
@@ -71,18 +71,20 @@ export type CommandValue = Uint8Array | CompressedBytes;
 /** Returns the size of the value's stored payload, which may be compressed. */
 export function storedLength(value: StoredValue | CommandValue): number {
   if (typeof value === "string" || value instanceof Uint8Array) return value.length;
-  return isLong(value) ? value.long.length : value.zstd.length;
+  return isCollectionMarker(value) ? value.long.length : value.zstd.length;
 }
 
 function bytesOf(value: StoredValue): string {
-  return typeof value === "string" ? value : isLong(value) ? value.long : value.zstd;
+  return typeof value === "string" ? value : isCollectionMarker(value) ? value.long : value.zstd;
 }
 
 /**
  * Returns the uncompressed size of a value. For a large collection it is the size of the marker.
  */
 export function plainLength(value: StoredValue): number {
-  return typeof value === "string" || isLong(value) ? bytesOf(value).length : value.plainLength;
+  return typeof value === "string" || isCollectionMarker(value)
+    ? bytesOf(value).length
+    : value.plainLength;
 }
 
 /** Returns the uncompressed size of a command's value. */
@@ -90,7 +92,7 @@ export function commandValueLength(value: CommandValue): number {
   return value instanceof Uint8Array ? value.length : value.plainLength;
 }
 
-export function storedValueOf(value: CommandValue): WholeValue {
+export function toStoredValue(value: CommandValue): InlineValue {
   if (value instanceof Uint8Array) return latin1FromBytes(value);
   const { zstd, plainLength, plainChecksum } = value;
   return { zstd: latin1FromBytes(zstd), plainLength, plainChecksum };
@@ -113,14 +115,14 @@ export function plainBytes({ zstd, plainLength, plainChecksum }: CompressedBytes
 }
 
 /** Returns the uncompressed value as a latin1 string. */
-export function plainValue(value: WholeValue): string {
+export function plainValue(value: InlineValue): string {
   if (typeof value === "string") return value;
   return latin1FromBytes(plainBytes({ ...value, zstd: bytesFromLatin1(value.zstd) }));
 }
 
 export function writeStoredValue(writer: BytesWriter, value: StoredValue): void {
   if (typeof value === "string") writer.u8(PLAIN);
-  else if (isLong(value)) writer.u8(LONG);
+  else if (isCollectionMarker(value)) writer.u8(LONG);
   else writer.u8(ZSTD).u32(value.plainLength).u32(value.plainChecksum);
   const bytes = bytesOf(value);
   writer.u32(bytes.length).latin1(bytes);
@@ -176,14 +178,16 @@ function valueBytes(reader: BytesReader, codec: number): CommandValue {
 }
 
 /** Works like {@linkcode readCommandValue}, but also accepts a collection marker. */
-export function readStoredBytes(reader: BytesReader): CommandValue | LongMark {
+export function readStoredBytes(reader: BytesReader): CommandValue | CollectionMarker {
   const codec = reader.u8();
   return codec === LONG ? { long: reader.latin1(reader.u32()) } : valueBytes(reader, codec);
 }
 
 /** Returns a deep copy of the value, so that the caller may reuse its buffer. */
-export function copiedValue(value: CommandValue | LongMark): CommandValue | LongMark {
-  if (isLong(value)) return value;
+export function copiedValue(
+  value: CommandValue | CollectionMarker,
+): CommandValue | CollectionMarker {
+  if (isCollectionMarker(value)) return value;
   return value instanceof Uint8Array ? value.slice() : { ...value, zstd: value.zstd.slice() };
 }
 
@@ -199,7 +203,7 @@ function setU32(into: Uint8Array, at: number, value: number): void {
 /** Returns the encoded size of a value, including its codec byte and lengths. */
 export function encodedValueLength(value: CommandValue | StoredValue): number {
   if (typeof value === "string" || value instanceof Uint8Array) return 5 + value.length;
-  return isLong(value) ? 5 + value.long.length : 13 + value.zstd.length;
+  return isCollectionMarker(value) ? 5 + value.long.length : 13 + value.zstd.length;
 }
 
 /** Encodes a value at offset `at`. The caller must ensure that it fits. */
@@ -213,7 +217,7 @@ export function writeEncodedValue(
     into[at] = PLAIN;
     bytes = value;
     at += 1;
-  } else if (isLong(value)) {
+  } else if (isCollectionMarker(value)) {
     into[at] = LONG;
     bytes = value.long;
     at += 1;
@@ -254,6 +258,6 @@ export function hashedLengthAt(bytes: Uint8Array, at: number): number {
 }
 
 /** Returns whether the value at `at` is a collection marker. */
-export function isLongAt(bytes: Uint8Array, at: number): boolean {
+export function isCollectionMarkerAt(bytes: Uint8Array, at: number): boolean {
   return bytes[at] === LONG;
 }

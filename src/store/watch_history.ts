@@ -7,8 +7,8 @@
 
 import type { Revision } from "../base/ids.ts";
 import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX, WATCH_EXAMINED_MAX } from "../base/limits.ts";
-import type { Place, RecordHeap } from "./records/record_heap.ts";
-import { SharedWords } from "./records/cow_uint32_array.ts";
+import type { RecordAddress, RecordHeap } from "./records/record_heap.ts";
+import { CowUint32Array } from "./records/cow_uint32_array.ts";
 import type { Key, WatchEvent, WatchFilter } from "./types.ts";
 import { storedLength } from "./value.ts";
 
@@ -36,7 +36,7 @@ export interface HistoryBounds {
 }
 
 /** Result of one bounded read. */
-export interface HistoryPiece {
+export interface HistoryBatch {
   readonly events: WatchEvent[];
   /**
    * Position of the last event examined, or undefined if the read reached the end of the history.
@@ -45,18 +45,18 @@ export interface HistoryPiece {
 }
 
 /** Returns whether `filter` matches `key`. */
-export function wants(filter: WatchFilter, key: Key): boolean {
+export function matchesFilter(filter: WatchFilter, key: Key): boolean {
   return filter.kind === "key" ? key === filter.key : key.startsWith(filter.prefix);
 }
 
 /** The retained events, and the position of the newest dropped event. */
-export class History {
+export class WatchHistory {
   readonly #heap: RecordHeap;
   /**
    * Ring of up to `HISTORY_EVENTS_MAX` pairs of record address and sub-index. It holds `#count`
    * pairs starting at `#first`, in strictly ascending order of position.
    */
-  #ring: SharedWords;
+  #ring: CowUint32Array;
   #first = 0;
   #count = 0;
   #sizeBytes = 0;
@@ -64,7 +64,7 @@ export class History {
   #floorSubIndex = 0;
 
   /** @param heap the heap that contains the records passed to `append` */
-  constructor(heap: RecordHeap, ring = new SharedWords()) {
+  constructor(heap: RecordHeap, ring = new CowUint32Array()) {
     this.#heap = heap;
     this.#ring = ring;
   }
@@ -92,8 +92,8 @@ export class History {
    * Returns an isolated copy. `heap` must be a clone of this history's heap, taken at the same
    * time.
    */
-  clone(heap: RecordHeap): History {
-    const copy = new History(heap, this.#ring.clone());
+  clone(heap: RecordHeap): WatchHistory {
+    const copy = new WatchHistory(heap, this.#ring.clone());
     copy.#first = this.#first;
     copy.#count = this.#count;
     copy.#sizeBytes = this.#sizeBytes;
@@ -109,7 +109,7 @@ export class History {
   }
 
   /** Appends the change at the address `place`, and drops the oldest events beyond the limits. */
-  append(place: Place, subIndex: number): void {
+  append(place: RecordAddress, subIndex: number): void {
     if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst();
     const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
     this.#ring.set(at, place);
@@ -127,11 +127,11 @@ export class History {
     }
     if (this.#count > 0) return;
     // A ring that has wrapped around takes 512 KiB even when empty, so it is released.
-    this.#ring = new SharedWords();
+    this.#ring = new CowUint32Array();
     this.#first = 0;
   }
 
-  #sizeOf(place: Place): number {
+  #sizeOf(place: RecordAddress): number {
     const page = this.#heap.pageOf(place);
     const at = this.#heap.offsetOf(place);
     const value = page.removal(at) === undefined ? page.storedLength(page.valueAt(at)) : 0;
@@ -139,7 +139,7 @@ export class History {
   }
 
   #dropFirst(): void {
-    const place = this.#placeOf(0);
+    const place = this.#addressAt(0);
     this.#floorRevision = this.#revisionOf(0);
     this.#floorSubIndex = this.#subIndexOf(0);
     this.#sizeBytes -= this.#sizeOf(place);
@@ -149,7 +149,7 @@ export class History {
   }
 
   /** Returns the record address of the event at index `i`, where 0 is the oldest. */
-  #placeOf(i: number): Place {
+  #addressAt(i: number): RecordAddress {
     return this.#ring.get(2 * ((this.#first + i) % HISTORY_EVENTS_MAX));
   }
 
@@ -158,19 +158,19 @@ export class History {
   }
 
   #revisionOf(i: number): Revision {
-    const place = this.#placeOf(i);
+    const place = this.#addressAt(i);
     return this.#heap.pageOf(place).revision(this.#heap.offsetOf(place));
   }
 
   /** Yields all retained changes, oldest first. */
-  *changes(): Generator<{ readonly place: Place; readonly subIndex: number }> {
+  *changes(): Generator<{ readonly place: RecordAddress; readonly subIndex: number }> {
     for (let i = 0; i < this.#count; i++) {
-      yield { place: this.#placeOf(i), subIndex: this.#subIndexOf(i) };
+      yield { place: this.#addressAt(i), subIndex: this.#subIndexOf(i) };
     }
   }
 
   /** Decodes the change at the address `place` into a watch event. */
-  eventAt(place: Place, subIndex: number): WatchEvent {
+  eventAt(place: RecordAddress, subIndex: number): WatchEvent {
     const page = this.#heap.pageOf(place);
     const at = this.#heap.offsetOf(place);
     const removed = page.removal(at);
@@ -200,7 +200,7 @@ export class History {
     position: WatchPosition,
     filter: WatchFilter,
     bounds: HistoryBounds,
-  ): HistoryPiece | undefined {
+  ): HistoryBatch | undefined {
     const { revision, subIndex } = position;
     if (
       revision < this.#floorRevision ||
@@ -217,9 +217,9 @@ export class History {
       ) return { events, resume };
       examined++;
       resume = { revision: this.#revisionOf(i), subIndex: this.#subIndexOf(i) };
-      const place = this.#placeOf(i);
+      const place = this.#addressAt(i);
       const key = this.#heap.pageOf(place).key(this.#heap.offsetOf(place));
-      if (!wants(filter, key)) continue;
+      if (!matchesFilter(filter, key)) continue;
       const event = this.eventAt(place, resume.subIndex);
       events.push(event);
       sizeBytes += key.length + storedLength(event.value ?? "");
@@ -236,7 +236,7 @@ export class History {
     const first = this.#firstAfter({ revision, subIndex: WHOLE_REVISION });
     if (this.#count - first > WATCH_EXAMINED_MAX) return true;
     for (let i = first; i < this.#count; i++) {
-      const place = this.#placeOf(i);
+      const place = this.#addressAt(i);
       if (keys.has(this.#heap.pageOf(place).key(this.#heap.offsetOf(place)))) return true;
     }
     return false;
@@ -252,7 +252,7 @@ export class History {
       i < this.#count;
       i++
     ) {
-      const place = this.#placeOf(i);
+      const place = this.#addressAt(i);
       const page = this.#heap.pageOf(place);
       const at = this.#heap.offsetOf(place);
       // This loop may scan the entire history. Comparing lengths first avoids decoding most keys.
@@ -266,7 +266,7 @@ export class History {
   changesAgain(key: Key, position: WatchPosition): boolean {
     for (let i = this.#firstAfter(position); i < this.#count; i++) {
       if (this.#revisionOf(i) !== position.revision) return false;
-      const place = this.#placeOf(i);
+      const place = this.#addressAt(i);
       if (this.#heap.pageOf(place).key(this.#heap.offsetOf(place)) === key) return true;
     }
     return false;

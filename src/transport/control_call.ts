@@ -4,7 +4,7 @@
 import { concatBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
 import type { Address, Connection, TimerHandle } from "../platform/ports.ts";
-import { type Caller, textOf, type TransportEnvironment } from "./environment.ts";
+import { type Caller, errorMessage, type TransportEnvironment } from "./environment.ts";
 import { FrameReader, FrameType } from "./frame.ts";
 import { singleFrame } from "./frame_writer.ts";
 import {
@@ -13,7 +13,7 @@ import {
   olderVersion,
   receiveFrame,
   type Session,
-  versionsOf,
+  supportedVersions,
 } from "./handshake.ts";
 import {
   CALL_SIZE_BYTES_MAX,
@@ -52,7 +52,7 @@ export async function callAddress(
   try {
     const target = environment.dialOverride(undefined, address);
     let reader: FrameReader;
-    for (let version = versionsOf(environment).newest;;) {
+    for (let version = supportedVersions(environment).newest;;) {
       connection = await network.dial(target, DIAL_TIMEOUT_MS);
       reader = new FrameReader(CALL_BUFFER_BYTES, HANDSHAKE_FRAME_BYTES_MAX);
       try {
@@ -83,7 +83,7 @@ export async function callAddress(
     }
     return replyBody;
   } catch (cause) {
-    const reason = late ? `no reply within ${waitMs} ms` : textOf(cause);
+    const reason = late ? `no reply within ${waitMs} ms` : errorMessage(cause);
     throw new Error(`Cannot call ${address}: ${reason}`, { cause });
   } finally {
     timer?.cancel();
@@ -115,7 +115,7 @@ export async function serveCall(
       body = await handler(frame.payload.slice(), { nodeId, clusterId });
     } catch (cause) {
       status = ResponseStatus.Failed;
-      body = reasonBytes(textOf(cause));
+      body = reasonBytes(errorMessage(cause));
     }
     const reply = concatBytes([new Uint8Array([status]), body]);
     await connection.write(singleFrame(FrameType.CallReply, reply));
@@ -123,7 +123,7 @@ export async function serveCall(
     log.log("warn", "control call failed", {
       event: "peer.control_call_failed",
       remote: connection.remote,
-      reason: textOf(cause),
+      reason: errorMessage(cause),
     });
   } finally {
     timer.cancel();

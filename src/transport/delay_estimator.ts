@@ -2,7 +2,7 @@
 // recent samples as the baseline.
 
 /** Minimum of the samples from the last one to two windows. */
-export class LeastLately {
+export class WindowedMin {
   readonly #windowMs: number;
   #windowStartMs = -Infinity;
   #least = Infinity;
@@ -34,8 +34,8 @@ const TRANSIT_WINDOW_MS = 1_000;
  * Estimates how much longer a frame took than the fastest recent frame. The offset between the
  * sender's and receiver's clocks cancels out.
  */
-export class TransitEstimate {
-  readonly #differences = new LeastLately(TRANSIT_WINDOW_MS);
+export class DelayEstimator {
+  readonly #differences = new WindowedMin(TRANSIT_WINDOW_MS);
 
   /** Adds a sample and returns its non-negative extra delay in milliseconds. */
   latenessMs(sentMs: number, receivedMs: number): number {

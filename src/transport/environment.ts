@@ -77,6 +77,6 @@ export interface TransportHandlers {
 }
 
 /** Returns the message of a thrown value. */
-export function textOf(cause: unknown): string {
+export function errorMessage(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }

@@ -64,7 +64,7 @@ function putU32(bytes: Uint8Array, offset: number, value: number): void {
 
 export interface Frame {
   readonly type: number;
-  /** Frame payload. Unless `owned`, it is valid only until the next call to `room()`. */
+  /** Frame payload. Unless `owned`, it is valid only until the next call to `readBuffer()`. */
   readonly payload: Uint8Array;
   /** Whether the payload has a dedicated buffer that is never overwritten. */
   readonly owned: boolean;
@@ -82,7 +82,7 @@ const FIRST_BUFFER_BYTES = 4 * 1024;
 /**
  * Incremental decoder that splits a byte stream into frames.
  *
- * *Contract:* repeatedly read into `room()`, call `filled()`, and then call `next()` until it
+ * *Contract:* repeatedly read into `readBuffer()`, call `filled()`, and then call `next()` until it
  * returns undefined. The stream is unusable after a `CodecError`.
  */
 export class FrameReader {
@@ -106,7 +106,7 @@ export class FrameReader {
   }
 
   /** Returns the non-empty buffer into which the next bytes must be read. */
-  room(): Uint8Array {
+  readBuffer(): Uint8Array {
     if (this.#large !== null) return this.#large.payload.subarray(this.#large.filledBytes);
     if (this.#start > 0) {
       this.#buffer.copyWithin(0, this.#start, this.#end);
@@ -123,7 +123,7 @@ export class FrameReader {
     return this.#end === 0 ? this.#buffer : this.#buffer.subarray(this.#end);
   }
 
-  /** Records that `count` bytes were read into the buffer returned by `room()`. */
+  /** Records that `count` bytes were read into the buffer returned by `readBuffer()`. */
   filled(count: number): void {
     if (this.#large !== null) this.#large.filledBytes += count;
     else {

@@ -39,8 +39,8 @@ export const LinkKind = {
   Call: 2,
 } as const;
 
-/** Reason for a failed handshake, encoded on the wire as its index in `REFUSAL_CODES`. */
-export type RefusalCode =
+/** Reason for a failed handshake, encoded on the wire as its index in `REJECTION_CODES`. */
+export type RejectionCode =
   | "version"
   | "cluster"
   | "not-ready"
@@ -49,7 +49,7 @@ export type RefusalCode =
   | "outlived"
   | "malformed";
 
-const REFUSAL_CODES: readonly RefusalCode[] = [
+const REJECTION_CODES: readonly RejectionCode[] = [
   "malformed",
   "version",
   "cluster",
@@ -62,12 +62,12 @@ const REFUSAL_CODES: readonly RefusalCode[] = [
 /** Thrown when either side rejects the handshake. */
 export class HandshakeError extends Error {
   override name = "HandshakeError";
-  readonly code: RefusalCode;
+  readonly code: RejectionCode;
   /** True if the peer rejected this node, and false if this node rejected the peer. */
   readonly byPeer: boolean;
   /** Whether the peer had already authenticated. */
   readonly isProven: boolean;
-  constructor(code: RefusalCode, message: string, byPeer = false, isProven = false) {
+  constructor(code: RejectionCode, message: string, byPeer = false, isProven = false) {
     super(message);
     this.code = code;
     this.byPeer = byPeer;
@@ -76,7 +76,7 @@ export class HandshakeError extends Error {
 }
 
 /** Identity that the peer claims. */
-interface Introduction {
+interface PeerIdentity {
   readonly kind: number;
   /** Negotiated protocol version. */
   readonly version: number;
@@ -88,18 +88,18 @@ interface Introduction {
 }
 
 /** Authenticated identity of the peer. */
-export interface Session extends Introduction {
+export interface Session extends PeerIdentity {
   /** Round-trip time of the last handshake exchange. */
   readonly roundTripMs: number;
 }
 
 interface Hello {
-  readonly dialler: Introduction;
+  readonly dialler: PeerIdentity;
   readonly wantedNodeId: NodeId;
 }
 
 /** Returns the range of protocol versions that this node currently accepts. */
-export function versionsOf(environment: TransportEnvironment): ProtocolVersions {
+export function supportedVersions(environment: TransportEnvironment): ProtocolVersions {
   const { protocol = PEER_PROTOCOL_VERSIONS, requiredVersion } = environment;
   const { oldest, newest } = protocol;
   return { oldest: Math.max(oldest, requiredVersion?.() ?? oldest), newest };
@@ -115,7 +115,7 @@ export function olderVersion(
   cause: unknown,
 ): number | undefined {
   const isUnknown = cause instanceof HandshakeError && cause.byPeer && cause.code === "version";
-  return isUnknown && version > versionsOf(environment).oldest ? version - 1 : undefined;
+  return isUnknown && version > supportedVersions(environment).oldest ? version - 1 : undefined;
 }
 
 function encodeHello(
@@ -140,7 +140,7 @@ function readIntroduction(
   reader: BytesReader,
   kind: number,
   version: number,
-): Introduction {
+): PeerIdentity {
   reader.raw(CHALLENGE_BYTES); // the proof covers the challenge as part of the payload
   const wallMs = readTime(reader);
   const clusterId = readName(reader);
@@ -181,7 +181,7 @@ const PROOF_LABELS = {
  * Computes the HMAC of the role and both handshake messages. Including both challenges prevents
  * replay attacks, and including the role prevents reflection attacks.
  */
-function proofOf(
+function computeProof(
   role: keyof typeof PROOF_LABELS,
   hello: Uint8Array,
   welcome: Uint8Array,
@@ -192,7 +192,7 @@ function proofOf(
 }
 
 /** Frame-level I/O on a connection during its handshake. */
-class Conversation {
+class HandshakeChannel {
   readonly #clock: Clock;
   readonly #connection: Connection;
   readonly #reader: FrameReader;
@@ -211,7 +211,7 @@ class Conversation {
   }
 
   /** Sends a frame and returns the payload of the response, which must have type `answerType`. */
-  async ask(type: number, payload: Uint8Array, answerType: number): Promise<Uint8Array> {
+  async exchange(type: number, payload: Uint8Array, answerType: number): Promise<Uint8Array> {
     const sentMs = this.#clock.monotonicMs();
     await this.send(type, payload);
     const answer = await this.receive(answerType);
@@ -223,12 +223,12 @@ class Conversation {
    * Runs `steps`. If this side rejects the handshake, sends the reason so that both sides can log
    * it.
    */
-  async orRefuse(steps: () => Promise<Session>): Promise<Session> {
+  async reportRejections(steps: () => Promise<Session>): Promise<Session> {
     try {
       return await steps();
     } catch (cause) {
       if (cause instanceof HandshakeError && !cause.byPeer) {
-        await this.send(FrameType.Refuse, encodeRefusal(cause)).catch(() => {});
+        await this.send(FrameType.Refuse, encodeRejection(cause)).catch(() => {});
       }
       throw cause;
     }
@@ -237,7 +237,7 @@ class Conversation {
   /** Returns a copy of the next frame's payload. Throws unless the frame has the given type. */
   async receive(type: number): Promise<Uint8Array> {
     const frame = await receiveFrame(this.#connection, this.#reader);
-    if (frame.type === FrameType.Refuse) throw refusalOf(frame.payload, this.isProven);
+    if (frame.type === FrameType.Refuse) throw decodeRejection(frame.payload, this.isProven);
     if (frame.type !== type) {
       throw new CodecError(`unexpected frame of type ${frame.type} in the handshake`);
     }
@@ -250,24 +250,24 @@ export async function receiveFrame(connection: Connection, reader: FrameReader):
   for (;;) {
     const frame = reader.next();
     if (frame !== undefined) return frame;
-    const count = await connection.read(reader.room());
+    const count = await connection.read(reader.readBuffer());
     if (count === null) throw new CodecError("the other side closed the connection");
     reader.filled(count);
   }
 }
 
-function refusalOf(payload: Uint8Array, isProven: boolean): HandshakeError {
-  const code = REFUSAL_CODES[payload[0]] ?? "malformed";
+function decodeRejection(payload: Uint8Array, isProven: boolean): HandshakeError {
+  const code = REJECTION_CODES[payload[0]] ?? "malformed";
   const text = reasonText(payload.subarray(1));
   return new HandshakeError(code, `rejected by the peer (${code}): ${text}`, true, isProven);
 }
 
-function encodeRefusal({ code, message }: HandshakeError): Uint8Array {
-  return concatBytes([new Uint8Array([REFUSAL_CODES.indexOf(code)]), reasonBytes(message)]);
+function encodeRejection({ code, message }: HandshakeError): Uint8Array {
+  return concatBytes([new Uint8Array([REJECTION_CODES.indexOf(code)]), reasonBytes(message)]);
 }
 
 /** Runs `work` and closes the connection if it fails or takes longer than `limitMs`. */
-async function within<T>(
+async function withTimeout<T>(
   limitMs: number,
   connection: Connection,
   clock: Clock,
@@ -294,7 +294,7 @@ interface Dialling {
   readonly kind: number;
   /** Expected ID of the acceptor. Control calls may use "" to accept any node. */
   readonly wantedNodeId: NodeId;
-  /** The version to propose, one of {@linkcode versionsOf}. */
+  /** The version to propose, one of {@linkcode supportedVersions}. */
   readonly version: number;
 }
 
@@ -309,20 +309,22 @@ export function dialHandshake(
   environment: TransportEnvironment,
   dialling: Dialling,
 ): Promise<Session> {
-  return within(HANDSHAKE_TIMEOUT_MS, connection, environment.clock, async () => {
-    const conversation = new Conversation(connection, reader, environment.clock);
-    return await conversation.orRefuse(() => introduce(conversation, environment, dialling));
+  return withTimeout(HANDSHAKE_TIMEOUT_MS, connection, environment.clock, async () => {
+    const conversation = new HandshakeChannel(connection, reader, environment.clock);
+    return await conversation.reportRejections(() =>
+      introduce(conversation, environment, dialling)
+    );
   });
 }
 
 async function introduce(
-  conversation: Conversation,
+  conversation: HandshakeChannel,
   environment: TransportEnvironment,
   dialling: Dialling,
 ): Promise<Session> {
   const { kind, wantedNodeId, version } = dialling;
   const hello = encodeHello(environment, dialling);
-  const welcome = await conversation.ask(FrameType.Hello, hello, FrameType.Welcome);
+  const welcome = await conversation.exchange(FrameType.Hello, hello, FrameType.Welcome);
   const fields = new BytesReader(welcome);
   checkVersion(fields.u16(), { oldest: version, newest: version }, "the acceptor");
   const session = readIntroduction(fields, kind, version);
@@ -330,7 +332,7 @@ async function introduce(
   const proof = fields.raw(PROOF_BYTES);
   fields.end();
   const { secret, digest } = environment;
-  const expected = proofOf("acceptor", hello, introduction, secret, digest);
+  const expected = computeProof("acceptor", hello, introduction, secret, digest);
   if (!digest.equal(proof, expected)) {
     throw new HandshakeError("secret", "the acceptor does not have the same cluster secret");
   }
@@ -344,8 +346,8 @@ async function introduce(
   if (kind === LinkKind.Link && session.clusterId !== environment.clusterId()) {
     throw new HandshakeError("cluster", `the acceptor is in cluster "${session.clusterId}"`);
   }
-  const ownProof = proofOf("dialler", hello, welcome, secret, digest);
-  await conversation.ask(FrameType.Proof, ownProof, FrameType.Ready);
+  const ownProof = computeProof("dialler", hello, welcome, secret, digest);
+  await conversation.exchange(FrameType.Proof, ownProof, FrameType.Ready);
   return { ...session, roundTripMs: conversation.roundTripMs };
 }
 
@@ -360,32 +362,32 @@ export function acceptHandshake(
   environment: TransportEnvironment,
   isOutlived: (session: Session) => boolean,
 ): Promise<Session> {
-  return within(HANDSHAKE_TIMEOUT_MS, connection, environment.clock, async () => {
-    const conversation = new Conversation(connection, reader, environment.clock);
-    return await conversation.orRefuse(async () => {
-      const hello = await within(
+  return withTimeout(HANDSHAKE_TIMEOUT_MS, connection, environment.clock, async () => {
+    const conversation = new HandshakeChannel(connection, reader, environment.clock);
+    return await conversation.reportRejections(async () => {
+      const hello = await withTimeout(
         HELLO_TIMEOUT_MS,
         connection,
         environment.clock,
         () => conversation.receive(FrameType.Hello),
       );
-      const { dialler, wantedNodeId } = decodeHello(hello, versionsOf(environment));
-      refuseStranger(dialler, wantedNodeId, environment);
+      const { dialler, wantedNodeId } = decodeHello(hello, supportedVersions(environment));
+      validateDialler(dialler, wantedNodeId, environment);
       const writer = new BytesWriter(256).u16(dialler.version);
       writeIntroduction(writer, environment);
       const introduction = writer.view();
       const { secret, digest } = environment;
       const welcome = concatBytes([
         introduction,
-        proofOf("acceptor", hello, introduction, secret, digest),
+        computeProof("acceptor", hello, introduction, secret, digest),
       ]);
-      const proof = await conversation.ask(FrameType.Welcome, welcome, FrameType.Proof);
-      const expected = proofOf("dialler", hello, welcome, secret, digest);
+      const proof = await conversation.exchange(FrameType.Welcome, welcome, FrameType.Proof);
+      const expected = computeProof("dialler", hello, welcome, secret, digest);
       if (!digest.equal(proof, expected)) {
         throw new HandshakeError("secret", "the dialler does not have the same cluster secret");
       }
       const session = { ...dialler, roundTripMs: conversation.roundTripMs };
-      if (session.kind === LinkKind.Link && isOutlived(session)) throw outlived(session);
+      if (session.kind === LinkKind.Link && isOutlived(session)) throw supersededError(session);
       await conversation.send(FrameType.Ready, NO_BYTES);
       return session;
     });
@@ -393,15 +395,15 @@ export function acceptHandshake(
 }
 
 /** Creates the error that rejects the older of two processes with the same node ID. */
-export function outlived({ nodeId, bootNonce }: Session): HandshakeError {
+export function supersededError({ nodeId, bootNonce }: Session): HandshakeError {
   return new HandshakeError(
     "outlived",
     `a newer process than boot nonce ${bootNonce} is running as node ${nodeId}`,
   );
 }
 
-function refuseStranger(
-  dialler: Introduction,
+function validateDialler(
+  dialler: PeerIdentity,
   wantedNodeId: NodeId,
   environment: TransportEnvironment,
 ): void {

@@ -4,15 +4,15 @@
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { Connection, LogLevel } from "../platform/ports.ts";
-import { textOf, type TransportEnvironment } from "./environment.ts";
+import { errorMessage, type TransportEnvironment } from "./environment.ts";
 import { type Frame, type FrameReader, FrameType } from "./frame.ts";
 import { FrameWriter } from "./frame_writer.ts";
 import type { Session } from "./handshake.ts";
-import { KEEPALIVE_SILENCE_MS } from "./parameters.ts";
+import { KEEPALIVE_TIMEOUT_MS } from "./parameters.ts";
 import { readTime } from "./payload.ts";
 import { type RaftFrame, readRaftFrame } from "./raft_codec.ts";
 import { type CallResult, readRequest, readResponse, type RequestFrame } from "./requests.ts";
-import { TransitEstimate } from "./delay_estimator.ts";
+import { DelayEstimator } from "./delay_estimator.ts";
 
 /** Receiver for a link's decoded frames. Throwing `CodecError` from a method closes the link. */
 export interface InboundSink {
@@ -33,7 +33,7 @@ export class InboundLink {
   readonly #reader: FrameReader;
   readonly #environment: TransportEnvironment;
   readonly #sink: InboundSink;
-  readonly #transit = new TransitEstimate();
+  readonly #transit = new DelayEstimator();
   readonly #pong = new FrameWriter(64);
   #ponging = false;
   #heardMs: number;
@@ -79,9 +79,9 @@ export class InboundLink {
     while (!this.#closed) {
       let count: number | null;
       try {
-        count = await this.#connection.read(this.#reader.room());
+        count = await this.#connection.read(this.#reader.readBuffer());
       } catch (cause) {
-        return this.close(textOf(cause));
+        return this.close(errorMessage(cause));
       }
       if (this.#closed) return;
       if (count === null) return this.close("closed by the peer");
@@ -148,7 +148,7 @@ export class InboundLink {
     this.#ponging = true;
     this.#connection.write(this.#pong.view()).then(
       () => this.#ponging = false,
-      (cause) => this.close(`write failed: ${textOf(cause)}`),
+      (cause) => this.close(`write failed: ${errorMessage(cause)}`),
     );
   }
 
@@ -159,7 +159,7 @@ export class InboundLink {
   keepAlive(nowMs: number, stalled: boolean): void {
     if (stalled) this.#heardMs = nowMs;
     const silenceMs = nowMs - this.#heardMs;
-    if (silenceMs > KEEPALIVE_SILENCE_MS * (this.#environment.patience?.() ?? 1)) {
+    if (silenceMs > KEEPALIVE_TIMEOUT_MS * (this.#environment.patience?.() ?? 1)) {
       this.close(`keepalive timed out after ${Math.round(silenceMs)} ms`);
     }
   }

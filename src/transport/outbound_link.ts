@@ -9,27 +9,27 @@ import type { NodeId, PartitionId } from "../base/ids.ts";
 import { PEER_FRAME_SIZE_BYTES_MAX, PEER_QUEUE_BYTES_MAX } from "../base/limits.ts";
 import type { Address, Connection, LogFields, LogLevel, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
-import { textOf, type TransportEnvironment } from "./environment.ts";
+import { errorMessage, type TransportEnvironment } from "./environment.ts";
 import { FrameReader, FrameType } from "./frame.ts";
 import {
   dialHandshake,
   HandshakeError,
   LinkKind,
   olderVersion,
-  outlived,
   type Session,
-  versionsOf,
+  supersededError,
+  supportedVersions,
 } from "./handshake.ts";
 import {
   BACKOFF_MS_MAX,
   BACKOFF_MS_MIN,
   DIAL_TIMEOUT_MS,
   HANDSHAKE_FRAME_BYTES_MAX,
-  KEEPALIVE_SILENCE_MS,
-  LINK_SETTLED_MS,
-  OUTLIVED_MS,
+  KEEPALIVE_TIMEOUT_MS,
+  LINK_STABLE_MS,
   RAFT_FRAME_BYTES,
-  REFUSED_BACKOFF_MS,
+  REJECTED_BACKOFF_MS,
+  SUPERSEDED_EXIT_MS,
 } from "./parameters.ts";
 import { readTime } from "./payload.ts";
 import { messageBytes, writeMessage } from "./raft_codec.ts";
@@ -42,7 +42,7 @@ import {
   writeResponse,
 } from "./requests.ts";
 import { SendQueue } from "./send_queue.ts";
-import { LeastLately } from "./delay_estimator.ts";
+import { WindowedMin } from "./delay_estimator.ts";
 
 /** Read buffer size. Only handshake frames and pongs arrive on an outbound link. */
 const PONG_BUFFER_BYTES = 4096;
@@ -64,7 +64,7 @@ export interface OutboundEvents {
 }
 
 /** State of an established link. */
-interface Standing {
+interface EstablishedLink {
   readonly connection: Connection;
   readonly session: Session;
   readonly queue: SendQueue;
@@ -79,7 +79,7 @@ export class OutboundLink {
   readonly requests = new OutstandingRequests();
   readonly #environment: TransportEnvironment;
   readonly #events: OutboundEvents;
-  #standing: Standing | null = null;
+  #established: EstablishedLink | null = null;
   /** Connection whose handshake is in progress. `close` also closes it. */
   #attempting: Connection | null = null;
   #retry: TimerHandle | null = null;
@@ -95,7 +95,7 @@ export class OutboundLink {
   #dirty = false;
   #pingDue = false;
   #roundTripMs: number | null = null;
-  readonly #roundTrips = new LeastLately(DISTANCE_WINDOW_MS);
+  readonly #roundTrips = new WindowedMin(DISTANCE_WINDOW_MS);
   #distanceMs: number | null = null;
   #droppedCount = 0;
   #writtenBytes = 0;
@@ -110,27 +110,27 @@ export class OutboundLink {
     this.address = address;
     this.#environment = environment;
     this.#events = events;
-    this.#version = versionsOf(environment).newest;
+    this.#version = supportedVersions(environment).newest;
     this.#dial();
   }
 
   get isUp(): boolean {
-    return this.#standing !== null;
+    return this.#established !== null;
   }
 
   /** Boot nonce of the peer process, or undefined while the link is down. */
   get bootNonce(): number | undefined {
-    return this.#standing?.session.bootNonce;
+    return this.#established?.session.bootNonce;
   }
 
   /** Negotiated protocol version, or null while the link is down. */
   get version(): number | null {
-    return this.#standing?.session.version ?? null;
+    return this.#established?.session.version ?? null;
   }
 
   /** Number of bytes queued or being written. */
   get queuedBytes(): number {
-    return this.#standing?.queue.queuedBytes ?? 0;
+    return this.#established?.queue.queuedBytes ?? 0;
   }
 
   /** Round-trip time of the last ping, or null before the first pong. */
@@ -156,7 +156,7 @@ export class OutboundLink {
 
   /** Queues a Raft message. Returns false if it was dropped. */
   sendRaft(group: PartitionId, message: Message): boolean {
-    const standing = this.#standing;
+    const standing = this.#established;
     if (standing === null) return false;
     const sizeBytes = messageBytes(message);
     if (sizeBytes > PEER_FRAME_SIZE_BYTES_MAX - FRAME_SLACK_BYTES) {
@@ -187,7 +187,7 @@ export class OutboundLink {
    */
   sendDatagram(body: Uint8Array, queueBytesMax: number): boolean {
     if (body.length > PEER_FRAME_SIZE_BYTES_MAX) return false;
-    const batch = this.#standing?.queue.batchFor(body.length, queueBytesMax);
+    const batch = this.#established?.queue.batchFor(body.length, queueBytesMax);
     if (batch === undefined) return false;
     batch.frames.append(FrameType.Datagram, body);
     this.#markDirty();
@@ -203,7 +203,7 @@ export class OutboundLink {
     settle: (result: CallResult) => void,
   ): void {
     const refuse = (reason: string) => settle({ kind: "not-sent", reason });
-    const standing = this.#standing;
+    const standing = this.#established;
     if (standing === null) return refuse("no link to the peer");
     if (!(budgetMs > 0)) return refuse("the deadline has passed");
     const payloadBytes = REQUEST_FIXED_BYTES + body.length;
@@ -230,7 +230,7 @@ export class OutboundLink {
    * sent.
    */
   respond(bootNonce: number, sequence: number, status: number, body: Uint8Array): boolean {
-    const standing = this.#standing;
+    const standing = this.#established;
     // A new incarnation restarts its sequence numbers, so the response could match the wrong
     // request.
     if (standing === null || standing.session.bootNonce !== bootNonce) return false;
@@ -254,7 +254,7 @@ export class OutboundLink {
    */
   flush(): void {
     this.#dirty = false;
-    const standing = this.#standing;
+    const standing = this.#established;
     if (standing === null || standing.queue.isWriting) return;
     const { clock } = this.#environment;
     const ping = this.#pingDue
@@ -267,9 +267,9 @@ export class OutboundLink {
       () => {
         this.#writtenBytes += bytes.length;
         standing.queue.written();
-        if (this.#standing === standing) this.flush();
+        if (this.#established === standing) this.flush();
       },
-      (cause) => this.#break(standing, `write failed: ${textOf(cause)}`),
+      (cause) => this.#break(standing, `write failed: ${errorMessage(cause)}`),
     );
   }
 
@@ -280,12 +280,12 @@ export class OutboundLink {
    * `stalled` means that this process was paused, which resets the timeout.
    */
   keepAlive(nowMs: number, stalled: boolean): void {
-    const standing = this.#standing;
+    const standing = this.#established;
     if (standing === null) return;
     // No ping was sent during the pause, so allow a full round trip for the next pong.
     if (stalled) standing.heardMs = nowMs + (this.#distanceMs ?? 0);
     const silenceMs = nowMs - standing.heardMs;
-    if (silenceMs > KEEPALIVE_SILENCE_MS * (this.#environment.patience?.() ?? 1)) {
+    if (silenceMs > KEEPALIVE_TIMEOUT_MS * (this.#environment.patience?.() ?? 1)) {
       this.#break(standing, `keepalive timed out after ${Math.round(silenceMs)} ms`);
       return;
     }
@@ -293,11 +293,11 @@ export class OutboundLink {
     this.flush();
   }
 
-  async #readPongs(standing: Standing, reader: FrameReader): Promise<void> {
+  async #readPongs(standing: EstablishedLink, reader: FrameReader): Promise<void> {
     const { clock } = this.#environment;
     try {
-      while (this.#standing === standing) {
-        const count = await standing.connection.read(reader.room());
+      while (this.#established === standing) {
+        const count = await standing.connection.read(reader.readBuffer());
         if (count === null) throw new CodecError("closed by the peer");
         reader.filled(count);
         for (let frame = reader.next(); frame !== undefined; frame = reader.next()) {
@@ -311,7 +311,7 @@ export class OutboundLink {
         }
       }
     } catch (cause) {
-      this.#break(standing, textOf(cause));
+      this.#break(standing, errorMessage(cause));
     }
   }
 
@@ -320,7 +320,7 @@ export class OutboundLink {
   /**
    * Skips the current backoff and dials `address` once. Call this when the peer is known to be up.
    */
-  nudge(address: Address = this.address): void {
+  redialNow(address: Address = this.address): void {
     if (this.#retry === null) return;
     this.#retry.cancel();
     this.#dial(address);
@@ -350,7 +350,7 @@ export class OutboundLink {
       session = await dialHandshake(connection, reader, environment, dialling);
       if (this.#events.isOutlived(session)) {
         connection.close();
-        throw outlived(session);
+        throw supersededError(session);
       }
     } catch (cause) {
       this.#attempting = null;
@@ -360,14 +360,14 @@ export class OutboundLink {
     this.#attempting = null;
     if (this.#closed) return connection.close();
     const nowMs = environment.clock.monotonicMs();
-    const standing: Standing = {
+    const standing: EstablishedLink = {
       connection,
       session,
       queue: new SendQueue(PEER_QUEUE_BYTES_MAX),
       sinceMs: nowMs,
       heardMs: nowMs + session.roundTripMs,
     };
-    this.#standing = standing;
+    this.#established = standing;
     this.#lastFailure = "";
     this.#outlivedSinceMs = undefined;
     this.#log("info", "peer link up", { event: "peer.link_up", address, version: session.version });
@@ -379,23 +379,23 @@ export class OutboundLink {
 
   #failed(address: Address, cause: unknown): void {
     const older = olderVersion(this.#environment, this.#version, cause);
-    this.#version = older ?? versionsOf(this.#environment).newest;
+    this.#version = older ?? supportedVersions(this.#environment).newest;
     if (older !== undefined) return this.#dial(address);
-    const reason = textOf(cause);
+    const reason = errorMessage(cause);
     const refused = cause instanceof HandshakeError;
     const level = this.#lastFailure === reason ? "debug" : refused ? "warn" : "info";
     this.#lastFailure = reason;
     this.#log(level, "cannot link to peer", { event: "peer.link_failed", address, reason });
-    this.#endIfOutlived(cause);
-    this.#scheduleRetry(refused ? REFUSED_BACKOFF_MS : 0);
+    this.#exitIfSuperseded(cause);
+    this.#scheduleRetry(refused ? REJECTED_BACKOFF_MS : 0);
   }
 
   /**
-   * Terminates this process if the peer has reported it as superseded for `OUTLIVED_MS`. Two
+   * Terminates this process if the peer has reported it as superseded for `SUPERSEDED_EXIT_MS`. Two
    * processes that vote as one node could lose acknowledged writes (invariant:
    * newest-incarnation-wins).
    */
-  #endIfOutlived(cause: unknown): void {
+  #exitIfSuperseded(cause: unknown): void {
     const isOlder = cause instanceof HandshakeError && cause.code === "outlived" && cause.isProven;
     if (!isOlder) {
       this.#outlivedSinceMs = undefined;
@@ -403,7 +403,7 @@ export class OutboundLink {
     }
     const nowMs = this.#environment.clock.monotonicMs();
     this.#outlivedSinceMs ??= nowMs;
-    if (nowMs - this.#outlivedSinceMs < OUTLIVED_MS) return;
+    if (nowMs - this.#outlivedSinceMs < SUPERSEDED_EXIT_MS) return;
     const reason =
       "a newer process is running as this node; do not run two nodes on copies of one data directory";
     this.#environment.process.fatal(reason, cause);
@@ -421,18 +421,18 @@ export class OutboundLink {
    * Breaks an established link and schedules a reconnect, for example after the peer has restarted.
    */
   breakLink(reason: string): void {
-    if (this.#standing !== null) this.#break(this.#standing, reason);
+    if (this.#established !== null) this.#break(this.#established, reason);
   }
 
-  #break(standing: Standing, reason: string): void {
-    if (this.#standing !== standing) return;
-    this.#standing = null;
+  #break(standing: EstablishedLink, reason: string): void {
+    if (this.#established !== standing) return;
+    this.#established = null;
     // The peer may restart with a newer version.
-    this.#version = versionsOf(this.#environment).newest;
+    this.#version = supportedVersions(this.#environment).newest;
     standing.connection.close();
     this.#log("warn", "peer link lost", { event: "peer.link_lost", address: this.address, reason });
     const { clock } = this.#environment;
-    if (clock.monotonicMs() - standing.sinceMs >= LINK_SETTLED_MS) this.#backoffMs = BACKOFF_MS_MIN;
+    if (clock.monotonicMs() - standing.sinceMs >= LINK_STABLE_MS) this.#backoffMs = BACKOFF_MS_MIN;
     this.#scheduleRetry(0);
     this.requests.linkLost(`the link to the peer was lost: ${reason}`);
     this.#events.onDown(this, reason);
@@ -444,8 +444,8 @@ export class OutboundLink {
     this.#retry?.cancel();
     this.#retry = null;
     this.#attempting?.close();
-    const standing = this.#standing;
-    this.#standing = null;
+    const standing = this.#established;
+    this.#established = null;
     standing?.connection.close();
     this.requests.linkLost("the link to the peer was closed");
   }

@@ -46,19 +46,19 @@ export const BACKOFF_MS_MAX = 1_000;
  * Reconnect delay after a rejected handshake, which usually needs an operator or a bootstrap to
  * fix.
  */
-export const REFUSED_BACKOFF_MS = 1_000;
+export const REJECTED_BACKOFF_MS = 1_000;
 /**
  * Time for which a peer must report this process as superseded before it terminates. A dead
  * process's link is closed after a second or two, so a stale link cannot trigger this.
  */
-export const OUTLIVED_MS = 5_000;
+export const SUPERSEDED_EXIT_MS = 5_000;
 /** Uptime after which a link is considered stable and the backoff is reset. */
-export const LINK_SETTLED_MS = 2_000;
+export const LINK_STABLE_MS = 2_000;
 
 /** Interval between the dialler's pings. */
 export const KEEPALIVE_INTERVAL_MS = 200;
 /** Keepalive timeout. With the ping interval, a blackhole is detected within one second. */
-export const KEEPALIVE_SILENCE_MS = 800;
+export const KEEPALIVE_TIMEOUT_MS = 800;
 /**
  * Timer delay that indicates a pause of this process. Silence during a pause is not the peer's
  * fault.
@@ -83,8 +83,8 @@ export const INBOUND_REQUESTS_MAX = 10_000;
 /**
  * Maximum number and size of responses that are buffered while the link to the requester is down.
  */
-export const HELD_ANSWERS_MAX = 1_000;
-export const HELD_ANSWER_BYTES_MAX = 4 * KiB;
+export const BUFFERED_RESPONSES_MAX = 1_000;
+export const BUFFERED_RESPONSE_BYTES_MAX = 4 * KiB;
 
 /** Size at which a send batch is closed and the next frame starts a new batch. */
 export const SEGMENT_BYTES = 256 * KiB;
@@ -102,12 +102,12 @@ export const RECEIVE_BUFFER_BYTES = 256 * KiB;
 export const LARGE_PAYLOAD_BYTES = 64 * KiB;
 
 assert(
-  KEEPALIVE_SILENCE_MS + KEEPALIVE_INTERVAL_MS <= 1_000,
+  KEEPALIVE_TIMEOUT_MS + KEEPALIVE_INTERVAL_MS <= 1_000,
   "a blackhole must be noticed within a second",
 );
-assert(KEEPALIVE_SILENCE_MS >= 3 * KEEPALIVE_INTERVAL_MS, "one late pong must not break a link");
+assert(KEEPALIVE_TIMEOUT_MS >= 3 * KEEPALIVE_INTERVAL_MS, "one late pong must not break a link");
 assert(
-  KEEPALIVE_SILENCE_MS > 2 * KEEPALIVE_INTERVAL_MS + KEEPALIVE_STALL_MS,
+  KEEPALIVE_TIMEOUT_MS > 2 * KEEPALIVE_INTERVAL_MS + KEEPALIVE_STALL_MS,
   "a pause too short to be noticed must not look like a silent peer",
 );
 assert(

@@ -51,7 +51,7 @@ const IS_WIRE_TYPE: readonly boolean[] = Array.from(
   (_, type) => !isLocalType(type) && type !== MessageType.Propose,
 );
 
-function fieldsOf(message: Message): number {
+function computeFieldMask(message: Message): number {
   return (message.logTerm !== 0 ? LOG_TERM : 0) |
     (message.index !== 0 ? INDEX : 0) |
     (message.commit !== 0 ? COMMIT : 0) |
@@ -63,7 +63,7 @@ function fieldsOf(message: Message): number {
     (message.snapshot !== null ? SNAPSHOT : 0);
 }
 
-function dataBytesOf(entries: readonly Entry[]): number {
+function sumDataBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;
   return bytes;
@@ -79,7 +79,7 @@ function confStateBytes(confState: ConfState): number {
 export function messageBytes({ entries, snapshot }: Message): number {
   let bytes = MESSAGE_BYTES_MAX;
   if (entries.length > 0) {
-    bytes += ENTRIES_FIXED_BYTES + entries.length * ENTRY_HEADER_BYTES + dataBytesOf(entries);
+    bytes += ENTRIES_FIXED_BYTES + entries.length * ENTRY_HEADER_BYTES + sumDataBytes(entries);
   }
   if (snapshot !== null) bytes += 16 + confStateBytes(snapshot.metadata.confState);
   return bytes;
@@ -91,7 +91,7 @@ export function writeMessage(writer: BytesWriter, group: PartitionId, message: M
     `message type ${message.type} must not be sent to a peer`,
   );
   assert(group >= 0 && group <= 0xffff_ffff, `group out of range: ${group}`);
-  const fields = fieldsOf(message);
+  const fields = computeFieldMask(message);
   writer.u32(group).u8(message.type).u16(fields);
   writer.f64(message.to).f64(message.from).f64(message.term);
   if (fields & LOG_TERM) writer.f64(message.logTerm);
@@ -106,7 +106,7 @@ export function writeMessage(writer: BytesWriter, group: PartitionId, message: M
 
 function writeEntries(writer: BytesWriter, entries: readonly Entry[]): void {
   const firstIndex = entries[0].index;
-  writer.u32(entries.length).u32(dataBytesOf(entries)).f64(firstIndex);
+  writer.u32(entries.length).u32(sumDataBytes(entries)).f64(firstIndex);
   for (let i = 0; i < entries.length; i++) {
     const { index, term, type, data } = entries[i];
     assert(index === firstIndex + i, "the entries of a message must be contiguous");

@@ -6,16 +6,20 @@
 
 import { InvariantError } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
-import { textOf, type TransportEnvironment, type TransportHandlers } from "./environment.ts";
+import { errorMessage, type TransportEnvironment, type TransportHandlers } from "./environment.ts";
 import type { InboundLink } from "./inbound_link.ts";
-import { HELD_ANSWER_BYTES_MAX, HELD_ANSWERS_MAX, INBOUND_REQUESTS_MAX } from "./parameters.ts";
+import {
+  BUFFERED_RESPONSE_BYTES_MAX,
+  BUFFERED_RESPONSES_MAX,
+  INBOUND_REQUESTS_MAX,
+} from "./parameters.ts";
 import { reasonBytes, type RequestFrame, ResponseStatus } from "./requests.ts";
 
 /**
  * Duplicate detection for one incarnation of a peer. Tracking the highest sequence number is
  * sufficient, because a sender increments it, never resends a request, and uses one link at a time.
  */
-class RequestGate {
+class RequestDeduplicator {
   readonly bootNonce: number;
   #highestSequence = 0;
   /** Number of requests that are executing. */
@@ -34,7 +38,7 @@ class RequestGate {
 }
 
 /** A response that is waiting for the link to the requester. */
-interface HeldAnswer {
+interface BufferedResponse {
   readonly nodeId: NodeId;
   /** Time at which the requester stops waiting. */
   readonly deadlineMs: number;
@@ -54,8 +58,8 @@ export class RequestServer {
   readonly #environment: TransportEnvironment;
   readonly #handlers: Pick<TransportHandlers, "onRequest">;
   readonly #respond: Respond;
-  readonly #gates = new Map<NodeId, RequestGate>();
-  #held: HeldAnswer[] = [];
+  readonly #gates = new Map<NodeId, RequestDeduplicator>();
+  #held: BufferedResponse[] = [];
 
   constructor(
     environment: TransportEnvironment,
@@ -71,7 +75,7 @@ export class RequestServer {
   take(link: InboundLink, request: RequestFrame, budgetMs: number): void {
     const { nodeId, session: { bootNonce } } = link;
     const { sequence } = request;
-    const gate = this.#gateOf(nodeId, bootNonce);
+    const gate = this.#getDeduplicator(nodeId, bootNonce);
     if (gate.bootNonce !== bootNonce || !gate.admit(sequence)) {
       this.#environment.log.log("warn", "dropped a duplicate forwarded request", {
         event: "peer.duplicate_request",
@@ -84,7 +88,7 @@ export class RequestServer {
     const answer = (status: number, body: Uint8Array) => {
       const send = () => this.#respond(nodeId, bootNonce, sequence, status, body);
       if (send()) return true;
-      if (body.length > HELD_ANSWER_BYTES_MAX) return false;
+      if (body.length > BUFFERED_RESPONSE_BYTES_MAX) return false;
       this.#hold({ nodeId, deadlineMs, send });
       return true;
     };
@@ -107,16 +111,16 @@ export class RequestServer {
       if (cause instanceof InvariantError) {
         this.#environment.process.fatal("a forwarded request failed", cause);
       }
-      answer(ResponseStatus.Failed, reasonBytes(textOf(cause)));
+      answer(ResponseStatus.Failed, reasonBytes(errorMessage(cause)));
     });
   }
 
-  #hold(answer: HeldAnswer): void {
-    if (this.#held.length >= HELD_ANSWERS_MAX) {
+  #hold(answer: BufferedResponse): void {
+    if (this.#held.length >= BUFFERED_RESPONSES_MAX) {
       const nowMs = this.#environment.clock.monotonicMs();
       this.#held = this.#held.filter(({ deadlineMs }) => deadlineMs > nowMs);
     }
-    if (this.#held.length < HELD_ANSWERS_MAX) this.#held.push(answer);
+    if (this.#held.length < BUFFERED_RESPONSES_MAX) this.#held.push(answer);
   }
 
   /** Sends the buffered responses for a peer whose link is up again. */
@@ -131,10 +135,10 @@ export class RequestServer {
    * Returns the duplicate detector for the peer's newest incarnation, which has the highest boot
    * nonce.
    */
-  #gateOf(nodeId: NodeId, bootNonce: number): RequestGate {
+  #getDeduplicator(nodeId: NodeId, bootNonce: number): RequestDeduplicator {
     const known = this.#gates.get(nodeId);
     if (known !== undefined && known.bootNonce >= bootNonce) return known;
-    const gate = new RequestGate(bootNonce);
+    const gate = new RequestDeduplicator(bootNonce);
     this.#gates.set(nodeId, gate);
     return gate;
   }

@@ -124,7 +124,7 @@ export class OutstandingRequests {
   /**
    * Completes a request with the peer's response. A response to an abandoned request is ignored.
    */
-  answered(sequence: number, result: CallResult): void {
+  complete(sequence: number, result: CallResult): void {
     const outstanding = this.#bySequence.get(sequence);
     if (outstanding === undefined) return;
     this.#bySequence.delete(sequence);
@@ -154,7 +154,7 @@ export class OutstandingRequests {
    * Fails the repeatable requests that were already sent, because the inbound link that carries
    * their responses has closed.
    */
-  answersLost(reason: string): void {
+  responseLinkLost(reason: string): void {
     for (const [sequence, outstanding] of this.#bySequence) {
       if (!outstanding.repeatable || !outstanding.batch.begun) continue;
       this.#bySequence.delete(sequence);

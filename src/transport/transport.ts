@@ -11,8 +11,8 @@ import type { Address, Connection, Listener, TimerHandle } from "../platform/por
 import type { Message } from "../raft/mod.ts";
 import { callAddress, serveCall } from "./control_call.ts";
 import {
+  errorMessage,
   type LinkDirection,
-  textOf,
   type TransportEnvironment,
   type TransportHandlers,
 } from "./environment.ts";
@@ -22,7 +22,7 @@ import {
   HandshakeError,
   LinkKind,
   type Session,
-  versionsOf,
+  supportedVersions,
 } from "./handshake.ts";
 import { InboundLink, type InboundSink } from "./inbound_link.ts";
 import { type OutboundEvents, OutboundLink } from "./outbound_link.ts";
@@ -37,7 +37,7 @@ import {
   REQUEST_SWEEP_MS,
 } from "./parameters.ts";
 import { isName } from "./payload.ts";
-import { RefusalLog } from "./rejection_log.ts";
+import { RejectionLog } from "./rejection_log.ts";
 import { RequestServer } from "./request_server.ts";
 import type { CallResult } from "./requests.ts";
 
@@ -71,8 +71,8 @@ export class Transport {
   readonly #inbound = new Map<NodeId, InboundLink>();
   readonly #bootNonces = new Map<NodeId, number>();
   readonly #requestServer: RequestServer;
-  readonly #refusals: RefusalLog;
-  readonly #shaking = new Set<Connection>();
+  readonly #refusals: RejectionLog;
+  readonly #handshaking = new Set<Connection>();
   readonly #calls = new Set<Connection>();
   #dirty: OutboundLink[] = [];
   #keepAliveTimer: TimerHandle | null = null;
@@ -88,7 +88,7 @@ export class Transport {
     assert(nodeId !== "" && isName(nodeId), `not a node id: ${nodeId}`);
     assert(Number.isSafeInteger(bootNonce) && bootNonce >= 0, `not a boot nonce: ${bootNonce}`);
     this.#environment = environment;
-    this.#refusals = new RefusalLog(environment.clock, environment.log);
+    this.#refusals = new RejectionLog(environment.clock, environment.log);
     this.#handlers = handlers;
     this.#requestServer = new RequestServer(environment, handlers, (to, ...response) => {
       return this.#outbound.get(to)?.respond(...response) ?? false;
@@ -118,7 +118,7 @@ export class Transport {
     this.#sweepTimer?.cancel();
     for (const link of this.#outbound.values()) link.close();
     for (const link of this.#inbound.values()) link.close("this node is stopping");
-    for (const connection of this.#shaking) connection.close();
+    for (const connection of this.#handshaking) connection.close();
     for (const connection of this.#calls) connection.close();
   }
 
@@ -149,12 +149,12 @@ export class Transport {
    * handshake verifies the peer's identity.
    */
   seenAt(nodeId: NodeId, address: Address): void {
-    this.#outbound.get(nodeId)?.nudge(address);
+    this.#outbound.get(nodeId)?.redialNow(address);
   }
 
   /** Closes links whose protocol version is below `requiredVersion`. Call this after raising it. */
-  refuseOlder(): void {
-    const { oldest } = versionsOf(this.#environment);
+  closeOutdatedLinks(): void {
+    const { oldest } = supportedVersions(this.#environment);
     const reason = `this cluster needs peer protocol version ${oldest}`;
     for (const link of this.#outbound.values()) {
       if (link.version !== null && link.version < oldest) link.breakLink(reason);
@@ -230,13 +230,13 @@ export class Transport {
   }
 
   /** Returns true if the inbound link from the peer is up. */
-  isHeard(nodeId: NodeId): boolean {
+  isInboundUp(nodeId: NodeId): boolean {
     return this.#inbound.has(nodeId);
   }
 
   /** Returns true if a link to or from the peer is up. */
   isConnected(nodeId: NodeId): boolean {
-    return this.isUp(nodeId) || this.isHeard(nodeId);
+    return this.isUp(nodeId) || this.isInboundUp(nodeId);
   }
 
   /** Returns the negotiated protocol version, or undefined if the outbound link is down. */
@@ -273,10 +273,10 @@ export class Transport {
   // ------------------------------------------------------------------------------------- accepting
 
   async #accept(connection: Connection): Promise<void> {
-    const crowded = this.#shaking.size >= INBOUND_HANDSHAKES_MAX ||
+    const crowded = this.#handshaking.size >= INBOUND_HANDSHAKES_MAX ||
       this.#inbound.size + this.#calls.size >= INBOUND_LINKS_MAX;
     if (this.#stopped || crowded) return connection.close();
-    this.#shaking.add(connection);
+    this.#handshaking.add(connection);
     const reader = new FrameReader(RECEIVE_BUFFER_BYTES, HANDSHAKE_FRAME_BYTES_MAX);
     let session: Session;
     try {
@@ -284,15 +284,15 @@ export class Transport {
         connection,
         reader,
         this.#environment,
-        (session) => this.#isOutlived(session),
+        (session) => this.#isSuperseded(session),
       );
     } catch (cause) {
       if (this.#stopped) return;
       const code = cause instanceof HandshakeError ? cause.code : "malformed";
-      this.#refusals.refused(connection.remote, code, textOf(cause));
+      this.#refusals.record(connection.remote, code, errorMessage(cause));
       return;
     } finally {
-      this.#shaking.delete(connection);
+      this.#handshaking.delete(connection);
     }
     if (this.#stopped) return connection.close();
     if (session.kind === LinkKind.Call) await this.#serveCall(connection, reader, session);
@@ -322,13 +322,13 @@ export class Transport {
     if (outbound?.bootNonce !== undefined && outbound.bootNonce !== session.bootNonce) {
       outbound.breakLink("the peer has restarted");
     }
-    outbound?.nudge();
+    outbound?.redialNow();
     this.#guard(() => this.#handlers.onLinkUp(nodeId, "inbound"));
     link.run().catch((cause) => this.#environment.process.fatal("peer link failed", cause));
   }
 
   /** Returns true if a newer incarnation of that node is connected in either direction. */
-  #isOutlived({ nodeId, bootNonce }: Session): boolean {
+  #isSuperseded({ nodeId, bootNonce }: Session): boolean {
     const inbound = this.#inbound.get(nodeId)?.session.bootNonce ?? 0;
     const outbound = this.#outbound.get(nodeId)?.bootNonce ?? 0;
     return Math.max(inbound, outbound) > bootNonce;
@@ -354,11 +354,11 @@ export class Transport {
       this.#handlers.onRead === undefined ? deliver() : this.#handlers.onRead(deliver),
     onRequestFrame: (link, request, budgetMs) => this.#requestServer.take(link, request, budgetMs),
     onResponseFrame: (link, sequence, result) => {
-      this.#outbound.get(link.nodeId)?.requests.answered(sequence, result);
+      this.#outbound.get(link.nodeId)?.requests.complete(sequence, result);
     },
     onDatagramFrame: (link, body) => this.#handlers.onDatagram(link.nodeId, body),
     onInboundClosed: (link, reason) => {
-      this.#outbound.get(link.nodeId)?.requests.answersLost(
+      this.#outbound.get(link.nodeId)?.requests.responseLinkLost(
         "the link that carries the response was lost",
       );
       if (this.#inbound.get(link.nodeId) !== link) return;
@@ -368,7 +368,7 @@ export class Transport {
   };
 
   readonly #outboundEvents: OutboundEvents = {
-    isOutlived: (session) => this.#isOutlived(session),
+    isOutlived: (session) => this.#isSuperseded(session),
     onUp: (link) => {
       const { nodeId, bootNonce } = link;
       if (bootNonce !== undefined) {

@@ -13,15 +13,15 @@ interface Tip {
   term: Term;
 }
 
-export class AppendGuard {
+export class AppendInvariants {
   readonly #tips = new Map<PartitionId, Tip>();
-  readonly #buried: Map<PartitionId, ReplicaId>;
+  readonly #tombstones: Map<PartitionId, ReplicaId>;
 
   constructor(state: LogState) {
     for (const { group, replicaId, lastIndex, hardState } of state.groups.values()) {
       this.#tips.set(group, { replicaId, lastIndex, term: hardState.term });
     }
-    this.#buried = new Map(state.tombstones);
+    this.#tombstones = new Map(state.tombstones);
   }
 
   append({ group, hardState, entries, snapshot }: GroupAppend): void {
@@ -50,13 +50,13 @@ export class AppendGuard {
   }
 
   /** Returns true if a tombstone covers the replica ID. */
-  isBuried(group: PartitionId, replicaId: ReplicaId): boolean {
-    return replicaId <= (this.#buried.get(group) ?? 0);
+  isTombstoned(group: PartitionId, replicaId: ReplicaId): boolean {
+    return replicaId <= (this.#tombstones.get(group) ?? 0);
   }
 
   created(group: PartitionId, replicaId: ReplicaId): void {
     assert(!this.#tips.has(group), `group ${group} already exists`);
-    const buried = this.#buried.get(group) ?? 0;
+    const buried = this.#tombstones.get(group) ?? 0;
     assert(replicaId > buried, `replica ${replicaId} of partition ${group} was deleted`);
     this.#tips.set(group, { replicaId, lastIndex: 0, term: 0 });
   }
@@ -64,7 +64,7 @@ export class AppendGuard {
   removed(group: PartitionId, replicaId: ReplicaId): void {
     const tip = this.#tips.get(group);
     if (tip !== undefined && tip.replicaId <= replicaId) this.#tips.delete(group);
-    this.#buried.set(group, Math.max(replicaId, this.#buried.get(group) ?? 0));
+    this.#tombstones.set(group, Math.max(replicaId, this.#tombstones.get(group) ?? 0));
   }
 
   #tip(group: PartitionId): Tip {

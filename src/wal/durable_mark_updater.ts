@@ -2,14 +2,14 @@
 // batch, and about once per second under continuous writes. The mark never points past the synced
 // data (invariant: commit-frames).
 
-import { type Clock, isWantOfRoom, type TimerHandle } from "../platform/ports.ts";
+import { type Clock, isOutOfSpace, type TimerHandle } from "../platform/ports.ts";
 import type { MarkFile } from "./durable_mark.ts";
 import type { LogPosition } from "./types.ts";
 
 const IDLE_MS = 100;
 const AGE_MS_MAX = 1000;
 
-export class MarkKeeper {
+export class DurableMarkUpdater {
   readonly #file: MarkFile;
   readonly #clock: Clock;
   readonly #onFailure: (cause: unknown) => void;
@@ -92,7 +92,7 @@ export class MarkKeeper {
       this.#writing = false;
       // A full disk is not fatal here. A stale mark only means that damage after it may be mistaken
       // for a torn tail.
-      if (isWantOfRoom(cause)) return this.#arm(AGE_MS_MAX);
+      if (isOutOfSpace(cause)) return this.#arm(AGE_MS_MAX);
       return this.#onFailure(cause);
     }
     this.#file.sync().then(() => {

@@ -237,7 +237,7 @@ export function frameChecksum(
 }
 
 /** Returns the type of the frame at `offset`, or 0 if its magic or type is invalid. */
-export function frameTypeOf(view: DataView, offset: number): FrameType | 0 {
+export function readFrameType(view: DataView, offset: number): FrameType | 0 {
   const word = view.getUint32(offset + 8, true);
   const type = word & 0xff;
   if ((word ^ type) >>> 0 !== KIND_MAGIC || type === 0 || type > FRAME_TYPE_MAX) return 0;

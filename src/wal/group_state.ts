@@ -22,7 +22,7 @@ export interface Run {
 const NO_HARD_STATE: HardState = { term: 0, vote: 0, commit: 0 };
 
 /** State of one group as recorded in the WAL. */
-export class GroupRecord {
+export class GroupState {
   hardState: HardState = NO_HARD_STATE;
   snapshot: SnapshotMarker | null = null;
   configuration: RecordedConfiguration | null = null;

@@ -21,10 +21,10 @@ import {
   setU64,
   SnapshotKind,
 } from "./format.ts";
-import { GroupRecord } from "./group_state.ts";
+import { GroupState } from "./group_state.ts";
 
 export class LogState {
-  readonly groups = new Map<PartitionId, GroupRecord>();
+  readonly groups = new Map<PartitionId, GroupState>();
   readonly tombstones = new Map<PartitionId, ReplicaId>();
   readonly nodeRecords = new Map<number, Uint8Array>();
   /** Highest index of each group in each segment. It determines when a segment can be deleted. */
@@ -63,7 +63,7 @@ export class LogState {
       case FrameType.Created:
         this.#forget(group);
         this.#lostCreations.delete(group);
-        this.groups.set(group, new GroupRecord(group, getU64(view, at)));
+        this.groups.set(group, new GroupState(group, getU64(view, at)));
         return;
       case FrameType.Tombstone: {
         const replicaId = getU64(view, at);
@@ -181,7 +181,7 @@ export class LogState {
     const known = record !== undefined && record.replicaId === replicaId;
     if (record === undefined || !known) {
       this.#forget(group);
-      record = new GroupRecord(group, replicaId);
+      record = new GroupState(group, replicaId);
       const lost = this.#lostBefore(group);
       if (lost !== undefined) record.markDamaged(lost);
       this.groups.set(group, record);
@@ -231,11 +231,11 @@ export class LogState {
   /**
    * Returns the group's state. A group without a creation record is added and marked as damaged.
    */
-  #seen(group: PartitionId): GroupRecord {
+  #seen(group: PartitionId): GroupState {
     assert(group !== NO_GROUP, "a group frame must have a group ID");
     let record = this.groups.get(group);
     if (record === undefined) {
-      record = new GroupRecord(group, 0);
+      record = new GroupState(group, 0);
       record.markDamaged(
         this.#holeReason ??
           (this.#lostCreations.has(group)
@@ -261,7 +261,7 @@ export class LogState {
   }
 }
 
-function writeGroupState(buffer: BatchBuffer, record: GroupRecord): void {
+function writeGroupState(buffer: BatchBuffer, record: GroupState): void {
   const { configuration, snapshot, hardState } = record;
   const reason = utf8Bytes(record.damage ?? "");
   const configurationBytes = configuration === null ? 0 : 12 + configuration.confState.length;

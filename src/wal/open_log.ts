@@ -20,7 +20,7 @@ import { BatchBuffer } from "./batch_buffer.ts";
 import { FrameType } from "./format.ts";
 import { LogWriter, type OpenSegment } from "./log_writer.ts";
 import { MarkFile } from "./durable_mark.ts";
-import { MarkKeeper } from "./durable_mark_updater.ts";
+import { DurableMarkUpdater } from "./durable_mark_updater.ts";
 import { type PendingBatch, type Scan, scanLog } from "./recovery.ts";
 import { planReplay, Replay } from "./replay.ts";
 import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
@@ -55,7 +55,7 @@ export interface OpenedLog {
   readonly identity: SegmentIdentity;
   readonly writer: LogWriter;
   readonly segments: readonly SegmentEntry[];
-  startMark(clock: Clock, onFailure: (cause: unknown) => void): MarkKeeper;
+  startMark(clock: Clock, onFailure: (cause: unknown) => void): DurableMarkUpdater;
   recovered(clock: Clock, onReplayed: () => void): Recovered;
 }
 
@@ -73,7 +73,7 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   disk.remove(`${folder}/${TEMPORARY_NAME}`);
   const scan = scanLog(disk, folder);
   try {
-    const opened = takeIntoService(scan, { ...options, folder }, {
+    const opened = rewriteTail(scan, { ...options, folder }, {
       disk,
       folder,
       random,
@@ -88,7 +88,7 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   }
 }
 
-function takeIntoService(
+function rewriteTail(
   scan: Scan,
   options: OpenLogOptions & { readonly folder: string },
   identity: SegmentIdentity,
@@ -110,11 +110,14 @@ function takeIntoService(
   try {
     segment = createSegmentSync(identity, sequence, temporary, capacityBytes, scan.level);
     writer.roll(segment);
-    const tail = copyOfTail(scan.pending);
+    const tail = copyTail(scan.pending);
     // Persist the damage now. If the node crashes before handling it, the next startup may no
     // longer detect it.
     if (scan.damages.length > 0) {
-      tail.nodeRecord(LOSSES_RECORD, Uint8Array.of(Math.min(LOSSES_MAX, lossesIn(scan.state) + 1)));
+      tail.nodeRecord(
+        LOSSES_RECORD,
+        Uint8Array.of(Math.min(LOSSES_MAX, readLossCount(scan.state) + 1)),
+      );
     }
     if (scan.damages.some(({ groups }) => groups === null)) {
       tail.nodeRecord(LOST_GROUPS_RECORD, new Uint8Array([1]));
@@ -149,12 +152,12 @@ function takeIntoService(
     writer,
     segments,
     startMark: (clock, onFailure) =>
-      new MarkKeeper(mark, clock, writer.end, writer.chain, onFailure),
+      new DurableMarkUpdater(mark, clock, writer.end, writer.chain, onFailure),
     recovered: (clock, onReplayed) => recoveredView(scan, identity, fresh, clock, onReplayed),
   };
 }
 
-function lossesIn({ nodeRecords }: Scan["state"]): number {
+function readLossCount({ nodeRecords }: Scan["state"]): number {
   return nodeRecords.get(LOSSES_RECORD)?.[0] ?? 0;
 }
 
@@ -162,7 +165,7 @@ function lossesIn({ nodeRecords }: Scan["state"]): number {
  * Copies the records of the batches that are not proven durable. Checkpoint records are included,
  * because a group without entries may exist nowhere else once earlier segments are deleted.
  */
-function copyOfTail(pending: readonly PendingBatch[]): BatchBuffer {
+function copyTail(pending: readonly PendingBatch[]): BatchBuffer {
   const copy = new BatchBuffer();
   for (const { reader, batch } of pending) {
     reader.ensure(batch.start, batch.end - batch.start);
@@ -224,7 +227,7 @@ function recoveredView(
     nodeRecords: new Map(state.nodeRecords),
     damages: scan.damages,
     mayHaveLostGroups: (state.nodeRecords.get(LOST_GROUPS_RECORD)?.length ?? 0) > 0,
-    losses: lossesIn(state),
+    losses: readLossCount(state),
     tail: scan.tail,
     async replay(visitor: EntryVisitor): Promise<void> {
       if (replayed) throw new Error("Cannot replay the log twice: segments may have been deleted");

@@ -82,7 +82,7 @@ interface ScanObserver {
   onBatch?(segment: number, reader: SegmentReader, batch: Batch): void;
 }
 
-function* sequencesIn(disk: Disk, folder: string): Generator<number> {
+function* listSequences(disk: Disk, folder: string): Generator<number> {
   for (const name of disk.list(folder)) {
     const sequence = segmentSequence(name);
     if (sequence !== undefined && sequence > 0) yield sequence;
@@ -156,8 +156,8 @@ class Scanner {
     else this.#checkNeverUsed();
     const torn = this.#firstBad !== undefined && !this.#firstBad.blank;
     return {
-      nodeId: lastUsed === 0 ? undefined : nodeIdOf(this.#segments),
-      level: levelOf(this.#segments),
+      nodeId: lastUsed === 0 ? undefined : verifyNodeId(this.#segments),
+      level: findHighestLevel(this.#segments),
       segments: this.#segments,
       lastUsed,
       mark: this.#mark,
@@ -347,14 +347,14 @@ class Scanner {
 }
 
 /** Returns the highest feature level of any segment in use. */
-function levelOf(segments: readonly ScannedSegment[]): number {
+function findHighestLevel(segments: readonly ScannedSegment[]): number {
   const levels = segments.flatMap(({ reader, statement }) =>
     statement !== undefined && reader.header.kind === "ok" ? [reader.header.header.level] : []
   );
   return Math.max(Level.First, ...levels);
 }
 
-function nodeIdOf(segments: readonly ScannedSegment[]): NodeId {
+function verifyNodeId(segments: readonly ScannedSegment[]): NodeId {
   let nodeId: NodeId | undefined;
   for (const { reader, path, statement } of segments) {
     if (statement === undefined || reader.header.kind !== "ok") continue;
@@ -377,7 +377,7 @@ function nodeIdOf(segments: readonly ScannedSegment[]): NodeId {
  */
 export function scanLog(disk: Disk, folder: string, observer: ScanObserver = {}): Scan {
   const mark = readMark(disk, folder);
-  const sequences = [...sequencesIn(disk, folder)].sort((a, b) => a - b);
+  const sequences = [...listSequences(disk, folder)].sort((a, b) => a - b);
   const segments = sequences.map((sequence) => openSegment(disk, folder, sequence));
   return new Scanner(segments, mark, observer).run();
 }

@@ -9,7 +9,7 @@ import {
   type Clock,
   type Disk,
   type DiskFile,
-  isWantOfRoom,
+  isOutOfSpace,
   type Random,
   type TimerHandle,
 } from "../platform/ports.ts";
@@ -84,7 +84,7 @@ function fillSync(file: DiskFile, capacityBytes: number): number {
       filled += slice.length;
     }
   } catch (error) {
-    if (!isWantOfRoom(error)) throw error;
+    if (!isOutOfSpace(error)) throw error;
   }
   return filled;
 }
@@ -101,7 +101,7 @@ interface PreparerHost {
   onFailure(cause: unknown): void;
 }
 
-export class SegmentPreparer {
+export class SegmentPreallocator {
   readonly #identity: SegmentIdentity;
   readonly #clock: Clock;
   /** Disk space to leave free, mainly for snapshots, which are needed to reclaim log space. */
@@ -196,7 +196,7 @@ export class SegmentPreparer {
       if (roomy) filled = await this.#fill(file, capacityBytes);
       await file.sync();
     } catch (error) {
-      if (!isWantOfRoom(error)) throw error;
+      if (!isOutOfSpace(error)) throw error;
       // After a failed sync, a later sync may succeed without writing anything (invariant:
       // failed-sync-is-fatal). This file has no entries yet, so delete it instead of terminating.
       file?.close();
@@ -227,7 +227,7 @@ export class SegmentPreparer {
       try {
         await file.write(slice, filled);
       } catch (error) {
-        if (isWantOfRoom(error)) break;
+        if (isOutOfSpace(error)) break;
         throw error;
       }
       filled += slice.length;
@@ -245,7 +245,7 @@ export class SegmentPreparer {
     try {
       this.#identity.disk.remove(path);
     } catch (error) {
-      if (!isWantOfRoom(error)) throw error;
+      if (!isOutOfSpace(error)) throw error;
     }
   }
 

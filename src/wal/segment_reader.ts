@@ -14,8 +14,8 @@ import {
   frameBytes,
   frameChecksum,
   FrameType,
-  frameTypeOf,
   type HeaderReading,
+  readFrameType,
   viewOf,
 } from "./format.ts";
 
@@ -115,7 +115,7 @@ export class SegmentReader {
       return { badOffset: offset, blank: true, reason: "the file ends" };
     }
     let at = this.at(offset);
-    const type = frameTypeOf(this.#view, at);
+    const type = readFrameType(this.#view, at);
     if (type === 0) {
       const blank = this.#view.getUint32(at, true) === 0 &&
         this.#view.getUint32(at + 4, true) === 0 &&

@@ -10,7 +10,7 @@ const STALL_MS = 2_000;
 /** Time without a slow sync after which the disk is considered healthy again. */
 const QUIET_MS = 60_000;
 
-export class DiskPace {
+export class SlowDiskDetector {
   #beganMs: number | undefined;
   #lastSlowMs = -Infinity;
   #slowUntilMs = -Infinity;

@@ -115,7 +115,7 @@ export interface Recovered {
   readonly damages: readonly Damage[];
   /**
    * Whether damage may have erased all traces of some groups. The flag persists across restarts
-   * until {@linkcode Wal.lostGroupsAreKnown} is called.
+   * until {@linkcode Wal.clearLostGroups} is called.
    */
   readonly mayHaveLostGroups: boolean;
   /**

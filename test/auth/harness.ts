@@ -9,10 +9,10 @@ import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import { OPEN_ACCESS } from "../../src/redis/mod.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
-import { LOOK } from "../../src/store/mod.ts";
+import { INDEX_ONLY_QUERY } from "../../src/store/mod.ts";
 import { rawRequest } from "../http/harness.ts";
 import type { TestClient } from "../redis/client.ts";
-import { HandClock, TestDoor } from "../redis/harness.ts";
+import { ManualClock, TestRedisServer } from "../redis/harness.ts";
 import { SeededRandom } from "../sim/random.ts";
 
 /** Entries of a token file by name. The secret of a token is its name. */
@@ -25,8 +25,8 @@ const digest = new NodeDigest();
 const SILENT: Log = { log: () => {}, with: () => SILENT };
 
 export class GuardedNode implements AsyncDisposable {
-  readonly clock = new HandClock({ holdsTimers: true });
-  redis!: TestDoor;
+  readonly clock = new ManualClock({ holdsTimers: true });
+  redis!: TestRedisServer;
   readonly #clients: TestClient[] = [];
   #table!: TokenTable;
   #app!: ReturnType<typeof createApp>;
@@ -37,9 +37,9 @@ export class GuardedNode implements AsyncDisposable {
     const node = new GuardedNode();
     const { clock } = node;
     node.setTokens(tokens);
-    node.redis = await TestDoor.open({
+    node.redis = await TestRedisServer.open({
       clock,
-      access: { ...OPEN_ACCESS, isGuarded: () => true, find: (token) => node.#find(token) },
+      access: { ...OPEN_ACCESS, requiresAuth: () => true, find: (token) => node.#find(token) },
     });
     // The other members of the fake cluster never report, and the clock does not advance.
     node.redis.door.directory.refresh = () => Promise.resolve();
@@ -119,7 +119,12 @@ export class GuardedNode implements AsyncDisposable {
   /** Describes every record, with its revision. */
   async dump(): Promise<string> {
     const { node } = this.redis;
-    const query = { ...LOOK, want: "records", limit: 10_000, sizeBytesMax: 1 << 24 } as const;
+    const query = {
+      ...INDEX_ONLY_QUERY,
+      want: "records",
+      limit: 10_000,
+      sizeBytesMax: 1 << 24,
+    } as const;
     const options = { forward: "forward", timeoutMs: 1000 } as const;
     const pages = await Promise.all(
       node.dataPartitions().map((one) => node.scanPage(one, query, undefined, options)),

@@ -2,7 +2,7 @@
 // a script. Nothing may be disclosed, and nothing may change.
 
 import { assertEquals } from "@std/assert";
-import { slotOf } from "../../src/base/slot.ts";
+import { hashSlot } from "../../src/base/slot.ts";
 import "../../src/redis/mod.ts";
 import type { CommandTable } from "../../src/redis/commands/command.ts";
 import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
@@ -52,7 +52,7 @@ async function openWorld({ isEmpty = false } = {}) {
     const client = await node.client(token);
     const sha = request.includes("$SHA") ? await client.call("script", "load", SCRIPT) : "";
     const args = request.replace("$VICTIM", id).replace("$SHA", String(sha))
-      .replace("$SLOT", String(slotOf("{str}"))).split(" ");
+      .replace("$SLOT", String(hashSlot("{str}"))).split(" ");
     // Subscription commands send pushes instead of replies, so a marker ends the replies.
     const requests = [...CONTEXTS[context](args), ...request === "multi" ? [["discard"]] : [], [
       "echo",

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
-import { slotOf } from "../../src/base/slot.ts";
+import { hashSlot } from "../../src/base/slot.ts";
 import { replies, type TestClient } from "../redis/client.ts";
 import { GuardedNode, RW } from "./harness.ts";
 
@@ -32,8 +32,8 @@ Deno.test("SCAN, KEYS and the slot commands list a token's own keys exactly once
     cursor = next;
   } while (cursor !== "0");
   assertEquals(scanned, own);
-  assertEquals(await app.call("cluster", "getkeysinslot", slotOf("t"), 9), ["a/{t}", "b{t}"]);
-  assertEquals(await app.call("cluster", "countkeysinslot", slotOf("t")), 2);
+  assertEquals(await app.call("cluster", "getkeysinslot", hashSlot("t"), 9), ["a/{t}", "b{t}"]);
+  assertEquals(await app.call("cluster", "countkeysinslot", hashSlot("t")), 2);
   const [ownersCursor] = await owner.call("scan", 0, "count", 1) as [string];
   await assertRejects(() => app.call("scan", ownersCursor), Error, "invalid cursor");
 });

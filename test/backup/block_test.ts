@@ -12,7 +12,7 @@ import {
   decodeHeader,
   decodeRecords,
   encodeBlock,
-  encodeDocument,
+  encodeMetadata,
   writeChanges,
   writeRecord,
 } from "../../src/backup/mod.ts";
@@ -147,7 +147,7 @@ Deno.test("metadata with an unknown version or an invalid field is rejected with
     wallMs: 0,
     url: "",
   };
-  assertEquals(decodeBegin(encodeDocument(begin)), begin);
+  assertEquals(decodeBegin(encodeMetadata(begin)), begin);
   const broken: [unknown, string][] = [
     [{ ...begin, formatVersion: 2 }, "unsupported format version 2 (expected 1)"],
     [{ ...begin, applied: -1 }, "applied"],
@@ -156,8 +156,8 @@ Deno.test("metadata with an unknown version or an invalid field is rejected with
     [null, "it is not an object"],
   ];
   for (const [document, words] of broken) {
-    assertThrows(() => decodeBegin(encodeDocument(document)), CodecError, words);
+    assertThrows(() => decodeBegin(encodeMetadata(document)), CodecError, words);
   }
   assertThrows(() => decodeHeader(Uint8Array.of(0xff)), CodecError);
-  assertThrows(() => decodeHeader(encodeDocument({ formatVersion: 1 })), CodecError, "clusterId");
+  assertThrows(() => decodeHeader(encodeMetadata({ formatVersion: 1 })), CodecError, "clusterId");
 });

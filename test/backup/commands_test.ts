@@ -5,7 +5,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { createHash } from "node:crypto";
 import { BlockType, type Content } from "../../src/backup/mod.ts";
 import { readBlocks, scanBackup } from "../../src/cli/backup/file.ts";
-import { LongDraft, type TxnCompare, type TxnOperation } from "../../src/store/mod.ts";
+import { CollectionEditBuilder, type TxnCompare, type TxnOperation } from "../../src/store/mod.ts";
 import type { Io } from "../../src/cli/io.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { run as runCommand } from "../cli/terminal.ts";
@@ -356,8 +356,8 @@ Deno.test("a restore stops at the last consistent cut by default, even if later 
   await put(source, "early", "1");
   const file = folder.file("a.kvb");
   const { node } = source;
-  const find = node.findMoment.bind(node);
-  node.findMoment = async (options) => {
+  const find = node.takeConsistentCut.bind(node);
+  node.takeConsistentCut = async (options) => {
     const moment = await find(options);
     await put(source, "late", "1");
     return moment;
@@ -434,7 +434,7 @@ Deno.test("large collections are restored with their item edits at each restore 
   };
   const contentType = "application/x-redis-list+json";
   const code = await followed(source, file, async () => {
-    const draft = new LongDraft(store.lists("jobs"));
+    const draft = new CollectionEditBuilder(store.lists("jobs"));
     draft.splice(0, 0, 2000);
     await changes({ kind: "edit", key: "jobs", contentType, isNew: false, edits: draft.take() });
     await changes({ kind: "move", key: "queue", from: "jobs" });

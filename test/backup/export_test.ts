@@ -102,7 +102,7 @@ Deno.test("a cluster without snapshot scans is exported with a warning and oneMo
   using folder = new Folder();
   await using cluster = await filled();
   const { node } = cluster;
-  node.findMoment = () =>
+  node.takeConsistentCut = () =>
     Promise.resolve({ ok: false, code: "feature-level", outcome: "none", detail: "older" });
   const file = folder.file("all.ndjson");
   const { code, err } = await run(["export", file, "-e", cluster.url]);

@@ -7,7 +7,7 @@ import {
   type Store,
   type WatchEvent,
 } from "../../chaos/systems/api_adapter.ts";
-import { eventsOf } from "../../chaos/workloads/event_stream.ts";
+import { readEvents } from "../../chaos/workloads/event_stream.ts";
 
 const none: Store = { transact: () => Promise.reject(new Error("unexpected call")) };
 
@@ -29,7 +29,7 @@ Deno.test("keyApi() streams a watch's start position, its writes and history-gon
   const ask = (headers: Record<string, string>) =>
     api(new Request("http://x/watch?prefix=a%20b", { headers }));
   const { body } = await ask({});
-  const events = await Array.fromAsync(eventsOf(body!, new AbortController().signal));
+  const events = await Array.fromAsync(readEvents(body!, new AbortController().signal));
   assertEquals(events.map(({ event, id, data }) => [event, id, JSON.parse(data)]), [
     ["progress", "4", { applied: { 1: 4 } }],
     ["put", "5", { partition: "1", key: "a", revision: 5, value: { x: 1 } }],

@@ -1,9 +1,9 @@
 // Tests of feature detection and of the workload selection that depends on it.
 
 import { assertEquals } from "@std/assert";
-import { offersOf } from "../../chaos/api_probe.ts";
+import { detectCapabilities } from "../../chaos/api_probe.ts";
 import type { System } from "../../chaos/types.ts";
-import { revealing } from "../../chaos/workloads/mod.ts";
+import { rankWorkloads } from "../../chaos/workloads/mod.ts";
 
 /** Returns the handler of an in-memory store that either enforces or ignores conditions. */
 function store(hasConditions: boolean) {
@@ -36,8 +36,8 @@ Deno.test("probing detects a program's features, which determine its workloads",
     await using server = Deno.serve({ port: 0, onListen() {} }, store(hasConditions));
     const http = `127.0.0.1:${server.addr.port}`;
     const system = { nodes: [{ name: "n1", http }] } as unknown as System;
-    const found = await offersOf(system, "1");
-    assertEquals([found, revealing(found)], [[...offers], [...workloads]]);
+    const found = await detectCapabilities(system, "1");
+    assertEquals([found, rankWorkloads(found)], [[...offers], [...workloads]]);
   }
-  assertEquals(revealing(["kv", "conditions", "txn"]).length, 6);
+  assertEquals(rankWorkloads(["kv", "conditions", "txn"]).length, 6);
 });

@@ -2,10 +2,10 @@
 // is caught, and each run leaves a complete report and no processes.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { WRONG_SYSTEMS } from "../../chaos/systems/mod.ts";
+import { BUGGY_SYSTEMS } from "../../chaos/systems/mod.ts";
 import type { RunResults } from "../../chaos/run_record.ts";
 import { check, kv, parseHistory } from "../../checker/mod.ts";
-import { BenchTool, processesWith } from "./chaos_process.ts";
+import { ChaosProcess, processesWith } from "./chaos_process.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEED = 1 + testSeed() % 1e6;
@@ -19,7 +19,7 @@ async function bench(
   check: (dir: string, end: { code: number; output: string }) => void,
 ): Promise<void> {
   console.log(`seed ${SEED}`);
-  const tool = new BenchTool([...args, "--seed", `${SEED}`]);
+  const tool = new ChaosProcess([...args, "--seed", `${SEED}`]);
   try {
     const end = await tool.ended();
     assertEquals(processesWith(tool.dir), [], "processes are still running");
@@ -36,7 +36,7 @@ function assertCaught(dir: string): void {
   assertEquals(checker?.verdict, "illegal");
 }
 
-const [canary, ...others] = WRONG_SYSTEMS;
+const [canary, ...others] = BUGGY_SYSTEMS;
 
 Deno.test("in a campaign, pontoon passes under kills and the canary is caught", async () => {
   const args = ["--nemesis", "kill,none", "--time-limit", "5s", "--canary", canary];
@@ -93,7 +93,7 @@ for (const system of others) {
 }
 
 Deno.test("usage errors exit with 64 and start nothing", async () => {
-  const tool = new BenchTool(["--nemesis", "earthquake"]);
+  const tool = new ChaosProcess(["--nemesis", "earthquake"]);
   try {
     const { code, output } = await tool.ended();
     assertEquals(code, 64);

@@ -4,9 +4,9 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import {
   campaignVerdict,
   loadPlan,
+  loadResults,
   planCampaign,
   type PlannedRun,
-  resultsIn,
   savePlan,
   timeLeftMs,
 } from "../../chaos/campaign/campaign.ts";
@@ -76,9 +76,9 @@ Deno.test("a resumed campaign keeps completed runs and repeats interrupted ones"
         JSON.stringify(results(one, false, interrupted)),
       );
     }
-    assertEquals(resultsIn(dir, canary!)?.valid, false);
-    assertEquals(resultsIn(dir, first!), undefined);
-    assertEquals(resultsIn(dir, second!), undefined);
+    assertEquals(loadResults(dir, canary!)?.valid, false);
+    assertEquals(loadResults(dir, first!), undefined);
+    assertEquals(loadResults(dir, second!), undefined);
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const PRINT_TIMEOUT_MS = 60_000;
 
 /** One invocation of `deno task chaos`, with a temporary directory as `--out`. */
-export class BenchTool {
+export class ChaosProcess {
   /** Temporary directory. Its name appears in the command line of every process of the run. */
   readonly dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   readonly child: Deno.ChildProcess;

@@ -2,9 +2,9 @@
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { type Command, parseCommand, UsageError } from "../../chaos/cli_options.ts";
-import { commandOf, runName } from "../../chaos/options.ts";
+import { formatCommand, runName } from "../../chaos/options.ts";
 import { MAIN_NEMESES } from "../../chaos/nemeses/mod.ts";
-import { TRAITS } from "../../chaos/systems/capabilities.ts";
+import { CAPABILITIES } from "../../chaos/systems/capabilities.ts";
 import { WORKLOADS } from "../../chaos/workloads/mod.ts";
 
 function runsOf(line: string): Command & { kind: "runs" } {
@@ -88,7 +88,7 @@ Deno.test("parseCommand() plans a run per workload and nemesis, and + combines n
 Deno.test('parseCommand() expands "each" to all workloads and nemeses', () => {
   const { runs } = runsOf("--workload each --nemesis each");
   const proxied = MAIN_NEMESES.filter(({ needs }) => !needs.includes("packet-loss"));
-  const { features } = TRAITS.pontoon;
+  const { features } = CAPABILITIES.pontoon;
   const own = WORKLOADS.filter(({ needs }) =>
     needs.every((need) => (features as readonly string[]).includes(need))
   );
@@ -120,7 +120,7 @@ Deno.test("--fault defines a nemesis, which is the default if --nemesis is absen
   };
   assertEquals([plan().nemeses, plan().faults], [["mess"], [fault]]);
   assertEquals(plan("--nemesis", "kill+mess").nemeses, ["kill", "mess"]);
-  assertStringIncludes(commandOf(plan()), `--fault '${fault}' --nemesis mess`);
+  assertStringIncludes(formatCommand(plan()), `--fault '${fault}' --nemesis mess`);
   assertThrows(
     () => plan("--fault", "kill: a / b"),
     UsageError,
@@ -169,7 +169,7 @@ Deno.test("a cmd: run is named after its program, and its command survives shell
   const [options] = command.runs;
   assertEquals([options!.system, options!.ready], [system, "/up?x=1"]);
   const shell = new Deno.Command("sh", {
-    args: ["-c", commandOf(options!).replace("deno task chaos", "printf '%s\\n'")],
+    args: ["-c", formatCommand(options!).replace("deno task chaos", "printf '%s\\n'")],
   });
   const words = new TextDecoder().decode(shell.outputSync().stdout).split("\n").slice(0, -1);
   assertEquals((parseCommand(words, () => 1) as typeof command).runs, command.runs);
@@ -192,6 +192,6 @@ Deno.test("commandOf() returns a command that plans the same run", () => {
   const { runs } = runsOf(
     "--mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s",
   );
-  const again = commandOf(runs[0]!).replace("deno task chaos ", "");
+  const again = formatCommand(runs[0]!).replace("deno task chaos ", "");
   assertEquals(runsOf(again).runs, runs);
 });

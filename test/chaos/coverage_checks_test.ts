@@ -1,12 +1,12 @@
 // Tests of the coverage check for unexpected node exits: only a disk fault may cause one.
 
 import { assertEquals } from "@std/assert";
-import { gatesOf } from "../../chaos/coverage_checks.ts";
-import type { Fault, NodeEnd } from "../../chaos/types.ts";
+import { checkCoverage } from "../../chaos/coverage_checks.ts";
+import type { Fault, NodeExit } from "../../chaos/types.ts";
 
 function endGate(reasons: readonly string[], faults: readonly Fault[] = []) {
-  const ends = reasons.map((reason): NodeEnd => ({ node: "n1", atMs: 0, code: 70, reason }));
-  const gates = gatesOf({
+  const ends = reasons.map((reason): NodeExit => ({ node: "n1", atMs: 0, code: 70, reason }));
+  const gates = checkCoverage({
     calls: [],
     kinds: [],
     faults,

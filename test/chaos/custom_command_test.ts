@@ -2,12 +2,12 @@
 
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { commandNemesis } from "../../chaos/nemeses/custom_command.ts";
-import { nemesesNamed } from "../../chaos/nemeses/mod.ts";
+import { findNemeses } from "../../chaos/nemeses/mod.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { CommandLineError } from "../../chaos/systems/program/shell_split.ts";
-import type { Arena, System } from "../../chaos/types.ts";
+import type { NemesisContext, System } from "../../chaos/types.ts";
 
-function arena(dataDir: string): Arena {
+function arena(dataDir: string): NemesisContext {
   const node = { name: "n1", http: "127.0.0.1:9", directHttp: "127.0.0.1:7", dataDir };
   const system = { nodes: [node], leader: () => Promise.resolve(node) } as unknown as System;
   return { system, random: seededRandom(1), stopped: () => false };
@@ -16,7 +16,7 @@ function arena(dataDir: string): Arena {
 Deno.test("a custom fault runs its inject and heal commands for the target node", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pontoon chaos " });
   const names = () => [...Deno.readDirSync(dir)].map(({ name }) => name);
-  const [nemesis] = nemesesNamed(["rules"], [
+  const [nemesis] = findNemeses(["rules"], [
     `rules: touch '{data}/{name} {port}' / rm '{data}/{name} {port}'`,
   ]);
   const strike = await nemesis!.strike(arena(dir));

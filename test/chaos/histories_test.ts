@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { check, kv, parseHistory } from "../../checker/mod.ts";
-import { ednOf } from "../../chaos/report/edn.ts";
+import { toEdn } from "../../chaos/report/edn.ts";
 import { EventParser } from "../../chaos/workloads/event_stream.ts";
 import { kvCall } from "../../chaos/workloads/kv_calls.ts";
 import { Recorder } from "../../chaos/workloads/recorder.ts";
@@ -43,7 +43,7 @@ function recorded(): string[] {
 Deno.test("the checker reads the same recorded history from NDJSON and from EDN", () => {
   const lines = recorded();
   const ndjson = parseHistory(lines.join("\n"), { format: "ndjson" });
-  const edn = parseHistory(ednOf(lines), { format: "edn" });
+  const edn = parseHistory(toEdn(lines), { format: "edn" });
   assertEquals(ndjson.operations.length, 3);
   const plain = (operations: typeof edn.operations) =>
     operations.map(({ process, input, output, applied }) => ({ process, input, output, applied }));
@@ -52,7 +52,7 @@ Deno.test("the checker reads the same recorded history from NDJSON and from EDN"
 });
 
 Deno.test("an EDN history uses Jepsen's event format", () => {
-  const lines = ednOf(recorded()).trimEnd().split("\n");
+  const lines = toEdn(recorded()).trimEnd().split("\n");
   assertEquals(
     lines[0]!.startsWith(
       '{:index 0, :time 1500000, :process 0, :type :invoke, :f :put, :value ["a" 1]',

@@ -5,7 +5,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { DEFAULTS } from "../../chaos/maelstrom/options.ts";
 import { lacks } from "../support/needs.ts";
 import { pageFile } from "../support/pages.ts";
-import { BenchTool, processesWith } from "./chaos_process.ts";
+import { ChaosProcess, processesWith } from "./chaos_process.ts";
 import { NODES, runNodes, testNodes } from "./maelstrom_run.ts";
 
 testNodes("node", "node.cjs", [
@@ -55,7 +55,7 @@ Deno.test({
   ignore: lacks("node"),
   async fn() {
     for (const workload of ["broadcast", "echo"]) {
-      const tool = new BenchTool([
+      const tool = new ChaosProcess([
         ...["--system", `maelstrom:node '${NODES}/node.cjs' ${workload} sent-is-received`],
         ...["--workload", workload, "--latency", "400", "--time-limit", "60s", "--seed", "5"],
       ]);

@@ -2,8 +2,8 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { type Command, parseCommand, UsageError } from "../../chaos/cli_options.ts";
-import { parseJson, textOf } from "../../chaos/maelstrom/json.ts";
-import { type Letter, Network } from "../../chaos/maelstrom/network.ts";
+import { canonicalJson, parseJson } from "../../chaos/maelstrom/json.ts";
+import { type Message, Network } from "../../chaos/maelstrom/network.ts";
 import { isDefinite } from "../../chaos/maelstrom/rpc.ts";
 import {
   lastWriteWinsStore,
@@ -12,41 +12,44 @@ import {
   type Service,
   timestampOracle,
 } from "../../chaos/maelstrom/services.ts";
-import { neighboursOf } from "../../chaos/maelstrom/topology.ts";
+import { buildTopology } from "../../chaos/maelstrom/topology.ts";
 import { possibleSums } from "../../chaos/maelstrom/workloads/counters.ts";
-import { commandOf } from "../../chaos/options.ts";
+import { formatCommand } from "../../chaos/options.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { CLIENT } from "../../chaos/systems/network_layout.ts";
 
 Deno.test("parseJson() preserves integers of any length", () => {
   const text = '{"a":[12345678901234567890,-9223372036854775807,1.5],"b":"1234567890123456789"}';
   assertEquals(JSON.stringify(parseJson(text)), text);
-  assert(textOf(parseJson("12345678901234567890")) !== textOf(parseJson("12345678901234567891")));
-  assertEquals(textOf({ b: 1, a: { d: 2, c: 3 } }), '{"a":{"c":3,"d":2},"b":1}');
+  assert(
+    canonicalJson(parseJson("12345678901234567890")) !==
+      canonicalJson(parseJson("12345678901234567891")),
+  );
+  assertEquals(canonicalJson({ b: 1, a: { d: 2, c: 3 } }), '{"a":{"c":3,"d":2},"b":1}');
 });
 
 Deno.test("neighboursOf() builds grid, line, total and tree topologies", () => {
   const names = ["a", "b", "c", "d", "e"];
   // a b c
   // d e
-  assertEquals(neighboursOf("grid", names), {
+  assertEquals(buildTopology("grid", names), {
     a: ["b", "d"],
     b: ["a", "c", "e"],
     c: ["b"],
     d: ["a", "e"],
     e: ["b", "d"],
   });
-  assertEquals(neighboursOf("line", names).c, ["b", "d"]);
-  assertEquals(neighboursOf("total", names).c, ["a", "b", "d", "e"]);
-  assertEquals(neighboursOf("tree", names), {
+  assertEquals(buildTopology("line", names).c, ["b", "d"]);
+  assertEquals(buildTopology("total", names).c, ["a", "b", "d", "e"]);
+  assertEquals(buildTopology("tree", names), {
     a: ["b", "c"],
     b: ["a", "d", "e"],
     c: ["a"],
     d: ["b"],
     e: ["b"],
   });
-  assertEquals(neighboursOf("tree4", names).a, ["b", "c", "d", "e"]);
-  assertEquals(neighboursOf("tree3", ["a"]), { a: [] });
+  assertEquals(buildTopology("tree4", names).a, ["b", "c", "d", "e"]);
+  assertEquals(buildTopology("tree3", ["a"]), { a: [] });
 });
 
 Deno.test("possibleSums() returns every sum that indeterminate adds allow", () => {
@@ -121,7 +124,7 @@ Deno.test("lin-tso returns increasing timestamps", () => {
   assertEquals([0, 1, 2].map(() => service("n1", { type: "ts" }).ts), [0, 1, 2]);
 });
 
-function letter(src: string, dest: string, type = "x"): Letter {
+function letter(src: string, dest: string, type = "x"): Message {
   return { src, dest, type, text: JSON.stringify({ src, dest, body: { type } }) };
 }
 
@@ -176,7 +179,7 @@ Deno.test("Maelstrom's flags have their original meaning, and invalid values are
   assertEquals(maelstrom?.firstNode, 0);
   assertEquals([maelstrom?.latencyMs, maelstrom?.availability], [100, 1]);
   assertEquals(maelstrom?.consistency, ["read-committed", "serializable"]);
-  const again = commandOf(runs[0]!).replace("deno task chaos ", "");
+  const again = formatCommand(runs[0]!).replace("deno task chaos ", "");
   assertEquals(planned(again).runs, runs);
   assertEquals(planned("--bin x --nodes n1,n2,n3").runs[0]!.nodes, 3);
   for (

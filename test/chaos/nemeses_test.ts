@@ -7,7 +7,7 @@ import { seededRandom } from "../../chaos/random.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
 import type { System } from "../../chaos/types.ts";
 import { sleep, until } from "../../scripts/support/wait.ts";
-import { rest } from "../../chaos/sleep.ts";
+import { sleepUnlessAborted } from "../../chaos/sleep.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEED = testSeed();
@@ -64,7 +64,7 @@ async function strikeEach(system: System): Promise<void> {
     const strike = await nemesis.strike({ system, random, stopped: () => false });
     assert(strike !== undefined, `${name} could not inject a fault, seed ${SEED}`);
     try {
-      await rest(FAULT_MS, () => false);
+      await sleepUnlessAborted(FAULT_MS, () => false);
       const what = `${name} takes effect (${strike.detail}), seed ${SEED}`;
       await until(what, BITE_TIMEOUT_MS, async () => (await strike.verify()).bit);
     } finally {

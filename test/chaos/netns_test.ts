@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
-import { netnsObstacle, removeLeftovers } from "../../chaos/links/netns.ts";
+import { netnsUnavailableReason, removeLeftovers } from "../../chaos/links/netns.ts";
 import { run } from "../../scripts/support/run.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
@@ -16,7 +16,7 @@ const READY_TIMEOUT_MS = 30_000;
 const BITE_TIMEOUT_MS = 10_000;
 
 function isNoRoot(): boolean {
-  const obstacle = netnsObstacle();
+  const obstacle = netnsUnavailableReason();
   if (obstacle !== undefined) console.log(`skipped: ${obstacle}`);
   return obstacle !== undefined;
 }

@@ -5,14 +5,14 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { planCampaign } from "../../chaos/campaign/campaign.ts";
 import { overviewPage } from "../../chaos/campaign/overview.ts";
-import { gatesOf } from "../../chaos/coverage_checks.ts";
-import { judge } from "../../chaos/check.ts";
-import { commandOf, runName, type RunOptions } from "../../chaos/options.ts";
-import { outcomeOf } from "../../chaos/verdict.ts";
+import { checkCoverage } from "../../chaos/coverage_checks.ts";
+import { checkRun } from "../../chaos/check.ts";
+import { formatCommand, runName, type RunOptions } from "../../chaos/options.ts";
+import { decideVerdict } from "../../chaos/verdict.ts";
 import { seededRandom } from "../../chaos/random.ts";
-import { accountOf } from "../../chaos/report/counterexample.ts";
+import { buildCounterexampleTable } from "../../chaos/report/counterexample.ts";
 import { reportData } from "../../chaos/report/data.ts";
-import { reportFiles, resultsOf } from "../../chaos/report/write.ts";
+import { buildResults, reportFiles } from "../../chaos/report/write.ts";
 import type { RunRecord } from "../../chaos/run_record.ts";
 import type { Fault } from "../../chaos/types.ts";
 import { register } from "../../chaos/workloads/registers.ts";
@@ -79,8 +79,8 @@ async function recordOf(stale: boolean): Promise<RunRecord> {
     hasIdempotency: false,
     now: () => 0,
   });
-  const judgement = await judge(run, { calls, faults: [FAULT], elections: [] }, false);
-  const gates = gatesOf({
+  const judgement = await checkRun(run, { calls, faults: [FAULT], elections: [] }, false);
+  const gates = checkCoverage({
     calls,
     kinds: register.kinds,
     faults: [FAULT],
@@ -92,7 +92,7 @@ async function recordOf(stale: boolean): Promise<RunRecord> {
   return {
     name: runName(OPTIONS),
     options: OPTIONS,
-    command: commandOf(OPTIONS),
+    command: formatCommand(OPTIONS),
     startedAt: "2026-01-01T00:00:00.000Z",
     elapsedMs: 10_000,
     versions: { deno: "2" },
@@ -111,7 +111,7 @@ async function recordOf(stale: boolean): Promise<RunRecord> {
     judgement,
     files: {},
     interrupted: false,
-    ...outcomeOf(judgement, gates, false, undefined),
+    ...decideVerdict(judgement, gates, false, undefined),
   };
 }
 
@@ -222,19 +222,19 @@ Deno.test({
 Deno.test("a counterexample is described by nodes, times and responses", async () => {
   const { judgement, calls } = await recordOf(true);
   const restart = { ...FAULT, targets: ["n2"], atMs: 7015, untilMs: 7024 };
-  const { sentence, rows } = accountOf(judgement, calls, [FAULT])!;
+  const { sentence, rows } = buildCounterexampleTable(judgement, calls, [FAULT])!;
   assertEquals(sentence, "n1 had acknowledged 67 23 ms earlier; n2 returned 1.");
   assertEquals(rows.map(({ node, impossible }) => [node, impossible]), [["n1", false], [
     "n2",
     true,
   ]]);
-  const restarted = accountOf(judgement, calls, [restart])!.sentence!;
+  const restarted = buildCounterexampleTable(judgement, calls, [restart])!.sentence!;
   assertStringIncludes(restarted, "the restarted n2 returned 1");
 });
 
 Deno.test("a report omits leader changes if the system reports no leader", async () => {
   const record = { ...await recordOf(false), elections: [], spans: [] };
-  const labels = reportData(record, resultsOf(record)).figures.map(({ label }) => label);
+  const labels = reportData(record, buildResults(record)).figures.map(({ label }) => label);
   assert(!labels.includes("leader changes") && labels.includes("throughput"));
 });
 
@@ -244,7 +244,7 @@ Deno.test({
   async fn() {
     const runs = ["kill", "pause"].map((nemesis) => ({ ...OPTIONS, nemeses: [nemesis] }));
     const plan = planCampaign(runs, 1, "wrong-stale");
-    const results = resultsOf(await recordOf(false));
+    const results = buildResults(await recordOf(false));
     const finished = plan.runs.slice(0, 2).map((planned) => ({
       planned,
       results: { ...results, valid: !planned.isCanary },

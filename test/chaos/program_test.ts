@@ -5,21 +5,21 @@ import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/a
 import type { RunOptions } from "../../chaos/options.ts";
 import type { RunRecord } from "../../chaos/run_record.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
-import { leaderIn } from "../../chaos/systems/program/command.ts";
+import { parseLeaderResponse } from "../../chaos/systems/program/command.ts";
 import { BoundedLog, HEAD_BYTES_MAX, TAIL_BYTES_MAX } from "../../chaos/systems/program/log.ts";
-import { CommandLineError, commandWords } from "../../chaos/systems/program/shell_split.ts";
+import { CommandLineError, shellSplit } from "../../chaos/systems/program/shell_split.ts";
 import { loopbackLayout } from "../../chaos/systems/network_layout.ts";
 import type { System } from "../../chaos/types.ts";
 import { lacks } from "../support/needs.ts";
 import { pageFile } from "../support/pages.ts";
-import { BenchTool, processesWith, until } from "./chaos_process.ts";
+import { ChaosProcess, processesWith, until } from "./chaos_process.ts";
 import { runEnough } from "./run_enough.ts";
 
 const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
 const needsPython = { ignore: lacks("python3") };
 
 function words(text: string): readonly string[] {
-  return commandWords(text, (name) => ({ HOME: "/h", X: "a b" })[name]).words;
+  return shellSplit(text, (name) => ({ HOME: "/h", X: "a b" })[name]).words;
 }
 
 Deno.test("commandWords() splits as a shell does", () => {
@@ -33,7 +33,7 @@ Deno.test("commandWords() splits as a shell does", () => {
       ["'x'\\''y'", ["x'y"]],
     ] as const
   ) assertEquals(words(text), [...expected], text);
-  const { env, words: rest } = commandWords("A=1 B='x y' ./store C=3", () => undefined);
+  const { env, words: rest } = shellSplit("A=1 B='x y' ./store C=3", () => undefined);
   assertEquals([env, rest], [{ A: "1", B: "x y" }, ["./store", "C=3"]]);
 });
 
@@ -89,9 +89,12 @@ Deno.test("leaderIn() parses names, IDs, addresses and booleans", () => {
       ["", undefined],
       ['{"leader":null}', undefined],
     ] as const
-  ) assertEquals(leaderIn(text, n1!, layout), { leader }, text);
-  assertEquals(leaderIn('{"leader":2,"term":7}', n1!, layout), { leader: "n2", term: 7 });
-  const error = assertThrows(() => leaderIn('{"role":"follower"}', n1!, layout), Error);
+  ) assertEquals(parseLeaderResponse(text, n1!, layout), { leader }, text);
+  assertEquals(parseLeaderResponse('{"leader":2,"term":7}', n1!, layout), {
+    leader: "n2",
+    term: 7,
+  });
+  const error = assertThrows(() => parseLeaderResponse('{"role":"follower"}', n1!, layout), Error);
   assertStringIncludes(error.message, '{"role":"follower"}');
 });
 
@@ -166,7 +169,7 @@ Deno.test({
   ...needsPython,
   async fn() {
     const manual = manualStore();
-    const tool = new BenchTool([
+    const tool = new ChaosProcess([
       ...[
         "--system",
         `cmd:sh -c 'setsid python3 "$0" "$1" "$2" & exit 0' '${manual}' {port} {data}`,

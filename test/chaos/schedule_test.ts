@@ -2,7 +2,12 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { runNemeses } from "../../chaos/nemeses/schedule.ts";
-import { fitting, MAIN_NEMESES, needsOf, nemesesNamed } from "../../chaos/nemeses/mod.ts";
+import {
+  findNemeses,
+  MAIN_NEMESES,
+  partitionBySupport,
+  requiredSetup,
+} from "../../chaos/nemeses/mod.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import type { Fault, Layer, Nemesis, System } from "../../chaos/types.ts";
 
@@ -94,16 +99,19 @@ Deno.test("after an error, the scheduler heals all faults and rejects with that 
 });
 
 Deno.test("nemeses are resolved by name and matched to a system's abilities", () => {
-  assertEquals(nemesesNamed(["none"]), []);
-  assertEquals(nemesesNamed(["all", "kill"]), MAIN_NEMESES);
-  assertEquals(nemesesNamed(["kill", "partition-ring"]).map(({ name }) => name), [
+  assertEquals(findNemeses(["none"]), []);
+  assertEquals(findNemeses(["all", "kill"]), MAIN_NEMESES);
+  assertEquals(findNemeses(["kill", "partition-ring"]).map(({ name }) => name), [
     "kill",
     "partition-ring",
   ]);
   assertEquals(new Set(MAIN_NEMESES.map(({ name }) => name)).size, MAIN_NEMESES.length);
-  assertEquals(needsOf(nemesesNamed(["kill"])), { proxy: false, faulty: false, spares: 0 });
-  assertEquals(needsOf(nemesesNamed(["all"])), { proxy: true, faulty: true, spares: 1 });
-  const { can, cannot } = fitting(nemesesNamed(["kill", "power-cut"]), new Set(["processes"]));
+  assertEquals(requiredSetup(findNemeses(["kill"])), { proxy: false, faulty: false, spares: 0 });
+  assertEquals(requiredSetup(findNemeses(["all"])), { proxy: true, faulty: true, spares: 1 });
+  const { can, cannot } = partitionBySupport(
+    findNemeses(["kill", "power-cut"]),
+    new Set(["processes"]),
+  );
   assertEquals([can, cannot].map((list) => list.map(({ name }) => name)), [["kill"], [
     "power-cut",
   ]]);

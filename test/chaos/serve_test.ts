@@ -2,14 +2,14 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { savePlan } from "../../chaos/campaign/campaign.ts";
-import { answer } from "../../chaos/serve.ts";
+import { handleRequest } from "../../chaos/serve.ts";
 
 Deno.test("reports are listed and served, but hidden files and files outside the root are not", async () => {
   const dir = Deno.makeTempDirSync();
   const root = `${dir}/reports`;
   try {
     const get = (path: string, method = "GET") =>
-      answer(new Request(`http://localhost${path}`, { method }), root);
+      handleRequest(new Request(`http://localhost${path}`, { method }), root);
     assertStringIncludes(await (await get("/")).text(), "No reports yet");
     Deno.mkdirSync(`${root}/a-campaign/a-run`, { recursive: true });
     Deno.writeTextFileSync(`${root}/a-campaign/index.html`, "<p>overview");

@@ -2,7 +2,7 @@
 // paused nodes, and that a catchable signal still produces a report.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { BenchTool, processesWith, until } from "./chaos_process.ts";
+import { ChaosProcess, processesWith, until } from "./chaos_process.ts";
 
 const GONE_TIMEOUT_MS = 20_000;
 const ARGS = ["--nemesis", "pause-all", "--time-limit", "60s", "--seed", "5"];
@@ -21,7 +21,7 @@ for (
     async fn() {
       // One node is sufficient and starts fastest. Only the first case uses three.
       const nodes = target === "task" && signal === "SIGINT" ? 3 : 1;
-      const tool = new BenchTool([...ARGS, "--nodes", `${nodes}`]);
+      const tool = new ChaosProcess([...ARGS, "--nodes", `${nodes}`]);
       try {
         await tool.prints("active faults: pause-all");
         Deno.kill(target === "task" ? tool.child.pid : tool.runner(), signal);

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { Cluster } from "../../chaos/systems/cluster.ts";
-import { createSystem, WRONG_SYSTEMS } from "../../chaos/systems/mod.ts";
+import { BUGGY_SYSTEMS, createSystem } from "../../chaos/systems/mod.ts";
 import type { Layout } from "../../chaos/systems/network_layout.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 import { until } from "../../scripts/support/wait.ts";
@@ -80,7 +80,7 @@ async function checkTransactions(node: SystemNode): Promise<void> {
   assertEquals(absent!.record, null);
 }
 
-for (const name of ["deno-kv", ...WRONG_SYSTEMS]) {
+for (const name of ["deno-kv", ...BUGGY_SYSTEMS]) {
   Deno.test(`${name} serves the key API through the proxy and is ready again after a restart`, async () => {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
     const system = await createSystem({ name, nodes: 2, dir, net: "proxy", seed: 1 });

@@ -1,7 +1,7 @@
 // Tests of the tmpfs-based full-disk fault.
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { canMount, SmallDisks } from "../../chaos/systems/tmpfs_disks.ts";
+import { canMount, TmpfsDisks } from "../../chaos/systems/tmpfs_disks.ts";
 
 function cannotMount(): boolean {
   if (canMount()) return false;
@@ -15,7 +15,7 @@ Deno.test({
   fn() {
     const folder = `${Deno.makeTempDirSync({ prefix: "pontoon-chaos-" })}/n1`;
     const write = () => Deno.writeFileSync(`${folder}/data`, new Uint8Array(50_000));
-    const disks = new SmallDisks();
+    const disks = new TmpfsDisks();
     try {
       disks.mount(folder);
       disks.mount(folder);

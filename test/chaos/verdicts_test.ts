@@ -2,19 +2,24 @@
 // combination.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { gatesOf } from "../../chaos/coverage_checks.ts";
-import { judge, judgeInThread } from "../../chaos/check.ts";
-import { outcomeOf } from "../../chaos/verdict.ts";
+import { checkCoverage } from "../../chaos/coverage_checks.ts";
+import { checkRun, checkRunInWorker } from "../../chaos/check.ts";
+import { decideVerdict } from "../../chaos/verdict.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import type { Fault } from "../../chaos/types.ts";
 import { findMiscounts } from "../../chaos/workloads/counter.ts";
-import { workloadNamed } from "../../chaos/workloads/mod.ts";
-import { findMisgiven } from "../../chaos/workloads/queue.ts";
-import { pageFlaw } from "../../chaos/workloads/scan.ts";
-import type { Evidence, Outcome, RecordedCall, WorkloadRun } from "../../chaos/workloads/types.ts";
+import { findWorkload } from "../../chaos/workloads/mod.ts";
+import { checkQueue } from "../../chaos/workloads/queue.ts";
+import { checkPage } from "../../chaos/workloads/scan.ts";
+import type {
+  Outcome,
+  RecordedCall,
+  RecordedRun,
+  WorkloadRun,
+} from "../../chaos/workloads/types.ts";
 
 function runOf(workload: string): WorkloadRun {
-  return workloadNamed(workload).start({
+  return findWorkload(workload).start({
     keys: 2,
     nodes: () => [],
     random: seededRandom(1),
@@ -46,10 +51,10 @@ function callsOf(
 
 async function verdictOf(
   run: WorkloadRun,
-  evidence: Evidence,
+  evidence: RecordedRun,
   promisesApplied: boolean,
 ): Promise<string | undefined> {
-  return (await judge(run, evidence, promisesApplied)).verdict?.verdict;
+  return (await checkRun(run, evidence, promisesApplied)).verdict?.verdict;
 }
 
 const ok = (output: unknown, more: object = {}): Outcome =>
@@ -75,19 +80,19 @@ Deno.test("a run with too few successes or no effective fault is inconclusive", 
     snapshotsSent: 0,
     expect: ["leader-change", "snapshot-sent"] as const,
   };
-  const gates = gatesOf(coverage);
+  const gates = checkCoverage(coverage);
   assertEquals(gates.map(({ passed }) => passed), [false, false, false, false, false]);
-  const judgement = await judge(runOf("register"), { calls, faults: [], elections: [] }, false);
+  const judgement = await checkRun(runOf("register"), { calls, faults: [], elections: [] }, false);
   assertEquals(judgement.verdict?.verdict, "linearizable");
-  const outcome = outcomeOf(judgement, gates, false, undefined);
+  const outcome = decideVerdict(judgement, gates, false, undefined);
   assertEquals(outcome.valid, "unknown");
   assertStringIncludes(outcome.reason, "coverage check failed");
 });
 
 Deno.test("an interrupted run reports the interruption, not errors during shutdown", async () => {
   const calls = callsOf([["read", { f: "get", key: "a" }, ok({ status: 404 })]]);
-  const judgement = await judge(runOf("register"), { calls, faults: [], elections: [] }, false);
-  assertEquals(outcomeOf(judgement, [], true, "broken pipe"), {
+  const judgement = await checkRun(runOf("register"), { calls, faults: [], elections: [] }, false);
+  assertEquals(decideVerdict(judgement, [], true, "broken pipe"), {
     valid: "unknown",
     reason: "the run was interrupted",
   });
@@ -98,8 +103,8 @@ Deno.test("a violation takes precedence over interruptions and errors", async ()
     ["write", { f: "put", key: "a", value: 1 }, ok({ status: 201, revision: 3 })],
     ["read", { f: "get", key: "a" }, ok({ status: 404 })],
   ]);
-  const judgement = await judge(runOf("register"), { calls, faults: [], elections: [] }, false);
-  assertEquals(outcomeOf(judgement, [], true, "the disk was full").valid, false);
+  const judgement = await checkRun(runOf("register"), { calls, faults: [], elections: [] }, false);
+  assertEquals(decideVerdict(judgement, [], true, "the disk was full").valid, false);
 });
 
 Deno.test("applied indexes that contradict real time are a violation only if the system guarantees them", async () => {
@@ -300,12 +305,12 @@ Deno.test("scan: a page with misordered or foreign keys is a violation", () => {
     cursor: null,
     positions: {},
   });
-  assertEquals(pageFlaw(input, output("scan-3", "scan-4")), undefined);
-  assert(pageFlaw(input, output("scan-2")) !== undefined);
-  assert(pageFlaw(input, output("scan-4", "scan-3")) !== undefined);
-  assert(pageFlaw(input, output("other")) !== undefined);
+  assertEquals(checkPage(input, output("scan-3", "scan-4")), undefined);
+  assert(checkPage(input, output("scan-2")) !== undefined);
+  assert(checkPage(input, output("scan-4", "scan-3")) !== undefined);
+  assert(checkPage(input, output("other")) !== undefined);
   assertEquals(
-    pageFlaw({ ...input, reverse: true, behind: null }, output("scan-4", "scan-3")),
+    checkPage({ ...input, reverse: true, behind: null }, output("scan-4", "scan-3")),
     undefined,
   );
 });
@@ -316,11 +321,11 @@ Deno.test("the checker finds the same counterexample in a worker, and worker err
     ["read", { f: "get", key: "a" }, ok({ status: 404 })],
   ]);
   const evidence = { calls, faults: [], elections: [] };
-  const here = await judge(runOf("register"), evidence, false);
-  const there = await judgeInThread(runOf("register"), evidence, false, "register", () => false);
+  const here = await checkRun(runOf("register"), evidence, false);
+  const there = await checkRunInWorker(runOf("register"), evidence, false, "register", () => false);
   const { counterexample } = there.verdict!;
   assertEquals(counterexample, here.verdict!.counterexample);
-  const failed = await judgeInThread(runOf("register"), evidence, false, "no such", () => false);
+  const failed = await checkRunInWorker(runOf("register"), evidence, false, "no such", () => false);
   assertStringIncludes(failed.problem ?? "", "the checker's worker failed");
 });
 
@@ -336,7 +341,7 @@ Deno.test("list-append: a read that misses a completed append is a violation", a
       ["read", input(read), { type: "info", error: "no answer in time" }],
       ["read", input(read), saw(last)],
     ]);
-    return judge(runOf("list-append"), { calls, faults: [], elections: [] }, false);
+    return checkRun(runOf("list-append"), { calls, faults: [], elections: [] }, false);
   };
   assertEquals((await judged([1])).flaws, []);
   const { flaws, verdict } = await judged([]);
@@ -374,7 +379,7 @@ Deno.test("txn: write skew is reported as a G2-item cycle", async () => {
     spanning([14, 15], { f: "get", key: "y", group: "g" }, ok({ status: 200, value: 1 })),
   ];
   const evidence = { calls, faults: [], elections: [] };
-  const { flaws } = await judge(runOf("txn"), evidence, false);
+  const { flaws } = await checkRun(runOf("txn"), evidence, false);
   assertStringIncludes(flaws[0]!.message, "G2-item");
   assertEquals(new Set(flaws[0]!.calls), new Set([0, 1]));
   // In a serial order, the second transaction sees the first and takes its `else` branch.
@@ -389,7 +394,7 @@ Deno.test("txn: write skew is reported as a G2-item cycle", async () => {
       }),
     ),
   ).toSpliced(2, 1);
-  assertEquals((await judge(runOf("txn"), { ...evidence, calls: legal }, false)).flaws, []);
+  assertEquals((await checkRun(runOf("txn"), { ...evidence, calls: legal }, false)).flaws, []);
 });
 
 Deno.test("txn: an indeterminate transaction may have executed either branch", async () => {
@@ -400,18 +405,18 @@ Deno.test("txn: an indeterminate transaction may have executed either branch", a
       spanning([0, 10], input, lost),
       spanning([11, 12], { f: "get", key: "y", group: "g" }, ok({ status: 200, value })),
     ];
-    const { flaws } = await judge(runOf("txn"), { calls, faults: [], elections: [] }, false);
+    const { flaws } = await checkRun(runOf("txn"), { calls, faults: [], elections: [] }, false);
     assertEquals(flaws.length === 0, valid, `${value}`);
   }
 });
 
 Deno.test("txn: a run without cycles passes even if the linearizability checker times out", async () => {
   const calls = callsOf([["get", { f: "get", key: "a", group: "g" }, ok({ status: 404 })]]);
-  const judgement = await judge(runOf("txn"), { calls, faults: [], elections: [] }, false);
+  const judgement = await checkRun(runOf("txn"), { calls, faults: [], elections: [] }, false);
   const gaveUp = { ...judgement, verdict: { ...judgement.verdict!, verdict: "unknown" as const } };
-  assertEquals(outcomeOf(gaveUp, [], false, undefined).valid, true);
+  assertEquals(decideVerdict(gaveUp, [], false, undefined).valid, true);
   const { holds: _holds, ...alone } = gaveUp;
-  assertEquals(outcomeOf(alone, [], false, undefined).valid, "unknown");
+  assertEquals(decideVerdict(alone, [], false, undefined).valid, "unknown");
 });
 
 Deno.test("counter: lost and double-counted increments are violations, indeterminate ones are not", () => {
@@ -455,7 +460,7 @@ Deno.test("queue: duplicated, lost and undelivered jobs are violations, unless a
   const look = (waiting: string[], taken: string[]) =>
     ["look", { queue: "q" }, ok({ waiting, taken })] as const;
   const flaws = (...steps: Parameters<typeof callsOf>[0]) =>
-    findMisgiven(callsOf(steps), "q").map(({ message }) => message);
+    checkQueue(callsOf(steps), "q").map(({ message }) => message);
   const pushes = [push("a"), push("b"), push("c")];
   assertEquals(flaws(...pushes, take("a"), silent, take(null), look(["c"], ["a", "b"])), []);
   assertEquals(flaws(...pushes, take("a"), look(["c"], ["a", "b"])), [

@@ -2,15 +2,18 @@
 
 import { assertEquals } from "@std/assert";
 import type { Json } from "../../checker/mod.ts";
-import { promiseObstacle, underPromise } from "../../chaos/workloads/weak_consistency.ts";
-import { workloadNamed } from "../../chaos/workloads/mod.ts";
+import {
+  validateConsistencyModel,
+  withConsistencyModel,
+} from "../../chaos/workloads/weak_consistency.ts";
+import { findWorkload } from "../../chaos/workloads/mod.ts";
 import type { Call, RecordedCall } from "../../chaos/workloads/types.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 
 const NODES = [{ name: "n1" }, { name: "n2" }] as SystemNode[];
 
 function runOf(promise: string) {
-  return underPromise(workloadNamed("register"), promise).start({
+  return withConsistencyModel(findWorkload("register"), promise).start({
     keys: 1,
     nodes: () => NODES,
     random: () => 0.5,
@@ -84,9 +87,9 @@ Deno.test("eventual: nodes must converge on a value that was written", () => {
 });
 
 Deno.test("a consistency model that the workload cannot check is rejected", () => {
-  assertEquals(promiseObstacle("txn", "snapshot-isolation"), undefined);
-  assertEquals(promiseObstacle("list-append", "PL-3"), undefined);
-  assertEquals(typeof promiseObstacle("txn", "eventual"), "string");
-  assertEquals(typeof promiseObstacle("bank", "serializable"), "string");
-  assertEquals(typeof promiseObstacle("register", "good"), "string");
+  assertEquals(validateConsistencyModel("txn", "snapshot-isolation"), undefined);
+  assertEquals(validateConsistencyModel("list-append", "PL-3"), undefined);
+  assertEquals(typeof validateConsistencyModel("txn", "eventual"), "string");
+  assertEquals(typeof validateConsistencyModel("bank", "serializable"), "string");
+  assertEquals(typeof validateConsistencyModel("register", "good"), "string");
 });

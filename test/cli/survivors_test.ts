@@ -1,7 +1,7 @@
 // Tests replica selection in `kv recover`, with two scripted survivors of a five-node cluster.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { copyBlocks, encodeBlock } from "../../src/backup/mod.ts";
+import { dumpBlocks, encodeBlock } from "../../src/backup/mod.ts";
 import { encodeEnvelope, Store } from "../../src/store/mod.ts";
 import { run } from "./terminal.ts";
 
@@ -28,7 +28,7 @@ function survivor(name: string, held: Readonly<Record<number, Held>>, addresses:
     const put = { kind: "put", key: name, value: new Uint8Array(1), contentType: "a/b" } as const;
     store.apply(1, encodeEnvelope({ timeMs: 5, command: put }));
     const source = { partition, nodeId: name, copy: "c", applied: 1, state: store.freeze() };
-    const blocks = [...copyBlocks(source, { want: "records" })].flatMap((one) => one ?? []);
+    const blocks = [...dumpBlocks(source, { want: "records" })].flatMap((one) => one ?? []);
     return new Response(new Blob(blocks.map(encodeBlock)).stream());
   });
   return { server, asked, address: `127.0.0.1:${server.addr.port}` };

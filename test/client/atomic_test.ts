@@ -4,7 +4,7 @@
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";
 import { AtomicOperation } from "../../src/client/atomic.ts";
-import { Alarms } from "../../src/client/calls/deadline_timer.ts";
+import { DeadlineTimer } from "../../src/client/calls/deadline_timer.ts";
 import { Session } from "../../src/client/calls/session.ts";
 import type { TxnDocument, TxnResult } from "../../src/client/txn.ts";
 
@@ -65,7 +65,7 @@ Deno.test("an out-of-bounds increment returns the key, and other rejections thro
 
 Deno.test("a cross-partition write acknowledges the minimum over its partitions and stays open in each", () => {
   const id = "0123456789abcdef0123456789abcdef";
-  const session = new Session(id, new Alarms());
+  const session = new Session(id, new DeadlineTimer());
   const first = session.tryOpen(1)!;
   const second = session.tryOpen(2)!;
   const both = session.tryOpen(2, 1)!;

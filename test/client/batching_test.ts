@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { type ConnectOptions, PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, Gate, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, Gate, problemResponse } from "./fake_cluster.ts";
 
 function newCluster(): FakeCluster {
   const cluster = new FakeCluster();
@@ -208,7 +208,7 @@ Deno.test("a slow call blocks neither its own batch nor later batches", async ()
 Deno.test("a rejected batch fails its calls with the rejection", async () => {
   const { cluster, kv } = await start();
   cluster.fate = ({ target }) =>
-    target === "/calls" ? problemAnswer(401, "unauthorized") : undefined;
+    target === "/calls" ? problemResponse(401, "unauthorized") : undefined;
   const error = await assertRejects(() => Promise.all([kv.get("a"), kv.get("b")]));
   assertEquals((error as { code?: string }).code, "unauthorized");
   await kv.close();

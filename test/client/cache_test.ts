@@ -7,8 +7,8 @@ import { Api } from "../http/harness.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { failureOf, PARTITION } from "../http/fake_node.ts";
-import { Ages } from "../../src/client/cache/cache_state.ts";
-import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
+import { AgeClock } from "../../src/client/cache/cache_state.ts";
+import { FakeCluster, problemResponse } from "./fake_cluster.ts";
 
 const STALE = { consistency: "stale" } as const;
 
@@ -115,7 +115,9 @@ Deno.test("a cache reloads after history-gone, and closes when it exceeds maxByt
   await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10, maxBytes: 10_000 });
   let refused = 0;
   cluster.fate = ({ target }) =>
-    target.startsWith("/watch") && refused++ === 0 ? problemAnswer(410, "history-gone") : undefined;
+    target.startsWith("/watch") && refused++ === 0
+      ? problemResponse(410, "history-gone")
+      : undefined;
   await writer.set("config/a", "after the gap");
   await until(
     "the cache reloads",
@@ -189,7 +191,7 @@ Deno.test("the old contents serve reads while a cache reloads", async () => {
   const scanning = Promise.withResolvers<void>();
   const released = Promise.withResolvers<undefined>();
   cluster.fate = ({ target }) => {
-    if (target.startsWith("/watch")) return problemAnswer(410, "history-gone");
+    if (target.startsWith("/watch")) return problemResponse(410, "history-gone");
     scanning.resolve();
     return released.promise;
   };
@@ -242,7 +244,7 @@ Deno.test("a read is not cached if a poll delivered a newer change in the meanti
 
 Deno.test("age is measured by the clock that advanced more", () => {
   let [monotonicMs, wallMs] = [1000, 5000];
-  const ages = new Ages(() => monotonicMs, () => wallMs);
+  const ages = new AgeClock(() => monotonicMs, () => wallMs);
   const moment = ages.now();
   wallMs += 3_600_000; // system suspend
   assertEquals(ages.since(moment), 3_600_000);

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { OpenRequest } from "../../src/client/calls/call_stream.ts";
+import { CallStream } from "../../src/client/calls/call_stream.ts";
 import { connect } from "../../src/client/mod.ts";
 import { Api } from "../http/harness.ts";
 
@@ -98,7 +98,7 @@ Deno.test("the stream parses responses that are split at any byte", async () => 
   const server = trickle(
     head + chunk('{"line":0,"answers":[]}\n') + chunk(line.slice(0, 40)) + chunk(line.slice(40)),
   );
-  const open = new OpenRequest(server.url, "Bearer t", performance.now());
+  const open = new CallStream(server.url, "Bearer t", performance.now());
   const answer = Promise.withResolvers<unknown>();
   open.carry('"calls":["ü"]}', 1, {
     answered: (answers) => answer.resolve(answers),
@@ -127,7 +127,7 @@ Deno.test("the stream closes on an invalid or finished response", async () => {
     ]
   ) {
     const server = trickle(answer);
-    const open = new OpenRequest(server.url, undefined, performance.now());
+    const open = new CallStream(server.url, undefined, performance.now());
     const lost = Promise.withResolvers<unknown>();
     open.carry('"calls":[1]}', 1, { answered() {}, refused() {}, lost: lost.resolve });
     assert(String(await lost.promise).includes(reason), reason);

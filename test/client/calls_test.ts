@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { type CallEvent, PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, Gate, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, Gate, problemResponse } from "./fake_cluster.ts";
 
 Deno.test("calls go directly to the leader", async () => {
   const cluster = new FakeCluster();
@@ -76,7 +76,7 @@ Deno.test("a call retries until an election finishes", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
   let refused = 0;
-  cluster.fate = () => refused++ < 5 ? problemAnswer(503, "no-leader") : undefined;
+  cluster.fate = () => refused++ < 5 ? problemResponse(503, "no-leader") : undefined;
   assertEquals((await kv.set("a", "x")).ok, true);
   assertEquals((await kv.get("a")).value, "x");
 });
@@ -84,7 +84,7 @@ Deno.test("a call retries until an election finishes", async () => {
 Deno.test("a retry honors the Retry-After of an overloaded node", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  const answer = problemAnswer(503, "overloaded", {}, { "retry-after": "0.2" });
+  const answer = problemResponse(503, "overloaded", {}, { "retry-after": "0.2" });
   let refused = 0;
   cluster.fate = () => refused++ === 0 ? answer : undefined;
   const startedMs = performance.now();
@@ -94,10 +94,18 @@ Deno.test("a retry honors the Retry-After of an overloaded node", async () => {
 
 for (
   const [name, fate, outcome] of [
-    ["only rejections", () => problemAnswer(503, "unavailable"), "none"],
-    ["an unknown outcome", () => problemAnswer(504, "timeout", { outcome: "unknown" }), "unknown"],
+    ["only rejections", () => problemResponse(503, "unavailable"), "none"],
+    [
+      "an unknown outcome",
+      () => problemResponse(504, "timeout", { outcome: "unknown" }),
+      "unknown",
+    ],
     ["a lost connection", () => "before" as const, "unknown"],
-    ["an internal error", () => problemAnswer(500, "internal", { outcome: "unknown" }), "unknown"],
+    [
+      "an internal error",
+      () => problemResponse(500, "internal", { outcome: "unknown" }),
+      "unknown",
+    ],
   ] as const
 ) {
   Deno.test(`a write that keeps getting ${name} fails with outcome ${outcome}`, async () => {
@@ -119,7 +127,7 @@ Deno.test("a write that finds no leader before its deadline reports no-leader an
   cluster.fate = async ({ headers }) => {
     const lookingMs = Number(headers.get("pontoon-timeout-ms")) + 60;
     await new Promise((resolve) => setTimeout(resolve, lookingMs));
-    return problemAnswer(503, "no-leader");
+    return problemResponse(503, "no-leader");
   };
   const error = await assertRejects(() => kv.set("a", "x"), PontoonError);
   assertEquals(error.outcome, "none");
@@ -130,7 +138,7 @@ Deno.test("after a lost response, a rejection keeps the outcome unknown but a su
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ timeoutMs: 200 });
   let attempts = 0;
-  cluster.fate = () => attempts++ === 0 ? "after" : problemAnswer(503, "no-leader");
+  cluster.fate = () => attempts++ === 0 ? "after" : problemResponse(503, "no-leader");
   const error = await assertRejects(() => kv.set("a", "x"), PontoonError);
   assertEquals([error.code, error.outcome], ["deadline", "unknown"]);
   attempts = 0;
@@ -305,7 +313,7 @@ Deno.test("a hedged stale read uses a second replica if the first is slow", asyn
 Deno.test("a hedged stale read that every replica rejects honors Retry-After and reports the cause", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect({ hedgeAfterMs: 10 });
-  cluster.fate = () => problemAnswer(503, "overloaded", {}, { "retry-after": "1" });
+  cluster.fate = () => problemResponse(503, "overloaded", {}, { "retry-after": "1" });
   const error = await assertRejects(
     () => kv.get("a", { consistency: "stale", timeoutMs: 300 }),
     PontoonError,
@@ -349,7 +357,7 @@ Deno.test("hooks report every attempt and every call", async () => {
     },
   });
   let refused = 0;
-  cluster.fate = () => refused++ === 0 ? problemAnswer(503, "no-leader") : undefined;
+  cluster.fate = () => refused++ === 0 ? problemResponse(503, "no-leader") : undefined;
   await kv.set("a", "x");
   assertEquals(attempts, ["1 503 no-leader", "2 201 -"]);
   assertEquals(calls.map(({ route, attempts, error }) => [route, attempts, error]), [

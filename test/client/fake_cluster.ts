@@ -12,10 +12,10 @@ import { Api } from "../http/harness.ts";
  * Fault to inject. `before` loses the request, `after` executes it and loses the response, and a
  * `Response` is returned instead of executing it.
  */
-export type Fate = "before" | "after" | Response | undefined;
+export type Fault = "before" | "after" | Response | undefined;
 
 /** A request that a node received. */
-export interface Seen {
+export interface RecordedRequest {
   readonly node: number;
   readonly method: string;
   /** Path and query string. */
@@ -27,7 +27,7 @@ const JSON_HEADERS = { "content-type": "application/json" };
 const PROBLEM_HEADERS = { "content-type": "application/problem+json" };
 
 /** Builds an error response with problem details. */
-export function problemAnswer(
+export function problemResponse(
   status: number,
   code: string,
   members: Record<string, unknown> = {},
@@ -54,12 +54,12 @@ export class FakeCluster {
   /** Proxy addresses, and the node that each forwards to. */
   readonly entrances = new Map<string, number>();
   /** Requests received, in order, except those for the cluster map. */
-  readonly seen: Seen[] = [];
+  readonly seen: RecordedRequest[] = [];
   mapRequests = 0;
   /** Feature level of the cluster. At `Level.Calls` and above, the SDK batches small calls. */
   level: number = Level.First;
   /** Chooses the fault for each request that reaches a running node. */
-  fate: (seen: Seen) => Fate | Promise<Fate> = () => undefined;
+  fate: (seen: RecordedRequest) => Fault | Promise<Fault> = () => undefined;
   /** Number of requests in progress. */
   inside = 0;
   insideMax = 0;
@@ -102,7 +102,7 @@ export class FakeCluster {
     const start = url.indexOf("/", "http://".length);
     const entrance = this.entrances.get(url.slice(0, start));
     const node = entrance ?? this.urls.indexOf(url.slice(0, start));
-    const seen: Seen = {
+    const seen: RecordedRequest = {
       node,
       method: init.method ?? "GET",
       target: url.slice(start),
@@ -129,7 +129,7 @@ export class FakeCluster {
     }
   };
 
-  async #answer(seen: Seen, url: string, init: RequestInit): Promise<Response> {
+  async #answer(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
     const fate = await this.fate(seen);
     if (fate === "before") throw new TypeError("connection reset");
     if (fate instanceof Response) return fate;
@@ -137,12 +137,12 @@ export class FakeCluster {
     if (seen.target === "/calls" && seen.node !== this.leader) {
       const { forward, calls } = JSON.parse(String(init.body));
       const members = { leader: this.urls[this.leader], epoch };
-      const refusal = await problemAnswer(421, "not-leader", members).json();
+      const refusal = await problemResponse(421, "not-leader", members).json();
       const answers = calls.map((_: unknown, place: number) => [place, 421, 0, refusal]);
       if (forward === "never") return new Response(`${JSON.stringify({ line: 0, answers })}\n`);
     }
     if (seen.headers.get("pontoon-forward") === "never" && seen.node !== this.leader) {
-      return problemAnswer(421, "not-leader", { leader: this.urls[this.leader], epoch });
+      return problemResponse(421, "not-leader", { leader: this.urls[this.leader], epoch });
     }
     const { signal: _, ...rest } = init;
     const answer = await this.api.app.fetch(new Request(url, rest));
@@ -171,7 +171,7 @@ export class Gate {
   }
 
   /** Waits until the gate opens, and then lets the request through. Use it as `fate`. */
-  async pass(): Promise<Fate> {
+  async pass(): Promise<Fault> {
     await this.#promise;
     return undefined;
   }

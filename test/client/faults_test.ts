@@ -6,7 +6,7 @@ import { seededRandom } from "../../chaos/random.ts";
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, type Fate, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, type Fault, problemResponse } from "./fake_cluster.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEEDS = 6;
@@ -14,7 +14,7 @@ const WORKERS = 8;
 const WRITES = 12;
 
 /** Injects a fault into half of all requests. */
-function misfortune(cluster: FakeCluster, random: () => number): Fate {
+function randomFault(cluster: FakeCluster, random: () => number): Fault {
   const dice = random();
   if (dice < 0.08) cluster.leader = Math.floor(random() * 3);
   if (dice < 0.12) {
@@ -23,9 +23,9 @@ function misfortune(cluster: FakeCluster, random: () => number): Fate {
   }
   if (dice < 0.2) return "before";
   if (dice < 0.35) return "after";
-  if (dice < 0.4) return problemAnswer(503, "no-leader");
-  if (dice < 0.45) return problemAnswer(503, "unavailable");
-  if (dice < 0.5) return problemAnswer(504, "timeout", { outcome: "unknown" });
+  if (dice < 0.4) return problemResponse(503, "no-leader");
+  if (dice < 0.45) return problemResponse(503, "unavailable");
+  if (dice < 0.5) return problemResponse(504, "timeout", { outcome: "unknown" });
   return undefined;
 }
 
@@ -44,7 +44,7 @@ async function outcomesAreTrue(level: number): Promise<void> {
     cluster.level = level;
     // Use short timeouts, so that some calls reach their deadline.
     await using kv = await cluster.connect({ timeoutMs: 150, attemptTimeoutMs: 50 });
-    cluster.fate = () => misfortune(cluster, random);
+    cluster.fate = () => randomFault(cluster, random);
     const said = new Map<string, keyof typeof outcomes>();
     await Promise.all(Array.from({ length: WORKERS }, async (_, worker) => {
       for (let i = 0; i < WRITES; i++) {

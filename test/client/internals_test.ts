@@ -3,26 +3,26 @@
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import fc from "fast-check";
-import { Alarms } from "../../src/client/calls/deadline_timer.ts";
-import { roundsOf } from "../../src/client/batch_order.ts";
-import { HttpAnswer } from "../../src/client/calls/attempt.ts";
-import { elementSlices, memberSlices, memberText } from "../../src/client/encoding/json_slices.ts";
+import { DeadlineTimer } from "../../src/client/calls/deadline_timer.ts";
+import { assignRounds } from "../../src/client/batch_order.ts";
+import { HttpResponse } from "../../src/client/calls/attempt.ts";
+import { elementSlices, fieldSlices, fieldSource } from "../../src/client/encoding/json_slices.ts";
 import { NodePool, PooledNode } from "../../src/client/calls/node_pool.ts";
-import { firstAnswer } from "../../src/client/calls/hedge.ts";
+import { hedge } from "../../src/client/calls/hedge.ts";
 import { Routing } from "../../src/client/calls/routing.ts";
 import { Session, SESSION_WINDOW } from "../../src/client/calls/session.ts";
 import { EventParser } from "../../src/client/watches/sse.ts";
-import { verdictOf } from "../../src/client/calls/retry_policy.ts";
-import { problemAnswer } from "./fake_cluster.ts";
+import { classifyResponse } from "../../src/client/calls/retry_policy.ts";
+import { problemResponse } from "./fake_cluster.ts";
 
 Deno.test("memberSlices() and elementSlices() agree with JSON.parse() for any formatting", () => {
   const spaced = (value: unknown, space: number) => JSON.stringify(value, null, space);
   fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(3), (a, b, space) => {
     const text = spaced({ a, 'b"\\': [a, b], c: b }, space);
-    const members = memberSlices(text);
+    const members = fieldSlices(text);
     assertEquals([...members.keys()], ["a", 'b"\\', "c"]);
     for (const [name, value] of [["a", a], ["c", b]] as const) {
-      assertEquals(memberText(text, name), textOfMember(text, name, value));
+      assertEquals(fieldSource(text, name), textOfMember(text, name, value));
     }
     const inner = elementSlices(text, members.get('b"\\')!.start);
     assertEquals(
@@ -30,13 +30,13 @@ Deno.test("memberSlices() and elementSlices() agree with JSON.parse() for any fo
       JSON.parse(spaced([a, b], 0)),
     );
   }));
-  assertEquals(memberText('{"v": 1e400 ,"w":12345678901234567890}', "v"), " 1e400 ");
-  assertEquals(memberText('{"v":1,"w":12345678901234567890}', "w"), "12345678901234567890");
+  assertEquals(fieldSource('{"v": 1e400 ,"w":12345678901234567890}', "v"), " 1e400 ");
+  assertEquals(fieldSource('{"v":1,"w":12345678901234567890}', "w"), "12345678901234567890");
 });
 
 /** Returns a field's JSON source, after asserting that it parses to `value`. */
 function textOfMember(text: string, name: string, value: unknown): string {
-  const { start, end } = memberSlices(text).get(name)!;
+  const { start, end } = fieldSlices(text).get(name)!;
   const part = text.slice(start, end);
   assertEquals(JSON.parse(part), JSON.parse(JSON.stringify(value)));
   return part;
@@ -45,7 +45,7 @@ function textOfMember(text: string, name: string, value: unknown): string {
 const ID = "0".repeat(32);
 
 Deno.test("Session acknowledges everything before the oldest open write, and nothing after it", () => {
-  const session = new Session(ID, new Alarms());
+  const session = new Session(ID, new DeadlineTimer());
   const a = session.tryOpen(1)!;
   const b = session.tryOpen(1)!;
   const elsewhere = session.tryOpen(2)!;
@@ -60,7 +60,7 @@ Deno.test("Session acknowledges everything before the oldest open write, and not
 });
 
 Deno.test("Session blocks writes while a partition's window is full", async () => {
-  const alarms = new Alarms();
+  const alarms = new DeadlineTimer();
   const session = new Session(ID, alarms);
   const stuck = session.tryOpen(1)!;
   let opened = 0;
@@ -144,7 +144,7 @@ Deno.test("NodePool returns to a near node after one slow response", () => {
 });
 
 Deno.test("firstAnswer() tries the next candidate after a failure or a delay, and aborts the rest", async () => {
-  const alarms = new Alarms();
+  const alarms = new DeadlineTimer();
   const stopped: string[] = [];
   const ask = (name: string, signal: AbortSignal) =>
     name === "bad"
@@ -157,11 +157,11 @@ Deno.test("firstAnswer() tries the next candidate after a failure or a delay, an
           reject(new Error("stopped"));
         });
       });
-  assertEquals(await firstAnswer(["bad", "slow", "good"], 10, alarms, ask), "good");
+  assertEquals(await hedge(["bad", "slow", "good"], 10, alarms, ask), "good");
   assertEquals(stopped, ["slow"]);
-  await assertRejects(() => firstAnswer(["bad", "bad"], 10, alarms, ask), Error, "bad");
+  await assertRejects(() => hedge(["bad", "bad"], 10, alarms, ask), Error, "bad");
   const controller = new AbortController();
-  const given = firstAnswer(["slow"], 10, alarms, ask, controller.signal);
+  const given = hedge(["slow"], 10, alarms, ask, controller.signal);
   controller.abort(new Error("enough"));
   await assertRejects(() => given, Error, "enough");
   alarms.rest();
@@ -189,8 +189,8 @@ for (
   ] as const
 ) {
   Deno.test(`verdictOf() of ${status} ${code}${"leader" in members ? " with a leader" : ""} is ${kind}`, async () => {
-    const answer = await HttpAnswer.of(problemAnswer(status, code, members));
-    const verdict = verdictOf(answer, true);
+    const answer = await HttpResponse.of(problemResponse(status, code, members));
+    const verdict = classifyResponse(answer, true);
     assertEquals(verdict.kind === "retry" ? `retry ${verdict.where}` : verdict.kind, kind);
     if (code === "idempotency-stale" && verdict.kind === "refused") {
       assertEquals(verdict.error.outcome, "unknown");
@@ -199,8 +199,8 @@ for (
 }
 
 Deno.test("verdictOf() treats a proxy's error page as retryable with outcome unknown", async () => {
-  const answer = await HttpAnswer.of(new Response("<html>Bad gateway", { status: 502 }));
-  const verdict = verdictOf(answer, true);
+  const answer = await HttpResponse.of(new Response("<html>Bad gateway", { status: 502 }));
+  const verdict = classifyResponse(answer, true);
   assertEquals(verdict.kind, "retry");
   if (verdict.kind === "retry") assertEquals(verdict.error.outcome, "unknown");
 });
@@ -223,8 +223,8 @@ Deno.test("EventParser returns the same events however the stream is split", () 
 Deno.test("roundsOf() orders operations on one key only where the order is observable", () => {
   const put = (ifRevision?: number) => ({ op: "put", key: "a", value: 1, ifRevision }) as const;
   const get = { op: "get", key: "a" } as const;
-  const rounds = (...operations: Parameters<typeof roundsOf>[0]) =>
-    roundsOf(operations, operations.map(({ key }) => String(key)));
+  const rounds = (...operations: Parameters<typeof assignRounds>[0]) =>
+    assignRounds(operations, operations.map(({ key }) => String(key)));
   assertEquals(rounds(put(), { ...put(), key: "b" }, get), [0, 0, 1]);
   assertEquals(rounds(get, get, put(), get, get), [0, 0, 1, 2, 2]);
   // In a run of unconditional puts, only the last one must wait.
@@ -233,7 +233,7 @@ Deno.test("roundsOf() orders operations on one key only where the order is obser
 });
 
 Deno.test("alarms with the same deadline fire once each, unless an earlier one cancels them", async () => {
-  const alarms = new Alarms();
+  const alarms = new DeadlineTimer();
   const rung: string[] = [];
   const atMs = performance.now();
   await new Promise<void>((resolve) => {

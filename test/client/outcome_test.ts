@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { connect, PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, Gate, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, Gate, problemResponse } from "./fake_cluster.ts";
 
 const REJECTIONS = [
   [401, "unauthorized"],
@@ -38,13 +38,13 @@ for (const level of [Level.First, Level.Calls]) {
     for (const [name, write] of Object.entries(WRITES)) {
       for (const [status, code] of REJECTIONS) {
         let attempts = 0;
-        cluster.fate = () => attempts++ === 0 ? "after" : problemAnswer(status, code);
+        cluster.fate = () => attempts++ === 0 ? "after" : problemResponse(status, code);
         const error = await assertRejects(() => write(kv), PontoonError);
         assertEquals([error.code, error.status, error.outcome], [code, status, "unknown"], name);
       }
     }
     assertEquals(new Set(reported), new Set(["unknown"]));
-    cluster.fate = () => problemAnswer(401, "unauthorized");
+    cluster.fate = () => problemResponse(401, "unauthorized");
     assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "none");
   });
 }
@@ -73,7 +73,7 @@ for (const [canLeave, outcome] of [[true, "none"], [false, "unknown"]]) {
       cluster.fate = ({ target }) =>
         requests++ === 0 || canLeave && target === "/txn"
           ? undefined
-          : problemAnswer(401, "unauthorized");
+          : problemResponse(401, "unauthorized");
       const error = await assertRejects(() => kv[method]("l"), PontoonError);
       cluster.fate = () => undefined;
       assertEquals([error.code, error.outcome], ["unauthorized", outcome], method);
@@ -90,7 +90,7 @@ Deno.test("a receive that fails after moving a dead letter is unknown", async ()
   await (await queue.tryReceive()).giveBack();
   let hasMoved = false;
   cluster.fate = ({ target }) => {
-    if (hasMoved) return problemAnswer(401, "unauthorized");
+    if (hasMoved) return problemResponse(401, "unauthorized");
     hasMoved = target === "/txn";
   };
   assertEquals((await assertRejects(() => queue.tryReceive(), PontoonError)).outcome, "unknown");
@@ -207,7 +207,7 @@ Deno.test("a batched write is unknown if the resend that status 0 requests is re
   cluster.fate = ({ target }) =>
     target === "/calls"
       ? new Response('{"line":0,"answers":[[0,0,0,null]]}\n')
-      : problemAnswer(401, "unauthorized");
+      : problemResponse(401, "unauthorized");
   assertEquals((await assertRejects(() => kv.set("a", "x"), PontoonError)).outcome, "unknown");
 });
 
@@ -219,7 +219,7 @@ Deno.test("a gateway's JSON error does not prove that a write had no effect", as
     cluster.fate = () =>
       attempts++ === 0
         ? Response.json({ code: "upstream_error" }, { status })
-        : problemAnswer(401, "unauthorized");
+        : problemResponse(401, "unauthorized");
     const error = await assertRejects(() => kv.set("a", "x"), PontoonError);
     assertEquals(error.outcome, "unknown", `${status}`);
   }
@@ -231,7 +231,7 @@ Deno.test("a write is retried if a proxy replaces its response with a page", asy
   for (const [name, write] of Object.entries(WRITES)) {
     let attempts = 0;
     cluster.fate = () =>
-      attempts++ === 0 ? new Response("<html>") : problemAnswer(401, "unauthorized");
+      attempts++ === 0 ? new Response("<html>") : problemResponse(401, "unauthorized");
     assertEquals((await assertRejects(() => write(kv), PontoonError)).outcome, "unknown", name);
   }
 });
@@ -254,13 +254,13 @@ for (const [transport, isBrowser] of [["a browser", true], ["a declared fetch", 
       await kv.set("a", "x");
       // The first copy would have been rejected in the same way.
       assertEquals(await outcome(() => kv.increment("a")), "none");
-      cluster.fate = () => problemAnswer(413, "value-too-large");
+      cluster.fate = () => problemResponse(413, "value-too-large");
       assertEquals(await outcome(() => kv.set("a", "x")), "none");
 
-      cluster.fate = () => problemAnswer(401, "unauthorized");
+      cluster.fate = () => problemResponse(401, "unauthorized");
       assertEquals(await outcome(() => kv.set("a", "x")), "unknown");
       assertEquals(await outcome(() => kv.get("a")), "none");
-      cluster.fate = () => problemAnswer(409, "conflict");
+      cluster.fate = () => problemResponse(409, "conflict");
       assertEquals(await outcome(() => kv.admin.drain("n1")), "unknown");
     }
   });

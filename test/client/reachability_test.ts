@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { PontoonError } from "../../src/client/mod.ts";
-import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, problemResponse } from "./fake_cluster.ts";
 
 const TUNNEL = "http://localhost:9";
 
@@ -61,7 +61,7 @@ Deno.test("a node's no-leader error arrives before the client's deadline", async
   cluster.fate = ({ headers }) =>
     new Promise((resolve) => {
       const waitMs = Number(headers.get("pontoon-timeout-ms"));
-      setTimeout(() => resolve(problemAnswer(503, "no-leader")), waitMs);
+      setTimeout(() => resolve(problemResponse(503, "no-leader")), waitMs);
     });
   const error = await assertRejects(() => kv.set("a", "x"), PontoonError, "no-leader (503)");
   assertEquals([error.code, error.outcome], ["deadline", "none"]);

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Kv, KvWatch } from "../../src/client/mod.ts";
 import { Api } from "../http/harness.ts";
 import { SeededRandom } from "../sim/random.ts";
-import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, problemResponse } from "./fake_cluster.ts";
 
 const PREFIXES = Array.from({ length: 10 }, (_, i) => `p${i}/`);
 
@@ -57,7 +57,7 @@ Deno.test("ten watches share one connection", async () => {
 Deno.test("each watch gets a separate stream if the node cannot multiplex", async () => {
   const cluster = newCluster();
   cluster.fate = ({ target }) =>
-    target.includes("name=") ? problemAnswer(400, "invalid-parameter") : undefined;
+    target.includes("name=") ? problemResponse(400, "invalid-parameter") : undefined;
   await using kv = await cluster.connect();
   await watchTen(kv);
   assertEquals(calls(cluster).POST, undefined);
@@ -66,7 +66,9 @@ Deno.test("each watch gets a separate stream if the node cannot multiplex", asyn
 Deno.test("each watch gets a separate stream behind a load balancer", async () => {
   const cluster = newCluster();
   cluster.fate = ({ method, target }) =>
-    method === "POST" && target.startsWith("/watch") ? problemAnswer(404, "not-found") : undefined;
+    method === "POST" && target.startsWith("/watch")
+      ? problemResponse(404, "not-found")
+      : undefined;
   await using kv = await cluster.connect();
   await watchTen(kv);
 });

@@ -1,7 +1,7 @@
 // Checks that a list with `snapshot: true` releases its snapshot however its loop ends.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { FakeCluster, problemAnswer } from "./fake_cluster.ts";
+import { FakeCluster, problemResponse } from "./fake_cluster.ts";
 
 const SNAPSHOT = { snapshot: true, pageSize: 1 };
 
@@ -50,7 +50,7 @@ Deno.test("an abandoned list can be resumed from its snapshot", async () => {
 Deno.test("leaving a list is not an error at a node that has no release route", async () => {
   const cluster = await createCluster();
   cluster.fate = ({ method }) =>
-    method === "DELETE" ? problemAnswer(404, "no-such-route") : undefined;
+    method === "DELETE" ? problemResponse(404, "no-such-route") : undefined;
   const kv = await cluster.connect();
   await ENDINGS["is left by break"](kv);
   await kv.close();

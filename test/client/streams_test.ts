@@ -5,18 +5,18 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { PontoonError, type WatchEvent } from "../../src/client/mod.ts";
 import { SILENCE_MS_MAX } from "../../src/client/watches/watch_streams.ts";
 import { PROGRESS_INTERVAL_MS } from "../../src/http/watch/watch_session.ts";
-import { FakeCluster, problemAnswer, type Seen } from "./fake_cluster.ts";
+import { FakeCluster, problemResponse, type RecordedRequest } from "./fake_cluster.ts";
 
 function recordOf(key: string, revision = 1) {
   return { key, value: `value of ${key}`, revision, createRevision: 1, contentType: "text/plain" };
 }
 
-function parametersOf({ target }: Seen): URLSearchParams {
+function parametersOf({ target }: RecordedRequest): URLSearchParams {
   return new URL(`http://x${target}`).searchParams;
 }
 
 /** Serves `GET /keys` from ten keys. The cursor is the index of the next key. */
-function pages(seen: Seen): Response {
+function pages(seen: RecordedRequest): Response {
   const parameters = parametersOf(seen);
   const start = Number(parameters.get("cursor") ?? 0);
   const end = Math.min(10, start + Number(parameters.get("limit")));
@@ -88,7 +88,7 @@ Deno.test("list() encodes its selector and options as query parameters", async (
 Deno.test("list() fails on an invalid cursor", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  cluster.fate = () => problemAnswer(400, "invalid-cursor");
+  cluster.fate = () => problemResponse(400, "invalid-cursor");
   const first = () => kv.list({}, { cursor: "x" })[Symbol.asyncIterator]().next();
   assertEquals((await assertRejects(first, PontoonError)).code, "invalid-cursor");
 });
@@ -138,7 +138,7 @@ Deno.test("watch() resumes after the last event at another node, however the str
     stream(put("b", 2), "end"),
     stream(put("c", 3) + sse("bye", undefined, { reason: "stopping" }), "end"),
     stream(sse("error", undefined, { code: "overloaded", retryable: true, status: 503 }), "end"),
-    problemAnswer(503, "no-leader"),
+    problemResponse(503, "no-leader"),
     stream(sse("delete", "c4", { partition: 1, key: "a", revision: 4 }), "open"),
   ];
   cluster.fate = () => streams.shift();
@@ -168,7 +168,7 @@ for (const way of ["before the stream", "within the stream"]) {
     const gone = { code: "history-gone", status: 410, retryable: false, detail: "scan again" };
     cluster.fate = () =>
       way === "before the stream"
-        ? problemAnswer(410, "history-gone", gone)
+        ? problemResponse(410, "history-gone", gone)
         : stream(sse("error", undefined, gone), "end");
     const watch = kv.watch({ prefix: "" }, { after: "old" });
     const error = await assertRejects(() => watch.next(), PontoonError);
@@ -225,7 +225,7 @@ Deno.test("batch() returns a result per operation and retries transient errors",
   let refused = 0;
   cluster.fate = ({ target }) => {
     return target.startsWith("/key/b") && refused++ === 0
-      ? problemAnswer(503, "no-leader")
+      ? problemResponse(503, "no-leader")
       : undefined;
   };
   const results = await kv.batch<string>([

@@ -2,7 +2,7 @@
 // skew.
 
 import { assertEquals } from "@std/assert";
-import { composeView, type ViewParts } from "../../src/http/dashboard/build_view.ts";
+import { composeView, type ViewInputs } from "../../src/http/dashboard/build_view.ts";
 import type { ReplicaReport } from "../../src/node/report/node_report.ts";
 import type { ClusterView } from "../../src/node/service.ts";
 
@@ -50,7 +50,7 @@ function partsOf(
   replicas: Readonly<Record<string, ReplicaReport>>,
   change: Partial<ClusterView> = {},
   ages: Readonly<Record<string, number>> = {},
-): ViewParts {
+): ViewInputs {
   const reports = new Map(
     Object.entries(replicas).map(([nodeId, one]) => [nodeId, {
       ageMs: ages[nodeId] ?? 0,
@@ -67,7 +67,7 @@ function partsOf(
       links: [],
       partitions: [],
     },
-    reports: reports as unknown as ViewParts["reports"],
+    reports: reports as unknown as ViewInputs["reports"],
     happenings: [],
     nowMs: 77,
   };

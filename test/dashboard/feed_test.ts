@@ -2,16 +2,16 @@
 // the page's HTTP headers.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type DashboardFrame, type DashboardView, viewAfter } from "../../src/dashboard/view.ts";
+import { applyFrame, type DashboardFrame, type DashboardView } from "../../src/dashboard/view.ts";
 import { DASHBOARD_STREAMS_MAX, DashboardFeed } from "../../src/http/dashboard/feed.ts";
 import { FakeNode } from "../http/fake_node.ts";
 import { Api, assertProblem } from "../http/harness.ts";
-import { HandClock } from "./manual_clock.ts";
+import { ManualClock } from "./manual_clock.ts";
 
 type Reader = ReadableStreamDefaultReader<Uint8Array>;
 
 function rig() {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const node = new FakeNode();
   let epoch = 3;
   const { cluster } = node;
@@ -37,11 +37,11 @@ Deno.test("a stream sends a full view, then deltas every second and on changes",
   const first = await frame(reader);
   assertEquals([first.whole, first.epoch, first.partitions.length], [true, 3, 1]);
   assertEquals(first.happenings, []);
-  let view: DashboardView = viewAfter(undefined, first);
+  let view: DashboardView = applyFrame(undefined, first);
   clock.pass(1000);
   const second = await frame(reader);
   assertEquals([second.whole, second.partitions, second.happenings], [false, [], undefined]);
-  view = viewAfter(view, second);
+  view = applyFrame(view, second);
   assertEquals([view.partitions.length, view.atMs], [1, 1_001_000]);
   clock.pass(200);
   for (let i = 0; i < 5; i++) change();

@@ -1,7 +1,7 @@
 // Table-driven tests of the health summary's headline, severity and ordering of findings.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { healthOf, type Tone } from "../../src/dashboard/health.ts";
+import { summarizeHealth, type Tone } from "../../src/dashboard/health.ts";
 import type { DashboardView } from "../../src/dashboard/view.ts";
 import { viewOf, withMember, withPartitions } from "./views.ts";
 
@@ -356,7 +356,7 @@ const CASES: readonly {
 
 for (const { name, view, tone, sentence, doing, forMs, more } of CASES) {
   Deno.test(`healthOf() describes the state when ${name}`, () => {
-    const health = healthOf(view);
+    const health = summarizeHealth(view);
     assertEquals([health.sentence, health.tone], [sentence, tone]);
     assertStringIncludes(health.doing, doing);
     if (forMs !== undefined) assertEquals(health.forMs, forMs);
@@ -372,7 +372,7 @@ Deno.test("healthOf() explains how to unlock keys that wait for a lost partition
     replicas: row.replicas.map((one) => ({ ...one, trouble: "corrupt: rot" })),
   }));
   const locks = { forMs: 90_000, count: 9, keys: ['"a"'], partitions: [3, 5] };
-  const { more } = healthOf(withPartitions(lost, of(3), () => ({ locks })));
+  const { more } = summarizeHealth(withPartitions(lost, of(3), () => ({ locks })));
   const finding = more.find(({ what }) => what.startsWith("9 keys of partition 3"))!;
   assertStringIncludes(finding.doing, 'Requests for "a" and others wait');
   assertStringIncludes(finding.doing, "kv transactions abort 5 unlocks them");
@@ -382,7 +382,7 @@ Deno.test("healthOf() orders findings by severity", () => {
   let view = withMember(HEALTHY, "n3", { diskLow: true });
   view = withMember(view, "n2", { ...DEAD, clockErrorMs: 5000 });
   view = { ...view, members: view.members.map((one) => ({ ...one, leads: 0 })) };
-  const { tone, more } = healthOf(view);
+  const { tone, more } = summarizeHealth(view);
   assertEquals(tone, "broken");
   const order: Tone[] = ["broken", "degraded", "busy", "note"];
   const ranks = more.map((finding) => order.indexOf(finding.tone));

@@ -1,15 +1,15 @@
 // Tests a node's cluster event log: coalescing, retention, incremental reads and event text.
 
 import { assert, assertEquals } from "@std/assert";
-import { happeningWords } from "../../src/dashboard/event_text.ts";
-import { HAPPENINGS_KEPT_MAX, Journal } from "../../src/node/report/event_log.ts";
-import { noteMapChange } from "../../src/node/report/map_events.ts";
+import { describeEvent } from "../../src/dashboard/event_text.ts";
+import { EventLog, HAPPENINGS_KEPT_MAX } from "../../src/node/report/event_log.ts";
+import { recordMapEvents } from "../../src/node/report/map_events.ts";
 import { type ClusterMap, initialMap, type Move } from "../../src/partition/mod.ts";
-import { HandClock } from "./manual_clock.ts";
+import { ManualClock } from "./manual_clock.ts";
 
 function journalAt() {
-  const clock = new HandClock();
-  return { clock, journal: new Journal(clock) };
+  const clock = new ManualClock();
+  return { clock, journal: new EventLog(clock) };
 }
 
 Deno.test("Journal coalesces elections that are close in time", () => {
@@ -78,7 +78,7 @@ function mapOf(): ClusterMap {
 Deno.test("noteMapChange() records membership changes and moves, but not the initial map", () => {
   const { journal } = journalAt();
   const first = mapOf();
-  noteMapChange(journal, { ...first, members: [] }, first);
+  recordMapEvents(journal, { ...first, members: [] }, first);
   assertEquals(journal.since(0), []);
   const [a, b, c] = first.members;
   const joined = { ...c, nodeId: "d".repeat(32), name: "n4" };
@@ -86,7 +86,7 @@ Deno.test("noteMapChange() records membership changes and moves, but not the ini
     ...first,
     members: [a, { ...b, state: "draining" }, c, joined],
   };
-  noteMapChange(journal, first, drained);
+  recordMapEvents(journal, first, drained);
   const move: Move = {
     beganEpoch: 9,
     adding: [{ replicaId: 9, nodeId: joined.nodeId }],
@@ -99,10 +99,10 @@ Deno.test("noteMapChange() records membership changes and moves, but not the ini
     partitions: drained.partitions.map((one) => one.partition === 1 ? { ...one, ...entry } : one),
   });
   const moving = withMove({ move });
-  noteMapChange(journal, drained, moving);
-  noteMapChange(journal, moving, withMove({ replicas: move.adding }));
-  noteMapChange(journal, moving, drained);
-  noteMapChange(journal, drained, first);
+  recordMapEvents(journal, drained, moving);
+  recordMapEvents(journal, moving, withMove({ replicas: move.adding }));
+  recordMapEvents(journal, moving, drained);
+  recordMapEvents(journal, drained, first);
   assertEquals(journal.since(0).map(({ kind }) => kind), [
     "draining",
     "joined",
@@ -116,7 +116,7 @@ Deno.test("noteMapChange() records membership changes and moves, but not the ini
 
 Deno.test("happeningWords() describes known events and falls back to the name of an unknown kind", () => {
   const base = { atMs: 0, member: "n1", count: 1, partitions: [3], to: ["n4"], from: ["n2"] };
-  const text = (kind: string, more = {}) => happeningWords({ ...base, kind, ...more }).text;
+  const text = (kind: string, more = {}) => describeEvent({ ...base, kind, ...more }).text;
   assertEquals(text("elected", { term: 7 }), "n1 was elected leader of partition 3, term 7");
   assertEquals(
     text("elected", { count: 40, partitions: [1, 2], term: 7 }),

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../src/platform/ports.ts";
 
-export class HandClock implements Clock {
+export class ManualClock implements Clock {
   nowMs = 0;
   #timers: { readonly atMs: number; readonly callback: () => void }[] = [];
 

@@ -1,13 +1,13 @@
-// Tests how `Overview` polls peers for reports while a dashboard is open, including restarts and
+// Tests how `ReportCollector` polls peers for reports while a dashboard is open, including restarts and
 // stale reports.
 
 import { assert, assertEquals } from "@std/assert";
-import { encodePlainAnswer, openRequest } from "../../src/node/peer_codec.ts";
-import { Journal } from "../../src/node/report/event_log.ts";
+import { encodeJsonResponse, openRequest } from "../../src/node/peer_codec.ts";
+import { EventLog } from "../../src/node/report/event_log.ts";
 import type { NodeReport } from "../../src/node/report/node_report.ts";
-import { Overview } from "../../src/node/report/report_collector.ts";
+import { ReportCollector } from "../../src/node/report/report_collector.ts";
 import type { CallResult } from "../../src/transport/mod.ts";
-import { HandClock } from "./manual_clock.ts";
+import { ManualClock } from "./manual_clock.ts";
 
 function reportOf(boots: number, more: Partial<NodeReport> = {}): NodeReport {
   const lists = { happenings: [], replicas: [], sends: [] };
@@ -15,16 +15,16 @@ function reportOf(boots: number, more: Partial<NodeReport> = {}): NodeReport {
 }
 
 function rig() {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const asked: { to: string; boots: number; change: number }[] = [];
   const state = {
     up: new Set(["b", "c"]),
     members: ["a", "b", "c"],
     answer: (_: string): NodeReport | Record<string, unknown> => reportOf(1),
   };
-  const overview = new Overview({
+  const overview = new ReportCollector({
     clock,
-    journal: new Journal(clock),
+    journal: new EventLog(clock),
     nodeId: "a",
     topology: {
       get map() {
@@ -36,7 +36,7 @@ function rig() {
       request: (to, body) => {
         const { reader } = openRequest(body);
         asked.push({ to, boots: reader.f64(), change: reader.f64() });
-        const result: CallResult = { kind: "answered", body: encodePlainAnswer(state.answer(to)) };
+        const result: CallResult = { kind: "answered", body: encodeJsonResponse(state.answer(to)) };
         return Promise.resolve(result);
       },
     },

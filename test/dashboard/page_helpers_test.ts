@@ -6,13 +6,13 @@ import fc from "fast-check";
 import { dashboardScript, SCRIPT_PATH } from "../../scripts/build_dashboard.ts";
 import { latin1OfMembers } from "../../src/client/encoding/key.ts";
 import {
-  formOf,
+  detectFormat,
   hexDump,
   keyTarget,
+  parseEtagRevision,
   prettyJson,
-  revisionOfTag,
 } from "../../src/dashboard/page/values.ts";
-import { quantileMs, WorkHistory } from "../../src/dashboard/page/metrics_history.ts";
+import { MetricsHistory, quantileMs } from "../../src/dashboard/page/metrics_history.ts";
 import { bytes, duration, latency, list, short } from "../../src/dashboard/format.ts";
 import { member, workOf } from "./views.ts";
 
@@ -22,7 +22,7 @@ Deno.test("src/dashboard/bundle.generated.ts matches the output of deno task bui
 });
 
 Deno.test("WorkHistory computes rates over two seconds, across nodes and restarts", () => {
-  const history = new WorkHistory();
+  const history = new MetricsHistory();
   const push = (atMs: number, a: number, b: number | undefined) =>
     history.push({
       atMs,
@@ -82,15 +82,15 @@ Deno.test("keyTarget() can address any key, and keys sort by their bytes", () =>
 
 Deno.test("revisionOfTag() parses ETags with and without suffixes", () => {
   const tags = ['"7"', '"7.zstd.0a1b2c3d"', '"70.json.0a1b2c3d"', "7", null];
-  assertEquals(tags.map(revisionOfTag), [7, 7, 70, undefined, undefined]);
+  assertEquals(tags.map(parseEtagRevision), [7, 7, 70, undefined, undefined]);
 });
 
 Deno.test("formOf() detects the value format, and hexDump() formats bytes", () => {
-  assertEquals(formOf("application/json", "{}"), "json");
-  assertEquals(formOf("application/ld+json; x=1", "{}"), "json");
-  assertEquals(formOf("application/json", undefined), "bytes");
-  assertEquals(formOf("application/octet-stream", "plain"), "text");
-  assertEquals(formOf("application/octet-stream", "a\0"), "bytes");
+  assertEquals(detectFormat("application/json", "{}"), "json");
+  assertEquals(detectFormat("application/ld+json; x=1", "{}"), "json");
+  assertEquals(detectFormat("application/json", undefined), "bytes");
+  assertEquals(detectFormat("application/octet-stream", "plain"), "text");
+  assertEquals(detectFormat("application/octet-stream", "a\0"), "bytes");
   assertEquals(
     hexDump(new TextEncoder().encode("seventeen bytes..")),
     "000000  73 65 76 65 6e 74 65 65 6e 20 62 79 74 65 73 2e  seventeen bytes.\n" +

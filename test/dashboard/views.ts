@@ -3,9 +3,9 @@
 import type {
   DashboardView,
   MemberRow,
+  OperationStatsRow,
   PartitionRow,
   WorkName,
-  WorkRow,
 } from "../../src/dashboard/view.ts";
 
 const NOW_MS = Date.UTC(2026, 0, 1, 12);
@@ -21,13 +21,13 @@ const WORKS: readonly WorkName[] = [
   "apply",
 ];
 
-export function workOf(count: number, bucket = 4): Record<WorkName, WorkRow> {
+export function workOf(count: number, bucket = 4): Record<WorkName, OperationStatsRow> {
   const counts = new Array<number>(17).fill(0);
   counts[bucket] = count;
   const row = { count, sumSeconds: count / 1000, counts };
   return Object.fromEntries(WORKS.map((work) => [work, row])) as unknown as Record<
     WorkName,
-    WorkRow
+    OperationStatsRow
   >;
 }
 

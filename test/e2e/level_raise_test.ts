@@ -7,7 +7,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
-import { commitNamed, layOut } from "../support/earlier_version.ts";
+import { checkOutAndBuild, commitNamed } from "../support/earlier_version.ts";
 
 const PATIENCE_MS = 60_000;
 /** Commit of the first release. */
@@ -31,7 +31,7 @@ Deno.test({
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-release-" });
     try {
-      layOut(commit!, dir);
+      checkOutAndBuild(commit!, dir);
       await using cluster = TestCluster.start({ nodes: 3, partitions: 2, checkout: dir });
       await cluster.ready(PATIENCE_MS);
       const [n1, n2, n3] = cluster.nodes;

@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { hostsMissing, isForServersOnly } from "../../src/platform/deno/mod.ts";
+import { findUncoveredHosts, isServerAuthOnly } from "../../src/platform/deno/mod.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { lacks } from "../support/needs.ts";
 
@@ -229,8 +229,8 @@ Deno.test({
       const pem = Deno.readTextFileSync(`${node}.pem`);
       const both = Deno.readTextFileSync(`${await certificates.issue("both")}.pem`);
       const plain = Deno.readTextFileSync(certificates.ca);
-      assertEquals([pem, both, plain].map(isForServersOnly), [true, false, false]);
-      assertEquals(hostsMissing(both, ["localhost", "127.0.0.1", "10.9.9.9"]), ["10.9.9.9"]);
+      assertEquals([pem, both, plain].map(isServerAuthOnly), [true, false, false]);
+      assertEquals(findUncoveredHosts(both, ["localhost", "127.0.0.1", "10.9.9.9"]), ["10.9.9.9"]);
       const flags = ["--cert", `${node}.pem`, "--key", `${node}.key`, "--ca", certificates.ca];
       await using cluster = TestCluster.start({ nodes: 1, flags });
       const { logFile } = cluster.nodes[0];

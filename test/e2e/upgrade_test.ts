@@ -7,7 +7,7 @@ import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
-import { earlierCommit, layOut } from "../support/earlier_version.ts";
+import { checkOutAndBuild, earlierCommit } from "../support/earlier_version.ts";
 
 const PATIENCE_MS = 60_000;
 const PARTITIONS = 3;
@@ -97,7 +97,7 @@ Deno.test({
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
     try {
-      layOut(commit!, dir);
+      checkOutAndBuild(commit!, dir);
       await using cluster = TestCluster.start({
         nodes: 3,
         partitions: PARTITIONS,
@@ -232,7 +232,7 @@ Deno.test({
   async fn() {
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-earlier-" });
     try {
-      layOut(commit!, dir);
+      checkOutAndBuild(commit!, dir);
       await using cluster = TestCluster.start({
         nodes: 3,
         partitions: PARTITIONS,

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { Level } from "../../src/base/levels.ts";
-import { editsOfDocument, encodeEnvelope } from "../../src/store/mod.ts";
+import { editsFromJson, encodeEnvelope } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, put } from "../store/support.ts";
 
 const driver = new Driver(Level.BindingVotes);
@@ -42,11 +42,11 @@ function round(number: number): void {
 
 print({ level: Level.BindingVotes });
 const contentType = "application/x-redis-list+json";
-const { edits } = editsOfDocument(contentType, '["x"]', true)!;
+const { edits } = editsFromJson(contentType, '["x"]', true)!;
 const isNew = [{ target: "revision", key: "list", operator: "=", revision: 0 }];
 apply(txn(isNew, [{ kind: "edit", key: "list", contentType, isNew: true, edits }]));
 round(1);
-apply({ kind: "level", level: Level.LongDocuments });
+apply({ kind: "level", level: Level.CollectionDocuments });
 round(2);
 apply({ kind: "level", level: Level.Owners });
 round(3);

@@ -2,15 +2,15 @@
 // or stop reading at a random point in each kind of response.
 
 import {
-  type Doors,
-  doorsOf,
+  type Frontends,
   HTTP_REQUESTS,
+  readFrontends,
   REDIS_REQUESTS,
-  writeLong,
+  writeLargeValues,
 } from "../../chaos/nemeses/misbehaving_clients.ts";
 import type { TestCluster } from "../../scripts/support/cluster.ts";
 import type { Surface } from "./surface.ts";
-import type { Victim } from "./victim.ts";
+import type { NodeUnderTest } from "./victim.ts";
 
 /** Number of large values written before the first case. */
 const VALUES = 16;
@@ -45,16 +45,16 @@ async function read(connection: Deno.Conn, sizeBytes: number): Promise<void> {
   }
 }
 
-export function leavers(victim: Victim): Surface {
+export function leavers(victim: NodeUnderTest): Surface {
   const kinds = Object.keys({ ...HTTP_REQUESTS, ...REDIS_REQUESTS });
   const silent: Deno.Conn[] = [];
-  let node: { readonly cluster: TestCluster; readonly doors: Doors } | undefined;
+  let node: { readonly cluster: TestCluster; readonly doors: Frontends } | undefined;
   let cases = 0;
   const doorsNow = async () => {
     const cluster = await victim.cluster();
     if (node?.cluster !== cluster) {
-      node = { cluster, doors: doorsOf(cluster.nodes[0])! };
-      for (let i = 0; i < VALUES; i++) await writeLong(node.doors.http, i);
+      node = { cluster, doors: readFrontends(cluster.nodes[0])! };
+      for (let i = 0; i < VALUES; i++) await writeLargeValues(node.doors.http, i);
     }
     return node.doors;
   };
@@ -74,7 +74,7 @@ export function leavers(victim: Victim): Surface {
     take: async (input) => {
       const { kind, way, readBytes }: Leaving = JSON.parse(new TextDecoder().decode(input));
       const { http, redis } = await doorsNow();
-      if (++cases % CASES_PER_CHANGE === 0) await writeLong(http, cases / CASES_PER_CHANGE);
+      if (++cases % CASES_PER_CHANGE === 0) await writeLargeValues(http, cases / CASES_PER_CHANGE);
       const [hostname, port] = (kind in HTTP_REQUESTS ? http : redis!).split(":");
       const connection = await Deno.connect({ hostname, port: Number(port) });
       await connection.write((HTTP_REQUESTS[kind] ?? REDIS_REQUESTS[kind])!());
@@ -83,7 +83,7 @@ export function leavers(victim: Victim): Surface {
       // Closing with unread data sends a TCP reset, as when a process dies.
       if (way !== "stops reading") connection.close();
       else if (silent.push(connection) > SILENT_MAX) silent.shift()!.close();
-      await victim.look();
+      await victim.check();
     },
     close: async () => {
       for (const connection of silent.splice(0)) connection.close();

@@ -5,7 +5,7 @@ import { assertEquals } from "@std/assert";
 import { SeededRandom } from "../sim/random.ts";
 import { givenSeed } from "../support/seed.ts";
 import { record } from "./recording.ts";
-import { inputOf, judge } from "./surface.ts";
+import { generateInput, runCase } from "./surface.ts";
 import { surfacesOf } from "./surfaces.ts";
 
 /** Limits per surface. A run stops at whichever is reached first. */
@@ -21,7 +21,7 @@ for (const surface of surfaces) {
     const endMs = performance.now() + MS_MAX;
     for (let i = 0; i < CASES_MAX && performance.now() < endMs; i++) {
       const random = new SeededRandom(`${seed}/${surface.name}/${i}`);
-      const finding = await judge(surface, inputOf(surface, random));
+      const finding = await runCase(surface, generateInput(surface, random));
       if (finding === undefined) continue;
       throw new Error(`deno task fuzz --seed ${seed} --surface ${surface.name}: case ${i}`, {
         cause: finding.error,
@@ -34,7 +34,7 @@ Deno.test("inputs in the regression corpus no longer fail", async () => {
   for (const { name } of Deno.readDirSync(CORPUS)) {
     const surface = surfaces.find((one) => one.name === name.split("-")[0]);
     if (surface === undefined) continue;
-    const finding = await judge(surface, Deno.readFileSync(new URL(name, CORPUS)));
+    const finding = await runCase(surface, Deno.readFileSync(new URL(name, CORPUS)));
     assertEquals(finding?.error, undefined, name);
   }
 });

@@ -3,7 +3,7 @@
 // same inputs.
 
 import { parseArgs } from "node:util";
-import { type Finding, inputOf, judge, minimized, type Surface } from "./surface.ts";
+import { type Finding, generateInput, minimize, runCase, type Surface } from "./surface.ts";
 import { record } from "./recording.ts";
 import { surfacesOf } from "./surfaces.ts";
 import { nodeSurfaces } from "./node_surface.ts";
@@ -53,7 +53,7 @@ async function fuzz(
       const startedMs = performance.now();
       while (performance.now() - startedMs < TURN_MS && performance.now() < endMs) {
         const random = new SeededRandom(`${seed}/${surface.name}/${turn.cases++}`);
-        const finding = await judge(surface, inputOf(surface, random));
+        const finding = await runCase(surface, generateInput(surface, random));
         if (finding === undefined) continue;
         const looks = `${surface.name} ${firstLine(finding.error).replace(/\d+/g, "#")}`;
         if (known.has(looks)) continue;
@@ -87,7 +87,7 @@ function firstLine(error: unknown): string {
 }
 
 async function tell(surface: Surface, finding: Finding, out: string, id: string): Promise<void> {
-  const { input, error } = await minimized(surface, finding);
+  const { input, error } = await minimize(surface, finding);
   Deno.mkdirSync(out, { recursive: true });
   const path = `${out}/${surface.name}-${id}.bin`;
   Deno.writeFileSync(path, input);
@@ -105,7 +105,7 @@ async function replay(surfaces: readonly Surface[], path: string): Promise<numbe
     );
     return EXIT_USAGE;
   }
-  const finding = await judge(surface, Deno.readFileSync(path));
+  const finding = await runCase(surface, Deno.readFileSync(path));
   if (finding === undefined) {
     console.log(`${name}: the input passes`);
     return 0;

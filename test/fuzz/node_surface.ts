@@ -10,7 +10,7 @@ import { FRAME_HEADER_BYTES, writeFrameHeader } from "../../src/transport/frame.
 import { FrameType, type Recording } from "./recording.ts";
 import { leavers } from "./abandoned_responses.ts";
 import type { Surface } from "./surface.ts";
-import { READY_MS, Victim } from "./victim.ts";
+import { NodeUnderTest, READY_MS } from "./victim.ts";
 
 /** Maximum wait for a response to fuzzed input. */
 const NOISE_MS = 15;
@@ -44,7 +44,7 @@ async function sendRaw(address: string, bytes: Uint8Array): Promise<void> {
 
 /** Returns the targets, which all share one node. */
 export function nodeSurfaces(recording: Recording): Surface[] {
-  const victim = new Victim();
+  const victim = new NodeUnderTest();
   const encoder = new TextEncoder();
   const frames = [...recording.frames].flatMap(([type, payloads]) =>
     payloads.slice(0, 10).map((payload) => framed(type, payload))
@@ -57,7 +57,7 @@ export function nodeSurfaces(recording: Recording): Surface[] {
       ready: () => victim.cluster(),
       take: async (input) => {
         await sendRaw((await victim.cluster()).nodes[0].http, input);
-        await victim.look();
+        await victim.check();
       },
       close: () => victim.close(),
     },
@@ -68,7 +68,7 @@ export function nodeSurfaces(recording: Recording): Surface[] {
       ready: () => victim.cluster(),
       take: async (input) => {
         await sendRaw((await victim.cluster()).nodes[0].peer, input);
-        await victim.look();
+        await victim.check();
       },
       close: () => victim.close(),
     },
@@ -88,7 +88,7 @@ function framed(type: number, payload: Uint8Array): Uint8Array {
  * Returns targets that act as a faulty peer. Meta and transfer requests are excluded, because they
  * could legitimately reconfigure the cluster.
  */
-function peerLinks(victim: Victim, recording: Recording): Surface[] {
+function peerLinks(victim: NodeUnderTest, recording: Recording): Surface[] {
   const isHarmless = ([kind]: Uint8Array) =>
     kind !== RequestKind.Meta && kind !== RequestKind.Transfer;
   const requests = (recording.frames.get(FrameType.Request) ?? [])
@@ -100,7 +100,7 @@ function peerLinks(victim: Victim, recording: Recording): Surface[] {
     once: true,
     take: async (input) => {
       await link.send((transport, to) => send(transport, to, input));
-      await victim.look();
+      await victim.check();
     },
     close: () => link.close(),
   });
@@ -119,12 +119,12 @@ function peerLinks(victim: Victim, recording: Recording): Surface[] {
 type Send = (transport: Transport, to: string, input: Uint8Array) => void;
 
 class PeerLink {
-  readonly #victim: Victim;
+  readonly #victim: NodeUnderTest;
   /** The cluster that the link is connected to. */
   #cluster: TestCluster | undefined;
   #opening: Promise<{ transport: Transport; to: string }> | undefined;
 
-  constructor(victim: Victim) {
+  constructor(victim: NodeUnderTest) {
     this.#victim = victim;
   }
 
@@ -158,7 +158,7 @@ async function linked(transport: Transport, to: string, withinMs: number): Promi
   return true;
 }
 
-async function connect(victim: Victim): Promise<{ transport: Transport; to: string }> {
+async function connect(victim: NodeUnderTest): Promise<{ transport: Transport; to: string }> {
   const [{ http, peer }] = (await victim.cluster()).nodes;
   const { clusterId, nodeId } = await (await fetch(`http://${http}/cluster`)).json();
   const log = { log() {}, with: () => log };

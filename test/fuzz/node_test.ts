@@ -4,7 +4,7 @@ import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../support/seed.ts";
 import { nodeSurfaces } from "./node_surface.ts";
 import { record } from "./recording.ts";
-import { inputOf, judge } from "./surface.ts";
+import { generateInput, runCase } from "./surface.ts";
 
 const CASES = 150;
 /**
@@ -20,7 +20,7 @@ Deno.test("fuzzed input on a node's ports and links does not affect other client
       const cases = CASES_OF[surface.name] ?? CASES;
       for (let i = 0; i < cases; i++) {
         const random = new SeededRandom(`${seed}/${surface.name}/${i}`);
-        const finding = await judge(surface, inputOf(surface, random));
+        const finding = await runCase(surface, generateInput(surface, random));
         if (finding !== undefined) {
           throw new Error(`seed ${seed}, ${surface.name}, case ${i}`, { cause: finding.error });
         }

@@ -30,7 +30,7 @@ export interface Finding {
 const CASE_MS_MAX = 5000;
 
 /** Runs one case and returns a finding if it throws or exceeds the time limit. */
-export async function judge(
+export async function runCase(
   surface: Surface,
   input: Uint8Array<ArrayBuffer>,
 ): Promise<Finding | undefined> {
@@ -51,7 +51,7 @@ export async function judge(
 }
 
 /** Generates an input that depends only on `random`, not on earlier cases. */
-export function inputOf(surface: Surface, random: SeededRandom): Uint8Array<ArrayBuffer> {
+export function generateInput(surface: Surface, random: SeededRandom): Uint8Array<ArrayBuffer> {
   if (surface.input !== undefined) return surface.input(random);
   const { corpus } = surface;
   const base = corpus[random.int(corpus.length)];
@@ -59,7 +59,7 @@ export function inputOf(surface: Surface, random: SeededRandom): Uint8Array<Arra
 }
 
 /** Minimizes a finding by removing ever smaller chunks while the error stays the same. */
-export async function minimized(surface: Surface, finding: Finding): Promise<Finding> {
+export async function minimize(surface: Surface, finding: Finding): Promise<Finding> {
   let best = finding;
   if (surface.once) return finding;
   const sameWay = (other: Finding) => nameOf(other.error) === nameOf(finding.error);
@@ -68,7 +68,7 @@ export async function minimized(surface: Surface, finding: Finding): Promise<Fin
       const shorter = new Uint8Array(best.input.length - sizeBytes);
       shorter.set(best.input.subarray(0, at));
       shorter.set(best.input.subarray(at + sizeBytes), at);
-      const again = await judge(surface, shorter);
+      const again = await runCase(surface, shorter);
       if (again !== undefined && sameWay(again)) best = again;
       else at += sizeBytes;
     }

@@ -11,20 +11,20 @@ import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { REDIS_READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { decodeControl } from "../../src/node/cluster/control_messages.ts";
 import {
-  decodePlainAnswer,
-  decodeReadAnswer,
-  decodeWriteAnswer,
+  decodeJsonResponse,
+  decodeReadResponse,
+  decodeWriteResponse,
   openRequest,
-  readable,
   RequestKind,
+  tryDecode,
 } from "../../src/node/peer_codec.ts";
 import {
-  decodeJointAnswer,
-  decodePageAnswer,
-  readJointRequest,
+  decodeMultiPageResponse,
+  decodePageResponse,
+  readMultiPageRequest,
   readPageRequest,
 } from "../../src/node/page_codec.ts";
-import { decodeEventsAnswer, readEventsRequest } from "../../src/node/watch_codec.ts";
+import { decodeEventsResponse, readEventsRequest } from "../../src/node/watch_codec.ts";
 import {
   applyCommand,
   decodeCommand,
@@ -39,12 +39,12 @@ import { ReplyFormatError, ReplyParser } from "../../src/redis_data/resp/reply_p
 import { ProtocolError, RequestParser } from "../../src/redis/protocol/request_parser.ts";
 import { SnapshotError, SnapshotStore } from "../../src/snapshot/mod.ts";
 import { decodeTransferMessage } from "../../src/snapshot/transfer_codec.ts";
-import { decodeEnvelope, imageChunks, ImageLoader, Store } from "../../src/store/mod.ts";
+import { decodeEnvelope, encodeSnapshot, SnapshotDecoder, Store } from "../../src/store/mod.ts";
 import { FRAME_HEADER_BYTES, FrameReader, writeFrameHeader } from "../../src/transport/frame.ts";
 import { readRaftFrame } from "../../src/transport/raft_codec.ts";
 import { readRequest, readResponse } from "../../src/transport/requests.ts";
 import { Wal, WalError } from "../../src/wal/mod.ts";
-import { clusterOf, memberDetails, nodeId } from "../partition/support.ts";
+import { createCluster, memberDetails, nodeId } from "../partition/support.ts";
 import { SimDisk } from "../sim/disk.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { SnapshotRig } from "../snapshot/rig.ts";
@@ -90,14 +90,14 @@ export function surfacesOf(recording: Recording): Surface[] {
       take: (input) => {
         for (
           const decode of [
-            decodeWriteAnswer,
-            decodeReadAnswer,
-            decodePageAnswer,
-            decodeJointAnswer,
-            decodeEventsAnswer,
-            decodePlainAnswer,
+            decodeWriteResponse,
+            decodeReadResponse,
+            decodePageResponse,
+            decodeMultiPageResponse,
+            decodeEventsResponse,
+            decodeJsonResponse,
           ]
-        ) readable<unknown>(decode, input);
+        ) tryDecode<unknown>(decode, input);
       },
     },
     {
@@ -155,7 +155,7 @@ function frames({ frames }: Recording): Surface {
       allowing([CodecError], () => {
         const reader = new FrameReader(4096, 64 * 1024);
         for (let at = 0; at < input.length;) {
-          const room = reader.room();
+          const room = reader.readBuffer();
           if (room.length === 0) throw new Error("the reader has no free buffer space");
           const part = input.subarray(at, at + Math.min(room.length, 1 + (at * 7) % 900));
           room.set(part);
@@ -174,8 +174,8 @@ function takeRequest(input: Uint8Array<ArrayBuffer>): void {
       case RequestKind.Page:
         reader.u32();
         return void readPageRequest(reader);
-      case RequestKind.JointPage:
-        return void readJointRequest(reader);
+      case RequestKind.MultiPartitionPage:
+        return void readMultiPageRequest(reader);
       case RequestKind.Events:
         reader.u32();
         return void readEventsRequest(reader);
@@ -230,7 +230,7 @@ function gossip(corpus: Uint8Array[]): Surface {
 }
 
 function maps(): Surface {
-  const map = clusterOf(4, 3);
+  const map = createCluster(4, 3);
   return {
     name: "maps",
     corpus: [encodeMap(map)],
@@ -243,7 +243,7 @@ function maps(): Surface {
 
 /** Checks that any meta command that decodes either yields a valid map or is rejected. */
 function commands(): Surface {
-  const map = clusterOf(4, 3);
+  const map = createCluster(4, 3);
   const [{ nodeId: member }] = map.members;
   const corpus = [
     encodeCommand({ kind: "addMember", nodeId: nodeId(9), details: memberDetails(9) }),
@@ -266,13 +266,13 @@ function commands(): Surface {
 function images(envelopes: readonly Uint8Array[]): Surface {
   const store = new Store();
   envelopes.forEach((envelope, i) => store.apply(i + 1, envelope));
-  const corpus = [...imageChunks(store.freeze())].map((chunk) => chunk.slice());
+  const corpus = [...encodeSnapshot(store.freeze())].map((chunk) => chunk.slice());
   return {
     name: "images",
     corpus,
     take: (input) =>
       allowing([CodecError], () => {
-        const loader = new ImageLoader(new Store());
+        const loader = new SnapshotDecoder(new Store());
         loader.push(input);
         loader.finish();
       }),
@@ -401,7 +401,7 @@ function redisRequests(): Surface {
       allowing([ProtocolError], () => {
         const parser = new RequestParser();
         for (let at = 0; at < input.length;) {
-          const room = parser.room();
+          const room = parser.freeSpace();
           if (room.length === 0) throw new Error("the parser has no free buffer space");
           if (room.length > REDIS_READ_SIZE_BYTES_MAX + 2 * input.length) {
             throw new Error("the parser allocated memory for data that was only announced");

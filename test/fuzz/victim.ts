@@ -7,12 +7,12 @@ import { TestCluster } from "../../scripts/support/cluster.ts";
 /** RSS limit for a node that holds almost no data. */
 const RSS_BYTES_MAX = 700 * 2 ** 20;
 /** Number of cases between health checks. */
-const CASES_PER_LOOK = 50;
+const CASES_PER_CHECK = 50;
 const ANSWER_MS_MAX = 20_000;
 export const READY_MS = 60_000;
 
 /** The node under test, started on first use. */
-export class Victim {
+export class NodeUnderTest {
   #cluster: TestCluster | undefined;
   #starting: Promise<TestCluster> | undefined;
   #cases = 0;
@@ -38,17 +38,17 @@ export class Victim {
   }
 
   /** Counts a case and periodically checks the node. If it is unhealthy, stops it and throws. */
-  async look(): Promise<void> {
-    if (++this.#cases % CASES_PER_LOOK !== 0) return;
+  async check(): Promise<void> {
+    if (++this.#cases % CASES_PER_CHECK !== 0) return;
     try {
-      await this.#look();
+      await this.#checkHealth();
     } catch (cause) {
       await this.#giveUp();
       throw cause;
     }
   }
 
-  async #look(): Promise<void> {
+  async #checkHealth(): Promise<void> {
     const cluster = await this.cluster();
     const [{ http, process, logFile }] = cluster.nodes;
     const url = `http://${http}/key/canary`;

@@ -18,7 +18,7 @@ Deno.test("a new epoch reaches all nodes in O(log n) rounds with 10% message los
     for (const seed of SEEDS) {
       const simulation = new GossipSimulation({ nodes, seed, loss: LOSS });
       simulation.run(5);
-      simulation.setFigures(simulation.nodes[0], 17);
+      simulation.setLocalState(simulation.nodes[0], 17);
       const rounds = simulation.run(
         100,
         () => simulation.nodes.slice(1).every(({ newestEpoch }) => newestEpoch === 17),
@@ -152,7 +152,7 @@ Deno.test("a node's latest epoch wins even when updates are delayed and reordere
   const simulation = new GossipSimulation({ nodes: 10, seed: 5, loss: LOSS, delayMs: [1, 2000] });
   const [told, ...others] = simulation.nodes;
   for (let i = 1; i <= 20; i++) {
-    simulation.setFigures(told, i);
+    simulation.setLocalState(told, i);
     simulation.run(4);
   }
   simulation.run(40);

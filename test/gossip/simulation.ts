@@ -6,7 +6,7 @@ import {
   decodeEnvelope,
   encodeEnvelope,
   Gossip,
-  type LoadFigures,
+  type LoadStats,
   NO_LOAD,
   PROBE_INTERVAL_MS,
   type Status,
@@ -113,8 +113,8 @@ export class GossipSimulation {
     return this.nodes.find((node) => node.nodeId === nodeId)!;
   }
 
-  setFigures(node: SimulatedNode, epoch: number, load: LoadFigures = NO_LOAD): void {
-    node.gossip.setFigures(epoch as LogIndex, load, this.nowMs);
+  setLocalState(node: SimulatedNode, epoch: number, load: LoadStats = NO_LOAD): void {
+    node.gossip.setLocalState(epoch as LogIndex, load, this.nowMs);
   }
 
   /** Drops all further messages from `from` to `to`. */

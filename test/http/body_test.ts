@@ -1,7 +1,7 @@
 // Tests of reading request bodies: size limits, idle timeouts and disconnects.
 
 import { assert, assertEquals } from "@std/assert";
-import { Api, assertProblem, BODY_IDLE_MS, rawRequest, readAnswer } from "./harness.ts";
+import { Api, assertProblem, BODY_IDLE_MS, rawRequest, readResponse } from "./harness.ts";
 
 const CHUNK_BYTES = 1024;
 
@@ -100,7 +100,7 @@ Deno.test("a stalled body gets 408 after the idle timeout", async () => {
     answered.then(() => settled = true);
     await api.scheduler.runFor(BODY_IDLE_MS - 1);
     assertEquals(settled, false);
-    const answer = await readAnswer(await api.scheduler.settle(answered, BODY_IDLE_MS));
+    const answer = await readResponse(await api.scheduler.settle(answered, BODY_IDLE_MS));
     assertProblem(answer, "body-timeout");
     assertEquals([answer.status, answer.json.outcome], [408, "none"]);
     assertEquals(answer.headers.get("connection"), "close");
@@ -117,7 +117,7 @@ Deno.test("a slow body is accepted as long as it makes progress", async () => {
     await api.scheduler.runFor(BODY_IDLE_MS * 0.7);
   }
   controller.close();
-  const answer = await readAnswer(await api.scheduler.settle(answered));
+  const answer = await readResponse(await api.scheduler.settle(answered));
   assertEquals(answer.status, 201);
   assertEquals((await api.get("/key/a")).json.value, "ABCDEFGHIJKLMNOPQRST");
 });
@@ -129,7 +129,7 @@ Deno.test("an interrupted body gets 400 and is not logged as an error", async ()
     const answered = api.app.fetch(rawRequest("PUT", "/key/a", { body: stream, headers }));
     controller.enqueue(new Uint8Array(3));
     controller.error(new Error("connection reset"));
-    const answer = await readAnswer(await answered);
+    const answer = await readResponse(await answered);
     assertProblem(answer, "body-incomplete", "connection reset");
     assertEquals([answer.status, answer.json.outcome], [400, "none"]);
     assertEquals(api.logged, []);

@@ -3,14 +3,14 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { ownCursor } from "../../src/http/cluster_id_suffix.ts";
+import { stripClusterIdSuffix } from "../../src/http/cluster_id_suffix.ts";
 import { failure } from "../../src/node/errors.ts";
 import { Api, assertProblem } from "./harness.ts";
 
 const ZSTD = { "accept-encoding": "zstd" };
 
 /** Creates a cluster with the given ID and feature level, and with the keys `a` and `b`. */
-async function clusterOf(id: string, level: number = Level.ClusterMarks): Promise<Api> {
+async function clusterOf(id: string, level: number = Level.ClusterIdSuffixes): Promise<Api> {
   const api = new Api();
   api.node.clusterId = id.repeat(32);
   api.node.level = level;
@@ -21,10 +21,10 @@ async function clusterOf(id: string, level: number = Level.ClusterMarks): Promis
 
 Deno.test("a cursor is accepted by its own cluster and rejected by another", () => {
   const clusterId = "0123456789abcdef";
-  assertEquals(ownCursor("cursor.01234567", { clusterId }), "cursor");
-  assertEquals(ownCursor("cursor.76543210", { clusterId }), undefined);
-  assertEquals(ownCursor("cursor", { clusterId }), "cursor");
-  assertEquals(ownCursor("cursor.01234567", { clusterId: "" }), "cursor");
+  assertEquals(stripClusterIdSuffix("cursor.01234567", { clusterId }), "cursor");
+  assertEquals(stripClusterIdSuffix("cursor.76543210", { clusterId }), undefined);
+  assertEquals(stripClusterIdSuffix("cursor", { clusterId }), "cursor");
+  assertEquals(stripClusterIdSuffix("cursor.01234567", { clusterId: "" }), "cursor");
 });
 
 Deno.test("scans and watches reject another cluster's cursors, and accept their own and unsuffixed ones", async () => {

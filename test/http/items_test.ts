@@ -2,9 +2,9 @@
 // other routes.
 
 import { assertEquals } from "@std/assert";
-import { documentNeeds } from "../../src/http/access/permissions.ts";
+import { requiredPermissions } from "../../src/http/access/permissions.ts";
 import { CONTENT_TYPES } from "../../src/redis_data/codec.ts";
-import { type Answer, Api, assertProblem } from "./harness.ts";
+import { Api, assertProblem, type TestResponse } from "./harness.ts";
 
 const ABSENT = { "if-none-match": "*" };
 const { hash, list, zset } = CONTENT_TYPES;
@@ -109,7 +109,7 @@ Deno.test("a collection too large for a response is reported as long, and can be
   assertProblem(await api.get("/key/s"), "long-value");
   assertProblem(await api.get("/key/s?raw"), "long-value");
   assertEquals((await pages(api, "/key/s?limit=300")).flat(), items);
-  const isLong = ({ value, long }: Answer["json"]) => [value, long];
+  const isLong = ({ value, long }: TestResponse["json"]) => [value, long];
   assertEquals((await api.get("/keys")).json.keys.map(isLong), [[undefined, true]]);
   const batch = { operations: [{ op: "get", key: "s" }] };
   const body = new TextEncoder().encode(JSON.stringify(batch));
@@ -136,7 +136,10 @@ Deno.test("a move renames a value of any size and requires access to both keys",
   const { json } = await api.get("/key/new2");
   assertEquals([json.value, json.ttlMs], ["v", 9000]);
   assertEquals((await api.get("/keys")).json.keys.length, 2);
-  const needs = documentNeeds({ then: [{ op: "move", key: "a/1", from: "b/1" }] }, "operations");
+  const needs = requiredPermissions(
+    { then: [{ op: "move", key: "a/1", from: "b/1" }] },
+    "operations",
+  );
   assertEquals([needs.isWithin(["a/"]), needs.isWithin(["a/", "b/"])], [false, true]);
   assertEquals([...needs.roles].sort(), ["read", "write"]);
 });
@@ -146,8 +149,8 @@ Deno.test("one read serializes only a limited number of large collections", asyn
   const keys = Array.from({ length: 12 }, (_, i) => `{tag}${String(i).padStart(2, "0")}`);
   for (const key of keys) await add(api, encodeURIComponent(key), list, names(10_000), ABSENT);
   const store = api.node.stores.get(api.node.partitionOf(keys[0]))!;
-  assertEquals(store.together({ keys, ranges: [] }), undefined);
-  assertEquals(store.together({ keys: keys.slice(0, 2), ranges: [] })?.records.length, 2);
+  assertEquals(store.readMany({ keys, ranges: [] }), undefined);
+  assertEquals(store.readMany({ keys: keys.slice(0, 2), ranges: [] })?.records.length, 2);
   const all = { start: "", end: undefined, reverse: false, limit: 100, sizeBytesMax: 1 << 20 };
   const { records, resume } = store.page({ ...all, want: "records" }, "pass");
   assertEquals([records.length < keys.length, resume], [true, records.at(-1)!.key]);

@@ -6,7 +6,7 @@ import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { createApp } from "../../src/http/app.ts";
 import { BatchReads } from "../../src/http/batch/batch_reads.ts";
 import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
-import { Api, rawRequest, readAnswer } from "./harness.ts";
+import { Api, rawRequest, readResponse } from "./harness.ts";
 
 const CALL = '["GET","/key/a",1000]';
 
@@ -61,7 +61,7 @@ Deno.test("a large /calls batch yields to the event loop, and every call gets a 
     bodyIdleMs: 5000,
     random: new DenoRandom(),
   });
-  api.call = async (...given) => await readAnswer(await app.fetch(rawRequest(...given)));
+  api.call = async (...given) => await readResponse(await app.fetch(rawRequest(...given)));
   const reads = api.node.read.bind(api.node);
   let [begun, begunInFirstTurn] = [0, 0];
   api.node.read = (...given) => {
@@ -138,6 +138,6 @@ Deno.test("a batch is streamed if its compressed values expand beyond the respon
     ["a", "a", "a"],
     null,
   );
-  assertEquals(await reads.whole(250_000), undefined);
-  assertEquals((await reads.whole(300_000))?.length, 3);
+  assertEquals(await reads.readAll(250_000), undefined);
+  assertEquals((await reads.readAll(300_000))?.length, 3);
 });

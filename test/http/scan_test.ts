@@ -3,14 +3,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
-import { type Answer, Api, assertProblem, rawRequest } from "./harness.ts";
+import { Api, assertProblem, rawRequest, type TestResponse } from "./harness.ts";
 import { failureOf, PARTITION } from "./fake_node.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { testSeed } from "../store/support.ts";
 
 const LINES = { accept: "application/x-ndjson" };
 
-function keysOf(answer: Answer): string[] {
+function keysOf(answer: TestResponse): string[] {
   assertEquals(answer.status, 200, answer.text);
   return answer.json.keys.map((record: { key: string }) => record.key);
 }
@@ -25,7 +25,7 @@ async function filled(...keys: string[]): Promise<Api> {
 async function pagesOf(api: Api, query: string): Promise<string[][]> {
   const pages: string[][] = [];
   for (let cursor: string | null = "";;) {
-    const answer: Answer = await api.get(
+    const answer: TestResponse = await api.get(
       `/keys?${query}${cursor === "" ? "" : `&cursor=${cursor}`}`,
     );
     pages.push(keysOf(answer));

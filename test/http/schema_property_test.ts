@@ -5,7 +5,7 @@ import { assert } from "@std/assert";
 import fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { KEY_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
-import { configsOf } from "../../src/http/openapi/spec.ts";
+import { toRouteConfigs } from "../../src/http/openapi/spec.ts";
 import { KEY_PATH } from "../../src/http/route.ts";
 import { ROUTES } from "../../src/http/routes.ts";
 import { testSeed } from "../store/support.ts";
@@ -66,7 +66,9 @@ function allMeet(
 
 const keyRouteConfigs = (await Promise.all(
   ROUTES.map(async (route) =>
-    route.path === KEY_PATH && "handle" in route ? configsOf(route, await route.description!()) : []
+    route.path === KEY_PATH && "handle" in route
+      ? toRouteConfigs(route, await route.description!())
+      : []
   ),
 )).flat();
 

@@ -2,7 +2,7 @@
 // always has data, then disconnects or removes the watch. It runs in a worker so that a busy loop
 // in the stream cannot block the test's timeout.
 
-import { SharedStream } from "../../src/http/watch/multiplexed_stream.ts";
+import { MultiplexedStream } from "../../src/http/watch/multiplexed_stream.ts";
 
 const port = globalThis as unknown as {
   onmessage: (message: MessageEvent<"disconnects" | "removes the watch">) => void;
@@ -15,7 +15,7 @@ port.onmessage = async ({ data: way }) => {
       pull: (controller) => controller.enqueue(new Uint8Array(40_000)),
     }, { highWaterMark: 0 }),
   };
-  const shared = new SharedStream(() => {});
+  const shared = new MultiplexedStream(() => {});
   shared.add("w", session as never);
   const reader = shared.stream.getReader();
   await reader.read();

@@ -11,7 +11,7 @@ import {
   snapshotReadOutput,
   watchFrame,
 } from "../../src/kv_connect/messages.ts";
-import { fieldsOf, MessageWriter } from "../../src/kv_connect/protobuf.ts";
+import { MessageWriter, readFields } from "../../src/kv_connect/protobuf.ts";
 import { testSeed } from "../support/seed.ts";
 
 const parameters = { seed: testSeed(), numRuns: 300 };
@@ -37,7 +37,7 @@ Deno.test("varint and bytes fields round-trip in any order", () => {
         if (typeof value === "number") writer.number(number, value);
         else writer.bytes(number, value);
       }
-      const found = [...fieldsOf(writer.take())];
+      const found = [...readFields(writer.take())];
       assertEquals(
         found.map(({ number, varint, bytes }) => [number, bytes ? [...bytes] : Number(varint)]),
         fields.map(([number, value]) => [number, typeof value === "number" ? value : [...value]]),

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
-import { fieldsOf, MessageWriter } from "../../src/kv_connect/protobuf.ts";
+import { MessageWriter, readFields } from "../../src/kv_connect/protobuf.ts";
 
 /** Encodes `value` as field 1 of type int64. */
 function int64(value) {
@@ -15,16 +15,16 @@ function int64(value) {
 Deno.test("a varint of any length is decoded as int64", () => {
   const values = [0n, 1n, 127n, 128n, 2n ** 49n - 1n, 2n ** 49n, 2n ** 53n - 1n, -1n, -(2n ** 63n)];
   for (const value of values) {
-    assertEquals([...fieldsOf(int64(value))].map(({ varint }) => varint), [Number(value)]);
+    assertEquals([...readFields(int64(value))].map(({ varint }) => varint), [Number(value)]);
   }
   const text = new Uint8Array(300).fill(7);
-  const [field] = fieldsOf(new MessageWriter().bytes(200, text).take());
+  const [field] = readFields(new MessageWriter().bytes(200, text).take());
   assertEquals([field.number, field.bytes], [200, text]);
 });
 
 Deno.test("a truncated message or an invalid length is rejected", () => {
   const long = int64(-1n).with(0, 1 << 3 | 2);
   for (const bytes of [[8], [8, 0x80], [10, 5, 1], [8, ...Array(10).fill(0xff)], [...long]]) {
-    assertThrows(() => [...fieldsOf(new Uint8Array(bytes))], CodecError);
+    assertThrows(() => [...readFields(new Uint8Array(bytes))], CodecError);
   }
 });

@@ -4,12 +4,12 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { Serializer } from "node:v8";
 import fc from "fast-check";
-import { denoKvKeyOf, partsOf } from "../../src/deno_kv_data/key_parts.ts";
+import { decodeKeyParts, parseDenoKvKey } from "../../src/deno_kv_data/key_parts.ts";
 import {
-  denoKvValueText,
-  textOfValue,
+  deserializeV8,
+  formatDenoKvValue,
+  formatValue,
   V8ValueError,
-  v8ValueOf,
 } from "../../src/deno_kv_data/v8_value.ts";
 import { Database } from "../../src/kv_connect/key_layout.ts";
 import { testSeed } from "../support/seed.ts";
@@ -55,7 +55,10 @@ Deno.test("random V8-serialized values are decoded correctly", () => {
   }));
   fc.assert(
     fc.property(value, (value) => {
-      assertEquals(textOfValue(v8ValueOf(new Uint8Array(serialize(value)))), textOfValue(value));
+      assertEquals(
+        formatValue(deserializeV8(new Uint8Array(serialize(value)))),
+        formatValue(value),
+      );
     }),
     parameters,
   );
@@ -64,13 +67,13 @@ Deno.test("random V8-serialized values are decoded correctly", () => {
 Deno.test("a circular object is decoded, and invalid bytes are rejected", () => {
   const loop = { name: "a" } as Record<string, unknown>;
   loop.self = loop;
-  const read = v8ValueOf(new Uint8Array(serialize(loop))) as typeof loop;
+  const read = deserializeV8(new Uint8Array(serialize(loop))) as typeof loop;
   assertEquals(read.self, read);
-  assertThrows(() => v8ValueOf(new Uint8Array([1, 2, 3])), V8ValueError);
-  assertThrows(() => v8ValueOf(new Uint8Array([0xff, 15, 0x22, 200])), V8ValueError);
+  assertThrows(() => deserializeV8(new Uint8Array([1, 2, 3])), V8ValueError);
+  assertThrows(() => deserializeV8(new Uint8Array([0xff, 15, 0x22, 200])), V8ValueError);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-      denoKvValueText("application/vnd.deno.kv.v8", new Uint8Array([0xff, 15, ...bytes]));
+      formatDenoKvValue("application/vnd.deno.kv.v8", new Uint8Array([0xff, 15, ...bytes]));
     }),
     parameters,
   );
@@ -83,10 +86,10 @@ Deno.test("keys in the encoding of Deno's client are decoded", () => {
     ...[0x16, 1, 44, 0x13, 0xfe, 0x27, 1, 0, 0xff, 0],
   ];
   const parts = ["a", 1, 300n, -1n, true, new Uint8Array([0])];
-  assertEquals(partsOf(new Uint8Array(encoded)), parts);
+  assertEquals(decodeKeyParts(new Uint8Array(encoded)), parts);
   const stored = new Uint8Array([...new TextEncoder().encode("{deno/shop}:"), ...encoded]);
-  assertEquals(denoKvKeyOf(stored), { database: "shop", parts });
-  assertEquals(denoKvKeyOf("{deno/shop}!"), undefined);
-  assertEquals(denoKvKeyOf("user/7"), undefined);
-  assertEquals(partsOf(new Uint8Array([2, 0x61])), undefined);
+  assertEquals(parseDenoKvKey(stored), { database: "shop", parts });
+  assertEquals(parseDenoKvKey("{deno/shop}!"), undefined);
+  assertEquals(parseDenoKvKey("user/7"), undefined);
+  assertEquals(decodeKeyParts(new Uint8Array([2, 0x61])), undefined);
 });

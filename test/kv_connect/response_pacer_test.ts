@@ -1,18 +1,18 @@
-// Tests that `Pace` releases all responses in order, a limited number per turn.
+// Tests that `ResponsePacer` releases all responses in order, a limited number per turn.
 
 import { assertEquals } from "@std/assert";
-import { AT_ONCE, Pace } from "../../src/kv_connect/response_pacer.ts";
+import { ResponsePacer, RESPONSES_PER_TURN } from "../../src/kv_connect/response_pacer.ts";
 
 Deno.test("responses beyond the per-turn limit are released in later turns, in order", async () => {
   const deferred: (() => void)[] = [];
-  const pace = new Pace({ defer: (run) => (deferred.push(run), { cancel: () => {} }) });
+  const pace = new ResponsePacer({ defer: (run) => (deferred.push(run), { cancel: () => {} }) });
   const gone: number[] = [];
   const answer = async (i: number) => {
     await pace.turn();
     gone.push(i);
   };
   const counts = [];
-  const answers = Array.from({ length: 2 * AT_ONCE + 3 }, (_, i) => answer(i));
+  const answers = Array.from({ length: 2 * RESPONSES_PER_TURN + 3 }, (_, i) => answer(i));
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve));
     counts.push(gone.length);
@@ -24,5 +24,9 @@ Deno.test("responses beyond the per-turn limit are released in later turns, in o
   }
   await Promise.all(answers);
   assertEquals(gone, answers.map((_, i) => i));
-  assertEquals(counts.slice(0, 3), [AT_ONCE, 2 * AT_ONCE, 2 * AT_ONCE + 4]);
+  assertEquals(counts.slice(0, 3), [
+    RESPONSES_PER_TURN,
+    2 * RESPONSES_PER_TURN,
+    2 * RESPONSES_PER_TURN + 4,
+  ]);
 });

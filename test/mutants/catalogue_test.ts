@@ -40,3 +40,11 @@ Deno.test("every mutant has a stored kill, a dedicated test or an entry in open.
   const gone = [...Object.keys(kills), ...Object.keys(OPEN)].filter((name) => !names.has(name));
   assertEquals(gone, [], "entries for mutants that no longer exist");
 });
+
+Deno.test("the filter of every dedicated test occurs in its test file", () => {
+  for (const { name, recipe } of MUTANTS.filter(hasOwnTest)) {
+    const [, filter, file] = /--filter (\S+) .*?(\S+)$/.exec(recipe!) ?? [];
+    if (filter === undefined) continue;
+    assert(Deno.readTextFileSync(new URL(file, ROOT)).includes(filter), `${name}: ${filter}`);
+  }
+});

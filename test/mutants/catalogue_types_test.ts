@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
-import { MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
+import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import type { Mutant } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -42,11 +42,11 @@ function leaveUnchecked(folder: string, mutated: ReadonlySet<string>): void {
 }
 
 Deno.test("every mutant type-checks", async () => {
-  const trees: MutantTree[] = [];
+  const trees: MutatedCheckout[] = [];
   try {
     const files = new Set<string>();
     for (const set of disjointSets()) {
-      const tree = MutantTree.create();
+      const tree = MutatedCheckout.create();
       trees.push(tree);
       for (const mutant of set) {
         tree.add(mutant);

@@ -5,7 +5,7 @@ import { assert } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
-import { MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
+import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 
 const SAMPLE_SIZE = 5;
 /** Fallback seeds, because a product change can invalidate a stored schedule. */
@@ -24,10 +24,10 @@ function sample() {
 }
 
 Deno.test("the simulator kills a sample of mutants", async () => {
-  const tree = MutantTree.create();
+  const tree = MutatedCheckout.create();
   try {
     for (const { mutant, kill } of sample()) {
-      tree.become(mutant);
+      tree.switchTo(mutant);
       const outcome = await runAttempt(tree.folder, {
         schedules: [kill.schedule],
         seeds: SEEDS,

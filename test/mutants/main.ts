@@ -3,13 +3,13 @@
 // indicates a gap in test coverage.
 
 import { parseArgs } from "node:util";
-import { Crew } from "../sim/worker_pool.ts";
+import { WorkerPool } from "../sim/worker_pool.ts";
 import { defaultJobs } from "../sim/launch.ts";
 import { drawSchedule } from "../sim/schedule.ts";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills, storeKill } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
-import { mutantNamed, MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
+import { findMutant, MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest, type Mutant } from "../../chaos/mutants/types.ts";
 import type { Kill } from "./types.ts";
 
@@ -62,7 +62,7 @@ function readOptions(): Options | undefined {
     console.log(HELP);
     return undefined;
   }
-  const mutants = values.only?.map(mutantNamed) ?? MUTANTS;
+  const mutants = values.only?.map(findMutant) ?? MUTANTS;
   if (values.list) {
     for (const { name, breaks, seenIn } of mutants) {
       console.log(`${name.padEnd(NAME_WIDTH)}  ${breaks}${seenIn ? ` (${seenIn})` : ""}`);
@@ -92,7 +92,7 @@ interface Verdict {
 /** Applies one mutant to `tree` and tries to kill it. */
 async function tryMutant(
   mutant: Mutant,
-  tree: MutantTree,
+  tree: MutatedCheckout,
   { seeds, minutes, fresh }: Options,
 ): Promise<Verdict> {
   const verdict = (kind: Verdict["kind"], word: string, rest: string): Verdict => {
@@ -101,7 +101,7 @@ async function tryMutant(
   if (hasOwnTest(mutant)) {
     return verdict("skipped", "NEEDS", `a dedicated test: ${mutant.recipe}`);
   }
-  tree.become(mutant);
+  tree.switchTo(mutant);
   const known = fresh ? undefined : readKills()[mutant.name];
   const schedules = known === undefined ? [] : [known.schedule];
   const shrinkRuns = SHRINK_RUNS_MAX;
@@ -111,7 +111,7 @@ async function tryMutant(
   switch (outcome.kind) {
     case "killed": {
       const { kill } = outcome;
-      const alarm = await alarmOf(kill, tree);
+      const alarm = await checkFalseAlarm(kill, tree);
       if (alarm !== undefined) {
         return verdict("alarm", "ALARM", `unmutated code also fails: ${alarm}`);
       }
@@ -133,8 +133,11 @@ async function tryMutant(
 }
 
 /** Runs a kill's schedule and seed on unmutated code. Returns the failure, if there is one. */
-async function alarmOf({ schedule, seed }: Kill, tree: MutantTree): Promise<string | undefined> {
-  tree.become(undefined);
+async function checkFalseAlarm(
+  { schedule, seed }: Kill,
+  tree: MutatedCheckout,
+): Promise<string | undefined> {
+  tree.switchTo(undefined);
   const schedules = [schedule, drawSchedule(seed)];
   const attempt = { schedules, seeds: 0, minutes: 1, shrinkRuns: 0 };
   const outcome = await runAttempt(tree.folder, attempt, interrupt.signal);
@@ -151,9 +154,9 @@ async function main(): Promise<boolean> {
     Deno.addSignalListener(signal, () => interrupt.abort());
   }
   const { mutants, jobs } = options;
-  const trees = Array.from({ length: Math.min(jobs, mutants.length) }, MutantTree.create);
+  const trees = Array.from({ length: Math.min(jobs, mutants.length) }, MutatedCheckout.create);
   const workers = trees.map((tree) => (mutant: Mutant) => tryMutant(mutant, tree, options));
-  const crew = new Crew(workers, mutants.values(), mutants.length);
+  const crew = new WorkerPool(workers, mutants.values(), mutants.length);
   interrupt.signal.addEventListener("abort", () => crew.stop());
   try {
     for (let verdict = await crew.next(); verdict !== undefined; verdict = await crew.next()) {

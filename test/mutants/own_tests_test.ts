@@ -2,7 +2,7 @@
 
 import { assert, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
-import { MutantTree } from "../../chaos/mutants/mutated_checkout.ts";
+import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -28,12 +28,12 @@ function copyTests(tree) {
 }
 
 Deno.test("mutants with a dedicated test are killed by it", async (t) => {
-  const tree = MutantTree.create();
+  const tree = MutatedCheckout.create();
   try {
     copyTests(tree);
     for (const mutant of OWN) {
       await t.step(mutant.name, async () => {
-        tree.become(mutant);
+        tree.switchTo(mutant);
         const [verb, ...words] = commandOf(mutant);
         const { code, stdout } = await new Deno.Command(Deno.execPath(), {
           args: [verb, "--no-check", "--fail-fast", ...words],

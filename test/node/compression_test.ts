@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { Compressor } from "../../src/node/compression.ts";
 import { commandValueLength } from "../../src/store/mod.ts";
-import { plainValue, storedValueOf } from "../../src/store/value.ts";
+import { plainValue, toStoredValue } from "../../src/store/value.ts";
 import { SeededRandom } from "../sim/random.ts";
 
 const compressor = new Compressor({ thresholdBytes: 1000, level: 1 });
@@ -15,7 +15,7 @@ Deno.test("long text is compressed, short text is not", () => {
   const packed = compressor.value(long);
   assert(!(packed instanceof Uint8Array) && packed.zstd.length < 300);
   assertEquals(commandValueLength(packed), long.length);
-  assertEquals(plainValue(storedValueOf(packed)), text.repeat(100));
+  assertEquals(plainValue(toStoredValue(packed)), text.repeat(100));
   const short = utf8Bytes(text);
   assert(compressor.value(short) === short);
   assert(compressor.value(packed) === packed);

@@ -3,16 +3,16 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { failure } from "../../src/node/errors.ts";
-import { type MomentParts, Moments } from "../../src/node/routing/consistent_cut.ts";
-import type { MomentLook } from "../../src/node/service.ts";
+import { CutCoordinator, type MomentDeps } from "../../src/node/routing/consistent_cut.ts";
+import type { CutProbe } from "../../src/node/service.ts";
 
 /** Creates partitions 1 and 2. `between` runs between the two rounds of each attempt. */
 function rig(between: (indexes: Map<number, number>, attempt: number) => void = () => {}) {
   const indexes = new Map([[1, 10], [2, 20]]);
-  const looks: MomentLook[] = [];
+  const looks: CutProbe[] = [];
   let nowMs = 0;
   let attempts = 0;
-  const parts: MomentParts = {
+  const parts: MomentDeps = {
     clock: {
       monotonicMs: () => nowMs,
       setTimer: (delayMs, callback) => {
@@ -24,7 +24,7 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
     random: { float: () => 0.5 },
     nodeId: "a",
     bootNonce: 1,
-    service: { levelOf: () => Level.Moments },
+    service: { levelOf: () => Level.ConsistentCuts },
     router: {
       read: (_kind, partition, look) => {
         if (look.since !== undefined && looks.at(-1)!.since === undefined) {
@@ -37,8 +37,8 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
       },
     },
   };
-  const find = async (changed: Partial<MomentParts> = {}) => {
-    const moments = new Moments({ ...parts, ...changed });
+  const find = async (changed: Partial<MomentDeps> = {}) => {
+    const moments = new CutCoordinator({ ...parts, ...changed });
     const found = await moments.find([1, 2], false, { forward: "forward", timeoutMs: 2000 });
     return found.ok ? [...found.partitions].map(([, { appliedIndex }]) => appliedIndex) : found;
   };
@@ -67,7 +67,7 @@ Deno.test("a cut fails immediately without a leader or below its feature level",
   const { looks, find } = rig();
   const lost = failure("no-leader", "none", "no leader");
   assertEquals(await find({ router: { read: () => Promise.resolve(lost) } }), lost);
-  const older = await find({ service: { levelOf: () => Level.LongValues } });
+  const older = await find({ service: { levelOf: () => Level.LargeCollections } });
   assert(!Array.isArray(older));
   assertEquals([older.code, looks.length], ["feature-level", 0]);
 });
@@ -75,12 +75,12 @@ Deno.test("a cut fails immediately without a leader or below its feature level",
 Deno.test("each failed attempt at a snapshot releases the views that it took", async () => {
   const attempts = new Set<string>();
   const released: string[] = [];
-  const moments = new Moments({
+  const moments = new CutCoordinator({
     clock: { monotonicMs: () => 0, setTimer: (_, callback) => void queueMicrotask(callback) },
     random: { float: () => 0.5 },
     nodeId: "a",
     bootNonce: 1,
-    service: { levelOf: () => Level.Moments, releaseMoment: (name) => released.push(name) },
+    service: { levelOf: () => Level.ConsistentCuts, releaseCut: (name) => released.push(name) },
     router: {
       read: (_kind, partition, { id }) => {
         const isStill = attempts.add(id).size > 2 || partition === 1;

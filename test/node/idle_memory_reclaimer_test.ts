@@ -1,7 +1,7 @@
 // Tests that a node returns unused memory only while idle, and does not trim the same memory twice.
 
 import { assertEquals } from "@std/assert";
-import { MemoryRest } from "../../src/node/hosting/idle_memory_reclaimer.ts";
+import { IdleMemoryReclaimer } from "../../src/node/hosting/idle_memory_reclaimer.ts";
 
 const MB = 1e6;
 
@@ -26,14 +26,14 @@ function nodeAtWork() {
     trimMemory: () => void node.trims++,
     releaseMemory: () => void node.collections++,
   };
-  const rest = new MemoryRest({
+  const rest = new IdleMemoryReclaimer({
     clock: clock as never,
     process,
     hosting: {
       get isAtRest() {
         return node.isAtRest;
       },
-      stores: () => [[1, { tidy: () => node.untidy > 0 && node.untidy-- > 0 }]],
+      stores: () => [[1, { compact: () => node.untidy > 0 && node.untidy-- > 0 }]],
     },
   });
   /** Advances time, and returns the number of trims so far. */

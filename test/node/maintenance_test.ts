@@ -1,7 +1,7 @@
 // Tests of which groups are asked to take a snapshot so that the oldest WAL segment can be deleted.
 
 import { assertEquals } from "@std/assert";
-import { Housekeeping } from "../../src/node/cluster/maintenance.ts";
+import { Maintenance } from "../../src/node/cluster/maintenance.ts";
 
 const MIB = 1024 * 1024;
 
@@ -24,8 +24,8 @@ function asked(logBytes: number, pins: Readonly<Record<number, number>>): number
     diskLow: false,
     oldestPins: () => Object.keys(pins).map(Number),
   };
-  const housekeeping = new Housekeeping(
-    { wal, hosting } as unknown as ConstructorParameters<typeof Housekeeping>[0],
+  const housekeeping = new Maintenance(
+    { wal, hosting } as unknown as ConstructorParameters<typeof Maintenance>[0],
   );
   for (let tick = 0; tick < 40; tick++) housekeeping.tick();
   return wanted;

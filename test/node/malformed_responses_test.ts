@@ -4,26 +4,26 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { BytesWriter, CodecError } from "../../src/base/codec.ts";
 import {
-  decodePlainAnswer,
-  decodeReadAnswer,
-  decodeWriteAnswer,
-  encodePlainAnswer,
-  readable,
+  decodeJsonResponse,
+  decodeReadResponse,
+  decodeWriteResponse,
+  encodeJsonResponse,
+  tryDecode,
 } from "../../src/node/peer_codec.ts";
-import { decodeJointAnswer, decodePageAnswer } from "../../src/node/page_codec.ts";
+import { decodeMultiPageResponse, decodePageResponse } from "../../src/node/page_codec.ts";
 import { SnapshotTransfers } from "../../src/node/hosting/snapshot_transfers.ts";
-import { decodeEventsAnswer } from "../../src/node/watch_codec.ts";
+import { decodeEventsResponse } from "../../src/node/watch_codec.ts";
 import { MessageType, newMessage } from "../../src/raft/mod.ts";
 import { encodeTransferMessage } from "../../src/snapshot/mod.ts";
 import { writeMessage } from "../../src/transport/raft_codec.ts";
 
 const DECODERS = {
-  decodeWriteAnswer,
-  decodeReadAnswer,
-  decodePageAnswer,
-  decodeJointAnswer,
-  decodeEventsAnswer,
-  decodePlainAnswer,
+  decodeWriteAnswer: decodeWriteResponse,
+  decodeReadAnswer: decodeReadResponse,
+  decodePageAnswer: decodePageResponse,
+  decodeJointAnswer: decodeMultiPageResponse,
+  decodeEventsAnswer: decodeEventsResponse,
+  decodePlainAnswer: decodeJsonResponse,
 };
 
 /** JSON values that are not response objects. */
@@ -48,9 +48,9 @@ const CROOKED: readonly unknown[] = [
 for (const [name, decode] of Object.entries(DECODERS)) {
   Deno.test(`${name}() throws only CodecError`, () => {
     for (const answer of NO_ANSWERS) {
-      assertThrows(() => decode(encodePlainAnswer(answer)), CodecError);
+      assertThrows(() => decode(encodeJsonResponse(answer)), CodecError);
     }
-    for (const answer of CROOKED) readable<unknown>(decode, encodePlainAnswer(answer));
+    for (const answer of CROOKED) tryDecode<unknown>(decode, encodeJsonResponse(answer));
     for (const bytes of [new Uint8Array(), new Uint8Array(4), new Uint8Array([9, 0, 0, 0, 123])]) {
       assertThrows(() => decode(bytes), CodecError);
     }

@@ -30,7 +30,7 @@ function guardOf(maxBytes?: number) {
       process.garbage = 0;
     },
   };
-  const store = { sizeBytes: 0, fill: 0, tidied: 0, tidy: () => void store.tidied++ };
+  const store = { sizeBytes: 0, fill: 0, tidied: 0, compact: () => void store.tidied++ };
   const clock = { nowMs: 1, monotonicMs: () => clock.nowMs };
   const followers = { isFull: false };
   const calls = { room: 0 };
@@ -50,8 +50,8 @@ function guardOf(maxBytes?: number) {
     process.resident = resident;
     Object.assign(store, rest);
     for (let i = 0; i < 5; i++) guard.tick();
-    assertEquals(guard.refusal(3, DELETE), undefined);
-    return guard.refusal(3, PUT)?.code === "memory-full";
+    assertEquals(guard.checkAdmission(3, DELETE), undefined);
+    return guard.checkAdmission(3, PUT)?.code === "memory-full";
   };
   return { guard, process, store, clock, followers, calls, lines, refuses };
 }
@@ -118,7 +118,7 @@ Deno.test("puts to a partition at its maximum size are rejected even if memory i
   const { refuses, guard } = guardOf(1000);
   assertEquals(refuses({ fill: 0.89 }), false);
   assertEquals(refuses({ fill: 0.9 }), true);
-  assertEquals(guard.refusal(4, PUT), undefined);
+  assertEquals(guard.checkAdmission(4, PUT), undefined);
   assertEquals(guard.state.isFull, true);
   assertEquals(refuses({ fill: 0.87 }), true);
   assertEquals(refuses({ fill: 0.85 }), false);
@@ -128,7 +128,7 @@ Deno.test("only commands that may store a value are rejected", () => {
   const { guard, refuses } = guardOf(1000);
   assertEquals(refuses({ resident: 1000 }), true);
   const isRefused = (command: Command) =>
-    guard.refusal(3, encodeEnvelope({ timeMs: 0, command })) !== undefined;
+    guard.checkAdmission(3, encodeEnvelope({ timeMs: 0, command })) !== undefined;
   const put = { kind: "put", key: "k", value: new Uint8Array(1), contentType: "a/b" } as const;
   const txn = { kind: "txn", compares: [], then: [], else: [] } as const;
   assertEquals(isRefused({ kind: "touch", key: "k", ttlMs: 1 }), false);

@@ -7,16 +7,16 @@ import { ScanMerge } from "../../src/http/scan/scan_merge.ts";
 import { openRequest } from "../../src/node/peer_codec.ts";
 import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
 import {
-  encodeJointAnswer,
-  encodePageAnswer,
-  readJointRequest,
+  encodeMultiPageResponse,
+  encodePageResponse,
+  readMultiPageRequest,
 } from "../../src/node/page_codec.ts";
 import {
-  type JointParts,
+  type JointDeps,
   readHere,
   scanPages,
 } from "../../src/node/routing/multi_partition_scan.ts";
-import type { RangeRest } from "../../src/node/service.ts";
+import type { RemainingRange } from "../../src/node/service.ts";
 import { pageAfter, type PageQuery, txnLimits } from "../../src/store/mod.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { Driver, put, testSeed } from "../store/support.ts";
@@ -60,9 +60,9 @@ class Rig {
     };
   }
 
-  parts(): JointParts {
+  parts(): JointDeps {
     return {
-      clock: { monotonicMs: () => 0 } as JointParts["clock"],
+      clock: { monotonicMs: () => 0 } as JointDeps["clock"],
       hosted: this.#ledBy(0),
       staleReads: { within: () => undefined },
       topology: { map: { members: [] } },
@@ -75,15 +75,15 @@ class Rig {
         },
       },
       transport: {
-        versionOf: (nodeId) => this.versions.get(nodeId) ?? Level.JointPages,
+        versionOf: (nodeId) => this.versions.get(nodeId) ?? Level.MultiPartitionScans,
         request: async (nodeId, body) => {
-          const { partitions, query } = readJointRequest(openRequest(body).reader);
+          const { partitions, query } = readMultiPageRequest(openRequest(body).reader);
           this.requests.push(partitions);
           const page = await readHere(this.#ledBy(Number(nodeId.slice(1))), partitions, query, 0);
           this.received += page?.records.length ?? 0;
           const answer = page === undefined
-            ? encodePageAnswer({ ok: false, code: "not-leader", outcome: "none", detail: "" })
-            : encodeJointAnswer(page);
+            ? encodePageResponse({ ok: false, code: "not-leader", outcome: "none", detail: "" })
+            : encodeMultiPageResponse(page);
           return { kind: "answered", body: answer };
         },
       },
@@ -101,10 +101,14 @@ class Rig {
 
   merge(query: PageQuery): ScanMerge {
     const partitions = this.drivers.map((_, partition) => partition);
-    return new ScanMerge(partitions, query.reverse, ({ partitions: some, after }: RangeRest) => {
-      const rest = after === undefined ? query : pageAfter(query, after);
-      return scanPages(this.parts(), some, () => rest, undefined, OPTIONS);
-    });
+    return new ScanMerge(
+      partitions,
+      query.reverse,
+      ({ partitions: some, after }: RemainingRange) => {
+        const rest = after === undefined ? query : pageAfter(query, after);
+        return scanPages(this.parts(), some, () => rest, undefined, OPTIONS);
+      },
+    );
   }
 }
 
@@ -149,7 +153,7 @@ Deno.test("a scan returns every record once and in order despite leader changes,
       driver.advance(100 + i);
       if (random.int(3) === 0) lockKey(driver, `${random.int(500)}`);
     }
-    if (random.int(3) === 0) rig.versions.set("n2", Level.LongValues);
+    if (random.int(3) === 0) rig.versions.set("n2", Level.LargeCollections);
     const reverse = random.int(2) === 0;
     const want = random.int(3) === 0 ? "keys" : "records";
     const limit = 1 + random.int(20);
@@ -197,7 +201,7 @@ Deno.test("a count resumes after each page in the remaining partitions", async (
   const query = { ...ALL, want: "count", limit: 7 } as const;
   let count = 0;
   let rounds = 0;
-  let wanted: RangeRest[] = [{ partitions: rig.drivers.keys().toArray() }];
+  let wanted: RemainingRange[] = [{ partitions: rig.drivers.keys().toArray() }];
   for (; wanted.length > 0; rounds++) {
     const answers = await Promise.all(wanted.map(({ partitions, after }) => {
       const rest = after === undefined ? query : pageAfter(query, after);

@@ -1,7 +1,7 @@
 // Tests that the boot nonce in the node record increases with every start.
 
 import { assert, assertEquals } from "@std/assert";
-import { NodeRecordKeeper } from "../../src/node/cluster/node_metadata.ts";
+import { NodeMetadataStore } from "../../src/node/cluster/node_metadata.ts";
 
 /** Creates a fake WAL that stores only node records. */
 function memoryLog() {
@@ -22,20 +22,20 @@ function memoryLog() {
 
 Deno.test("the boot nonce increases even if the wall clock goes back", async () => {
   const { wal, ...log } = memoryLog();
-  const first = (await NodeRecordKeeper.open(wal, log, 5000)).record;
-  const second = (await NodeRecordKeeper.open(wal, log, 1000)).record;
-  const third = (await NodeRecordKeeper.open(wal, log, 9000.5)).record;
+  const first = (await NodeMetadataStore.open(wal, log, 5000)).record;
+  const second = (await NodeMetadataStore.open(wal, log, 1000)).record;
+  const third = (await NodeMetadataStore.open(wal, log, 9000.5)).record;
   assertEquals([first, second, third].map(({ boots }) => boots), [1, 2, 3]);
   assertEquals([first, second, third].map(({ bootNonce }) => bootNonce), [5000, 5001, 9000]);
 });
 
 Deno.test("the boot nonce increases even if the previous record was lost", async () => {
   const before = memoryLog();
-  const known = (await NodeRecordKeeper.open(before.wal, before, 5000)).record;
+  const known = (await NodeMetadataStore.open(before.wal, before, 5000)).record;
   const after = memoryLog();
   // The clock was set back by a day.
   const anew =
-    (await NodeRecordKeeper.open(after.wal, { ...after, losses: 1 }, 5000 - 864e5)).record;
+    (await NodeMetadataStore.open(after.wal, { ...after, losses: 1 }, 5000 - 864e5)).record;
   assertEquals(anew.boots, known.boots);
   assert(anew.bootNonce > known.bootNonce);
 });

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
-import { type LookParts, twoLooks } from "../../src/node/routing/optimistic_read.ts";
+import { type LookDeps, readAndValidate } from "../../src/node/routing/optimistic_read.ts";
 import type { ManyReadQuery } from "../../src/store/types.ts";
 import { Driver } from "../store/support.ts";
 
@@ -18,7 +18,7 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
   const reads: { partition: number; query: ManyReadQuery }[] = [];
   let looks = 0;
   let isBetween = false;
-  const parts: LookParts = {
+  const parts: LookDeps = {
     clock: { monotonicMs: () => 0 },
     service: {
       partitionOf: (key) => Number(key[0]),
@@ -27,14 +27,14 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
         reads.push({ partition, query });
         isBetween = true;
         const { store, index: appliedIndex, timeMs } = drivers[partition];
-        const found = store.together(query);
+        const found = store.readMany(query);
         return Promise.resolve(
           found === undefined
             ? { ok: false, code: "read-too-large", outcome: "none", detail: "too large" }
             : { ok: true, partition, appliedIndex, timeMs, ...found },
         );
       },
-      unchanged: (partition, seen) => {
+      validateReadSet: (partition, seen) => {
         if (isBetween) between(drivers, looks++);
         isBetween = false;
         return Promise.resolve({ ok: true, unchanged: drivers[partition].store.isUnchanged(seen) });
@@ -42,7 +42,7 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
     },
   };
   const read = async (...keys: string[]) => {
-    const answer = await twoLooks(parts, keys, OPTIONS);
+    const answer = await readAndValidate(parts, keys, OPTIONS);
     if (answer === undefined) return "restless";
     return answer.ok ? answer.records.map((record) => record?.value) : answer.code;
   };
@@ -107,7 +107,7 @@ Deno.test("partitions share one size limit, however the large values are distrib
 Deno.test("no request is sent below the required feature level", async () => {
   const { parts, reads } = rig(2);
   const older = { ...parts, service: { ...parts.service, levelOf: () => Level.Leases } };
-  const answer = await twoLooks(older, ["0a", "1a"], OPTIONS);
+  const answer = await readAndValidate(older, ["0a", "1a"], OPTIONS);
   assert(answer?.ok === false);
   assertEquals([answer.code, reads.length], ["feature-level", 0]);
 });

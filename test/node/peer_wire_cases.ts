@@ -4,38 +4,38 @@
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { decodeControl, encodeControl } from "../../src/node/cluster/control_messages.ts";
 import {
-  decodeChangesAnswer,
-  decodePlainAnswer,
-  decodeReadAnswer,
-  decodeWriteAnswer,
-  encodeChangesAnswer,
+  decodeBatchResponse,
+  decodeJsonResponse,
+  decodeReadResponse,
+  decodeWriteResponse,
+  encodeBatchResponse,
+  encodeCutRequest,
   encodeItemsRequest,
+  encodeJsonResponse,
   encodeLeadsRequest,
   encodeMemoryRequest,
   encodeMetaRequest,
-  encodeMomentRequest,
-  encodePlainAnswer,
-  encodeReadAnswer,
   encodeReadRequest,
+  encodeReadResponse,
   encodeReleaseRequest,
   encodeReplicaRequest,
   encodeReportRequest,
   encodeRequest,
   encodeTransferRequest,
-  encodeWriteAnswer,
+  encodeWriteResponse,
   openRequest,
+  readCutRequest,
   readItemsRequest,
-  readMomentRequest,
   RequestKind,
 } from "../../src/node/peer_codec.ts";
 import {
-  decodeJointAnswer,
-  decodePageAnswer,
-  encodeJointAnswer,
-  encodeJointRequest,
-  encodePageAnswer,
+  decodeMultiPageResponse,
+  decodePageResponse,
+  encodeMultiPageRequest,
+  encodeMultiPageResponse,
   encodePageRequest,
-  readJointRequest,
+  encodePageResponse,
+  readMultiPageRequest,
   readPageRequest,
 } from "../../src/node/page_codec.ts";
 import {
@@ -48,11 +48,11 @@ import {
   readUnchangedRequest,
 } from "../../src/node/read_many_codec.ts";
 import { Broadcast } from "../../src/node/routing/broadcast.ts";
-import { Errands } from "../../src/node/routing/command_forwarding.ts";
+import { CommandForwarder } from "../../src/node/routing/command_forwarding.ts";
 import {
-  decodeEventsAnswer,
-  encodeEventsAnswer,
+  decodeEventsResponse,
   encodeEventsRequest,
+  encodeEventsResponse,
   readEventsRequest,
 } from "../../src/node/watch_codec.ts";
 import { encodeCommand } from "../../src/partition/mod.ts";
@@ -219,7 +219,7 @@ function partitionRequest(value, encode, read) {
 }
 
 const encodeOnly = (encode) => sample(undefined, encode);
-const json = (value) => sample(value, encodePlainAnswer, decodePlainAnswer);
+const json = (value) => sample(value, encodeJsonResponse, decodeJsonResponse);
 const control = (value) => sample(value, encodeControl, decodeControl);
 const OK = json({ ok: true });
 
@@ -234,14 +234,14 @@ function piece(value) {
 
 /** Returns the bytes that a node sends to forward a frontend's command. */
 function encodeForwardedCommand() {
-  const forwarder = new Errands({ errand: (operation) => operation.encode() });
+  const forwarder = new CommandForwarder({ forwardCommand: (operation) => operation.encode() });
   return forwarder.ask(PARTITION, utf8Bytes("command"), {});
 }
 
 function encodeForwardedReply() {
-  const forwarder = new Errands({});
+  const forwarder = new CommandForwarder({});
   forwarder.listen(() => Promise.resolve(utf8Bytes("reply")));
-  return forwarder.receive(openRequest(Uint8Array.of(RequestKind.Errand)).reader);
+  return forwarder.receive(openRequest(Uint8Array.of(RequestKind.ForwardedCommand)).reader);
 }
 
 /** Returns the bytes that a node sends to broadcast two messages. */
@@ -278,9 +278,9 @@ export const SAMPLES = {
   ),
   ...Object.fromEntries(COMMAND_RESULTS.map((result) => [
     `write response: ${result.kind}`,
-    sample(writeResponse(result), encodeWriteAnswer, decodeWriteAnswer),
+    sample(writeResponse(result), encodeWriteResponse, decodeWriteResponse),
   ])),
-  "write response: failure": sample(FAILURE, encodeWriteAnswer, decodeWriteAnswer),
+  "write response: failure": sample(FAILURE, encodeWriteResponse, decodeWriteResponse),
 
   "read request": partitionRequest(
     "k\xe9y",
@@ -289,10 +289,10 @@ export const SAMPLES = {
   ),
   "read response": sample(
     { ok: true, ...READ_AT, record: RECORD },
-    encodeReadAnswer,
-    decodeReadAnswer,
+    encodeReadResponse,
+    decodeReadResponse,
   ),
-  "read response: absent": sample({ ok: true, ...READ_AT }, encodeReadAnswer, decodeReadAnswer),
+  "read response: absent": sample({ ok: true, ...READ_AT }, encodeReadResponse, decodeReadResponse),
 
   "meta request": encodeOnly(() =>
     encodeMetaRequest(encodeCommand({ kind: "drainMember", nodeId: NODE }))
@@ -301,7 +301,7 @@ export const SAMPLES = {
   "meta response: rejected": json({ ok: false, code: "stale", detail: "detail" }),
 
   "snapshot-wanted request": encodeOnly(() =>
-    encodeReplicaRequest(RequestKind.SnapshotWanted, PARTITION, 3)
+    encodeReplicaRequest(RequestKind.SnapshotRequest, PARTITION, 3)
   ),
   "snapshot-wanted response": OK,
 
@@ -311,8 +311,8 @@ export const SAMPLES = {
   "page request": partitionRequest(PAGE_QUERY, encodePageRequest, readPageRequest),
   "page response": sample(
     { ok: true, ...READ_AT, records: [RECORD], count: 1, resume: "m" },
-    encodePageAnswer,
-    decodePageAnswer,
+    encodePageResponse,
+    decodePageResponse,
   ),
 
   "transfer request": encodeOnly(() => encodeTransferRequest(PARTITION, NODE)),
@@ -351,8 +351,8 @@ export const SAMPLES = {
       ],
       position: { revision: 41, subIndex: 1 },
     },
-    encodeEventsAnswer,
-    decodeEventsAnswer,
+    encodeEventsResponse,
+    decodeEventsResponse,
   ),
 
   "report request": encodeOnly(() => encodeReportRequest(2, 17)),
@@ -391,9 +391,9 @@ export const SAMPLES = {
   ),
   "changes response": sample(
     [writeResponse(COMMAND_RESULTS[0]), FAILURE],
-    (results) => encodeChangesAnswer({ ok: true, count: results.length, at: (i) => results[i] }),
+    (results) => encodeBatchResponse({ ok: true, count: results.length, at: (i) => results[i] }),
     (bytes) => {
-      const response = decodeChangesAnswer(bytes);
+      const response = decodeBatchResponse(bytes);
       return Array.from({ length: response.count }, (_, i) => response.at(i));
     },
   ),
@@ -412,21 +412,21 @@ export const SAMPLES = {
   ),
   "items response": sample(
     { ok: true, ...READ_AT, record: RECORD, next: ITEMS_POSITION },
-    encodeReadAnswer,
-    decodeReadAnswer,
+    encodeReadResponse,
+    decodeReadResponse,
   ),
 
   "cut request": partitionRequest(
     { id: "cut", holdMs: 400, since: 41, keeps: true },
-    encodeMomentRequest,
-    readMomentRequest,
+    encodeCutRequest,
+    readCutRequest,
   ),
   "cut response": json({ ok: true, appliedIndex: 41, timeMs: READ_AT.timeMs, isStill: true }),
 
   "multi-page request": sample(
     { partitions: [PARTITION, 8], query: PAGE_QUERY },
-    ({ partitions, query }) => encodeJointRequest(partitions, query),
-    (bytes) => readJointRequest(openRequest(bytes).reader),
+    ({ partitions, query }) => encodeMultiPageRequest(partitions, query),
+    (bytes) => readMultiPageRequest(openRequest(bytes).reader),
   ),
   "multi-page response": sample(
     {
@@ -436,8 +436,8 @@ export const SAMPLES = {
       count: 1,
       rest: [{ partitions: [PARTITION], after: "m" }],
     },
-    encodeJointAnswer,
-    decodeJointAnswer,
+    encodeMultiPageResponse,
+    decodeMultiPageResponse,
   ),
 
   "forwarded-command request": encodeOnly(encodeForwardedCommand),

@@ -3,8 +3,8 @@
 // and expect these bytes, so add entries but never change one.
 
 import { assert, assertEquals } from "@std/assert";
-import { openRequest, readable } from "../../src/node/peer_codec.ts";
-import { bringsMessages } from "../../src/node/routing/broadcast.ts";
+import { openRequest, tryDecode } from "../../src/node/peer_codec.ts";
+import { isBroadcast } from "../../src/node/routing/broadcast.ts";
 import { escapeBytes, SAMPLES, unescapeBytes } from "./peer_wire_cases.ts";
 
 const readText = (path: string) => Deno.readTextFileSync(new URL(path, import.meta.url));
@@ -56,7 +56,7 @@ Deno.test("recorded peer messages decode to the values that they were made from"
 
 Deno.test("every peer request kind has a recorded request and response", () => {
   const accepted = Array.from({ length: 256 }, (_, kind) => Uint8Array.of(kind))
-    .filter((request) => bringsMessages(request) || readable(openRequest, request) !== undefined);
+    .filter((request) => isBroadcast(request) || tryDecode(openRequest, request) !== undefined);
   const firstBytes = (requests: Uint8Array[]) => new Set(requests.map((request) => request[0]));
   assertEquals(firstBytes(recordedRequests(false)), firstBytes(accepted));
 });

@@ -1,9 +1,9 @@
 // Tests of pinned views: they are immutable, limited in number, and expire.
 
 import { assertEquals } from "@std/assert";
-import { MOMENTS_KEPT_MAX, MOMENTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
-import { KeptMoments } from "../../src/node/hosting/pinned_views.ts";
-import { formatMomentName } from "../../src/node/cut_name.ts";
+import { MOMENTS_PER_TOKEN_MAX, PINNED_VIEWS_MAX } from "../../src/base/limits.ts";
+import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
+import { formatCutName } from "../../src/node/cut_name.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { Driver } from "../store/support.ts";
 
@@ -14,7 +14,7 @@ function rig() {
   const setTimer = (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback);
   const driver = new Driver();
   driver.put("k", "then");
-  return { scheduler, driver, moments: new KeptMoments({ setTimer }) };
+  return { scheduler, driver, moments: new PinnedViews({ setTimer }) };
 }
 
 Deno.test("a pinned view is unaffected by later writes, and belongs to one cut and partition", () => {
@@ -30,10 +30,10 @@ Deno.test("a pinned view is unaffected by later writes, and belongs to one cut a
 Deno.test("the limit counts cuts, not their partitions", () => {
   const { driver, moments } = rig();
   const kept = Array.from(
-    { length: MOMENTS_KEPT_MAX + 1 },
+    { length: PINNED_VIEWS_MAX + 1 },
     (_, i) => moments.keep(`m${i}`, 1, driver.store, AT),
   );
-  assertEquals(kept.indexOf(false), MOMENTS_KEPT_MAX);
+  assertEquals(kept.indexOf(false), PINNED_VIEWS_MAX);
   assertEquals(moments.keep("m0", 2, driver.store, AT), true);
   moments.drop("m1", 1);
   assertEquals(moments.keep("later", 1, driver.store, AT), true);
@@ -56,8 +56,8 @@ const ADA = "a".repeat(16);
 const BOB = "b".repeat(16);
 
 /** Keeps, proves and reads `count` snapshots of an owner, and returns the names that were admitted. */
-function keepMany(moments: KeptMoments, driver: Driver, id: string, count: number, owner?: string) {
-  return Array.from({ length: count }, (_, i) => formatMomentName(`${id}${i}`, owner)).filter(
+function keepMany(moments: PinnedViews, driver: Driver, id: string, count: number, owner?: string) {
+  return Array.from({ length: count }, (_, i) => formatCutName(`${id}${i}`, owner)).filter(
     (name) => {
       moments.keep(name, 1, driver.store, AT);
       moments.prove(name, 1);
@@ -68,7 +68,7 @@ function keepMany(moments: KeptMoments, driver: Driver, id: string, count: numbe
 
 Deno.test("a new snapshot evicts the released snapshot that was read least recently", () => {
   const { driver, moments } = rig();
-  const names = keepMany(moments, driver, "m", MOMENTS_KEPT_MAX);
+  const names = keepMany(moments, driver, "m", PINNED_VIEWS_MAX);
   moments.release(names[1]);
   moments.release(names[2]);
   moments.get(names[1], 1);
@@ -79,14 +79,14 @@ Deno.test("a new snapshot evicts the released snapshot that was read least recen
 
 Deno.test("one token can neither use up a node's snapshots nor evict those of another token", () => {
   const { driver, moments } = rig();
-  const adas = keepMany(moments, driver, "a", MOMENTS_KEPT_MAX, ADA);
+  const adas = keepMany(moments, driver, "a", PINNED_VIEWS_MAX, ADA);
   assertEquals(adas.length, MOMENTS_PER_TOKEN_MAX);
   const bobs = keepMany(moments, driver, "b", MOMENTS_PER_TOKEN_MAX, BOB);
   assertEquals(bobs.length, MOMENTS_PER_TOKEN_MAX);
   for (const name of bobs) moments.release(name);
   assertEquals(keepMany(moments, driver, "full", 1, ADA), []);
   moments.release(adas[0]);
-  for (let i = 0; i < 2 * MOMENTS_KEPT_MAX; i++) {
+  for (let i = 0; i < 2 * PINNED_VIEWS_MAX; i++) {
     moments.release(keepMany(moments, driver, `churn${i}-`, 1, ADA)[0]);
   }
   assertEquals(bobs.filter((name) => moments.get(name, 1) === undefined), []);

@@ -4,8 +4,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { BytesReader } from "../../src/base/codec.ts";
 import { TOGETHER_HELD_MAX, TOGETHER_HOLD_MS } from "../../src/base/limits.ts";
-import { HeldReads, readWhole } from "../../src/node/routing/read_many.ts";
-import type { ManyReadAnswer } from "../../src/node/service.ts";
+import { HeldReads, readAllPieces } from "../../src/node/routing/read_many.ts";
+import type { ReadManyResponse } from "../../src/node/service.ts";
 import {
   decodePiece,
   encodeManyReadRequest,
@@ -52,9 +52,9 @@ function rig() {
       { start: "x", end: undefined, limit: 3, reverse: false },
     ],
   };
-  const ask = (): ManyReadAnswer => {
+  const ask = (): ReadManyResponse => {
     const place = { partition: 1, appliedIndex: driver.index, timeMs: driver.timeMs };
-    return { ok: true, ...place, ...driver.store.together(query)! };
+    return { ok: true, ...place, ...driver.store.readMany(query)! };
   };
   const clock = new HandClock();
   const held = new HeldReads(clock as unknown as Clock, "leader");
@@ -66,7 +66,7 @@ Deno.test("a response in several pieces is unaffected by concurrent writes", asy
   const expected = ask();
   assertEquals(expected.ranges.map((range) => range.length), [30, 3, 0]);
   let pulls = 0;
-  const answer = await readWhole(
+  const answer = await readAllPieces(
     clock,
     {
       request: (to, body) => {
@@ -90,7 +90,7 @@ Deno.test("a response in several pieces is unaffected by concurrent writes", asy
 Deno.test("a read restarts after a lost piece, and fails at its deadline", async () => {
   const { ask, clock, held } = rig();
   let begun = 0;
-  const answer = await readWhole(clock, {
+  const answer = await readAllPieces(clock, {
     request: () => {
       clock.advance(300);
       return Promise.resolve({ kind: "unknown", reason: "the link broke" });

@@ -3,14 +3,14 @@
 import { assertEquals } from "@std/assert";
 import { LeaderTransfers } from "../../src/node/cluster/leader_transfers.ts";
 import { failure } from "../../src/node/errors.ts";
-import { encodePlainAnswer } from "../../src/node/peer_codec.ts";
+import { encodeJsonResponse } from "../../src/node/peer_codec.ts";
 import { MetaProposals } from "../../src/node/routing/meta_proposals.ts";
 
 const LOST = { kind: "unknown", reason: "the link broke" };
 const UNSENT = { kind: "not-sent", reason: "no link" };
 
 function answered(answer) {
-  return { kind: "answered", body: encodePlainAnswer(answer) };
+  return { kind: "answered", body: encodeJsonResponse(answer) };
 }
 
 /** Creates node parts whose requests to the leader end as `results` say; the last result repeats. */

@@ -6,12 +6,16 @@ import {
   ANSWER_YIELDS_MS,
   ANSWERS_WAITING_MAX,
 } from "../../src/base/limits.ts";
-import { Answers, type Client, LongAnswer } from "../../src/node/response_budget.ts";
+import {
+  type RequestClient,
+  ResponseBudget,
+  StreamedResponse,
+} from "../../src/node/response_budget.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 
 const MAX = 1000;
 
-function client(name: string): Client & { leave(): void } {
+function client(name: string): RequestClient & { leave(): void } {
   const going = new AbortController();
   const { signal } = going;
   return {
@@ -26,10 +30,10 @@ function client(name: string): Client & { leave(): void } {
 
 function rig() {
   const scheduler = new Scheduler();
-  const answers = new Answers(new SimClock(new Incarnation(scheduler, "n1")), MAX);
-  const begin = (who: Client, size: number) => {
+  const answers = new ResponseBudget(new SimClock(new Incarnation(scheduler, "n1")), MAX);
+  const begin = (who: RequestClient, size: number) => {
     const answer = answers.begin(who, size, 1000);
-    assert(answer instanceof LongAnswer, `${who.name} has to wait`);
+    assert(answer instanceof StreamedResponse, `${who.name} has to wait`);
     return answer;
   };
   return { scheduler, answers, begin };
@@ -50,10 +54,10 @@ Deno.test("a client may use half of the budget, and a queued response starts whe
   assertEquals(answers.sizeBytes, 800);
   begin(c, 200);
   first.shrink(400);
-  assert(await own instanceof LongAnswer);
+  assert(await own instanceof StreamedResponse);
   first.end();
   first.end();
-  assert(await larger instanceof LongAnswer);
+  assert(await larger instanceof StreamedResponse);
   assertEquals(answers.sizeBytes, 801);
 });
 
@@ -81,7 +85,7 @@ Deno.test("an unread response is aborted after a timeout, or earlier if another 
   const waiting = answers.begin(client("c"), 400, 2000);
   assertEquals(answers.sizeBytes, 800);
   await scheduler.runFor(1500);
-  assert(await waiting instanceof LongAnswer);
+  assert(await waiting instanceof StreamedResponse);
   await assertRejects(() => unread.read(), Error, "is not reading");
   await scheduler.runFor(ANSWER_STALLED_MS_MAX - 3000);
   await read.read();

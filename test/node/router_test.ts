@@ -4,21 +4,21 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Clock } from "../../src/platform/ports.ts";
 import {
-  encodeChangesAnswer,
-  encodeReadAnswer,
-  encodeWriteAnswer,
+  encodeBatchResponse,
+  encodeReadResponse,
+  encodeWriteResponse,
 } from "../../src/node/peer_codec.ts";
 import { NOT_LEADER } from "../../src/node/errors.ts";
 import type { Route } from "../../src/node/routing/leader_cache.ts";
 import { RECORD } from "../../src/node/routing/read_kinds.ts";
 import { Router } from "../../src/node/routing/router.ts";
-import type { RequestOptions, WriteAnswer } from "../../src/node/service.ts";
+import type { RequestOptions, WriteResponse } from "../../src/node/service.ts";
 import type { CallResult } from "../../src/transport/mod.ts";
 
 const ENVELOPE = new Uint8Array(20);
 const OPTIONS: RequestOptions = { forward: "forward", timeoutMs: 1000 };
 const REMOTE: Route = { kind: "remote", nodeId: "b", http: "b:1" };
-const DONE: WriteAnswer = {
+const DONE: WriteResponse = {
   ok: true,
   partition: 1,
   applied: {
@@ -65,7 +65,7 @@ const LOST: CallResult = { kind: "unknown", reason: "the link was lost" };
 const NOT_SENT: CallResult = { kind: "not-sent", reason: "the link is down" };
 
 Deno.test("a write that was never sent is retried", async () => {
-  const { router, state } = routed(() => REMOTE, [NOT_SENT, answered(encodeWriteAnswer(DONE))]);
+  const { router, state } = routed(() => REMOTE, [NOT_SENT, answered(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
   assertEquals(state.sent, 2);
 });
@@ -79,25 +79,25 @@ Deno.test("a removed node does not forward requests", async () => {
 });
 
 Deno.test("a write that was rejected with not-leader is retried", async () => {
-  const refusal = answered(encodeWriteAnswer(NOT_LEADER));
-  const { router } = routed(() => REMOTE, [refusal, answered(encodeWriteAnswer(DONE))]);
+  const refusal = answered(encodeWriteResponse(NOT_LEADER));
+  const { router } = routed(() => REMOTE, [refusal, answered(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
 });
 
 Deno.test("a write without an idempotency key is not resent after a lost response", async () => {
-  const { router, state } = routed(() => REMOTE, [LOST, answered(encodeWriteAnswer(DONE))]);
+  const { router, state } = routed(() => REMOTE, [LOST, answered(encodeWriteResponse(DONE))]);
   const answer = await router.write(1, ENVELOPE, false, OPTIONS);
   assertEquals(!answer.ok && [answer.code, answer.outcome], ["timeout", "unknown"]);
   assertEquals(state.sent, 1);
 });
 
 Deno.test("a write with an idempotency key is resent after a lost response", async () => {
-  const { router } = routed(() => REMOTE, [LOST, answered(encodeWriteAnswer(DONE))]);
+  const { router } = routed(() => REMOTE, [LOST, answered(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, true, OPTIONS), DONE);
 });
 
 Deno.test("a later rejection does not override an unknown outcome", async () => {
-  const full = encodeWriteAnswer({
+  const full = encodeWriteResponse({
     ok: false,
     code: "overloaded",
     outcome: "none",
@@ -114,7 +114,7 @@ const TABLE_FULL = {
 };
 
 Deno.test("a full idempotency table is reported as unknown after a lost attempt", async () => {
-  const full = answered(encodeWriteAnswer(TABLE_FULL));
+  const full = answered(encodeWriteResponse(TABLE_FULL));
   const first = routed(() => REMOTE, [NOT_SENT, full]);
   assertEquals(await first.router.write(1, ENVELOPE, true, OPTIONS), TABLE_FULL);
   const retried = routed(() => REMOTE, [LOST, full]);
@@ -123,7 +123,7 @@ Deno.test("a full idempotency table is reported as unknown after a lost attempt"
 
 Deno.test("rejected members of a resent batch are reported as unknown", async () => {
   const members = [DONE, NOT_LEADER, TABLE_FULL];
-  const body = encodeChangesAnswer({ ok: true, count: 3, at: (index) => members[index] });
+  const body = encodeBatchResponse({ ok: true, count: 3, at: (index) => members[index] });
   const { router } = routed(() => REMOTE, [LOST, answered(body)]);
   const answer = await router.writeMany(1, ENVELOPE, 3, true, OPTIONS);
   assertEquals(answer.at(0), DONE);
@@ -138,7 +138,7 @@ Deno.test("a write that finds no leader in time has outcome none", async () => {
 });
 
 Deno.test("a read is retried after a lost response, and never has an unknown outcome", async () => {
-  const read = encodeReadAnswer({
+  const read = encodeReadResponse({
     ok: true,
     partition: 1,
     appliedIndex: 3,

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import type { ReplicaReport } from "../../src/node/report/node_report.ts";
 import { initialMap } from "../../src/partition/mod.ts";
-import { stopObstacle } from "../../src/node/report/safe_to_stop.ts";
+import { stopBlocker } from "../../src/node/report/safe_to_stop.ts";
 
 /** Returns a map with three members and one data partition of the given replication factor. */
 function mapOf(replication: number) {
@@ -39,7 +39,7 @@ function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number>
     }));
     return [member.nodeId, told] as const;
   }));
-  return stopObstacle(MAP, MAP.members[1].nodeId, reports);
+  return stopBlocker(MAP, MAP.members[1].nodeId, reports);
 }
 
 Deno.test("a node can be stopped if the other replicas are healthy", () => {
@@ -69,7 +69,7 @@ Deno.test("the reason names an only replica and the members that did not respond
       unapplied: 0,
     }] satisfies ReplicaReport[],
   ]]);
-  const text = stopObstacle(map, holder, reports) ?? "";
+  const text = stopBlocker(map, holder, reports) ?? "";
   assertMatch(text, /partition 1 would lose its last complete copy/);
   assertMatch(text, /No response from n\d, n\d$/);
 });

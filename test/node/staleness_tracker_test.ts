@@ -1,7 +1,7 @@
 // Tests of staleness tracking: a probe counts from its start, and only once its index is applied.
 
 import { assertEquals } from "@std/assert";
-import { Freshness } from "../../src/node/routing/staleness_tracker.ts";
+import { StalenessTracker } from "../../src/node/routing/staleness_tracker.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 
 class Rig {
@@ -12,7 +12,7 @@ class Rig {
   confirmed: number | undefined = 10;
   roundMs = 5;
   rounds = 0;
-  readonly freshness = new Freshness({
+  readonly freshness = new StalenessTracker({
     clock: this.clock,
     replica: this.replica,
     confirm: () => {

@@ -4,8 +4,8 @@
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { busy } from "../../src/node/errors.ts";
-import { Ballot } from "../../src/node/hosting/txn_participant.ts";
-import { LockGate } from "../../src/node/hosting/txn_lock_gate.ts";
+import { TxnParticipant } from "../../src/node/hosting/txn_participant.ts";
+import { TxnLockGate } from "../../src/node/hosting/txn_lock_gate.ts";
 import { encodeEnvelope, stampEnvelope } from "../../src/store/mod.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { Driver, put } from "../store/support.ts";
@@ -13,15 +13,15 @@ import { Driver, put } from "../store/support.ts";
 function rig() {
   const scheduler = new Scheduler();
   const driver = new Driver(Level.Transactions);
-  const standstill = { isOn: false };
+  const standstill = { isActive: false };
   const replica = { appliedIndex: 0, appliedTerm: 1, term: 1, core: { lastIndex: 0 } };
-  const ballot = new Ballot({
+  const ballot = new TxnParticipant({
     clock: {
       monotonicMs: () => scheduler.nowMs,
       setTimer: (delayMs, callback) => scheduler.schedule(delayMs, callback),
     },
     store: driver.store,
-    gate: new LockGate(replica, driver.store),
+    gate: new TxnLockGate(replica, driver.store),
     standstill,
     refusal: () => undefined,
     propose: (envelope, _, settle) => {
@@ -45,7 +45,7 @@ function rig() {
       participants: [1, 2],
       txn: { ...txn, limits },
     };
-    ballot.vote(encodeEnvelope({ timeMs: ageMs, command }), scheduler.nowMs + 5000, (answer) => {
+    ballot.prepare(encodeEnvelope({ timeMs: ageMs, command }), scheduler.nowMs + 5000, (answer) => {
       const what = answer.ok ? answer.applied.result.kind : `${answer.code} ${answer.keys}`;
       told.push(`${name}: ${what}`);
     });
@@ -60,7 +60,7 @@ function rig() {
     const envelope = encodeEnvelope({ timeMs: 0, command });
     envelope[0] = Level.Absences;
     let told;
-    ballot.vote(envelope, scheduler.nowMs, (answer) => {
+    ballot.prepare(envelope, scheduler.nowMs, (answer) => {
       told = answer.ok ? answer.applied.result : answer.code;
     });
     return told;
@@ -109,7 +109,7 @@ Deno.test("a waiter gives up before recovery would start, and then releases its 
 
 Deno.test("a prepare is rejected while the write barrier is up", () => {
   const { standstill, vote, told } = rig();
-  standstill.isOn = true;
+  standstill.isActive = true;
   vote("old", 1000, "x");
   assertEquals(told, ["old: busy "]);
 });

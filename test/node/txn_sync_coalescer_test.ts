@@ -2,7 +2,7 @@
 // are not delayed.
 
 import { assertEquals } from "@std/assert";
-import { Companions } from "../../src/node/hosting/txn_sync_coalescer.ts";
+import { TxnSyncCoalescer } from "../../src/node/hosting/txn_sync_coalescer.ts";
 import { encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
 import type { Command } from "../../src/store/types.ts";
 
@@ -17,7 +17,7 @@ function rig() {
     },
   };
   const wal = { isSyncing: false, flush: () => void (wal.isSyncing || syncs++) };
-  const companions = new Companions(clock, wal, (partition) => partition <= 3);
+  const companions = new TxnSyncCoalescer(clock, wal, (partition) => partition <= 3);
   /** Appends and flushes an entry, and returns the number of syncs so far. */
   const append = (command: Command) => {
     companions.appended([{ data: encodeEnvelope({ timeMs: 1, command }) }]);

@@ -1,7 +1,7 @@
 // Tests of the write barrier: draining, the order of queued writes, its timeout and its cooldown.
 
 import { assertEquals } from "@std/assert";
-import { Standstill } from "../../src/node/hosting/write_barrier.ts";
+import { WriteBarrier } from "../../src/node/hosting/write_barrier.ts";
 import { Scheduler } from "../sim/clock.ts";
 
 function rig() {
@@ -13,8 +13,8 @@ function rig() {
     setTimer: (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback),
   };
   const parts = { clock, replica, store: { transactions } };
-  const standstill = new Standstill(
-    parts as unknown as ConstructorParameters<typeof Standstill>[0],
+  const standstill = new WriteBarrier(
+    parts as unknown as ConstructorParameters<typeof WriteBarrier>[0],
   );
   const answers: boolean[] = [];
   const begin = (id: string) => standstill.begin(id, 100, (isStill) => answers.push(isStill));
@@ -42,20 +42,20 @@ Deno.test("queued writes run in order when the barrier is lowered or times out",
   const { scheduler, transactions, standstill, answers, begin } = rig();
   const written: number[] = [];
   begin("a");
-  standstill.hold(() => written.push(1));
-  standstill.hold(() => written.push(2));
+  standstill.enqueue(() => written.push(1));
+  standstill.enqueue(() => written.push(2));
   standstill.end("b");
   assertEquals([answers, written], [[true], []]);
   standstill.end("a");
-  assertEquals([standstill.isOn, written], [false, [1, 2]]);
+  assertEquals([standstill.isActive, written], [false, [1, 2]]);
   await scheduler.runFor(60);
   transactions.preparedCount = 1;
   begin("c");
-  standstill.hold(() => written.push(3));
+  standstill.enqueue(() => written.push(3));
   await scheduler.runFor(99);
   assertEquals(written, [1, 2]);
   await scheduler.runFor(5);
-  assertEquals([answers, standstill.isOn, written], [[true, false], false, [1, 2, 3]]);
+  assertEquals([answers, standstill.isActive, written], [[true, false], false, [1, 2, 3]]);
 });
 
 Deno.test("only one barrier is up at a time, with a cooldown between barriers", async () => {

@@ -3,8 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { busy, failure, NOT_LEADER } from "../../src/node/errors.ts";
-import { ChangesProposal } from "../../src/node/hosting/batch_proposal.ts";
-import { writeEach } from "../../src/node/routing/write_batch.ts";
+import { BatchProposal } from "../../src/node/hosting/batch_proposal.ts";
+import { writeBatch } from "../../src/node/routing/write_batch.ts";
 import { ChangeCursor, decodeEnvelope } from "../../src/store/mod.ts";
 
 const OPTIONS = { forward: "forward", timeoutMs: 1000 };
@@ -25,7 +25,7 @@ function answered(index) {
 class Rig {
   readonly runs = [];
   readonly singles = [];
-  level = Level.ClusterMarks;
+  level = Level.ClusterIdSuffixes;
   locked = [];
   /** The leader's response to a batch, if overridden. */
   outcome = undefined;
@@ -40,7 +40,7 @@ class Rig {
 
   #write(keys, overtakes) {
     const changes = keys.map((key) => typeof key === "string" ? put(key) : key);
-    return writeEach(
+    return writeBatch(
       {
         clock: { monotonicMs: () => 0 },
         service: {
@@ -52,14 +52,14 @@ class Rig {
           },
         },
         router: {
-          writeMany: (partition, bytes, count, isRepeatable, { tellsLocked }) => {
+          writeMany: (partition, bytes, count, isRepeatable, { failFastOnLock }) => {
             const own = [];
             const change = new ChangeCursor(bytes);
             while (change.next()) own.push(decodeEnvelope(change.envelope).command.key);
             this.runs.push({ partition, keys: own, isRepeatable });
             const done = { ok: true, count, at: (place) => answered(100 * partition + place) };
             const locked = own.filter((key) => this.locked.includes(key));
-            if (tellsLocked && locked.length > 0) return Promise.resolve(busy(locked));
+            if (failFastOnLock && locked.length > 0) return Promise.resolve(busy(locked));
             return Promise.resolve(this.outcome ?? done);
           },
         },
@@ -99,7 +99,7 @@ Deno.test("idempotent and non-idempotent writes go in separate batches", async (
 
 Deno.test("writes are sent individually below the feature level and while memory is full", async () => {
   const old = new Rig();
-  old.level = Level.Commands;
+  old.level = Level.ExtendedTxn;
   assertEquals(revisions(await old.write("1a", "1b")), [1, 2]);
   assertEquals(old.runs, []);
   const full = new Rig();
@@ -138,7 +138,7 @@ Deno.test("writes to locked keys wait separately, in order for each key", async 
 /** Creates a proposal of three writes, and records its responses. */
 function proposed() {
   const told = [];
-  const proposal = new ChangesProposal({
+  const proposal = new BatchProposal({
     partition: 1,
     data: new Uint8Array(),
     count: 3,

@@ -13,10 +13,10 @@ import {
   MapIndex,
   metaVoterTarget,
   PartitionFormatError,
-  replicaFate,
-  slotsOf,
+  replicaAction,
+  splitSlots,
 } from "../../src/partition/mod.ts";
-import { CLUSTER_ID, clusterOf, genesisMember, nodeId } from "./support.ts";
+import { CLUSTER_ID, createCluster, genesisMember, nodeId } from "./support.ts";
 
 const genesis: Genesis = {
   level: 1,
@@ -28,7 +28,7 @@ const genesis: Genesis = {
 
 Deno.test("slotsOf() splits all slots evenly, in order and without gaps", () => {
   for (const count of [1, 2, 3, 7, 8, 16, 1000, 1024]) {
-    const ranges = slotsOf(count);
+    const ranges = splitSlots(count);
     assertEquals(ranges.length, count);
     let next = 0;
     const sizes = new Set<number>();
@@ -107,7 +107,7 @@ Deno.test("initialMap() assigns replicas to every group and a meta replica to ev
  * independently.
  */
 Deno.test("initialMap() matches the golden placement", () => {
-  const map = clusterOf(5, 6);
+  const map = createCluster(5, 6);
   const placed = map.partitions.map((entry) =>
     entry.replicas.map((ref) => parseInt(ref.nodeId, 16)).join("")
   );
@@ -117,7 +117,7 @@ Deno.test("initialMap() matches the golden placement", () => {
 const GOLDEN_PLACEMENT = ["42315", "245", "132", "534", "123", "541", "235"];
 
 Deno.test("MapIndex looks up slots, members and replicas", () => {
-  const map = clusterOf(4, 8);
+  const map = createCluster(4, 8);
   const index = new MapIndex(map);
   for (const entry of map.partitions) {
     for (const { start, end } of entry.slots) {
@@ -138,19 +138,19 @@ Deno.test("MapIndex looks up slots, members and replicas", () => {
 });
 
 Deno.test("replicaFate() returns unknown for replicas newer than the map", () => {
-  const map = clusterOf(4, 1);
-  assertEquals(replicaFate(map, 1, 1), "keep");
-  assertEquals(replicaFate(map, 1, 4), "unknown");
-  assertEquals(replicaFate(map, 2, 1), "unknown");
+  const map = createCluster(4, 1);
+  assertEquals(replicaAction(map, 1, 1), "keep");
+  assertEquals(replicaAction(map, 1, 4), "unknown");
+  assertEquals(replicaAction(map, 2, 1), "unknown");
 });
 
 Deno.test("a map round-trips through encodeMap() and decodeMap()", () => {
-  const map = clusterOf(5, 16);
+  const map = createCluster(5, 16);
   assertEquals(decodeMap(encodeMap(map)), map);
 });
 
 Deno.test("decodeMap() rejects an inconsistent map", () => {
-  const map = clusterOf(3, 2);
+  const map = createCluster(3, 2);
   const [meta, one, two] = map.partitions;
   const stranger = { replicaId: 1, nodeId: nodeId(9) };
   const broken: [string, unknown][] = [

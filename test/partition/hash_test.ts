@@ -4,25 +4,25 @@ import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import {
   hashBytes,
+  hashToHex,
+  hashToUnit,
   hashWith,
-  hexOfHash,
   naturalLog,
-  unitOfHash,
 } from "../../src/partition/hash.ts";
-import { Layout } from "../../src/partition/placement_model.ts";
+import { PlacementModel } from "../../src/partition/placement_model.ts";
 import { nodeId } from "./support.ts";
 
 Deno.test("hashBytes() and hashWith() match their golden values", () => {
-  assertEquals(hexOfHash(hashBytes(new Uint8Array(0))), GOLDEN.empty);
-  assertEquals(hexOfHash(hashBytes(utf8Bytes("pontoon"))), GOLDEN.text);
-  assertEquals(hexOfHash(hashWith(hashBytes(utf8Bytes("pontoon")), 7)), GOLDEN.paired);
+  assertEquals(hashToHex(hashBytes(new Uint8Array(0))), GOLDEN.empty);
+  assertEquals(hashToHex(hashBytes(utf8Bytes("pontoon"))), GOLDEN.text);
+  assertEquals(hashToHex(hashWith(hashBytes(utf8Bytes("pontoon")), 7)), GOLDEN.paired);
 });
 
 const GOLDEN = { empty: "848514a01a829e2f", text: "cc4c78c4e46cb2a9", paired: "8c5c6795ae18cf47" };
 
 Deno.test("hashBytes() has no collisions on 50,000 keys and flips half its bits per input bit", () => {
   const seen = new Set<string>();
-  for (let i = 0; i < 50_000; i++) seen.add(hexOfHash(hashBytes(utf8Bytes(`key-${i}`))));
+  for (let i = 0; i < 50_000; i++) seen.add(hashToHex(hashBytes(utf8Bytes(`key-${i}`))));
   assertEquals(seen.size, 50_000);
   const bytes = utf8Bytes("a longer input, to flip bits in");
   let flipped = 0;
@@ -48,7 +48,7 @@ Deno.test("unitOfHash() is uniform over (0, 1)", () => {
   for (let node = 1; node <= 40; node++) {
     const seed = hashBytes(utf8Bytes(nodeId(node)));
     for (let partition = 1; partition <= 400; partition++) {
-      const unit = unitOfHash(hashWith(seed, partition));
+      const unit = hashToUnit(hashWith(seed, partition));
       assert(unit > 0 && unit < 1);
       buckets[Math.floor(unit * 16)]++;
     }
@@ -67,7 +67,7 @@ Deno.test("naturalLog() agrees with Math.log to 1e-14", () => {
 
 Deno.test("each node has the highest score in proportion to its weight", () => {
   const weights = [1, 1, 2, 4];
-  const layout = new Layout(
+  const layout = new PlacementModel(
     weights.map((weight, i) => ({ nodeId: nodeId(i + 1), weight, eligible: true })),
   );
   const wins = weights.map(() => 0);
@@ -81,8 +81,8 @@ Deno.test("each node has the highest score in proportion to its weight", () => {
 
 Deno.test("removing a node does not change the other nodes' scores", () => {
   const nodes = [1, 2, 3, 4, 5].map((n) => ({ nodeId: nodeId(n), weight: 1, eligible: true }));
-  const all = new Layout(nodes);
-  const fewer = new Layout(nodes.slice(0, 4));
+  const all = new PlacementModel(nodes);
+  const fewer = new PlacementModel(nodes.slice(0, 4));
   for (let partition = 1; partition <= 100; partition++) {
     for (let node = 0; node < 4; node++) {
       assertEquals(fewer.score(partition, node), all.score(partition, node));

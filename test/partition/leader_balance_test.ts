@@ -3,20 +3,20 @@
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import fc from "fast-check";
 import {
-  ALL_WELL,
+  ALL_HEALTHY,
   type ClusterMap,
   type ClusterStatus,
   MapIndex,
   planLeaders,
 } from "../../src/partition/mod.ts";
-import { clusterOf, genesisMember, mustApply, nodeId, testSeed } from "./support.ts";
+import { createCluster, genesisMember, mustApply, nodeId, testSeed } from "./support.ts";
 import { drawFrom } from "./simulated_cluster.ts";
 
 /** Returns the leaders after applying the planned transfers. */
-function carryOut(
+function applyTransfers(
   map: ClusterMap,
   leaders: ReadonlyMap<number, string>,
-  status: ClusterStatus = ALL_WELL,
+  status: ClusterStatus = ALL_HEALTHY,
 ): Map<number, string> {
   const index = new MapIndex(map);
   const after = new Map(leaders);
@@ -49,55 +49,55 @@ Deno.test("planLeaders() balances any assignment to within one and then plans no
     fc.integer(),
     (nodes, partitions, replication, drawSeed) => {
       const draw = drawFrom(drawSeed);
-      const map = clusterOf(nodes, partitions, replication);
+      const map = createCluster(nodes, partitions, replication);
       const leaders = new Map(
         map.partitions.slice(1).map((entry) => [
           entry.partition,
           entry.replicas[draw(entry.replicas.length)].nodeId,
         ]),
       );
-      const after = carryOut(map, leaders);
+      const after = applyTransfers(map, leaders);
       const led = counts(map, after);
       assertLessOrEqual(Math.max(...led) - Math.min(...led), 1);
-      assertEquals(planLeaders(map, after, ALL_WELL), []);
+      assertEquals(planLeaders(map, after, ALL_HEALTHY), []);
     },
   );
   fc.assert(property, { seed, numRuns: 200 });
 });
 
 Deno.test("planLeaders() plans no transfers when leader counts differ by at most one", () => {
-  const map = clusterOf(3, 4);
+  const map = createCluster(3, 4);
   const leaders = new Map([[1, nodeId(1)], [2, nodeId(1)], [3, nodeId(2)], [4, nodeId(3)]]);
-  assertEquals(planLeaders(map, leaders, ALL_WELL), []);
+  assertEquals(planLeaders(map, leaders, ALL_HEALTHY), []);
 });
 
 Deno.test("planLeaders() assigns leaders in proportion to weight", () => {
-  const map = clusterOf(3, 80, 3, (n) => genesisMember(n, {}, n === 1 ? 2 : 1));
-  assertEquals(counts(map, carryOut(map, firstReplicas(map))), [40, 20, 20]);
+  const map = createCluster(3, 80, 3, (n) => genesisMember(n, {}, n === 1 ? 2 : 1));
+  assertEquals(counts(map, applyTransfers(map, firstReplicas(map))), [40, 20, 20]);
 });
 
 Deno.test("planLeaders() moves leaders off a draining node and never to a node that is down", () => {
-  let map = clusterOf(4, 24);
+  let map = createCluster(4, 24);
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
   const leaders = firstReplicas(map);
   const down = new Set([nodeId(2)]);
   const before = counts(map, leaders);
-  const after = counts(map, carryOut(map, leaders, { ...ALL_WELL, down }));
+  const after = counts(map, applyTransfers(map, leaders, { ...ALL_HEALTHY, down }));
   assertEquals(after[0], 0);
   assertLessOrEqual(after[1], before[1]);
 });
 
 Deno.test("planLeaders() moves leaders off a node with a full disk unless all disks are full", () => {
-  const map = clusterOf(3, 12);
+  const map = createCluster(3, 12);
   const leaders = firstReplicas(map);
-  const one = { ...ALL_WELL, full: new Set([nodeId(2)]) };
-  assertEquals(counts(map, carryOut(map, leaders, one)), [6, 0, 6]);
-  const all = { ...ALL_WELL, full: new Set([1, 2, 3].map(nodeId)) };
+  const one = { ...ALL_HEALTHY, full: new Set([nodeId(2)]) };
+  assertEquals(counts(map, applyTransfers(map, leaders, one)), [6, 0, 6]);
+  const all = { ...ALL_HEALTHY, full: new Set([1, 2, 3].map(nodeId)) };
   assertEquals(planLeaders(map, leaders, all), []);
 });
 
 Deno.test("planLeaders() skips moving partitions, unknown leaders and damaged replicas", () => {
-  let map = clusterOf(3, 6);
+  let map = createCluster(3, 6);
   const all = new Map(map.partitions.slice(1).map((entry) => [entry.partition, nodeId(1)]));
   map = mustApply(map, {
     kind: "beginMove",
@@ -114,7 +114,7 @@ Deno.test("planLeaders() skips moving partitions, unknown leaders and damaged re
       new Set(entry.replicas.filter((ref) => ref.nodeId === nodeId(3)).map((ref) => ref.replicaId)),
     ]),
   );
-  const transfers = planLeaders(map, all, { ...ALL_WELL, damaged });
+  const transfers = planLeaders(map, all, { ...ALL_HEALTHY, damaged });
   assert(transfers.length > 0);
   const index = new MapIndex(map);
   for (const { partition, to } of transfers) {
@@ -130,7 +130,7 @@ Deno.test("planLeaders() places leaders in their preferred zone if it has a vote
     fc.integer({ min: 1, max: 30 }),
     fc.array(fc.integer({ min: 1, max: 30 }), { maxLength: 20 }),
     (nodes, partitions, wished) => {
-      const plain = clusterOf(nodes, partitions, 3);
+      const plain = createCluster(nodes, partitions, 3);
       const members = plain.members.map((member, i) => ({
         ...member,
         zone: i % 3 === 0 ? "a" : "b",
@@ -140,14 +140,14 @@ Deno.test("planLeaders() places leaders in their preferred zone if it has a vote
         if (partition > partitions) continue;
         map = mustApply(map, { kind: "preferZone", partition, zone: "a" });
       }
-      const after = carryOut(map, firstReplicas(map));
+      const after = applyTransfers(map, firstReplicas(map));
       const zoneOf = (id: string) => map.members.find((member) => member.nodeId === id)!.zone;
       for (const entry of map.partitions.slice(1)) {
         if (entry.preferredZone === undefined) continue;
         const possible = entry.replicas.some((ref) => zoneOf(ref.nodeId) === "a");
         assertEquals(zoneOf(after.get(entry.partition)!) === "a" || !possible, true);
       }
-      assertEquals(planLeaders(map, after, ALL_WELL), []);
+      assertEquals(planLeaders(map, after, ALL_HEALTHY), []);
     },
   );
   fc.assert(property, { seed, numRuns: 200 });

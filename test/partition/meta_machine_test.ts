@@ -5,9 +5,9 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { decodeMap, encodeMap } from "../../src/partition/map_codec.ts";
 import { InvariantError } from "../../src/base/assert.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { Level, levelOfEntry } from "../../src/base/levels.ts";
+import { Level, readEntryLevel } from "../../src/base/levels.ts";
 import {
-  ALL_WELL,
+  ALL_HEALTHY,
   type BeginMove,
   type ClusterMap,
   decodeCommand,
@@ -18,13 +18,13 @@ import {
   PartitionFormatError,
   planMoves,
   type RecordConfiguration,
-  replicaFate,
+  replicaAction,
   UNKNOWN_MAP,
 } from "../../src/partition/mod.ts";
 import {
-  assertRefused,
+  assertRejected,
   assertUnchanged,
-  clusterOf,
+  createCluster,
   memberDetails,
   mustApply,
   nodeId,
@@ -59,24 +59,24 @@ function spareNode(map: ClusterMap): string {
 }
 
 Deno.test("addMember adds a learner to the meta group and is idempotent", () => {
-  const map = mustApply(clusterOf(3, 2), add(4));
+  const map = mustApply(createCluster(3, 2), add(4));
   assertEquals(map.members.length, 4);
   assertEquals(map.partitions[0].learners, [{ replicaId: 4, nodeId: nodeId(4) }]);
   assertEquals(new MapIndex(map).hostedBy(nodeId(4)), [{ partition: 0, replicaId: 4 }]);
   assertUnchanged(map, add(4));
-  assertRefused(
+  assertRejected(
     map,
     { kind: "addMember", nodeId: nodeId(4), details: memberDetails(5) },
     "conflict",
   );
   for (const taken of ["name", "peer", "http"] as const) {
     const details = { ...memberDetails(5), [taken]: memberDetails(2)[taken] };
-    assertRefused(map, { kind: "addMember", nodeId: nodeId(5), details }, "conflict");
+    assertRejected(map, { kind: "addMember", nodeId: nodeId(5), details }, "conflict");
   }
 });
 
 Deno.test("updateMember changes addresses and rejects another member's address", () => {
-  let map = clusterOf(3, 2);
+  let map = createCluster(3, 2);
   const details = { ...memberDetails(2), peer: "10.9.9.9:1", zone: "b" };
   map = mustApply(map, { kind: "updateMember", nodeId: nodeId(2), details });
   assertEquals(new MapIndex(map).member(nodeId(2)), {
@@ -85,44 +85,44 @@ Deno.test("updateMember changes addresses and rejects another member's address",
     state: "active",
   });
   assertUnchanged(map, { kind: "updateMember", nodeId: nodeId(2), details });
-  assertRefused(map, { kind: "updateMember", nodeId: nodeId(3), details }, "conflict");
-  assertRefused(map, { kind: "updateMember", nodeId: nodeId(9), details }, "unknown-member");
+  assertRejected(map, { kind: "updateMember", nodeId: nodeId(3), details }, "conflict");
+  assertRejected(map, { kind: "updateMember", nodeId: nodeId(9), details }, "unknown-member");
 });
 
 Deno.test("leaveMember is reverted by stayMember and rejected for the last active member", () => {
-  let map = clusterOf(2, 1);
+  let map = createCluster(2, 1);
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
   assertEquals(map.members[0].state, "leaving");
   assertUnchanged(map, { kind: "leaveMember", nodeId: nodeId(1) });
-  assertRefused(map, { kind: "leaveMember", nodeId: nodeId(2) }, "last-member");
+  assertRejected(map, { kind: "leaveMember", nodeId: nodeId(2) }, "last-member");
   map = mustApply(map, { kind: "stayMember", nodeId: nodeId(1) });
   assertEquals(map.members[0].state, "active");
 });
 
 Deno.test("removeMember rejects a member with voters and the last member", () => {
-  const map = clusterOf(4, 1);
+  const map = createCluster(4, 1);
   for (const { nodeId } of map.partitions[1].replicas) {
-    assertRefused(map, { kind: "removeMember", nodeId }, "holds-replicas");
+    assertRejected(map, { kind: "removeMember", nodeId }, "holds-replicas");
   }
   for (const { nodeId } of map.partitions[0].replicas) {
-    assertRefused(map, { kind: "removeMember", nodeId }, "holds-replicas");
+    assertRejected(map, { kind: "removeMember", nodeId }, "holds-replicas");
   }
   assertUnchanged(map, { kind: "removeMember", nodeId: nodeId(9) });
-  assertRefused(clusterOf(1, 1), { kind: "removeMember", nodeId: nodeId(1) }, "last-member");
+  assertRejected(createCluster(1, 1), { kind: "removeMember", nodeId: nodeId(1) }, "last-member");
 });
 
 Deno.test("a removed member's meta replica is retired once a configuration proves its removal", () => {
-  let map = mustApply(clusterOf(3, 1), add(4));
+  let map = mustApply(createCluster(3, 1), add(4));
   map = mustApply(map, { kind: "removeMember", nodeId: nodeId(4) });
   const removedEpoch = map.epoch;
-  assertEquals(replicaFate(map, 0, 4), "keep");
+  assertEquals(replicaAction(map, 0, 4), "keep");
   // Neither a configuration from before the removal nor one that still has the learner is proof.
   map = mustApply(map, record(0, { confIndex: 10, confEpoch: removedEpoch - 1 }));
-  assertEquals(replicaFate(map, 0, 4), "keep");
+  assertEquals(replicaAction(map, 0, 4), "keep");
   map = mustApply(map, record(0, { confIndex: 11, confEpoch: removedEpoch, learners: [4] }));
-  assertEquals(replicaFate(map, 0, 4), "keep");
+  assertEquals(replicaAction(map, 0, 4), "keep");
   map = mustApply(map, record(0, { confIndex: 12, confEpoch: removedEpoch }));
-  assertEquals(replicaFate(map, 0, 4), "delete");
+  assertEquals(replicaAction(map, 0, 4), "delete");
   assertEquals(map.partitions[0].retired.map((ref) => ref.replicaId), [4]);
   // The member rejoins under a new replica ID, because IDs are never reused.
   map = mustApply(map, add(4));
@@ -130,7 +130,7 @@ Deno.test("a removed member's meta replica is retired once a configuration prove
 });
 
 Deno.test("a move allocates a new replica ID and completes on the group's final configuration", () => {
-  let map = clusterOf(4, 2);
+  let map = createCluster(4, 2);
   const spare = spareNode(map);
   const begin = move(map, 1, { add: [spare], remove: [2] });
   map = mustApply(map, begin);
@@ -138,12 +138,12 @@ Deno.test("a move allocates a new replica ID and completes on the group's final 
   assertEquals(map.partitions[1].move, {
     beganEpoch: epoch,
     adding: [{ replicaId: 4, nodeId: spare }],
-    removing: [clusterOf(4, 2).partitions[1].replicas[1]],
+    removing: [createCluster(4, 2).partitions[1].replicas[1]],
     demoting: [],
     phase: "learning",
   });
   assertUnchanged(map, begin);
-  assertRefused(map, move(map, 1, { remove: [1] }), "move-in-progress");
+  assertRejected(map, move(map, 1, { remove: [1] }), "move-in-progress");
   const hosted = new MapIndex(map).hostedBy(spare);
   assert(hosted.some((replica) => replica.partition === 1 && replica.replicaId === 4));
 
@@ -152,33 +152,33 @@ Deno.test("a move allocates a new replica ID and completes on the group's final 
   const joint = { confIndex: 6, voters: [1, 3, 4], votersOutgoing: [1, 2, 3], confEpoch: epoch };
   map = mustApply(map, record(1, joint));
   assertEquals(map.partitions[1].move?.phase, "promoted");
-  assertEquals(replicaFate(map, 1, 2), "keep");
+  assertEquals(replicaAction(map, 1, 2), "keep");
   map = mustApply(map, record(1, { confIndex: 7, voters: [1, 3, 4], confEpoch: epoch }));
   assertEquals(map.partitions[1].move, undefined);
   assertEquals(map.partitions[1].replicas.map((ref) => ref.replicaId), [1, 3, 4]);
-  assertEquals(replicaFate(map, 1, 2), "delete");
+  assertEquals(replicaAction(map, 1, 2), "delete");
   assertEquals(map.partitions[1].retired.map((ref) => ref.replicaId), [2]);
 
   assertUnchanged(map, record(1, { confIndex: 7, voters: [1, 3, 4], confEpoch: epoch }));
   assertUnchanged(map, record(1, joint));
-  assertRefused(map, begin, "stale");
+  assertRejected(map, begin, "stale");
 });
 
 Deno.test("an old configuration never completes a later move", () => {
-  let map = clusterOf(1, 1);
+  let map = createCluster(1, 1);
   map = mustApply(map, add(2));
   map = mustApply(map, move(map, 1, { add: [nodeId(2)] }));
   map = mustApply(map, record(1, { confIndex: 8, voters: [1, 2], confEpoch: map.epoch }));
   map = mustApply(map, move(map, 1, { remove: [2] }));
   // {1} was also the configuration before replica 2 was added.
   assertUnchanged(map, record(1, { confIndex: 2, voters: [1] }));
-  assertEquals(replicaFate(map, 1, 2), "keep");
+  assertEquals(replicaAction(map, 1, 2), "keep");
   map = mustApply(map, record(1, { confIndex: 9, voters: [1], confEpoch: map.epoch }));
-  assertEquals(replicaFate(map, 1, 2), "delete");
+  assertEquals(replicaAction(map, 1, 2), "delete");
 });
 
 Deno.test("a cancellation completes only on a configuration from its epoch or later", () => {
-  let map = clusterOf(4, 1);
+  let map = createCluster(4, 1);
   map = mustApply(map, move(map, 1, { add: [spareNode(map)], remove: [2] }));
   const beganEpoch = map.epoch;
   map = mustApply(map, { kind: "cancelMove", partition: 1, beganEpoch });
@@ -188,30 +188,30 @@ Deno.test("a cancellation completes only on a configuration from its epoch or la
   map = mustApply(map, record(1, { confIndex: 5, confEpoch: beganEpoch }));
   assertEquals(map.partitions[1].move?.cancelEpoch, cancelEpoch);
   map = mustApply(map, record(1, { confIndex: 6, confEpoch: cancelEpoch, learners: [4] }));
-  assertEquals(replicaFate(map, 1, 4), "keep");
+  assertEquals(replicaAction(map, 1, 4), "keep");
   map = mustApply(map, record(1, { confIndex: 7, confEpoch: cancelEpoch }));
   assertEquals(map.partitions[1].move, undefined);
   assertEquals(map.partitions[1].replicas.map((ref) => ref.replicaId), [1, 2, 3]);
-  assertEquals(replicaFate(map, 1, 4), "delete");
+  assertEquals(replicaAction(map, 1, 4), "delete");
 });
 
 Deno.test("a cancellation after the promotion has no effect", () => {
-  const start = clusterOf(4, 1);
+  const start = createCluster(4, 1);
   const begun = mustApply(start, move(start, 1, { add: [spareNode(start)], remove: [2] }));
   const cancel: MetaCommand = { kind: "cancelMove", partition: 1, beganEpoch: begun.epoch };
   const target = { confIndex: 7, voters: [1, 3, 4], confEpoch: begun.epoch };
 
   const promoted = mustApply(begun, record(1, { ...target, votersOutgoing: [1, 2, 3] }));
-  assertRefused(promoted, cancel, "too-late");
+  assertRejected(promoted, cancel, "too-late");
 
   // If the meta group has not heard of the promotion yet, the group's configuration still wins.
   const done = mustApply(mustApply(begun, cancel), record(1, target));
   assertEquals(done.partitions[1].replicas.map((ref) => ref.replicaId), [1, 3, 4]);
-  assertRefused(done, cancel, "no-such-move");
+  assertRejected(done, cancel, "no-such-move");
 });
 
 Deno.test("a damaged replica is replaced on its own node under a new id", () => {
-  let map = clusterOf(3, 1);
+  let map = createCluster(3, 1);
   const [, damaged] = map.partitions[1].replicas;
   map = mustApply(map, move(map, 1, { replace: [2] }));
   assertEquals(map.partitions[1].move?.adding, [{ replicaId: 4, nodeId: damaged.nodeId }]);
@@ -225,22 +225,22 @@ Deno.test("a damaged replica is replaced on its own node under a new id", () => 
 });
 
 Deno.test("a meta group move promotes the existing learner and demotes the old voter", () => {
-  let map = clusterOf(4, 1);
+  let map = createCluster(4, 1);
   const learner = map.partitions[0].learners[0];
   const [first] = map.partitions[0].replicas;
   map = mustApply(map, move(map, 0, { add: [learner.nodeId], remove: [first.replicaId] }));
   assertEquals(map.partitions[0].move?.adding, [learner]);
   assertEquals(map.partitions[0].move?.demoting, [first]);
-  assertRefused(map, { kind: "removeMember", nodeId: learner.nodeId }, "holds-replicas");
+  assertRejected(map, { kind: "removeMember", nodeId: learner.nodeId }, "holds-replicas");
   const after = [2, 3, learner.replicaId];
   map = mustApply(map, record(0, { voters: after, learners: [1], confEpoch: map.epoch }));
   assertEquals(map.partitions[0].replicas.map((ref) => ref.replicaId), after);
   assertEquals(map.partitions[0].learners, [first]);
-  assertEquals(replicaFate(map, 0, first.replicaId), "keep");
+  assertEquals(replicaAction(map, 0, first.replicaId), "keep");
 });
 
 Deno.test("a damaged meta voter is replaced through a new learner that survives a cancellation", () => {
-  let map = clusterOf(3, 1);
+  let map = createCluster(3, 1);
   map = mustApply(map, move(map, 0, { replace: [2] }));
   const fresh = map.partitions[0].learners[0];
   assertEquals(fresh.replicaId, 4);
@@ -251,22 +251,22 @@ Deno.test("a damaged meta voter is replaced through a new learner that survives 
   map = mustApply(map, move(map, 0, { replace: [2] }));
   assertEquals(map.partitions[0].move?.adding, [fresh]);
   map = mustApply(map, record(0, { confIndex: 20, voters: [1, 3, 4], confEpoch: map.epoch }));
-  assertEquals(replicaFate(map, 0, 2), "delete");
+  assertEquals(replicaAction(map, 0, 2), "delete");
 });
 
 Deno.test("a damaged meta learner is replaced without a move", () => {
-  let map = clusterOf(4, 1);
+  let map = createCluster(4, 1);
   const damaged = map.partitions[0].learners[0];
   map = mustApply(map, move(map, 0, { replace: [damaged.replicaId] }));
   assertEquals(map.partitions[0].move, undefined);
   assertEquals(map.partitions[0].learners, [{ replicaId: 5, nodeId: damaged.nodeId }]);
-  assertEquals(replicaFate(map, 0, 4), "keep");
+  assertEquals(replicaAction(map, 0, 4), "keep");
   map = mustApply(map, record(0, { confEpoch: map.epoch, learners: [5] }));
-  assertEquals(replicaFate(map, 0, 4), "delete");
+  assertEquals(replicaAction(map, 0, 4), "delete");
 });
 
 Deno.test("beginMove rejects invalid and stale moves", () => {
-  let map = mustApply(clusterOf(4, 1), add(5));
+  let map = mustApply(createCluster(4, 1), add(5));
   const spare = spareNode(map);
   const [holder] = map.partitions[1].replicas;
   const cases: [string, Partial<BeginMove>][] = [
@@ -281,19 +281,19 @@ Deno.test("beginMove rejects invalid and stale moves", () => {
     ["removal of all replicas", { remove: [1, 2, 3] }],
   ];
   for (const [what, change] of cases) {
-    assertRefused(map, move(map, 1, change), "invalid-move", what);
+    assertRejected(map, move(map, 1, change), "invalid-move", what);
   }
-  assertRefused(map, { ...move(map, 1, {}), partition: 7 }, "unknown-partition");
-  assertRefused(map, move(map, 1, { add: [spare], expected: [1, 2] }), "stale");
+  assertRejected(map, { ...move(map, 1, {}), partition: 7 }, "unknown-partition");
+  assertRejected(map, move(map, 1, { add: [spare], expected: [1, 2] }), "stale");
   map = mustApply(map, { kind: "leaveMember", nodeId: spare });
-  assertRefused(map, move(map, 1, { add: [spare] }), "invalid-move");
+  assertRejected(map, move(map, 1, { add: [spare] }), "invalid-move");
 });
 
 Deno.test("recordConfiguration rejects replica IDs that were never allocated", () => {
-  const map = clusterOf(3, 1);
-  assertRefused(map, record(1, { voters: [1, 2, 4] }), "unexpected-configuration");
-  assertRefused(map, record(1, { voters: [] }), "unexpected-configuration");
-  assertRefused(map, record(5, {}), "unknown-partition");
+  const map = createCluster(3, 1);
+  assertRejected(map, record(1, { voters: [1, 2, 4] }), "unexpected-configuration");
+  assertRejected(map, record(1, { voters: [] }), "unexpected-configuration");
+  assertRejected(map, record(5, {}), "unknown-partition");
 });
 
 Deno.test("commands round-trip and decodeCommand() rejects malformed input", () => {
@@ -307,7 +307,7 @@ Deno.test("commands round-trip and decodeCommand() rejects malformed input", () 
     { kind: "leaveMember", nodeId: nodeId(4) },
     { kind: "stayMember", nodeId: nodeId(4) },
     { kind: "removeMember", nodeId: nodeId(4) },
-    move(clusterOf(3, 1), 1, { add: [nodeId(4)], remove: [1], replace: [2] }),
+    move(createCluster(3, 1), 1, { add: [nodeId(4)], remove: [1], replace: [2] }),
     { kind: "cancelMove", partition: 1, beganEpoch: 5 },
     record(1, { votersOutgoing: [1, 2], learners: [7] }),
   ];
@@ -328,7 +328,7 @@ Deno.test("commands round-trip and decodeCommand() rejects malformed input", () 
 });
 
 Deno.test("a MetaMachine snapshot is immutable and restores to the same state hash", () => {
-  const machine = new MetaMachine(clusterOf(3, 1024));
+  const machine = new MetaMachine(createCluster(3, 1024));
   const first = machine.stateHash();
   const image = machine.image();
   assertEquals(machine.apply(2, 1, encodeCommand(add(4))), { ok: true, changed: true, epoch: 2 });
@@ -349,14 +349,14 @@ Deno.test("a MetaMachine snapshot is immutable and restores to the same state ha
 });
 
 Deno.test("MetaMachine throws InvariantError on a committed entry that it cannot decode", () => {
-  const machine = new MetaMachine(clusterOf(3, 1));
+  const machine = new MetaMachine(createCluster(3, 1));
   assertThrows(() => machine.apply(2, 1, utf8Bytes("{}")), InvariantError, "Cannot apply");
   const newer = utf8Bytes('{"version":2,"kind":"later"}');
   assertThrows(() => machine.apply(2, 1, newer), InvariantError, "2 is not supported");
 });
 
 Deno.test("preferZone sets and clears a preference that is stored in the map", () => {
-  const before = clusterOf(3, 2, 3);
+  const before = createCluster(3, 2, 3);
   const map = mustApply(before, { kind: "preferZone", partition: 1, zone: "eu" });
   assertEquals(map.partitions[1].preferredZone, "eu");
   assertEquals(decodeMap(encodeMap(map)), map);
@@ -364,20 +364,20 @@ Deno.test("preferZone sets and clears a preference that is stored in the map", (
   const cleared = mustApply(map, { kind: "preferZone", partition: 1 });
   assertEquals("preferredZone" in cleared.partitions[1], false);
   for (const partition of [0, 9]) {
-    assertRefused(map, { kind: "preferZone", partition, zone: "eu" }, "unknown-partition");
+    assertRejected(map, { kind: "preferZone", partition, zone: "eu" }, "unknown-partition");
   }
   const command: MetaCommand = { kind: "preferZone", partition: 1, zone: "eu" };
   assertEquals(decodeCommand(encodeCommand(command)), command);
 });
 
 Deno.test("setReplication changes the planner's target and requires the Upkeep level", () => {
-  const before = clusterOf(5, 2, 3);
+  const before = createCluster(5, 2, 3);
   const command: MetaCommand = { kind: "setReplication", copies: 5 };
   const map = mustApply(before, command);
   assertEquals(map.replication, 5);
   assertEquals(decodeMap(encodeMap(map)), map);
   assertUnchanged(map, command);
-  assertEquals(planMoves(map, ALL_WELL).steps.map(({ reason }) => reason), ["grow", "grow"]);
+  assertEquals(planMoves(map, ALL_HEALTHY).steps.map(({ reason }) => reason), ["grow", "grow"]);
   assertEquals(decodeCommand(encodeCommand(command)), command);
-  assertEquals(levelOfEntry(encodeCommand(command)), Level.Upkeep);
+  assertEquals(readEntryLevel(encodeCommand(command)), Level.HistoryTrimAndReplicaCount);
 });

@@ -5,16 +5,23 @@ import { assert, assertEquals, assertGreater, assertLessOrEqual } from "@std/ass
 import fc from "fast-check";
 import {
   admitSteps,
-  ALL_WELL,
+  ALL_HEALTHY,
   type ClusterMap,
   type ClusterStatus,
   decodeMap,
-  drainObstacle,
+  drainBlocker,
   encodeMap,
   lostVoters,
   planMoves,
 } from "../../src/partition/mod.ts";
-import { clusterOf, genesisMember, memberDetails, mustApply, nodeId, testSeed } from "./support.ts";
+import {
+  createCluster,
+  genesisMember,
+  memberDetails,
+  mustApply,
+  nodeId,
+  testSeed,
+} from "./support.ts";
 import { type Draw, drawFrom, SimulatedCluster } from "./simulated_cluster.ts";
 
 /** Executes plans with up to `movesMax` concurrent moves until the cluster converges. */
@@ -50,7 +57,7 @@ function spreadOf(loads: Iterable<number>): number {
 
 function status(change: Partial<ClusterStatus>): ClusterStatus {
   const dead = change.dead ?? new Set();
-  return { ...ALL_WELL, ...change, down: new Set([...change.down ?? [], ...dead]) };
+  return { ...ALL_HEALTHY, ...change, down: new Set([...change.down ?? [], ...dead]) };
 }
 
 function join(cluster: SimulatedCluster, n: number): void {
@@ -60,15 +67,15 @@ function join(cluster: SimulatedCluster, n: number): void {
 Deno.test("initial replica counts differ by at most one for any number of nodes and partitions", () => {
   for (const nodeCount of [1, 2, 3, 4, 5, 7, 12, 33]) {
     for (const partitionCount of [1, 2, 8, 16, 100]) {
-      const cluster = new SimulatedCluster(clusterOf(nodeCount, partitionCount));
+      const cluster = new SimulatedCluster(createCluster(nodeCount, partitionCount));
       assertLessOrEqual(spreadOf(cluster.loads().values()), 1);
-      assertEquals(planMoves(cluster.map, ALL_WELL), { steps: [], blocked: [] });
+      assertEquals(planMoves(cluster.map, ALL_HEALTHY), { steps: [], blocked: [] });
     }
   }
 });
 
 Deno.test("initial placement follows weights and puts a partition's replicas on different hosts", () => {
-  const map = clusterOf(
+  const map = createCluster(
     6,
     120,
     2,
@@ -98,7 +105,7 @@ Deno.test("a join moves at most ceil(P*R/(N+1))+1 replicas, all to the new node"
     fc.integer(),
     (nodes, partitions, replication, movesMax, drawSeed) => {
       const draw = drawFrom(drawSeed);
-      const cluster = new SimulatedCluster(clusterOf(nodes, partitions, replication));
+      const cluster = new SimulatedCluster(createCluster(nodes, partitions, replication));
       for (let n = nodes + 1; n <= nodes + 3; n++) {
         cluster.added.length = 0;
         join(cluster, n);
@@ -129,7 +136,7 @@ Deno.test("random joins, drains and failures converge to a balanced cluster with
     fc.integer(),
     (nodes, partitions, events, drawSeed) => {
       const draw = drawFrom(drawSeed);
-      const cluster = new SimulatedCluster(clusterOf(nodes, partitions));
+      const cluster = new SimulatedCluster(createCluster(nodes, partitions));
       let nextNode = nodes + 1;
       for (const { kind, pick } of events) {
         if (kind === "join" && nextNode <= 12) join(cluster, nextNode++);
@@ -148,7 +155,7 @@ Deno.test("random joins, drains and failures converge to a balanced cluster with
 function drainOne(cluster: SimulatedCluster, pick: number): void {
   const { members } = cluster.map;
   const { nodeId } = members[pick % members.length];
-  if (drainObstacle(cluster.map, nodeId, cluster.status) === undefined) {
+  if (drainBlocker(cluster.map, nodeId, cluster.status) === undefined) {
     assert(cluster.apply({ kind: "leaveMember", nodeId }));
   }
 }
@@ -225,7 +232,7 @@ function assertAtRest(cluster: SimulatedCluster): void {
 }
 
 Deno.test("planMoves() depends only on the map and status, so a new leader makes the same plan", () => {
-  let map = clusterOf(5, 30);
+  let map = createCluster(5, 30);
   map = mustApply(map, { kind: "addMember", nodeId: nodeId(6), details: memberDetails(6) });
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
   const world = status({ dead: new Set([nodeId(2)]) });
@@ -235,7 +242,7 @@ Deno.test("planMoves() depends only on the map and status, so a new leader makes
 });
 
 Deno.test("planMoves() puts repair before drains, and drains before balance", () => {
-  let map = clusterOf(6, 30);
+  let map = createCluster(6, 30);
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });
   for (const n of [7, 8, 9, 10]) {
     map = mustApply(map, { kind: "addMember", nodeId: nodeId(n), details: memberDetails(n) });
@@ -246,7 +253,7 @@ Deno.test("planMoves() puts repair before drains, and drains before balance", ()
 });
 
 Deno.test("planMoves() first repairs the partitions closest to losing their quorum", () => {
-  const map = clusterOf(9, 30, 5);
+  const map = createCluster(9, 30, 5);
   const dead = new Set([nodeId(1), nodeId(2)]);
   const { steps } = planMoves(map, status({ dead }));
   const lost = steps.filter((step) => step.reason === "repair" && step.command.partition > 0)
@@ -258,7 +265,7 @@ Deno.test("planMoves() first repairs the partitions closest to losing their quor
 });
 
 Deno.test("planMoves() neither replaces nor adds replicas on a node that is only down", () => {
-  let map = clusterOf(4, 12);
+  let map = createCluster(4, 12);
   const down = new Set([nodeId(4)]);
   assertEquals(planMoves(map, status({ down })).steps, []);
   map = mustApply(map, { kind: "addMember", nodeId: nodeId(5), details: memberDetails(5) });
@@ -268,7 +275,7 @@ Deno.test("planMoves() neither replaces nor adds replicas on a node that is only
 });
 
 Deno.test("planMoves() neither adds nor removes replicas on a node with a full disk", () => {
-  let map = clusterOf(4, 12);
+  let map = createCluster(4, 12);
   const full = new Set([nodeId(4)]);
   assertEquals(planMoves(map, status({ full })).steps, []);
   const dead = new Set([nodeId(1)]);
@@ -289,12 +296,12 @@ Deno.test("planMoves() neither adds nor removes replicas on a node with a full d
 });
 
 Deno.test("planMoves() reports partitions that have no destination node or no quorum", () => {
-  const three = clusterOf(3, 2);
+  const three = createCluster(3, 2);
   const dead = planMoves(three, status({ dead: new Set([nodeId(3)]) }));
   assertEquals(dead.steps, []);
   assertEquals(dead.blocked.find((b) => b.partition === 1)?.reason.includes("n3"), true);
 
-  const five = clusterOf(5, 10);
+  const five = createCluster(5, 10);
   const lost = planMoves(five, status({ dead: new Set([nodeId(1), nodeId(2)]) }));
   for (const entry of five.partitions.slice(1)) {
     const gone = entry.replicas.filter((ref) => ref.nodeId <= nodeId(2)).length;
@@ -305,7 +312,7 @@ Deno.test("planMoves() reports partitions that have no destination node or no qu
 });
 
 Deno.test("planMoves() reports and skips a partition with a majority of damaged replicas", () => {
-  const map = clusterOf(5, 1);
+  const map = createCluster(5, 1);
   const damaged = (...ids: number[]) => status({ damaged: new Map([[1, new Set(ids)]]) });
   const [first, second] = map.partitions[1].replicas.map(({ replicaId }) => replicaId);
   const { steps } = planMoves(map, damaged(first));
@@ -325,17 +332,17 @@ Deno.test("planMoves() reports and skips a partition with a majority of damaged 
 });
 
 Deno.test("drainObstacle() explains why a drain would break a quorum", () => {
-  const map = clusterOf(3, 2);
-  assertEquals(drainObstacle(map, nodeId(1), ALL_WELL), undefined);
-  const reason = drainObstacle(map, nodeId(1), status({ down: new Set([nodeId(2)]) }));
+  const map = createCluster(3, 2);
+  assertEquals(drainBlocker(map, nodeId(1), ALL_HEALTHY), undefined);
+  const reason = drainBlocker(map, nodeId(1), status({ down: new Set([nodeId(2)]) }));
   assert(reason?.includes("alive"), reason);
-  assert(drainObstacle(clusterOf(1, 1), nodeId(1), ALL_WELL)?.includes("last"));
+  assert(drainBlocker(createCluster(1, 1), nodeId(1), ALL_HEALTHY)?.includes("last"));
 });
 
 Deno.test("a dead member can be removed if the remaining members can hold the remaining replicas", () => {
-  const map = clusterOf(3, 4);
+  const map = createCluster(3, 4);
   const dead = status({ dead: new Set([nodeId(3)]) });
-  assertEquals(drainObstacle(map, nodeId(3), dead), undefined);
+  assertEquals(drainBlocker(map, nodeId(3), dead), undefined);
   const left = mustApply(map, { kind: "leaveMember", nodeId: nodeId(3) });
   const { steps, blocked } = planMoves(left, dead);
   assertEquals(blocked, []);
@@ -345,13 +352,13 @@ Deno.test("a dead member can be removed if the remaining members can hold the re
     "each partition must drop its replica on the dead node",
   );
   // A live member cannot be drained, because it is needed.
-  assert(drainObstacle(map, nodeId(2), dead)?.includes("n2"));
+  assert(drainBlocker(map, nodeId(2), dead)?.includes("n2"));
 });
 
 Deno.test("a drained node ends without voters and can be removed", () => {
   const draw = drawFrom(7);
   for (const nodes of [3, 4, 6]) {
-    const cluster = new SimulatedCluster(clusterOf(nodes, 8));
+    const cluster = new SimulatedCluster(createCluster(nodes, 8));
     const leaving = nodeId(1);
     assert(cluster.apply({ kind: "leaveMember", nodeId: leaving }));
     settle(cluster, draw);
@@ -367,7 +374,7 @@ Deno.test("a drained node ends without voters and can be removed", () => {
 });
 
 Deno.test("a drain moves at most two more replicas than the drained node had", () => {
-  const cluster = new SimulatedCluster(clusterOf(7, 35));
+  const cluster = new SimulatedCluster(createCluster(7, 35));
   const held = cluster.loads().get(nodeId(3))!;
   assert(cluster.apply({ kind: "leaveMember", nodeId: nodeId(3) }));
   settle(cluster, drawFrom(11));
@@ -379,7 +386,7 @@ Deno.test("replicas spread to a new zone and stay spread while balancing", () =>
   const zoneOf = (map: ClusterMap, id: string) => map.members.find((m) => m.nodeId === id)!.zone;
   const draw = drawFrom(3);
   const cluster = new SimulatedCluster(
-    clusterOf(4, 24, 3, (n) => genesisMember(n, { zone: `z${n % 2}` })),
+    createCluster(4, 24, 3, (n) => genesisMember(n, { zone: `z${n % 2}` })),
   );
   for (let n = 5; n <= 7; n++) {
     const details = memberDetails(n, { zone: "z2" });
@@ -400,7 +407,7 @@ Deno.test("replicas spread to a new zone and stay spread while balancing", () =>
 Deno.test("two replicas share a host only while no other host is available", () => {
   const draw = drawFrom(5);
   const twoMachines = (n: number) => genesisMember(n, { host: `h${n % 2}` });
-  const cluster = new SimulatedCluster(clusterOf(4, 8, 3, twoMachines));
+  const cluster = new SimulatedCluster(createCluster(4, 8, 3, twoMachines));
   const details = memberDetails(5, { host: "h2" });
   assert(cluster.apply({ kind: "addMember", nodeId: nodeId(5), details }));
   settle(cluster, draw);
@@ -414,7 +421,7 @@ Deno.test("two replicas share a host only while no other host is available", () 
 
 Deno.test("a stalled move is cancelled and another node takes over", () => {
   const draw = drawFrom(9);
-  const cluster = new SimulatedCluster(clusterOf(3, 4));
+  const cluster = new SimulatedCluster(createCluster(3, 4));
   join(cluster, 4);
   const { steps } = planMoves(cluster.map, cluster.status);
   const step = steps.find(({ command }) => command.partition > 0)!;
@@ -431,9 +438,9 @@ Deno.test("a stalled move is cancelled and another node takes over", () => {
 });
 
 Deno.test("admitSteps() limits moves per cluster and per node but always admits cancellations", () => {
-  let map = clusterOf(4, 30);
+  let map = createCluster(4, 30);
   map = mustApply(map, { kind: "addMember", nodeId: nodeId(5), details: memberDetails(5) });
-  const { steps } = planMoves(map, ALL_WELL);
+  const { steps } = planMoves(map, ALL_HEALTHY);
   const wide = { movesMax: 9, addingPerNodeMax: 9, calmAddingPerNodeMax: 9 };
   assertEquals(admitSteps(map, steps, { ...wide, movesMax: 3 }).length, 3);
   const few = admitSteps(map, steps, { ...wide, calmAddingPerNodeMax: 2 });
@@ -449,22 +456,22 @@ Deno.test("admitSteps() limits moves per cluster and per node but always admits 
   } as const;
   const narrow = { movesMax: 1, addingPerNodeMax: 1, calmAddingPerNodeMax: 1 };
   assertEquals(admitSteps(map, [cancel], narrow), [cancel]);
-  assertEquals(admitSteps(map, [...planMoves(map, ALL_WELL).steps], narrow), []);
+  assertEquals(admitSteps(map, [...planMoves(map, ALL_HEALTHY).steps], narrow), []);
 });
 
 Deno.test("admitSteps() throttles balancing more than repairs", () => {
   const limits = { movesMax: 9, addingPerNodeMax: 2, calmAddingPerNodeMax: 1 };
-  const joined = mustApply(clusterOf(4, 30), {
+  const joined = mustApply(createCluster(4, 30), {
     kind: "addMember",
     nodeId: nodeId(5),
     details: memberDetails(5),
   });
-  const calm = planMoves(joined, ALL_WELL).steps.filter(({ reason }) => reason === "balance");
+  const calm = planMoves(joined, ALL_HEALTHY).steps.filter(({ reason }) => reason === "balance");
   assert(calm.length > 2);
   assertEquals(admitSteps(joined, calm, limits).length, 1);
   const resting = new Set([nodeId(5)]);
   assertEquals(admitSteps(joined, calm, limits, resting), []);
-  const dead = { ...ALL_WELL, down: new Set([nodeId(2)]), dead: new Set([nodeId(2)]) };
+  const dead = { ...ALL_HEALTHY, down: new Set([nodeId(2)]), dead: new Set([nodeId(2)]) };
   const urgent = planMoves(joined, dead).steps.filter(({ reason }) => reason === "repair");
   const perNode = new Map<string, number>();
   for (const { command } of admitSteps(joined, urgent, limits, resting)) {
@@ -475,9 +482,9 @@ Deno.test("admitSteps() throttles balancing more than repairs", () => {
 });
 
 Deno.test("bounds hold for the largest cluster: 1024 partitions on 100 nodes", () => {
-  let map = clusterOf(100, 1024);
+  let map = createCluster(100, 1024);
   map = mustApply(map, { kind: "addMember", nodeId: nodeId(101), details: memberDetails(101) });
-  const joined = planMoves(map, ALL_WELL).steps;
+  const joined = planMoves(map, ALL_HEALTHY).steps;
   assertLessOrEqual(joined.length, Math.ceil(1024 * 3 / 101) + 1);
   const dead = new Set([nodeId(7)]);
   const repaired = planMoves(map, status({ dead })).steps.filter((step) =>

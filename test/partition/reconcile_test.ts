@@ -11,14 +11,14 @@ import {
   encodeEpoch,
   type GroupConfiguration,
   type GroupStatus,
-  type IntentStep,
   type Move,
   nextStep,
   type PartitionEntry,
   planMoves,
+  type ReconcileStep,
   type ReplicaRef,
 } from "../../src/partition/mod.ts";
-import { clusterOf, memberDetails, nodeId, testSeed } from "./support.ts";
+import { createCluster, memberDetails, nodeId, testSeed } from "./support.ts";
 import { applyChanges, drawFrom, leaveJoint, SimulatedCluster } from "./simulated_cluster.ts";
 
 const EPOCH = 20;
@@ -99,7 +99,7 @@ function groupOf(conf: GroupConfiguration, situation: Situation = {}): GroupStat
 }
 
 /** Formats a step. For example, `+4 -2 ~1` promotes 4, removes 2 and makes 1 a learner. */
-function words(step: IntentStep | null): string {
+function words(step: ReconcileStep | null): string {
   if (step === null) return "nothing";
   if (step.kind === "transfer") return `transfer to ${step.to}`;
   if (step.kind !== "change") return step.kind;
@@ -307,7 +307,7 @@ Deno.test("no replica becomes deletable while a leader with a stale map could st
   const seed = testSeed();
   const property = fc.property(fc.integer(), fc.integer({ min: 1, max: 8 }), (drawSeed, ageMax) => {
     const draw = drawFrom(drawSeed);
-    const cluster = new SimulatedCluster(clusterOf(4, 2));
+    const cluster = new SimulatedCluster(createCluster(4, 2));
     let nextNode = 5;
     for (let i = 0; i < 250; i++) {
       const partition = draw(3);
@@ -383,7 +383,7 @@ function metaNodes(map: ClusterMap): string[] {
 Deno.test("a move completes after a leader change at any step", () => {
   for (let interruptAt = 0; interruptAt < 12; interruptAt++) {
     const draw = drawFrom(interruptAt + 1);
-    const cluster = new SimulatedCluster(clusterOf(3, 1));
+    const cluster = new SimulatedCluster(createCluster(3, 1));
     cluster.apply({ kind: "addMember", nodeId: nodeId(4), details: memberDetails(4) });
     cluster.apply({ kind: "leaveMember", nodeId: nodeId(1) });
     for (const { command } of planMoves(cluster.map, cluster.status).steps) cluster.apply(command);

@@ -3,20 +3,20 @@
 
 import { assert, assertEquals } from "@std/assert";
 import {
-  ALL_WELL,
+  ALL_HEALTHY,
   applyCommand,
   type ClusterMap,
   type ClusterStatus,
   type ConfigurationChange,
   type GroupConfiguration,
   type GroupStatus,
-  type IntentStep,
   type MetaCommand,
   nextStep,
   type PartitionEntry,
-  replicaFate,
+  type ReconcileStep,
+  replicaAction,
 } from "../../src/partition/mod.ts";
-import { contradictionIn } from "../../src/partition/map_codec.ts";
+import { validateMap } from "../../src/partition/map_codec.ts";
 
 /** Draws an integer in [0, bound). */
 export type Draw = (bound: number) => number;
@@ -126,7 +126,7 @@ export class SimulatedCluster {
   }
 
   get status(): ClusterStatus {
-    return { ...ALL_WELL, down: this.dead, dead: this.dead, damaged: this.damaged };
+    return { ...ALL_HEALTHY, down: this.dead, dead: this.dead, damaged: this.damaged };
   }
 
   configuration(partition: number): GroupConfiguration {
@@ -142,7 +142,7 @@ export class SimulatedCluster {
     const outcome = applyCommand(before, ++this.#epoch, command);
     if (outcome.kind !== "map") return outcome.kind === "unchanged";
     this.map = outcome.map;
-    assertEquals(contradictionIn(this.map), undefined);
+    assertEquals(validateMap(this.map), undefined);
     this.#maps.push(this.map);
     if (command.kind === "beginMove" && command.partition > 0) {
       const adding = this.map.partitions[command.partition].move!.adding;
@@ -189,7 +189,7 @@ export class SimulatedCluster {
    * Runs one reconciler step on a group's leader, using the map from `age` versions ago, and
    * returns the kind of step. Learners lag until `catchUp` is called.
    */
-  stepGroup(partition: number, draw: Draw, age = 0): IntentStep["kind"] | null {
+  stepGroup(partition: number, draw: Draw, age = 0): ReconcileStep["kind"] | null {
     const group = this.#groups[partition];
     if (!this.hasQuorum(partition)) return "wait";
     if (!group.conf.voters.includes(group.leader) || !this.#votes(partition, group.leader)) {
@@ -287,7 +287,7 @@ export class SimulatedCluster {
         ...conf.learnersNext,
       ];
       for (const replicaId of configured) {
-        const fate = replicaFate(this.map, entry.partition, replicaId);
+        const fate = replicaAction(this.map, entry.partition, replicaId);
         assertEquals(fate, "keep", `partition ${entry.partition} replica ${replicaId}`);
       }
     }

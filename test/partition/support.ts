@@ -9,8 +9,8 @@ import {
   initialMap,
   type MetaCommand,
 } from "../../src/partition/mod.ts";
-import type { MetaRefusal } from "../../src/partition/result.ts";
-import { contradictionIn } from "../../src/partition/map_codec.ts";
+import type { MetaRejection } from "../../src/partition/result.ts";
+import { validateMap } from "../../src/partition/map_codec.ts";
 
 /** Returns the ID of node n, which is n in zero-padded hex. */
 export function nodeId(n: number): string {
@@ -42,7 +42,7 @@ export function genesisMember(
 }
 
 /** Creates the initial map for nodes 1 to `nodeCount`. */
-export function clusterOf(
+export function createCluster(
   nodeCount: number,
   partitionCount: number,
   replication = 3,
@@ -59,15 +59,15 @@ export function mustApply(map: ClusterMap, command: MetaCommand): ClusterMap {
   const outcome = applyCommand(map, map.epoch + 1, command);
   assert(outcome.kind !== "refused", `rejected: ${JSON.stringify({ command, outcome })}`);
   if (outcome.kind === "unchanged") return map;
-  assertEquals(contradictionIn(outcome.map), undefined);
+  assertEquals(validateMap(outcome.map), undefined);
   assertEquals(outcome.map.epoch, map.epoch + 1);
   return outcome.map;
 }
 
-export function assertRefused(
+export function assertRejected(
   map: ClusterMap,
   command: MetaCommand,
-  code: MetaRefusal,
+  code: MetaRejection,
   what?: string,
 ): void {
   const outcome = applyCommand(map, map.epoch + 1, command);

@@ -1,7 +1,12 @@
 // Tests TLS certificate validation and the rotation of certificates on running listeners.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { DenoHttpServer, oneAtATime, TlsNetwork, usableTls } from "../../src/platform/deno/mod.ts";
+import {
+  DenoHttpServer,
+  oneAtATime,
+  TlsNetwork,
+  validateTls,
+} from "../../src/platform/deno/mod.ts";
 import type { TlsMaterial, TlsSource } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import { lacks } from "../support/needs.ts";
@@ -71,9 +76,9 @@ Deno.test({
   ignore: lacks("openssl"),
   async fn() {
     const [one, other] = [await selfSigned(), await selfSigned()];
-    assertEquals(usableTls([one.cert, one.key]), { cert: one.cert, key: one.key, ca: undefined });
-    assertEquals(usableTls([one.cert, one.key, one.ca!]), one);
-    assertEquals(usableTls([one.cert, one.key, one.ca! + other.ca!]).ca, one.ca! + other.ca!);
+    assertEquals(validateTls([one.cert, one.key]), { cert: one.cert, key: one.key, ca: undefined });
+    assertEquals(validateTls([one.cert, one.key, one.ca!]), one);
+    assertEquals(validateTls([one.cert, one.key, one.ca! + other.ca!]).ca, one.ca! + other.ca!);
     const half = (text: string) => text.slice(0, text.length / 2);
     for (
       const [texts, reason] of [
@@ -87,7 +92,7 @@ Deno.test({
         [[one.cert, one.key, one.ca! + other.ca!.replace("MII", "AAA")], "certificate 2"],
       ] as const
     ) {
-      assertThrows(() => usableTls(texts), Error, reason);
+      assertThrows(() => validateTls(texts), Error, reason);
     }
   },
 });

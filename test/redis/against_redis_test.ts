@@ -4,13 +4,13 @@
 import { assertEquals } from "@std/assert";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { DenoNetwork } from "../../src/platform/deno/mod.ts";
-import { type Received, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { type ParsedReply, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { lacks } from "../support/needs.ts";
 import { testSeed } from "../support/seed.ts";
 import { TestClient } from "./client.ts";
-import { TestDoor } from "./harness.ts";
-import { requestOf, REQUESTS_BY_FAMILY } from "./random_requests.ts";
+import { TestRedisServer } from "./harness.ts";
+import { generateRequest, REQUESTS_BY_FAMILY } from "./random_requests.ts";
 
 const REQUESTS = 6000;
 const AT_ONCE = 100;
@@ -235,20 +235,20 @@ const SCRIPTS = [
  * Reports whether an XINFO field describes Redis's radix tree, whose size depends on the stream's
  * history and is not compared.
  */
-function isOfTree(name: unknown): boolean {
+function isRadixTreeField(name: unknown): boolean {
   return typeof name === "string" && name.startsWith("radix-tree-");
 }
 
-function plain(reply: Received): unknown {
+function plain(reply: ParsedReply): unknown {
   if (reply instanceof ServerError) return `error: ${reply.message}`;
   if (reply instanceof Map) {
-    return [...reply].map(([key, value]) => [plain(key), isOfTree(key) ? 0 : plain(value)]);
+    return [...reply].map(([key, value]) => [plain(key), isRadixTreeField(key) ? 0 : plain(value)]);
   }
   if (reply instanceof Set) return [...reply].map(plain);
   // Timestamps are masked because the fake node's clock does not advance.
   if (typeof reply === "number" && reply > 1e12) return 0;
   return Array.isArray(reply)
-    ? reply.map((one, i) => isOfTree(reply[i - 1]) ? 0 : plain(one))
+    ? reply.map((one, i) => isRadixTreeField(reply[i - 1]) ? 0 : plain(one))
     : reply;
 }
 
@@ -269,7 +269,7 @@ async function listening(port: number): Promise<TestClient> {
 }
 
 /** Starts the frontend and a real Redis server, and passes a client of each to `compare`. */
-async function besideRedis(
+async function compareWithRedis(
   resp: number,
   documentSizeBytesMax: number | undefined,
   compare: (clients: readonly TestClient[]) => Promise<void>,
@@ -278,7 +278,7 @@ async function besideRedis(
   const args = ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--daemonize", "no"];
   const server = new Deno.Command("redis-server", { args, stdout: "null", stderr: "null" }).spawn();
   try {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     await test.setTime(await test.client(), Date.now());
     if (documentSizeBytesMax !== undefined) {
       test.door.encodings.set("structure-max-document-bytes", String(documentSizeBytesMax));
@@ -303,11 +303,11 @@ for (
     name: `random commands on ${kind} return the same replies as Redis over RESP${resp}`,
     ignore: lacks("redis-server"),
     fn: () =>
-      besideRedis(resp, documentSizeBytesMax, async (clients) => {
+      compareWithRedis(resp, documentSizeBytesMax, async (clients) => {
         const random = new SeededRandom(testSeed());
         for (let sent = 0; sent < REQUESTS; sent += AT_ONCE) {
           const templates = Array.from({ length: AT_ONCE }, () => random.pick(REQUESTS_BY_FAMILY));
-          const requests = templates.map((template) => requestOf(template, random));
+          const requests = templates.map((template) => generateRequest(template, random));
           const [ours, theirs] = await Promise.all(
             clients.map((client) => client.pipeline(requests)),
           );
@@ -326,7 +326,7 @@ for (const resp of [2, 3]) {
     name: `scripts return the same replies as Redis over RESP${resp}`,
     ignore: lacks("redis-server"),
     fn: () =>
-      besideRedis(resp, undefined, async (clients) => {
+      compareWithRedis(resp, undefined, async (clients) => {
         for (const script of SCRIPTS) {
           const request = ["EVAL", script, 2, "{a}text", "{a}hash", "1", "b\xff"];
           const [own, other] = await Promise.all(
@@ -363,7 +363,7 @@ for (const [documentSizeBytesMax, kind] of [[undefined, "short"], [0, "long"]] a
     name: `a command on ${kind} collections touches a watched key only if it does so in Redis`,
     ignore: lacks("redis-server"),
     fn: () =>
-      besideRedis(2, documentSizeBytesMax, async (clients) => {
+      compareWithRedis(2, documentSizeBytesMax, async (clients) => {
         const random = new SeededRandom(testSeed());
         // Redis does not count a change of a stream's groups or last ID as a change of its key,
         // and it does count an LTRIM that removes nothing.
@@ -372,7 +372,7 @@ for (const [documentSizeBytesMax, kind] of [[undefined, "short"], [0, "long"]] a
         const differences = new Set<string>();
         for (const template of templates) {
           for (const filling of FILLINGS) {
-            const request = requestOf(template, random);
+            const request = generateRequest(template, random);
             const keys = [...new Set(request.filter((word) => KEYS.includes(word)))];
             const setup = keys.filter((key) => key.startsWith("k") && random.int(8) > 0)
               .flatMap((key) => [["DEL", key], filling.replace("K", key).split(" ")]);
@@ -397,7 +397,7 @@ Deno.test({
   name: "BITFIELD handles overflow of wide fields as Redis does",
   ignore: lacks("redis-server"),
   fn: () =>
-    besideRedis(2, undefined, async (clients) => {
+    compareWithRedis(2, undefined, async (clients) => {
       const random = new SeededRandom(testSeed());
       const operands = [0n, 1n, -1n, 2n ** 31n, -(2n ** 53n), 2n ** 62n, -(2n ** 61n)].map(String);
       const requests = Array.from({ length: 500 }, () => {
@@ -415,7 +415,7 @@ Deno.test({
   name: "COMMAND GETKEYS returns the same replies as Redis",
   ignore: lacks("redis-server"),
   fn: () =>
-    besideRedis(2, undefined, async (clients) => {
+    compareWithRedis(2, undefined, async (clients) => {
       const random = new SeededRandom(testSeed());
       const [names] = await clients[0].pipeline([["COMMAND", "LIST"]]) as string[][];
       const tails = [
@@ -431,7 +431,7 @@ Deno.test({
       ]
         .concat("d 5 a b", "d -1 a", "a b db 3");
       const requests = [
-        ...REQUESTS_BY_FAMILY.map((template) => requestOf(template, random)),
+        ...REQUESTS_BY_FAMILY.map((template) => generateRequest(template, random)),
         ...names.filter((name) => !/^sentinel|setinfo/.test(name))
           .flatMap((name) => tails.map((tail) => `${name} ${tail}`.split(/[ |]/))),
         ...["nope a", "config|get a", "sort a by store get store", "sort a store b store c"]
@@ -453,7 +453,7 @@ Deno.test({
   name: "COMMAND LIST names subcommands, and filters them as Redis does",
   ignore: lacks("redis-server"),
   fn: () =>
-    besideRedis(2, undefined, async (clients) => {
+    compareWithRedis(2, undefined, async (clients) => {
       const [[ours], [theirs]] = await sendToBoth(clients, [["COMMAND", "LIST"]]) as string[][][];
       const common = ours.filter((name) => theirs.includes(name));
       assertEquals(["config", "config|get", "config|help"].filter((n) => !common.includes(n)), []);

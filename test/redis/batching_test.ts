@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { REDIS_TRY_MS_MAX } from "../../src/base/limits.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 
 function shown(replies: readonly unknown[]): unknown[] {
   return replies.map((reply) => reply instanceof ServerError ? reply.message : reply);
@@ -14,7 +14,7 @@ const PLACES = [["a leader", true], ["another node", false]] as const;
 
 for (const [place, isLeader] of PLACES) {
   Deno.test(`strings, collections, transactions and scripts share a transaction at ${place}`, async () => {
-    await using test = await TestDoor.open({ clock: new HandClock() });
+    await using test = await TestRedisServer.open({ clock: new ManualClock() });
     test.node.isLeader = isLeader;
     const client = await test.client();
     await client.call("EVAL", "return 1", 0); // Loads the Lua engine.
@@ -53,7 +53,7 @@ for (const [place, isLeader] of PLACES) {
   });
 
   Deno.test(`a transaction aborted by a watched key has no effect at ${place}`, async () => {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     test.node.isLeader = isLeader;
     const [client, other] = [await test.client(), await test.client()];
     for (const more of [[], [["HSET", "h", "f", 1]]]) {
@@ -71,7 +71,7 @@ for (const [place, isLeader] of PLACES) {
 }
 
 Deno.test("pipelined MULTI blocks of simple commands share a store transaction", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const one = [["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]];
   const replies = await client.pipeline(Array.from({ length: 50 }, () => one).flat());
@@ -80,7 +80,7 @@ Deno.test("pipelined MULTI blocks of simple commands share a store transaction",
 });
 
 Deno.test("a transaction or script may read and write thousands of keys", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const users = Array.from({ length: 3000 }, (_, i) => ["HSET", `user:${i}`, "name", "ann"]);
   const replies = await client.pipeline([["MULTI"], ...users, ["EXEC"]]);
@@ -101,7 +101,7 @@ Deno.test("a transaction or script may read and write thousands of keys", async 
 });
 
 Deno.test("a batch with an unknown outcome is not executed again", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("RPUSH", "jobs", "a", "b", "c");
   const { write } = test.node;
@@ -116,7 +116,7 @@ Deno.test("a batch with an unknown outcome is not executed again", async () => {
 });
 
 Deno.test("a deposed leader does not report a non-empty queue as empty", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const before = test.node.applied(test.node.partitionOf("jobs"))!;
   await client.call("RPUSH", "jobs", "a");
@@ -131,7 +131,7 @@ Deno.test("a deposed leader does not report a non-empty queue as empty", async (
 });
 
 Deno.test("a slightly lagging replica returns the leader's results without retrying", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const { node } = test;
   const client = await test.client();
   const { store, write, applied } = node;
@@ -159,8 +159,8 @@ Deno.test("a slightly lagging replica returns the leader's results without retry
 });
 
 Deno.test("a batch that exceeds its time limit is split", async () => {
-  const clock = new HandClock();
-  await using test = await TestDoor.open({ clock });
+  const clock = new ManualClock();
+  await using test = await TestRedisServer.open({ clock });
   await test.client();
   const [caller] = test.door.clients();
   await Promise.all(Array.from({ length: 9 }, (_, i) => {
@@ -168,7 +168,7 @@ Deno.test("a batch that exceeds its time limit is split", async () => {
     const operation = { kind: "append", key: "a", bytes, contentType: "text/plain" } as const;
     return test.door.draft(caller, test.node.partitionOf("a"), {
       keys: ["a"],
-      tryOut: (dryRun) => {
+      execute: (dryRun) => {
         clock.nowMs += REDIS_TRY_MS_MAX / 3 + 1;
         return dryRun.operate([operation])!.length;
       },
@@ -180,7 +180,7 @@ Deno.test("a batch that exceeds its time limit is split", async () => {
 
 for (const [place, isLeader] of PLACES) {
   Deno.test(`a locked key blocks only the clients that access it at ${place}`, async () => {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     test.node.isLeader = isLeader;
     const clients = await Promise.all(Array.from({ length: 8 }, () => test.client()));
     await clients[0].pipeline([["SET", "locked", 1], ["SET", "free", 1], ["HSET", "h", "f", 1]]);

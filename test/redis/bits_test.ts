@@ -2,10 +2,10 @@
 
 import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 Deno.test("BITPOS clamps offsets before the start of the string to the first byte", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "k", "x");
   assertEquals(await client.call("BITPOS", "k", 1, -1, -2), 1);
@@ -15,7 +15,7 @@ Deno.test("BITPOS clamps offsets before the start of the string to the first byt
 });
 
 Deno.test("BITFIELD saturates on overflow and keeps the key's TTL", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const increment = "BITFIELD k OVERFLOW SAT INCRBY u16 #2 40000";
   assertEquals(
@@ -32,7 +32,7 @@ Deno.test("BITFIELD saturates on overflow and keeps the key's TTL", async () => 
 });
 
 Deno.test("BITFIELD and BITOP reject requests that exceed a limit, and change nothing", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SETBIT", "large", 8 * 1024 ** 2 - 1, 1);
   assertEquals(

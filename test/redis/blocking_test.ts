@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import type { TestClient } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 /** Waits until exactly `count` clients are blocked. */
 function waiting(client: TestClient, count: number): Promise<void> {
@@ -15,7 +15,7 @@ function waiting(client: TestClient, count: number): Promise<void> {
 }
 
 Deno.test("blocked clients are served in FIFO order", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [pusher, ...workers] = await Promise.all(Array.from({ length: 4 }, () => test.client()));
   const taken = [];
   for (const [i, worker] of workers.entries()) {
@@ -31,7 +31,7 @@ Deno.test("blocked clients are served in FIFO order", async () => {
 });
 
 Deno.test("concurrent blocked workers pop each job exactly once", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const pusher = await test.client();
   const jobs = Array.from({ length: 300 }, (_, i) => `job${i}`);
   const done: unknown[] = [];
@@ -57,7 +57,7 @@ Deno.test("concurrent blocked workers pop each job exactly once", async () => {
 });
 
 Deno.test("a blocking command that has timed out consumes no later element", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   assertEquals(await client.call("BLPOP", "none", 0.01), null);
   assertEquals(await client.call("BLMPOP", 0.01, 2, "none", "never", "LEFT"), null);
@@ -71,7 +71,7 @@ Deno.test("a blocking command that has timed out consumes no later element", asy
 });
 
 Deno.test("blocking pops work on sorted sets", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   const lowest = client.call("BZPOPMIN", "first", "second", 0);
   await waiting(other, 1);
@@ -84,7 +84,7 @@ Deno.test("blocking pops work on sorted sets", async () => {
 });
 
 Deno.test("a blocking command delays later commands but not earlier replies", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   const replies = ["SET before 1", "BRPOP jobs 0", "GET before"].map((line) => {
     client.send(`${line}\r\n`);
@@ -99,7 +99,7 @@ Deno.test("a blocking command delays later commands but not earlier replies", as
 });
 
 Deno.test("a disconnected client consumes no element", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, next, other] = [await test.client(), await test.client(), await test.client()];
   client.call("BLPOP", "jobs", 0).catch(() => {});
   await waiting(other, 1);
@@ -112,7 +112,7 @@ Deno.test("a disconnected client consumes no element", async () => {
 });
 
 Deno.test("a key of the wrong type fails a new blocking command but is ignored once it blocks", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await other.call("SET", "k", "text");
   const refused = await assertRejects(() => client.call("BLPOP", "k", 0), ServerError);
@@ -127,7 +127,7 @@ Deno.test("a key of the wrong type fails a new blocking command but is ignored o
 });
 
 Deno.test("an element goes to the next blocked client if the first client's command fails", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, next, other] = [await test.client(), await test.client(), await test.client()];
   await other.call("SET", "text", "no list");
   const refused = assertRejects(() => client.call("BRPOPLPUSH", "jobs", "text", 0), ServerError);
@@ -140,7 +140,7 @@ Deno.test("an element goes to the next blocked client if the first client's comm
 });
 
 Deno.test("clients blocked on several keys are served in order from the remaining elements", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [other, ...clients] = await Promise.all(Array.from({ length: 4 }, () => test.client()));
   const taken = [];
   for (const [i, client] of clients.entries()) {
@@ -152,7 +152,7 @@ Deno.test("clients blocked on several keys are served in order from the remainin
 });
 
 Deno.test("blocking commands do not block inside a transaction", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const replies = await client.pipeline([
     ["MULTI"],
@@ -169,7 +169,7 @@ Deno.test("blocking commands do not block inside a transaction", async () => {
 });
 
 Deno.test("CLIENT UNBLOCK and node shutdown unblock a client", async () => {
-  const test = await TestDoor.open();
+  const test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   const id = await client.call("CLIENT", "ID") as number;
   assertEquals(await other.call("CLIENT", "UNBLOCK", id), 0);
@@ -191,7 +191,7 @@ Deno.test("CLIENT UNBLOCK and node shutdown unblock a client", async () => {
 });
 
 Deno.test("a new stream entry wakes every XREAD client but only one consumer per group", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [other, ...clients] = await Promise.all(Array.from({ length: 6 }, () => test.client()));
   await other.pipeline([["XADD", "s", "1-0", "a", "old"], ["XGROUP", "CREATE", "s", "g", "$"]]);
   const requests = [
@@ -217,7 +217,7 @@ Deno.test("a new stream entry wakes every XREAD client but only one consumer per
 });
 
 Deno.test("a blocked XREADGROUP fails when its group or stream is removed", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [other, ...clients] = await Promise.all(Array.from({ length: 3 }, () => test.client()));
   const ends = [["XGROUP", "DESTROY", "s", "g"], ["DEL", "s"], ["SET", "s", "text"]];
   for (const end of ends) {

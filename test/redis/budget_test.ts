@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { DenoClock } from "../../src/platform/deno/mod.ts";
 import { OPEN_ACCESS } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 const REPLY_LIMIT = "reply would exceed the limit of 75497472 bytes";
 const LARGE = "m".repeat(500_000);
@@ -14,7 +14,7 @@ function repeat<T>(count: number, ...words: T[]): T[] {
 }
 
 Deno.test("a reply that repeats one large member is rejected with the reply limit", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SADD", "set", LARGE);
   await client.call("ZADD", "zset", 1, LARGE);
@@ -37,7 +37,7 @@ Deno.test("a reply that repeats one large member is rejected with the reply limi
 });
 
 Deno.test("a transaction whose reply is too large changes nothing", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("HSET", "hash", "field", LARGE);
   const replies = await client.pipeline([
@@ -53,7 +53,7 @@ Deno.test("a transaction whose reply is too large changes nothing", async () => 
 });
 
 Deno.test("a request over budget does not fail other requests in its pipeline", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const [added, sample, pushed] = await client.pipeline([
     ["SADD", "set", LARGE],
@@ -71,7 +71,7 @@ function numbered(count: number, prefix: string, from = 0): string[] {
 }
 
 Deno.test("a request that multiplies its work is rejected with the CPU limit", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SADD", "set", ...numbered(2000, ""));
   await client.call("SADD", "large", "a".repeat(500_000));
@@ -93,7 +93,7 @@ Deno.test("a request that multiplies its work is rejected with the CPU limit", a
 });
 
 Deno.test("a committed transaction reports its writes when its reads exceed the budget", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "text", "ab".repeat(2000));
   const replies = await client.pipeline([
@@ -109,7 +109,7 @@ Deno.test("a committed transaction reports its writes when its reads exceed the 
 });
 
 Deno.test("the error for too many or too long arguments names the limit", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const cases: [string, (string | number)[]][] = [
     ["131072 arguments", ["MGET", ...repeat(140_000, "k")]],
@@ -133,7 +133,7 @@ Deno.test("the error for too many or too long arguments names the limit", async 
 });
 
 Deno.test("XREADGROUP delivers a long backlog in bounded batches and loses nothing", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const ids = numbered(6000, "1-", 1);
   await client.pipeline(ids.map((id) => ["XADD", "stream", id, "f", "v"]));
@@ -174,7 +174,7 @@ class SlowClock extends DenoClock {
 
 Deno.test("KEYS and SCAN yield to the event loop while they match keys", async () => {
   const clock = new SlowClock();
-  await using test = await TestDoor.open({ clock, requestTimeoutMs: 100_000 });
+  await using test = await TestRedisServer.open({ clock, requestTimeoutMs: 100_000 });
   const client = await test.client();
   await client.call("MSET", ...numbered(400, "k").flatMap((key) => [key, "v"]));
   for (const request of [["KEYS", "k*"], ["SCAN", 0, "COUNT", 1000]]) {
@@ -185,7 +185,7 @@ Deno.test("KEYS and SCAN yield to the event loop while they match keys", async (
 });
 
 Deno.test("a slow pattern does not prevent delivery to other subscribers", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [slow, plain, publisher] = [await test.client(), await test.client(), await test.client()];
   await slow.call("PSUBSCRIBE", `*${"a".repeat(100_000)}b*`);
   await plain.call("PSUBSCRIBE", "a*");
@@ -203,10 +203,10 @@ Deno.test("unknown commands and wrong arguments count against a token's rate lim
     requestsPerSecond: undefined,
     concurrency: undefined,
   };
-  await using test = await TestDoor.open({
+  await using test = await TestRedisServer.open({
     access: {
       ...OPEN_ACCESS,
-      isGuarded: () => true,
+      requiresAuth: () => true,
       find: () => principal,
       begin: () => left-- > 0 ? undefined : "slow down",
     },

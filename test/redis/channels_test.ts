@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import type { TestClient } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 /** Returns two connected broadcast endpoints, one per node. */
 function joined() {
@@ -24,21 +24,21 @@ function joined() {
 }
 
 /** Returns and clears the push messages that the client receives before the reply to a PING. */
-async function told(client: TestClient): Promise<unknown> {
+async function takePushes(client: TestClient): Promise<unknown> {
   await client.call("PING");
   return client.pushes.splice(0);
 }
 
 Deno.test("a message reaches the subscribers on every node, in order", async () => {
   const [here, there] = joined();
-  await using one = await TestDoor.open({ broadcast: here });
-  await using other = await TestDoor.open({ broadcast: there });
+  await using one = await TestRedisServer.open({ broadcast: here });
+  await using other = await TestRedisServer.open({ broadcast: there });
   const [near, far, sender] = [await one.client(), await other.client(), await one.client()];
   for (const client of [near, far]) await client.call("HELLO", 3);
   near.send("SUBSCRIBE news\r\n");
   far.send("PSUBSCRIBE n*\r\n");
-  assertEquals(await told(near), [["subscribe", "news", 1]]);
-  assertEquals(await told(far), [["psubscribe", "n*", 1]]);
+  assertEquals(await takePushes(near), [["subscribe", "news", 1]]);
+  assertEquals(await takePushes(far), [["psubscribe", "n*", 1]]);
   assertEquals(
     await sender.pipeline([["PUBLISH", "news", "1"], ["PUBLISH", "other", "x"], [
       "PUBLISH",
@@ -47,13 +47,13 @@ Deno.test("a message reaches the subscribers on every node, in order", async () 
     ]]),
     [2, 0, 2],
   );
-  assertEquals(await told(near), [["message", "news", "1"], ["message", "news", "2"]]);
-  assertEquals(await told(far), [
+  assertEquals(await takePushes(near), [["message", "news", "1"], ["message", "news", "2"]]);
+  assertEquals(await takePushes(far), [
     ["pmessage", "n*", "news", "1"],
     ["pmessage", "n*", "news", "2"],
   ]);
   near.send("UNSUBSCRIBE\r\n");
-  assertEquals(await told(near), [["unsubscribe", "news", 0]]);
+  assertEquals(await takePushes(near), [["unsubscribe", "news", 0]]);
   assertEquals(await sender.call("PUBLISH", "news", "3"), 1);
   far.close();
   await far.closed;
@@ -62,8 +62,8 @@ Deno.test("a message reaches the subscribers on every node, in order", async () 
 
 Deno.test("PUBSUB and PUBLISH report the channels and subscribers of all nodes", async () => {
   const [here, there] = joined();
-  await using one = await TestDoor.open({ broadcast: here });
-  await using other = await TestDoor.open({ broadcast: there });
+  await using one = await TestRedisServer.open({ broadcast: here });
+  await using other = await TestRedisServer.open({ broadcast: there });
   const listeners = [await one.client(), await other.client(), await other.client()];
   for (const client of listeners) await client.call("HELLO", 3);
   for (const client of listeners) client.send("SUBSCRIBE room\r\n");
@@ -71,7 +71,7 @@ Deno.test("PUBSUB and PUBLISH report the channels and subscribers of all nodes",
   listeners[0].send("PSUBSCRIBE r* x*\r\n");
   listeners[1].send("PSUBSCRIBE r*\r\n");
   listeners[1].send("SSUBSCRIBE room\r\n");
-  for (const client of listeners) await told(client);
+  for (const client of listeners) await takePushes(client);
   const asking = await one.client();
   assertEquals(await asking.call("PUBSUB", "NUMSUB", "room", "none"), ["room", 3, "none", 0]);
   assertEquals((await asking.call("PUBSUB", "CHANNELS") as string[]).sort(), ["caf\xe9", "room"]);
@@ -85,23 +85,23 @@ Deno.test("PUBSUB and PUBLISH report the channels and subscribers of all nodes",
 });
 
 Deno.test("a message is delivered only after the publisher's earlier writes", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, sender] = [await test.client(), await test.client()];
   await client.call("HELLO", 3);
   client.send("SUBSCRIBE a\r\n");
-  await told(client);
-  const { writeEach } = test.node;
+  await takePushes(client);
+  const { writeBatch: writeEach } = test.node;
   let toldBefore: unknown;
-  test.node.writeEach = async function (...call) {
-    toldBefore = await told(client);
+  test.node.writeBatch = async function (...call) {
+    toldBefore = await takePushes(client);
     return await writeEach.apply(test.node, call);
   };
   assertEquals(await sender.pipeline([["SET", "k", 1], ["PUBLISH", "a", "set"]]), ["OK", 1]);
-  assertEquals([toldBefore, await told(client)], [[], [["message", "a", "set"]]]);
+  assertEquals([toldBefore, await takePushes(client)], [[], [["message", "a", "set"]]]);
 });
 
 Deno.test("a subscribed RESP2 client is restricted to a few commands until RESET", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, sender] = [await test.client(), await test.client()];
   assertEquals(await client.call("SUBSCRIBE", "a"), ["subscribe", "a", 1]);
   const error = await assertRejects(() => client.call("GET", "a"), ServerError);
@@ -116,20 +116,20 @@ Deno.test("a subscribed RESP2 client is restricted to a few commands until RESET
 });
 
 Deno.test("messages from a transaction or script are delivered only if it commits", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, sender] = [await test.client(), await test.client()];
   await client.call("HELLO", 3);
   client.send("SUBSCRIBE a\r\n");
-  await told(client);
+  await takePushes(client);
   const publish = ["MULTI", "PUBLISH a now", "SET k 1", "EXEC"].map((text) => text.split(" "));
   await sender.call("WATCH", "k");
   await client.call("SET", "k", "0");
   assertEquals((await sender.pipeline(publish)).at(-1), null);
-  assertEquals(await told(client), []);
+  assertEquals(await takePushes(client), []);
   assertEquals((await sender.pipeline(publish)).at(-1), [1, "OK"]);
-  assertEquals(await told(client), [["message", "a", "now"]]);
+  assertEquals(await takePushes(client), [["message", "a", "now"]]);
   const script = "redis.call('set', KEYS[1], 1) return redis.call('publish', 'a', 'script')";
   assertEquals(await sender.call("EVAL", script, 1, "k"), 1);
   assertEquals(await sender.call("EVAL", "return redis.call('publish', 'a', 'keyless')", 0), 1);
-  assertEquals(await told(client), [["message", "a", "script"], ["message", "a", "keyless"]]);
+  assertEquals(await takePushes(client), [["message", "a", "script"], ["message", "a", "keyless"]]);
 });

@@ -4,8 +4,8 @@
 import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../../src/base/bytes.ts";
 import type { Connection } from "../../src/platform/ports.ts";
 import {
+  type ParsedReply,
   Push,
-  type Received,
   ReplyParser,
   ServerError,
 } from "../../src/redis_data/resp/reply_parser.ts";
@@ -18,7 +18,7 @@ export function encodeRequest(words: readonly (string | number | Uint8Array)[]):
 }
 
 interface Waiter {
-  resolve(reply: Received): void;
+  resolve(reply: ParsedReply): void;
   reject(error: Error): void;
 }
 
@@ -29,10 +29,10 @@ export class TestClient {
   readonly #connection: Connection;
   readonly #waiters: Waiter[] = [];
   /** Replies that arrived before the test waited for them. */
-  readonly #early: Received[] = [];
+  readonly #early: ParsedReply[] = [];
   readonly #parser = new ReplyParser();
   #writing: Promise<void> = Promise.resolve();
-  readonly pushes: (readonly Received[])[] = [];
+  readonly pushes: (readonly ParsedReply[])[] = [];
   /** Resolves when the server has closed the connection. */
   readonly closed: Promise<void>;
 
@@ -55,7 +55,7 @@ export class TestClient {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(new Error("connection closed"));
   }
 
-  #take(reply: Received): void {
+  #take(reply: ParsedReply): void {
     if (reply instanceof Push) return void this.pushes.push(reply.items);
     const waiter = this.#waiters.shift();
     if (waiter === undefined) this.#early.push(reply);
@@ -70,27 +70,27 @@ export class TestClient {
   }
 
   /** Returns the next reply that no caller is waiting for yet. */
-  reply(): Promise<Received> {
+  reply(): Promise<ParsedReply> {
     const early = this.#early.shift();
     if (early !== undefined) {
       return early instanceof ServerError ? Promise.reject(early) : Promise.resolve(early);
     }
-    const reply = new Promise<Received>((resolve, reject) =>
+    const reply = new Promise<ParsedReply>((resolve, reject) =>
       this.#waiters.push({ resolve, reject })
     );
     reply.catch(() => {}); // The caller may await it later.
     return reply;
   }
 
-  call(...words: (string | number | Uint8Array)[]): Promise<Received> {
+  call(...words: (string | number | Uint8Array)[]): Promise<ParsedReply> {
     const reply = this.reply();
     this.send(encodeRequest(words));
     return reply;
   }
 
   /** Sends all requests in one write. Error replies are returned, not thrown. */
-  pipeline(requests: readonly (readonly (string | number)[])[]): Promise<Received[]> {
-    const replies = requests.map(() => this.reply().catch((error): Received => error));
+  pipeline(requests: readonly (readonly (string | number)[])[]): Promise<ParsedReply[]> {
+    const replies = requests.map(() => this.reply().catch((error): ParsedReply => error));
     this.send(requests.map(encodeRequest).join(""));
     return Promise.all(replies);
   }

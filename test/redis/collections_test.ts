@@ -12,10 +12,14 @@ import {
 import { ErrorReply } from "../../src/redis_data/resp/reply.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { SortedSet } from "../../src/redis_data/sorted_set.ts";
-import { CONTENT_TYPES, decodeStructure, encodeStructure } from "../../src/redis_data/codec.ts";
-import { plainValue, wholeValue } from "../../src/store/mod.ts";
+import {
+  CONTENT_TYPES,
+  decodeStoredCollection,
+  encodeCollection,
+} from "../../src/redis_data/codec.ts";
+import { expectInlineValue, plainValue } from "../../src/store/mod.ts";
 import { testSeed } from "../support/seed.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 const text = fc.oneof(
   fc.uint8Array({ maxLength: 12 }).map(latin1FromBytes),
@@ -32,18 +36,18 @@ Deno.test("collections of arbitrary bytes round-trip through UTF-8 JSON", () => 
         const sorted = new SortedSet(
           texts.map((member, i) => ({ member, score: scores[i] ?? -Infinity })),
         );
-        const documents = [hash, texts, new Set(texts), sorted].map(encodeStructure);
+        const documents = [hash, texts, new Set(texts), sorted].map(encodeCollection);
         for (const one of documents) {
           const utf8 = utf8TextOrUndefined(bytesFromLatin1(one));
           JSON.parse(utf8!);
         }
         assertEquals(
-          new Map([...decodeStructure("hash", documents[0])!].sort()),
+          new Map([...decodeStoredCollection("hash", documents[0])!].sort()),
           new Map([...hash].sort()),
         );
-        assertEquals(decodeStructure("list", documents[1]), texts);
-        assertEquals(decodeStructure("set", documents[2]), new Set(texts));
-        assertEquals(decodeStructure("zset", documents[3])!.ranked, sorted.ranked);
+        assertEquals(decodeStoredCollection("list", documents[1]), texts);
+        assertEquals(decodeStoredCollection("set", documents[2]), new Set(texts));
+        assertEquals(decodeStoredCollection("zset", documents[3])!.ranked, sorted.ranked);
       },
     ),
     { seed: testSeed(), numRuns: 300 },
@@ -52,7 +56,7 @@ Deno.test("collections of arbitrary bytes round-trip through UTF-8 JSON", () => 
 
 Deno.test("documents written through other frontends are decoded by their collection type", () => {
   const read = (document: string) =>
-    Object.fromEntries(decodeStructure("hash", latin1FromBytes(utf8Bytes(document))) ?? []);
+    Object.fromEntries(decodeStoredCollection("hash", latin1FromBytes(utf8Bytes(document))) ?? []);
   const euro = latin1FromBytes(utf8Bytes("€"));
   assertEquals(read('{"name":"€","age":5}'), { name: euro, age: "5" });
   assertEquals(read(String.raw`{"name":"\u20ac","path":"C:\\u20ac"}`), {
@@ -60,23 +64,23 @@ Deno.test("documents written through other frontends are decoded by their collec
     path: "C:\\u20ac",
   });
   for (const document of ["", "[]", "5", '{"a":{}}', '{"a":null}']) {
-    assertEquals(decodeStructure("hash", document), undefined);
+    assertEquals(decodeStoredCollection("hash", document), undefined);
   }
-  assertEquals(decodeStructure("zset", '[["a",1],["b"]]'), undefined);
-  assertEquals(decodeStructure("zset", '[["b",2],["a",1],["b",0]]')!.ranked, [
+  assertEquals(decodeStoredCollection("zset", '[["a",1],["b"]]'), undefined);
+  assertEquals(decodeStoredCollection("zset", '[["b",2],["a",1],["b",0]]')!.ranked, [
     { member: "b", score: 0 },
     { member: "a", score: 1 },
   ]);
 });
 
 Deno.test("an inline collection is one value whose content type identifies its Redis type", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("HSET", "h", "name", "ann", "city", "Köln");
   const record = test.node.store.get("h")!;
   assertEquals(record.contentType, CONTENT_TYPES.hash);
   assertEquals(
-    utf8TextOrUndefined(bytesFromLatin1(plainValue(wholeValue(record.value)))),
+    utf8TextOrUndefined(bytesFromLatin1(plainValue(expectInlineValue(record.value)))),
     '{"name":"ann","city":"Köln"}',
   );
   assertEquals(await client.call("HDEL", "h", "name", "city"), 2);
@@ -89,7 +93,7 @@ Deno.test("an inline collection is one value whose content type identifies its R
 });
 
 Deno.test("concurrent updates to one collection are not lost", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const clients = await Promise.all(Array.from({ length: 20 }, () => test.client()));
   await Promise.all(clients.map((client, i) =>
     client.pipeline(
@@ -107,7 +111,7 @@ Deno.test("concurrent updates to one collection are not lost", async () => {
 });
 
 Deno.test("before large collections are enabled, an oversized write fails without affecting its batch", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   test.node.level = Level.Calls;
   const client = await test.client();
   const long = "x".repeat(600_000);
@@ -127,7 +131,7 @@ Deno.test("before large collections are enabled, an oversized write fails withou
 });
 
 Deno.test("a transaction reads its own writes to a collection and preserves the TTL", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.pipeline([["ZADD", "z", 1, "a", 2, "b"], ["EXPIRE", "z", 100], ["MULTI"]]);
   await client.pipeline([
@@ -146,11 +150,11 @@ Deno.test("a transaction reads its own writes to a collection and preserves the 
 });
 
 Deno.test("an internal error in one command does not fail the rest of its batch", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const [caller] = [...test.door.clients()];
   const draft = (tryOut: () => string) =>
-    test.door.draft(caller, test.node.partitionOf("a"), { keys: ["a"], tryOut });
+    test.door.draft(caller, test.node.partitionOf("a"), { keys: ["a"], execute: tryOut });
   const outcomes = await Promise.all([
     draft(() => "before"),
     draft(() => {
@@ -171,7 +175,7 @@ Deno.test("an internal error in one command does not fail the rest of its batch"
 });
 
 Deno.test("SORT orders members by value or by external keys", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.pipeline([
     ["RPUSH", "l", 3, 10, 2],
@@ -201,7 +205,7 @@ Deno.test("SORT orders members by value or by external keys", async () => {
 });
 
 Deno.test("NaN, infinity and unusual number strings are handled as in Redis", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.pipeline([
     ["RPUSH", "l", "2", "\0", "1\0x"],
@@ -226,7 +230,7 @@ Deno.test("NaN, infinity and unusual number strings are handled as in Redis", as
 });
 
 Deno.test("the next command sees a write to a collection through another frontend", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("HSET", "h", "a", 1);
   assertEquals(await client.call("HGET", "h", "a"), "1");

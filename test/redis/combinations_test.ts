@@ -3,10 +3,10 @@
 import { assertEquals } from "@std/assert";
 import { REDIS_ITEMS_READ_MAX } from "../../src/base/limits.ts";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 Deno.test("combining a sorted set that is too large reports the limit, not a wrong type", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   for (let from = 0; from <= REDIS_ITEMS_READ_MAX; from += 5000) {
     const members = Array.from({ length: 5000 }, (_, i) => [from + i, `m${from + i}`]);
@@ -21,7 +21,7 @@ Deno.test("combining a sorted set that is too large reports the limit, not a wro
 });
 
 Deno.test("SMOVE does not touch a destination that already has the member", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await replies(client, "SADD from a b", "SADD to a", "WATCH to");
   assertEquals(

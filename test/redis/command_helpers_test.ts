@@ -2,8 +2,8 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { failureReply } from "../../src/redis/errors.ts";
-import { decimalOf, decimalSum } from "../../src/redis/commands/decimal.ts";
-import { matcherOf, prefixOf } from "../../src/redis/glob.ts";
+import { decimalSum, parseDecimal } from "../../src/redis/commands/decimal.ts";
+import { compileMatcher, literalPrefix } from "../../src/redis/glob.ts";
 
 Deno.test("glob patterns match wildcards, character classes and escapes", () => {
   const cases: [string, string[], string[]][] = [
@@ -21,21 +21,21 @@ Deno.test("glob patterns match wildcards, character classes and escapes", () => 
     ["a\\", ["a\\"], ["a"]],
   ];
   for (const [pattern, yes, no] of cases) {
-    const matches = matcherOf(pattern);
+    const matches = compileMatcher(pattern);
     for (const text of yes) assert(matches(text), `${pattern} matches ${text}`);
     for (const text of no) assert(!matches(text), `${pattern} does not match ${text}`);
   }
 });
 
 Deno.test("a pattern with many stars does not backtrack exponentially", () => {
-  const matches = matcherOf("a*".repeat(2000) + "b");
+  const matches = compileMatcher("a*".repeat(2000) + "b");
   const startedMs = performance.now();
   assertEquals(matches("a".repeat(20_000)), false);
   assert(performance.now() - startedMs < 2000);
 });
 
 Deno.test("the literal prefix of a pattern ends at its first wildcard", () => {
-  assertEquals(["a:*", "a\\*b?", "[ab]", "abc"].map(prefixOf), ["a:", "a*b", "", "abc"]);
+  assertEquals(["a:*", "a\\*b?", "[ab]", "abc"].map(literalPrefix), ["a:", "a*b", "", "abc"]);
 });
 
 Deno.test("decimal sums are exact to 17 places", () => {
@@ -49,9 +49,11 @@ Deno.test("decimal sums are exact to 17 places", () => {
     ["1e-17", "1e-18", "0.00000000000000001"],
     ["inf", "1", undefined],
   ];
-  for (const [a, b, sum] of cases) assertEquals(decimalSum(decimalOf(a)!, decimalOf(b)!), sum);
+  for (const [a, b, sum] of cases) {
+    assertEquals(decimalSum(parseDecimal(a)!, parseDecimal(b)!), sum);
+  }
   for (const text of ["", " 1", "1 ", "abc", "1.2.3", ".", "e5", "0x1g", "1e5000"]) {
-    assertEquals(decimalOf(text), undefined);
+    assertEquals(parseDecimal(text), undefined);
   }
 });
 

@@ -7,10 +7,10 @@ import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { encodeRequest } from "./client.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 import { MemoryNetwork } from "./memory_network.ts";
 
-function holder(name: string, more: Partial<Principal> = {}): Principal {
+function createPrincipal(name: string, more: Partial<Principal> = {}): Principal {
   return {
     name,
     roles: new Set(["read", "write"]),
@@ -23,60 +23,60 @@ function holder(name: string, more: Partial<Principal> = {}): Principal {
 
 function guarded(holders: Record<string, Principal>): Access {
   return {
-    isGuarded: () => true,
+    requiresAuth: () => true,
     find: (token) => holders[token],
     begin: () => undefined,
     end: () => {},
   };
 }
 
-async function refuses(promise: Promise<unknown>, text: string): Promise<void> {
+async function assertErrorReply(promise: Promise<unknown>, text: string): Promise<void> {
   const error = await assertRejects(() => promise, ServerError);
   assertEquals(error.message, text);
 }
 
 Deno.test("commands require a token and are restricted to its roles and key prefixes", async () => {
   const holders = {
-    all: holder("ann"),
-    reader: holder("bob", { roles: new Set(["read"]) }),
-    some: holder("cid", { prefixes: ["a:"] }),
+    all: createPrincipal("ann"),
+    reader: createPrincipal("bob", { roles: new Set(["read"]) }),
+    some: createPrincipal("cid", { prefixes: ["a:"] }),
   };
-  await using test = await TestDoor.open({ access: guarded(holders) });
+  await using test = await TestRedisServer.open({ access: guarded(holders) });
   const client = await test.client();
-  await refuses(client.call("GET", "a"), "NOAUTH Authentication required.");
-  await refuses(
+  await assertErrorReply(client.call("GET", "a"), "NOAUTH Authentication required.");
+  await assertErrorReply(
     client.call("AUTH", "wrong"),
     "WRONGPASS invalid username-password pair or user is disabled.",
   );
-  await refuses(
+  await assertErrorReply(
     client.call("AUTH", "ann", "reader"),
     "WRONGPASS invalid username-password pair or user is disabled.",
   );
   assertEquals(await client.call("AUTH", "ann", "all"), "OK");
   assertEquals(await client.call("SET", "a", 1), "OK");
-  await refuses(
+  await assertErrorReply(
     client.call("CLIENT", "LIST"),
     "NOPERM this user has no permissions to run the 'client|list' command",
   );
   assertEquals(await client.call("AUTH", "reader"), "OK");
   assertEquals(await client.call("GET", "a"), "1");
-  await refuses(
+  await assertErrorReply(
     client.call("SET", "a", 2),
     "NOPERM this user has no permissions to run the 'set' command",
   );
   assertEquals(await client.call("AUTH", "default", "some"), "OK");
   assertEquals(await client.call("SET", "a:1", 1), "OK");
-  await refuses(
+  await assertErrorReply(
     client.call("MGET", "a:1", "a"),
     "NOPERM this user has no permissions to access one of the keys used as arguments",
   );
   assertEquals(await client.call("KEYS", "*"), ["a:1"]);
   Reflect.deleteProperty(holders, "some");
-  await refuses(client.call("GET", "a:1"), "NOAUTH Authentication required.");
+  await assertErrorReply(client.call("GET", "a:1"), "NOAUTH Authentication required.");
 });
 
 Deno.test("HELLO authenticates and selects the protocol in one command", async () => {
-  await using test = await TestDoor.open({ access: guarded({ t: holder("ann") }) });
+  await using test = await TestRedisServer.open({ access: guarded({ t: createPrincipal("ann") }) });
   const client = await test.client();
   const error = await assertRejects(() => client.call("HELLO", 3), ServerError);
   assertStringIncludes(error.message, "NOAUTH HELLO must be called");
@@ -86,7 +86,7 @@ Deno.test("HELLO authenticates and selects the protocol in one command", async (
 });
 
 Deno.test("replies are sent in request order, even if some commands take longer", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const replies = await client.pipeline([
     ["SET", "a", "1"],
@@ -105,7 +105,7 @@ Deno.test("replies are sent in request order, even if some commands take longer"
 });
 
 Deno.test("CLIENT REPLY SKIP and OFF suppress replies", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   client.send("CLIENT REPLY SKIP\r\nPING 1\r\nPING 2\r\n");
   assertEquals(await client.reply(), "2");
@@ -114,7 +114,7 @@ Deno.test("CLIENT REPLY SKIP and OFF suppress replies", async () => {
 });
 
 Deno.test("a connection that sends an HTTP request is closed before any command runs", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   for (
     const text of [
       "POST / HTTP/1.1\r\nHost: x\r\n\r\nSET a 1\r\n",
@@ -129,7 +129,7 @@ Deno.test("a connection that sends an HTTP request is closed before any command 
 });
 
 Deno.test("commands pipelined after a rejected write are rejected too", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("no-leader");
   const count = 3000; // This is more than one batch.
@@ -141,7 +141,7 @@ Deno.test("commands pipelined after a rejected write are rejected too", async ()
 });
 
 Deno.test("a write with an unknown outcome returns an UNKNOWN error", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("timeout", "unknown");
   const error = await assertRejects(() => client.call("SET", "a", 1), ServerError);
@@ -149,7 +149,7 @@ Deno.test("a write with an unknown outcome returns an UNKNOWN error", async () =
 });
 
 Deno.test("graceful shutdown replies to all received commands, then closes the connections", async () => {
-  const test = await TestDoor.open();
+  const test = await TestRedisServer.open();
   const client = await test.client();
   const idle = await test.client();
   await idle.call("PING");
@@ -164,8 +164,8 @@ Deno.test("graceful shutdown replies to all received commands, then closes the c
 });
 
 Deno.test("a client that stops reading, or stalls within a large request, is disconnected after 30 s", async () => {
-  const clock = new HandClock({ holdsTimers: true });
-  await using test = await TestDoor.open({ clock });
+  const clock = new ManualClock({ holdsTimers: true });
+  await using test = await TestRedisServer.open({ clock });
   const write = async (text: string) => {
     const connection = await test.network.dial("127.0.0.1:1");
     const resume = MemoryNetwork.stall(connection);
@@ -190,7 +190,7 @@ Deno.test("a client that stops reading, or stalls within a large request, is dis
 });
 
 Deno.test("the frontend retries a write that a leader change discarded", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("unavailable");
   assertEquals(await client.call("INCR", "a"), 1);
@@ -198,7 +198,7 @@ Deno.test("the frontend retries a write that a leader change discarded", async (
 });
 
 Deno.test("commands in a transaction read the transaction's earlier writes", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.pipeline([["SET", "a", "5", "EX", 100], ["SET", "b", "text"], ["MULTI"]]);
   const queued = await client.pipeline([
@@ -233,7 +233,7 @@ Deno.test("commands in a transaction read the transaction's earlier writes", asy
 });
 
 Deno.test("a transaction may contain keyspace-wide commands, each as a separate step", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "old", 1);
   const transaction = [
@@ -264,7 +264,7 @@ Deno.test("a transaction may contain keyspace-wide commands, each as a separate 
 });
 
 Deno.test("a command that Redis forbids inside MULTI is rejected when it is queued", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const replies = await client.pipeline([["MULTI"], ["SET", "a", 1], ["SAVE"], ["EXEC"]]);
   const shown = replies.map((reply) => reply instanceof ServerError ? reply.message : reply);
@@ -278,25 +278,25 @@ Deno.test("a command that Redis forbids inside MULTI is rejected when it is queu
 });
 
 Deno.test("INFO reports the memory limit, and CONFIG SET accepts an immutable setting's current value", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const info = String(await client.call("INFO", "memory"));
   assertStringIncludes(info, "maxmemory:400000000\r\nmaxmemory_human:381.47M\r\n");
   assertEquals(await client.call("CONFIG", "SET", "appendonly", "yes"), "OK");
-  await refuses(
+  await assertErrorReply(
     client.call("CONFIG", "SET", "appendonly", "no"),
     "ERR CONFIG SET failed (possibly related to argument 'appendonly') - can't set immutable config",
   );
 });
 
 Deno.test("commands reject values above the cluster's size limit", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const long = "x".repeat(test.node.valueSizeBytesMax + 1);
   const error = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
-  await refuses(client.call("SET", "a", long), error);
-  await refuses(client.call("GETSET", "a", long), error);
-  await refuses(client.call("APPEND", "a", long), error);
+  await assertErrorReply(client.call("SET", "a", long), error);
+  await assertErrorReply(client.call("GETSET", "a", long), error);
+  await assertErrorReply(client.call("APPEND", "a", long), error);
   const replies = await client.pipeline([["MULTI"], ["MSET", "a", long, "b", 1], ["INCR", "n"], [
     "EXEC",
   ]]);

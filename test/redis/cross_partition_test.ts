@@ -4,7 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 
 function shown(reply: unknown): unknown {
   if (Array.isArray(reply)) return reply.map(shown);
@@ -12,7 +12,7 @@ function shown(reply: unknown): unknown {
 }
 
 Deno.test("multi-key commands work across partitions", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const cases: [(string | number)[], unknown][] = [
     [["MSETNX", "a", 1, "far", 2], 1],
@@ -41,7 +41,7 @@ Deno.test("multi-key commands work across partitions", async () => {
 });
 
 Deno.test("a cross-partition transaction commits, or aborts if a watched key has changed", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.pipeline([["SET", "a", 10], ["SET", "far", 0]]);
   const transfer = [["MULTI"], ["DECRBY", "a", 3], ["INCRBY", "far", 3], ["EXEC"]];
@@ -58,7 +58,7 @@ Deno.test("a cross-partition transaction commits, or aborts if a watched key has
 });
 
 Deno.test("a script accesses declared and undeclared keys of other partitions", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const move = "redis.call('DECRBY', KEYS[1], 1) return redis.call('INCRBY', KEYS[2], 1)";
   assertEquals(await client.call("EVAL", move, 2, "a", "far"), 1);
@@ -69,7 +69,7 @@ Deno.test("a script accesses declared and undeclared keys of other partitions", 
 });
 
 Deno.test("a cross-partition command keeps its order in a pipeline", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const replies = await client.pipeline([
     ["SET", "a", 1],
@@ -82,7 +82,7 @@ Deno.test("a cross-partition command keeps its order in a pipeline", async () =>
 });
 
 Deno.test("commands pipelined after a rejected cross-partition command are rejected too", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "a", 1);
   test.node.nextFailure = failureOf("busy");
@@ -92,8 +92,8 @@ Deno.test("commands pipelined after a rejected cross-partition command are rejec
 });
 
 Deno.test("cross-partition requests return CROSSSLOT in cluster mode", async () => {
-  await using test = await TestDoor.open();
-  const client = await test.client({ isStrict: true });
+  await using test = await TestRedisServer.open();
+  const client = await test.client({ isClusterMode: true });
   const script = "return redis.call('GET', KEYS[1]) or redis.call('INCR', 'far')";
   const replies = await client.pipeline([
     ["RENAME", "a", "far"],
@@ -108,15 +108,15 @@ Deno.test("cross-partition requests return CROSSSLOT in cluster mode", async () 
 });
 
 Deno.test("pipelined cross-partition scripts share transactions and snapshot reads", async () => {
-  await using test = await TestDoor.open({ clock: new HandClock() });
+  await using test = await TestRedisServer.open({ clock: new ManualClock() });
   const client = await test.client();
   const calls = { readSnapshot: 0, transact: 0 };
-  const { readSnapshot, transact } = test.node;
+  const { readSnapshot, transactCrossPartition: transact } = test.node;
   test.node.readSnapshot = (...asked) => {
     calls.readSnapshot++;
     return readSnapshot.apply(test.node, asked);
   };
-  test.node.transact = (...asked) => {
+  test.node.transactCrossPartition = (...asked) => {
     calls.transact++;
     return transact.apply(test.node, asked);
   };
@@ -130,7 +130,7 @@ Deno.test("pipelined cross-partition scripts share transactions and snapshot rea
 });
 
 Deno.test("a pipeline runs every command after large reads and a cross-partition command", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const long = "x".repeat(600_000);
   await client.call("SET", "long", long);
@@ -159,7 +159,7 @@ const PLACES = [
 
 for (const [place, prefixes, isLeader] of PLACES) {
   Deno.test(`a request may change 4,000 keys and read 20,000 in ${place}`, async () => {
-    await using test = await TestDoor.open({ requestTimeoutMs: 60_000 });
+    await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
     test.node.isLeader = isLeader;
     const client = await test.client();
     const keys = (count: number) =>
@@ -184,7 +184,7 @@ for (const [place, prefixes, isLeader] of PLACES) {
 }
 
 Deno.test("RENAME across partitions rejects a collection that does not fit one transaction", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   for (let i = 0; i < 9; i++) await client.call("RPUSH", "l", "x".repeat(1_000_000));
   const [refusal, length] = await client.pipeline([["RENAME", "l", "far"], ["LLEN", "l"]]);

@@ -5,16 +5,16 @@ import type { Principal } from "../../src/auth/mod.ts";
 import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import type { TestClient } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
-async function selected(test: TestDoor, database: number): Promise<TestClient> {
+async function selected(test: TestRedisServer, database: number): Promise<TestClient> {
   const client = await test.client();
   assertEquals(await client.call("SELECT", database), "OK");
   return client;
 }
 
 Deno.test("reads, counts, scans and flushes see only the selected database", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [zero, one, two] = await Promise.all([0, 1, 2].map((database) => selected(test, database)));
   // These keys sort on both sides of the `redis-select-N/` prefixes.
   const names = ["a", "session:1", "{tag}x", "r", "redis", "redis-z", ""];
@@ -53,7 +53,7 @@ Deno.test("reads, counts, scans and flushes see only the selected database", asy
 });
 
 Deno.test("selecting an invalid database keeps the current database", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await selected(test, 3);
   for (const wrong of ["16", "-1", "x"]) {
     await assertRejects(() => client.call("SELECT", wrong), ServerError);
@@ -69,7 +69,7 @@ Deno.test("selecting an invalid database keeps the current database", async () =
 });
 
 Deno.test("collections, scripts, transactions and blocking commands use the selected database", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [zero, one] = [await test.client(), await selected(test, 1)];
   await one.call("RPUSH", "list", "c", "a", "b");
   await one.call("MSET", "weight_a", 3, "weight_b", 2, "weight_c", 1, "weight", "none");
@@ -127,12 +127,12 @@ Deno.test("a key prefix restricts a token to one database", async () => {
     concurrency: undefined,
   };
   const access: Access = {
-    isGuarded: () => true,
+    requiresAuth: () => true,
     find: () => holder,
     begin: () => undefined,
     end: () => {},
   };
-  await using test = await TestDoor.open({ access });
+  await using test = await TestRedisServer.open({ access });
   const client = await test.client();
   await client.call("AUTH", "token");
   await assertRejects(() => client.call("SET", "a", 1), ServerError, "NOPERM");

@@ -2,10 +2,10 @@
 
 import { assertRejects } from "@std/assert";
 import { failureOf } from "../http/fake_node.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 Deno.test("FLUSHDB returns UNKNOWN if one partition rejects it and another may have applied it", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   for (const key of ["a", "far"]) await client.call("SET", key, "x");
   const failures = [failureOf("no-leader"), failureOf("timeout", "unknown")];

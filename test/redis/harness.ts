@@ -2,7 +2,7 @@
 // connect to it over an in-memory network.
 
 import process from "node:process";
-import { type DoorOptions, OPEN_ACCESS, RedisServer } from "../../src/redis/mod.ts";
+import { OPEN_ACCESS, RedisServer, type RedisServerOptions } from "../../src/redis/mod.ts";
 import { DenoClock, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log, TimerHandle } from "../../src/platform/ports.ts";
 import { txnLimits } from "../../src/store/mod.ts";
@@ -23,7 +23,7 @@ export class LimitingNode extends FakeNode {
 }
 
 /** Manually advanced clock. With `holdsTimers`, timers of 1 s or more fire only in `advance`. */
-export class HandClock extends DenoClock {
+export class ManualClock extends DenoClock {
   nowMs = 0;
   readonly #holdsTimers: boolean;
   readonly #timers = new Map<() => void, number>();
@@ -51,14 +51,14 @@ export class HandClock extends DenoClock {
   }
 }
 
-export class TestDoor implements AsyncDisposable {
+export class TestRedisServer implements AsyncDisposable {
   readonly node = new LimitingNode();
   readonly network = new MemoryNetwork();
   readonly server: RedisServer;
   readonly door: RedisServer["context"];
   readonly logged: string[] = [];
 
-  private constructor(options: Partial<DoorOptions>) {
+  private constructor(options: Partial<RedisServerOptions>) {
     const log: Log = {
       log: (level, message, fields) =>
         void this.logged.push(`${level}: ${message} ${JSON.stringify(fields ?? {})}`),
@@ -85,15 +85,15 @@ export class TestDoor implements AsyncDisposable {
     this.door = this.server.context;
   }
 
-  static async open(options: Partial<DoorOptions> = {}): Promise<TestDoor> {
-    const test = new TestDoor(options);
+  static async open(options: Partial<RedisServerOptions> = {}): Promise<TestRedisServer> {
+    const test = new TestRedisServer(options);
     await test.server.listen(PLAIN, false);
     await test.server.listen(STRICT, true);
     return test;
   }
 
-  async client({ isStrict = false } = {}): Promise<TestClient> {
-    return new TestClient(await this.network.dial(isStrict ? STRICT : PLAIN));
+  async client({ isClusterMode = false } = {}): Promise<TestClient> {
+    return new TestClient(await this.network.dial(isClusterMode ? STRICT : PLAIN));
   }
 
   /** Sets partition time. It advances only with writes, so this method writes a key. */

@@ -3,7 +3,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import type { TestClient } from "./client.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 
 /** Returns the fields of one INFO section. */
 async function infoOf(client: TestClient, section: string): Promise<Record<string, string>> {
@@ -12,8 +12,8 @@ async function infoOf(client: TestClient, section: string): Promise<Record<strin
 }
 
 Deno.test("INFO reports keys per database, hits, misses and rates", async () => {
-  const clock = new HandClock();
-  await using test = await TestDoor.open({ clock });
+  const clock = new ManualClock();
+  await using test = await TestRedisServer.open({ clock });
   const client = await test.client();
   assertEquals(await infoOf(client, "keyspace"), {});
   const view = test.node.cluster();
@@ -33,7 +33,7 @@ Deno.test("INFO reports keys per database, hits, misses and rates", async () => 
 });
 
 Deno.test("client IDs stay unique after CONFIG RESETSTAT", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   assertEquals(await client.call("CONFIG", "RESETSTAT"), "OK");
   const third = await test.client();
@@ -43,7 +43,7 @@ Deno.test("client IDs stay unique after CONFIG RESETSTAT", async () => {
 });
 
 Deno.test("CLIENT LIST has all of Redis's fields and distinguishes subscribers", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other, listener] = [await test.client(), await test.client(), await test.client()];
   listener.send("SUBSCRIBE a b\r\n");
   await until(
@@ -78,7 +78,7 @@ Deno.test("CLIENT LIST has all of Redis's fields and distinguishes subscribers",
 });
 
 Deno.test("COMMAND INFO reports routing tips and ACL categories", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const told = await client.call("COMMAND", "INFO", "dbsize", "blpop") as unknown[][];
   assertEquals(told[0][7], ["request_policy:all_shards", "response_policy:agg_sum"]);
@@ -86,7 +86,7 @@ Deno.test("COMMAND INFO reports routing tips and ACL categories", async () => {
 });
 
 Deno.test("EXEC with wrong arguments aborts a transaction, but a nested MULTI or WATCH does not", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const last = async (...requests: string[]) => {
     const replies = await client.pipeline(requests.map((request) => request.split(" ")));
@@ -105,7 +105,7 @@ Deno.test("EXEC with wrong arguments aborts a transaction, but a nested MULTI or
 });
 
 Deno.test("floating-point arguments are parsed as in Redis", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   assertEquals(await client.call("INCRBYFLOAT", "f", "0x10"), "16");
   assertEquals(await client.call("ZADD", "z", "-0x10", "hex", "-0", "zero"), 2);
@@ -117,7 +117,7 @@ Deno.test("floating-point arguments are parsed as in Redis", async () => {
 });
 
 Deno.test("an expiry option may be repeated, and the last value wins", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   assertEquals(await client.call("SET", "a", 1, "EX", 0, "NX", "EX", 20), "OK");
   assertEquals(await client.call("TTL", "a"), 20);

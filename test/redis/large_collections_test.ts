@@ -2,21 +2,21 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import type { DoorOptions } from "../../src/redis/mod.ts";
+import type { RedisServerOptions } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { testSeed } from "../support/seed.ts";
 import type { TestClient } from "./client.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 
 /** Opens a frontend that converts collections larger than `documentBytes` to large collections. */
 async function opened(
   documentBytes: number,
-  options: Partial<DoorOptions> = {},
-): Promise<TestDoor> {
-  const test = await TestDoor.open({ requestTimeoutMs: 60_000, ...options });
-  test.node.level = Level.LongValues;
+  options: Partial<RedisServerOptions> = {},
+): Promise<TestRedisServer> {
+  const test = await TestRedisServer.open({ requestTimeoutMs: 60_000, ...options });
+  test.node.level = Level.LargeCollections;
   test.door.encodings.set("structure-max-document-bytes", String(documentBytes));
   return test;
 }
@@ -186,7 +186,7 @@ Deno.test("writes batched with a read of a large collection are applied once", a
   const inOne = await client.pipeline([["MULTI"], ...requests, ["EXEC"]]);
   assertEquals(inOne.at(-1), [3, 2, "list", 4]);
   // Simulates another client converting the key to a large collection after this node checked it.
-  test.door.hasLong = () => false;
+  test.door.hasLargeCollection = () => false;
   assertEquals(await client.pipeline(requests), [5, 2, "list", 6]);
   const again = await client.pipeline([["MULTI"], ...requests, ["EXEC"]]);
   assertEquals(again.at(-1), [7, 2, "list", 8]);
@@ -222,7 +222,7 @@ Deno.test("scans of large collections are paginated and miss no member that rema
 
 Deno.test("a renamed large collection is no longer visible under its old key", async () => {
   // This clock does not advance, so the time limit never splits a batch.
-  await using test = await opened(0, { clock: new HandClock() });
+  await using test = await opened(0, { clock: new ManualClock() });
   const client = await test.client();
   await client.call("HSET", "h", "a", 1);
   const replies = await client.pipeline([
@@ -324,7 +324,7 @@ Deno.test("a script renames and modifies a large collection atomically", async (
 /**
  * Opens two frontends: `here` leads all partitions, and `far` has no replicas and forwards to it.
  */
-async function openedApart(): Promise<{ here: TestDoor; far: TestDoor }> {
+async function openLeaderAndProxy(): Promise<{ here: TestRedisServer; far: TestRedisServer }> {
   let doAll: (request: Uint8Array) => Promise<Uint8Array>;
   const here = await opened(100, {
     errands: {
@@ -340,7 +340,7 @@ async function openedApart(): Promise<{ here: TestDoor; far: TestDoor }> {
       return typeof value === "function" ? value.bind(node) : value;
     },
   });
-  const far = await TestDoor.open({
+  const far = await TestRedisServer.open({
     service,
     random: new SeededRandom(2),
     errands: {
@@ -352,7 +352,7 @@ async function openedApart(): Promise<{ here: TestDoor; far: TestDoor }> {
 }
 
 Deno.test("a node without a replica forwards commands on large collections to the leader", async () => {
-  const { here, far } = await openedApart();
+  const { here, far } = await openLeaderAndProxy();
   await using _here = here;
   await using _far = far;
   const [client, user] = [await here.client(), await far.client()];
@@ -401,7 +401,7 @@ Deno.test("a node without a replica forwards commands on large collections to th
 });
 
 Deno.test("a node without a replica forwards scripts on large collections to the leader", async () => {
-  const { here, far } = await openedApart();
+  const { here, far } = await openLeaderAndProxy();
   await using _here = here;
   await using _far = far;
   const [client, user] = [await here.client(), await far.client()];
@@ -417,7 +417,7 @@ Deno.test("a node without a replica forwards scripts on large collections to the
 });
 
 Deno.test("blocking commands on a node without a replica wake up for writes to large collections", async () => {
-  const { here, far } = await openedApart();
+  const { here, far } = await openLeaderAndProxy();
   await using _here = here;
   await using _far = far;
   const [client, user, worker] = [await here.client(), await far.client(), await far.client()];
@@ -435,7 +435,7 @@ Deno.test("blocking commands on a node without a replica wake up for writes to l
 });
 
 Deno.test("a node without a replica appends to a large collection that would fit in one value", async () => {
-  const { here, far } = await openedApart();
+  const { here, far } = await openLeaderAndProxy();
   await using _here = here;
   await using _far = far;
   const [client, user] = [await here.client(), await far.client()];

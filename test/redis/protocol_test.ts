@@ -12,11 +12,11 @@ import {
   DoubleReply,
   ErrorReply,
   MapReply,
-  NO_LIST,
+  NULL_ARRAY,
   OK,
   type Reply,
   SetReply,
-  TextReply,
+  VerbatimReply,
 } from "../../src/redis_data/resp/reply.ts";
 import {
   ProtocolError,
@@ -38,7 +38,7 @@ function parse(
   const bytes = bytesFromLatin1(text);
   const requests: Request[] = [];
   for (let at = 0; at < bytes.length;) {
-    const room = parser.room();
+    const room = parser.freeSpace();
     const piece = bytes.subarray(at, at + Math.min(room.length, pieceBytes()));
     room.set(piece);
     parser.filled(piece.length);
@@ -104,7 +104,7 @@ Deno.test("a malformed request throws a specific protocol error", () => {
 });
 
 Deno.test("an unauthenticated client has lower request size limits", () => {
-  const stranger = () => Object.assign(new RequestParser(), { isStranger: true });
+  const stranger = () => Object.assign(new RequestParser(), { isUnauthenticated: true });
   const attempt = (text: string) => () => parse(text, undefined, stranger());
   assertThrows(attempt("*11\r\n"), ProtocolError, "unauthenticated multibulk length");
   assertThrows(attempt("*1\r\n$16385\r\n"), ProtocolError, "unauthenticated bulk length");
@@ -129,7 +129,7 @@ Deno.test("every reply type is encoded in RESP2 and RESP3", () => {
     [OK, "+OK\r\n", "+OK\r\n"],
     ["a\r\nb", "$4\r\na\r\nb\r\n", "$4\r\na\r\nb\r\n"],
     [null, "$-1\r\n", "_\r\n"],
-    [NO_LIST, "*-1\r\n", "_\r\n"],
+    [NULL_ARRAY, "*-1\r\n", "_\r\n"],
     [-7, ":-7\r\n", ":-7\r\n"],
     [2n ** 63n - 1n, ":9223372036854775807\r\n", ":9223372036854775807\r\n"],
     [["a", [1]], "*2\r\n$1\r\na\r\n*1\r\n:1\r\n", "*2\r\n$1\r\na\r\n*1\r\n:1\r\n"],
@@ -137,7 +137,7 @@ Deno.test("every reply type is encoded in RESP2 and RESP3", () => {
     [new MapReply([["a", 1]]), "*2\r\n$1\r\na\r\n:1\r\n", "%1\r\n$1\r\na\r\n:1\r\n"],
     [new SetReply([1]), "*1\r\n:1\r\n", "~1\r\n:1\r\n"],
     [new DoubleReply("1.5"), "$3\r\n1.5\r\n", ",1.5\r\n"],
-    [new TextReply("hi"), "$2\r\nhi\r\n", "=6\r\ntxt:hi\r\n"],
+    [new VerbatimReply("hi"), "$2\r\nhi\r\n", "=6\r\ntxt:hi\r\n"],
   ];
   for (const [reply, resp2, resp3] of cases) {
     assertEquals([replyText(reply, 2), replyText(reply, 3)], [resp2, resp3]);

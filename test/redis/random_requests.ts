@@ -85,7 +85,7 @@ function fill(part: string, random: SeededRandom): string {
   });
 }
 
-export function requestOf(template: string, random: SeededRandom): string[] {
+export function generateRequest(template: string, random: SeededRandom): string[] {
   return template.replace("~", "").split(" ").flatMap((part) => {
     const choice = random.pick(part.split("|"));
     return choice === "" ? [] : [fill(choice, random)];

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 const NOW_MS = 60_000;
 
@@ -28,7 +28,7 @@ const CASES: [string[], string, number][] = [
 for (const [kind, documentBytes] of [["short", 1000], ["long", 0]]) {
   Deno.test(`TTLs in a transaction count from its commit: ${kind} collections`, async () => {
     for (const [commands, key, ttlMs] of CASES) {
-      await using test = await TestDoor.open();
+      await using test = await TestRedisServer.open();
       test.door.encodings.set("structure-max-document-bytes", String(documentBytes));
       const client = await test.client();
       await client.call("RPUSH", "old", "a");

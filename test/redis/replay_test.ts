@@ -2,13 +2,13 @@
 // which omits the records that they read.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { decodeWriteAnswer, encodePlainAnswer } from "../../src/node/peer_codec.ts";
+import { decodeWriteResponse, encodeJsonResponse } from "../../src/node/peer_codec.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 /** Makes the node apply the next write, run `meanwhile`, and return the result of a retry. */
-function replayNextWrite({ node }: TestDoor, meanwhile = async () => {}): void {
+function replayNextWrite({ node }: TestRedisServer, meanwhile = async () => {}): void {
   const { write } = node;
   node.write = async (...request) => {
     node.write = write;
@@ -21,7 +21,7 @@ function replayNextWrite({ node }: TestDoor, meanwhile = async () => {}): void {
 const LONG = "v".repeat(5000);
 
 Deno.test("reads batched with a replayed write return the values that they read", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.pipeline([["SET", "long", LONG, "PX", 5000], ["HSET", "h", "f", 1]]);
   replayNextWrite(test);
@@ -35,7 +35,7 @@ Deno.test("reads batched with a replayed write return the values that they read"
 });
 
 Deno.test("a replayed read returns the original value if the key has changed since", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("SET", "k", "old");
   replayNextWrite(test, async () => void await other.call("SET", "k", "other"));
@@ -48,7 +48,7 @@ Deno.test("a replayed read returns the original value if the key has changed sin
 });
 
 Deno.test("a replayed read whose value is lost returns UNKNOWN instead of nil, and other commands succeed", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("SET", "k", LONG);
   test.node.eventsOutage = () => Promise.resolve(failureOf("history-gone"));
@@ -59,7 +59,7 @@ Deno.test("a replayed read whose value is lost returns UNKNOWN instead of nil, a
 });
 
 Deno.test("a replayed transaction returns a value that it deleted, without any history", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "k", LONG);
   test.node.eventsOutage = () => Promise.resolve(failureOf("history-gone"));
@@ -79,7 +79,7 @@ Deno.test("records that a leader of an older release omits are marked on arrival
     { kind: "put", revision: 5 },
   ]);
   assertEquals(
-    decodeWriteAnswer(encodePlainAnswer(sent)),
+    decodeWriteResponse(encodeJsonResponse(sent)),
     answerWith([
       { kind: "get", revision: 3, omitted: true },
       { kind: "get", revision: 0 },

@@ -3,7 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Connection } from "../../src/platform/ports.ts";
 import { encodeRequest } from "./client.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 import { MemoryNetwork } from "./memory_network.ts";
 
 const LONG = 200_000;
@@ -19,14 +19,14 @@ const PIPELINES: Readonly<Record<string, (string | number)[][]>> = {
 
 for (const [name, pipeline] of Object.entries(PIPELINES)) {
   Deno.test(`the server stops reading values for a client that does not read its replies: ${name}`, async () => {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     const filler = await test.client();
     const value = "x".repeat(LONG);
     await filler.pipeline(Array.from({ length: 20 }, (_, i) => ["SET", `long${i}`, value]));
     const looked: string[] = [];
     const { store } = test.node;
-    const { together, get } = store;
-    store.together = (query) => {
+    const { readMany: together, get } = store;
+    store.readMany = (query) => {
       const found = together.call(store, query);
       if (found !== undefined) looked.push(...query.keys);
       return found;
@@ -51,7 +51,7 @@ for (const [name, pipeline] of Object.entries(PIPELINES)) {
 }
 
 Deno.test("MGET and EXEC return several large values in full", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const value = "x".repeat(500_000);
   await client.pipeline(Array.from({ length: 6 }, (_, i) => ["SET", `k${i}`, value]));
@@ -62,8 +62,8 @@ Deno.test("MGET and EXEC return several large values in full", async () => {
 });
 
 Deno.test("the slowest client is disconnected first when buffered replies exceed the total limit", async () => {
-  const clock = new HandClock({ holdsTimers: true });
-  await using test = await TestDoor.open({ clock, requestTimeoutMs: 60_000 });
+  const clock = new ManualClock({ holdsTimers: true });
+  await using test = await TestRedisServer.open({ clock, requestTimeoutMs: 60_000 });
   const client = await test.client();
   await client.call("SET", "long", "x".repeat(1024 * 1024));
   const many = new TextEncoder().encode(encodeRequest(["MGET", ...Array(60).fill("long")]));

@@ -5,20 +5,20 @@ import { REDIS_SCRIPTS_MAX } from "../../src/base/limits.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { ScriptCache } from "../../src/redis/lua/script_cache.ts";
 import { replies, type TestClient } from "./client.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 
 const TIME_LIMIT = "ERR the script exceeded the time limit of 250 ms; nothing was done";
 const MEMORY_LIMIT = "ERR the script exceeded the memory limit of 64 MiB; nothing was done";
 
 /** Clock that advances on every read, so that a limit is reached after a fixed number of checks. */
-class SteppingClock extends HandClock {
+class SteppingClock extends ManualClock {
   override monotonicMs(): number {
     return this.nowMs += 1;
   }
 }
 
-function openWithSteppingClock(): Promise<TestDoor> {
-  return TestDoor.open({ clock: new SteppingClock(), cpuSeconds: undefined });
+function openWithSteppingClock(): Promise<TestRedisServer> {
+  return TestRedisServer.open({ clock: new SteppingClock(), cpuSeconds: undefined });
 }
 
 /** Runs a script after a write, asserts that the write was discarded, and returns the error. */
@@ -87,14 +87,14 @@ Deno.test("the scripts of a transaction share the time limit", async () => {
 });
 
 Deno.test("the server yields to the event loop between slow scripts", async (t) => {
-  const clock = new HandClock();
-  await using test = await TestDoor.open({ clock, cpuSeconds: undefined });
+  const clock = new ManualClock();
+  await using test = await TestRedisServer.open({ clock, cpuSeconds: undefined });
   const clients = await Promise.all([0, 1, 2].map(() => test.client()));
   await clients[0].call("EVAL", "return 1", 0);
   // Each script logs once, which advances the clock by 60 ms. The timer simulates a heartbeat.
   let runsSinceTimer = 0;
   let mostRuns = 0;
-  test.door.tell = () => {
+  test.door.logScriptMessage = () => {
     clock.nowMs += 60;
     mostRuns = Math.max(mostRuns, ++runsSinceTimer);
     clock.setTimer(1, () => runsSinceTimer = 0);
@@ -121,7 +121,10 @@ Deno.test("the server yields to the event loop between slow scripts", async (t) 
 });
 
 Deno.test("time in which the process does not run is not charged to a script", async () => {
-  await using test = await TestDoor.open({ clock: new SteppingClock(), cpuSeconds: () => 1 });
+  await using test = await TestRedisServer.open({
+    clock: new SteppingClock(),
+    cpuSeconds: () => 1,
+  });
   const client = await test.client();
   assertEquals(await client.call("EVAL", "for i = 1, 999 do redis.call('ping') end", 0), null);
 });
@@ -130,7 +133,7 @@ Deno.test("time in which the process does not run is not charged to a script", a
 const REPEATED = "local s, t = ('x'):rep(1e6), {} for i = 1, 2000 do t[i] = s end";
 
 Deno.test("a script's reply is rejected as soon as it exceeds the reply limit", async () => {
-  await using test = await TestDoor.open({ clock: new HandClock() });
+  await using test = await TestRedisServer.open({ clock: new ManualClock() });
   const client = await test.client();
   for (
     const script of [
@@ -142,7 +145,7 @@ Deno.test("a script's reply is rejected as soon as it exceeds the reply limit", 
 });
 
 Deno.test("data that a script copies out of the interpreter counts against its memory limit", async () => {
-  await using test = await TestDoor.open({ clock: new HandClock() });
+  await using test = await TestRedisServer.open({ clock: new ManualClock() });
   const client = await test.client();
   for (
     const script of [
@@ -156,9 +159,9 @@ Deno.test("data that a script copies out of the interpreter counts against its m
 });
 
 Deno.test("only an admin flushes the scripts of other tokens", async () => {
-  await using test = await TestDoor.open({
+  await using test = await TestRedisServer.open({
     access: {
-      isGuarded: () => true,
+      requiresAuth: () => true,
       find: (name) => ({
         name,
         roles: new Set(name === "root" ? ["admin"] : ["read", "write"]),

@@ -5,7 +5,7 @@ import type { Principal } from "../../src/auth/mod.ts";
 import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { replies, type TestClient } from "./client.ts";
-import { HandClock, TestDoor } from "./harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
 
 async function errorOf(promise: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => promise, ServerError)).message;
@@ -15,7 +15,7 @@ const evaluate = (client: TestClient, script: string, ...keys: string[]) =>
   client.call("EVAL", script, keys.length, ...keys);
 
 Deno.test("concurrent scripts read and write atomically", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const clients = await Promise.all(Array.from({ length: 10 }, () => test.client()));
   const script = `local n = tonumber(redis.call("get", KEYS[1]) or "0")
     redis.call("set", KEYS[1], n + 1)
@@ -30,7 +30,7 @@ Deno.test("concurrent scripts read and write atomically", async () => {
 });
 
 Deno.test("a script that conflicts with another write is retried on the new value", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const { write } = test.node;
   let overtaken = false;
@@ -53,14 +53,14 @@ Deno.test("a script that conflicts with another write is retried on the new valu
 });
 
 Deno.test("a script may access undeclared keys", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.pipeline([["SET", "a", "b"], ["SET", "b", "c"]]);
   assertEquals(await evaluate(client, `return redis.call("get", redis.call("get", "a"))`), "c");
 });
 
 Deno.test("pipelined scripts fetch their undeclared keys in one batch", async () => {
-  await using test = await TestDoor.open({ clock: new HandClock() });
+  await using test = await TestRedisServer.open({ clock: new ManualClock() });
   test.node.isLeader = false;
   const client = await test.client();
   const numbers = Array.from({ length: 20 }, (_, i) => i);
@@ -80,7 +80,7 @@ Deno.test("pipelined scripts fetch their undeclared keys in one batch", async ()
 });
 
 Deno.test("a script that loops forever or exhausts memory is aborted without effect", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   for (
     const script of [
@@ -100,7 +100,7 @@ Deno.test("a script that loops forever or exhausts memory is aborted without eff
 });
 
 Deno.test("a script cannot change the environment of later scripts", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   for (
     const script of [
@@ -129,7 +129,7 @@ Deno.test("a script cannot change the environment of later scripts", async () =>
 });
 
 Deno.test("numbers, errors and libraries behave as in Redis", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const expected = {
     "redis.call('echo', 2^63)": "9.2233720368547758e+18",
@@ -165,7 +165,7 @@ Deno.test("numbers, errors and libraries behave as in Redis", async () => {
 });
 
 Deno.test("EVALSHA runs a cached script until SCRIPT FLUSH", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const digest = await client.call("SCRIPT", "LOAD", "return ARGV[1]") as string;
   assertEquals(await client.call("EVALSHA", digest.toUpperCase(), 0, "x"), "x");
@@ -178,7 +178,7 @@ Deno.test("EVALSHA runs a cached script until SCRIPT FLUSH", async () => {
 });
 
 Deno.test("a script too large to compile is rejected, and the connection stays usable", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const large = `return {${"'',".repeat(5_000_000)}}`;
   assertStringIncludes(await errorOf(client.call("SCRIPT", "LOAD", large)), "ERR ");
@@ -187,7 +187,7 @@ Deno.test("a script too large to compile is rejected, and the connection stays u
 });
 
 Deno.test("a script can run inside a transaction", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const script = `return redis.call("incrby", KEYS[1], ARGV[1])`;
   const all = await client.pipeline([
@@ -209,12 +209,12 @@ Deno.test("a script runs with its client's permissions", async () => {
     concurrency: undefined,
   };
   const access: Access = {
-    isGuarded: () => true,
+    requiresAuth: () => true,
     find: () => reader,
     begin: () => undefined,
     end: () => {},
   };
-  await using test = await TestDoor.open({ access });
+  await using test = await TestRedisServer.open({ access });
   const client = await test.client();
   await client.call("AUTH", "token");
   assertEquals(await evaluate(client, "return redis.call('get', KEYS[1])", "a:1"), null);
@@ -225,7 +225,7 @@ Deno.test("a script runs with its client's permissions", async () => {
 });
 
 Deno.test("integers beyond 32 bits survive the standard library", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const expected = {
     "('%d|%015d|%x|%u'):format(1700000000000, 2^31, 2^40, -1)":
@@ -240,7 +240,7 @@ Deno.test("integers beyond 32 bits survive the standard library", async () => {
 });
 
 Deno.test("SELECT in a script applies to the rest of the script, not to the connection", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const script = `local own = redis.call('get', 'k')
     redis.call('select', ARGV[1])
@@ -253,6 +253,6 @@ Deno.test("SELECT in a script applies to the rest of the script, not to the conn
     await replies(client, "GET k", "SELECT 2", "GET k", "SELECT 0", "GET k"),
     ["one", "OK", null, "OK", null],
   );
-  const strict = await test.client({ isStrict: true });
+  const strict = await test.client({ isClusterMode: true });
   assertStringIncludes(await errorOf(strict.call("EVAL", script, 0, 2)), "not allowed in cluster");
 });

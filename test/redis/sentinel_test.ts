@@ -2,11 +2,11 @@
 
 import { assertEquals } from "@std/assert";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 Deno.test("a node reports its advertised address for any master name", async () => {
-  await using test = await TestDoor.open();
-  const client = await test.client({ isStrict: true });
+  await using test = await TestRedisServer.open();
+  const client = await test.client({ isClusterMode: true });
   for (
     const [address, expected] of [
       ["db1:6379", ["db1", "6379"]],
@@ -20,7 +20,7 @@ Deno.test("a node reports its advertised address for any master name", async () 
 });
 
 Deno.test("a node that does not reach a majority sends clients to the next sentinel", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("HELLO", 3);
   const view = test.node.cluster();

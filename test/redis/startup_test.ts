@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
-import { LimitingNode, TestDoor } from "./harness.ts";
+import { LimitingNode, TestRedisServer } from "./harness.ts";
 
 class StartingNode extends LimitingNode {
   readonly #known = [...this.stores.keys()];
@@ -26,7 +26,7 @@ class StartingNode extends LimitingNode {
 
 Deno.test("commands that arrive before the partition map are routed to the correct partitions", async () => {
   const node = new StartingNode();
-  await using test = await TestDoor.open({ service: node });
+  await using test = await TestRedisServer.open({ service: node });
   const clients = [await test.client(), await test.client()];
   const [near, far] = clients;
   assertEquals(await Promise.all([near.call("INCR", "near"), far.call("INCR", "far")]), [1, 1]);
@@ -36,7 +36,7 @@ Deno.test("commands that arrive before the partition map are routed to the corre
 Deno.test("without a partition map, data commands return CLUSTERDOWN and connection commands succeed", async () => {
   const node = new StartingNode();
   node.comes = false;
-  await using test = await TestDoor.open({ service: node });
+  await using test = await TestRedisServer.open({ service: node });
   const client = await test.client();
   assertEquals(await client.call("CLIENT", "GETNAME"), null);
   assertEquals(node.waits, 0);

@@ -7,11 +7,15 @@ import { bytesFromLatin1, latin1FromBytes, utf8TextOrUndefined } from "../../src
 import { Stream } from "../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../src/redis_data/stream_group.ts";
 import { compareIds, idAfter, idBefore } from "../../src/redis_data/stream_id.ts";
-import { CONTENT_TYPES, decodeStructure, encodeStructure } from "../../src/redis_data/codec.ts";
-import { plainValue, wholeValue } from "../../src/store/mod.ts";
+import {
+  CONTENT_TYPES,
+  decodeStoredCollection,
+  encodeCollection,
+} from "../../src/redis_data/codec.ts";
+import { expectInlineValue, plainValue } from "../../src/store/mod.ts";
 import { testSeed } from "../support/seed.ts";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 const GREATEST = "18446744073709551615";
 
@@ -50,9 +54,9 @@ Deno.test("a stream round-trips through a UTF-8 JSON document", () => {
         group.put({ id: `${i}-1`, consumer, deliveredMs: i, deliveries: 2 });
         stream.groups.set(consumer, group);
       });
-      const document = encodeStructure(stream);
+      const document = encodeCollection(stream);
       JSON.parse(utf8TextOrUndefined(bytesFromLatin1(document))!);
-      const read = decodeStructure("stream", document);
+      const read = decodeStoredCollection("stream", document);
       assertEquals(read, stream);
     }),
     { seed: testSeed(), numRuns: 300 },
@@ -60,7 +64,7 @@ Deno.test("a stream round-trips through a UTF-8 JSON document", () => {
 });
 
 Deno.test("the document lists entries, groups and pending entries in readable form", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await test.setTime(client, 5000);
   await replies(
@@ -74,7 +78,7 @@ Deno.test("the document lists entries, groups and pending entries in readable fo
   );
   const record = test.node.store.get("s")!;
   assertEquals(record.contentType, CONTENT_TYPES.stream);
-  assertEquals(JSON.parse(plainValue(wholeValue(record.value))), {
+  assertEquals(JSON.parse(plainValue(expectInlineValue(record.value))), {
     entries: [["1-1", 0, "ann", "5"], ["2-0", 0, "bob", "6"]],
     fields: [["name", "age"]],
     last: "3-0",
@@ -91,7 +95,7 @@ Deno.test("the document lists entries, groups and pending entries in readable fo
 });
 
 Deno.test("a malformed stream document is rejected and left unchanged", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const whole = {
     entries: [["1-0", 0, "a"], ["2-0", 0, "b"]],
@@ -142,12 +146,12 @@ Deno.test("a malformed stream document is rejected and left unchanged", async ()
     const error =
       "ERR Cannot decode the stream: it was written through another API and is not in the form of a stream";
     assertEquals(await replies(client, "XLEN s", "XADD s * a b"), [error, error]);
-    assertEquals(JSON.parse(plainValue(wholeValue(test.node.store.get("s")!.value))), wrong);
+    assertEquals(JSON.parse(plainValue(expectInlineValue(test.node.store.get("s")!.value))), wrong);
   }
 });
 
 Deno.test("an update to a large stream document is written as a splice", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   test.node.level = Level.Calls; // At later levels, the stream would be a large collection.
   const client = await test.client();
   await client.pipeline(
@@ -155,7 +159,7 @@ Deno.test("an update to a large stream document is written as a splice", async (
   );
   await replies(client, "XGROUP CREATE s g 0", "EXPIRE s 100");
   const { writes } = test.node;
-  const plain = () => plainValue(wholeValue(test.node.store.get("s")!.value));
+  const plain = () => plainValue(expectInlineValue(test.node.store.get("s")!.value));
   const shown = () => {
     const { entries, fields } = JSON.parse(plain());
     return entries.map(([id, place, ...values]: [string, number, ...string[]]) => [

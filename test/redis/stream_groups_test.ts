@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 /** Converts a flat array of names and values to an object. */
 function named(reply: unknown): Record<string, unknown> {
@@ -12,7 +12,7 @@ function named(reply: unknown): Record<string, unknown> {
 }
 
 Deno.test("consumers of a group split the entries, and each can reread its pending entries", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await replies(
     client,
@@ -50,7 +50,7 @@ Deno.test("consumers of a group split the entries, and each can reread its pendi
 });
 
 Deno.test("a consumer can claim another consumer's idle entries", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await test.setTime(client, 1000);
   await replies(
@@ -95,7 +95,7 @@ Deno.test("a consumer can claim another consumer's idle entries", async () => {
 });
 
 Deno.test("groups can be created, rewound and destroyed, and report their lag", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await assertRejects(
     () => client.call("XGROUP", "CREATE", "s", "g", "$"),

@@ -3,7 +3,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { replies } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 async function errorOf(promise: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => promise, ServerError)).message;
@@ -12,7 +12,7 @@ async function errorOf(promise: Promise<unknown>): Promise<string> {
 const GREATEST = "18446744073709551615";
 
 Deno.test("generated stream IDs follow the clock and never decrease", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await test.setTime(client, 1000);
   assertEquals(await replies(client, "XADD s * a b", "XADD s * a b", "XADD s 2000-* a b"), [
@@ -58,7 +58,7 @@ Deno.test("generated stream IDs follow the clock and never decrease", async () =
 });
 
 Deno.test("ranges support inclusive and exclusive bounds in both directions", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await replies(client, ...["1-1", "1-2", "2-1", "3-0"].map((id) => `XADD s ${id} f ${id}`));
   const idsOf = async (line: string) =>
@@ -81,7 +81,7 @@ Deno.test("ranges support inclusive and exclusive bounds in both directions", as
 });
 
 Deno.test("streams are trimmed by length or ID, and in multiples of 100 with ~", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const adding = Array.from({ length: 250 }, (_, i) => `XADD s ${i + 1} n ${i}`);
   await replies(client, ...adding);
@@ -117,7 +117,7 @@ Deno.test("streams are trimmed by length or ID, and in multiples of 100 with ~",
 });
 
 Deno.test("generic key commands work on streams", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   const seen = await replies(
     client,
@@ -144,7 +144,7 @@ Deno.test("generic key commands work on streams", async () => {
 });
 
 Deno.test("stream commands run in transactions and scripts without blocking", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await test.setTime(client, 9);
   const done = await replies(
@@ -174,7 +174,7 @@ Deno.test("stream commands run in transactions and scripts without blocking", as
 });
 
 Deno.test("XREAD and XINFO return maps in RESP3", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("HELLO", 3);
   await client.call("XADD", "s", "1-0", "a", "b");

@@ -4,12 +4,15 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { Client } from "../../src/redis/client.ts";
-import { type Received, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { type ParsedReply, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { Authors } from "../../src/redis/push/authors.ts";
 import type { TestClient } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
-async function caching(test: TestDoor, ...options: (string | number)[]): Promise<TestClient> {
+async function caching(
+  test: TestRedisServer,
+  ...options: (string | number)[]
+): Promise<TestClient> {
   const client = await test.client();
   await client.call("HELLO", 3);
   assertEquals(await client.call("CLIENT", "TRACKING", "ON", ...options), "OK");
@@ -19,22 +22,22 @@ async function caching(test: TestDoor, ...options: (string | number)[]): Promise
 /**
  * Waits for the expected push messages, and asserts that no others arrive before a PING returns.
  */
-async function told(client: TestClient, expected: Received[][]): Promise<void> {
+async function expectPushes(client: TestClient, expected: ParsedReply[][]): Promise<void> {
   await until("all pushes arrive", 2000, () => client.pushes.length >= expected.length);
   await client.call("PING");
   assertEquals(client.pushes.splice(0), expected);
 }
 
 Deno.test("a client receives one invalidation for each key that it has read", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await caching(test), await test.client()];
   await other.call("MSET", "a", 1, "b", 1, "c", 1);
   assertEquals(await client.call("MGET", "a", "b"), ["1", "1"]);
   assertEquals(await client.call("HGETALL", "hash"), new Map());
   await other.call("SET", "a", 2);
-  await told(client, [["invalidate", ["a"]]]);
+  await expectPushes(client, [["invalidate", ["a"]]]);
   await other.pipeline([["SET", "a", 3], ["SET", "c", 2], ["HSET", "hash", "f", 1]]);
-  await told(client, [["invalidate", ["hash"]]]);
+  await expectPushes(client, [["invalidate", ["hash"]]]);
   // Tracking also covers reads in scripts, transactions and other databases, and writes through
   // other frontends.
   await client.call("EVAL_RO", "return redis.call('get', 'script')", 0);
@@ -45,17 +48,20 @@ Deno.test("a client receives one invalidation for each key that it has read", as
     const put = { kind: "put", key, value: new Uint8Array(1), contentType: "x" } as const;
     await test.node.write(put, undefined, { forward: "forward", timeoutMs: 1000 });
   }
-  await told(client, [["invalidate", ["script"]], ["invalidate", ["multi"]], ["invalidate", [
-    "one",
-  ]]]);
+  await expectPushes(client, [["invalidate", ["script"]], ["invalidate", ["multi"]], [
+    "invalidate",
+    [
+      "one",
+    ],
+  ]]);
   await client.call("GET", "a");
   assertEquals(await client.call("CLIENT", "TRACKING", "OFF"), "OK");
   await other.call("FLUSHALL");
-  await told(client, []);
+  await expectPushes(client, []);
 });
 
 Deno.test("tracking works for a new client after all earlier clients have stopped tracking", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const other = await test.client();
   const { events } = test.node;
   test.node.events = (...call) => {
@@ -69,13 +75,13 @@ Deno.test("tracking works for a new client after all earlier clients have stoppe
     const client = await caching(test);
     await client.call("GET", "a");
     await other.call("SET", "a", value);
-    await told(client, [["invalidate", ["a"]]]);
+    await expectPushes(client, [["invalidate", ["a"]]]);
     await client.call("RESET");
   }
 });
 
 Deno.test("a key that changes during a read is invalidated after the reply", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await caching(test), await test.client()];
   const { readMany } = test.node;
   test.node.readMany = async function (...call) {
@@ -94,7 +100,7 @@ Deno.test("a key that changes during a read is invalidated after the reply", asy
 });
 
 Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a client receives", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const other = await test.client();
   const optin = await caching(test, "OPTIN");
   await optin.call("GET", "a");
@@ -117,14 +123,14 @@ Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a clien
   await old.call("GET", "d");
   const message = listener.reply();
   for (const key of ["a", "b", "c", "d", "e"]) await other.call("SET", key, 1);
-  await told(optin, [["invalidate", ["b"]], ["invalidate", ["d"]], ["invalidate", ["e"]]]);
-  await told(optout, [["invalidate", ["b"]]]);
-  await told(broadcast, [["invalidate", ["b"]]]);
+  await expectPushes(optin, [["invalidate", ["b"]], ["invalidate", ["d"]], ["invalidate", ["e"]]]);
+  await expectPushes(optout, [["invalidate", ["b"]]]);
+  await expectPushes(broadcast, [["invalidate", ["b"]]]);
   assertEquals(await message, ["message", "__redis__:invalidate", ["d"]]);
   assertEquals(await old.call("CLIENT", "GETREDIR"), id);
   assertEquals(
     await broadcast.call("CLIENT", "TRACKINGINFO"),
-    new Map<Received, Received>([
+    new Map<ParsedReply, ParsedReply>([
       ["flags", ["on", "bcast", "noloop"]],
       ["redirect", 0],
       ["prefixes", ["b", "d:"]],
@@ -135,7 +141,7 @@ Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a clien
 });
 
 Deno.test("subscribers receive keyspace and keyevent notifications", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("HELLO", 3);
   client.send("SUBSCRIBE __keyspace@0__:a\r\nPSUBSCRIBE __keyevent@*__:expired *\r\n");
@@ -143,7 +149,7 @@ Deno.test("subscribers receive keyspace and keyevent notifications", async () =>
   client.pushes.splice(0);
   await other.pipeline([["SET", "a", 1], ["SET", "b", 1], ["LPUSH", "c", 1]]);
   await other.call("DEL", "a");
-  await told(client, [["message", "__keyspace@0__:a", "set"], [
+  await expectPushes(client, [["message", "__keyspace@0__:a", "set"], [
     "message",
     "__keyspace@0__:a",
     "del",
@@ -160,7 +166,7 @@ Deno.test("subscribers receive keyspace and keyevent notifications", async () =>
   ]);
   await other.call("SELECT", 2);
   await other.pipeline([["SET", "a", 1], ["LPUSH", "c", 1]]);
-  await told(client, [
+  await expectPushes(client, [
     ["pmessage", "*", "__keyspace@2__:c", "rpush"],
     ["pmessage", "*", "__keyevent@2__:rpush", "c"],
   ]);
@@ -175,7 +181,7 @@ Deno.test("subscribers receive keyspace and keyevent notifications", async () =>
 });
 
 Deno.test("CLIENT TRACKING OFF ends tracking in every mode", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const other = await test.client();
   for (const mode of [["BCAST"], ["BCAST", "PREFIX", "k"], ["OPTIN"], ["OPTOUT"], ["NOLOOP"]]) {
     const client = await caching(test, ...mode);
@@ -183,13 +189,13 @@ Deno.test("CLIENT TRACKING OFF ends tracking in every mode", async () => {
     assertEquals(await client.call("CLIENT", "TRACKING", "OFF"), "OK");
     assertEquals(await client.call("CLIENT", "GETREDIR"), -1);
     await other.call("SET", "k", 1);
-    await told(client, []);
+    await expectPushes(client, []);
   }
 });
 
 Deno.test("NOLOOP omits a client's own writes, and only those", async () => {
   for (const mode of [["NOLOOP"], ["BCAST", "NOLOOP"]]) {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     const [client, other] = [await caching(test, ...mode), await test.client()];
     await client.call("MGET", "text", "hash", "script", "last");
     await client.call("SET", "text", 1);
@@ -197,21 +203,21 @@ Deno.test("NOLOOP omits a client's own writes, and only those", async () => {
     await client.call("EVAL", "redis.call('set', 'script', 1)", 0);
     await client.call("DEL", "text");
     await other.call("SET", "last", 1);
-    await told(client, [["invalidate", ["last"]]]);
+    await expectPushes(client, [["invalidate", ["last"]]]);
     await client.call("HGETALL", "hash");
     await other.call("HSET", "hash", "f", 2);
-    await told(client, [["invalidate", ["hash"]]]);
+    await expectPushes(client, [["invalidate", ["hash"]]]);
     // Commands of two connections that arrive together are committed as one change.
     await client.call("HGETALL", "hash");
     await Promise.all([client.call("HSET", "hash", "f", 3), other.call("HSET", "hash", "f", 4)]);
-    await told(client, [["invalidate", ["hash"]]]);
+    await expectPushes(client, [["invalidate", ["hash"]]]);
   }
 });
 
 Deno.test("CLIENT TRACKINGINFO reports prefixes, CACHING and a broken redirect as Redis does", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const info = async (client: TestClient) =>
-    Object.fromEntries(await client.call("CLIENT", "TRACKINGINFO") as Map<string, Received>);
+    Object.fromEntries(await client.call("CLIENT", "TRACKINGINFO") as Map<string, ParsedReply>);
   assertEquals((await info(await caching(test, "BCAST"))).prefixes, [""]);
   const sorted = await caching(test, "BCAST", "PREFIX", "b", "PREFIX", "a");
   assertEquals((await info(sorted)).prefixes, ["a", "b"]);
@@ -229,12 +235,12 @@ Deno.test("CLIENT TRACKINGINFO reports prefixes, CACHING and a broken redirect a
   await other.call("CLIENT", "KILL", "ID", id);
   await target.closed;
   await other.call("SET", "k", 1);
-  await told(client, [["tracking-redir-broken", id]]);
+  await expectPushes(client, [["tracking-redir-broken", id]]);
   assertEquals((await info(client)).flags, ["on", "broken_redirect"]);
 });
 
 Deno.test("NOLOOP does not mistake a forwarded command for the local client with the same ID", () => {
-  const line = { push: () => {}, watchOver: () => {}, cut: () => {} };
+  const line = { push: () => {}, watchForDisconnect: () => {}, cut: () => {} };
   const [local, forwarded] = [1, 2].map(() => new Client(7, "", "", false, 0, line));
   const authors = new Authors();
   authors.record(forwarded, "k", 5);

@@ -4,7 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
 import type { TestClient } from "./client.ts";
-import { TestDoor } from "./harness.ts";
+import { TestRedisServer } from "./harness.ts";
 
 const BODIES = {
   writes: [["SET", "mine", 1]],
@@ -20,7 +20,7 @@ async function execute(client: TestClient, body: (string | number)[][]): Promise
 
 for (const [name, body] of Object.entries(BODIES)) {
   Deno.test(`EXEC aborts if a watched missing key was created and deleted: ${name}`, async () => {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     const [client, other] = [await test.client(), await test.client()];
     await client.call("WATCH", "lock");
     assertEquals(await execute(client, body), true);
@@ -41,7 +41,7 @@ for (const [name, body] of Object.entries(BODIES)) {
 }
 
 Deno.test("EXEC aborts if a watched key is created and deleted while the commit is in flight", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("WATCH", "lock");
   const { write } = test.node;
@@ -55,7 +55,7 @@ Deno.test("EXEC aborts if a watched key is created and deleted while the commit 
 });
 
 Deno.test("deleting a key that had expired before WATCH does not abort EXEC", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   await client.call("SET", "short", 1, "PX", 10);
   await test.setTime(client, 1000);
@@ -65,7 +65,7 @@ Deno.test("deleting a key that had expired before WATCH does not abort EXEC", as
 });
 
 Deno.test("EXEC aborts after a failed WATCH", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const client = await test.client();
   test.node.nextFailure = failureOf("no-leader");
   await assertRejects(() => client.call("WATCH", "a"), ServerError);
@@ -78,7 +78,7 @@ Deno.test("EXEC aborts after a failed WATCH", async () => {
 
 for (const key of ["mine", "far"]) {
   Deno.test(`EXEC is not retried once a watched missing key was touched: writes ${key}`, async () => {
-    await using test = await TestDoor.open();
+    await using test = await TestRedisServer.open();
     const [client, other] = [await test.client(), await test.client()];
     await client.call("WATCH", "lock");
     const method = key === "far" ? "transact" : "write";
@@ -97,7 +97,7 @@ for (const key of ["mine", "far"]) {
 }
 
 Deno.test("EXEC is retried if only a key that is not watched has changed", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("WATCH", "lock");
   const { write } = test.node;
@@ -110,7 +110,7 @@ Deno.test("EXEC is retried if only a key that is not watched has changed", async
 });
 
 Deno.test("a write to a watched large collection aborts an EXEC in the same batch", async () => {
-  await using test = await TestDoor.open();
+  await using test = await TestRedisServer.open();
   test.door.encodings.set("structure-max-document-bytes", "0");
   const client = await test.client();
   await client.call("HSET", "stock", "left", 1);

@@ -1,7 +1,7 @@
 // Tests the adaptive batching policy: when a batch is proposed and how long it may linger.
 
 import { assert, assertEquals } from "@std/assert";
-import { BatchFill, NEXT_ROUND_MS } from "../../src/replica/batching/batch_policy.ts";
+import { AdaptiveBatchPolicy, NEXT_ROUND_MS } from "../../src/replica/batching/batch_policy.ts";
 import {
   COMMIT_MS_MAX,
   EMPTY_ROUNDS,
@@ -11,64 +11,64 @@ import {
 } from "../../src/replica/batching/tuning.ts";
 
 /** Creates a policy that has just proposed a batch from `clients` concurrent clients. */
-function afterClients(clients: number): BatchFill {
-  const fill = new BatchFill();
-  fill.holdMs(clients, 0, 0);
+function afterClients(clients: number): AdaptiveBatchPolicy {
+  const fill = new AdaptiveBatchPolicy();
+  fill.lingerMs(clients, 0, 0);
   fill.taken();
   return fill;
 }
 
 /** Calls `fill.holdMs` until it stops asking for another event loop iteration. */
-function holdMs(fill: BatchFill, queued: number, waiting: number, nowMs: number): number {
+function holdMs(fill: AdaptiveBatchPolicy, queued: number, waiting: number, nowMs: number): number {
   for (;;) {
-    const answer = fill.holdMs(queued, waiting, nowMs);
+    const answer = fill.lingerMs(queued, waiting, nowMs);
     if (answer !== NEXT_ROUND_MS) return answer;
   }
 }
 
 Deno.test("a single client's proposals do not linger", () => {
-  const fill = new BatchFill();
+  const fill = new AdaptiveBatchPolicy();
   for (let i = 0; i < 3; i++) {
-    assertEquals(fill.holdMs(1, 0, i), 0);
+    assertEquals(fill.lingerMs(1, 0, i), 0);
     fill.taken();
   }
 });
 
 Deno.test("a batch lingers until the previous batch commits and its clients return", () => {
   const fill = afterClients(40);
-  assertEquals(fill.holdMs(5, 35, 10), COMMIT_MS_MAX);
-  assertEquals(fill.holdMs(5, 0, 12), LINGER_MS_MAX);
-  assertEquals(fill.holdMs(30, 0, 12.5), LINGER_MS_MAX / 2);
-  assertEquals(fill.holdMs(39, 0, 12.5), 0);
+  assertEquals(fill.lingerMs(5, 35, 10), COMMIT_MS_MAX);
+  assertEquals(fill.lingerMs(5, 0, 12), LINGER_MS_MAX);
+  assertEquals(fill.lingerMs(30, 0, 12.5), LINGER_MS_MAX / 2);
+  assertEquals(fill.lingerMs(39, 0, 12.5), 0);
 });
 
 Deno.test("a batch keeps lingering while event loop iterations deliver more requests", () => {
   const fill = afterClients(40);
-  assertEquals(fill.holdMs(5, 0, 10), LINGER_MS_MAX);
-  assertEquals(fill.holdMs(20, 0, 12), NEXT_ROUND_MS);
-  assertEquals(fill.holdMs(30, 0, 14), NEXT_ROUND_MS);
-  for (let i = 1; i < EMPTY_ROUNDS; i++) assertEquals(fill.holdMs(30, 0, 14), NEXT_ROUND_MS);
-  assertEquals(fill.holdMs(30, 0, 14), 0);
+  assertEquals(fill.lingerMs(5, 0, 10), LINGER_MS_MAX);
+  assertEquals(fill.lingerMs(20, 0, 12), NEXT_ROUND_MS);
+  assertEquals(fill.lingerMs(30, 0, 14), NEXT_ROUND_MS);
+  for (let i = 1; i < EMPTY_ROUNDS; i++) assertEquals(fill.lingerMs(30, 0, 14), NEXT_ROUND_MS);
+  assertEquals(fill.lingerMs(30, 0, 14), 0);
 });
 
 Deno.test("slowly returning clients delay a batch by at most EXTENDED_LINGER_MS_MAX", () => {
   const fill = afterClients(60);
   let nowMs = 10;
-  for (let queued = 1; fill.holdMs(queued, 0, nowMs) > 0; queued++) nowMs += 0.9;
+  for (let queued = 1; fill.lingerMs(queued, 0, nowMs) > 0; queued++) nowMs += 0.9;
   assert(nowMs - 10 <= EXTENDED_LINGER_MS_MAX + 0.9, `${nowMs - 10} ms`);
 });
 
 Deno.test("full batches resume after a lenient period even if another linger expires during it", () => {
   const fill = afterClients(64);
   const waitInVain = (queued: number) => {
-    fill.holdMs(queued, 64 - queued, 0);
-    for (let nowMs = 0; fill.holdMs(queued, 0, nowMs) > 0; nowMs++);
+    fill.lingerMs(queued, 64 - queued, 0);
+    for (let nowMs = 0; fill.lingerMs(queued, 0, nowMs) > 0; nowMs++);
     fill.taken();
   };
   /** Adds clients one at a time and returns the size at which the batch is proposed. */
   const batch = () => {
     let queued = 1;
-    while (fill.holdMs(queued, 64 - queued, 0) > 0) queued++;
+    while (fill.lingerMs(queued, 64 - queued, 0) > 0) queued++;
     fill.taken();
     return queued;
   };
@@ -82,12 +82,12 @@ Deno.test("full batches resume after a lenient period even if another linger exp
 
 Deno.test("a batch waits at most COMMIT_MS_MAX for the previous batch to commit", () => {
   const fill = afterClients(40);
-  assertEquals(fill.holdMs(5, 35, 10), COMMIT_MS_MAX);
-  assertEquals(fill.holdMs(6, 34, 10 + COMMIT_MS_MAX), 0);
+  assertEquals(fill.lingerMs(5, 35, 10), COMMIT_MS_MAX);
+  assertEquals(fill.lingerMs(6, 34, 10 + COMMIT_MS_MAX), 0);
 });
 
 Deno.test("a batch of FULL_MAX proposals does not linger", () => {
-  assertEquals(afterClients(1000).holdMs(FULL_MAX, 900, 0), 0);
+  assertEquals(afterClients(1000).lingerMs(FULL_MAX, 900, 0), 0);
 });
 
 Deno.test("the last remaining client soon stops lingering", () => {
@@ -102,15 +102,15 @@ Deno.test("the last remaining client soon stops lingering", () => {
 
 Deno.test("a few closed-loop clients share each batch", () => {
   const fill = afterClients(3);
-  assertEquals(fill.holdMs(2, 0, 10), LINGER_MS_MAX);
-  assertEquals(fill.holdMs(3, 0, 10.5), 0);
+  assertEquals(fill.lingerMs(2, 0, 10), LINGER_MS_MAX);
+  assertEquals(fill.lingerMs(3, 0, 10.5), 0);
 });
 
 Deno.test("after an expired linger, batches temporarily stop waiting for one of a few clients", () => {
   const fill = afterClients(3);
   const isHeld = (nowMs: number) => {
-    fill.holdMs(1, 2, nowMs);
-    const held = fill.holdMs(2, 0, nowMs) > 0;
+    fill.lingerMs(1, 2, nowMs);
+    const held = fill.lingerMs(2, 0, nowMs) > 0;
     if (held) holdMs(fill, 2, 0, nowMs + LINGER_MS_MAX);
     fill.taken();
     return held;
@@ -136,8 +136,8 @@ Deno.test("lingering shrinks for open-loop clients and resumes for closed-loop c
   assert(waits[0] > 2.5, `${waits[0]}`);
   assert(waits.slice(10).every((ms) => ms < 1.5), `${waits}`);
   for (let i = 0; i < 50; i++) {
-    assertEquals(fill.holdMs(40, 0, 10_000 + i), 0);
+    assertEquals(fill.lingerMs(40, 0, 10_000 + i), 0);
     fill.taken();
   }
-  assertEquals(fill.holdMs(20, 20, 11_000), COMMIT_MS_MAX);
+  assertEquals(fill.lingerMs(20, 20, 11_000), COMMIT_MS_MAX);
 });

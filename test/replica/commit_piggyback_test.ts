@@ -2,7 +2,10 @@
 
 import { assertEquals } from "@std/assert";
 import { type Message, MessageType, newMessage } from "../../src/raft/mod.ts";
-import { CommitNotices, NoticeBoard } from "../../src/replica/batching/commit_piggyback.ts";
+import {
+  CommitUpdateFlusher,
+  DeferredCommitUpdates,
+} from "../../src/replica/batching/commit_piggyback.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 
 function append(to: number, commit: number, entries: number): Message {
@@ -22,8 +25,9 @@ function rig() {
   const sent: [to: number, commit: number][] = [];
   const coming = { entries: false };
   const clock = new SimClock(new Incarnation(scheduler, "a"));
-  const board = new NoticeBoard(clock, () => coming.entries);
-  const group = () => new CommitNotices(board, ({ to, commit }) => void sent.push([to, commit]));
+  const board = new CommitUpdateFlusher(clock, () => coming.entries);
+  const group = () =>
+    new DeferredCommitUpdates(board, ({ to, commit }) => void sent.push([to, commit]));
   return { scheduler, sent, coming, notices: group(), other: group() };
 }
 

@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { EntryType } from "../../src/raft/mod.ts";
 import type { GroupSnapshots, SnapshotFile } from "../../src/replica/storage_interfaces.ts";
-import { WindowStorage } from "../../src/replica/log_cache.ts";
+import { LogCacheStorage } from "../../src/replica/log_cache.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
@@ -23,7 +23,7 @@ class Fixture {
   match: number | undefined = 0;
   wanted = 0;
   #latest: SnapshotFile | undefined;
-  readonly storage: WindowStorage;
+  readonly storage: LogCacheStorage;
 
   constructor() {
     const point = this.#point(0);
@@ -35,7 +35,7 @@ class Fixture {
       },
     } as GroupSnapshots;
     const recovered = { hardState, snapshot: point, entries: [] };
-    this.storage = new WindowStorage(recovered, snapshots, () => this.wanted++);
+    this.storage = new LogCacheStorage(recovered, snapshots, () => this.wanted++);
   }
 
   #point(index: number) {
@@ -90,7 +90,7 @@ Deno.test("trim() stops retaining entries beyond helpingBytesMax or for a lost o
   for (
     const end of [
       (log: Fixture) => log.growTo(400),
-      (log: Fixture) => log.storage.giveUp(FOLLOWER),
+      (log: Fixture) => log.storage.stopRetaining(FOLLOWER),
       (log: Fixture) => log.match = undefined,
     ]
   ) {

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { COMMIT_MS_MAX } from "../../src/replica/batching/tuning.ts";
-import { ProposalRounds, type RoundMember } from "../../src/replica/batching/proposal_batcher.ts";
+import { type BatchMember, ProposalBatcher } from "../../src/replica/batching/proposal_batcher.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 
 /** Fake WAL whose sync is in flight until `end` is called. */
@@ -25,7 +25,7 @@ class SlowLog {
 }
 
 /** Fake group that proposes its entire queue whenever it is allowed to. */
-class Group implements RoundMember {
+class Group implements BatchMember {
   queued = 0;
   waiting = 0;
   /** Sizes of its batches. */
@@ -65,7 +65,7 @@ class Group implements RoundMember {
 class Rig {
   readonly scheduler = new Scheduler();
   readonly clock = new SimClock(new Incarnation(this.scheduler, "a"));
-  readonly rounds = new ProposalRounds(this.clock);
+  readonly rounds = new ProposalBatcher(this.clock);
   readonly log = new SlowLog();
   /** Groups scheduled for the current turn. */
   readonly joined = new Set<Group>();

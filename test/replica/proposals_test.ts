@@ -47,7 +47,7 @@ Deno.test("a proposal withdrawn from the queue at its deadline was not applied",
 
 Deno.test("a proposal that the core rejects was not applied", () => {
   const { proposals, outcomes } = withOne();
-  proposals.refuse(proposals.take(), "not-leader");
+  proposals.reject(proposals.take(), "not-leader");
   assertEquals(outcomes, [{ kind: "none", reason: "not-leader" }]);
 });
 

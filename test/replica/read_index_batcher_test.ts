@@ -2,23 +2,23 @@
 // an unresponsive group does not block other groups.
 
 import { assertEquals } from "@std/assert";
-import type { RoundMember } from "../../src/replica/batching/proposal_batcher.ts";
-import { ReadRounds } from "../../src/replica/batching/read_index_batcher.ts";
+import type { BatchMember } from "../../src/replica/batching/proposal_batcher.ts";
+import { ReadIndexBatcher } from "../../src/replica/batching/read_index_batcher.ts";
 import { READ_ROUND_TIMEOUT_MS } from "../../src/replica/batching/tuning.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 
 function rig() {
   const scheduler = new Scheduler();
-  const rounds = new ReadRounds(new SimClock(new Incarnation(scheduler, "a")));
+  const rounds = new ReadIndexBatcher(new SimClock(new Incarnation(scheduler, "a")));
   const asked: string[] = [];
-  const member = (name: string): RoundMember => ({
+  const member = (name: string): BatchMember => ({
     join: () => void asked.push(name),
   });
   return { scheduler, rounds, asked, member };
 }
 
 /** Starts rounds until the in-flight limit is reached, and returns their completion callbacks. */
-function fillUp(rounds: ReadRounds, member: (name: string) => RoundMember): (() => void)[] {
+function fillUp(rounds: ReadIndexBatcher, member: (name: string) => BatchMember): (() => void)[] {
   const ends: (() => void)[] = [];
   for (let over = rounds.begin(member("x")); over !== undefined; over = rounds.begin(member("y"))) {
     ends.push(over);

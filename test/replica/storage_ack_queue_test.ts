@@ -2,11 +2,11 @@
 
 import { assertEquals } from "@std/assert";
 import { type Message, MessageType, newMessage } from "../../src/raft/mod.ts";
-import { DurableOrder } from "../../src/replica/storage_ack_queue.ts";
+import { StorageAckQueue } from "../../src/replica/storage_ack_queue.ts";
 
 function rig() {
   const delivered: number[] = [];
-  const order = new DurableOrder((responses) => {
+  const order = new StorageAckQueue((responses) => {
     for (const { index } of responses) delivered.push(index);
   });
   const at = (index: number): Message[] => {

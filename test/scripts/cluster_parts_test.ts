@@ -4,10 +4,14 @@
 import { totalmem } from "node:os";
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { join } from "node:path";
-import { type Ancestor, ChainJudge, programOf } from "../../scripts/cluster/launcher_watch.ts";
+import {
+  type Ancestor,
+  classifyProcess,
+  LauncherMonitor,
+} from "../../scripts/cluster/launcher_watch.ts";
 import { claimDataDir, MARKER_FILE } from "../../scripts/cluster/data_dir.ts";
 import { isSettled, MoveProgress } from "../../scripts/cluster/move_progress.ts";
-import { lastWords, nodeArguments } from "../../scripts/cluster/node_process.ts";
+import { lastLogLines, nodeArguments } from "../../scripts/cluster/node_process.ts";
 import { ClusterError, type ClusterOptions, parseOptions } from "../../scripts/cluster/options.ts";
 import {
   parsePs,
@@ -113,13 +117,13 @@ Deno.test("nodes divide the machine's memory unless --memory-max is given", () =
 Deno.test("lastWords() finds the fatal line among others", () => {
   const info = '{"level":"info","message":"node started"}';
   const error = '{"level":"error","message":"fatal: Cannot sync","error":"EIO\\n  at x"}';
-  assertEquals(lastWords(`${info}\npontoon: no room\n`), "no room");
-  assertEquals(lastWords(`${error}\n${info}\n{"level":"err`), "fatal: Cannot sync: EIO");
+  assertEquals(lastLogLines(`${info}\npontoon: no room\n`), "no room");
+  assertEquals(lastLogLines(`${error}\n${info}\n{"level":"err`), "fatal: Cannot sync: EIO");
   assertEquals(
-    lastWords(`${info}\nerror: Uncaught Error: x\n    at y\n`),
+    lastLogLines(`${info}\nerror: Uncaught Error: x\n    at y\n`),
     "error: Uncaught Error: x",
   );
-  assertEquals(lastWords(`${info}\n`), undefined);
+  assertEquals(lastLogLines(`${info}\n`), undefined);
 });
 
 async function withTempDir(use: (dir: string) => void | Promise<void>): Promise<void> {
@@ -263,12 +267,12 @@ Deno.test("MoveProgress reports each state of a move once, and its completion", 
   const copying = { ...MOVE, progress: [{ nodeId: "d", lag: 12 }] };
   const leader = movingView({ name: "n2", moves: [copying] });
   const other = movingView({ moves: [MOVE] });
-  assertEquals(progress.look([other, leader]), ["partition 2: n1 -> n4, copying"]);
-  assertEquals(progress.look([other, leader]), []);
+  assertEquals(progress.update([other, leader]), ["partition 2: n1 -> n4, copying"]);
+  assertEquals(progress.update([other, leader]), []);
   const promoted = movingView({ epoch: 6, moves: [{ ...MOVE, phase: "promoted" }] });
   // A lagging node's view must not override a newer map.
-  assertEquals(progress.look([leader, promoted]), ["partition 2: n1 -> n4, changing voters"]);
-  assertEquals(progress.look([movingView({ epoch: 7 })]), ["partition 2: done"]);
+  assertEquals(progress.update([leader, promoted]), ["partition 2: n1 -> n4, changing voters"]);
+  assertEquals(progress.update([movingView({ epoch: 7 })]), ["partition 2: done"]);
   assertEquals(progress.done, 1);
 });
 
@@ -295,16 +299,16 @@ Deno.test("StopRequests merges signals within 500 ms and treats later ones as fo
 });
 
 Deno.test("programOf() classifies the processes in an npm launcher chain", () => {
-  assertEquals(programOf(["npm exec deno@2.9.6 task cluster"]), "launcher");
-  assertEquals(programOf(["node", "/usr/bin/npx", "-y", "deno"]), "launcher");
-  assertEquals(programOf(["/usr/bin/node", "/npm/bin/npx-cli.js"]), "launcher");
-  assertEquals(programOf(["sh", "-c", "'deno' task cluster"]), "shell");
-  assertEquals(programOf(["deno", "task", "cluster"]), "other");
-  assertEquals(programOf(["node", "/x/bin/deno.cjs"]), "other");
-  assertEquals(programOf(["-bash"]), undefined);
-  assertEquals(programOf(["bash"]), undefined);
-  assertEquals(programOf(["sshd: user"]), undefined);
-  assertEquals(programOf([]), undefined);
+  assertEquals(classifyProcess(["npm exec deno@2.9.6 task cluster"]), "launcher");
+  assertEquals(classifyProcess(["node", "/usr/bin/npx", "-y", "deno"]), "launcher");
+  assertEquals(classifyProcess(["/usr/bin/node", "/npm/bin/npx-cli.js"]), "launcher");
+  assertEquals(classifyProcess(["sh", "-c", "'deno' task cluster"]), "shell");
+  assertEquals(classifyProcess(["deno", "task", "cluster"]), "other");
+  assertEquals(classifyProcess(["node", "/x/bin/deno.cjs"]), "other");
+  assertEquals(classifyProcess(["-bash"]), undefined);
+  assertEquals(classifyProcess(["bash"]), undefined);
+  assertEquals(classifyProcess(["sshd: user"]), undefined);
+  assertEquals(classifyProcess([]), undefined);
 });
 
 const TASK = 30, SHELL = 20, NPX = 10;
@@ -326,10 +330,10 @@ function reading(changes: Record<number, Partial<ProcessInfo> | undefined> = {})
 
 Deno.test("ChainJudge detects a launcher that exits or is interrupted", () => {
   const verdict = (changes: Parameters<typeof reading>[0]) => {
-    const judge = new ChainJudge(CHAIN);
-    assertEquals(judge.judge(reading(), true), undefined);
-    assertEquals(judge.judge(reading({ [NPX]: { parentPid: 1 } }), true), undefined);
-    return judge.judge(reading(changes), true) ?? "";
+    const judge = new LauncherMonitor(CHAIN);
+    assertEquals(judge.check(reading(), true), undefined);
+    assertEquals(judge.check(reading({ [NPX]: { parentPid: 1 } }), true), undefined);
+    return judge.check(reading(changes), true) ?? "";
   };
   assertStringIncludes(verdict({ [NPX]: undefined }), "gone");
   assertStringIncludes(verdict({ [NPX]: { alive: false } }), "gone");
@@ -340,13 +344,13 @@ Deno.test("ChainJudge detects a launcher that exits or is interrupted", () => {
 });
 
 Deno.test("ChainJudge does not mistake a pause for an interrupt", () => {
-  const judge = new ChainJudge(CHAIN);
-  judge.judge(reading(), true);
-  assertEquals(judge.judge(reading({ [SHELL]: { sleeps: 5 } }), false), undefined);
-  assertEquals(judge.judge(reading({ [SHELL]: { sleeps: 5 } }), true), undefined);
+  const judge = new LauncherMonitor(CHAIN);
+  judge.check(reading(), true);
+  assertEquals(judge.check(reading({ [SHELL]: { sleeps: 5 } }), false), undefined);
+  assertEquals(judge.check(reading({ [SHELL]: { sleeps: 5 } }), true), undefined);
   const paused = { [TASK]: { paused: true }, [SHELL]: { sleeps: 6 } };
-  assertEquals(judge.judge(reading(paused), true), undefined);
-  assertEquals(judge.judge(reading({ [SHELL]: { sleeps: 7 } }), true), undefined);
+  assertEquals(judge.check(reading(paused), true), undefined);
+  assertEquals(judge.check(reading({ [SHELL]: { sleeps: 7 } }), true), undefined);
 });
 
 Deno.test("parseStatusFiles() and parsePs() parse /proc and ps output", () => {

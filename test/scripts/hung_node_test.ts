@@ -6,7 +6,7 @@ import { Cluster } from "../../scripts/cluster/cluster.ts";
 import { nodeSpec } from "../../scripts/cluster/options.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
-import { tellSupervisor } from "../../src/platform/deno/mod.ts";
+import { startWatchdog } from "../../src/platform/deno/mod.ts";
 
 const HEALTH = new URL("../../scripts/deploy/health.ts", import.meta.url).pathname;
 const linux = Deno.build.os === "linux";
@@ -64,7 +64,7 @@ Deno.test({
     const log = { log: (_, message) => assert(false, message), with: () => log };
     // The second iteration must cope with the socket file left by the first.
     for (let life = 0; life < 2; life++) {
-      const end = tellSupervisor(path, folder, log);
+      const end = startWatchdog(path, folder, log);
       const [sign] = await socket.receive();
       assertEquals(new TextDecoder().decode(sign), "WATCHDOG_USEC=10000000\nWATCHDOG=1");
       end();

@@ -1,7 +1,7 @@
 // Tests address discovery: nodes restart at new addresses, individually or all together.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { type IdleCluster, whileOneEnds, withIdleCluster } from "./idle_cluster.ts";
+import { type IdleCluster, ignoringProcessExit, withIdleCluster } from "./idle_cluster.ts";
 
 const LIMIT_MS = 30_000;
 
@@ -126,7 +126,7 @@ for (const isHome of [false, true]) {
         true,
         "the original keeps running while it is isolated",
       );
-      await whileOneEnds(async () => {
+      await ignoringProcessExit(async () => {
         cluster.network.healAll();
         await cluster.until("the original exits", LIMIT_MS, () => cluster.failures.length > 0);
       });
@@ -141,7 +141,7 @@ for (const isHome of [false, true]) {
       // A restart would make the original the newer incarnation, so it probes for a duplicate
       // first.
       original.reconfigure({ peer: "inside-n2:1", advertisePeer: original.config.peer });
-      await whileOneEnds(async () => {
+      await ignoringProcessExit(async () => {
         original.start();
         await cluster.until(
           "the original exits again",
@@ -159,7 +159,7 @@ Deno.test("a copy of a data directory starts only after the original node has ex
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
     const original = cluster.nodes[2];
     const copy = cluster.join("copy");
-    await whileOneEnds(async () => {
+    await ignoringProcessExit(async () => {
       copy.copyDisk(original);
       await cluster.until("the copy exits", 5000, () => cluster.failures.length > 0);
     });

@@ -21,7 +21,7 @@ export class Teller {
 
   next(random: SeededRandom): TxnInput {
     const known = this.#known;
-    if (known === undefined || random.chance(0.3)) return look();
+    if (known === undefined || random.chance(0.3)) return readAllAccounts();
     if (known.length === 0) return opening();
     const from = random.int(ACCOUNTS.length);
     const to = (from + 1 + random.int(ACCOUNTS.length - 1)) % ACCOUNTS.length;
@@ -41,8 +41,8 @@ export class Teller {
   }
 
   /** Caches the balances returned by a read, and discards them after any other transaction. */
-  saw(input: TxnInput, output: TxnOutput): void {
-    if (!isLook(input)) this.#known = undefined;
+  observe(input: TxnInput, output: TxnOutput): void {
+    if (!isReadAll(input)) this.#known = undefined;
     else if (output.results?.every(({ found }) => found !== undefined)) {
       this.#known = output.results.filter(({ found }) => found).map(({ value, revision }) => ({
         balance: Number(value),
@@ -52,7 +52,7 @@ export class Teller {
   }
 }
 
-function look(): TxnInput {
+function readAllAccounts(): TxnInput {
   return { f: "txn", then: ACCOUNTS.map((key) => ({ kind: "get", key })) };
 }
 
@@ -64,16 +64,16 @@ function opening(): TxnInput {
   };
 }
 
-function isLook({ then = [] }: TxnInput): boolean {
+function isReadAll({ then = [] }: TxnInput): boolean {
   return then.length === ACCOUNTS.length &&
     then.every((step, i) => step.kind === "get" && step.key === ACCOUNTS[i]);
 }
 
 /** Describes the violation if a read of all accounts saw a wrong total, or returns undefined. */
-export function findBankFlaw(input: TxnInput, output: TxnOutput): string | undefined {
+export function findBankViolation(input: TxnInput, output: TxnOutput): string | undefined {
   const results = output.results ?? [];
   // A replayed response carries no values.
-  if (!isLook(input) || results.some(({ found }) => found === undefined)) return undefined;
+  if (!isReadAll(input) || results.some(({ found }) => found === undefined)) return undefined;
   const balances = results.filter(({ found }) => found).map(({ value }) => Number(value));
   if (balances.length === 0) return undefined;
   const sum = balances.reduce((total, balance) => total + balance, 0);

@@ -4,7 +4,7 @@
 
 import type { Attempt, HttpCall } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
-import type { Answer, PlannedCall } from "./workload.ts";
+import type { HttpResponse, PlannedCall } from "./workload.ts";
 
 const OTHERS_MAX = 12;
 const OTHER_KEYS = 20;
@@ -24,7 +24,7 @@ export interface Batched {
 }
 
 /** Wraps `plan` in a batch, or returns undefined if a batch cannot express the call. */
-export function batched(plan: PlannedCall, random: SeededRandom): Batched | undefined {
+export function wrapInBatch(plan: PlannedCall, random: SeededRandom): Batched | undefined {
   const { input, ttlMs, body } = plan;
   if (plan.history !== "kv" || (input.f !== "put" && input.f !== "cas" && input.f !== "delete")) {
     return undefined;
@@ -51,18 +51,18 @@ export function batched(plan: PlannedCall, random: SeededRandom): Batched | unde
     call: { method: "POST", path: "/batch", headers, body: text },
     attemptOf: (attempt) => {
       if (attempt.kind !== "decided" || attempt.answer.status !== 200) return attempt;
-      return attemptOfResult(JSON.parse(attempt.answer.body).results[place]);
+      return parseBatchResult(JSON.parse(attempt.answer.body).results[place]);
     },
   };
 }
 
-function attemptOfResult(result: Result): Attempt {
+function parseBatchResult(result: Result): Attempt {
   const { status, partition, applied, problem } = result;
   if (status === 503 || status === 429) return { kind: "none", reason: `batch: ${status}` };
   if (status === 504 || status === 500) return { kind: "unknown", reason: `batch: ${status}` };
   const headers = new Headers();
   if (partition !== undefined) headers.set("pontoon-partition", String(partition));
   if (applied !== undefined) headers.set("pontoon-applied", String(applied));
-  const answer: Answer = { status, headers, body: JSON.stringify(problem ?? result) };
+  const answer: HttpResponse = { status, headers, body: JSON.stringify(problem ?? result) };
   return { kind: "decided", answer };
 }

@@ -9,11 +9,11 @@
 import type { PartitionId } from "../../src/base/ids.ts";
 import { READABLE_LEVEL } from "../../src/base/levels.ts";
 import { bytesFromLatin1 } from "../../src/base/bytes.ts";
-import type { Answer as ClientAnswer } from "../../src/client/calls/retry_policy.ts";
-import { errorOf } from "../../src/client/calls/retry_policy.ts";
-import { Ages } from "../../src/client/cache/cache_state.ts";
-import { Copies } from "../../src/client/cache/registry.ts";
-import { type CopyParts, MemoryCopy } from "../../src/client/cache/prefix_cache.ts";
+import type { CallResponse as ClientAnswer } from "../../src/client/calls/retry_policy.ts";
+import { decodeError } from "../../src/client/calls/retry_policy.ts";
+import { AgeClock } from "../../src/client/cache/cache_state.ts";
+import { CacheRegistry } from "../../src/client/cache/registry.ts";
+import { type CacheDeps, PrefixCache } from "../../src/client/cache/prefix_cache.ts";
 import { SIMULATION_EPOCH_MS } from "./clock.ts";
 import { PontoonError } from "../../src/client/error.ts";
 import type { Entry } from "../../src/client/types.ts";
@@ -25,26 +25,26 @@ import type { GroupFacts } from "./invariants/facts.ts";
 import type { SeededRandom } from "./random.ts";
 
 const POLL_MS = 40;
-const LOOK_MS = 25;
+const CHECK_INTERVAL_MS = 25;
 /** Probability that a poll response is truncated. */
 const CUT_CHANCE = 0.1;
 const STALE = { consistency: "stale", json: "text" } as const;
 const HASH = "application/x-redis-hash+json";
 
-export interface CopierHost extends ClientHost {
+export interface CacheWorkloadHost extends ClientHost {
   readonly sessions: readonly SessionPositions[];
   /** Returns the recorded facts about a partition's log. */
   factsOf(partition: PartitionId): GroupFacts;
 }
 
-export class Copiers {
-  readonly #host: CopierHost;
+export class CacheWorkload {
+  readonly #host: CacheWorkloadHost;
   readonly #random: SeededRandom;
   readonly #http: HttpClient;
   #isStopped = false;
   busy = 0;
 
-  constructor(host: CopierHost) {
+  constructor(host: CacheWorkloadHost) {
     this.#host = host;
     this.#random = host.random.stream("copiers");
     this.#http = new HttpClient(host.scheduler, this.#random, host.options.hangUpChance);
@@ -54,10 +54,10 @@ export class Copiers {
     const { copiers = 0 } = this.#host.options;
     for (let i = 0; i < copiers; i++) {
       const random = this.#random.stream(`${i}`);
-      const copier = new Copier(this.#host, random, i % 2 === 1, () => this.#isStopped);
+      const copier = new CacheClient(this.#host, random, i % 2 === 1, () => this.#isStopped);
       this.#begin(() => copier.live());
     }
-    if (copiers > 0) this.#begin(() => this.#stir());
+    if (copiers > 0) this.#begin(() => this.#runWriter());
   }
 
   /** Stops the readers and the writer. */
@@ -72,7 +72,7 @@ export class Copiers {
   }
 
   /** Sends random writes. Their results are ignored because the logs are the source of truth. */
-  async #stir(): Promise<void> {
+  async #runWriter(): Promise<void> {
     while (!this.#isStopped) {
       await this.#http.pause(this.#random.between(0, 60));
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
@@ -118,18 +118,18 @@ export class Copiers {
 }
 
 /** Reference state of a partition, built by replaying its log. */
-interface Truth {
+interface ReferenceState {
   readonly machine: StoreMachine;
   index: number;
 }
 
-class Copier {
-  readonly #host: CopierHost;
+class CacheClient {
+  readonly #host: CacheWorkloadHost;
   readonly #random: SeededRandom;
   readonly #http: HttpClient;
   readonly #keepsReads: boolean;
   readonly #isStopped: () => boolean;
-  readonly #truths = new Map<PartitionId, Truth>();
+  readonly #truths = new Map<PartitionId, ReferenceState>();
   readonly #keys = new Set<string>();
   /** Maps a key to its partition. The mapping is fixed for the life of the cluster. */
   #partitionOf: (key: string) => PartitionId = () => 0;
@@ -141,7 +141,7 @@ class Copier {
   #seen: SessionPositions = new Map();
 
   constructor(
-    host: CopierHost,
+    host: CacheWorkloadHost,
     random: SeededRandom,
     keepsReads: boolean,
     isStopped: () => boolean,
@@ -158,13 +158,13 @@ class Copier {
     while (!this.#isStopped()) {
       // Sometimes freeze one clock, as when the machine is suspended or the wall clock is set back.
       const [monotonic, wall] = this.#random.pick([[1, 0], [0, 1], [1, 1]]);
-      const ages = new Ages(() => monotonic * scheduler.nowMs, () => wall * scheduler.nowMs);
+      const ages = new AgeClock(() => monotonic * scheduler.nowMs, () => wall * scheduler.nowMs);
       const parts = this.#parts(ages);
-      const copies = new Copies(ages);
+      const copies = new CacheRegistry(ages);
       this.#known = new Map();
       const keep = this.#keepsReads ? "read" : undefined;
       const copy = parts &&
-        await MemoryCopy.make(parts, "", { intervalMs: POLL_MS, keep }, () => {})
+        await PrefixCache.make(parts, "", { intervalMs: POLL_MS, keep }, () => {})
           .catch((error) => {
             if (!(error instanceof PontoonError)) throw error;
           });
@@ -175,16 +175,16 @@ class Copier {
       copies.all.add(copy);
       const endMs = scheduler.nowMs + this.#random.between(500, 3000);
       while (!this.#isStopped() && scheduler.nowMs < endMs) {
-        await this.#http.pause(this.#random.between(0, 2 * LOOK_MS));
+        await this.#http.pause(this.#random.between(0, 2 * CHECK_INTERVAL_MS));
         if (this.#keepsReads) await this.#readThrough(copies, parts);
-        this.#look(copy);
+        this.#checkKeys(copy);
       }
       await copy.close();
     }
   }
 
   /** Returns stubs for the SDK components that connect a cache to the cluster. */
-  #parts(ages: Ages): CopyParts | undefined {
+  #parts(ages: AgeClock): CacheDeps | undefined {
     const topology = this.#host.nodes.map(({ life }) => life?.running?.node.topology)
       .find((one) => one?.isKnown);
     if (topology === undefined) return undefined;
@@ -202,7 +202,7 @@ class Copier {
         noteAllApplied: () => {},
         call: ({ target }: { readonly target: string }) => this.#call(target),
       },
-    } as unknown as CopyParts;
+    } as unknown as CacheDeps;
   }
 
   async #call(target: string): Promise<ClientAnswer> {
@@ -226,7 +226,7 @@ class Copier {
       : body;
     const applied = Number(headers.get("pontoon-applied") ?? headers.get("pontoon-applied-at"));
     const answer = { status, text, document: undefined, applied, retryAfterMs: 0 };
-    if (status !== 200 && status !== 404) throw errorOf(answer, false);
+    if (status !== 200 && status !== 404) throw decodeError(answer, false);
     if (isPoll) this.#noteEnd(text);
     return answer;
   }
@@ -245,9 +245,9 @@ class Copier {
   }
 
   /** Reads a key as `kv.get` does: a cache miss is fetched and stored. */
-  async #readThrough(copies: Copies, parts: CopyParts): Promise<void> {
+  async #readThrough(copies: CacheRegistry, deps: CacheDeps): Promise<void> {
     const key = `c${this.#random.int(30)}`;
-    const ask = () => parts.caller.call({ target: `/key/${key}?consistency=stale` } as never);
+    const ask = () => deps.caller.call({ target: `/key/${key}?consistency=stale` } as never);
     await copies.get(key, STALE, ask, () => ({ key, value: null, revision: 0 })).catch((error) => {
       if (!(error instanceof PontoonError)) throw error;
     });
@@ -256,7 +256,7 @@ class Copier {
   // -----------------------------------------------------------------------------------------
   // checking
 
-  #look(copy: MemoryCopy): void {
+  #checkKeys(copy: PrefixCache): void {
     const { scheduler, sessions } = this.#host;
     const positions: SessionPositions = new Map();
     for (const session of sessions) {
@@ -277,24 +277,24 @@ class Copier {
       const index = this.#known.get(partition) ?? 0;
       const found = copy.get(key, { ...STALE, maxStalenessMs });
       const flaw = found === undefined
-        ? maxStalenessMs === undefined && !isOwn && this.#mustAnswer(key, partition)
+        ? maxStalenessMs === undefined && !isOwn && this.#mustServe(key, partition)
           ? "is missing"
           : undefined
         : index < (due?.positions.get(partition) ?? 0)
         ? `is older than ${maxStalenessMs} ms`
         : index < (this.#seen.get(partition) ?? 0)
         ? "is older than what its client has seen"
-        : this.#flawOf(key, partition, index, found as Entry);
+        : this.#checkEntry(key, partition, index, found as Entry);
       if (flaw === undefined) continue;
       const state = `partition ${partition} at ${index}`;
       const told = JSON.stringify([found, this.#recordOf(key, partition)]);
       return this.#host.onViolation(`cached key ${key} ${flaw}; ${state}: ${told}`);
     }
-    this.#lookAtList(copy, maxStalenessMs, due?.positions);
+    this.#checkList(copy, maxStalenessMs, due?.positions);
   }
 
   /** Checks a cached list. It spans all partitions, and each must meet the staleness bound. */
-  #lookAtList(copy: MemoryCopy, maxStalenessMs: number | undefined, due?: SessionPositions): void {
+  #checkList(copy: PrefixCache, maxStalenessMs: number | undefined, due?: SessionPositions): void {
     const page = copy.list({ prefix: "" }, { ...STALE, maxStalenessMs });
     if (page === undefined) return;
     for (const [partition, index] of due ?? []) {
@@ -305,7 +305,9 @@ class Copier {
     }
     const listed = page.entries.map(({ key }) => String(key));
     const keys = [...this.#truths.keys()].flatMap((partition) =>
-      this.#keysOf(partition).filter((key) => listed.includes(key) || !this.#isOver(key, partition))
+      this.#keysOf(partition).filter((key) =>
+        listed.includes(key) || !this.#isExpired(key, partition)
+      )
     ).sort();
     if (this.#known.size === this.#truths.size && JSON.stringify(keys) === JSON.stringify(listed)) {
       return;
@@ -316,13 +318,13 @@ class Copier {
   /**
    * Returns whether the cache must serve `key`. It may miss keys with a TTL and large collections.
    */
-  #mustAnswer(key: string, partition: PartitionId): boolean {
+  #mustServe(key: string, partition: PartitionId): boolean {
     if (this.#keepsReads || !this.#known.has(partition)) return false;
     const record = this.#recordOf(key, partition);
     return record === undefined || record.expiresAtMs === undefined && record.contentType !== HASH;
   }
 
-  #flawOf(
+  #checkEntry(
     key: string,
     partition: PartitionId,
     index: number,
@@ -330,7 +332,7 @@ class Copier {
   ): string | undefined {
     if (ttlMs <= 0) return "is served after its expiry";
     const record = this.#recordOf(key, partition);
-    if (revision === 0 && this.#isOver(key, partition)) return undefined;
+    if (revision === 0 && this.#isExpired(key, partition)) return undefined;
     // A key fetched since the last poll may be newer than the poll's index.
     if (this.#keepsReads && revision > index) return undefined;
     if (revision !== (record?.revision ?? 0)) return "has the wrong revision";
@@ -342,7 +344,7 @@ class Copier {
    * Returns whether `key` has expired. A cache is filled from lists, which omit expired keys long
    * before the log may record their deletion.
    */
-  #isOver(key: string, partition: PartitionId): boolean {
+  #isExpired(key: string, partition: PartitionId): boolean {
     const nowMs = SIMULATION_EPOCH_MS + this.#host.scheduler.nowMs;
     return (this.#recordOf(key, partition)?.expiresAtMs ?? Infinity) <= nowMs;
   }
@@ -355,7 +357,7 @@ class Copier {
     const store = this.#truths.get(partition)?.machine.store;
     const range = { start: key, end: `${key}\0`, reverse: false };
     const record = store?.recordsIn(range as Parameters<Store["recordsIn"]>[0]).next().value;
-    return record && (store!.shownOnPage(record, false) ?? record.view());
+    return record && (store!.copyForPage(record, false) ?? record.view());
   }
 
   #keysOf(partition: PartitionId): string[] {

@@ -3,25 +3,25 @@
 
 import type { Attempt, HttpCall } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
-import type { Answer } from "./workload.ts";
+import type { HttpResponse } from "./workload.ts";
 
 const OTHERS_MAX = 8;
 const OTHER_KEYS = 20;
-const PLACE = /^(\w+);seq=(\d+);ack=(\d+)/;
+const SESSION_HEADER = /^(\w+);seq=(\d+);ack=(\d+)/;
 
 /** A batch request that wraps one call, and a function that extracts that call's result. */
-export interface Travelling {
+export interface CallBatch {
   readonly call: HttpCall;
   attemptOf(attempt: Attempt): Attempt;
 }
 
 /** Wraps a read or a session write in a request batch. */
-export function together(
+export function wrapInCallBatch(
   { method, path, headers, body }: HttpCall,
   random: SeededRandom,
-): Travelling {
+): CallBatch {
   const { "pontoon-session": own = "", "content-length": _, ...rest } = headers;
-  const [, session, sequence = 0, acknowledged = 0] = PLACE.exec(own) ?? [];
+  const [, session, sequence = 0, acknowledged = 0] = SESSION_HEADER.exec(own) ?? [];
   const calls: unknown[] = Array.from({ length: random.int(OTHERS_MAX) }, () => {
     const target = `/key/other${random.int(OTHER_KEYS)}`;
     return random.chance(0.5) ? ["GET", target, 1000] : ["PUT", target, 1000, 0, 0, "o"];
@@ -45,15 +45,17 @@ export function together(
       const mine = answers.find(([at]) => at === place);
       return mine === undefined
         ? { kind: "unknown", reason: "calls: the answer broke off" }
-        : attemptOfParts(mine);
+        : parseCallResult(mine);
     },
   };
 }
 
-function attemptOfParts([, status, applied, document]: [number, number, number, unknown]): Attempt {
+function parseCallResult(
+  [, status, applied, document]: [number, number, number, unknown],
+): Attempt {
   if (status === 503 || status === 429) return { kind: "none", reason: `calls: ${status}` };
   if (status === 504 || status === 500) return { kind: "unknown", reason: `calls: ${status}` };
   const headers = new Headers({ "pontoon-applied": String(applied) });
-  const answer: Answer = { status, headers, body: JSON.stringify(document) };
+  const answer: HttpResponse = { status, headers, body: JSON.stringify(document) };
   return { kind: "decided", answer };
 }

@@ -1,9 +1,9 @@
 // Runs a resumable campaign over a range of seeds: reports progress, saves totals and shrinks
 // failures.
 
-import { Crew } from "./worker_pool.ts";
+import { WorkerPool } from "./worker_pool.ts";
 import { runSchedule, type RunSummary } from "./run.ts";
-import { drawSchedule, type FixedFlags, overridesOf, type SimSchedule } from "./schedule.ts";
+import { drawSchedule, type FixedFlags, type SimSchedule, toOverrides } from "./schedule.ts";
 import { ENDS } from "./run_process.ts";
 import { shrink } from "./shrink.ts";
 import { writeReport } from "./report.ts";
@@ -91,7 +91,7 @@ export async function runCampaign(
   const earlierFailures = state.failures.length;
   const endMs = startedMs + options.minutes * 60_000;
   let reportedMs = startedMs;
-  const overrides = overridesOf(state.fixed);
+  const overrides = toOverrides(state.fixed);
   const schedulesLeft = function* (): Generator<SimSchedule, undefined> {
     for (let seed = state.nextSeed; seed <= state.lastSeed; seed++) {
       if (performance.now() >= endMs || options.stopped()) return;
@@ -99,7 +99,7 @@ export async function runCampaign(
     }
   };
   const openMax = runners.length === 1 ? 1 : runners.length * AHEAD_MAX;
-  const crew = new Crew(runners, schedulesLeft(), openMax);
+  const crew = new WorkerPool(runners, schedulesLeft(), openMax);
   for (let result = await crew.next(); result !== undefined; result = await crew.next()) {
     state.nextSeed++;
     state.simulatedMs += result.simulatedMs;

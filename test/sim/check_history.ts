@@ -12,7 +12,7 @@ import {
   type KvTxnOperation,
 } from "../../checker/mod.ts";
 import type { RecordedCall } from "./clients.ts";
-import { findReaderFlaw, readsOf, type Sights } from "./check_readers.ts";
+import { collectReads, findReaderViolation, type ReaderObservations } from "./check_readers.ts";
 
 const CHECK_STEPS_MAX = 3_000_000;
 /** Bound on the ratio of two clock rates. Each clock can run up to 10% fast or slow. */
@@ -22,16 +22,16 @@ const STEP_MS_MAX = 1500;
 /** Maximum time until an expiry becomes visible, given a stable leader. */
 const VISIBLE_MS_MAX = 500;
 
-const NOTHING_SEEN: Sights = { pages: [], stale: [], watchers: [] };
+const NOTHING_SEEN: ReaderObservations = { pages: [], stale: [], watchers: [] };
 
-export interface Judgement {
+export interface CheckResult {
   readonly failure: { readonly invariant: string; readonly message: string } | undefined;
   /** Whether a checker reached its step limit without a verdict. */
   readonly undecided: boolean;
 }
 
 /** Facts about the run that affect the expiry checks. */
-export interface Circumstances {
+export interface RunConditions {
   /**
    * Whether a wall clock was set back. Partition time may then lag and jump forward by any amount.
    */
@@ -41,13 +41,13 @@ export interface Circumstances {
 }
 
 /** Checks all calls of a finished run. A response that is invalid for its call is a violation. */
-export function judge(
+export function checkHistory(
   calls: readonly RecordedCall[],
-  circumstances: Circumstances,
-  sights: Sights = NOTHING_SEEN,
-): Judgement {
+  circumstances: RunConditions,
+  sights: ReaderObservations = NOTHING_SEEN,
+): CheckResult {
   try {
-    return judgeHistories(calls, circumstances, sights);
+    return checkHistories(calls, circumstances, sights);
   } catch (error) {
     if (!(error instanceof HistoryError)) throw error;
     const failure = { invariant: "answers make sense", message: error.message };
@@ -55,14 +55,14 @@ export function judge(
   }
 }
 
-function judgeHistories(
+function checkHistories(
   calls: readonly RecordedCall[],
-  circumstances: Circumstances,
-  sights: Sights,
-): Judgement {
+  circumstances: RunConditions,
+  sights: ReaderObservations,
+): CheckResult {
   const own = calls.filter(({ history }) => history === "kv")
     .map(({ operation }) => operation as KvOperation);
-  const single = [...own, ...readsOf(sights, calls)];
+  const single = [...own, ...collectReads(sights, calls)];
   const options = { stepsMax: CHECK_STEPS_MAX, allowEmpty: true };
   const verdict = checkApplied(single, kv(), options);
   if (verdict.verdict === "illegal") return illegal(single, verdict);
@@ -75,11 +75,11 @@ function judgeHistories(
       : illegal(joint, txnVerdict, "the order of applied positions is valid");
   }
   const undecided = verdict.verdict === "unknown" || txnVerdict.verdict === "unknown";
-  const message = findExpiryFlaw(calls, circumstances);
+  const message = findExpiryViolation(calls, circumstances);
   if (message !== undefined) {
     return { failure: { invariant: "expiry in time", message }, undecided };
   }
-  return { failure: findReaderFlaw(sights, calls), undecided };
+  return { failure: findReaderViolation(sights, calls), undecided };
 }
 
 function illegal(
@@ -91,7 +91,7 @@ function illegal(
     };
   },
   invariant = "linearizable",
-): Judgement {
+): CheckResult {
   const { operations = [], explanation = "" } = verdict.counterexample ?? {};
   const seen = operations.slice(0, 40).map((i) => JSON.stringify(history[i]));
   return {
@@ -101,14 +101,14 @@ function illegal(
 }
 
 /** A call whose response reveals whether its key existed at an applied index. */
-interface Sighting {
+interface Observation {
   readonly call: RecordedCall;
   readonly applied: number;
   readonly isWrite: boolean;
   readonly absentBefore: boolean | undefined;
 }
 
-function sightingOf(call: RecordedCall): Sighting | undefined {
+function toObservation(call: RecordedCall): Observation | undefined {
   const { input, output, applied } = call.operation as KvOperation;
   const status = output?.status;
   if (applied === undefined || status === undefined) return undefined;
@@ -118,9 +118,9 @@ function sightingOf(call: RecordedCall): Sighting | undefined {
 }
 
 /** Describes a key that expired too early or too late, or returns undefined if there is none. */
-export function findExpiryFlaw(
+export function findExpiryViolation(
   calls: readonly RecordedCall[],
-  { wallSetBack, lastElectionMs }: Circumstances,
+  { wallSetBack, lastElectionMs }: RunConditions,
 ): string | undefined {
   const byKey = Map.groupBy(
     calls.filter(({ history, operation }) =>
@@ -132,12 +132,12 @@ export function findExpiryFlaw(
     const unknownFromMs = Math.min(
       ...ofKey.filter(({ returnMs }) => returnMs === undefined).map(({ callMs }) => callMs),
     );
-    const sightings = ofKey.map(sightingOf).filter((sighting) => sighting !== undefined)
+    const sightings = ofKey.map(toObservation).filter((sighting) => sighting !== undefined)
       .sort((a, b) => a.applied - b.applied || Number(b.isWrite) - Number(a.isWrite));
     let last: RecordedCall | undefined;
     for (const { call, isWrite, absentBefore } of sightings) {
       const flaw = last !== undefined && call.returnMs! < unknownFromMs
-        ? flawBetween(last, call, absentBefore, wallSetBack, lastElectionMs)
+        ? checkTtl(last, call, absentBefore, wallSetBack, lastElectionMs)
         : undefined;
       if (flaw !== undefined) return `${key}: ${flaw}`;
       if (isWrite) last = call;
@@ -150,7 +150,7 @@ export function findExpiryFlaw(
  * Describes the violation if the presence or absence observed by `seen` contradicts the TTL of
  * `put`.
  */
-function flawBetween(
+function checkTtl(
   put: RecordedCall,
   seen: RecordedCall,
   absent: boolean | undefined,

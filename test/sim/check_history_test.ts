@@ -3,7 +3,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { KvInput, KvOutput } from "../../checker/mod.ts";
 import type { RecordedCall } from "./clients.ts";
-import { findExpiryFlaw, judge } from "./check_history.ts";
+import { checkHistory, findExpiryViolation } from "./check_history.ts";
 
 const CALM = { wallSetBack: false, lastElectionMs: 0 };
 
@@ -36,18 +36,18 @@ Deno.test("judge() detects a read of a value that was never written", () => {
     [0, { f: "put", key: "k0", value: "v1" }, { status: 201, revision: 1 }],
     [100, { f: "get", key: "k0" }, { status: 200, value: "v2", revision: 2 }],
   );
-  assertEquals(judge(history, CALM).failure?.invariant, "linearizable");
+  assertEquals(checkHistory(history, CALM).failure?.invariant, "linearizable");
   // A write with an unknown outcome can explain the value.
   const unknown = calls([50, { f: "put", key: "k0", value: "v2" }, null]);
   const explained = [...history, {
     ...unknown[0],
     operation: { ...unknown[0].operation, call: 1 },
   }];
-  assertEquals(judge(explained, CALM).failure, undefined);
+  assertEquals(checkHistory(explained, CALM).failure, undefined);
 });
 
 Deno.test("judge() detects a response that is invalid for its call", () => {
-  const { failure } = judge(
+  const { failure } = checkHistory(
     calls([0, { f: "delete", key: "k0" }, { status: 201, revision: 1 }]),
     CALM,
   );
@@ -63,8 +63,8 @@ Deno.test("judge() detects applied indexes that contradict the responses", () =>
     { ...first, operation: { ...first.operation, applied: 9 } },
     { ...second, operation: { ...second.operation, applied: 3 } },
   ];
-  assertEquals(judge([first, second], CALM).failure, undefined);
-  assertEquals(judge(swapped, CALM).failure?.invariant, "linearizable");
+  assertEquals(checkHistory([first, second], CALM).failure, undefined);
+  assertEquals(checkHistory(swapped, CALM).failure?.invariant, "linearizable");
 });
 
 Deno.test("findExpiryFlaw() detects early expiry unless a clock was set back", () => {
@@ -73,21 +73,21 @@ Deno.test("findExpiryFlaw() detects early expiry unless a clock was set back", (
     [1000, get, { status: 404 }],
   );
   assertStringIncludes(
-    findExpiryFlaw(early, CALM) ?? "",
+    findExpiryViolation(early, CALM) ?? "",
     "expired 1010 ms after a put with a TTL of 5000 ms",
   );
-  assertEquals(findExpiryFlaw(early, { ...CALM, wallSetBack: true }), undefined);
+  assertEquals(findExpiryViolation(early, { ...CALM, wallSetBack: true }), undefined);
   const due = calls(
     [0, put("v1"), { status: 201, revision: 1 }, 5000],
     [6000, get, { status: 404 }],
   );
-  assertEquals(findExpiryFlaw(due, CALM), undefined);
+  assertEquals(findExpiryViolation(due, CALM), undefined);
   const doubtful = calls(
     [0, put("v1"), { status: 201, revision: 1 }, 5000],
     [100, { f: "delete", key: "x0" }, null],
     [1000, get, { status: 404 }],
   );
-  assertEquals(findExpiryFlaw(doubtful, CALM), undefined);
+  assertEquals(findExpiryViolation(doubtful, CALM), undefined);
 });
 
 Deno.test("findExpiryFlaw() detects keys that outlive their TTL under a stable leader", () => {
@@ -95,6 +95,6 @@ Deno.test("findExpiryFlaw() detects keys that outlive their TTL under a stable l
     [0, put("v1"), { status: 201, revision: 1 }, 1000],
     [3000, get, { status: 200, value: "v1", revision: 1 }],
   );
-  assertStringIncludes(findExpiryFlaw(late, CALM) ?? "", "still present");
-  assertEquals(findExpiryFlaw(late, { ...CALM, lastElectionMs: 2500 }), undefined);
+  assertStringIncludes(findExpiryViolation(late, CALM) ?? "", "still present");
+  assertEquals(findExpiryViolation(late, { ...CALM, lastElectionMs: 2500 }), undefined);
 });

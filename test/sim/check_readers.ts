@@ -24,13 +24,13 @@ const AGE_DRIFT = 1.25;
 const AGE_SLACK_MS = 1;
 
 /** Observations of the read-only clients. */
-export interface Sights {
+export interface ReaderObservations {
   readonly pages: readonly SeenPage[];
   readonly stale: readonly SeenStale[];
   readonly watchers: readonly Pick<Watcher, "prefix" | "sessions">[];
 }
 
-export interface ReaderFlaw {
+export interface ReaderViolation {
   readonly invariant: string;
   readonly message: string;
 }
@@ -57,7 +57,7 @@ function keyOf({ operation }: RecordedCall): string {
 }
 
 /** Returns the partition of each key, as reported in responses. */
-function partitionsOf(calls: readonly RecordedCall[]): Map<string, number> {
+function collectPartitions(calls: readonly RecordedCall[]): Map<string, number> {
   const partitions = new Map<string, number>();
   for (const call of singleCalls(calls)) {
     if (call.answeredBy !== undefined) partitions.set(keyOf(call), call.answeredBy);
@@ -66,8 +66,11 @@ function partitionsOf(calls: readonly RecordedCall[]): Map<string, number> {
 }
 
 /** Converts scan pages, and stale reads served by a leader, into linearizable reads. */
-export function readsOf({ pages, stale }: Sights, calls: readonly RecordedCall[]): KvOperation[] {
-  const partitions = partitionsOf(calls);
+export function collectReads(
+  { pages, stale }: ReaderObservations,
+  calls: readonly RecordedCall[],
+): KvOperation[] {
+  const partitions = collectPartitions(calls);
   const reads: KvOperation[] = [];
   for (const page of pages) {
     for (const [key, partition] of partitions) {
@@ -103,26 +106,26 @@ export function readsOf({ pages, stale }: Sights, calls: readonly RecordedCall[]
 }
 
 /** Returns the first violation that the linearizability check does not cover, if there is one. */
-export function findReaderFlaw(
-  sights: Sights,
+export function findReaderViolation(
+  sights: ReaderObservations,
   calls: readonly RecordedCall[],
-): ReaderFlaw | undefined {
+): ReaderViolation | undefined {
   for (const page of sights.pages) {
-    const message = pageFlaw(page);
+    const message = checkPage(page);
     if (message !== undefined) return { invariant: "a scan is in order", message };
   }
-  const changes = changesOf(calls);
+  const changes = collectChanges(calls);
   for (const read of sights.stale) {
-    const flaw = staleFlaw(read, changes);
+    const flaw = checkStaleRead(read, changes);
     if (flaw !== undefined) return flaw;
   }
-  return watchFlaw(sights, calls);
+  return checkWatchers(sights, calls);
 }
 
 // -------------------------------------------------------------------------------------------- scans
 
 /** Checks a page's size, prefix and key order. */
-function pageFlaw({ reverse, limit, behind, records }: SeenPage): string | undefined {
+function checkPage({ reverse, limit, behind, records }: SeenPage): string | undefined {
   if (records.length > limit) return `a page with limit ${limit} has ${records.length} keys`;
   let last = behind;
   for (const { key } of records) {
@@ -153,7 +156,7 @@ interface KeyChanges {
   hasUnknown: boolean;
 }
 
-function changesOf(calls: readonly RecordedCall[]): Map<string, KeyChanges> {
+function collectChanges(calls: readonly RecordedCall[]): Map<string, KeyChanges> {
   const byKey = new Map<string, KeyChanges>();
   for (const call of singleCalls(calls)) {
     const { input, output } = call.operation as KvOperation;
@@ -172,10 +175,10 @@ function changesOf(calls: readonly RecordedCall[]): Map<string, KeyChanges> {
   return byKey;
 }
 
-function staleFlaw(
+function checkStaleRead(
   read: SeenStale,
   changes: ReadonlyMap<string, KeyChanges>,
-): ReaderFlaw | undefined {
+): ReaderViolation | undefined {
   const { key, partition, record, index, ageMs, maxStalenessMs, minApplied, callMs } = read;
   const told = `${key} was read at ${callMs.toFixed(0)} ms as of index ${index}`;
   if (minApplied !== undefined && index < minApplied) {
@@ -220,7 +223,7 @@ function staleFlaw(
 /**
  * Returns the writes that a watch of `partition` may deliver, including any of unknown partition.
  */
-function writesOf(
+function collectWrites(
   calls: readonly RecordedCall[],
   partitions: ReadonlyMap<string, number>,
   partition: number,
@@ -242,11 +245,14 @@ function writesOf(
   });
 }
 
-function watchFlaw({ watchers }: Sights, calls: readonly RecordedCall[]): ReaderFlaw | undefined {
-  const partitions = partitionsOf(calls);
+function checkWatchers(
+  { watchers }: ReaderObservations,
+  calls: readonly RecordedCall[],
+): ReaderViolation | undefined {
+  const partitions = collectPartitions(calls);
   for (const { prefix, sessions } of watchers) {
     for (const [partition, told] of sessions) {
-      const writes = writesOf(calls, partitions, partition, prefix);
+      const writes = collectWrites(calls, partitions, partition, prefix);
       const [flaw] = checkWatch(told, writes, { expires: prefix !== PLAIN_PREFIX });
       if (flaw === undefined) continue;
       const message = `partition ${partition}, ${flaw.kind}: ${flaw.message}`;
@@ -262,7 +268,7 @@ export function lastRevisions(
   prefix: string,
 ): Map<number, number> {
   const last = new Map<number, number>();
-  for (const [key, { decided }] of changesOf(calls)) {
+  for (const [key, { decided }] of collectChanges(calls)) {
     if (!key.startsWith(prefix)) continue;
     for (const { partition, revision } of decided) {
       if (partition !== undefined) {

@@ -3,10 +3,10 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { KvInput, KvOutput } from "../../checker/mod.ts";
 import type { RecordedCall } from "./clients.ts";
-import { judge } from "./check_history.ts";
-import { findReaderFlaw, type Sights } from "./check_readers.ts";
+import { checkHistory } from "./check_history.ts";
+import { findReaderViolation, type ReaderObservations } from "./check_readers.ts";
 import type { SeenPage, SeenStale } from "./readers.ts";
-import type { ToldSession } from "./watchers.ts";
+import type { WatchSession } from "./watchers.ts";
 
 const CALM = { wallSetBack: false, lastElectionMs: 0 };
 const PARTITION = 1;
@@ -33,7 +33,7 @@ function writes(...steps: readonly [revision: number, input: KvInput][]): Record
 const put = (key: string, value: string): KvInput => ({ f: "put", key, value });
 const TWO_KEYS = writes([5, put("k0", "a")], [6, put("k1", "b")]);
 
-function seen(sights: Partial<Sights>): Sights {
+function seen(sights: Partial<ReaderObservations>): ReaderObservations {
   return { pages: [], stale: [], watchers: [], ...sights };
 }
 
@@ -49,17 +49,18 @@ const PAGE: SeenPage = {
 };
 
 Deno.test("judge() detects a key missing from a scan", () => {
-  assertEquals(judge(TWO_KEYS, CALM, seen({ pages: [PAGE] })).failure, undefined);
+  assertEquals(checkHistory(TWO_KEYS, CALM, seen({ pages: [PAGE] })).failure, undefined);
   const short = { ...PAGE, records: PAGE.records.slice(0, 1) };
-  const { failure } = judge(TWO_KEYS, CALM, seen({ pages: [short] }));
+  const { failure } = checkHistory(TWO_KEYS, CALM, seen({ pages: [short] }));
   assertEquals(failure?.invariant, "linearizable");
   // A page that ends before the key does not cover it.
   const first = { ...short, isLast: false };
-  assertEquals(judge(TWO_KEYS, CALM, seen({ pages: [first] })).failure, undefined);
+  assertEquals(checkHistory(TWO_KEYS, CALM, seen({ pages: [first] })).failure, undefined);
 });
 
 Deno.test("findReaderFlaw() detects duplicate or misordered keys in a scan", () => {
-  const flawOf = (page: SeenPage) => findReaderFlaw(seen({ pages: [page] }), TWO_KEYS)?.message;
+  const flawOf = (page: SeenPage) =>
+    findReaderViolation(seen({ pages: [page] }), TWO_KEYS)?.message;
   assertEquals(flawOf(PAGE), undefined);
   assertStringIncludes(
     flawOf({ ...PAGE, behind: "k0" }) ?? "",
@@ -88,7 +89,8 @@ const READ: SeenStale = {
 };
 
 Deno.test("findReaderFlaw() detects stale reads that violate their guarantees", () => {
-  const flawOf = (read: SeenStale) => findReaderFlaw(seen({ stale: [read] }), TWO_KEYS)?.invariant;
+  const flawOf = (read: SeenStale) =>
+    findReaderViolation(seen({ stale: [read] }), TWO_KEYS)?.invariant;
   // Revision 6 was acknowledged at 110 ms: 190 ms before the read.
   assertEquals(flawOf(READ), undefined);
   assertEquals(flawOf({ ...READ, ageMs: 100 }), "no older than promised");
@@ -102,9 +104,9 @@ Deno.test("findReaderFlaw() detects stale reads that violate their guarantees", 
 Deno.test("findReaderFlaw() detects missing and duplicate watch events", () => {
   const event = (key: string, value: string, revision: number) =>
     ({ kind: "put", key, value, revision, subIndex: 0 }) as const;
-  const flawOf = (...sessions: ToldSession[]) => {
+  const flawOf = (...sessions: WatchSession[]) => {
     const watcher = { prefix: "k", sessions: new Map([[PARTITION, sessions]]) };
-    return findReaderFlaw(seen({ watchers: [watcher] }), TWO_KEYS)?.message;
+    return findReaderViolation(seen({ watchers: [watcher] }), TWO_KEYS)?.message;
   };
   const [first, second] = [event("k0", "a", 5), event("k1", "b", 6)];
   const after = { revision: 4, subIndex: Infinity };
@@ -114,7 +116,7 @@ Deno.test("findReaderFlaw() detects missing and duplicate watch events", () => {
   const unplaced = TWO_KEYS.map((call, i) => i === 0 ? { ...call, answeredBy: undefined } : call);
   const elsewhere = { connection: 1, after, events: [second] };
   const watcher = { prefix: "k", sessions: new Map([[PARTITION, [elsewhere]]]) };
-  assertEquals(findReaderFlaw(seen({ watchers: [watcher] }), unplaced), undefined);
+  assertEquals(findReaderViolation(seen({ watchers: [watcher] }), unplaced), undefined);
   const again = flawOf(
     { connection: 1, after, events: [first] },
     { connection: 2, events: [first, second] },

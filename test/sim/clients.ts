@@ -6,20 +6,20 @@
 // (invariant: outcome-per-call).
 
 import type { KvInput, KvOutput, Operation, TxnInput, TxnOutput } from "../../checker/mod.ts";
-import { findBankFlaw, Teller } from "./bank.ts";
-import { batched } from "./batched.ts";
+import { findBankViolation, Teller } from "./bank.ts";
+import { wrapInBatch } from "./batched.ts";
 import type { Scheduler } from "./clock.ts";
-import { flawOfFutile, futileCall } from "./failing_transactions.ts";
+import { buildFailingTransaction, checkFailingTransaction } from "./failing_transactions.ts";
 import { HttpClient } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
-import { together } from "./call_batch.ts";
+import { wrapInCallBatch } from "./call_batch.ts";
 import type { Trace } from "./trace.ts";
 import {
-  type Answer,
   type HistoryName,
-  outputOf,
+  type HttpResponse,
+  parseOutput,
   type PlannedCall,
   readCall,
   TXN_KEYS,
@@ -155,7 +155,7 @@ export class Clients {
    * Starts a final read of every key, each as a new checker process. Returns the number of keys.
    */
   readAll(): number {
-    this.#http.stay();
+    this.#http.disableHangUps();
     const keys = this.#workload.allKeys();
     for (const { history, key } of keys) {
       const client = this.#newClient();
@@ -193,7 +193,7 @@ export class Clients {
       this.#busy++;
       const call = () => this.#call(client, this.#workload.draw(client.revisions, client.teller));
       const isFutile = this.#futile.chance(options.futileChance ?? 0);
-      (isFutile ? this.#tryInVain().then(call) : call()).then((known) => {
+      (isFutile ? this.#sendFailingTransaction().then(call) : call()).then((known) => {
         this.#busy--;
         if (!known) client.process = this.#processes++;
         this.#next(client);
@@ -202,10 +202,10 @@ export class Clients {
   }
 
   /** Sends a transaction that must fail, without retrying. */
-  async #tryInVain(): Promise<void> {
+  async #sendFailingTransaction(): Promise<void> {
     const node = this.#futile.pick(this.#host.nodes.filter(({ retired }) => !retired));
-    const result = await this.#http.send(node, futileCall(TXN_KEYS, this.#futile));
-    const flaw = result.kind === "decided" ? flawOfFutile(result.answer) : undefined;
+    const result = await this.#http.send(node, buildFailingTransaction(TXN_KEYS, this.#futile));
+    const flaw = result.kind === "decided" ? checkFailingTransaction(result.answer) : undefined;
     if (flaw !== undefined) this.#host.onViolation(flaw);
   }
 
@@ -225,14 +225,14 @@ export class Clients {
       dropped: false,
     };
     this.#calls.push(call);
-    const keyed = this.#keyOf(client, call);
+    const keyed = this.#idempotencyHeaders(client, call);
     const repeatable = plan.isRead || keyed !== undefined;
     const who = `c${call.process}`;
     trace.note(scheduler.nowMs, who, `#${call.call} ${JSON.stringify(plan.input)}`);
     // Session writes are not batched, because a batch in a session must stay within one partition.
     const { batchChance = 0 } = this.#host.options;
     const inBatch = keyed?.["pontoon-session"] === undefined && this.#batches.chance(batchChance)
-      ? batched(plan, this.#batches)
+      ? wrapInBatch(plan, this.#batches)
       : undefined;
     const { headers } = inBatch?.call ?? plan;
     const sent = { ...inBatch?.call ?? plan, headers: { ...headers, ...keyed } };
@@ -244,7 +244,7 @@ export class Clients {
       // Each attempt picks a random node, so retries get past nodes that are down.
       const node = this.#random.pick(nodes.filter(({ retired }) => !retired));
       const travelling = mayTravel && this.#together.chance(callsChance)
-        ? together(sent, this.#together)
+        ? wrapInCallBatch(sent, this.#together)
         : undefined;
       const sending = await this.#http.send(node, travelling?.call ?? sent);
       const result = (travelling ?? inBatch)?.attemptOf(sending) ?? sending;
@@ -269,7 +269,10 @@ export class Clients {
   }
 
   /** Returns an idempotency header for the write, or undefined to send it without one. */
-  #keyOf(client: Client, { plan, call }: OpenCall): Readonly<Record<string, string>> | undefined {
+  #idempotencyHeaders(
+    client: Client,
+    { plan, call }: OpenCall,
+  ): Readonly<Record<string, string>> | undefined {
     const { keyedChance, sessionChance } = this.#host.options;
     if (plan.isRead || !this.#random.chance(keyedChance)) return undefined;
     if (!this.#random.chance(sessionChance)) return { "idempotency-key": `op-${call}` };
@@ -280,8 +283,8 @@ export class Clients {
     return { "pontoon-session": isQuick ? `${place};quick` : place };
   }
 
-  #decide(client: Client, call: OpenCall, answer: Answer): void {
-    const output = outputOf(call.plan, answer);
+  #decide(client: Client, call: OpenCall, answer: HttpResponse): void {
+    const output = parseOutput(call.plan, answer);
     if (typeof output === "string") return this.#host.onViolation(output);
     call.return = this.#host.nextMoment();
     call.returnMs = this.#host.scheduler.nowMs;
@@ -296,8 +299,8 @@ export class Clients {
     }
     const { input } = call.plan;
     if (input.f === "txn") {
-      client.teller.saw(input, output as TxnOutput);
-      const flaw = findBankFlaw(input, output as TxnOutput);
+      client.teller.observe(input, output as TxnOutput);
+      const flaw = findBankViolation(input, output as TxnOutput);
       if (flaw !== undefined) this.#host.onViolation(flaw);
     } else if ((output as KvOutput).revision !== undefined) {
       client.revisions.set(String(input.key), (output as KvOutput).revision!);

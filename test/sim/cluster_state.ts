@@ -2,11 +2,11 @@
 // and for diagnostics when a run is stuck.
 
 import type { LogIndex, PartitionId } from "../../src/base/ids.ts";
-import type { Hosted } from "../../src/node/hosting/hosted_replica.ts";
+import type { HostedReplica } from "../../src/node/hosting/hosted_replica.ts";
 import type { SimNode } from "./sim_node.ts";
 
 /** A hosted replica that is not damaged. */
-export type RunningReplica = Exclude<Hosted, { kind: "damaged" }>;
+export type RunningReplica = Exclude<HostedReplica, { kind: "damaged" }>;
 
 /** Returns whether any replica move is in progress or any damaged replica awaits replacement. */
 export function isMoving(nodes: readonly SimNode[]): boolean {
@@ -19,7 +19,7 @@ export function isMoving(nodes: readonly SimNode[]): boolean {
 }
 
 /** Returns the highest commit index that any replica knows, by partition. */
-export function committed(nodes: readonly SimNode[]): Map<PartitionId, LogIndex> {
+export function commitIndexes(nodes: readonly SimNode[]): Map<PartitionId, LogIndex> {
   const indexes = new Map<PartitionId, LogIndex>();
   for (const { partition, replica } of replicasOf(nodes)) {
     indexes.set(partition, Math.max(indexes.get(partition) ?? 0, replica.core.committed));
@@ -44,7 +44,7 @@ export function replicasOf(nodes: readonly SimNode[]): RunningReplica[] {
 }
 
 /** Describes a partition with no move in progress whose leader's voters differ from the map. */
-export function disagreement(nodes: readonly SimNode[]): string | undefined {
+export function findMapMismatch(nodes: readonly SimNode[]): string | undefined {
   for (const { name, life } of nodes) {
     const running = life?.running?.node;
     for (const hosted of running?.hosting?.all() ?? []) {
@@ -62,7 +62,7 @@ export function disagreement(nodes: readonly SimNode[]): string | undefined {
 }
 
 /** Returns a partition that has no leader among the running nodes, if there is one. */
-export function leaderless(nodes: readonly SimNode[]): PartitionId | undefined {
+export function findLeaderless(nodes: readonly SimNode[]): PartitionId | undefined {
   const groups = new Map<PartitionId, boolean>();
   for (const { life } of nodes) {
     for (const hosted of life?.running?.node.hosting?.all() ?? []) {

@@ -23,7 +23,7 @@ interface Piece {
 }
 
 /** Returns an immutable copy of `bytes`. Small copies share a slab to save allocations. */
-function copyOf(bytes: Uint8Array): Piece {
+function copyToSlab(bytes: Uint8Array): Piece {
   const { length } = bytes;
   if (length > SLAB_BYTES / 8) return { bytes: bytes.slice(), start: 0, end: length };
   if (slabUsed + length > SLAB_BYTES) {
@@ -92,7 +92,7 @@ export class SimConnection implements Connection {
     reject: (cause: Error) => void;
   } | null = null;
   /** Callback that resumes the peer's write when it is blocked on this end's buffer. */
-  #roomWanted: (() => void) | null = null;
+  #blockedWriter: (() => void) | null = null;
 
   constructor(
     wire: Wire,
@@ -146,9 +146,9 @@ export class SimConnection implements Connection {
     assert(peer !== null, "the connection must have a peer");
     if (this.#closed) return Promise.reject(new Error("connection closed"));
     if (this.#broken !== null) return Promise.reject(this.#broken);
-    assert(peer.#roomWanted === null, "only one write may be pending");
-    this.#send(copyOf(bytes));
-    this.#tellOf(bytes);
+    assert(peer.#blockedWriter === null, "only one write may be pending");
+    this.#send(copyToSlab(bytes));
+    this.#notifyObserver(bytes);
     if (this.#isDialler && this.#link.keepsFrames) this.#sendLate(bytes);
     const { random, options } = this.#wire;
     const hasRoom = peer.#pendingBytes <= options.bufferBytes;
@@ -161,11 +161,11 @@ export class SimConnection implements Connection {
       };
       const proceed = () => this.#owner.schedule(0, complete);
       if (hasRoom) proceed();
-      else peer.#roomWanted = proceed;
+      else peer.#blockedWriter = proceed;
     });
   }
 
-  #tellOf(bytes: Uint8Array): void {
+  #notifyObserver(bytes: Uint8Array): void {
     const { onSend } = this.#wire;
     const peer = this.#peer;
     if (onSend === undefined || peer === null || peer.#coming.length === 0) return;
@@ -178,7 +178,7 @@ export class SimConnection implements Connection {
   #sendLate(bytes: Uint8Array): void {
     for (const frame of this.#link.lateFrames(bytes[4], this.#wire.random)) {
       this.#send({ bytes: frame, start: 0, end: frame.length });
-      this.#tellOf(frame);
+      this.#notifyObserver(frame);
     }
     this.#link.noteFrames(bytes);
   }
@@ -233,8 +233,8 @@ export class SimConnection implements Connection {
   }
 
   #wakeWriter(): void {
-    const proceed = this.#roomWanted;
-    this.#roomWanted = null;
+    const proceed = this.#blockedWriter;
+    this.#blockedWriter = null;
     proceed?.();
   }
 
@@ -272,7 +272,7 @@ export class SimConnection implements Connection {
       else {
         if (this.#isDialler) this.#link.backwardBytes += piece.end - piece.start;
         else this.#link.forwardBytes += piece.end - piece.start;
-        if (this.#closed) this.#answerReset();
+        if (this.#closed) this.#sendReset();
         else this.#unread.push(piece);
       }
     }
@@ -280,7 +280,7 @@ export class SimConnection implements Connection {
   }
 
   /** Sends an RST in response to data that arrived at a closed end. */
-  #answerReset(): void {
+  #sendReset(): void {
     const peer = this.#peer;
     if (peer === null || peer.#broken !== null || this.#wire.isOff(this.#owner.name)) return;
     this.#wire.scheduler.schedule(this.#wire.delayMs(this.#link), () => {

@@ -3,7 +3,7 @@
 // consistent-cut, pinned-views).
 
 import { assert, assertEquals } from "@std/assert";
-import { MOMENTS_KEPT_MAX } from "../../src/base/limits.ts";
+import { PINNED_VIEWS_MAX } from "../../src/base/limits.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -11,7 +11,7 @@ import type { SimNode } from "./sim_node.ts";
 const ACCOUNTS = Array.from({ length: 6 }, (_, i) => `account${i}`);
 const OPENING = 1000;
 
-interface Moment {
+interface Cut {
   readonly partitions: readonly { readonly partition: number; readonly applied: number }[];
 }
 
@@ -30,7 +30,7 @@ async function call(node: SimNode, method: string, path: string, document?: unkn
 /**
  * Rebuilds the values at a cut from the watch history of each partition's most advanced replica.
  */
-function valuesAt(cluster: IdleCluster, { partitions }: Moment): Map<string, number> {
+function valuesAt(cluster: IdleCluster, { partitions }: Cut): Map<string, number> {
   const values = new Map<string, number>();
   for (const { partition, applied } of partitions) {
     const [newest] = cluster.replicas().filter((one) => one.partition === partition)
@@ -45,7 +45,7 @@ function valuesAt(cluster: IdleCluster, { partitions }: Moment): Map<string, num
 }
 
 /** Runs each task on its node, concurrently, and waits for all of them. */
-async function together(cluster: IdleCluster, works: [SimNode, () => Promise<void>][]) {
+async function runConcurrently(cluster: IdleCluster, works: [SimNode, () => Promise<void>][]) {
   let open = works.length;
   for (const [node, work] of works) {
     node.life!.incarnation.run(() => void work().finally(() => open--));
@@ -82,7 +82,7 @@ Deno.test("consistent cuts preserve the account total and the order of writes", 
         }
       }
     };
-    const moments: Moment[] = [];
+    const moments: Cut[] = [];
     /** Account totals seen by paginated snapshot scans. */
     const sums: number[] = [];
     const list = async () => {
@@ -106,7 +106,7 @@ Deno.test("consistent cuts preserve the account total and the order of writes", 
       }
       isOver = true;
     };
-    await together(cluster, [
+    await runConcurrently(cluster, [
       [first, transfer(first, 0)],
       [second, transfer(second, 2)],
       [third, transfer(third, 4)],
@@ -178,7 +178,7 @@ Deno.test("finished and released snapshot scans are unpinned on every leader", a
       return await response.json();
     };
     const open = await call(0, "/keys?moment=new&limit=1");
-    for (let i = 0; i < 2 * (MOMENTS_KEPT_MAX + 1); i++) {
+    for (let i = 0; i < 2 * (PINNED_VIEWS_MAX + 1); i++) {
       const { moment, cursor } = await call(i, "/keys?moment=new&limit=1");
       if (i % 2 === 0) await call(i + 1, `/keys?moment=${moment}&cursor=${cursor}`);
       else await call(i + 1, `/keys/moment?moment=${moment}`, "DELETE");

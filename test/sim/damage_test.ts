@@ -107,7 +107,7 @@ Deno.test("replicas assigned after a damaged node restarts are created immediate
     }
     node.start();
     await cluster.run(1000);
-    await cluster.atRest(60_000);
+    await cluster.waitForMoves(60_000);
     assertEquals(givenUp, []);
     assertEquals(created.length, 4, created.join());
   });
@@ -123,7 +123,7 @@ Deno.test("a replica whose creation record was lost with the WAL tail is not rec
     const move = async (from: string, to: string) => {
       const { status } = await cluster.post(asked, "/cluster/partitions/1/move", { from, to });
       assertEquals(status, 200);
-      await cluster.atRest(40_000);
+      await cluster.waitForMoves(40_000);
       assert(holders().includes(to) && !holders().includes(from));
     };
     await cluster.fetch(asked, "/key/k", { method: "PUT", body: "v" });
@@ -142,7 +142,7 @@ Deno.test("a replica whose creation record was lost with the WAL tail is not rec
       if (path.endsWith(".wal")) node.replaceFile(path, content);
     }
     node.start();
-    await cluster.atRest(60_000);
+    await cluster.waitForMoves(60_000);
     assert(givenUp.includes(again), givenUp.join());
     assert(!created.includes(again), `${again} was created again`);
     assertEquals(cluster.view(asked).routing[0].replicas.length, 3);
@@ -184,7 +184,7 @@ Deno.test("a replica that restarts with an older log than it acknowledged is rep
       const now = replicaIds();
       return isReady() && now.size === 5 && [...now].some((id) => !before.has(id));
     });
-    await cluster.atRest(60_000);
+    await cluster.waitForMoves(60_000);
     for (let i = 0; i < 40; i++) {
       const answer = await cluster.fetch(old, `/key/k${i}?raw`);
       assertEquals(await answer.text(), "2");

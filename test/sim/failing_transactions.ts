@@ -4,10 +4,10 @@
 
 import type { HttpCall } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
-import type { Answer } from "./workload.ts";
+import type { HttpResponse } from "./workload.ts";
 
 /** Returns a transaction that fails at its last operation. */
-export function futileCall(keys: readonly string[], random: SeededRandom): HttpCall {
+export function buildFailingTransaction(keys: readonly string[], random: SeededRandom): HttpCall {
   const written = random.pick(keys);
   const body = JSON.stringify({
     then: [
@@ -23,7 +23,7 @@ export function futileCall(keys: readonly string[], random: SeededRandom): HttpC
 }
 
 /** Describes the violation if the response is not the expected failure, or returns undefined. */
-export function flawOfFutile({ status, body }: Answer): string | undefined {
+export function checkFailingTransaction({ status, body }: HttpResponse): string | undefined {
   if (status === 409 && /"code":"(?:not-a-number|feature-level)"/.test(body)) return undefined;
   return `a transaction that must fail returned ${status}: ${body}`;
 }

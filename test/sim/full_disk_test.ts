@@ -59,7 +59,7 @@ Deno.test("leadership moves from nodes with full disks to nodes with free space"
     await cluster.until(
       "n0 rejects writes",
       10_000,
-      () => n0.life!.running!.node.api.figures().diskLow,
+      () => n0.life!.running!.node.api.stats().diskLow,
     );
     await assertCalm(cluster, "all disks are full");
     assertEquals(await statuses(cluster, "PUT"), [503]);

@@ -47,14 +47,14 @@ Deno.test("a cluster at its memory limit rejects puts and accepts them again aft
   const options = { nodes: 3, partitions: 1, memoryMaxBytes: MEMORY_MAX_BYTES };
   await withIdleCluster(options, async (cluster) => {
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
-    assertEquals(apis.map((api) => api.figures().memory.isFull), [false, false, false]);
+    assertEquals(apis.map((api) => api.stats().memory.isFull), [false, false, false]);
     const count = await fill(cluster, "a");
     assert(count * VALUE.length <= MEMORY_MAX_BYTES, `${count} values were accepted`);
     assert(count * VALUE.length > MEMORY_MAX_BYTES * 0.8, `only ${count} values were accepted`);
     await cluster.run(1000);
 
     for (const node of [0, 1, 2]) {
-      const { isFull, fill, maxBytes } = apis[node].figures().memory;
+      const { isFull, fill, maxBytes } = apis[node].stats().memory;
       assert(isFull && fill >= 0.95 && maxBytes === MEMORY_MAX_BYTES);
       // The leader and the followers must respond the same way.
       assertEquals(await ask(cluster, node, "PUT", "/key/b", "v"), "503 memory-full none");
@@ -72,7 +72,7 @@ Deno.test("a cluster at its memory limit rejects puts and accepts them again aft
     await cluster.until(
       "memory is available",
       10_000,
-      () => apis.every((api) => !api.figures().memory.isFull),
+      () => apis.every((api) => !api.stats().memory.isFull),
     );
     assert(await fill(cluster, "c") > 0);
   });
@@ -101,13 +101,13 @@ Deno.test("the leader rejects puts when a follower with less memory is full", as
       body: JSON.stringify({ partition: 1, to: "n0" }),
     });
     const count = await fill(cluster, "a");
-    const { isFull, fill: share } = small.figures().memory;
+    const { isFull, fill: share } = small.stats().memory;
     // The report can take a tick, during which such a small limit is overshot noticeably.
     assert(isFull && share < 1.25, `memory usage is ${share} of the limit after ${count} values`);
-    assertEquals(apis.map((api) => api.figures().memory.isFull), [false, false, true]);
+    assertEquals(apis.map((api) => api.stats().memory.isFull), [false, false, true]);
     // Delete enough to cover the overshoot plus the margin that a full node must free.
     for (let i = 0; i < 48; i++) assertEquals(await ask(cluster, 0, "DELETE", `/key/a${i}`), "200");
-    await cluster.until("memory is available", 10_000, () => !small.figures().memory.isFull);
+    await cluster.until("memory is available", 10_000, () => !small.stats().memory.isFull);
     await cluster.run(3000);
     assertEquals(await ask(cluster, 0, "PUT", "/key/b", "v"), "201");
   });
@@ -122,6 +122,6 @@ Deno.test("overwriting a few keys never fills memory, because the watch history 
       const answer = await ask(cluster, i % 3, "PUT", `/key/k${i % 8}`, VALUE);
       assertEquals(answer, i < 8 ? "201" : "200", `write ${i}`);
     }
-    for (const api of apis) assert(api.figures().memory.fill < 1);
+    for (const api of apis) assert(api.stats().memory.fill < 1);
   });
 });

@@ -12,13 +12,13 @@ import type { SeededRandom } from "./random.ts";
 const COUNTERS = 3;
 const PAUSE_MS_MAX = 80;
 const TRIM_PAUSE_MS_MAX = 200;
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 const OPTIONS: RequestOptions = { forward: "forward", timeoutMs: 1500 };
 
 /** Thrown when the run ends before a request gets a definite result. */
 class Stopped extends Error {}
 
-export class Guarders {
+export class GuardedWorkload {
   readonly #host: ClientHost;
   readonly #random: SeededRandom;
   #isStopped = false;
@@ -32,7 +32,7 @@ export class Guarders {
 
   start(): void {
     const { guarders = 0 } = this.#host.options;
-    for (let id = 0; id < guarders; id++) this.#begin(() => this.#live(id));
+    for (let id = 0; id < guarders; id++) this.#begin(() => this.#runClient(id));
     if (guarders > 0) this.#begin(() => this.#dropHistories());
   }
 
@@ -53,7 +53,7 @@ export class Guarders {
   }
 
   /** Increments several counters in one transaction to expose partial or unreported commits. */
-  async #live(id: number): Promise<void> {
+  async #runClient(id: number): Promise<void> {
     const random = this.#random;
     const counters = Array.from({ length: COUNTERS }, (_, i) => `guarded${id}-${i}`);
     let count = 0;
@@ -95,7 +95,9 @@ export class Guarders {
     const command: TxnCommand = { kind: "txn", compares, then, else: [] };
     const key = `guarder-${++this.#requests}`;
     const idempotency: Idempotency = { kind: "key", key, fingerprint: new Uint8Array(16) };
-    const answer = await this.#retry((service) => service.transact(command, idempotency, OPTIONS));
+    const answer = await this.#retry((service) =>
+      service.transactCrossPartition(command, idempotency, OPTIONS)
+    );
     const { scheduler, trace } = this.#host;
     trace.note(scheduler.nowMs, key, JSON.stringify(answer.result));
     return answer;
@@ -111,7 +113,7 @@ export class Guarders {
       const service = life?.running?.node.api;
       if (service?.hasMap) {
         const { promise, resolve } = Promise.withResolvers<Answer | Failure | undefined>();
-        const patience = scheduler.schedule(PATIENCE_MS, () => resolve(undefined));
+        const patience = scheduler.schedule(TIMEOUT_MS, () => resolve(undefined));
         life!.incarnation.onDeath(() => resolve(undefined));
         life!.incarnation.run(() => void call(service).then(resolve));
         const answer = await promise;

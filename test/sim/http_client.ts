@@ -5,23 +5,23 @@
 import type { Incarnation, Scheduler } from "./clock.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimNode } from "./sim_node.ts";
-import type { Answer } from "./workload.ts";
+import type { HttpResponse } from "./workload.ts";
 
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 /** Maximum delay before a client disconnects, so that it does so before or during the response. */
 const HANG_UP_MS_MAX = 20;
 /** Fraction of impatient clients that disconnect. The rest stay connected but stop reading. */
 const LEAVES_SHARE = 0.7;
 
 /** State of a client that abandons its response. */
-interface Leaving {
+interface AbandonedRequest {
   readonly connection: AbortController;
   hasStopped: boolean;
 }
 
 /** Result of one attempt. `none` means that it definitely had no effect. */
 export type Attempt =
-  | { readonly kind: "decided"; readonly answer: Answer }
+  | { readonly kind: "decided"; readonly answer: HttpResponse }
   | { readonly kind: "none"; readonly reason: string; readonly body?: string }
   | { readonly kind: "unknown"; readonly reason: string };
 
@@ -48,7 +48,7 @@ export class HttpClient {
   }
 
   /** Stops abandoning responses. */
-  stay(): void {
+  disableHangUps(): void {
     this.#hangUpChance = 0;
   }
 
@@ -63,10 +63,10 @@ export class HttpClient {
   /** Sends a request and waits for the complete response. Never rejects. */
   send(node: SimNode, call: HttpCall): Promise<Attempt> {
     const scheduler = this.#scheduler;
-    const leaving: Leaving | undefined = this.#hangUps.chance(this.#hangUpChance)
+    const leaving: AbandonedRequest | undefined = this.#hangUps.chance(this.#hangUpChance)
       ? { connection: new AbortController(), hasStopped: false }
       : undefined;
-    const request = requestOf(call, leaving?.connection.signal);
+    const request = buildRequest(call, leaving?.connection.signal);
     return new Promise((resolve) => {
       let open = true;
       const settle = (attempt: Attempt) => {
@@ -76,7 +76,7 @@ export class HttpClient {
         resolve(attempt);
       };
       const lost = (reason: string) => settle({ kind: "unknown", reason });
-      const patience = scheduler.schedule(PATIENCE_MS, () => lost("no answer"));
+      const patience = scheduler.schedule(TIMEOUT_MS, () => lost("no answer"));
       scheduler.schedule(this.#delayMs(), () => {
         const life = node.life;
         const handler = life?.handler;
@@ -106,7 +106,7 @@ export class HttpClient {
 
   /** Opens a streaming response. Returns undefined if the node does not respond. Never rejects. */
   open(node: SimNode, call: HttpCall): Promise<EventStream | undefined> {
-    const request = requestOf(call);
+    const request = buildRequest(call);
     const life = node.life;
     const handler = life?.handler;
     if (life === undefined || handler === undefined) return Promise.resolve(undefined);
@@ -119,7 +119,7 @@ export class HttpClient {
         patience.cancel();
         resolve(stream);
       };
-      const patience = this.#scheduler.schedule(PATIENCE_MS, () => settle(undefined));
+      const patience = this.#scheduler.schedule(TIMEOUT_MS, () => settle(undefined));
       life.incarnation.onDeath(() => settle(undefined));
       life.incarnation.run(() => {
         Promise.resolve(handler(request)).then((response) => {
@@ -201,7 +201,7 @@ export class EventStream {
   }
 }
 
-function requestOf({ method, path, headers, body }: HttpCall, signal?: AbortSignal): Request {
+function buildRequest({ method, path, headers, body }: HttpCall, signal?: AbortSignal): Request {
   return new Request(`http://localhost${path}`, {
     method,
     headers: { "pontoon-timeout-ms": "1500", ...headers },
@@ -213,10 +213,10 @@ function requestOf({ method, path, headers, body }: HttpCall, signal?: AbortSign
 async function serve(
   handler: (request: Request) => Response | Promise<Response>,
   request: Request,
-  leaving?: Leaving,
+  leaving?: AbandonedRequest,
 ): Promise<Attempt> {
   const response = await handler(request);
-  const body = await (leaving === undefined ? response.text() : textOf(response, leaving));
+  const body = await (leaving === undefined ? response.text() : readBody(response, leaving));
   const { status, headers } = response;
   // 503 and 429 mean not applied. 504 and 500 mean unknown.
   if (status === 503 || status === 429) return { kind: "none", reason: String(status), body };
@@ -228,7 +228,7 @@ async function serve(
  * Reads the body until it ends or the client disconnects. Never resolves if the client stops
  * reading.
  */
-async function textOf({ body }: Response, leaving: Leaving): Promise<string> {
+async function readBody({ body }: Response, leaving: AbandonedRequest): Promise<string> {
   if (body === null) return "";
   const reader = body.getReader();
   // Deno also cancels the response stream when a client disconnects.

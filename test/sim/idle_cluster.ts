@@ -15,7 +15,7 @@ import { replicasOf, type RunningReplica } from "./cluster_state.ts";
 import { Trace } from "./trace.ts";
 
 const SLEEP_MS_MAX = 20_000;
-const LOOK_INTERVAL_MS = 10;
+const POLL_INTERVAL_MS = 10;
 
 export interface IdleOptions {
   readonly nodes: number;
@@ -141,7 +141,7 @@ export class IdleCluster {
   }
 
   /** Waits until no running node has seen an active or planned move for 2 s. */
-  async atRest(limitMs: number): Promise<void> {
+  async waitForMoves(limitMs: number): Promise<void> {
     const running = () => this.nodes.filter(({ life }) => life?.running !== undefined);
     let since = this.scheduler.nowMs;
     await this.until("all moves have finished", limitMs, () => {
@@ -192,7 +192,7 @@ export class IdleCluster {
     return leaders;
   }
 
-  isAsleep(nodes: readonly SimNode[] = this.nodes): boolean {
+  isQuiesced(nodes: readonly SimNode[] = this.nodes): boolean {
     return this.replicas(nodes).every(({ replica }) => replica.asleep);
   }
 
@@ -213,7 +213,7 @@ export class IdleCluster {
     let nextMs = 0;
     return this.scheduler.runUntil(what, limitMs, () => {
       if (this.scheduler.nowMs < nextMs) return false;
-      nextMs = this.scheduler.nowMs + LOOK_INTERVAL_MS;
+      nextMs = this.scheduler.nowMs + POLL_INTERVAL_MS;
       return condition();
     });
   }
@@ -232,7 +232,7 @@ export class IdleCluster {
     const ready = () =>
       this.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
     await this.until("all nodes are ready", SLEEP_MS_MAX, ready);
-    await this.until("all groups are quiesced", SLEEP_MS_MAX, () => this.isAsleep());
+    await this.until("all groups are quiesced", SLEEP_MS_MAX, () => this.isQuiesced());
   }
 }
 
@@ -266,7 +266,7 @@ export function withIdleCluster(
 }
 
 /** Runs `body` and ignores the `ProcessEnded` rejections with which simulated processes exit. */
-export async function whileOneEnds(body: () => Promise<void>): Promise<void> {
+export async function ignoringProcessExit(body: () => Promise<void>): Promise<void> {
   const onRejection = (event: PromiseRejectionEvent) => {
     if (event.reason instanceof ProcessEnded) event.preventDefault();
   };

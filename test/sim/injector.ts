@@ -12,10 +12,10 @@ import type { Trace } from "./trace.ts";
 /**
  * Poll interval of faults that wait for a precondition, and retry interval of membership changes.
  */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 const ORDER_RETRY_MS = 500;
 
-export interface Scene {
+export interface InjectorDeps {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
   readonly nodes: readonly SimNode[];
@@ -24,7 +24,7 @@ export interface Scene {
 }
 
 export class Injector {
-  readonly #scene: Scene;
+  readonly #scene: InjectorDeps;
   #isReplacing = false;
   #healed = false;
   /** Nodes that are being drained and will be reactivated. */
@@ -32,7 +32,7 @@ export class Injector {
   /** Nodes whose removal was requested. */
   readonly leaving = new Set<SimNode>();
 
-  constructor(scene: Scene) {
+  constructor(scene: InjectorDeps) {
     this.#scene = scene;
   }
 
@@ -61,7 +61,7 @@ export class Injector {
       node.healFaults();
       if (node.hasStarted) node.start();
     }
-    for (const node of this.#drained) this.#takeBack(node);
+    for (const node of this.#drained) this.#reactivate(node);
   }
 
   #after(delayMs: number, action: () => void): void {
@@ -130,7 +130,7 @@ export class Injector {
       case "join":
         return this.#scene.nodes[fault.node].start();
       case "remove":
-        return this.#tellToLeave(this.#scene.nodes[fault.node]);
+        return this.#requestRemoval(this.#scene.nodes[fault.node]);
       case "move":
         return this.#move(fault);
       case "upgrade": {
@@ -191,7 +191,7 @@ export class Injector {
   }
 
   #crashOnceProvable(node: SimNode, downMs: number): void {
-    this.#undo(LOOK_MS, () => {
+    this.#undo(POLL_MS, () => {
       if (!node.hasProvableDamage) return this.#crashOnceProvable(node, downMs);
       node.crash();
       this.#after(downMs, () => node.start());
@@ -302,14 +302,14 @@ export class Injector {
   }
 
   /** Returns a ready node that can execute an admin operation. */
-  #hearer(except?: SimNode): SimNode | undefined {
+  #findReadyNode(except?: SimNode): SimNode | undefined {
     return this.#scene.nodes.find((node) =>
       node !== except && node.life?.running?.node.api.ready().ready
     );
   }
 
   #move({ partition, leaving, arriving, againMs }: Fault & { kind: "move" }): void {
-    const map = this.#hearer()?.life?.running?.node.topology.map;
+    const map = this.#findReadyNode()?.life?.running?.node.topology.map;
     if (map === undefined) return;
     const holders = map.partitions[partition]?.replicas.map(({ nodeId }) => nodeId) ?? [];
     const others = map.members.map(({ nodeId }) => nodeId).filter((id) => !holders.includes(id));
@@ -322,7 +322,7 @@ export class Injector {
 
   /** Requests a replica move once, ignoring the result. */
   #orderMove(partition: PartitionId, from: NodeId, to: NodeId): void {
-    const life = this.#hearer()?.life;
+    const life = this.#findReadyNode()?.life;
     life?.incarnation.run(() => {
       life.running?.node.api.administration.moveReplica(partition, from, to, 2000);
     });
@@ -330,17 +330,17 @@ export class Injector {
 
   #drain(node: SimNode, durationMs: number): void {
     if (this.leaving.has(node) || this.#drained.has(node)) return;
-    const life = this.#hearer()?.life;
+    const life = this.#findReadyNode()?.life;
     if (life === undefined) return;
     this.#drained.add(node);
     life.incarnation.run(() => {
       const change = { kind: "drain", node: node.name } as const;
       life.running?.node.api.administration.changeMembers(change, 2000);
     });
-    this.#undo(durationMs, () => this.#takeBack(node));
+    this.#undo(durationMs, () => this.#reactivate(node));
   }
 
-  #takeBack(node: SimNode): void {
+  #reactivate(node: SimNode): void {
     this.#drained.delete(node);
     // Do not reactivate a node that is being removed.
     if (!this.leaving.has(node)) this.#order({ kind: "activate", node: node.name });
@@ -348,7 +348,7 @@ export class Injector {
 
   /** Wipes a node once it reports that it is safe to stop. Replaces one node at a time. */
   #replace(node: SimNode, downMs: number): void {
-    const later = () => this.#undo(LOOK_MS, () => this.#replace(node, downMs));
+    const later = () => this.#undo(POLL_MS, () => this.#replace(node, downMs));
     const running = this.#scene.nodes.filter(({ hasStarted, retired }) => hasStarted && !retired);
     const areReady = running.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
     if (this.#isReplacing || !areReady) return later();
@@ -369,7 +369,7 @@ export class Injector {
     });
   }
 
-  #tellToLeave(leaving: SimNode): void {
+  #requestRemoval(leaving: SimNode): void {
     this.leaving.add(leaving);
     this.#order({ kind: "remove", node: leaving.name }, leaving);
   }
@@ -385,7 +385,7 @@ export class Injector {
       answered = true;
       this.#after(ORDER_RETRY_MS, () => this.#order(change, except));
     };
-    const life = this.#hearer(except)?.life;
+    const life = this.#findReadyNode(except)?.life;
     if (life === undefined) return retry();
     life.incarnation.run(() => {
       life.running?.node.api.administration.changeMembers(change, 2000).then((result) => {

@@ -5,7 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import type { NodeService } from "../../src/node/service.ts";
-import { editsOfDocument, type Store, type TxnCompare } from "../../src/store/mod.ts";
+import { editsFromJson, type Store, type TxnCompare } from "../../src/store/mod.ts";
 import { withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 
@@ -21,7 +21,7 @@ function compare(key: string, revision: number): TxnCompare {
 }
 
 async function add(api: NodeService, key: string, contentType: string, items: unknown[]) {
-  const { edits } = editsOfDocument(contentType, JSON.stringify(items), true)!;
+  const { edits } = editsFromJson(contentType, JSON.stringify(items), true)!;
   const answer = await api.write(
     {
       kind: "txn",
@@ -42,7 +42,7 @@ async function work(api: NodeService, taken: string[]): Promise<boolean> {
   if (!queue.ok || !done.ok) return true;
   const [job] = JSON.parse(queue.record!.value as string);
   if (job === undefined) return false;
-  const { edits } = editsOfDocument(ZSET, JSON.stringify([[job, 1]]), false)!;
+  const { edits } = editsFromJson(ZSET, JSON.stringify([[job, 1]]), false)!;
   const answer = await api.write(
     {
       kind: "txn",
@@ -66,7 +66,7 @@ async function work(api: NodeService, taken: string[]): Promise<boolean> {
 }
 
 Deno.test("each job in a large list is taken once while leaders crash", async () => {
-  const protocol = { oldest: Level.First, newest: Level.LongValues };
+  const protocol = { oldest: Level.First, newest: Level.LargeCollections };
   const options = { nodes: 3, partitions: 1, protocol };
   await withIdleCluster(options, async (cluster) => {
     const taken: string[] = [];
@@ -105,7 +105,7 @@ Deno.test("each job in a large list is taken once while leaders crash", async ()
       begin(leader);
     }
     await cluster.until("the queue is empty", 120_000, () => isEmpty);
-    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
     assertEquals(new Set(taken).size, taken.length);
     const images = cluster.nodes.map((node) => {
       const store = storeOf(node)!;

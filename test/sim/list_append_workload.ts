@@ -15,7 +15,7 @@ const LAST_ATTEMPTS_MAX = 100;
 
 type Step = readonly ["r", string, readonly number[] | null] | readonly ["append", string, number];
 
-export class Spreaders {
+export class ListAppendWorkload {
   readonly #host: ClientHost;
   readonly #random: SeededRandom;
   readonly #http: HttpClient;
@@ -33,7 +33,7 @@ export class Spreaders {
 
   start(): void {
     const { spreaders = 0, listers = 0 } = this.#host.options;
-    for (let i = 0; i < spreaders; i++) this.#begin(() => this.#live());
+    for (let i = 0; i < spreaders; i++) this.#begin(() => this.#runClient());
     for (let i = 0; i < listers; i++) this.#begin(() => this.#list());
   }
 
@@ -54,7 +54,7 @@ export class Spreaders {
     work().catch((error) => this.#host.onViolation(`${error}`)).finally(() => this.busy--);
   }
 
-  async #live(): Promise<void> {
+  async #runClient(): Promise<void> {
     const random = this.#random;
     while (!this.#isStopped) {
       await this.#http.pause(random.between(0, 2 * PAUSE_MS));
@@ -98,7 +98,7 @@ export class Spreaders {
       const found = new Map<string, string>(
         keys.map(({ key, value }: { key: string; value: string }) => [key, value]),
       );
-      const value = KEYS.map((key) => ["r", key, listOf(found.get(key))]);
+      const value = KEYS.map((key) => ["r", key, parseList(found.get(key))]);
       this.#events.push({ type: "ok", process, value: value as never });
     }
   }
@@ -137,7 +137,7 @@ export class Spreaders {
         // lost.
         if (status === 409) break;
         if (status !== 200) throw new Error(`/txn: ${status}: ${text}`);
-        this.#events.push({ type: "ok", process, value: answered(steps, text) as never });
+        this.#events.push({ type: "ok", process, value: withReadResults(steps, text) as never });
         return;
       }
       if (result.kind === "unknown" && !reads) isUnknown = true;
@@ -148,7 +148,7 @@ export class Spreaders {
   }
 
   /** Describes the strict serializability anomalies in the history, or returns undefined. */
-  findFlaw(): string | undefined {
+  findViolation(): string | undefined {
     if (this.#events.length === 0) return undefined;
     const verdict = checkTransactions(this.#events, { model: "list-append", examplesMax: 1 });
     if (verdict.verdict !== "illegal") return undefined;
@@ -159,16 +159,16 @@ export class Spreaders {
 }
 
 /** Returns the steps with their read results. Omits reads whose value a replayed response lacks. */
-function answered(steps: readonly Step[], text: string): Step[] {
+function withReadResults(steps: readonly Step[], text: string): Step[] {
   const { results } = JSON.parse(text);
   return steps.flatMap((step, i): Step[] => {
     if (step[0] === "append") return [step];
     const { revision, record } = results[i];
     if (revision > 0 && record === undefined) return [];
-    return [["r", step[1], listOf(record?.value)]];
+    return [["r", step[1], parseList(record?.value)]];
   });
 }
 
-function listOf(value: string | undefined): number[] {
+function parseList(value: string | undefined): number[] {
   return value === undefined ? [] : String(value).split(",").slice(1).map(Number);
 }

@@ -4,14 +4,14 @@
 // request with the same idempotency key until it gets a definite result, so it can predict the
 // results under any fault.
 
-import { placePrefix } from "../../src/base/lock_keys.ts";
+import { waiterPrefix } from "../../src/base/lock_keys.ts";
 import type { Scheduler } from "./clock.ts";
 import { HttpClient } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
 import type { Trace } from "./trace.ts";
-import type { Answer } from "./workload.ts";
+import type { HttpResponse } from "./workload.ts";
 
 const PAUSE_MS = 60;
 const RETRY_MS = 60;
@@ -26,7 +26,7 @@ const GUARDED = `{lock/${LOCK}}guarded`;
 const COUNT_PATH = `/key/${encodeURIComponent("{q}count")}`;
 const INITIAL = { appended: 0, number: 0, sum: 0 };
 
-export interface CoordinatorHost {
+export interface LockWorkloadHost {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
   readonly trace: Trace;
@@ -48,8 +48,8 @@ class Stopped extends Error {}
 // deno-lint-ignore no-explicit-any -- responses are untyped JSON
 type Json = any;
 
-export class Coordinators {
-  readonly #host: CoordinatorHost;
+export class LockWorkload {
+  readonly #host: LockWorkloadHost;
   readonly #random: SeededRandom;
   readonly #http: HttpClient;
   #isStopped = false;
@@ -69,7 +69,7 @@ export class Coordinators {
   /** Log index and fencing token of each write guarded by the lock. */
   readonly #guarded: (readonly [applied: number, token: number])[] = [];
 
-  constructor(host: CoordinatorHost) {
+  constructor(host: LockWorkloadHost) {
     this.#host = host;
     this.#random = host.random.stream("coordinators");
     this.#http = new HttpClient(host.scheduler, this.#random, host.options.hangUpChance);
@@ -77,11 +77,11 @@ export class Coordinators {
 
   start(): void {
     for (let id = 0; id < (this.#host.options.coordinators ?? 0); id++) {
-      this.#begin(() => this.#live(id));
+      this.#begin(() => this.#runClient(id));
     }
     const { tokens, coordinators } = this.#host.options;
     if (!tokens || !coordinators) return;
-    for (const [own, other] of ["ab", "ba"]) this.#begin(() => this.#liveAsTenant(own, other));
+    for (const [own, other] of ["ab", "ba"]) this.#begin(() => this.#runTenant(own, other));
   }
 
   /** Stops new requests and retries. */
@@ -96,7 +96,7 @@ export class Coordinators {
     }).finally(() => this.busy--);
   }
 
-  async #live(id: number): Promise<void> {
+  async #runClient(id: number): Promise<void> {
     const known = { ...INITIAL };
     while (!this.#isStopped) {
       await this.#http.pause(this.#random.between(0, 2 * PAUSE_MS));
@@ -124,7 +124,7 @@ export class Coordinators {
    * Runs one of two tenants that use different bearer tokens but the same idempotency keys. Neither
    * may get the other's result or attach a key to the other's lease.
    */
-  async #liveAsTenant(token: string, other: string): Promise<void> {
+  async #runTenant(token: string, other: string): Promise<void> {
     let calls = 0;
     const post = async (path: string, document: unknown, headers = {}): Promise<Json> => {
       const own = { authorization: `Bearer ${token}`, "idempotency-key": `tenant-${++calls}` };
@@ -177,7 +177,7 @@ export class Coordinators {
     path: string,
     document?: unknown,
     extraHeaders: Record<string, string> = {},
-  ): Promise<Answer> {
+  ): Promise<HttpResponse> {
     const { scheduler, trace } = this.#host;
     const body = document === undefined ? undefined : JSON.stringify(document);
     const key = `coordinator-${++this.#calls}`;
@@ -240,7 +240,7 @@ export class Coordinators {
     let untilMs = sentMs + ttlMs / DRIFT;
     for (let writes = this.#random.int(4); writes > 0; writes--) {
       await this.#http.pause(this.#random.between(0, this.#random.chance(0.2) ? 1500 : 200));
-      const guard = { prefix: placePrefix(LINE, token), exists: true };
+      const guard = { prefix: waiterPrefix(LINE, token), exists: true };
       const put = { op: "put", key: GUARDED, value: String(token) };
       const answer = await this.#request("POST", "/txn", { if: [guard], then: [put] });
       if (answer.status !== 200) throw new Error(`/txn: ${answer.status}: ${answer.body}`);
@@ -339,12 +339,12 @@ export class Coordinators {
       if (value < this.#counted || value > most) {
         throw new Error(`counter is ${value} after ${this.#counted} to ${most} increments`);
       }
-      const flaw = this.#findLockFlaw();
+      const flaw = this.#findLockViolation();
       if (flaw !== undefined) throw new Error(flaw);
     });
   }
 
-  #findLockFlaw(): string | undefined {
+  #findLockViolation(): string | undefined {
     const claims = this.#claims.toSorted((a, b) => a.fromMs - b.fromMs);
     for (const [i, { token, fromMs }] of claims.entries()) {
       const other = claims.slice(0, i).find((one) => one.untilMs > fromMs && one.token !== token);

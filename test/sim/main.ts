@@ -16,7 +16,7 @@ import { defaultJobs } from "./launch.ts";
 import { writeReport } from "./report.ts";
 import { runSchedule } from "./run.ts";
 import { RunProcess } from "./run_process.ts";
-import { drawSchedule, type FixedFlags, overridesOf, type SimSchedule } from "./schedule.ts";
+import { drawSchedule, type FixedFlags, type SimSchedule, toOverrides } from "./schedule.ts";
 import { isThemeName } from "./themes.ts";
 
 const HELP = `Usage: deno task sim [options]
@@ -91,7 +91,7 @@ function readFlags() {
 
 type Flags = ReturnType<typeof readFlags>;
 
-function whole(name: string, text: string, least: number, most: number): number {
+function parseInteger(name: string, text: string, least: number, most: number): number {
   const value = Number(text);
   if (!Number.isInteger(value) || value < least || value > most) {
     throw new UsageError(`Invalid --${name} ${text}: expected an integer from ${least} to ${most}`);
@@ -99,19 +99,21 @@ function whole(name: string, text: string, least: number, most: number): number 
   return value;
 }
 
-function fixedOf({ nodes, partitions, rate, theme }: Flags): FixedFlags {
+function parseFixedFlags({ nodes, partitions, rate, theme }: Flags): FixedFlags {
   if (theme !== undefined && !isThemeName(theme)) {
     throw new UsageError(`Invalid --theme ${theme}: expected a theme name from test/sim/themes.ts`);
   }
   return {
     ...(theme === undefined ? {} : { theme }),
-    ...(nodes === undefined ? {} : { nodes: whole("nodes", nodes, 3, 24) }),
-    ...(partitions === undefined ? {} : { partitions: whole("partitions", partitions, 1, 64) }),
-    ...(rate === undefined ? {} : { rate: whole("rate", rate, 1, 10_000) }),
+    ...(nodes === undefined ? {} : { nodes: parseInteger("nodes", nodes, 3, 24) }),
+    ...(partitions === undefined
+      ? {}
+      : { partitions: parseInteger("partitions", partitions, 1, 64) }),
+    ...(rate === undefined ? {} : { rate: parseInteger("rate", rate, 1, 10_000) }),
   };
 }
 
-function seedsOf(text: string): [number, number] {
+function parseSeedRange(text: string): [number, number] {
   const match = /^(\d+)\.\.(\d+)$/.exec(text);
   if (match === null || Number(match[1]) > Number(match[2])) {
     throw new UsageError(`Invalid --seeds ${text}: expected a range such as 1..1000`);
@@ -119,7 +121,7 @@ function seedsOf(text: string): [number, number] {
   return [Number(match[1]), Number(match[2])];
 }
 
-function optionsOf(flags: Flags): CampaignOptions {
+function parseCampaignOptions(flags: Flags): CampaignOptions {
   const minutes = flags.minutes === undefined ? Infinity : Number(flags.minutes);
   if (!(minutes > 0)) {
     throw new UsageError(`Invalid --minutes ${flags.minutes}: expected a positive number`);
@@ -127,7 +129,7 @@ function optionsOf(flags: Flags): CampaignOptions {
   return {
     out: flags.resume ?? flags.out ?? DEFAULT_OUT,
     minutes,
-    failuresMax: whole("stop-after", flags["stop-after"], 1, 1_000_000),
+    failuresMax: parseInteger("stop-after", flags["stop-after"], 1, 1_000_000),
     shrink: flags.shrink,
     shrinkMinutes: SHRINK_MINUTES,
     stopped: () => interrupted,
@@ -163,22 +165,22 @@ async function main(flags: Flags): Promise<number> {
 
 /** Runs a schedule, a seed or a campaign. Returns false if an invariant was violated. */
 async function run(flags: Flags): Promise<boolean> {
-  const options = optionsOf(flags);
+  const options = parseCampaignOptions(flags);
   if (flags.schedule !== undefined) {
     const schedule = readGiven("schedule", flags.schedule, readSchedule);
     const replay = `${COMMAND} --schedule ${flags.schedule}`;
     return await runOne(schedule, flags, options, replay);
   }
   if (flags.seed !== undefined) {
-    const seed = whole("seed", flags.seed, 0, Number.MAX_SAFE_INTEGER);
-    const fixed = fixedOf(flags);
-    const schedule = drawSchedule(seed, overridesOf(fixed));
+    const seed = parseInteger("seed", flags.seed, 0, Number.MAX_SAFE_INTEGER);
+    const fixed = parseFixedFlags(flags);
+    const schedule = drawSchedule(seed, toOverrides(fixed));
     return await runOne(schedule, flags, options, replayLine(seed, fixed));
   }
   const state: CampaignState = flags.resume === undefined
-    ? newCampaign(...seedsOf(flags.seeds), fixedOf(flags))
+    ? newCampaign(...parseSeedRange(flags.seeds), parseFixedFlags(flags))
     : readGiven("resume", flags.resume, loadCampaign);
-  const jobs = flags.jobs === undefined ? defaultJobs() : whole("jobs", flags.jobs, 1, 1024);
+  const jobs = flags.jobs === undefined ? defaultJobs() : parseInteger("jobs", flags.jobs, 1, 1024);
   if (jobs === 1) return await runCampaign(state, options);
   const processes = Array.from({ length: jobs }, () => new RunProcess());
   try {
@@ -228,7 +230,9 @@ function argumentsFor(flags: Flags): string[] {
  * Reruns this command in a copy of the source tree with the mutant applied. Returns its exit code.
  */
 async function runMutated(name: string, flags: Flags): Promise<number> {
-  const { mutantNamed, MutantTree } = await import("../../chaos/mutants/mutated_checkout.ts");
+  const { findMutant: mutantNamed, MutatedCheckout: MutantTree } = await import(
+    "../../chaos/mutants/mutated_checkout.ts"
+  );
   let mutant;
   try {
     mutant = mutantNamed(name);
@@ -237,7 +241,7 @@ async function runMutated(name: string, flags: Flags): Promise<number> {
   }
   const tree = MutantTree.create();
   try {
-    tree.become(mutant);
+    tree.switchTo(mutant);
     const args = argumentsFor({ out: DEFAULT_OUT, ...flags, mutant: undefined });
     const child = new Deno.Command(Deno.execPath(), {
       args: ["task", "--quiet", "sim", ...args],

@@ -2,7 +2,7 @@
 // and leadership transfers.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type IdleCluster, whileOneEnds, withIdleCluster } from "./idle_cluster.ts";
+import { type IdleCluster, ignoringProcessExit, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 
 const KEYS = 40;
@@ -45,12 +45,12 @@ Deno.test("a joining node gets its share of replicas and leaders with a minimal 
       }
       return done;
     });
-    await cluster.atRest(20_000);
+    await cluster.waitForMoves(20_000);
     assertEquals(cluster.replicaCounts(node), { n0: 12, n1: 12, n2: 12, n3: 12 });
     assert(moved.size <= Math.ceil(16 * 3 / 4) + 1, `${moved.size} moves`);
     await cluster.until("leaders are balanced", 30_000, () => spread(cluster.leaderCounts()) <= 1);
     await assertFull(cluster, node);
-    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
   });
 });
 
@@ -66,7 +66,7 @@ Deno.test("a drained node gives up its data replicas and gets replicas again whe
     const stateOf = (node: SimNode) =>
       cluster.view(node).members.find(({ name }) => name === "n1")?.state;
     await cluster.until("n1 is drained", 30_000, () => stateOf(drained) === "drained");
-    await cluster.atRest(20_000);
+    await cluster.waitForMoves(20_000);
     assertEquals(cluster.replicaCounts(asked), { n0: 8, n1: 0, n2: 8, n3: 8 });
     assertEquals(cluster.view(drained).partitions.map(({ partition }) => partition), [0]);
     assertEquals(cluster.view(asked).members.length, 4);
@@ -167,7 +167,7 @@ async function moveByHand(seed: number): Promise<void> {
     assertEquals((await move({ from: holders[0], to: free })).status, 200);
     await refused({ from: holders[1], to: free }, 409, /move/);
     // The rebalancer must compensate with other partitions instead of undoing this move.
-    await cluster.atRest(40_000);
+    await cluster.waitForMoves(40_000);
     const now = cluster.view(asked).routing[0].replicas.map(nameOf).toSorted();
     assertEquals(now, [...holders.slice(1), free].toSorted());
     await assertFull(cluster, lost);
@@ -210,7 +210,7 @@ Deno.test("every partition automatically regains three replicas after one of fiv
         return replicas.length === 3 && !replicas.includes(gone);
       });
     await cluster.until("every partition has three replicas", 60_000, whole);
-    await cluster.atRest(30_000);
+    await cluster.waitForMoves(30_000);
     const counts = cluster.replicaCounts(asked);
     assertEquals(counts.n4, 0);
     delete counts.n4;
@@ -274,7 +274,7 @@ Deno.test("a removed node restarted with its old data exits with instructions", 
       60_000,
       () => cluster.view(asked).members.length === 3,
     );
-    await whileOneEnds(async () => {
+    await ignoringProcessExit(async () => {
       removed.start();
       await cluster.until("the node exits", 30_000, () => cluster.failures.length > 0);
     });

@@ -23,14 +23,14 @@ Deno.test("metrics count reads, applies, elections and cached idempotent results
     const rounds = apis.reduce((sum, { meters }) => sum + meters.readIndex.count, 0);
     assert(rounds >= 8, `${rounds} ReadIndex rounds for 8 sequential reads`);
     const rememberedBy = (api: typeof apis[0]) =>
-      api.figures().partitions.reduce((sum, one) => sum + one.rememberedOutcomes, 0);
+      api.stats().partitions.reduce((sum, one) => sum + one.rememberedOutcomes, 0);
     // Followers learn of the last commit slightly later.
     await cluster.until(
       "every node has cached all results",
       100,
       () => apis.every((api) => rememberedBy(api) === 8),
     );
-    for (const { partitions } of apis.map((api) => api.figures())) {
+    for (const { partitions } of apis.map((api) => api.stats())) {
       assert(partitions.every((one) => one.historyBytes > 0 && one.proposals === 0));
     }
   });

@@ -83,13 +83,13 @@ Deno.test("replica moves complete despite faults at any step", async () => {
         const { n1, ...others } = cluster.replicaCounts(first);
         return n1 === 0 && "n4" in others && Object.values(others).every((count) => count === 6);
       });
-      await cluster.atRest(30_000);
+      await cluster.waitForMoves(30_000);
       assertAgreement(cluster);
       for (const node of cluster.nodes) await assertKept(cluster, node);
       await cluster.until(
         `seed ${seed}: all groups are quiesced`,
         30_000,
-        () => cluster.isAsleep(),
+        () => cluster.isQuiesced(),
       );
       assert(cluster.view(drained).members.some(({ state }) => state === "drained"));
     });

@@ -2,7 +2,7 @@
 // (invariant: safe-quiescence).
 
 import { assert, assertEquals } from "@std/assert";
-import { peerDoubted } from "../../src/node/hosting/peer_events.ts";
+import { onPeerSuspected } from "../../src/node/hosting/peer_events.ts";
 import { MessageType, newMessage } from "../../src/raft/mod.ts";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -29,7 +29,7 @@ Deno.test("a quiesced cluster keeps its leaders and sends only keepalives and go
   await withIdleCluster(OPTIONS, async (cluster) => {
     // Wait for leader balancing, which starts once the map is stable and briefly wakes groups.
     await cluster.run(15_000);
-    await cluster.until("all groups are quiesced again", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced again", 10_000, () => cluster.isQuiesced());
     const leaders = cluster.leaders();
     const bytes = () =>
       cluster.nodes.flatMap(({ life }) => life!.running!.node.transport.status())
@@ -38,7 +38,7 @@ Deno.test("a quiesced cluster keeps its leaders and sends only keepalives and go
     let awake = 0;
     for (let second = 0; second < 60; second++) {
       await cluster.run(1000);
-      if (!cluster.isAsleep()) awake++;
+      if (!cluster.isQuiesced()) awake++;
     }
     assertEquals(awake, 0);
     assertEquals(cluster.leaders(), leaders);
@@ -56,7 +56,7 @@ Deno.test("quiesced groups elect new leaders within two seconds of a power cut",
     lost.powerCut(true);
     await cluster.until("new leaders", 2000, () => hasLeaders(cluster, others));
     lost.start();
-    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
     cluster.leaders();
   });
 });
@@ -69,7 +69,7 @@ Deno.test("a paused leader of quiesced groups is replaced and rejoins as a follo
     incarnation.pause();
     await cluster.until("new leaders", 2500, () => hasLeaders(cluster, others));
     incarnation.resume();
-    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
     cluster.leaders();
   });
 });
@@ -85,7 +85,7 @@ Deno.test("quiesced groups replace a leader whose inbound or outbound links fail
       }
       await cluster.until("new leaders", 4000, () => hasLeaders(cluster, others));
       cluster.network.healAll();
-      await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
+      await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
       cluster.leaders();
     });
   }
@@ -94,12 +94,12 @@ Deno.test("quiesced groups replace a leader whose inbound or outbound links fail
 Deno.test("a link reset wakes groups without changing their leaders", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     await cluster.run(15_000);
-    await cluster.until("all groups are quiesced", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 10_000, () => cluster.isQuiesced());
     const leaders = cluster.leaders();
     const [a, b] = cluster.nodes;
     cluster.network.reset(a.name, b.name);
-    await cluster.until("a group wakes up", 1000, () => !cluster.isAsleep());
-    await cluster.until("all groups are quiesced again", 10_000, () => cluster.isAsleep());
+    await cluster.until("a group wakes up", 1000, () => !cluster.isQuiesced());
+    await cluster.until("all groups are quiesced again", 10_000, () => cluster.isQuiesced());
     assertEquals(cluster.leaders(), leaders);
   });
 });
@@ -107,7 +107,7 @@ Deno.test("a link reset wakes groups without changing their leaders", async () =
 Deno.test("a write to a quiesced group completes promptly and wakes no other group", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     await cluster.run(15_000);
-    await cluster.until("all groups are quiesced", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 10_000, () => cluster.isQuiesced());
     const startedMs = cluster.scheduler.nowMs;
     const answer = await cluster.fetch(cluster.nodes[0], "/key/a", { method: "PUT", body: "1" });
     assertEquals(answer.status, 201);
@@ -124,7 +124,7 @@ Deno.test("a key in a quiesced group expires within 200 ms of its deadline", asy
     const [node] = cluster.nodes;
     await cluster.fetch(node, "/key/a?ttl=10", { method: "PUT", body: "1" });
     await cluster.run(6000);
-    await cluster.until("all groups are quiesced", 3000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 3000, () => cluster.isQuiesced());
     const counted = () =>
       cluster.replicas().reduce(
         (sum, hosted) => sum + (hosted.kind === "data" && hosted.machine.store.get("a") ? 1 : 0),
@@ -171,7 +171,7 @@ Deno.test("followers ignore a delayed Quiesce message from a crashed leader", as
 Deno.test("followers forget a wrongly suspected leader and rediscover it within 200 ms", async () => {
   await withIdleCluster(OPTIONS, async (cluster) => {
     await cluster.run(15_000);
-    await cluster.until("all groups are quiesced", 10_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 10_000, () => cluster.isQuiesced());
     const leaders = cluster.leaders();
     const suspected = busiest(cluster);
     const led = cluster.replicas([suspected]).filter(({ replica }) => replica.isLeader);
@@ -179,7 +179,7 @@ Deno.test("followers forget a wrongly suspected leader and rediscover it within 
     const [other] = cluster.nodes.filter((node) => node !== suspected);
     const { incarnation, running } = other.life!;
     const { hosting, topology } = running!.node;
-    incarnation.run(() => peerDoubted(hosting, topology, nodeId));
+    incarnation.run(() => onPeerSuspected(hosting, topology, nodeId));
     await cluster.run(0.1);
     const followers = cluster.replicas([other])
       .filter(({ partition }) => led.some((one) => one.partition === partition));

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import type { Failure, ManyReadAnswer } from "../../src/node/service.ts";
+import type { Failure, ReadManyResponse } from "../../src/node/service.ts";
 import type { ManyReadQuery } from "../../src/store/mod.ts";
 import { type IdleCluster, withCluster, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -15,8 +15,8 @@ async function read(
   cluster: IdleCluster,
   node: SimNode,
   query: ManyReadQuery,
-): Promise<ManyReadAnswer | Failure> {
-  let answer: ManyReadAnswer | Failure | undefined;
+): Promise<ReadManyResponse | Failure> {
+  let answer: ReadManyResponse | Failure | undefined;
   node.life!.incarnation.run(async () => {
     const options = { forward: "forward", timeoutMs: 5000 } as const;
     answer = await node.life!.running!.node.api.readMany(1, query, options);
@@ -25,7 +25,7 @@ async function read(
   return answer!;
 }
 
-async function readAll(cluster: IdleCluster, node: SimNode): Promise<ManyReadAnswer> {
+async function readAll(cluster: IdleCluster, node: SimNode): Promise<ReadManyResponse> {
   const answer = await read(cluster, node, {
     keys: ["k07", "none"],
     ranges: [{ start: "k", end: "l", limit: 1000, reverse: true }],
@@ -47,7 +47,7 @@ Deno.test("several keys and ranges are read at one index through any node", asyn
       });
       assertEquals(status, 201);
     }
-    const answers: ManyReadAnswer[] = [];
+    const answers: ReadManyResponse[] = [];
     for (const node of cluster.nodes) answers.push(await readAll(cluster, node));
     for (const { records, ranges: [range], appliedIndex } of answers) {
       assertEquals(records.map((record) => record?.key), ["k07", undefined]);

@@ -8,7 +8,7 @@ import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
 import type { Trace } from "./trace.ts";
-import type { Answer } from "./workload.ts";
+import type { HttpResponse } from "./workload.ts";
 
 /** Prefix of the workload's keys that have no TTL and are not used in transactions. */
 export const PLAIN_PREFIX = "k";
@@ -120,7 +120,10 @@ export class Readers {
   }
 
   /** Sends a GET to a random node. Returns undefined if there is no definite result. */
-  async #ask(path: string, headers: Record<string, string> = {}): Promise<Answer | undefined> {
+  async #ask(
+    path: string,
+    headers: Record<string, string> = {},
+  ): Promise<HttpResponse | undefined> {
     const { scheduler, trace, nodes } = this.#host;
     const node = this.#random.pick(nodes);
     const attempt = await this.#http.send(node, { method: "GET", path, headers });

@@ -51,7 +51,7 @@ export class Recorder {
   }
 
   /** Records new leaders. Must be called after each event. */
-  look(nodes: readonly SimNode[]): void {
+  recordLeaders(nodes: readonly SimNode[]): void {
     for (const { name, life } of nodes) {
       for (const hosted of life?.running?.node.hosting?.all() ?? []) {
         if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
@@ -99,7 +99,7 @@ function describeFrames(bytes: Uint8Array): { kind: MessageKind; label: string }
     if (type === FrameType.Raft) {
       const frame = readRaftFrame(bytes.slice(at + FRAME_HEADER_BYTES, end), true);
       for (const { group, message } of frame.messages) {
-        labels.push(`p${group} ${labelOf(message)}`);
+        labels.push(`p${group} ${formatMessage(message)}`);
         raise(kindOf(message));
       }
     } else if (type === FrameType.Request || type === FrameType.Response) {
@@ -146,7 +146,7 @@ function kindOf({ type, entries }: Message): MessageKind {
   }
 }
 
-function labelOf(message: Message): string {
+function formatMessage(message: Message): string {
   const { type, term, index, entries, reject, commit } = message;
   const parts = [`${MessageType[type]} t${term}`];
   if (index > 0) parts.push(`i${index}`);

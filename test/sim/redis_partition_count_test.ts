@@ -4,7 +4,7 @@
 
 import { assertEquals } from "@std/assert";
 import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
-import { requestOf, REQUESTS_BY_FAMILY } from "../redis/random_requests.ts";
+import { generateRequest, REQUESTS_BY_FAMILY } from "../redis/random_requests.ts";
 import { testSeed } from "../support/seed.ts";
 import { withIdleCluster } from "./idle_cluster.ts";
 import { SeededRandom } from "./random.ts";
@@ -68,7 +68,7 @@ function generate(random: SeededRandom): Pipeline[] {
     Array.from({ length: 1 + random.int(most) }, make);
   const command = (): Request => {
     const template = random.pick(random.pick([TEMPLATES, TEMPLATES, WRITES, MOVES]));
-    const words = requestOf(template, random);
+    const words = generateRequest(template, random);
     return template.startsWith("~") ? { words, normalize: sorted } : { words };
   };
   const script = (keys: string[]): Request => {

@@ -1,6 +1,6 @@
 // Redis client for a simulated cluster. Each call advances simulated time until its reply arrives.
 
-import { type Received, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { type ParsedReply, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { TestClient } from "../redis/client.ts";
 import { Incarnation } from "./clock.ts";
 import type { IdleCluster } from "./idle_cluster.ts";
@@ -8,7 +8,7 @@ import type { SimNode } from "./sim_node.ts";
 
 type Request = readonly (string | number)[];
 
-function shown(reply: Received): unknown {
+function shown(reply: ParsedReply): unknown {
   if (reply instanceof ServerError) return `error: ${reply.message}`;
   return Array.isArray(reply) ? reply.map(shown) : reply;
 }

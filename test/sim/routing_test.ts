@@ -119,7 +119,7 @@ Deno.test("every write succeeds and is applied once while replicas move", async 
         revision = next;
         await cluster.run(5);
       }
-      await cluster.atRest(30_000);
+      await cluster.waitForMoves(30_000);
     }
   });
 });

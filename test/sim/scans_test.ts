@@ -33,13 +33,15 @@ async function asked(node: SimNode, body: () => Promise<void>): Promise<number[]
   };
   await body();
   transport.request = request;
-  return kinds.filter((kind) => kind === RequestKind.Page || kind === RequestKind.JointPage);
+  return kinds.filter((kind) =>
+    kind === RequestKind.Page || kind === RequestKind.MultiPartitionPage
+  );
 }
 
 Deno.test("a scan sends one request per node, or one per partition to an older node", async () => {
   await withCluster({ nodes: 3, partitions: 12 }, async (cluster) => {
     const [first, second, older] = cluster.nodes;
-    Object.assign(older.config, { protocol: { oldest: 1, newest: Level.JointPages - 1 } });
+    Object.assign(older.config, { protocol: { oldest: 1, newest: Level.MultiPartitionScans - 1 } });
     cluster.start();
     await cluster.settle();
     for (const key of KEYS) {
@@ -50,7 +52,7 @@ Deno.test("a scan sends one request per node, or one per partition to an older n
       assertEquals(await keysOf(cluster, first, "limit=10"), KEYS.slice(0, 10));
     });
     const alone = Array.from({ length: led[older.name] }, () => RequestKind.Page);
-    assertEquals(kinds.toSorted((a, b) => b - a), [RequestKind.JointPage, ...alone]);
+    assertEquals(kinds.toSorted((a, b) => b - a), [RequestKind.MultiPartitionPage, ...alone]);
     for (const node of cluster.nodes) {
       assertEquals(await keysOf(cluster, node, ""), KEYS);
       assertEquals(await keysOf(cluster, node, "reverse&start=k100"), KEYS.slice(100).reverse());
@@ -73,7 +75,7 @@ Deno.test("bounded-staleness scans query each node once for the indexes of all i
       await cluster.run(100);
     });
     // Expect two page requests, since no replica is known to be fresh, and two freshness probes.
-    assertEquals(kinds, Array.from({ length: 4 }, () => RequestKind.JointPage));
+    assertEquals(kinds, Array.from({ length: 4 }, () => RequestKind.MultiPartitionPage));
     assertEquals(await asked(first, () => list(cluster, first, bounded)), []);
   });
 });

@@ -117,7 +117,9 @@ class Shrinker {
       const { options, faults } = this.best;
       const nodes = options.nodes - 1;
       const spares = Math.max(0, options.spares - 1);
-      const kept = faults.map((fault) => confined(fault, nodes)).filter((fault) => fault !== null);
+      const kept = faults.map((fault) => restrictToNodes(fault, nodes)).filter((fault) =>
+        fault !== null
+      );
       const lostNode = options.lostNode < nodes ? options.lostNode : -1;
       const fewer = { ...options, nodes, spares, lostNode };
       if (!await this.#try({ ...this.best, options: fewer, faults: kept })) return;
@@ -166,7 +168,7 @@ class Shrinker {
     for (let i = 0; i < this.best.faults.length && !this.#exhausted; i++) {
       for (let again = true; again && !this.#exhausted;) {
         const fault = this.best.faults[i];
-        const shorter = halved(fault);
+        const shorter = halveDuration(fault);
         if (shorter === undefined) break;
         again = await this.#try({ ...this.best, faults: this.best.faults.with(i, shorter) });
       }
@@ -176,7 +178,7 @@ class Shrinker {
 
 const SHORT_MS = 20;
 
-function halved(fault: Fault): Fault | undefined {
+function halveDuration(fault: Fault): Fault | undefined {
   if ("durationMs" in fault && fault.durationMs > SHORT_MS) {
     return { ...fault, durationMs: fault.durationMs >> 1 };
   }
@@ -187,7 +189,7 @@ function halved(fault: Fault): Fault | undefined {
 }
 
 /** Restricts `fault` to a cluster of `nodes` nodes. Returns null if it no longer applies. */
-function confined(fault: Fault, nodes: number): Fault | null {
+function restrictToNodes(fault: Fault, nodes: number): Fault | null {
   const fits = (target: Target) => typeof target !== "number" || target < nodes;
   if ("node" in fault && !fits(fault.node)) return null;
   if ("from" in fault && !fits(fault.from)) return null;

@@ -105,10 +105,10 @@ Deno.test("the log is limited to ten lines per second and reports the number sup
     for (const { name } of followers) cluster.network.slow(leader.name, name, DELAY_MS);
     const { slowRequests } = leader.life!.running!.node.api;
     const request = { operation: "put", partition: 1, index: undefined, startedMs: 0 };
-    for (let i = 0; i < 25; i++) slowRequests.tell(request);
+    for (let i = 0; i < 25; i++) slowRequests.record(request);
     assertEquals(lines.length, 10);
     await cluster.run(1100);
-    slowRequests.tell(request);
+    slowRequests.record(request);
     assertEquals([lines.length, lines[10].fields.notTold], [11, 15]);
   });
 });

@@ -142,7 +142,7 @@ Deno.test("raising the feature level reaches quiesced groups and locks out older
     n0.start();
     await isReady(cluster, n0);
     await use(cluster, 1);
-    await cluster.until("all groups are quiesced", 20_000, () => cluster.isAsleep());
+    await cluster.until("all groups are quiesced", 20_000, () => cluster.isQuiesced());
     await allAt(cluster, Level.First);
     assertEquals((await raise()).status, 200);
     await allAt(cluster, Level.Levels);
@@ -197,7 +197,7 @@ Deno.test("a new cluster starts at the highest level that all initial nodes supp
     n0.start();
     await isReady(cluster, n0);
     await isReady(cluster, cluster.join("n3"));
-    await cluster.atRest(60_000);
+    await cluster.waitForMoves(60_000);
     await allAt(cluster, NEWEST_LEVEL);
   });
 });

@@ -13,7 +13,7 @@ const PAUSE_MS = 50;
 const TEAR_CHANCE = 0.2;
 
 /** Events that a watcher received for one partition, up to a progress event or a disconnect. */
-export interface ToldSession {
+export interface WatchSession {
   readonly connection: number;
   /** Start position, set only for a watch opened without a cursor. */
   after?: WatchPosition;
@@ -24,7 +24,7 @@ export interface ToldSession {
 export class Watcher {
   readonly prefix: string;
   /** Received events by partition, in chronological order. */
-  readonly sessions = new Map<number, ToldSession[]>();
+  readonly sessions = new Map<number, WatchSession[]>();
   readonly #name: string;
   readonly #host: ReaderHost;
   readonly #random: SeededRandom;
@@ -144,13 +144,13 @@ export class Watcher {
     });
   }
 
-  #session(partition: number): ToldSession {
+  #session(partition: number): WatchSession {
     const last = this.sessions.get(partition)?.at(-1);
     return last?.connection === this.#connections ? last : this.#begin(partition);
   }
 
-  #begin(partition: number): ToldSession {
-    const session: ToldSession = { connection: this.#connections, events: [] };
+  #begin(partition: number): WatchSession {
+    const session: WatchSession = { connection: this.#connections, events: [] };
     const same = this.sessions.get(partition);
     if (same === undefined) this.sessions.set(partition, [session]);
     else same.push(session);

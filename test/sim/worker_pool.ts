@@ -1,6 +1,6 @@
 // Worker pool that runs jobs concurrently and returns their results in job order.
 
-export class Crew<Job, Result> {
+export class WorkerPool<Job, Result> {
   readonly #jobs: Iterator<Job>;
   readonly #idle: ((job: Job) => Promise<Result>)[];
   readonly #openMax: number;

@@ -3,7 +3,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "./campaign.ts";
-import { Crew } from "./worker_pool.ts";
+import { WorkerPool } from "./worker_pool.ts";
 import { ENDS, RunProcess } from "./run_process.ts";
 import { drawSchedule } from "./schedule.ts";
 
@@ -33,7 +33,7 @@ const runner: Runner = async ({ seed }) => {
 };
 
 /** Runs a campaign with `width` runners. Returns its final state and the seeds that it started. */
-async function outcomeOf(width: number, options: CampaignOptions) {
+async function runWithRunners(width: number, options: CampaignOptions) {
   const state = newCampaign(1, 12, {});
   const begun: number[] = [];
   const observed: Runner = (schedule) => {
@@ -46,11 +46,11 @@ async function outcomeOf(width: number, options: CampaignOptions) {
 
 Deno.test("a campaign's result does not depend on the number of runners", async () => {
   for (const failuresMax of [1, 2, 3]) {
-    const alone = await outcomeOf(1, { ...OPTIONS, failuresMax });
+    const alone = await runWithRunners(1, { ...OPTIONS, failuresMax });
     assertEquals(alone.state.nextSeed, [6, 8, 13][failuresMax - 1]);
     assertEquals(alone.begun.length, alone.state.nextSeed - 1);
     for (const width of [2, 5]) {
-      const together = await outcomeOf(width, { ...OPTIONS, failuresMax });
+      const together = await runWithRunners(width, { ...OPTIONS, failuresMax });
       assertEquals(together.state, alone.state);
       assertEquals(together.isGood, false);
     }
@@ -59,7 +59,7 @@ Deno.test("a campaign's result does not depend on the number of runners", async 
 
 Deno.test("an interrupted campaign counts every seed that it started", async () => {
   let asked = 0;
-  const { state, begun } = await outcomeOf(3, { ...OPTIONS, stopped: () => ++asked > 4 });
+  const { state, begun } = await runWithRunners(3, { ...OPTIONS, stopped: () => ++asked > 4 });
   assertEquals(begun, [1, 2, 3, 4]);
   assertEquals(state.nextSeed, 5);
 });
@@ -71,7 +71,7 @@ Deno.test("the worker pool runs at most openMax jobs ahead of the caller", async
     aheads.push(job - taken);
     return Promise.resolve(job);
   };
-  const crew = new Crew([worker, worker], [1, 2, 3, 4, 5, 6, 7, 8, 9].values(), 3);
+  const crew = new WorkerPool([worker, worker], [1, 2, 3, 4, 5, 6, 7, 8, 9].values(), 3);
   for (let job = await crew.next(); job !== undefined; job = await crew.next()) {
     assertEquals(job, ++taken);
     await new Promise((resolve) => setTimeout(resolve));

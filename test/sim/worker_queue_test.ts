@@ -13,10 +13,10 @@ const JOBS = 80;
 const PUSHED_AT_ONCE = 5;
 /** Size above which a collection is stored as a large collection. */
 const DOCUMENT_BYTES = 1000;
-const PATIENCE_MS = 5000;
+const TIMEOUT_MS = 5000;
 
 /** Returns whether `error` means that the command definitely had no effect. */
-function isRefusal(error: unknown): boolean {
+function isRejection(error: unknown): boolean {
   return error instanceof ServerError && /^(TRYAGAIN|CLUSTERDOWN)/.test(error.message);
 }
 
@@ -52,14 +52,14 @@ class User {
       await this.pause();
       return "refused";
     }
-    const late = this.pause(PATIENCE_MS).then(() => Promise.reject(new Error("no reply")));
+    const late = this.pause(TIMEOUT_MS).then(() => Promise.reject(new Error("no reply")));
     late.catch(() => {});
     try {
       return await Promise.race([this.#client.call(...words), late]);
     } catch (error) {
       if (!(error instanceof ServerError)) this.#client = undefined;
       await this.pause();
-      if (isRefusal(error)) return "refused";
+      if (isRejection(error)) return "refused";
       const isKnown = error instanceof ServerError && !error.message.startsWith("UNKNOWN");
       return isKnown ? error : "unknown";
     }

@@ -25,7 +25,7 @@ export interface PlannedCall {
 }
 
 /** An HTTP response with a definite result. */
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: string;
@@ -225,11 +225,14 @@ function keyCall(history: HistoryName, input: KvInput, ttlMs?: number): PlannedC
   };
 }
 
-/** An ETag: the revision, plus the format and cluster ID from feature level `ClusterMarks`. */
+/** An ETag: the revision, plus the format and cluster ID from feature level `ClusterIdSuffixes`. */
 const ENTITY_TAG = /^"(\d+)(?:\.json\.[0-9a-f]{8})?"$/;
 
 /** Converts a response to the checker's output, or returns an error string if it is invalid. */
-export function outputOf(call: PlannedCall, answer: Answer): KvOutput | TxnOutput | string {
+export function parseOutput(
+  call: PlannedCall,
+  answer: HttpResponse,
+): KvOutput | TxnOutput | string {
   const { status, headers, body } = answer;
   if (call.input.f === "txn") return status === 200 ? txnOutput(body) : `txn: ${status}: ${body}`;
   const allowed = call.isRead ? [200, 404] : [200, 201, 404, 412];
@@ -244,7 +247,7 @@ export function outputOf(call: PlannedCall, answer: Answer): KvOutput | TxnOutpu
   return call.isRead ? { status, value, revision } : { status, revision };
 }
 
-interface StepAnswer {
+interface StepResponse {
   readonly op: string;
   readonly revision?: number;
   readonly record?: { readonly value: string } | null;
@@ -254,7 +257,7 @@ interface StepAnswer {
 
 function txnOutput(body: string): TxnOutput {
   const { succeeded, revision, results } = JSON.parse(body);
-  const stepResult = (step: StepAnswer): TxnStepResult => {
+  const stepResult = (step: StepResponse): TxnStepResult => {
     if (step.op === "put") return { created: step.created };
     if (step.op === "delete") return { deleted: step.deleted };
     // A replayed response carries no values.
@@ -262,5 +265,5 @@ function txnOutput(body: string): TxnOutput {
     if (step.record === null) return { found: false };
     return { found: true, value: step.record.value, revision: step.revision };
   };
-  return { succeeded, revision, results: (results as StepAnswer[]).map(stepResult) };
+  return { succeeded, revision, results: (results as StepResponse[]).map(stepResult) };
 }

@@ -1,10 +1,10 @@
 // Tests the FIFO semaphore that limits concurrent snapshot jobs.
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { Gate } from "../../src/snapshot/semaphore.ts";
+import { Semaphore } from "../../src/snapshot/semaphore.ts";
 
 Deno.test("the semaphore limits concurrency, starts jobs in order and releases a failed job's permit", async () => {
-  const gate = new Gate(2);
+  const gate = new Semaphore(2);
   const began: number[] = [];
   const ends: PromiseWithResolvers<number>[] = [];
   const results = [0, 1, 2, 3].map((i) =>

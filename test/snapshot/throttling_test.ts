@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Clock, DiskFile, TimerHandle } from "../../src/platform/ports.ts";
 import type { StateMachine } from "../../src/replica/state_machine.ts";
 import type { GroupSnapshots, SnapshotFile } from "../../src/replica/storage_interfaces.ts";
-import { StateLoading } from "../../src/replica/snapshot_loader.ts";
+import { SnapshotLoader } from "../../src/replica/snapshot_loader.ts";
 import { SnapshotFileWriter } from "../../src/snapshot/file_writer.ts";
 import { source } from "./rig.ts";
 
@@ -81,7 +81,7 @@ Deno.test("snapshot loading runs in short slices and pauses for two thirds of th
   const fail = (reason: string): never => {
     throw new Error(reason);
   };
-  const loading = new StateLoading(machine, snapshots, clock, fail, false);
+  const loading = new SnapshotLoader(machine, snapshots, clock, fail, false);
   const file = { point: { index: 5 } } as SnapshotFile;
   await new Promise<void>((resolve) => loading.load(file, () => resolve()));
   assertEquals(pushed, CHUNKS);

@@ -1,19 +1,19 @@
 // Tests batched entries: each write behaves as in a separate entry, and no entry names a key twice.
 
 import { assert, assertEquals } from "@std/assert";
-import { entriesOf as joined } from "../../src/replica/entries.ts";
+import { packEntries as joined } from "../../src/replica/entries.ts";
 import fc from "fast-check";
 import { BytesWriter } from "../../src/base/codec.ts";
-import { Level, levelOfEntry } from "../../src/base/levels.ts";
+import { Level, readEntryLevel } from "../../src/base/levels.ts";
 import {
+  BATCHED_SIZE_BYTES_MAX,
+  BATCHED_WRITES_MAX,
   type Command,
   decodeEnvelope,
   encodeEnvelope,
   type Idempotency,
-  isShared,
-  mayShare,
-  SHARED_CHANGES_MAX,
-  SHARED_SIZE_BYTES_MAX,
+  isBatchable,
+  isBatchedEntry,
 } from "../../src/store/mod.ts";
 import { envelopesOf } from "./batched_entry.ts";
 import {
@@ -52,11 +52,11 @@ function entriesOf(
   for (let start = 0; start < envelopes.length;) {
     const length = 1 + (start * 7 + envelopes.length) % runLengthMax;
     const own = envelopes.slice(start, start + length);
-    const together = own.length > 1 && own.every(mayShare);
+    const together = own.length > 1 && own.every(isBatchable);
     proposals.push(
       together
         ? { data: runOf(own), count: own.length, shares: true, start }
-        : { envelopes: [own[0]], count: 1, shares: mayShare(own[0]), start },
+        : { envelopes: [own[0]], count: 1, shares: isBatchable(own[0]), start },
     );
     start += together ? own.length : 1;
   }
@@ -99,10 +99,10 @@ Deno.test("writes have the same effects in batched entries as in separate entrie
       const many = new Driver();
       const entries = entriesOf(changes, 1 + changes.length % 6);
       const results = entries.flatMap(({ data }, i) => {
-        if (!isShared(data)) return [many.store.apply(i + 1, data)];
+        if (!isBatchedEntry(data)) return [many.store.apply(i + 1, data)];
         shared++;
-        assertEquals(levelOfEntry(data), Level.SharedEntries);
-        const shown = many.store.applyShared(i + 1, data, true);
+        assertEquals(readEntryLevel(data), Level.BatchedEntries);
+        const shown = many.store.applyBatched(i + 1, data, true);
         return Array.from({ length: shown.length }, (_, place) => shown.at(place));
       });
       assertEquals(JSON.parse(JSON.stringify(results)), inEntries(expected, entries));
@@ -150,7 +150,7 @@ Deno.test("an entry names a key at most once, however the write is encoded", () 
 Deno.test("a batched entry is limited in count and size, and no write is lost", () => {
   const many = Array.from({ length: 2500 }, (_, i) => ({ timeMs: 0, command: put(`key-${i}`) }));
   const entries = entriesOf(many);
-  assert(entries.every(({ count }) => count <= SHARED_CHANGES_MAX));
+  assert(entries.every(({ count }) => count <= BATCHED_WRITES_MAX));
   assert(entries.length <= 4, `${entries.length} entries`);
   const keys = entries.flatMap(({ data }) =>
     Array.from(envelopesOf(data), (one) => (decodeEnvelope(one).command as { key: string }).key)
@@ -161,6 +161,6 @@ Deno.test("a batched entry is limited in count and size, and no write is lost", 
     command: put(`key-${i}`, "v".repeat(100_000)),
   }));
   for (const { data, count } of entriesOf(large)) {
-    assert(data.length <= SHARED_SIZE_BYTES_MAX && count <= 2, `${data.length} bytes`);
+    assert(data.length <= BATCHED_SIZE_BYTES_MAX && count <= 2, `${data.length} bytes`);
   }
 });

@@ -8,14 +8,14 @@ import { Driver } from "./support.ts";
 const KiB = 1024;
 
 Deno.test("trimming the history frees its memory and keeps the latest events", () => {
-  const driver = new Driver(Level.Upkeep);
+  const driver = new Driver(Level.HistoryTrimAndReplicaCount);
   const value = "v".repeat(100 * KiB);
   for (let i = 0; i < 40; i++) driver.put("a", value);
   const { store } = driver;
   assert(store.historicBytes > 3900 * KiB, `${store.historicBytes}`);
   const last = { revision: driver.index, subIndex: 0 };
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
-  assert(store.figures().historyBytes > 1900 * KiB, "one entry must drop at most `limit` events");
+  assert(store.stats().historyBytes > 1900 * KiB, "one entry must drop at most `limit` events");
   driver.apply({ kind: "trimHistory", sizeBytes: 250 * KiB, limit: 20 });
   assertEquals(store.eventsAfter({ revision: 0, subIndex: 0 }, 9), undefined);
   assertEquals(store.eventsAfter({ ...last, revision: last.revision - 2 }, 9)?.length, 2);
@@ -35,7 +35,7 @@ Deno.test("trimming the history frees its memory and keeps the latest events", (
 });
 
 Deno.test("a history whose ring has wrapped around can be trimmed to nothing and reused", () => {
-  const driver = new Driver(Level.Upkeep);
+  const driver = new Driver(Level.HistoryTrimAndReplicaCount);
   for (let i = 0; i < HISTORY_EVENTS_MAX + 10; i++) driver.put("a", "1");
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: HISTORY_EVENTS_MAX });
   const last = { revision: driver.index - 1, subIndex: 0 };

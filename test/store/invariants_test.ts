@@ -11,7 +11,7 @@ import {
   IDEMPOTENCY_SPENT_MS_MIN,
   TXN_RANGE_KEYS_MAX,
 } from "../../src/base/limits.ts";
-import { Dedupe } from "../../src/store/idempotency_table.ts";
+import { IdempotencyTable } from "../../src/store/idempotency_table.ts";
 import type { Command, CommandResult, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, type PutExtra } from "./support.ts";
 
@@ -77,17 +77,22 @@ Deno.test("session-retention: a session expires five minutes after its last use"
 
 const anyResult: CommandResult = { kind: "put", created: true, revision: 1 };
 
-function admits(dedupe: Dedupe, idempotency: Idempotency, timeMs: number, level?: number): string {
+function admits(
+  dedupe: IdempotencyTable,
+  idempotency: Idempotency,
+  timeMs: number,
+  level?: number,
+): string {
   const { kind } = dedupe.begin(idempotency, timeMs, level);
-  if (kind === "new") dedupe.remember(idempotency, 1, anyResult, timeMs);
+  if (kind === "new") dedupe.cacheResult(idempotency, 1, anyResult, timeMs);
   return kind;
 }
 
 const few = { sessions: 20, sharedSessions: 400, outcomes: 200, sizeBytes: 100_000 };
-const level = Level.OutcomeShares;
+const level = Level.IdempotencyQuotas;
 
 Deno.test("session-retention: a full table rejects writes until results expire, and evicts none", () => {
-  const dedupe = new Dedupe(few);
+  const dedupe = new IdempotencyTable(few);
   for (let i = 0; i < few.outcomes; i++) admits(dedupe, bareKey(`k${i}`), 0);
   assertEquals(dedupe.outcomeCount, few.outcomes);
   assertEquals(admits(dedupe, bareKey("one too many"), 0), "idempotency-table-full");
@@ -99,19 +104,19 @@ Deno.test("session-retention: a full table rejects writes until results expire, 
 });
 
 Deno.test("session-retention: the table is bounded in bytes", () => {
-  const dedupe = new Dedupe(few);
+  const dedupe = new IdempotencyTable(few);
   const results = Array.from({ length: 128 }, () => ({ kind: "get" as const, revision: 0 }));
   const large: CommandResult = { kind: "txn", succeeded: true, revision: 1, results };
   let count = 0;
   while (dedupe.begin(bareKey(`k${count}`), 0).kind === "new") {
-    dedupe.remember(bareKey(`k${count++}`), 1, large, 0);
+    dedupe.cacheResult(bareKey(`k${count++}`), 1, large, 0);
   }
   assert(dedupe.sizeBytes >= few.sizeBytes && count < few.outcomes);
   assert(dedupe.sizeBytes < few.sizeBytes + 8192);
 });
 
 Deno.test("session-retention: below level OutcomeShares, sessions are limited until idle ones expire", () => {
-  const dedupe = new Dedupe(few);
+  const dedupe = new IdempotencyTable(few);
   for (let i = 0; i < few.sessions; i++) admits(dedupe, inSession(i, 1), i);
   const next = inSession(few.sessions, 1);
   assertEquals(admits(dedupe, next, few.sessions), "idempotency-table-full");
@@ -120,7 +125,7 @@ Deno.test("session-retention: below level OutcomeShares, sessions are limited un
 });
 
 Deno.test("session-retention: sessions and sessionless keys have separate quotas", () => {
-  const dedupe = new Dedupe(few);
+  const dedupe = new IdempotencyTable(few);
   const count = 2 * few.sessions;
   for (let i = 0; i < count; i++) admits(dedupe, inSession(i, 1), i, level);
   assertEquals(dedupe.sessionCount, count);
@@ -131,7 +136,7 @@ Deno.test("session-retention: sessions and sessionless keys have separate quotas
 });
 
 Deno.test("session-retention: one session uses at most half of the quota", () => {
-  const dedupe = new Dedupe(few);
+  const dedupe = new IdempotencyTable(few);
   let count = 0;
   while (admits(dedupe, inSession(1, count + 1), 0, level) === "new") count++;
   assertEquals(count, few.outcomes / 2);
@@ -142,7 +147,7 @@ Deno.test("session-retention: one session uses at most half of the quota", () =>
 });
 
 Deno.test("session-retention: idle sessions without results are evicted first", () => {
-  const dedupe = new Dedupe(few);
+  const dedupe = new IdempotencyTable(few);
   for (let i = 0; i < few.sharedSessions; i++) {
     admits(dedupe, inSession(i, 1, i === 0 ? 0 : 1), 0, level);
   }
@@ -176,7 +181,7 @@ Deno.test("session-retention: a table loaded from a snapshot behaves like the or
 });
 
 Deno.test("session-retention: an idle session expires even before it is purged", () => {
-  const dedupe = new Dedupe();
+  const dedupe = new IdempotencyTable();
   admits(dedupe, inSession(1, 1), 0);
   admits(dedupe, inSession(1, 3, 2), 0);
   assertEquals(admits(dedupe, inSession(1, 1), IDEMPOTENCY_RETENTION_MS - 1), "idempotency-stale");
@@ -188,7 +193,7 @@ Deno.test("session-retention: an idle session expires even before it is purged",
 });
 
 Deno.test("session-retention: expired results are purged in bounded steps", () => {
-  const dedupe = new Dedupe();
+  const dedupe = new IdempotencyTable();
   for (let i = 0; i < 1000; i++) admits(dedupe, bareKey(`k${i}`), 0);
   dedupe.purge(IDEMPOTENCY_RETENTION_MS);
   const first = dedupe.outcomeCount;

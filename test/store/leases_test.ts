@@ -97,13 +97,13 @@ Deno.test("a new leader's clock step expires neither leases nor cached results",
 });
 
 Deno.test("below level Leases, clock steps expire cached results and are not in snapshots", () => {
-  const driver = new Driver(Level.Commands);
+  const driver = new Driver(Level.ExtendedTxn);
   const write = put("a");
   driver.apply(write, 1000, bareKey("once"));
   driver.term = 2;
   const before = imageOf(driver.store);
   assert(!driver.apply(write, 10 * MINUTE_MS, bareKey("once")).replayed);
-  assertEquals(loaded(before).level, Level.Commands);
+  assertEquals(loaded(before).level, Level.ExtendedTxn);
   driver.apply({ kind: "level", level: Level.Leases });
   // The store loaded from the snapshot does not know the earlier term, but must not diverge.
   const twin = new Driver();

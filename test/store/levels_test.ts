@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
-import { Level, levelOfEntry, READABLE_LEVEL } from "../../src/base/levels.ts";
+import { Level, READABLE_LEVEL, readEntryLevel } from "../../src/base/levels.ts";
 import { encodeEnvelope } from "../../src/store/mod.ts";
 import { Driver, imageOf, loaded, put } from "./support.ts";
 
@@ -23,9 +23,9 @@ Deno.test("an entry can raise the level but not lower it, and snapshots and hash
 
 Deno.test("an entry starts with its required level, and an unsupported level is rejected", () => {
   const old = encodeEnvelope({ timeMs: 0, command: put("a") });
-  assertEquals(levelOfEntry(old), Level.First);
+  assertEquals(readEntryLevel(old), Level.First);
   const raise = encodeEnvelope({ timeMs: 0, command: { kind: "level", level: Level.Levels } });
-  assertEquals(levelOfEntry(raise), Level.Levels);
+  assertEquals(readEntryLevel(raise), Level.Levels);
   raise[0] = READABLE_LEVEL + 1;
   const driver = new Driver();
   const error = assertThrows(() => driver.store.apply(1, raise), CodecError);

@@ -3,7 +3,7 @@
 // store's logic.
 
 import { latin1FromBytes } from "../../src/base/bytes.ts";
-import { plainValue, type StoredValue, storedValueOf } from "../../src/store/value.ts";
+import { plainValue, type StoredValue, toStoredValue } from "../../src/store/value.ts";
 import { isExtended } from "../../src/store/commands/operations.ts";
 import { LeaseModel, runNaively } from "./txn_model.ts";
 import type {
@@ -170,7 +170,7 @@ export class Model {
       return { kind: "condition-failed", revision: live?.revision ?? 0 };
     }
     if (command.kind === "put") {
-      this.#put(command.key, storedValueOf(command.value), command.contentType, command.ttlMs);
+      this.#put(command.key, toStoredValue(command.value), command.contentType, command.ttlMs);
       return { kind: "put", created: live === undefined, revision };
     }
     if (live === undefined) return { kind: "not-found" };
@@ -233,7 +233,7 @@ export class Model {
         this.#reap(operation.key);
         const created = this.live(operation.key) === undefined;
         const { key, value, contentType, ttlMs } = operation;
-        this.#put(key, storedValueOf(value), contentType, ttlMs);
+        this.#put(key, toStoredValue(value), contentType, ttlMs);
         return { kind: "put", created, revision };
       }
       case "delete": {

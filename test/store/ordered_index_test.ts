@@ -2,8 +2,8 @@
 // have common prefixes of any length, and are inserted and removed until leaves split and merge.
 
 import { assertEquals } from "@std/assert";
-import { KeyProbe } from "../../src/store/records/key_view.ts";
-import { SlotOrder } from "../../src/store/records/ordered_index.ts";
+import { KeyView } from "../../src/store/records/key_view.ts";
+import { OrderedIndex } from "../../src/store/records/ordered_index.ts";
 import { generator } from "./random.ts";
 import { testSeed } from "./support.ts";
 
@@ -13,8 +13,8 @@ const SHAPES: Record<string, (random: (below: number) => number) => string> = {
   "nested-prefix": (random) => `${"family".repeat(random(6))}/${random(900)}`,
 };
 
-function probeFor(key: string): KeyProbe {
-  const probe = new KeyProbe();
+function probeFor(key: string): KeyView {
+  const probe = new KeyView();
   probe.takeKey(key);
   return probe;
 }
@@ -25,9 +25,9 @@ for (const [name, keyFrom] of Object.entries(SHAPES)) {
     /** Key of each slot. */
     const keys: string[] = [];
     const known = new Map<string, number>();
-    const keyOf = (slot: number, into: KeyProbe) => into.takeKey(keys[slot]);
-    const order = new SlotOrder(keyOf);
-    const clones: { clone: SlotOrder; expected: number[] }[] = [];
+    const keyOf = (slot: number, into: KeyView) => into.takeKey(keys[slot]);
+    const order = new OrderedIndex(keyOf);
+    const clones: { clone: OrderedIndex; expected: number[] }[] = [];
     const sorted = () => [...known].sort(([a], [b]) => a < b ? -1 : 1);
     for (let step = 0; step < 16_000; step++) {
       const key = keyFrom(random);
@@ -65,7 +65,7 @@ Deno.test("SlotOrder.append() accepts only a key that is greater than all others
   const random = generator(testSeed());
   const keys = [...new Set(Array.from({ length: 3000 }, () => SHAPES["nested-prefix"](random)))]
     .sort();
-  const order = new SlotOrder((slot, into) => into.takeKey(keys[slot]));
+  const order = new OrderedIndex((slot, into) => into.takeKey(keys[slot]));
   for (const [slot, key] of keys.entries()) {
     assertEquals(order.append(probeFor(key), slot), true);
     assertEquals(order.append(probeFor(keys[random(slot + 1)]), slot), false);

@@ -3,14 +3,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { IDEMPOTENCY_RETENTION_MS, LEASED_KEYS_MAX, LEASES_MAX } from "../../src/base/limits.ts";
-import { Dedupe } from "../../src/store/idempotency_table.ts";
-import { EntryGatherer } from "../../src/store/entries/batched_entry.ts";
+import { IdempotencyTable } from "../../src/store/idempotency_table.ts";
+import { BatchedEntryBuilder } from "../../src/store/entries/batched_entry.ts";
 import {
   type Command,
   decodeEnvelope,
   encodeEnvelope,
   type Idempotency,
-  mayShare,
+  isBatchable,
   type TxnOperation,
 } from "../../src/store/mod.ts";
 import type { LeaseCaller } from "../../src/store/types.ts";
@@ -78,7 +78,7 @@ Deno.test("an owner that fills its idempotency quota leaves capacity for other o
     bytes: [(i: number) => bareKey(`${1000 + i}`), { sizeBytes: 40 * (160 + 4 + 9) }],
   } as const;
   for (const [name, [named, bound]] of Object.entries(fills)) {
-    const table = new Dedupe({
+    const table = new IdempotencyTable({
       sessions: 1e6,
       sharedSessions: 1e6,
       outcomes: 1e6,
@@ -89,7 +89,7 @@ Deno.test("an owner that fills its idempotency quota leaves capacity for other o
       for (let count = 0;; count++) {
         const idempotency = by(owner, named(count));
         if (table.begin(idempotency, timeMs, Level.Owners).kind !== "new") return count;
-        table.remember(idempotency, 1, { kind: "not-found" }, timeMs, Level.Owners);
+        table.cacheResult(idempotency, 1, { kind: "not-found" }, timeMs, Level.Owners);
       }
     };
     assertEquals([A, B, C].map((owner) => fill(owner, 0)), [40, 20, 10], name);
@@ -113,10 +113,10 @@ Deno.test("writes with owners have the same results in batched entries as in sep
     ][random(3)];
     const envelope = encodeEnvelope({ timeMs: 0, command, idempotency });
     assertEquals(decodeEnvelope(envelope).idempotency, idempotency);
-    const gatherer = new EntryGatherer();
-    assert(mayShare(envelope) && gatherer.admits(envelope, 0, envelope.length));
+    const gatherer = new BatchedEntryBuilder();
+    assert(isBatchable(envelope) && gatherer.admits(envelope, 0, envelope.length));
     gatherer.add(envelope, 0, envelope.length, true);
-    const results = shared.store.applyShared(step, gatherer.take(), true, 1);
+    const results = shared.store.applyBatched(step, gatherer.take(), true, 1);
     assertEquals(results.at(0), single.apply(command, 0, idempotency));
   }
   assertEquals(shared.hash(), single.hash());

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, AssertionError, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
-import { KeyTable, NO_SLOT } from "../../src/store/records/hash_index.ts";
+import { HashIndex, NO_SLOT } from "../../src/store/records/hash_index.ts";
 import { Records } from "../../src/store/records/records.ts";
 import type { RecordView } from "../../src/store/types.ts";
 import { generator } from "./random.ts";
@@ -58,7 +58,7 @@ for (const { name, keys, steps, valueMax } of SHAPES) {
     const keyOf = (n: number) => `${n % 7 === 0 ? "\xff\0" : ""}key ${n * 7919 % keys}`;
     for (let revision = 1; revision <= steps; revision++) {
       records.heap.settle();
-      if (random(50) === 0) records.tidy(random(2_000_000));
+      if (random(50) === 0) records.compact(random(2_000_000));
       const key = keyOf(random(keys));
       const known = model.get(key);
       assertEquals(records.get(key)?.revision, known?.revision);
@@ -109,7 +109,7 @@ for (const { name, keys, steps, valueMax } of SHAPES) {
   });
 }
 
-Deno.test("tidy() reclaims the space of removed records in bounded steps", () => {
+Deno.test("compact() reclaims the space of removed records in bounded steps", () => {
   const records = new Records();
   const value = "v".repeat(1000);
   const common = { value, contentType: "t", expiresAtMs: undefined };
@@ -124,7 +124,7 @@ Deno.test("tidy() reclaims the space of removed records in bounded steps", () =>
   for (let held = 0; held !== records.heap.heldBytes || steps < 50; steps++) {
     held = records.heap.heldBytes;
     records.heap.settle();
-    records.tidy(1_000_000);
+    records.compact(1_000_000);
   }
   const { heldBytes, liveBytes } = records.heap;
   assert(
@@ -171,7 +171,7 @@ for (const together of [false, true]) {
   const how = together ? "inserted in bulk" : "inserted one by one";
   Deno.test(`KeyTable reports a possible miss for colliding keys that it omits, ${how}`, () => {
     const wanted = { slot: 0 };
-    const table = new KeyTable((slot) => slot === wanted.slot);
+    const table = new HashIndex((slot) => slot === wanted.slot);
     const random = generator(testSeed());
     // Half of the keys have the same hash, and the others share its high bits.
     const hashes = Uint32Array.from(

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { CodecError } from "../../src/base/codec.ts";
 import { READABLE_LEVEL } from "../../src/base/levels.ts";
 import { InvariantError } from "../../src/base/assert.ts";
-import { ImageLoader, Store } from "../../src/store/mod.ts";
+import { SnapshotDecoder, Store } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, testSeed } from "./support.ts";
 
 /** Builds a state with records, TTLs, sessions, idempotency keys and history events. */
@@ -60,7 +60,7 @@ Deno.test("a loaded state finds each of 70,000 keys, and no other key", () => {
   // Loads once with an accurate size hint, as a node does, and once without a hint.
   for (const sizeBytes of [image.reduce((sum, { length }) => sum + length, 0), 0]) {
     const store = new Store();
-    const loader = new ImageLoader(store, sizeBytes);
+    const loader = new SnapshotDecoder(store, sizeBytes);
     for (const chunk of image) loader.push(chunk);
     loader.finish();
     for (let i = 0; i < keys; i++) {
@@ -109,7 +109,7 @@ Deno.test("ImageLoader rejects a truncated snapshot and leaves the store unchang
   assertEquals(more, []);
   for (let length = 0; length < chunk.length; length += length < 300 ? 1 : 97) {
     const store = new Store();
-    const loader = new ImageLoader(store);
+    const loader = new SnapshotDecoder(store);
     assertThrows(() => {
       loader.push(chunk.subarray(0, length));
       loader.finish();

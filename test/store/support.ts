@@ -12,9 +12,9 @@ import {
   type Command,
   type Condition,
   encodeEnvelope,
+  encodeSnapshot,
   type Idempotency,
-  imageChunks,
-  ImageLoader,
+  SnapshotDecoder,
   stampEnvelope,
   stateHash,
   Store,
@@ -104,12 +104,12 @@ export function inSession(
 }
 
 export function imageOf(store: Store): Uint8Array<ArrayBuffer>[] {
-  return [...imageChunks(store.freeze())];
+  return [...encodeSnapshot(store.freeze())];
 }
 
 export function loaded(chunks: Iterable<Uint8Array>): Store {
   const store = new Store();
-  const loader = new ImageLoader(store);
+  const loader = new SnapshotDecoder(store);
   for (const chunk of chunks) loader.push(chunk);
   loader.finish();
   return store;

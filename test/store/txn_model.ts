@@ -6,13 +6,13 @@ import { bytesFromLatin1, latin1FromBytes } from "../../src/base/bytes.ts";
 import type {
   CommandResult,
   Expiry,
-  Held,
+  KeyState,
   RecordView,
   TxnCommand,
   TxnOperation,
   TxnOperationResult,
 } from "../../src/store/mod.ts";
-import { plainValue, type StoredValue, storedValueOf } from "../../src/store/value.ts";
+import { plainValue, type StoredValue, toStoredValue } from "../../src/store/value.ts";
 
 export interface ModelChange {
   readonly kind: "put" | "delete" | "expire";
@@ -153,7 +153,7 @@ function store(
   return revision;
 }
 
-function held(record: RecordView | undefined): Held {
+function held(record: RecordView | undefined): KeyState {
   return record === undefined ? { revision: 0 } : { revision: record.revision, record };
 }
 
@@ -194,7 +194,7 @@ function operate(state: State, operation: TxnOperation): TxnOperationResult {
         return { kind: "skipped", revision: before?.revision ?? 0, ...extra };
       }
       const expiry = operation.expiry ?? { kind: "none" };
-      const after = store(state, key, storedValueOf(value), contentType, expiry);
+      const after = store(state, key, toStoredValue(value), contentType, expiry);
       return { kind: "put", created: before === undefined, revision: after, ...extra };
     }
     case "putStamped": {
@@ -203,7 +203,7 @@ function operate(state: State, operation: TxnOperation): TxnOperationResult {
       }${operation.suffix}`;
       const created = live(state, key) === undefined;
       const { value, contentType, expiry = { kind: "none" } } = operation;
-      const after = store(state, key, storedValueOf(value), contentType, expiry);
+      const after = store(state, key, toStoredValue(value), contentType, expiry);
       return { kind: "put", created, revision: after, key };
     }
     case "delete": {

@@ -35,7 +35,7 @@ export function earlierCommit(): string | undefined {
 }
 
 /** Writes the files of `commit` into the existing directory `dir`, and bundles the node. */
-export function layOut(commit: string, dir: string): void {
+export function checkOutAndBuild(commit: string, dir: string): void {
   // A separate index file leaves the clone's index untouched.
   const env = { GIT_INDEX_FILE: `${dir}/.index` };
   const done = git(["read-tree", commit], env) !== undefined &&

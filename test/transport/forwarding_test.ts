@@ -109,7 +109,7 @@ Deno.test("a withdrawn request becomes a Void frame", () => {
   assertEquals(results.map(({ kind }) => kind), ["not-sent"]);
   const reader = new FrameReader(4096, 1024);
   const bytes = queue.begin()!;
-  reader.room().set(bytes);
+  reader.readBuffer().set(bytes);
   reader.filled(bytes.length);
   const types = [reader.next(), reader.next(), reader.next()].map((frame) => frame?.type);
   assertEquals(types, [FrameType.Request, FrameType.Void, FrameType.Request]);

@@ -20,7 +20,7 @@ function readFrames(reader: FrameReader, stream: Uint8Array, pieceBytes: () => n
   const frames: Frame[] = [];
   let offset = 0;
   while (offset < stream.length) {
-    const room = reader.room();
+    const room = reader.readBuffer();
     const piece = stream.subarray(offset, offset + Math.min(room.length, pieceBytes()));
     room.set(piece);
     reader.filled(piece.length);

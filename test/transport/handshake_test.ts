@@ -15,7 +15,7 @@ async function refusal(dialler: NodeSettings, acceptor: NodeSettings) {
   b.transport.setPeers([{ nodeId: "a", address: a.address }]);
   await bench.scheduler.runFor(3000);
   assertEquals(b.transport.isUp("a"), false);
-  assertEquals(a.transport.isHeard("b"), false);
+  assertEquals(a.transport.isInboundUp("b"), false);
   assertEquals(a.events, []);
   const failures = b.log.of("cannot link to peer");
   assert(failures.length >= 2, "the dialler must keep retrying");

@@ -183,7 +183,7 @@ export class TestBench {
           nodes.every((other) =>
             other === node ||
             (node.transport.isUp(other.name) &&
-              node.transport.isHeard(other.name))
+              node.transport.isInboundUp(other.name))
           )
         ),
     );

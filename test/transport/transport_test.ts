@@ -216,7 +216,7 @@ Deno.test("setPeers() disconnects removed peers and redials changed addresses", 
   assertEquals(a.count("down c outbound"), 1);
   assertEquals(a.sendMark("c", 1), false);
   await bench.scheduler.runFor(2000);
-  assertEquals(c.transport.isHeard("a"), false);
+  assertEquals(c.transport.isInboundUp("a"), false);
   a.transport.setPeers([{ nodeId: "b", address: "b:2" }]);
   await bench.scheduler.runFor(100);
   assertEquals(a.transport.isUp("b"), false);

@@ -191,7 +191,7 @@ Deno.test("mayHaveLostGroups persists across restarts until it is cleared", asyn
   const again = await rig.open(OPTIONS);
   assertEquals([again.recovered.damages, again.recovered.mayHaveLostGroups], [[], true]);
   assertEquals([opened.recovered.losses, again.recovered.losses], [1, 1]);
-  again.wal.lostGroupsAreKnown();
+  again.wal.clearLostGroups();
   await rig.close(again.wal);
   rig.kill();
   const last = await rig.open(OPTIONS);

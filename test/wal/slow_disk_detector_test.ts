@@ -1,11 +1,11 @@
 // Tests when the slow-disk detector marks a disk as slow and when it clears the mark.
 
 import { assertEquals } from "@std/assert";
-import { DiskPace } from "../../src/wal/slow_disk_detector.ts";
+import { SlowDiskDetector } from "../../src/wal/slow_disk_detector.ts";
 
 /** Creates a detector that has observed the given syncs. */
-function paceAfter(...syncs: [beganMs: number, durationMs: number][]): DiskPace {
-  const pace = new DiskPace();
+function paceAfter(...syncs: [beganMs: number, durationMs: number][]): SlowDiskDetector {
+  const pace = new SlowDiskDetector();
   for (const [beganMs, durationMs] of syncs) {
     pace.began(beganMs);
     assertEquals(pace.ended(beganMs + durationMs), durationMs);

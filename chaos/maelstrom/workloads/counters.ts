@@ -6,13 +6,13 @@ import type { Json } from "../../../checker/mod.ts";
 import type {
   Call,
   Conclusion,
-  Evidence,
-  Flaw,
+  RecordedRun,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
 } from "../../workloads/types.ts";
-import { rpcCall, valueOf } from "../calls.ts";
+import { inputValue, rpcCall } from "../calls.ts";
 
 const DELTA_MAX = 5;
 
@@ -56,8 +56,8 @@ class CounterRun implements WorkloadRun {
   saw(call: Call, outcome: { type: string; output?: Json }): void {
     const { kind, at } = call;
     if (kind === "add") {
-      if (outcome.type === "ok") this.#known += valueOf(call) as number;
-      if (outcome.type === "info") this.#open.push(valueOf(call) as number);
+      if (outcome.type === "ok") this.#known += inputValue(call) as number;
+      if (outcome.type === "info") this.#open.push(inputValue(call) as number);
     } else if (outcome.type === "ok" && at !== undefined) {
       this.#final[at] = outcome.output as number;
     }
@@ -73,7 +73,7 @@ class CounterRun implements WorkloadRun {
     return this.#final.every((value) => value !== undefined && this.#sums.has(value));
   }
 
-  conclude({ calls, isComplete = false }: Evidence): Conclusion {
+  conclude({ calls, isComplete = false }: RecordedRun): Conclusion {
     const sums = [...this.#sums].sort((a, b) => a - b);
     const last = new Map(
       calls.filter(({ kind, outcome }) => kind === "read" && outcome?.type === "ok")
@@ -85,7 +85,7 @@ class CounterRun implements WorkloadRun {
     const names = this.#settings.nodes().map(({ name }) => name);
     const flaws = !isComplete
       ? []
-      : this.#final.flatMap((value, at): Flaw[] =>
+      : this.#final.flatMap((value, at): Violation[] =>
         value === undefined || this.#sums.has(value) ? [] : [{
           message: `the final read of ${names[at]} is ${value}, not ${expected}`,
           calls: [last.get(names[at]!)!.call],

@@ -2,8 +2,8 @@
 
 import { draw } from "../../random.ts";
 import type { WorkloadDefinition } from "../../workloads/types.ts";
-import { rpcCall, valueOf } from "../calls.ts";
-import { textOf } from "../json.ts";
+import { inputValue, rpcCall } from "../calls.ts";
+import { canonicalJson } from "../json.ts";
 
 export const echo: WorkloadDefinition = {
   name: "echo",
@@ -25,9 +25,9 @@ export const echo: WorkloadDefinition = {
       conclude({ calls }) {
         const flaws = calls.flatMap((call) => {
           const { node, outcome } = call;
-          const sent = textOf(valueOf(call));
-          if (outcome?.type !== "ok" || textOf(outcome.output) === sent) return [];
-          const message = `${node} received ${sent} but returned ${textOf(outcome.output)}`;
+          const sent = canonicalJson(inputValue(call));
+          if (outcome?.type !== "ok" || canonicalJson(outcome.output) === sent) return [];
+          const message = `${node} received ${sent} but returned ${canonicalJson(outcome.output)}`;
           return [{ message, calls: [call.call] }];
         });
         return { flaws, holds: "every response echoes its request", figures: [] };

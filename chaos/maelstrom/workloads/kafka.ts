@@ -9,15 +9,15 @@ import type { Session } from "../../workloads/session.ts";
 import type {
   Call,
   Conclusion,
-  Evidence,
   Outcome,
+  RecordedRun,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
 } from "../../workloads/types.ts";
-import { outcomeOf, type Rpc, rpcCall, valueOf } from "../calls.ts";
-import { type Fields, fieldsOf, textOf } from "../json.ts";
-import { flawsOfLogs, type Polled } from "../kafka_checker.ts";
+import { classifyResponse, inputValue, type Rpc, rpcCall } from "../calls.ts";
+import { asObject, canonicalJson, type Fields } from "../json.ts";
+import { checkLogs, type Polled } from "../kafka_checker.ts";
 import { DEFAULTS } from "../options.ts";
 
 const TIMEOUT_MS = 5000;
@@ -29,13 +29,13 @@ const ROUNDS_MAX = 10_000;
 type Offsets = Readonly<Record<string, number>>;
 
 function offsetsIn(value: Json | undefined): Offsets | undefined {
-  const fields = fieldsOf(value);
+  const fields = asObject(value);
   if (fields === undefined || !Object.values(fields).every(Number.isSafeInteger)) return undefined;
   return fields as Offsets;
 }
 
 function polledIn(value: Json | undefined): Polled | undefined {
-  const fields = fieldsOf(value);
+  const fields = asObject(value);
   const isPair = (pair: Json) =>
     Array.isArray(pair) && pair.length === 2 && Number.isSafeInteger(pair[0]);
   const isRight = fields !== undefined &&
@@ -55,7 +55,7 @@ function pollOf(offsets: Offsets): Rpc {
 
 async function send(session: Session, rpc: Rpc): Promise<Outcome> {
   const { node, answer } = await session.message(rpc.body, TIMEOUT_MS);
-  return outcomeOf(rpc, node, answer);
+  return classifyResponse(rpc, node, answer);
 }
 
 /** Returns the last offset of each non-empty log in a poll response. */
@@ -157,10 +157,10 @@ class KafkaRun implements WorkloadRun {
 
   saw(call: Call, outcome: Outcome): void {
     if (outcome.type !== "ok") return;
-    if (call.kind === "send") this.#known.add(textOf(valueOf(call)));
+    if (call.kind === "send") this.#known.add(canonicalJson(inputValue(call)));
     if (call.kind !== "read-all") return;
     for (const pairs of Object.values(outcome.output as unknown as Polled)) {
-      for (const [, message] of pairs) this.#final.add(textOf(message));
+      for (const [, message] of pairs) this.#final.add(canonicalJson(message));
     }
   }
 
@@ -195,12 +195,12 @@ class KafkaRun implements WorkloadRun {
     return [...this.#known].every((text) => this.#final.has(text));
   }
 
-  conclude({ calls, isComplete = false }: Evidence): Conclusion {
+  conclude({ calls, isComplete = false }: RecordedRun): Conclusion {
     const of = (kind: string) => calls.filter((call) => call.kind === kind);
     // If the final reads were repeated, use the last one of each log.
-    const finals = new Map(of("read-all").map((call) => [textOf(valueOf(call)), call]));
+    const finals = new Map(of("read-all").map((call) => [canonicalJson(inputValue(call)), call]));
     const sends = of("send");
-    const flaws = flawsOfLogs({
+    const flaws = checkLogs({
       sends,
       polls: of("poll"),
       finals: [...finals.values()],

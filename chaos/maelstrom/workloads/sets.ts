@@ -4,19 +4,19 @@
 import type { Json } from "../../../checker/mod.ts";
 import type {
   Call,
-  Evidence,
+  RecordedRun,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
 } from "../../workloads/types.ts";
-import { rpcCall, valueOf } from "../calls.ts";
-import { concludeElements } from "../set_checker.ts";
-import { textOf } from "../json.ts";
+import { inputValue, rpcCall } from "../calls.ts";
+import { checkElements } from "../set_checker.ts";
+import { canonicalJson } from "../json.ts";
 import { DEFAULTS } from "../options.ts";
-import { neighboursOf } from "../topology.ts";
+import { buildTopology } from "../topology.ts";
 
 /** Message and field names of one of the two protocols. */
-interface Words {
+interface ProtocolNames {
   readonly add: "broadcast" | "add";
   /** Request field that holds the element. */
   readonly element: "message" | "element";
@@ -28,13 +28,13 @@ interface Words {
 class ElementsRun implements WorkloadRun {
   readonly before: readonly Call[];
   readonly #settings: WorkloadSettings;
-  readonly #words: Words;
+  readonly #words: ProtocolNames;
   /** Acknowledged elements, as canonical JSON. */
   readonly #known = new Set<string>();
   #final: (ReadonlySet<string> | undefined)[] = [];
   #next = 0;
 
-  constructor(settings: WorkloadSettings, words: Words, before: readonly Call[] = []) {
+  constructor(settings: WorkloadSettings, words: ProtocolNames, before: readonly Call[] = []) {
     this.before = before;
     this.#settings = settings;
     this.#words = words;
@@ -61,9 +61,9 @@ class ElementsRun implements WorkloadRun {
   saw(call: Call, outcome: { type: string; output?: Json }): void {
     const { kind, at } = call;
     if (outcome.type !== "ok") return;
-    if (kind === this.#words.add) this.#known.add(textOf(valueOf(call)));
+    if (kind === this.#words.add) this.#known.add(canonicalJson(inputValue(call)));
     else if (kind === "read" && at !== undefined) {
-      this.#final[at] = new Set((outcome.output as readonly Json[]).map(textOf));
+      this.#final[at] = new Set((outcome.output as readonly Json[]).map(canonicalJson));
     }
   }
 
@@ -76,10 +76,10 @@ class ElementsRun implements WorkloadRun {
     return this.#final.every((seen) => [...this.#known].every((text) => seen?.has(text)));
   }
 
-  conclude({ calls, isComplete = false }: Evidence) {
+  conclude({ calls, isComplete = false }: RecordedRun) {
     const { add, noun } = this.#words;
     const own = calls.filter(({ kind }) => kind !== "topology");
-    return concludeElements(own, ({ kind }) => kind === add, noun, isComplete);
+    return checkElements(own, ({ kind }) => kind === add, noun, isComplete);
   }
 }
 
@@ -91,7 +91,7 @@ export const broadcast: WorkloadDefinition = {
   start(settings) {
     const names = settings.nodes().map(({ name }) => name);
     const { topology } = settings.maelstrom ?? DEFAULTS;
-    const neighbours = neighboursOf(topology, names);
+    const neighbours = buildTopology(topology, names);
     const body = { type: "topology", topology: neighbours as Json };
     const before = names.map((_, at) => rpcCall({ at, body }));
     const words = { element: "message", all: "messages", noun: "message" } as const;

@@ -14,14 +14,14 @@ import { Rotation } from "../../workloads/key_rotation.ts";
 import type {
   Call,
   Conclusion,
-  Flaw,
   RecordedCall,
+  Violation,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
 } from "../../workloads/types.ts";
-import { rpcCall, valueOf } from "../calls.ts";
-import { textOf } from "../json.ts";
+import { inputValue, rpcCall } from "../calls.ts";
+import { canonicalJson } from "../json.ts";
 import { DEFAULTS, type MaelstromOptions } from "../options.ts";
 
 const CHECK_TIMEOUT_MS = 20_000;
@@ -38,8 +38,10 @@ function completes(
   if (!Array.isArray(told) || told.length !== asked.length) return false;
   return asked.every(([f, key, value], i) => {
     const step = told[i] as Json;
-    if (!Array.isArray(step) || step[0] !== f || textOf(step[1]) !== textOf(key)) return false;
-    if (f !== "r") return textOf(step[2]) === textOf(value);
+    if (!Array.isArray(step) || step[0] !== f || canonicalJson(step[1]) !== canonicalJson(key)) {
+      return false;
+    }
+    if (f !== "r") return canonicalJson(step[2]) === canonicalJson(value);
     return model === "rw-register" || (step[2] ?? null) === null || Array.isArray(step[2]);
   });
 }
@@ -82,9 +84,9 @@ class TxnRun implements WorkloadRun {
   }
 
   conclude({ calls }: { readonly calls: readonly RecordedCall[] }): Conclusion {
-    const events = eventsOf(calls);
+    const events = toEvents(calls);
     const { consistency } = this.#options;
-    const flaws: Flaw[] = [];
+    const flaws: Violation[] = [];
     const undecided: string[] = [];
     for (const model of consistency) {
       const verdict = checkTransactions(events, {
@@ -95,7 +97,7 @@ class TxnRun implements WorkloadRun {
           ? { versionOrders: ["writes-follow-reads"] as const, startsEmpty: true }
           : {}),
       });
-      if (verdict.verdict === "illegal") flaws.push(...flawsOf(verdict, model));
+      if (verdict.verdict === "illegal") flaws.push(...toViolations(verdict, model));
       if (verdict.verdict === "unknown") {
         undecided.push(
           ...verdict.remarks.map(({ text }) => text),
@@ -116,11 +118,11 @@ class TxnRun implements WorkloadRun {
 /**
  * Converts calls to checker events. Both events of a call use its invocation position as `index`.
  */
-function eventsOf(calls: readonly RecordedCall[]): TransactionEvent[] {
+function toEvents(calls: readonly RecordedCall[]): TransactionEvent[] {
   const events = calls.flatMap((one): [at: number, event: TransactionEvent][] => {
     const { process, call, return: returned, outcome } = one;
     const same = { f: "txn", process, index: call };
-    const value = valueOf(one);
+    const value = inputValue(one);
     const start: [number, TransactionEvent] = [call, { ...same, type: "invoke", value }];
     if (returned === undefined || outcome === undefined) return [start];
     const told = outcome.type === "ok" ? outcome.output : value;
@@ -129,10 +131,10 @@ function eventsOf(calls: readonly RecordedCall[]): TransactionEvent[] {
   return events.sort(([a], [b]) => a - b).map(([, event]) => event);
 }
 
-function flawsOf(
+function toViolations(
   { anomalies, anomalyTypes }: ReturnType<typeof checkTransactions>,
   model: ConsistencyModel,
-): Flaw[] {
+): Violation[] {
   return anomalies.filter(({ type }) => anomalyTypes.includes(type)).map(
     ({ type, text, cycle = [], transactions }) => ({
       message: `not ${model}, ${type}: ${[text, ...cycle.map((step) => step.text)].join(" ")}`,

@@ -1,8 +1,8 @@
 // Maelstrom's `unique-ids` workload: no ID may be generated twice. An ID can be any JSON value.
 
-import type { Flaw, WorkloadDefinition } from "../../workloads/types.ts";
+import type { Violation, WorkloadDefinition } from "../../workloads/types.ts";
 import { rpcCall } from "../calls.ts";
-import { textOf } from "../json.ts";
+import { canonicalJson } from "../json.ts";
 
 export const uniqueIds: WorkloadDefinition = {
   name: "unique-ids",
@@ -19,10 +19,10 @@ export const uniqueIds: WorkloadDefinition = {
     after: () => [],
     conclude({ calls }) {
       const first = new Map<string, typeof calls[number]>();
-      const flaws: Flaw[] = [];
+      const flaws: Violation[] = [];
       for (const call of calls) {
         if (call.outcome?.type !== "ok") continue;
-        const id = textOf(call.outcome.output);
+        const id = canonicalJson(call.outcome.output);
         const before = first.get(id);
         if (before === undefined) first.set(id, call);
         else {

@@ -6,7 +6,7 @@ const EQUAL = "a cache equals the store at the indexes of its last poll";
 const FRESH = "a cached result is no older than its reported age";
 const theme = "copies-in-memory";
 
-export const COPY_MUTANTS: readonly Mutant[] = [
+export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
   {
     name: "poll-ends-within-an-entry",
     breaks: EQUAL,
@@ -54,7 +54,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     file: "src/client/cache/prefix_cache.ts",
     target: "contents.known.set(Number(partition), { appliedIndex, since });",
     replacement:
-      "contents.known.set(Number(partition), { appliedIndex, since: this.#parts.ages.now() });",
+      "contents.known.set(Number(partition), { appliedIndex, since: this.#deps.ages.now() });",
   },
   {
     name: "partition-without-leader-called-read",
@@ -67,9 +67,9 @@ export const COPY_MUTANTS: readonly Mutant[] = [
   {
     name: "copy-lacks-what-its-client-wrote",
     breaks: "a client reads its own writes",
-    recipe: "deno test -A --filter follows test/client/cache_test.ts",
+    recipe: "deno test -A --filter reflects test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
-    target: "if (known.appliedIndex < this.#parts.caller.appliedAt(partition)) return false;",
+    target: "if (known.appliedIndex < this.#deps.caller.appliedAt(partition)) return false;",
     replacement: "",
   },
   {
@@ -85,7 +85,7 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     name: "copy-keeps-what-has-changed-since",
     breaks: EQUAL,
     seenIn: "a read response that arrives after the poll that reported the change",
-    recipe: "deno test -A --filter meanwhile test/client/cache_test.ts",
+    recipe: "deno test -A --filter meantime test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
     target: "if (known === undefined || appliedIndex < known.appliedIndex) return;",
     replacement: "if (known === undefined || appliedIndex < 0) return;",
@@ -95,14 +95,14 @@ export const COPY_MUTANTS: readonly Mutant[] = [
     breaks: "a cache serves reads without a staleness bound even while disconnected",
     recipe: "deno test -A --filter contents test/client/cache_test.ts",
     file: "src/client/cache/prefix_cache.ts",
-    target: "this.#contents = await this.#fill(signal);",
+    target: "this.#contents = await this.#load(signal);",
     replacement:
-      "this.#contents = new Contents();\n      this.#contents = await this.#fill(signal);",
+      "this.#contents = new CacheState();\n      this.#contents = await this.#load(signal);",
   },
   {
     name: "joint-page-of-a-leader-that-may-be-deposed",
     breaks: "a read sees every write committed before it started",
-    recipe: "deno test -A --filter front test/node/multi_partition_scan_test.ts",
+    recipe: "deno test -A --filter individually test/node/multi_partition_scan_test.ts",
     file: "src/node/routing/multi_partition_scan.ts",
     target: 'if (outcome === "ready") ready.push(one);',
     replacement: 'if (outcome !== "stopping") ready.push(one);',

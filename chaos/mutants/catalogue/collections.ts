@@ -4,30 +4,31 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const longValues = killedBy("test/store/collections/collections_test.ts");
 
-export const LONG_VALUE_MUTANTS: readonly Mutant[] = [
+export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "items-outlive-their-key",
     breaks: "a deleted key is empty when it is recreated",
     seenIn: "Kvrocks: sub-keys of a collection that are left for compaction to remove",
-    recipe: longValues("arrays"),
+    recipe: longValues("array"),
     file: "src/store/records/records.ts",
-    target: "    if (isLongAt(page.bytes, page.valueAt(at))) this.#long.delete(page.key(at));",
+    target:
+      "    if (isCollectionMarkerAt(page.bytes, page.valueAt(at))) this.#long.delete(page.key(at));",
     replacement: "    if (page.removal(at) !== undefined) this.#long.delete(page.key(at));",
   },
   {
     name: "copies-see-later-items",
     breaks: "a snapshot contains the state at its index",
     seenIn: "copy-on-write trees that modify nodes shared with a clone",
-    recipe: longValues("arrays"),
+    recipe: longValues("array"),
     file: "src/store/collections/collection_table.ts",
-    target: "    this.#moment = nextMoment();\n    return copy;",
+    target: "    this.#moment = nextGeneration();\n    return copy;",
     replacement: "    return copy;",
   },
   {
     name: "edits-of-a-failed-transaction-stay",
     breaks: "transactions are atomic",
     seenIn: "operations that modify the state before the transaction commits",
-    recipe: longValues("arrays"),
+    recipe: longValues("array"),
     file: "src/store/commands/overlay.ts",
     target: "    if (!lists.take(edits)) return undefined;",
     replacement: `    if (!lists.take(edits)) return undefined;

@@ -12,14 +12,14 @@ const KEPT = "deno test -A test/node/pinned_views_test.ts";
 const PARTITION = "deno test -A test/node/data_partition_test.ts";
 const STANDSTILL = "deno test -A test/node/write_barrier_test.ts";
 
-export const SPREAD_MUTANTS: readonly Mutant[] = [
+export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "one-look-at-several-partitions",
     breaks: "a multi-partition read is a consistent cut",
     recipe: LOOKS,
     file: "src/node/routing/optimistic_read.ts",
-    target: "if (views.length < 2) return snapshotOf(views, keys.length);",
-    replacement: "if (views.length > 0) return snapshotOf(views, keys.length);",
+    target: "if (views.length < 2) return buildResponse(views, keys.length);",
+    replacement: "if (views.length > 0) return buildResponse(views, keys.length);",
   },
   {
     name: "key-came-and-went-unseen",
@@ -43,7 +43,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     breaks: "a transaction reported as not applied is never applied",
     recipe: VOTES,
     file: "src/store/txn/participant_state.ts",
-    target: "    this.promise(attempt);\n",
+    target: "    this.markAborted(attempt);\n",
     replacement: "",
   },
   {
@@ -59,9 +59,9 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     breaks: "a transaction reported as failing its comparison never commits later",
     recipe: VOTES,
     file: "src/store/txn/participant.ts",
-    target: "state.dedupe.remember(idempotency, index, result, steadyMs, state.level);",
+    target: "state.dedupe.cacheResult(idempotency, index, result, steadyMs, state.level);",
     replacement:
-      "if (index < 0) state.dedupe.remember(idempotency, index, result, steadyMs, state.level);",
+      "if (index < 0) state.dedupe.cacheResult(idempotency, index, result, steadyMs, state.level);",
   },
   {
     name: "locked-key-read",
@@ -159,14 +159,9 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
     target:
-      "    if (isPrepare(envelope)) return this.#ballot.vote(envelope, deadlineMs, settle);\n",
+      "    if (isPrepare(envelope)) return this.#ballot.prepare(envelope, deadlineMs, settle);\n",
     replacement:
-      `    if (isPrepare(envelope)) return this.#ballot.vote(envelope, deadlineMs, settle);
-    if (isSettling(envelope) && this.#store.transactions.preparedCount === 0) {
-      const { appliedIndex } = this.#replica;
-      return settle(this.#answerOf({ result: { kind: "settled" }, appliedIndex, replayed: false }));
-    }
-`,
+      '    if (isPrepare(envelope)) return this.#ballot.prepare(envelope, deadlineMs, settle);\n    if (isResolutionEntry(envelope) && this.#store.transactions.preparedCount === 0) {\n      const { appliedIndex } = this.#replica;\n      return settle(this.#toResponse({ result: { kind: "settled" }, appliedIndex, replayed: false }));\n    }\n',
   },
   {
     name: "new-leader-blind-to-locks",
@@ -181,7 +176,7 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     breaks: "locks are eventually released",
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
-    target: "return isSettling(envelope) ? undefined",
+    target: "return isResolutionEntry(envelope) ? undefined",
     replacement: "return envelope.length === 0 ? undefined",
   },
   {
@@ -205,8 +200,8 @@ export const SPREAD_MUTANTS: readonly Mutant[] = [
     breaks: "transactions neither deadlock nor starve",
     recipe: BALLOT,
     file: "src/node/hosting/txn_participant.ts",
-    target: "(this.#holders.get(key) ?? -Infinity) >= bornMs",
-    replacement: "(this.#holders.get(key) ?? -Infinity) <= bornMs",
+    target: "(this.#holders.get(key) ?? -Infinity) >= txnStartMs",
+    replacement: "(this.#holders.get(key) ?? -Infinity) <= txnStartMs",
   },
   {
     name: "second-look-through-a-lock",

@@ -19,8 +19,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "a replayed response matches the original",
     seenIn: "idempotency tables that store no values and return null instead",
     file: "src/store/commands/cached_result.ts",
-    target: "const held = heldWithoutRecord(record.revision);",
-    replacement: "const held = heldWithoutRecord(0);",
+    target: "const held = keyStateWithoutRecord(record.revision);",
+    replacement: "const held = keyStateWithoutRecord(0);",
   },
   {
     name: "expiry-by-local-clock",
@@ -131,9 +131,9 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     seenIn: "a non-atomic check-and-set that checks on whichever replica got the request",
     file: "src/node/api_service.ts",
     target:
-      "    return this.#writeTo(this.#parts.topology.partitionOf(key), command, idempotency, options);",
-    replacement: `    const partition = this.#parts.topology.partitionOf(key);
-    const here = this.#parts.hosting.data(partition)?.data;
+      "    return this.#writeTo(this.#deps.topology.partitionOf(key), command, idempotency, options);",
+    replacement: `    const partition = this.#deps.topology.partitionOf(key);
+    const here = this.#deps.hosting.data(partition)?.data;
     const met = command.kind === "put" && command.condition?.kind === "revision" &&
       command.condition.revision === here?.store.get(command.key)?.revision;
     const bare: Command = met ? { ...command, condition: undefined } as Command : command;

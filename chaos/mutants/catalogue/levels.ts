@@ -16,8 +16,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     breaks: "an entry is logged only after its feature level is enabled",
     seenIn: "a new version that writes new formats as soon as it starts",
     file: "src/node/hosting/proposer.ts",
-    target: "const shares = this.#logLevel >= Level.SharedEntries && mayShare(envelope);",
-    replacement: "const shares = this.#logLevel >= Level.First && mayShare(envelope);",
+    target: "const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);",
+    replacement: "const shares = this.#logLevel >= Level.First && isBatchable(envelope);",
   },
   {
     name: "level-by-the-map",

@@ -3,7 +3,7 @@
 
 import type { Mutant } from "../types.ts";
 
-export const UPKEEP_MUTANTS: readonly Mutant[] = [
+export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
     name: "counts-on-a-replica-that-still-learns",
     breaks: "a node is safe to stop only if a majority of caught-up voters remains",

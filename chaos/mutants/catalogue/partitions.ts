@@ -8,14 +8,13 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "linearizable",
     seenIn: "reads at a primary that was replaced, as Jepsen found in MongoDB 2.6",
     file: "src/node/peer_handlers.ts",
-    target: `    const hosted = this.ledHere(partition);
-    if (hosted === undefined) return this.notLeader(partition);
-    const query = kind.readQuery(reader);`,
-    replacement: `    const hosted = this.parts.hosting.data(partition);
+    target:
+      "    const hosted = this.localLeader(partition);\n    if (hosted === undefined) return this.notLeader(partition);\n    const query = kind.readQuery(reader);",
+    replacement: `    const hosted = this.deps.hosting.data(partition);
     if (hosted === undefined) return this.notLeader(partition);
     const query = kind.readQuery(reader);
     if (!hosted.replica.isLeader && typeof query === "string") {
-      return kind.encodeAnswer(hosted.data.readLocal(query) as Answer, this.parts.heldReads);
+      return kind.encodeAnswer(hosted.data.readLocal(query) as Answer, this.deps.heldReads);
     }`,
   },
   {
@@ -52,10 +51,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "the cluster map and the Raft configurations agree",
     seenIn: "two operators, or an operator and the rebalancer, moving the same shard",
     file: "src/partition/apply_moves.ts",
-    target: `return refused(
-      "move-in-progress",
-      \`partition \${entry.partition} already has a move in progress\`,
-    );`,
+    target:
+      'return rejected(\n      "move-in-progress",\n      `partition ${entry.partition} already has a move in progress`,\n    );',
     replacement: "",
   },
   {
@@ -96,12 +93,12 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     file: "src/node/cluster/replica_reconciler.ts",
     target: '    if (step === null || step.kind === "wait") return;\n',
     replacement: `    const { voters } = replica.configuration.confState;
-    const { nodeId: own, memberWatch } = this.#parts as unknown as {
+    const { nodeId: own, memberWatch } = this.#deps as unknown as {
       nodeId: string;
       memberWatch: { isReachable(nodeId: string): boolean };
     };
     const silent = voters.find((replicaId) => {
-      const nodeId = this.#parts.topology.nodeOf(replica.group, replicaId);
+      const nodeId = this.#deps.topology.nodeOf(replica.group, replicaId);
       return nodeId !== undefined && nodeId !== own && !memberWatch.isReachable(nodeId);
     });
     if (silent !== undefined && voters.length > 2) {

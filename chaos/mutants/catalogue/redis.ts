@@ -21,7 +21,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
     file: "src/redis/execution/optimistic_executor.ts",
-    target: "const answer = basis.isSure\n",
+    target: "const answer = basis.isConfirmed\n",
     replacement: "const answer = basis.timeMs >= 0\n",
   },
   {
@@ -30,7 +30,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "secondary indexes that are cleaned up lazily",
     recipe: "deno test -A --filter removal test/redis/large_collections_test.ts",
     file: "src/redis_data/large_collections.ts",
-    target: "    return this.#isLeftover({ member, score }) ? undefined : score;",
+    target: "    return this.#isOrphan({ member, score }) ? undefined : score;",
     replacement: "    return score;",
   },
   {

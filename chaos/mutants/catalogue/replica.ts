@@ -45,15 +45,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     seenIn: "a non-atomic check-and-set: the classic lost update",
     file: "src/node/api_service.ts",
     target: "const packed = this.#compressor?.pack(command) ?? command;",
-    replacement: `const led = this.#parts.hosting.data(partition)?.data;
-    const key = routingKeyOf(command) ?? "";
-    const revision = led?.replica.isLeader ? led.store.get(key)?.revision : undefined;
-    const met = command.kind === "put" && command.condition?.kind === "revision" &&
-      command.condition.revision === revision;
-    const bare: Command = command.kind === "put" && met
-      ? { ...command, condition: undefined }
-      : command;
-    const packed = this.#compressor?.pack(bare) ?? bare;`,
+    replacement:
+      'const led = this.#deps.hosting.data(partition)?.data;\n    const key = findRoutingKey(command) ?? "";\n    const revision = led?.replica.isLeader ? led.store.get(key)?.revision : undefined;\n    const met = command.kind === "put" && command.condition?.kind === "revision" &&\n      command.condition.revision === revision;\n    const bare: Command = command.kind === "put" && met\n      ? { ...command, condition: undefined }\n      : command;\n    const packed = this.#compressor?.pack(bare) ?? bare;',
   },
   {
     name: "dedupe-keyed-by-node",
@@ -65,10 +58,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
             timeMs: 0,
             command: packed,
             idempotency: idempotency.kind === "key"
-              ? { ...idempotency, key: this.#parts.wal.nodeId.slice(0, 8) + idempotency.key }
+              ? { ...idempotency, key: this.#deps.wal.nodeId.slice(0, 8) + idempotency.key }
               : {
                 ...idempotency,
-                sessionId: this.#parts.wal.nodeId.slice(0, 16) + idempotency.sessionId.slice(16),
+                sessionId: this.#deps.wal.nodeId.slice(0, 16) + idempotency.sessionId.slice(16),
               },
           },`,
   },

@@ -46,7 +46,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     seenIn: "Raft dissertation §6.3",
     file: "src/store/state.ts",
     target: "      dedupe: this.dedupe.clone(),",
-    replacement: "      dedupe: new Dedupe(),",
+    replacement: "      dedupe: new IdempotencyTable(),",
   },
   {
     name: "dedupe-table-lost-in-load",
@@ -54,7 +54,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     seenIn: "Raft dissertation §6.3",
     file: "src/store/state.ts",
     target: "    this.dedupe = state.dedupe;\n    this.history = state.history;\n",
-    replacement: "    this.dedupe = new Dedupe();\n    this.history = state.history;\n",
+    replacement: "    this.dedupe = new IdempotencyTable();\n    this.history = state.history;\n",
   },
   {
     name: "snapshot-installed-over-newer-state",

@@ -59,8 +59,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     breaks: "acknowledged writes survive a crash",
     seenIn: "etcd's WAL repair truncates only if no valid record follows",
     file: "src/wal/open_log.ts",
-    target: "    const tail = copyOfTail(scan.pending);",
-    replacement: "    const tail = copyOfTail([]);",
+    target: "    const tail = copyTail(scan.pending);",
+    replacement: "    const tail = copyTail([]);",
     recipe: "deno task chaos --workload register --nemesis kill-all --time-limit 25s",
   },
   {

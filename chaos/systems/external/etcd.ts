@@ -3,8 +3,8 @@
 
 import { createHash } from "node:crypto";
 import type { PartitionStatus } from "../../types.ts";
-import type { Layout, Place } from "../network_layout.ts";
-import { findProgram, type Foreign } from "./external_system.ts";
+import type { Layout, NodeLocation } from "../network_layout.ts";
+import { type ExternalSystem, findProgram } from "./external_system.ts";
 
 const CLUSTER_TOKEN = "chaos";
 const ASK_TIMEOUT_MS = 2000;
@@ -18,7 +18,7 @@ function memberId(peer: string): string {
   return digest.slice(0, 16).replace(/^0+/, "");
 }
 
-async function status({ http }: Place, layout: Layout): Promise<readonly PartitionStatus[]> {
+async function status({ http }: NodeLocation, layout: Layout): Promise<readonly PartitionStatus[]> {
   const response = await fetch(`http://${http}/v3/maintenance/status`, {
     method: "POST",
     body: "{}",
@@ -36,7 +36,7 @@ function versionText(): string {
   return /etcd Version: (\S+)/.exec(new TextDecoder().decode(stdout))?.[1] ?? "unknown";
 }
 
-export const etcd: Foreign = {
+export const etcd: ExternalSystem = {
   name: "etcd",
   features: ["kv", "conditions", "txn", "ttl", "watch"],
   // etcd TTLs are in seconds and at least 1.5 election timeouts. A new leader renews every lease.

@@ -41,7 +41,7 @@ function base64(text: string): string {
   return new TextEncoder().encode(text).toBase64();
 }
 
-function compareOf(compare: Compare): unknown {
+function encodeCompare(compare: Compare): unknown {
   const key = base64(compare.key);
   if ("exists" in compare) {
     const result = compare.exists ? "GREATER" : "EQUAL";
@@ -57,19 +57,19 @@ function compareOf(compare: Compare): unknown {
     : { key, target: "VALUE", result, value: base64(compare.text) };
 }
 
-function requestOf(operation: Operation, lease: string | undefined): unknown {
+function encodeRequest(operation: Operation, lease: string | undefined): unknown {
   const key = base64(operation.key);
   if (operation.op === "get") return { request_range: { key } };
   if (operation.op === "delete") return { request_delete_range: { key } };
   return { request_put: { key, value: base64(operation.text), prev_kv: true, lease } };
 }
 
-function resultOf({ op }: Operation, response: EtcdResponse): Result {
+function decodeResult({ op }: Operation, response: EtcdResponse): Result {
   if (op === "put") return { op, created: response.response_put?.prev_kv === undefined };
   if (op === "delete") return { op, deleted: response.response_delete_range?.deleted === "1" };
   const found = response.response_range?.kvs?.[0];
   if (found === undefined) return { op, found: undefined };
-  return { op, found: { text: textOf(found.value), revision: Number(found.mod_revision) } };
+  return { op, found: { text: decodeBase64(found.value), revision: Number(found.mod_revision) } };
 }
 
 /** Returns whether an operation modified the store. */
@@ -87,25 +87,25 @@ interface EtcdWatch {
   }[];
 }
 
-function textOf(value = ""): string {
+function decodeBase64(value = ""): string {
   return new TextDecoder().decode(Uint8Array.fromBase64(value));
 }
 
-function* eventsOf(told: EtcdWatch, after: number | undefined): Generator<WatchEvent> {
+function* decodeEvents(told: EtcdWatch, after: number | undefined): Generator<WatchEvent> {
   if (told.canceled) yield { event: "gone" };
   else if (told.created && after === undefined) {
     yield { event: "progress", revision: Number(told.header.revision) };
   }
   for (const { type, kv } of told.events ?? []) {
-    const at = { key: textOf(kv.key), revision: Number(kv.mod_revision) };
+    const at = { key: decodeBase64(kv.key), revision: Number(kv.mod_revision) };
     yield type === "DELETE"
       ? { event: "delete", ...at }
-      : { event: "put", ...at, text: textOf(kv.value) };
+      : { event: "put", ...at, text: decodeBase64(kv.value) };
   }
 }
 
 /** Returns the exclusive end of the key range that starts with `prefix`. */
-function endOf(prefix: string): string {
+function prefixEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }
 
@@ -146,25 +146,25 @@ export function etcdStore(target: string): Store {
     },
     async *watch(prefix, after, signal) {
       const start = after === undefined ? {} : { start_revision: String(after + 1) };
-      const range = { key: base64(prefix), range_end: base64(endOf(prefix)) };
+      const range = { key: base64(prefix), range_end: base64(prefixEnd(prefix)) };
       const response = await post("watch", { create_request: { ...range, ...start } }, signal);
       const lines = response.body!.pipeThrough(new TextDecoderStream())
         .pipeThrough(new TextLineStream());
       for await (const line of lines) {
         const { result }: { result?: EtcdWatch } = JSON.parse(line);
         if (result === undefined) return;
-        yield* eventsOf(result, after);
+        yield* decodeEvents(result, after);
       }
     },
     async transact(compares, then, otherwise) {
       const lease = await leaseFor(then);
       const { header, succeeded = false, responses = [] }: EtcdTxn = await ask("kv/txn", {
-        compare: compares.map(compareOf),
-        success: then.map((operation) => requestOf(operation, lease)),
-        failure: otherwise.map((operation) => requestOf(operation, undefined)),
+        compare: compares.map(encodeCompare),
+        success: then.map((operation) => encodeRequest(operation, lease)),
+        failure: otherwise.map((operation) => encodeRequest(operation, undefined)),
       });
       const done = succeeded ? then : otherwise;
-      const results = done.map((operation, i) => resultOf(operation, responses[i] ?? {}));
+      const results = done.map((operation, i) => decodeResult(operation, responses[i] ?? {}));
       // If the transaction changed nothing, the header holds the revision of an earlier write.
       return results.some(changes)
         ? { succeeded, revision: Number(header.revision), results }

@@ -1,17 +1,17 @@
 // Adapter framework for external systems such as etcd, Redis and PostgreSQL. Nodes run the
 // installed binaries, and a gateway translates the key API for each node.
 
-import type { Ability, Feature, Leases } from "../../types.ts";
+import type { Ability, Feature, TtlBehaviour } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import { gatewayCommand, withGateways } from "../gateways.ts";
-import type { Layout, LinkShape, Place } from "../network_layout.ts";
-import { Reaping } from "../program/reaper_client.ts";
+import type { Layout, LinkShape, NodeLocation } from "../network_layout.ts";
+import { ReaperClient } from "../program/reaper_client.ts";
 
 /** Description of an external system. */
-export interface Foreign {
+export interface ExternalSystem {
   readonly name: string;
   readonly features: readonly Feature[];
-  readonly leases?: Leases;
+  readonly leases?: TtlBehaviour;
   /**
    * Supported machine faults. "clocks" does not work for Go programs, and "space" requires that a
    * node never replaces its data directory.
@@ -25,19 +25,19 @@ export interface Foreign {
    */
   readonly links?: LinkShape;
   /** Configures the nodes for one run. */
-  nodes(layout: Layout): ForeignNodes;
+  nodes(layout: Layout): ExternalNodes;
 }
 
 /**
- * The nodes of one run. All `Place` and `Layout` arguments have the real addresses, not the
+ * The nodes of one run. All `NodeLocation` and `Layout` arguments have the real addresses, not the
  * gateway's.
  */
-export interface ForeignNodes
+export interface ExternalNodes
   extends Pick<SystemKind, "command" | "status" | "examine" | "clock" | "versions"> {
   /** Name of the store in `gateway.ts` that connects to the nodes. */
   readonly store: string;
   /** Returns the store's connection target for a node. Default: the node's client address. */
-  target?(place: Place): string;
+  target?(place: NodeLocation): string;
 }
 
 /** Returns the path of the first of `names` found in `folders`, which defaults to `PATH`. */
@@ -55,18 +55,18 @@ function isFile(path: string): boolean {
 }
 
 /** Builds the `SystemKind` and layout that run an external system behind gateways. */
-export function foreignKind(
-  { name, features, leases, nodes }: Foreign,
+export function externalKind(
+  { name, features, leases, nodes }: ExternalSystem,
   plain: Layout,
 ): { readonly kind: SystemKind; readonly layout: Layout } {
   const { layout, fronts } = withGateways(plain);
   const own = nodes(plain);
-  const plainly = (place: Place) => plain.places.find((one) => one.name === place.name)!;
+  const plainly = (place: NodeLocation) => plain.places.find((one) => one.name === place.name)!;
   const { target } = own;
   const gateways = target === undefined
     ? fronts
     : fronts.map(({ listen }, i) => ({ listen, target: target(plain.places[i]!) }));
-  const reaping = new Reaping();
+  const reaping = new ReaperClient();
   return {
     kind: {
       name,
@@ -78,8 +78,8 @@ export function foreignKind(
       command: (place, _, joining) => own.command(plainly(place), plain, joining),
       process: (place, onOwnEnd) => reaping.process(place, onOwnEnd),
       status: (place) => own.status(plainly(place), plain),
-      ...own.examine && { examine: (place: Place) => own.examine!(plainly(place), plain) },
-      ...own.clock && { clock: (place: Place) => own.clock!(plainly(place)) },
+      ...own.examine && { examine: (place: NodeLocation) => own.examine!(plainly(place), plain) },
+      ...own.clock && { clock: (place: NodeLocation) => own.clock!(plainly(place)) },
       versions: () => own.versions(),
       close: () => reaping.close(),
     },

@@ -4,8 +4,8 @@
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { until } from "../../sleep.ts";
 import { denoCommand, localPath } from "../deno_command.ts";
-import type { Place } from "../network_layout.ts";
-import { findProgram, type Foreign } from "./external_system.ts";
+import type { NodeLocation } from "../network_layout.ts";
+import { type ExternalSystem, findProgram } from "./external_system.ts";
 import type { AgentOptions, AgentStatus } from "./postgres_agent.ts";
 
 const AGENT = localPath("./postgres_agent.ts", import.meta.url);
@@ -28,12 +28,12 @@ function programs(): string | undefined {
   return found === undefined ? undefined : realpathSync(found).replace(/\/postgres$/, "");
 }
 
-function statusFile({ dataDir }: Place): string {
+function statusFile({ dataDir }: NodeLocation): string {
   return `${dataDir}.status`;
 }
 
 /** Reads the latest status that a node's agent wrote. */
-function toldBy(place: Place): AgentStatus {
+function readAgentStatus(place: NodeLocation): AgentStatus {
   return JSON.parse(readFileSync(statusFile(place), "utf8"));
 }
 
@@ -44,7 +44,7 @@ function obstacle(): string | undefined {
     : undefined;
 }
 
-export function postgres(isSync: boolean): Foreign {
+export function postgres(isSync: boolean): ExternalSystem {
   return {
     name: `postgres${isSync ? "-sync" : ""}`,
     features: ["kv", "conditions", "txn", "sums"],
@@ -52,7 +52,7 @@ export function postgres(isSync: boolean): Foreign {
     suffers: ["clocks"],
     links: { peersByHttp: true },
     nodes: ({ places, dialAddress }) => {
-      const othersOf = ({ name }: Place) => places.filter((other) => other.name !== name);
+      const othersOf = ({ name }: NodeLocation) => places.filter((other) => other.name !== name);
       return {
         store: "postgres",
         // A client tries its local server first.
@@ -74,7 +74,7 @@ export function postgres(isSync: boolean): Foreign {
           return denoCommand(PERMISSIONS, AGENT, [JSON.stringify(options)]);
         },
         status: (place) => {
-          const { term, leader } = toldBy(place);
+          const { term, leader } = readAgentStatus(place);
           return Promise.resolve([{ partition: "1", term, leader }]);
         },
         /**
@@ -83,10 +83,12 @@ export function postgres(isSync: boolean): Foreign {
          */
         examine: (place) =>
           until(`${place.name} is replicating`, FORMED_TIMEOUT_MS, () => {
-            return existsSync(statusFile(place)) && toldBy(place).isLinked;
+            return existsSync(statusFile(place)) && readAgentStatus(place).isLinked;
           }).then(() => {}),
         clock: (place) =>
-          Promise.resolve(Date.now() + toldBy(place).wallMs - statSync(statusFile(place)).mtimeMs),
+          Promise.resolve(
+            Date.now() + readAgentStatus(place).wallMs - statSync(statusFile(place)).mtimeMs,
+          ),
         versions: () => {
           const { stdout } = new Deno.Command(`${programs()}/postgres`, { args: ["--version"] })
             .outputSync();

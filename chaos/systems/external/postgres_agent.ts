@@ -2,9 +2,9 @@
 // store. It takes `AgentOptions` as a JSON argument, supervises the local server and polls all
 // servers in rounds.
 //
-// - If a replica reaches a majority and sees no primary for `HEADLESS_MS`, the most advanced
+// - If a replica reaches a majority and sees no primary for `FAILOVER_MS`, the most advanced
 //   replica is promoted.
-// - A primary steps down if it reaches no majority for `LONELY_MS`, or if it sees a newer primary.
+// - A primary steps down if it reaches no majority for `STEP_DOWN_MS`, or if it sees a newer primary.
 // - A restarted server always starts as a replica.
 
 import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -39,7 +39,7 @@ export interface AgentStatus {
 }
 
 /** Replication state of one server. */
-interface Said {
+interface ServerState {
   readonly name: string;
   readonly isPrimary: boolean;
   /** Number of the latest failover that the server knows of. */
@@ -51,7 +51,7 @@ interface Said {
   readonly upstream: string;
 }
 
-const LOOK = `select not pg_is_in_recovery() as "isPrimary",
+const STATE_QUERY = `select not pg_is_in_recovery() as "isPrimary",
   (select coalesce(max(term), 0) from terms) as term,
   case when pg_is_in_recovery()
     then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
@@ -66,11 +66,11 @@ const ASK_TIMEOUT_MS = 500;
 const SLOW_FACTOR = 4;
 /** Cap on a latency sample. A longer one means that this process was paused. */
 const SLOW_MS_MAX = 500;
-/** Time without a majority after which a primary steps down. Must be below `HEADLESS_MS`. */
-const LONELY_MS = 900;
-const HEADLESS_MS = 1600;
+/** Time without a majority after which a primary steps down. Must be below `FAILOVER_MS`. */
+const STEP_DOWN_MS = 900;
+const FAILOVER_MS = 1600;
 /** Time without streaming after which a replica is assumed to have diverged and is rebuilt. */
-const STARVED_MS = 3000;
+const REBUILD_MS = 3000;
 /** Command prefix that drops root, which PostgreSQL requires, but keeps access to root's files. */
 const UNPRIVILEGED = Deno.uid() !== 0 ? [] : [
   ...["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"],
@@ -151,16 +151,21 @@ async function query(node: string, text: string): Promise<Record<string, string>
   }
 }
 
-async function look(node: string): Promise<Said | undefined> {
+async function queryState(node: string): Promise<ServerState | undefined> {
   const startMs = performance.now();
-  const [row] = await query(node, LOOK).catch(() => []);
+  const [row] = await query(node, STATE_QUERY).catch(() => []);
   if (node === name) {
     slowMs = Math.max(Math.min(performance.now() - startMs, SLOW_MS_MAX), 0.9 * slowMs);
   }
   if (row === undefined) return undefined;
   const { term, position, ...said } = row;
   latestTerm = Math.max(latestTerm, Number(term));
-  return { name: node, term: Number(term), position: Number(position), ...said } as unknown as Said;
+  return {
+    name: node,
+    term: Number(term),
+    position: Number(position),
+    ...said,
+  } as unknown as ServerState;
 }
 
 function upstreamOf(node: string): string {
@@ -170,7 +175,7 @@ function upstreamOf(node: string): string {
 }
 
 /** Points `node` at the primary with the connection string `upstream`. "" stops its replication. */
-async function feed(node: string, upstream: string): Promise<void> {
+async function setUpstream(node: string, upstream: string): Promise<void> {
   await query(node, `alter system set primary_conninfo = '${upstream}'`);
   await query(node, "select pg_reload_conf()");
 }
@@ -202,13 +207,13 @@ async function copy(node: string): Promise<boolean> {
  * Detaches all reachable replicas from the old primary, then promotes this node if it is the most
  * advanced.
  */
-async function elect(others: readonly Said[]): Promise<void> {
+async function elect(others: readonly ServerState[]): Promise<void> {
   const voters = [name, ...others.map((other) => other.name)];
-  await Promise.all(voters.map((voter) => feed(voter, "")));
+  await Promise.all(voters.map((voter) => setUpstream(voter, "")));
   await sleep(ROUND_MS);
-  const said = await Promise.all(voters.map(look));
+  const said = await Promise.all(voters.map(queryState));
   if (said.some((one) => one === undefined || one.isPrimary || one.isFed)) return;
-  const [first] = (said as Said[]).sort((a, b) =>
+  const [first] = (said as ServerState[]).sort((a, b) =>
     b.term - a.term || b.position - a.position || (a.name < b.name ? -1 : 1)
   );
   if (first!.name !== name) return;
@@ -220,7 +225,7 @@ async function elect(others: readonly Said[]): Promise<void> {
 }
 
 /** Returns whether primary `own` must yield to `other`. Names break ties, so exactly one yields. */
-function isReplacedBy(own: Said, other: Said): boolean {
+function isReplacedBy(own: ServerState, other: ServerState): boolean {
   return other.term > own.term || (other.term === own.term && other.name < own.name);
 }
 
@@ -230,7 +235,7 @@ async function watch(): Promise<never> {
   let primaryMs = performance.now();
   let fedMs = primaryMs;
   for (;; await sleep(ROUND_MS)) {
-    const [own, ...answers] = await Promise.all([...servers.keys()].map(look));
+    const [own, ...answers] = await Promise.all([...servers.keys()].map(queryState));
     if (own === undefined) continue;
     const nowMs = performance.now();
     const patienceMs = SLOW_FACTOR * slowMs;
@@ -250,7 +255,7 @@ async function watch(): Promise<never> {
     renameSync(`${dataDir}.told`, `${dataDir}.status`);
     if (own.isPrimary) {
       const isReplaced = primary !== undefined && isReplacedBy(own, primary);
-      if (isReplaced || nowMs - majorityMs > LONELY_MS + patienceMs) {
+      if (isReplaced || nowMs - majorityMs > STEP_DOWN_MS + patienceMs) {
         await stopServer();
         startServer(true);
         primaryMs = fedMs = performance.now();
@@ -259,13 +264,13 @@ async function watch(): Promise<never> {
       primaryMs = nowMs;
       if (own.isFed) fedMs = nowMs;
       if (own.upstream !== upstreamOf(primary.name)) {
-        await feed(name, upstreamOf(primary.name)).catch(() => {});
+        await setUpstream(name, upstreamOf(primary.name)).catch(() => {});
         fedMs = nowMs;
-      } else if (nowMs - fedMs > STARVED_MS + patienceMs && await copy(primary.name)) {
+      } else if (nowMs - fedMs > REBUILD_MS + patienceMs && await copy(primary.name)) {
         startServer(true);
         fedMs = performance.now();
       }
-    } else if (isMajority && nowMs - primaryMs > HEADLESS_MS + 2 * patienceMs) {
+    } else if (isMajority && nowMs - primaryMs > FAILOVER_MS + 2 * patienceMs) {
       await elect(others).catch(() => {});
     }
   }

@@ -11,7 +11,7 @@ export function server(): string | undefined {
   return findProgram(SERVERS);
 }
 
-export function redisObstacle(): string | undefined {
+export function redisUnavailableReason(): string | undefined {
   return server() === undefined
     ? "needs valkey-server or redis-server (apt-get install redis-server)"
     : undefined;
@@ -27,7 +27,11 @@ export function twoServers(first: string, second: string, ...more: string[]) {
 }
 
 /** Sends one command to the server at `address`. Rejects after `ASK_TIMEOUT_MS`. */
-export async function ask(address: string, command: string, ...args: string[]): Promise<unknown> {
+export async function sendCommand(
+  address: string,
+  command: string,
+  ...args: string[]
+): Promise<unknown> {
   const { Redis } = await import("ioredis");
   const client = new Redis({
     ...split(address),
@@ -48,13 +52,13 @@ export async function ask(address: string, command: string, ...args: string[]): 
 
 /** Returns whether the server is a master, or a replica whose link to its master is up. */
 export async function isLinked(address: string): Promise<boolean> {
-  const text = await ask(address, "INFO", "replication").catch(() => "");
+  const text = await sendCommand(address, "INFO", "replication").catch(() => "");
   return /role:master|master_link_status:up/.test(String(text));
 }
 
 /** Returns the server's wall-clock time in milliseconds. */
-export async function clockOf(address: string): Promise<number> {
-  const [seconds, micros] = await ask(address, "TIME") as string[];
+export async function readClock(address: string): Promise<number> {
+  const [seconds, micros] = await sendCommand(address, "TIME") as string[];
   return Number(seconds) * 1000 + Number(micros) / 1000;
 }
 
@@ -65,6 +69,6 @@ export function redisVersions(): Promise<Record<string, string>> {
 }
 
 /** Returns the number of replicas that form a majority together with the master. */
-export function copiesWanted(nodes: number): number {
+export function majorityReplicas(nodes: number): number {
   return Math.floor(nodes / 2);
 }

@@ -8,8 +8,15 @@ import { freePorts } from "../../../scripts/support/ports.ts";
 import type { PartitionStatus } from "../../types.ts";
 import { until } from "../../sleep.ts";
 import { type Layout, split } from "../network_layout.ts";
-import type { Foreign } from "./external_system.ts";
-import { ask, clockOf, isLinked, redisObstacle, redisVersions, twoServers } from "./redis.ts";
+import type { ExternalSystem } from "./external_system.ts";
+import {
+  isLinked,
+  readClock,
+  redisUnavailableReason,
+  redisVersions,
+  sendCommand,
+  twoServers,
+} from "./redis.ts";
 
 const SLOTS = 16_384;
 /** Time after which an unreachable master is failed over and an isolated master rejects clients. */
@@ -99,12 +106,12 @@ export function shardsIn(
   return masters.map(({ slot, term, leader }) => ({ partition: `slot ${slot}`, term, leader }));
 }
 
-export function redisCluster(isSync: boolean): Foreign {
+export function redisCluster(isSync: boolean): ExternalSystem {
   return {
     name: `redis-cluster${isSync ? "-sync" : ""}`,
     features: ["kv", "sums", "ttl", "queues"],
     suffers: ["clocks", "space"],
-    obstacle: redisObstacle,
+    obstacle: redisUnavailableReason,
     nodes(layout) {
       const servers = serversOf(layout);
       const addressOf = ({ host, port }: Server) => `${host}:${port}`;
@@ -122,7 +129,7 @@ export function redisCluster(isSync: boolean): Foreign {
           return twoServers(first!, second!);
         },
         async status({ name }) {
-          const text = await ask(addressOf(on(name)[0]!), "CLUSTER", "NODES") as string;
+          const text = await sendCommand(addressOf(on(name)[0]!), "CLUSTER", "NODES") as string;
           return shardsIn(text, nodeAt);
         },
         /** Waits for the initial sync, without which a replica cannot take over. */
@@ -131,7 +138,7 @@ export function redisCluster(isSync: boolean): Foreign {
             const linked = await Promise.all(on(name).map((one) => isLinked(addressOf(one))));
             return linked.every(Boolean);
           }).then(() => {}),
-        clock: ({ name }) => clockOf(addressOf(on(name)[0]!)),
+        clock: ({ name }) => readClock(addressOf(on(name)[0]!)),
         versions: redisVersions,
       };
     },

@@ -5,15 +5,15 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import type { PartitionStatus } from "../../types.ts";
 import { until } from "../../sleep.ts";
-import { type Layout, type Place, split } from "../network_layout.ts";
-import type { Foreign } from "./external_system.ts";
+import { type Layout, type NodeLocation, split } from "../network_layout.ts";
+import type { ExternalSystem } from "./external_system.ts";
 import {
-  ask,
-  clockOf,
-  copiesWanted,
   isLinked,
-  redisObstacle,
+  majorityReplicas,
+  readClock,
+  redisUnavailableReason,
   redisVersions,
+  sendCommand,
   twoServers,
 } from "./redis.ts";
 
@@ -25,7 +25,7 @@ const FORMED_TIMEOUT_MS = 40_000;
  * Writes a node's configuration on its first start only, because Redis and Sentinel update the
  * files.
  */
-function writeConfigurations(place: Place, { places }: Layout): void {
+function writeConfigurations(place: NodeLocation, { places }: Layout): void {
   const { dataDir } = place;
   if (existsSync(`${dataDir}/server.conf`)) return;
   mkdirSync(dataDir, { recursive: true });
@@ -58,31 +58,34 @@ function writeConfigurations(place: Place, { places }: Layout): void {
 }
 
 /** Returns the fields of `SENTINEL MASTER` from a node's sentinel. */
-async function masterAt({ peerListen }: Place): Promise<ReadonlyMap<string, string>> {
-  const words = await ask(peerListen, "SENTINEL", "MASTER", MASTER) as string[];
+async function masterAt({ peerListen }: NodeLocation): Promise<ReadonlyMap<string, string>> {
+  const words = await sendCommand(peerListen, "SENTINEL", "MASTER", MASTER) as string[];
   return new Map(words.flatMap((name, i) => i % 2 === 0 ? [[name, words[i + 1] ?? ""]] : []));
 }
 
-async function status(place: Place, { places }: Layout): Promise<readonly PartitionStatus[]> {
+async function status(
+  place: NodeLocation,
+  { places }: Layout,
+): Promise<readonly PartitionStatus[]> {
   const master = await masterAt(place);
   const address = `${master.get("ip")}:${master.get("port")}`;
   const leader = places.find(({ http }) => http === address)?.name;
   return [{ partition: "1", term: Number(master.get("config-epoch") ?? 0), leader }];
 }
 
-export function redisSentinel(isSync: boolean): Foreign {
+export function redisSentinel(isSync: boolean): ExternalSystem {
   return {
     name: `redis-sentinel${isSync ? "-sync" : ""}`,
     features: ["kv", "sums", "ttl", "queues"],
     suffers: ["clocks", "space"],
-    obstacle: redisObstacle,
+    obstacle: redisUnavailableReason,
     nodes: ({ places }) => ({
       store: "redis-sentinel",
       target: ({ peerListen }) =>
         JSON.stringify({
           servers: [peerListen],
           name: MASTER,
-          copies: isSync ? copiesWanted(places.length) : 0,
+          copies: isSync ? majorityReplicas(places.length) : 0,
         }),
       command: (place, layout) => {
         writeConfigurations(place, layout);
@@ -97,7 +100,7 @@ export function redisSentinel(isSync: boolean): Foreign {
           return Number(master?.get("num-other-sentinels")) >= places.length - 1 &&
             await isLinked(place.http);
         }).then(() => {}),
-      clock: ({ http }) => clockOf(http),
+      clock: ({ http }) => readClock(http),
       versions: redisVersions,
     }),
   };

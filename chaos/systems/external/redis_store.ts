@@ -36,7 +36,7 @@ const OPTIONS: RedisOptions = {
   maxRetriesPerRequest: 0,
 };
 
-function commandOf(operation: Operation): [string, ...string[]] {
+function encodeCommand(operation: Operation): [string, ...string[]] {
   if (operation.op === "get") return ["get", operation.key];
   if (operation.op === "delete") return ["del", operation.key];
   const lease = operation.ttlMs === undefined ? [] : ["PX", String(operation.ttlMs)];
@@ -44,7 +44,7 @@ function commandOf(operation: Operation): [string, ...string[]] {
   return ["set", operation.key, operation.text, ...lease, "GET"];
 }
 
-function resultOf({ op }: Operation, reply: unknown): Result {
+function decodeReply({ op }: Operation, reply: unknown): Result {
   if (op === "put") return { op, created: reply === null };
   if (op === "delete") return { op, deleted: reply === 1 };
   return { op, found: reply === null ? undefined : { text: String(reply) } };
@@ -52,7 +52,7 @@ function resultOf({ op }: Operation, reply: unknown): Result {
 
 /** Returns a store for a single server, given as HOST:PORT. */
 export function redisStore(server: string): Store {
-  return storeOf(single(split(server)), 0);
+  return createStore(single(split(server)), 0);
 }
 
 /** Returns a store that follows the master through the sentinels. */
@@ -64,7 +64,7 @@ export function sentinelStore({ servers, name, copies }: RedisTarget): Store {
     // READONLY means that the server was demoted, so look up the master again.
     reconnectOnError: ({ message }) => message.startsWith("READONLY"),
   });
-  return storeOf(client, copies);
+  return createStore(client, copies);
 }
 
 /** Returns a store for the cluster that `servers` belong to. */
@@ -77,7 +77,7 @@ export function clusterStore({ servers, copies }: RedisTarget): Store {
     // Follow only redirections. A command whose connection broke may have been executed.
     ...{ retryDelayOnFailover: 0, retryDelayOnClusterDown: 0, retryDelayOnTryAgain: 0 },
   });
-  return storeOf(client, copies);
+  return createStore(client, copies);
 }
 
 function single(where: RedisOptions): Redis {
@@ -89,7 +89,7 @@ function single(where: RedisOptions): Redis {
   });
 }
 
-function storeOf(client: Redis | Cluster, copies: number): Store {
+function createStore(client: Redis | Cluster, copies: number): Store {
   client.on("error", () => {}); // each command reports its own error
   const call = async (command: string, ...args: string[]): Promise<unknown> => {
     if (copies === 0 || command === "get") return await client.call(command, ...args);
@@ -112,7 +112,7 @@ function storeOf(client: Redis | Cluster, copies: number): Store {
     }
   };
   return {
-    queues: queuesOf(attempt),
+    queues: createQueues(attempt),
     ready: () => Promise.resolve(client.status === "ready"),
     add: async (key, by) => Number(await attempt("incrby", key, String(by))),
     async transact(compares, then) {
@@ -122,10 +122,10 @@ function storeOf(client: Redis | Cluster, copies: number): Store {
       if (then.length !== 1 || compares.length !== (mustBeNew ? 1 : 0)) {
         throw new StoreError("the Redis store does not support this transaction");
       }
-      const reply = await attempt(...commandOf(operation!), ...mustBeNew ? ["NX"] : []);
+      const reply = await attempt(...encodeCommand(operation!), ...mustBeNew ? ["NX"] : []);
       // NX left the existing value in place.
       if (mustBeNew && reply !== null) return { succeeded: false, results: [] };
-      return { succeeded: true, results: [resultOf(operation!, reply)] };
+      return { succeeded: true, results: [decodeReply(operation!, reply)] };
     },
   };
 }
@@ -137,7 +137,7 @@ const ALL = "1000000";
  * Implements queues. Names that start with "stream" use a stream with a consumer group. Other names
  * use a list, with LMOVE to a second list of taken jobs.
  */
-function queuesOf(attempt: (command: string, ...args: string[]) => Promise<unknown>): Queues {
+function createQueues(attempt: (command: string, ...args: string[]) => Promise<unknown>): Queues {
   const keyOf = (queue: string) => `{${queue}}`;
   const takenFrom = (queue: string) => `{${queue}}taken`;
   const isStream = (queue: string) => queue.startsWith("stream");

@@ -7,10 +7,10 @@ import { ContractError } from "../../api_probe.ts";
 import type { PartitionStatus } from "../../types.ts";
 import type { SystemKind } from "../cluster.ts";
 import type { Command } from "../node_process.ts";
-import type { Layout, LinkShape, Place } from "../network_layout.ts";
-import { Reaping } from "./reaper_client.ts";
-import { CommandLineError, type CommandWords, commandWords } from "./shell_split.ts";
-import { TRAITS } from "../capabilities.ts";
+import type { Layout, LinkShape, NodeLocation } from "../network_layout.ts";
+import { ReaperClient } from "./reaper_client.ts";
+import { CommandLineError, type CommandWords, shellSplit } from "./shell_split.ts";
+import { CAPABILITIES } from "../capabilities.ts";
 
 /** A user's program, as given on the runner's command line. */
 export interface ProgramOptions {
@@ -30,14 +30,15 @@ const ANSWER_CHARACTERS_MAX = 200;
 
 /** Placeholders and the functions that expand them. */
 const PLACEHOLDERS = {
-  port: ({ http }: Place) => portOf(http),
-  host: ({ http }: Place) => http.slice(0, http.lastIndexOf(":")),
-  "peer-port": ({ peerListen }: Place) => portOf(peerListen),
-  name: ({ name }: Place) => name,
-  id: ({ name }: Place) => name.slice(1),
-  data: ({ dataDir }: Place) => dataDir,
-  peers: (place: Place, layout: Layout) => peersOf(place, layout).map(([, at]) => at).join(","),
-  "named-peers": (place: Place, layout: Layout) =>
+  port: ({ http }: NodeLocation) => portOf(http),
+  host: ({ http }: NodeLocation) => http.slice(0, http.lastIndexOf(":")),
+  "peer-port": ({ peerListen }: NodeLocation) => portOf(peerListen),
+  name: ({ name }: NodeLocation) => name,
+  id: ({ name }: NodeLocation) => name.slice(1),
+  data: ({ dataDir }: NodeLocation) => dataDir,
+  peers: (place: NodeLocation, layout: Layout) =>
+    peersOf(place, layout).map(([, at]) => at).join(","),
+  "named-peers": (place: NodeLocation, layout: Layout) =>
     peersOf(place, layout).map((pair) => pair.join("=")).join(","),
 } as const;
 
@@ -48,7 +49,7 @@ function portOf(address: string): string {
 }
 
 /** Returns the other nodes with the addresses by which this node reaches them. */
-function peersOf({ name }: Place, layout: Layout): [name: string, address: string][] {
+function peersOf({ name }: NodeLocation, layout: Layout): [name: string, address: string][] {
   return layout.places.filter((other) => other.name !== name)
     .map((other) => [other.name, layout.dialAddress(name, other.name)]);
 }
@@ -63,8 +64,8 @@ export function userFolder(): string {
  *
  * @throws CommandLineError if the command line is invalid
  */
-export function programWords(command: string, wantsPort: boolean): CommandWords {
-  const parsed = commandWords(command, (name) => Deno.env.get(name));
+export function parseProgramCommand(command: string, wantsPort: boolean): CommandWords {
+  const parsed = shellSplit(command, (name) => Deno.env.get(name));
   const texts = [...parsed.words, ...Object.values(parsed.env)];
   const used = texts.flatMap((text) => [...text.matchAll(PLACEHOLDER)].map(([, name]) => name!));
   const unknown = used.find((name) => !(name in PLACEHOLDERS));
@@ -102,7 +103,7 @@ export function programFile(word: string, folder: string): string {
 }
 
 /** Returns the command of one node, with the placeholders expanded. */
-export function programCommand(words: CommandWords, place: Place, layout: Layout): Command {
+export function programCommand(words: CommandWords, place: NodeLocation, layout: Layout): Command {
   const fill = (text: string) =>
     text.replace(
       PLACEHOLDER,
@@ -124,12 +125,12 @@ export function programLinks({ command }: ProgramOptions): LinkShape {
 }
 
 export function program(options: ProgramOptions): SystemKind {
-  const words = programWords(options.command, true);
-  const reaping = new Reaping();
-  const leaders = new Leaders(options.leader);
+  const words = parseProgramCommand(options.command, true);
+  const reaping = new ReaperClient();
+  const leaders = new LeaderTracker(options.leader);
   return {
     name: COMMAND_PREFIX + options.command,
-    features: TRAITS.program.features,
+    features: CAPABILITIES.program.features,
     abilities: ["processes"],
     ...(options.ready === undefined
       ? { readyPath: "/", anyAnswer: true }
@@ -149,7 +150,7 @@ export function program(options: ProgramOptions): SystemKind {
 /**
  * Tracks the leader that the nodes report. If they report no terms, each new leader starts a term.
  */
-class Leaders {
+class LeaderTracker {
   readonly #path: string | undefined;
   readonly #said = new Map<string, string | undefined>();
   #term = 0;
@@ -160,13 +161,13 @@ class Leaders {
   }
 
   /** Checks the leader endpoint. Throws `ContractError` on a 404 or an unparsable response. */
-  async examine(place: Place, layout: Layout): Promise<void> {
+  async examine(place: NodeLocation, layout: Layout): Promise<void> {
     if (this.#path === undefined) return;
     const response = await fetch(`http://${place.http}${this.#path}`, {
       signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
     });
     const text = await response.text();
-    if (response.ok) leaderIn(text, place, layout);
+    if (response.ok) parseLeaderResponse(text, place, layout);
     else if (response.status === 404) {
       throw new ContractError(
         `${place.name}, GET ${this.#path}`,
@@ -176,14 +177,14 @@ class Leaders {
     }
   }
 
-  async ask(place: Place, layout: Layout): Promise<readonly PartitionStatus[] | undefined> {
+  async ask(place: NodeLocation, layout: Layout): Promise<readonly PartitionStatus[] | undefined> {
     if (this.#path === undefined) return undefined;
     const response = await fetch(`http://${place.http}${this.#path}`, {
       signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
     });
     const text = await response.text();
     if (!response.ok) return [this.#status(place.name, undefined, undefined)];
-    const { leader, term } = leaderIn(text, place, layout);
+    const { leader, term } = parseLeaderResponse(text, place, layout);
     return [this.#status(place.name, leader, term)];
   }
 
@@ -201,7 +202,7 @@ class Leaders {
 }
 
 /** Parsed response of the leader endpoint. */
-export interface LeaderAnswer {
+export interface LeaderResponse {
   readonly leader: string | undefined;
   readonly term?: number;
 }
@@ -213,7 +214,11 @@ export interface LeaderAnswer {
  *
  * @throws ContractError if the response has none of these forms
  */
-export function leaderIn(text: string, place: Place, layout: Layout): LeaderAnswer {
+export function parseLeaderResponse(
+  text: string,
+  place: NodeLocation,
+  layout: Layout,
+): LeaderResponse {
   let said: unknown = text.trim();
   try {
     said = JSON.parse(text);

@@ -81,7 +81,7 @@ export class ProgramProcess implements NodeControl {
       this.#tree.add(child.pid);
       this.#onStart(child.pid);
     }
-    this.#looking ??= setInterval(() => this.#tree.look(), LOOK_MS);
+    this.#looking ??= setInterval(() => this.#tree.scan(), LOOK_MS);
     this.#ended = new Promise((resolve) => {
       const settle = (code: number) => {
         if (this.#child !== child) return;

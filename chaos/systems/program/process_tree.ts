@@ -16,7 +16,7 @@ const SHOWS_PROCESSES = existsSync("/proc/self/environ");
 const ROUNDS_MAX = 100;
 const ROUND_MS = 20;
 
-interface Seen {
+interface ProcessInfo {
   readonly pid: number;
   readonly parent: number;
   readonly session: number;
@@ -26,7 +26,7 @@ interface Seen {
   readonly environment: string;
 }
 
-function seen(pid: string): Seen | undefined {
+function readProcess(pid: string): ProcessInfo | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
@@ -45,9 +45,9 @@ function seen(pid: string): Seen | undefined {
   }
 }
 
-function processes(): Seen[] {
+function processes(): ProcessInfo[] {
   return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).flatMap((pid) =>
-    seen(pid) ?? []
+    readProcess(pid) ?? []
   );
 }
 
@@ -61,7 +61,7 @@ function signalled(pid: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-/** The processes of one program. Call `look` periodically to keep track of those that detach. */
+/** The processes of one program. Call `scan` periodically to keep track of those that detach. */
 export class ProcessTree {
   readonly #mark: string;
   /** Root processes. Each is the leader of a session and of a process group. */
@@ -80,14 +80,14 @@ export class ProcessTree {
   }
 
   /** Rescans and returns the program's live processes. */
-  look(): readonly { readonly pid: number; readonly state: string }[] {
+  scan(): readonly { readonly pid: number; readonly state: string }[] {
     if (!SHOWS_PROCESSES) {
       return [...this.#leaders].map((pid) => ({ pid: -pid, state: "" }))
         .filter(({ pid }) => signalled(pid, 0));
     }
     const all = processes();
-    const own = new Map<number, Seen>();
-    const isMarked = ({ environment }: Seen) =>
+    const own = new Map<number, ProcessInfo>();
+    const isMarked = ({ environment }: ProcessInfo) =>
       environment.startsWith(this.#mark) || environment.includes(`\0${this.#mark}`);
     for (let before = -1; before !== own.size;) {
       before = own.size;
@@ -103,11 +103,11 @@ export class ProcessTree {
   }
 
   get alive(): boolean {
-    return this.look().length > 0;
+    return this.scan().length > 0;
   }
 
   signal(signal: NodeJS.Signals): void {
-    for (const { pid } of this.look()) signalled(pid, signal);
+    for (const { pid } of this.scan()) signalled(pid, signal);
   }
 
   /**
@@ -120,11 +120,11 @@ export class ProcessTree {
       if (!this.alive) return;
       await new Promise((resolve) => setTimeout(resolve, ROUND_MS));
     }
-    throw new Error(`Cannot kill the processes ${this.look().map(({ pid }) => pid).join(", ")}`);
+    throw new Error(`Cannot kill the processes ${this.scan().map(({ pid }) => pid).join(", ")}`);
   }
 
   /** True if the kernel reports every process as stopped. */
   get stopped(): boolean {
-    return this.look().every(({ pid, state }) => pid < 0 || "TtX".includes(state));
+    return this.scan().every(({ pid, state }) => pid < 0 || "TtX".includes(state));
   }
 }

@@ -9,7 +9,7 @@ import { ProcessTree } from "./process_tree.ts";
 const LOOK_MS = 500;
 
 const tree = new ProcessTree(Deno.args[0]!);
-setInterval(() => tree.look(), LOOK_MS);
+setInterval(() => tree.scan(), LOOK_MS);
 const lines = Deno.stdin.readable.pipeThrough(new TextDecoderStream())
   .pipeThrough(new TextLineStream());
 for await (const line of lines) tree.add(Number(line));

@@ -3,14 +3,14 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { denoCommand, localPath } from "../deno_command.ts";
-import type { Place } from "../network_layout.ts";
+import type { NodeLocation } from "../network_layout.ts";
 import { ProgramProcess } from "./process.ts";
 
 const SCRIPT = localPath("./reaper.ts", import.meta.url);
 /** Deno requires all permissions for reading `/proc/PID/environ`. */
 const PERMISSIONS = ["--allow-all"];
 
-export class Reaping {
+export class ReaperClient {
   readonly mark = crypto.randomUUID();
   #child: ChildProcess | undefined;
   #ended: Promise<unknown> | undefined;
@@ -22,7 +22,7 @@ export class Reaping {
   }
 
   /** Creates a {@linkcode ProgramProcess} whose processes are registered with the reaper. */
-  process({ name, logFile }: Place, onOwnEnd: (code: number) => void): ProgramProcess {
+  process({ name, logFile }: NodeLocation, onOwnEnd: (code: number) => void): ProgramProcess {
     const mark = `${this.mark}.${name}.`;
     return new ProgramProcess(logFile, mark, (pid) => this.watch(pid), onOwnEnd);
   }

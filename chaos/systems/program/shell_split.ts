@@ -110,7 +110,7 @@ class Splitter {
  * @param variable looks up an environment variable
  * @throws CommandLineError
  */
-export function commandWords(
+export function shellSplit(
   text: string,
   variable: (name: string) => string | undefined,
 ): CommandWords {

@@ -7,7 +7,7 @@
 import { check, kv, type Operation, register, type Verdict } from "../../../checker/mod.ts";
 import { readHistoryFile } from "../../../checker/cli/files.ts";
 import { ownCpuMs } from "../support/measure.ts";
-import { flagsOf } from "../support/flags.ts";
+import { readFlags } from "../support/flags.ts";
 import { kvHistory, registerHistory, toNdjson } from "./checker_histories.ts";
 import { compareWithPorcupine, type Comparison } from "./checker_porcupine.ts";
 
@@ -36,7 +36,7 @@ function expectVerdict(verdict: Verdict, expected: Verdict["verdict"]): void {
   }
 }
 
-const { porcupine, quick } = flagsOf({ porcupine: "", quick: false });
+const { porcupine, quick } = readFlags({ porcupine: "", quick: false });
 // Run this first, so that the JIT has seen only these histories, as in a program that checks one
 // kind.
 if (porcupine !== undefined) showComparisons(await compareWithPorcupine(porcupine, quick));

@@ -6,7 +6,7 @@
 import { checkTransactions, type TransactionVerdict } from "../../../checker/mod.ts";
 import { readTransactions } from "../../../checker/cli/transactions.ts";
 import { ownCpuMs } from "../support/measure.ts";
-import { flagsOf } from "../support/flags.ts";
+import { readFlags } from "../support/flags.ts";
 import { writeTransactionHistory } from "./transaction_histories.ts";
 
 const LIMIT_S = 20;
@@ -21,7 +21,7 @@ interface Measured {
   readonly verdict: string;
 }
 
-function told({ verdict, counts }: TransactionVerdict): string {
+function formatVerdict({ verdict, counts }: TransactionVerdict): string {
   const found = Object.entries(counts).map(([type, count]) => `${type} ${count}`);
   return [verdict, ...found].join(", ");
 }
@@ -37,7 +37,7 @@ async function measureHere(path: string): Promise<Measured> {
     readMs: readAt - startedAt,
     judgeMs: judgedAt - readAt,
     peakMb: Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1000,
-    verdict: told(verdict),
+    verdict: formatVerdict(verdict),
   };
 }
 
@@ -55,7 +55,7 @@ if (Deno.args[0] === "--measure") {
   Deno.exit();
 }
 
-const flags = flagsOf({ count: 1_000_000, format: "" });
+const flags = readFlags({ count: 1_000_000, format: "" });
 const { count } = flags;
 const format = flags.format === "ndjson" ? "ndjson" : "edn";
 const folder = Deno.makeTempDirSync();

@@ -53,19 +53,19 @@ export function parseFlags<const Of extends Defaults>(
   }
 }
 
-function endWith(usage: string): never {
+function exitWithUsage(usage: string): never {
   console.log(usage);
   return Deno.exit(Deno.args.includes("--help") ? 0 : 64);
 }
 
 /** Parses the command-line flags. Prints the usage and exits on any other argument. */
-export function flagsOf<const Of extends Defaults>(defaults: Of): Flags<Of> {
+export function readFlags<const Of extends Defaults>(defaults: Of): Flags<Of> {
   const parsed = parseFlags(Deno.args, defaults);
   if (parsed?.words.length === 0) return parsed.flags;
   const flags = Object.entries(defaults).map(([name, kind]) => {
     return kind === false ? `[--${name}]` : `[--${name} ${kind === "" ? "…" : kind}]`;
   });
-  return endWith(`usage, with the defaults: ${flags.join(" ")}`);
+  return exitWithUsage(`usage, with the defaults: ${flags.join(" ")}`);
 }
 
 /**
@@ -78,7 +78,7 @@ export function partsAndFlags<const Of extends Defaults>(
   defaults: Of,
 ): Flags<Of> & { readonly parts: readonly string[] } {
   const parsed = parseFlags(Deno.args, defaults);
-  if (!parsed?.words.every((word) => parts.includes(word))) return endWith(usage);
+  if (!parsed?.words.every((word) => parts.includes(word))) return exitWithUsage(usage);
   return { ...parsed.flags, parts: parsed.words.length === 0 ? parts : parsed.words };
 }
 
@@ -97,7 +97,7 @@ export function parseNumbers(
 }
 
 /** Parses the positional command-line integers. Prints `usage` and exits if they are invalid. */
-export function numbersOf(usage: string, ...defaults: string[]): number[][] {
+export function readNumbers(usage: string, ...defaults: string[]): number[][] {
   return parseNumbers(Deno.args, defaults) ??
-    endWith(`usage: ${usage}   (by default ${defaults.join(" ")})`);
+    exitWithUsage(`usage: ${usage}   (by default ${defaults.join(" ")})`);
 }

@@ -5,7 +5,7 @@
 const RETRANSMISSION_MS = 200;
 
 /** Delay model for one direction of a connection. */
-export class Passage {
+export class LinkDelayModel {
   readonly #delayMs: number;
   readonly #lossChance: number;
   #lastArrivalMs = 0;

@@ -31,7 +31,7 @@ export function ratio(own: readonly number[], other: readonly number[]): number 
  * Runs each contender once per round, rotating the order. Background load then affects all
  * contenders alike, and none always runs first.
  */
-export async function inTurns<Name extends string, Result>(
+export async function alternateRounds<Name extends string, Result>(
   rounds: number,
   contenders: Readonly<Record<Name, () => Promise<Result>>>,
 ): Promise<Record<Name, Result[]>> {

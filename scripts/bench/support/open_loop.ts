@@ -6,7 +6,7 @@ import { HttpConnection, type HttpRequest } from "./http_connection.ts";
 import { quantile } from "./measure.ts";
 
 /** Result of one request. */
-export interface ShotResult {
+export interface RequestResult {
   /** Scheduled time, relative to the start of the load. */
   readonly dueMs: number;
   /** Time from `dueMs` to the final response. */
@@ -41,7 +41,7 @@ export class OpenLoop {
   readonly #done: Promise<void>;
   readonly #open = new Set<Promise<void>>();
   #stopping = false;
-  readonly results: ShotResult[] = [];
+  readonly results: RequestResult[] = [];
 
   constructor(options: OpenLoopOptions) {
     this.#options = options;
@@ -112,7 +112,7 @@ function isGood(status: number): boolean {
 }
 
 /** Summarizes the requests scheduled in a window of `ms` milliseconds as a table row. */
-export function shotsRow(shots: readonly ShotResult[], ms: number) {
+export function latencyRow(shots: readonly RequestResult[], ms: number) {
   const latencies = shots.map(({ latencyMs }) => latencyMs);
   return {
     "a second": Math.round(shots.length * 1000 / ms),

@@ -15,7 +15,7 @@ export interface LinkKind {
 const NAMES = ["n1", "n2", "n3"];
 const SCRIPT = decodeURIComponent(new URL("./tcp_proxy.ts", import.meta.url).pathname);
 
-export class RelayedCluster implements AsyncDisposable {
+export class ProxiedCluster implements AsyncDisposable {
   readonly cluster: TestCluster;
   readonly #child: Deno.ChildProcess;
   readonly #writer: WritableStreamDefaultWriter<Uint8Array>;
@@ -53,7 +53,7 @@ export class RelayedCluster implements AsyncDisposable {
    * Drops all traffic to and from `node` while keeping its connections open. Undefined heals the
    * fault.
    */
-  async swallow(node: string | undefined): Promise<void> {
+  async blackhole(node: string | undefined): Promise<void> {
     await this.#writer.write(new TextEncoder().encode(`${node ?? ""}\n`));
   }
 

@@ -29,6 +29,6 @@ export class RedisServer implements AsyncDisposable {
 }
 
 /** Returns whether `redis-cli` can run a SET against the port. */
-export function answers(port: number): Promise<boolean> {
+export function acceptsCommands(port: number): Promise<boolean> {
   return run("redis-cli", ["-p", String(port), "SET", "bench", "1"]).then(() => true, () => false);
 }

@@ -1,7 +1,7 @@
 // Helpers for `bench:scale`: three-node clusters with balanced leaders, keys grouped by leader, and
 // closed-loop load.
 
-import { slotOf } from "../../../src/base/slot.ts";
+import { hashSlot } from "../../../src/base/slot.ts";
 import { until } from "../../support/wait.ts";
 import type { ClusterView } from "../../../src/node/service.ts";
 import { clusterView, cpuMs, TestCluster, type TestNode } from "../../support/cluster.ts";
@@ -43,7 +43,7 @@ export async function keysByLeader(node: TestNode): Promise<Map<string, string[]
   const keys = new Map<string, string[]>();
   for (let i = 0; [...wanted.values()].some((count) => count > 0); i++) {
     const key = `k${i}`;
-    const slot = slotOf(key);
+    const slot = hashSlot(key);
     const { partition, leader } = view.routing.find(({ slots }) =>
       slots.some(([from, to]) => from <= slot && slot < to)
     )!;

@@ -5,7 +5,7 @@ import { sleep, until } from "../../support/wait.ts";
 import { clusterView, TestCluster } from "../../support/cluster.ts";
 import { fill } from "./fill.ts";
 import { median } from "./measure.ts";
-import { OpenLoop, shotsRow } from "./open_loop.ts";
+import { latencyRow, OpenLoop } from "./open_loop.ts";
 import { printTable } from "./report.ts";
 import { keysByLeader, startEven, throughput, VALUE, viewOf } from "./scale_cluster.ts";
 
@@ -17,7 +17,7 @@ const LOAD_SHARE = 0.3;
 const RETRY_MS = 1000;
 const SETTLE_TIMEOUT_MS = 120_000;
 /** Interval between polls of the cluster view. Each poll makes every node build a report. */
-const LOOK_INTERVAL_MS = 250;
+const POLL_INTERVAL_MS = 250;
 const PEAK_CONNECTIONS = 66;
 const PEAK_SECONDS = 4;
 
@@ -40,7 +40,7 @@ function snapshotsSent(cluster: TestCluster): { bytes: number; count: number } {
 /** Waits until the node has at least `replicas` replicas and no move is in progress. */
 function settled(cluster: TestCluster, name: string, replicas: number): Promise<true> {
   return until(`${name} has its share`, SETTLE_TIMEOUT_MS, async () => {
-    await sleep(LOOK_INTERVAL_MS);
+    await sleep(POLL_INTERVAL_MS);
     const view = await clusterView(cluster.nodes[0].http);
     const member = view?.members.find((one) => one.name === name);
     return member !== undefined && member.replicas >= replicas && view!.moves.length === 0;
@@ -85,7 +85,7 @@ async function disturbed(
   const phase = (name: string, fromMs: number, toMs: number) => ({
     phase: name,
     seconds: ((toMs - fromMs) / 1000).toFixed(1),
-    ...shotsRow(
+    ...latencyRow(
       load.results.filter(({ dueMs }) => dueMs >= fromMs && dueMs < toMs),
       toMs - fromMs,
     ),

@@ -10,7 +10,7 @@ import { until } from "../../support/wait.ts";
 const SNAPSHOT_LOG_BYTES = 1024 ** 2;
 /** Padding that fills the log. It is random so that it does not compress. */
 const PADDING = randomBytes(SNAPSHOT_LOG_BYTES / 2);
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 async function partitionAt({ http }: TestNode) {
   const view = await clusterView(http);
@@ -22,7 +22,7 @@ async function partitionAt({ http }: TestNode) {
  */
 async function snapshot(node: TestNode, redis: Redis): Promise<number> {
   const before = (await partitionAt(node))?.snapshotBytes;
-  return await until("a new snapshot exists", PATIENCE_MS, async () => {
+  return await until("a new snapshot exists", TIMEOUT_MS, async () => {
     await redis.set("padding", PADDING);
     const after = (await partitionAt(node))?.snapshotBytes;
     return after !== before ? after : undefined;
@@ -31,11 +31,11 @@ async function snapshot(node: TestNode, redis: Redis): Promise<number> {
 
 async function timed(what: string, isDone: () => Promise<boolean>): Promise<number> {
   const beganMs = performance.now();
-  await until(what, PATIENCE_MS, isDone);
+  await until(what, TIMEOUT_MS, isDone);
   return performance.now() - beganMs;
 }
 
-async function carry(fill: (redis: Redis) => Promise<void>) {
+async function measureTransfer(fill: (redis: Redis) => Promise<void>) {
   await using cluster = TestCluster.start({
     nodes: 1,
     redis: true,
@@ -59,13 +59,13 @@ async function carry(fill: (redis: Redis) => Promise<void>) {
 }
 
 /** Returns one row per fill function. The first serves as the baseline for the per-MB columns. */
-export async function measureCarrying(
+export async function measureSnapshotTransfer(
   fills: Readonly<Record<string, (redis: Redis) => Promise<void>>>,
 ): Promise<Record<string, unknown>[]> {
   const rows: Record<string, unknown>[] = [];
   let bare: { readonly startMs: number; readonly moveMs: number } | undefined;
   for (const [name, fill] of Object.entries(fills)) {
-    const { megabytes, startMs, moveMs } = await carry(fill);
+    const { megabytes, startMs, moveMs } = await measureTransfer(fill);
     bare ??= { startMs, moveMs };
     rows.push({
       "a partition of": name,

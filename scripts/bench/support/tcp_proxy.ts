@@ -3,7 +3,7 @@
 // the fault.
 
 import { TextLineStream } from "@std/streams";
-import { Passage } from "./link_delay.ts";
+import { LinkDelayModel } from "./link_delay.ts";
 
 interface Link {
   readonly from: string;
@@ -20,7 +20,7 @@ const { links, delayMs = 0, lossChance = 0 }: {
 let swallowed = "";
 
 async function pump(link: Link, from: Deno.TcpConn, to: Deno.TcpConn): Promise<void> {
-  const passage = new Passage(delayMs, lossChance);
+  const passage = new LinkDelayModel(delayMs, lossChance);
   let sent: Promise<unknown> = Promise.resolve();
   try {
     for (;;) {

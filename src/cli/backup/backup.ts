@@ -10,16 +10,16 @@
 import {
   BlockType,
   type Changes,
-  type CommonMoment,
   type CopyBegin,
+  type CutRecord,
   decodeBegin,
-  encodeDocument,
+  encodeMetadata,
   writeChanges,
 } from "../../backup/mod.ts";
 import { BytesWriter, CodecError } from "../../base/codec.ts";
 import type { Context } from "../context.ts";
-import { EXIT, Exit, messageOf } from "../exit.ts";
-import { grouped, sizeText } from "../format.ts";
+import { errorMessage, EXIT, Exit } from "../exit.ts";
+import { formatCount, sizeText } from "../format.ts";
 import { Progress } from "../progress.ts";
 import { BackupWriter, fileSize, scanBackup } from "./file.ts";
 import { BackupSource, GoneError, type SourceMap } from "./source.ts";
@@ -36,13 +36,13 @@ export interface BackupOptions {
 
 /** Interval between polls for changes. The watch history retains far more than one interval. */
 const POLL_INTERVAL_MS = 250;
-const POLLS_AT_ONCE = 8;
+const POLL_CONCURRENCY = 8;
 /** Minimum interval between consistent cuts. Each cut pauses writes for a few milliseconds. */
-const MOMENT_INTERVAL_MS = 1000;
+const CUT_INTERVAL_MS = 1000;
 /** Maximum number of consecutive attempts without progress. */
 const FAILURES_MAX = 8;
 /** Time allowed for recording the final cut after Ctrl-C. */
-const CONCLUSION_MS_MAX = 5000;
+const FINAL_CUT_MS_MAX = 5000;
 /** Wait before polling again when a follower has not yet applied the cut's index. */
 const FOLLOWER_PAUSE_MS = 20;
 const FOLLOWER_PAUSES_MAX = 100;
@@ -84,7 +84,7 @@ export async function backup(
     await run.run();
   } catch (error) {
     writer.sync();
-    const reason = context.interrupted.aborted ? "interrupted" : messageOf(error);
+    const reason = context.interrupted.aborted ? "interrupted" : errorMessage(error);
     const code = error instanceof Exit ? error.code : EXIT.unavailable;
     throw new Exit(
       context.interrupted.aborted ? EXIT.error : code,
@@ -117,10 +117,12 @@ function report(context: Context, path: string, { state, sizeBytes }: BackupWrit
   const { lasting, expiring } = trailer.content;
   const changes = [...state.partitions.values()].reduce((sum, one) => sum + one.changes, 0);
   context.print(
-    `${path}: ${grouped(lasting.count + expiring.count)} keys in ${trailer.partitions.length} ` +
-      `partitions, ${grouped(changes)} later changes, ${sizeText(sizeBytes)}`,
+    `${path}: ${
+      formatCount(lasting.count + expiring.count)
+    } keys in ${trailer.partitions.length} ` +
+      `partitions, ${formatCount(changes)} later changes, ${sizeText(sizeBytes)}`,
   );
-  context.print(`content ${lasting.hash}, ${grouped(expiring.count)} keys with a TTL`);
+  context.print(`content ${lasting.hash}, ${formatCount(expiring.count)} keys with a TTL`);
 }
 
 class BackupRun {
@@ -135,9 +137,9 @@ class BackupRun {
   /** Applied index of each partition at the last consistent cut. */
   #upTo: ReadonlyMap<number, number> = new Map();
   /** Whether changes have arrived since the last cut. */
-  #hasNews = true;
+  #hasNewChanges = true;
   #nextMomentMs = 0;
-  #isTold = false;
+  #hasWarned = false;
 
   constructor(
     context: Context,
@@ -165,7 +167,7 @@ class BackupRun {
       if (follow !== undefined && changes) await this.#follow(follow);
       this.#stopping.abort();
       await following;
-      if (changes) await this.#conclude();
+      if (changes) await this.#recordFinalCut();
       this.#progress.finish();
       this.#writer.finish(Date.now());
     } finally {
@@ -207,14 +209,14 @@ class BackupRun {
     }
   }
 
-  #isWhole(partition: number): boolean {
+  #isComplete(partition: number): boolean {
     return this.#writer.state.partitions.get(partition)?.end !== undefined;
   }
 
   /** Dumps a partition, retrying with backoff for as long as attempts make progress. */
   async #copy(partition: number): Promise<void> {
     let mayContinue = true;
-    for (let failures = 0; !this.#isWhole(partition);) {
+    for (let failures = 0; !this.#isComplete(partition);) {
       const before = this.#writer.sizeBytes;
       try {
         await this.#attempt(partition, mayContinue);
@@ -222,13 +224,13 @@ class BackupRun {
       } catch (error) {
         if (this.#context.interrupted.aborted) throw error;
         const begunAnew = error instanceof GoneError || error instanceof CodecError;
-        if (!begunAnew && !passes(error)) throw error;
+        if (!begunAnew && !isTransient(error)) throw error;
         // Only the original node can resume a dump, so restart if that node keeps failing.
         mayContinue = !begunAnew && failures < CONTINUATIONS_MAX;
         failures = this.#writer.sizeBytes > before ? 0 : failures + 1;
         if (failures >= FAILURES_MAX) throw error;
         this.#progress.clear();
-        this.#context.note(`kv: partition ${partition}: ${messageOf(error)}; retrying`);
+        this.#context.note(`kv: partition ${partition}: ${errorMessage(error)}; retrying`);
         await this.#context.pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures));
         await this.#source.map().catch(() => {});
       }
@@ -249,7 +251,7 @@ class BackupRun {
         else {
           const own: CopyBegin = { ...begin, wallMs: Date.now(), url };
           this.#keys -= partitions.get(partition)?.records ?? 0;
-          this.#writer.append(BlockType.Begin, partition, run, encodeDocument(own));
+          this.#writer.append(BlockType.Begin, partition, run, encodeMetadata(own));
         }
         continue;
       }
@@ -267,26 +269,26 @@ class BackupRun {
     while (!this.#stopping.signal.aborted) {
       try {
         await this.#readAll();
-        const isDue = this.#hasNews && Date.now() >= this.#nextMomentMs;
+        const isDue = this.#hasNewChanges && Date.now() >= this.#nextMomentMs;
         if (isDue && !this.#stopping.signal.aborted && this.#writer.state.missing().length === 0) {
-          await this.#readToMoment();
+          await this.#recordCut();
         }
       } catch (error) {
         // The next poll catches up, provided that the history still retains the changes.
-        if (!passes(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
       await this.#context.pause(POLL_INTERVAL_MS, this.#stopping.signal);
     }
   }
 
   /** Records a final consistent cut, at which all partitions can be restored together. */
-  async #conclude(): Promise<void> {
+  async #recordFinalCut(): Promise<void> {
     // After Ctrl-C, make one time-limited attempt so that the latest changes are kept.
     const isOver = this.#context.interrupted.aborted;
-    if (isOver) this.#source.signal = AbortSignal.timeout(CONCLUSION_MS_MAX);
+    if (isOver) this.#source.signal = AbortSignal.timeout(FINAL_CUT_MS_MAX);
     for (let failures = 0;; failures++) {
       try {
-        return await this.#readToMoment();
+        return await this.#recordCut();
       } catch (error) {
         if (isOver) return;
         if (failures + 1 >= FAILURES_MAX || this.#context.interrupted.aborted) throw error;
@@ -300,34 +302,34 @@ class BackupRun {
    * Requests a consistent cut, records all changes up to it, and then records the cut. No cut is
    * recorded if the cluster cannot provide one or if a partition's changes have a gap.
    */
-  async #readToMoment(): Promise<void> {
-    const moment = await this.#findMoment();
+  async #recordCut(): Promise<void> {
+    const moment = await this.#findCut();
     this.#upTo = new Map(moment?.partitions.map(({ partition, applied }) => [partition, applied]));
-    this.#hasNews = false;
+    this.#hasNewChanges = false;
     try {
       await this.#readAll(this.#upTo);
     } catch (error) {
-      this.#hasNews = true;
+      this.#hasNewChanges = true;
       throw error;
     }
-    this.#nextMomentMs = Date.now() + MOMENT_INTERVAL_MS;
+    this.#nextMomentMs = Date.now() + CUT_INTERVAL_MS;
     const { partitions } = this.#writer.state;
     if (moment === undefined || partitions.values().some(({ gone }) => gone !== undefined)) return;
-    this.#writer.append(BlockType.Moment, 0, 0, encodeDocument(moment));
+    this.#writer.append(BlockType.Moment, 0, 0, encodeMetadata(moment));
   }
 
-  async #findMoment(): Promise<CommonMoment | undefined> {
+  async #findCut(): Promise<CutRecord | undefined> {
     try {
       return { ...await this.#source.moment(), wallMs: Date.now() };
     } catch (error) {
-      if (!(error instanceof Exit) || passes(error)) throw error;
-      if (!this.#isTold) {
+      if (!(error instanceof Exit) || isTransient(error)) throw error;
+      if (!this.#hasWarned) {
         this.#progress.clear();
         this.#context.note(
-          `kv: the backup will not be consistent across partitions: ${messageOf(error)}`,
+          `kv: the backup will not be consistent across partitions: ${errorMessage(error)}`,
         );
       }
-      this.#isTold = true;
+      this.#hasWarned = true;
       return undefined;
     }
   }
@@ -343,7 +345,7 @@ class BackupRun {
         await this.#read(next, upTo && (upTo.get(next) ?? 0));
       }
     };
-    await Promise.all(Array.from({ length: POLLS_AT_ONCE }, work));
+    await Promise.all(Array.from({ length: POLL_CONCURRENCY }, work));
   }
 
   /** Records a partition's changes until it has caught up, or has reached `upTo`. */
@@ -382,12 +384,12 @@ class BackupRun {
     const writer = new BytesWriter(64 * 1024);
     writeChanges(writer, { ...changes, wallMs: Date.now() });
     const last = changes.events.at(-1)?.revision ?? 0;
-    if (last > (this.#upTo.get(partition) ?? 0)) this.#hasNews = true;
+    if (last > (this.#upTo.get(partition) ?? 0)) this.#hasNewChanges = true;
     this.#writer.append(BlockType.Changes, partition, run, writer.take());
   }
 
   #endChanges({ begin: { partition }, run }: PartitionState, reason: string): void {
-    this.#writer.append(BlockType.ChangesGone, partition, run, encodeDocument({ reason }));
+    this.#writer.append(BlockType.ChangesGone, partition, run, encodeMetadata({ reason }));
     this.#progress.clear();
     this.#context.note(
       `kv: partition ${partition} changed faster than its changes could be recorded; its copy is ` +
@@ -397,7 +399,7 @@ class BackupRun {
 }
 
 /** Reports whether an error is transient: a network error, a timeout or an unavailable node. */
-function passes(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return error instanceof TypeError || error instanceof DOMException ||
     error instanceof Exit && error.code === EXIT.unavailable;
 }

@@ -14,13 +14,13 @@ import {
   pieceHash,
   recordHash,
 } from "../../backup/mod.ts";
-import { listsChangeIn } from "../../store/collections/change.ts";
-import { type Lists, piecesOf } from "../../store/collections/edits.ts";
-import { LongValues } from "../../store/collections/collection_table.ts";
+import { decodeListsChange } from "../../store/collections/change.ts";
+import { encodeItemChunks, type Lists } from "../../store/collections/edits.ts";
+import { CollectionTable } from "../../store/collections/collection_table.ts";
 import type { WatchEvent } from "../../store/types.ts";
-import { isLong, LONG_MARK } from "../../store/value.ts";
-import { blocksOf } from "./file.ts";
-import { belongs, isLive, type WantedState } from "./restore_point.ts";
+import { COLLECTION_MARKER, isCollectionMarker } from "../../store/value.ts";
+import { readCurrentBlocks } from "./file.ts";
+import { isAtOrBefore, isLive, type TargetState } from "./restore_point.ts";
 
 export interface LongValue {
   /** The key, one character per byte. */
@@ -32,9 +32,9 @@ export interface LongValue {
 }
 
 /** Yields the large collections that are live at the restore point. */
-export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
+export function* replayCollections(wanted: TargetState): Generator<LongValue> {
   if (!wanted.state.hasLong) return;
-  const values = new LongValues();
+  const values = new CollectionTable();
   const found = new Map<string, Omit<LongValue, "lists">>();
   const note = (
     { key, contentType = "", expiresAtMs }: Pick<WatchEvent, "key" | "contentType" | "expiresAtMs">,
@@ -44,7 +44,9 @@ export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
     if (isLive({ expiresAtMs }, timeMs)) found.set(key, { key, contentType, ttlMs });
     else found.delete(key);
   };
-  for (const { type, payload, moment } of blocksOf(wanted, BlockType.Items, BlockType.Records)) {
+  for (
+    const { type, payload, moment } of readCurrentBlocks(wanted, BlockType.Items, BlockType.Records)
+  ) {
     if (type === BlockType.Items) {
       for (const { key, number, edits } of decodePieces(payload)) {
         if (number === 0) values.begin(key);
@@ -52,18 +54,18 @@ export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
       }
     } else {
       for (const record of decodeRecords(payload)) {
-        if (!isLong(record.value)) continue;
+        if (!isCollectionMarker(record.value)) continue;
         if (values.get(record.key) === undefined) values.begin(record.key);
         note(record, moment.timeMs);
       }
     }
   }
-  for (const { payload, moment } of blocksOf(wanted, BlockType.Changes)) {
+  for (const { payload, moment } of readCurrentBlocks(wanted, BlockType.Changes)) {
     for (const event of decodeChanges(payload).events) {
-      if (!belongs(event, moment)) continue;
+      if (!isAtOrBefore(event, moment)) continue;
       const { key, value } = event;
-      if (isLong(value)) {
-        const change = listsChangeIn(value);
+      if (isCollectionMarker(value)) {
+        const change = decodeListsChange(value);
         if (change?.kind === "move") values.move(change.from, key);
         else if (change !== undefined) {
           if (change.isNew) values.begin(key);
@@ -80,9 +82,11 @@ export function* longValuesOf(wanted: WantedState): Generator<LongValue> {
 }
 
 /** Computes a large collection's contribution to the content hash. */
-export function longHash({ key, contentType, lists }: LongValue): Hash128 {
-  const hash = recordHash({ key, contentType, value: LONG_MARK });
+export function hashCollection({ key, contentType, lists }: LongValue): Hash128 {
+  const hash = recordHash({ key, contentType, value: COLLECTION_MARKER });
   let number = 0;
-  for (const edits of piecesOf(lists)) addHash(hash, pieceHash({ key, number: number++, edits }));
+  for (const edits of encodeItemChunks(lists)) {
+    addHash(hash, pieceHash({ key, number: number++, edits }));
+  }
   return hash;
 }

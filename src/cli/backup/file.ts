@@ -10,13 +10,13 @@ import {
   BlockReader,
   BlockType,
   encodeBlock,
-  encodeDocument,
+  encodeMetadata,
   type FileHeader,
   type FileTrailer,
 } from "../../backup/mod.ts";
 import { CodecError } from "../../base/codec.ts";
 import { EXIT, Exit } from "../exit.ts";
-import type { WantedState } from "./restore_point.ts";
+import type { TargetState } from "./restore_point.ts";
 import { BackupState } from "./state.ts";
 
 const READ_SIZE_BYTES = 1024 * 1024;
@@ -64,7 +64,10 @@ export function* readBlocks(
  * Yields the blocks of the given types in file order, each with its partition's restore point.
  * Skips the blocks of superseded runs.
  */
-export function* blocksOf({ path, state, moments }: WantedState, ...types: readonly number[]) {
+export function* readCurrentBlocks(
+  { path, state, moments }: TargetState,
+  ...types: readonly number[]
+) {
   for (const { block } of readBlocks(path)) {
     if (!types.includes(block.type) || !state.isCurrent(block)) continue;
     yield { ...block, moment: moments.get(block.partition)! };
@@ -183,7 +186,7 @@ export class BackupWriter implements Disposable {
       createdMs: Date.now(),
       partitions: partitions.map(({ partition, slots }) => ({ partition, slots })),
     };
-    this.append(BlockType.Header, 0, 0, encodeDocument(header));
+    this.append(BlockType.Header, 0, 0, encodeMetadata(header));
   }
 
   /** Appends a block. Throws `CodecError` without writing if the block is invalid at this point. */
@@ -208,7 +211,7 @@ export class BackupWriter implements Disposable {
       content: state.content(),
       sha256: this.#digest.copy().digest("hex"),
     };
-    this.append(BlockType.Trailer, 0, 0, encodeDocument(trailer));
+    this.append(BlockType.Trailer, 0, 0, encodeMetadata(trailer));
     this.sync();
   }
 

@@ -4,15 +4,15 @@
 // leaves the old cluster unchanged. The result can lack acknowledged writes, so the command does
 // not run if every partition has a leader, or if a member is down that `--lost` does not list.
 
-import { BlockType, type CopyBegin, decodeBegin, encodeDocument } from "../../backup/mod.ts";
+import { BlockType, type CopyBegin, decodeBegin, encodeMetadata } from "../../backup/mod.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import { grouped } from "../format.ts";
-import { askAll, endpointsOf } from "../endpoints.ts";
+import { formatCount } from "../format.ts";
+import { discoverEndpoints, queryAllNodes } from "../endpoints.ts";
 import { Progress } from "../progress.ts";
 import { BackupWriter } from "./file.ts";
-import { parseMoment } from "./restore_point.ts";
+import { parseRestorePoint } from "./restore_point.ts";
 import { restore } from "./restore.ts";
 import { BackupSource } from "./source.ts";
 
@@ -53,13 +53,13 @@ export async function recover(
   path: string,
   { lost, into, force }: RecoverOptions,
 ): Promise<void> {
-  const survivors = await survivorsOf(context, lost.split(",").filter((name) => name !== ""));
+  const survivors = await findSurvivors(context, lost.split(",").filter((name) => name !== ""));
   const newest = survivors.map(({ view }) => view).reduce((a, b) => b.epoch > a.epoch ? b : a);
   const plans: Plan[] = [];
   const gone: ClusterView["routing"][number][] = [];
   for (const route of newest.routing) {
     const { partition, slots } = route;
-    const from = bestOf(survivors, partition);
+    const from = selectBestReplica(survivors, partition);
     if (hasLeader(survivors, partition)) plans.push({ partition, slots });
     else if (from !== undefined) plans.push({ partition, slots, from });
     else gone.push(route);
@@ -79,15 +79,19 @@ export async function recover(
   }
   const target = new Context(context.io, { ...context.options, endpoints: into });
   try {
-    await restore(target, path, { at: parseMoment("end"), atText: "end", check: true });
+    await restore(target, path, { at: parseRestorePoint("end"), atText: "end", check: true });
   } finally {
     await target.close();
   }
 }
 
 /** Returns the reachable members. Throws `Exit` unless `lost` lists exactly the other members. */
-async function survivorsOf(context: Context, lost: readonly string[]): Promise<Survivor[]> {
-  const answers = await askAll<SurvivorView>(context, await endpointsOf(context), "/cluster");
+async function findSurvivors(context: Context, lost: readonly string[]): Promise<Survivor[]> {
+  const answers = await queryAllNodes<SurvivorView>(
+    context,
+    await discoverEndpoints(context),
+    "/cluster",
+  );
   const survivors = answers.flatMap(({ endpoint, body }) =>
     body === undefined || body.members.length === 0 ? [] : [{ url: endpoint.url, view: body }]
   );
@@ -129,7 +133,10 @@ function hasLeader(survivors: readonly Survivor[], partition: number): boolean {
  * Raft would elect it among the survivors, so entries that only the other survivors have were never
  * committed.
  */
-function bestOf(survivors: readonly Survivor[], partition: number): Survivor | undefined {
+function selectBestReplica(
+  survivors: readonly Survivor[],
+  partition: number,
+): Survivor | undefined {
   let best: Survivor | undefined;
   let end: LogEnd = { term: -1, index: -1 };
   for (const survivor of survivors) {
@@ -164,7 +171,7 @@ async function save(
       if (block.type === BlockType.Begin) {
         const begin = { ...decodeBegin(payload), wallMs: Date.now(), url };
         begins.set(partition, begin);
-        payload = encodeDocument(begin);
+        payload = encodeMetadata(begin);
       }
       writer.append(block.type, partition, 1, payload);
       progress.update(writer.state.keyCount());
@@ -192,7 +199,7 @@ function report(context: Context, path: string, { plans, begins, gone }: Found):
   if (context.form() === "json") {
     return context.printJson({ file: path, partitions: copies, lostPartitions: missing });
   }
-  context.print(`${path}: ${grouped(copies.length)} partitions`);
+  context.print(`${path}: ${formatCount(copies.length)} partitions`);
   for (const { partition, from, lastChange } of copies) {
     context.print(
       from === undefined

@@ -12,23 +12,23 @@ import type { Kv } from "../../client/mod.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { itemsAfter } from "../../store/collections/layouts.ts";
 import type { ItemsPosition } from "../../store/types.ts";
-import { isLong, plainValue } from "../../store/value.ts";
+import { isCollectionMarker, plainValue } from "../../store/value.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { grouped, textOf } from "../format.ts";
-import { Filler } from "../bulk_writer.ts";
-import { PartsWriter } from "../collection_writer.ts";
+import { formatCount, tryDecodeUtf8 } from "../format.ts";
+import { BulkWriter } from "../bulk_writer.ts";
+import { CollectionWriter } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 import { readBlocks } from "./file.ts";
-import { type LongValue, longValuesOf } from "./collections.ts";
-import type { Moment, PartitionMoment } from "./restore_point.ts";
+import { type LongValue, replayCollections } from "./collections.ts";
+import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
-import { belongs, isLive, type WantedState } from "./restore_point.ts";
-import { contentOf, openWanted } from "./target_state.ts";
+import { isAtOrBefore, isLive, type TargetState } from "./restore_point.ts";
+import { computeContent, openTargetState } from "./target_state.ts";
 
 export interface RestoreOptions {
-  readonly at: Moment;
+  readonly at: RestorePoint;
   /** The `--at` argument as typed. A resumed restore must use the same one. */
   readonly atText: string;
   readonly merge?: boolean;
@@ -59,7 +59,7 @@ export async function restore(
   path: string,
   options: RestoreOptions,
 ): Promise<void> {
-  const wanted = openWanted(path, options.at, options.unfinished ?? false);
+  const wanted = openTargetState(path, options.at, options.unfinished ?? false);
   if (!wanted.isCommon && (options.at.kind === "end" || options.at.kind === "time")) {
     context.note(
       "kv: the backup has no consistent snapshot at this point: cross-partition transactions may be partly restored",
@@ -75,19 +75,19 @@ export async function restore(
   const run = new RestoreRun(context, kv, wanted, stateFile, start);
   await run.run();
   const isExact = start.wasEmpty && options.check;
-  const content = contentOf(wanted);
+  const content = computeContent(wanted);
   if (isExact) await checkContent(context, source, content);
   removeState(stateFile);
   report(context, content, isExact);
 }
 
-interface Given {
+interface RestoreInput {
   readonly clusterId: string;
-  readonly wanted: WantedState;
+  readonly wanted: TargetState;
   readonly options: RestoreOptions;
 }
 
-function resumed(state: RestoreState, { clusterId, wanted, options }: Given): RestoreState {
+function resumed(state: RestoreState, { clusterId, wanted, options }: RestoreInput): RestoreState {
   if (state.clusterId !== clusterId) {
     throw new Exit(
       EXIT.conflict,
@@ -106,13 +106,15 @@ function resumed(state: RestoreState, { clusterId, wanted, options }: Given): Re
 async function fresh(
   context: Context,
   kv: Kv,
-  { clusterId, wanted, options }: Given,
+  { clusterId, wanted, options }: RestoreInput,
 ): Promise<RestoreState> {
   const count = await kv.count({}, { signal: context.interrupted });
   if (count > 0 && !options.merge) {
     throw new Exit(
       EXIT.conflict,
-      `The cluster holds ${grouped(count)} keys; use --merge to restore into a non-empty cluster`,
+      `The cluster holds ${
+        formatCount(count)
+      } keys; use --merge to restore into a non-empty cluster`,
     );
   }
   return {
@@ -152,9 +154,9 @@ async function checkContent(
 
 function report(context: Context, content: Content, isExact: boolean): void {
   const { lasting, expiring } = content;
-  context.tell(
+  context.printResult(
     { content, checked: isExact },
-    `restored ${grouped(lasting.count + expiring.count)} keys` +
+    `restored ${formatCount(lasting.count + expiring.count)} keys` +
       (isExact ? `; the cluster's content hash ${lasting.hash} matches the backup` : ""),
   );
 }
@@ -162,24 +164,24 @@ function report(context: Context, content: Content, isExact: boolean): void {
 class RestoreRun {
   readonly #context: Context;
   readonly #kv: Kv;
-  readonly #wanted: WantedState;
+  readonly #wanted: TargetState;
   readonly #stateFile: string;
   readonly #progress: Progress;
   #state: RestoreState;
-  readonly #filler: Filler;
+  readonly #filler: BulkWriter;
   /** The batch in flight. The next batch is accumulated concurrently. */
-  #underWay: Promise<void> | undefined;
+  #inFlight: Promise<void> | undefined;
 
   constructor(
     context: Context,
     kv: Kv,
-    wanted: WantedState,
+    wanted: TargetState,
     stateFile: string,
     start: RestoreState,
   ) {
     this.#context = context;
     this.#kv = kv;
-    this.#filler = new Filler(kv, context);
+    this.#filler = new BulkWriter(kv, context);
     this.#wanted = wanted;
     this.#stateFile = stateFile;
     this.#state = start;
@@ -198,7 +200,7 @@ class RestoreRun {
         this.#state = { ...this.#state, phase: "long values" };
         writeState(this.#stateFile, this.#state);
       }
-      for (const value of longValuesOf(this.#wanted)) await this.#putLong(value);
+      for (const value of replayCollections(this.#wanted)) await this.#putLong(value);
       this.#progress.finish();
     } catch (error) {
       this.#progress.clear();
@@ -224,15 +226,15 @@ class RestoreRun {
       if (this.#filler.isFull || isLast) await this.#flush(endBytes, block.sequence + 1);
       if (isLast) break;
     }
-    await this.#underWay;
+    await this.#inFlight;
   }
 
-  #addRecord(record: RecordView, moment: PartitionMoment): void {
+  #addRecord(record: RecordView, moment: PartitionRestorePoint): void {
     if (isLive(record, moment.timeMs)) this.#put(record, moment);
   }
 
-  #addChange(event: WatchEvent, moment: PartitionMoment): void {
-    if (!belongs(event, moment)) return;
+  #addChange(event: WatchEvent, moment: PartitionRestorePoint): void {
+    if (!isAtOrBefore(event, moment)) return;
     const { kind, key, value = "", contentType = "", expiresAtMs } = event;
     if (kind === "put" && isLive({ expiresAtMs }, moment.timeMs)) {
       return this.#put({ key, value, contentType, expiresAtMs }, moment);
@@ -247,7 +249,7 @@ class RestoreRun {
   /** Writes a large collection page by page, replacing any partial copy from an earlier run. */
   async #putLong({ key: name, contentType, ttlMs, lists }: LongValue): Promise<void> {
     const key = bytesFromLatin1(name);
-    const writer = new PartsWriter(this.#kv, this.#context);
+    const writer = new CollectionWriter(this.#kv, this.#context);
     let after: ItemsPosition | undefined;
     let part = 0;
     do {
@@ -266,16 +268,16 @@ class RestoreRun {
 
   #put(
     { key, value, contentType, expiresAtMs }: Omit<RecordView, "revision" | "createRevision">,
-    { timeMs }: PartitionMoment,
+    { timeMs }: PartitionRestorePoint,
   ): void {
     // Large collections are written in the last phase, in their final state.
-    if (isLong(value)) return this.#delete(key);
+    if (isCollectionMarker(value)) return this.#delete(key);
     const bytes = bytesFromLatin1(plainValue(value));
     this.#filler.add({
       op: "put",
       key: bytesFromLatin1(key),
       // Send UTF-8 as a string, because base64 is a third larger.
-      value: textOf(bytes) ?? bytes,
+      value: tryDecodeUtf8(bytes) ?? bytes,
       contentType,
       ttlMs: expiresAtMs === undefined ? undefined : expiresAtMs - timeMs,
     }, key.length + bytes.length);
@@ -283,10 +285,10 @@ class RestoreRun {
 
   /** Waits for the batch in flight, then starts sending the accumulated batch. */
   async #flush(endBytes: number, sequence: number): Promise<void> {
-    await this.#underWay;
-    this.#underWay = this.#set(endBytes, sequence);
+    await this.#inFlight;
+    this.#inFlight = this.#set(endBytes, sequence);
     // The next `await` of this promise reports the error.
-    this.#underWay.catch(() => {});
+    this.#inFlight.catch(() => {});
   }
 
   /** Sends the accumulated batch and advances the checkpoint to `endBytes`. */

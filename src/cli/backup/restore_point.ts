@@ -6,9 +6,9 @@
 import {
   type Block,
   BlockType,
-  type CommonMoment,
+  type CutRecord,
   decodeChanges,
-  decodeMoment,
+  decodeCut,
 } from "../../backup/mod.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
@@ -16,7 +16,7 @@ import { EXIT, Exit, usage } from "../exit.ts";
 import type { BackupState } from "./state.ts";
 
 /** The restore point requested with `--at`. */
-export type Moment =
+export type RestorePoint =
   /** The last consistent cut, or all recorded changes if there is no cut or the log has a gap. */
   | { readonly kind: "end" }
   /** Each partition as it was dumped, without any changes. */
@@ -30,7 +30,7 @@ export type Moment =
   | { readonly kind: "index"; readonly indexes: ReadonlyMap<number, number> };
 
 /** Parses the argument of `--at`. Throws `Exit`. */
-export function parseMoment(text: string): Moment {
+export function parseRestorePoint(text: string): RestorePoint {
   if (text === "end" || text === "copy") return { kind: text };
   if (/^\d+:\d+(,\d+:\d+)*$/.test(text)) {
     const pairs = text.split(",").map((pair): [number, number] => {
@@ -52,7 +52,7 @@ export function parseMoment(text: string): Moment {
 }
 
 /** The restore point of one partition. */
-export interface PartitionMoment {
+export interface PartitionRestorePoint {
   /** Position up to which changes are applied, inclusive. */
   upTo: WatchPosition;
   /** Partition time at that position. Keys that have expired by then are not restored. */
@@ -60,18 +60,18 @@ export interface PartitionMoment {
 }
 
 /** Computes each partition's restore point during a scan of the file. */
-export class MomentFinder {
-  readonly #moment: Moment;
-  readonly partitions = new Map<number, PartitionMoment>();
-  #common: CommonMoment | undefined;
+export class RestorePointFinder {
+  readonly #moment: RestorePoint;
+  readonly partitions = new Map<number, PartitionRestorePoint>();
+  #common: CutRecord | undefined;
 
-  constructor(moment: Moment) {
+  constructor(moment: RestorePoint) {
     this.#moment = moment;
   }
 
   /** Processes a block. Call it after `state` has accepted the block. */
   take({ type, partition, payload }: Block, state: BackupState): void {
-    if (type === BlockType.Moment) return this.#takeCommon(decodeMoment(payload));
+    if (type === BlockType.Moment) return this.#takeCommon(decodeCut(payload));
     const own = state.partitions.get(partition);
     if (own === undefined) return;
     if (type === BlockType.Begin) {
@@ -93,7 +93,7 @@ export class MomentFinder {
     }
   }
 
-  #takeCommon(common: CommonMoment): void {
+  #takeCommon(common: CutRecord): void {
     const { kind } = this.#moment;
     const isWanted = kind === "end" || kind === "time" && common.wallMs <= this.#moment.wallMs;
     if (isWanted) this.#common = common;
@@ -151,10 +151,10 @@ function checkTime(wallMs: number, state: BackupState): void {
 }
 
 /** A validated backup file and the restore point of each partition. */
-export interface WantedState {
+export interface TargetState {
   readonly path: string;
   readonly state: BackupState;
-  readonly moments: ReadonlyMap<number, PartitionMoment>;
+  readonly moments: ReadonlyMap<number, PartitionRestorePoint>;
   /** Length of the file's valid prefix. */
   readonly endBytes: number;
   /** Whether any restore point is later than its partition's dump. */
@@ -169,6 +169,9 @@ export function isLive({ expiresAtMs }: Pick<RecordView, "expiresAtMs">, timeMs:
 }
 
 /** Reports whether a change is at or before the restore point. */
-export function belongs({ revision, subIndex }: WatchEvent, { upTo }: PartitionMoment): boolean {
+export function isAtOrBefore(
+  { revision, subIndex }: WatchEvent,
+  { upTo }: PartitionRestorePoint,
+): boolean {
   return revision < upTo.revision || revision === upTo.revision && subIndex <= upTo.subIndex;
 }

@@ -11,25 +11,29 @@ import {
   recordHash,
 } from "../../backup/mod.ts";
 import type { WatchEvent } from "../../store/types.ts";
-import { isLong } from "../../store/value.ts";
+import { isCollectionMarker } from "../../store/value.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { blocksOf, scanBackup } from "./file.ts";
-import { longHash, longValuesOf } from "./collections.ts";
+import { readCurrentBlocks, scanBackup } from "./file.ts";
+import { hashCollection, replayCollections } from "./collections.ts";
 import {
-  belongs,
+  isAtOrBefore,
   isLive,
-  type Moment,
-  MomentFinder,
-  type PartitionMoment,
-  type WantedState,
+  type PartitionRestorePoint,
+  type RestorePoint,
+  RestorePointFinder,
+  type TargetState,
 } from "./restore_point.ts";
 
 /**
  * Validates a whole file and resolves the restore point. With `mayBeUnfinished`, accepts a
  * truncated file if all its dumps are complete. Throws `Exit`.
  */
-export function openWanted(path: string, moment: Moment, mayBeUnfinished: boolean): WantedState {
-  const finder = new MomentFinder(moment);
+export function openTargetState(
+  path: string,
+  moment: RestorePoint,
+  mayBeUnfinished: boolean,
+): TargetState {
+  const finder = new RestorePointFinder(moment);
   const scan = scanBackup(path, ({ block }, state) => finder.take(block, state));
   const { state, damage, endBytes } = scan;
   if (state.isEmpty) {
@@ -63,13 +67,13 @@ interface LastChange {
 }
 
 /** Computes the content hash at the restore point. Memory use grows with the changed keys. */
-export function contentOf(wanted: WantedState): Content {
+export function computeContent(wanted: TargetState): Content {
   const { state } = wanted;
   const changed = new Map<string, LastChange | undefined>();
   if (wanted.hasChanges) {
-    for (const { payload, moment } of blocksOf(wanted, BlockType.Changes)) {
+    for (const { payload, moment } of readCurrentBlocks(wanted, BlockType.Changes)) {
       for (const event of decodeChanges(payload).events) {
-        if (belongs(event, moment)) changed.set(event.key, lastOf(event, moment));
+        if (isAtOrBefore(event, moment)) changed.set(event.key, toLastChange(event, moment));
       }
     }
   }
@@ -77,21 +81,26 @@ export function contentOf(wanted: WantedState): Content {
   // The scan has already computed the hash for this case.
   if (changed.size === 0 && copied.expiring.count === 0 && !state.hasLong) return copied;
   const sum = new ContentSum();
-  for (const { payload, moment } of blocksOf(wanted, BlockType.Records)) {
+  for (const { payload, moment } of readCurrentBlocks(wanted, BlockType.Records)) {
     for (const record of decodeRecords(payload)) {
-      if (isLong(record.value) || changed.has(record.key)) continue;
+      if (isCollectionMarker(record.value) || changed.has(record.key)) continue;
       if (isLive(record, moment.timeMs)) sum.add(record);
     }
   }
   for (const last of changed.values()) if (last !== undefined) sum.addHash(last.hash, last.expires);
-  for (const value of longValuesOf(wanted)) {
-    sum.addHash(longHash(value), value.ttlMs !== undefined);
+  for (const value of replayCollections(wanted)) {
+    sum.addHash(hashCollection(value), value.ttlMs !== undefined);
   }
   return sum.content();
 }
 
-function lastOf(event: WatchEvent, { timeMs }: PartitionMoment): LastChange | undefined {
+function toLastChange(
+  event: WatchEvent,
+  { timeMs }: PartitionRestorePoint,
+): LastChange | undefined {
   const { kind, key, value = "", contentType = "", expiresAtMs } = event;
-  if (kind !== "put" || isLong(value) || !isLive({ expiresAtMs }, timeMs)) return undefined;
+  if (kind !== "put" || isCollectionMarker(value) || !isLive({ expiresAtMs }, timeMs)) {
+    return undefined;
+  }
   return { hash: recordHash({ key, value, contentType }), expires: expiresAtMs !== undefined };
 }

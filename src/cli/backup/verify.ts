@@ -4,14 +4,14 @@
 import type { Content } from "../../backup/mod.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { durationText, grouped, tableLines } from "../format.ts";
-import type { Moment } from "./restore_point.ts";
+import { durationText, formatCount, tableLines } from "../format.ts";
+import type { RestorePoint } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
-import type { WantedState } from "./restore_point.ts";
-import { contentOf, openWanted } from "./target_state.ts";
+import type { TargetState } from "./restore_point.ts";
+import { computeContent, openTargetState } from "./target_state.ts";
 
 export interface VerifyOptions {
-  readonly at: Moment;
+  readonly at: RestorePoint;
   readonly unfinished?: boolean;
   readonly cluster?: boolean;
 }
@@ -21,8 +21,8 @@ export async function verify(
   path: string,
   options: VerifyOptions,
 ): Promise<void> {
-  const wanted = openWanted(path, options.at, options.unfinished ?? false);
-  const content = contentOf(wanted);
+  const wanted = openTargetState(path, options.at, options.unfinished ?? false);
+  const content = computeContent(wanted);
   print(context, wanted, content);
   if (!options.cluster) return;
   const source = new BackupSource(context);
@@ -38,11 +38,11 @@ export async function verify(
   throw new Exit(
     EXIT.error,
     `The cluster differs from the backup ${where}: content ${lasting.hash}, ` +
-      `${grouped(lasting.count)} keys without a TTL, ${grouped(expiring.count)} with one`,
+      `${formatCount(lasting.count)} keys without a TTL, ${formatCount(expiring.count)} with one`,
   );
 }
 
-function print(context: Context, { path, state, moments }: WantedState, content: Content): void {
+function print(context: Context, { path, state, moments }: TargetState, content: Content): void {
   const { header, trailer } = state;
   const rows = [...state.partitions.values()].sort((a, b) => a.begin.partition - b.begin.partition);
   if (context.form() === "json") {
@@ -74,7 +74,7 @@ function print(context: Context, { path, state, moments }: WantedState, content:
       upTo: changesTo.revision,
       stateHash: end?.stateHash ?? "",
     })),
-    grouped,
+    formatCount,
   );
   for (const line of lines) context.print(line);
   const firstMs = Math.max(...rows.map(({ begin }) => begin.wallMs));
@@ -85,7 +85,7 @@ function print(context: Context, { path, state, moments }: WantedState, content:
   );
   const { lasting, expiring } = content;
   context.print(
-    `content ${lasting.hash}: ${grouped(lasting.count)} keys without a TTL, ` +
-      `${grouped(expiring.count)} with one`,
+    `content ${lasting.hash}: ${formatCount(lasting.count)} keys without a TTL, ` +
+      `${formatCount(expiring.count)} with one`,
   );
 }

@@ -5,7 +5,7 @@ import { type Command, Option } from "commander";
 import { type Kv, PontoonError } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import { durationText, grouped, parseDuration } from "../format.ts";
+import { durationText, formatCount, parseDuration } from "../format.ts";
 import { parsePositive } from "../options.ts";
 import { Progress } from "../progress.ts";
 
@@ -55,7 +55,7 @@ measured from the time at which an operation was scheduled.
 /** Runs operation number `i` of the workload. */
 type Operation = (i: number) => Promise<unknown>;
 
-function operationOf(kv: Kv, { mode, size, keys }: BenchOptions): Operation {
+function createOperation(kv: Kv, { mode, size, keys }: BenchOptions): Operation {
   const value = "x".repeat(size);
   const key = (i: number) => `${PREFIX}${i % keys}`;
   const put: Operation = (i) => kv.set(key(i), value);
@@ -113,7 +113,7 @@ async function bench(context: Context, _: string[], options: BenchOptions): Prom
   if (durationMs < 100) throw usage("--duration must be at least 100ms");
   const kv = await context.kv();
   if (options.mode === "get" || options.mode === "mixed") await fill(kv, options);
-  const operation = operationOf(kv, options);
+  const operation = createOperation(kv, options);
   const measurement = new Measurement();
   const progress = new Progress(context.io.err, options.mode, durationMs);
   const startedMs = performance.now();
@@ -181,7 +181,9 @@ function report(
       errors: Object.fromEntries(errors),
     });
   }
-  context.print(`${mode}: ${grouped(count)} in ${durationText(elapsedMs)}, ${grouped(rate)}/s`);
+  context.print(
+    `${mode}: ${formatCount(count)} in ${durationText(elapsedMs)}, ${formatCount(rate)}/s`,
+  );
   context.print(percentiles.map(([name, ms]) => `${name} ${ms.toFixed(1)} ms`).join("  "));
-  for (const [code, failures] of errors) context.print(`failed: ${grouped(failures)} ${code}`);
+  for (const [code, failures] of errors) context.print(`failed: ${formatCount(failures)} ${code}`);
 }

@@ -6,7 +6,14 @@ import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { durationText, tableLines } from "../format.ts";
-import { ask, askAll, type Endpoint, endpointsOf, newestOf, urlOf } from "../endpoints.ts";
+import {
+  discoverEndpoints,
+  type Endpoint,
+  newestView,
+  queryAllNodes,
+  queryNode,
+  toBaseUrl,
+} from "../endpoints.ts";
 import { hashEndpoints } from "./hash.ts";
 
 export function addClusterCommands(program: Command, run: Run): void {
@@ -124,20 +131,20 @@ async function drain(
 ): Promise<void> {
   const [address, ...others] = context.endpoints;
   if (check && node === undefined && others.length === 0) {
-    return await checkStop(context, { url: urlOf(address), name: address });
+    return await checkStop(context, { url: toBaseUrl(address), name: address });
   }
   if (node === undefined) throw usage("Specify a node");
-  if (check) return await checkStop(context, await endpointOf(context, node));
+  if (check) return await checkStop(context, await findEndpoint(context, node));
   const { admin } = await context.kv();
   await (undo ? admin.activate(node) : admin.drain(node));
   accepted(context, undo ? `${node} accepts replicas again` : `${node} is being drained`);
 }
 
 /** Looks up a member's endpoint by name or node ID. Throws `Exit` if there is no such member. */
-async function endpointOf(context: Context, node: string): Promise<Endpoint> {
+async function findEndpoint(context: Context, node: string): Promise<Endpoint> {
   const { members } = await (await context.kv()).admin.view();
   const member = members.find(({ name, nodeId }) => name === node || nodeId === node);
-  const endpoint = (await endpointsOf(context)).find(({ name }) => name === member?.name);
+  const endpoint = (await discoverEndpoints(context)).find(({ name }) => name === member?.name);
   if (endpoint === undefined) throw new Exit(EXIT.notFound, `There is no member ${node}`);
   return endpoint;
 }
@@ -145,7 +152,7 @@ async function endpointOf(context: Context, node: string): Promise<Endpoint> {
 /** Asks a node whether every partition would keep its quorum without it. */
 async function checkStop(context: Context, endpoint: Endpoint): Promise<void> {
   const { name } = endpoint;
-  const { body, error } = await ask<{ stoppable: boolean; reason: string }>(
+  const { body, error } = await queryNode<{ stoppable: boolean; reason: string }>(
     context,
     endpoint,
     "/health/stoppable",
@@ -173,11 +180,11 @@ async function replicas(
     const { copies, members } = await admin.view();
     const active = members.filter(({ state }) => state === "active").length;
     const words = `${copies ?? "?"} replicas per partition, ${active} active members`;
-    return context.tell({ copies, members: active }, words);
+    return context.printResult({ copies, members: active }, words);
   }
   const answer = await admin.setReplicationFactor(Number(copies), { force });
   const { missing, survives } = answer;
-  context.tell(
+  context.printResult(
     answer,
     `accepted: ${copies} replicas per partition, tolerating ${survives} lost node${
       survives === 1 ? "" : "s"
@@ -191,7 +198,7 @@ function parsePartition(text: string): number {
 }
 
 function accepted(context: Context, words: string): void {
-  context.tell({ accepted: true }, `accepted: ${words}`);
+  context.printResult({ accepted: true }, `accepted: ${words}`);
 }
 
 /** Prints rows in the selected output format. Property names become the table's headings. */
@@ -246,7 +253,7 @@ async function showLevel(context: Context): Promise<void> {
 const LIST_TIMEOUT_MS = 3000;
 
 /** Returns a function that maps a node ID to the member's name. */
-function namesOf(view: ClusterView): (nodeId: string | undefined) => string {
+function createNameLookup(view: ClusterView): (nodeId: string | undefined) => string {
   const names = new Map(view.members.map(({ nodeId, name }) => [nodeId, name]));
   return (nodeId) => nodeId === undefined ? "none" : names.get(nodeId) ?? nodeId;
 }
@@ -254,11 +261,15 @@ function namesOf(view: ClusterView): (nodeId: string | undefined) => string {
 async function listPartitions(context: Context): Promise<void> {
   await context.kv(); // Fails with a clear error if the cluster is unreachable.
   const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, LIST_TIMEOUT_MS) };
-  const answers = await askAll<ClusterView>(asking, await endpointsOf(context), "/cluster");
+  const answers = await queryAllNodes<ClusterView>(
+    asking,
+    await discoverEndpoints(context),
+    "/cluster",
+  );
   const views = answers.flatMap(({ body }) => body ?? []);
-  const newest = newestOf(answers);
+  const newest = newestView(answers);
   if (newest === undefined) throw new Exit(EXIT.unavailable, "No node is reachable");
-  const name = namesOf(newest);
+  const name = createNameLookup(newest);
   print(
     context,
     newest.routing.map(({ partition, slots, replicas, leader }) => {
@@ -289,8 +300,8 @@ interface HealthDocument {
 }
 
 async function health(context: Context): Promise<void> {
-  const endpoints = await endpointsOf(context);
-  const answers = await askAll<HealthDocument>(
+  const endpoints = await discoverEndpoints(context);
+  const answers = await queryAllNodes<HealthDocument>(
     context,
     endpoints,
     "/health/ready",
@@ -299,23 +310,23 @@ async function health(context: Context): Promise<void> {
     context,
     answers.map(({ endpoint, body, error, durationMs }) => ({
       endpoint: endpoint.url,
-      ready: isWell(body) ? "yes" : "no",
+      ready: isHealthy(body) ? "yes" : "no",
       took: durationText(durationMs),
-      reason: error ?? reasonOf(body),
+      reason: error ?? describeHealth(body),
     })),
   );
-  const bad = answers.filter(({ body }) => !isWell(body)).length;
+  const bad = answers.filter(({ body }) => !isHealthy(body)).length;
   if (bad > 0) throw new Exit(EXIT.unavailable, `${bad} of ${answers.length} nodes are not ready`);
 }
 
 /** Reports whether a node is ready and has no health warning other than a slow disk. */
-function isWell(health: HealthDocument | undefined): boolean {
+function isHealthy(health: HealthDocument | undefined): boolean {
   const serves = health?.troubles?.every(({ code }) => code === "disk-slow") ?? true;
   return health !== undefined && health.ready && serves;
 }
 
 /** Describes a node's health. If the node is ready, its warnings replace the readiness reason. */
-function reasonOf(health: HealthDocument | undefined): string {
+function describeHealth(health: HealthDocument | undefined): string {
   const troubles = health?.troubles?.map(({ detail }) => detail) ?? [];
   if (health !== undefined && (!health.ready || troubles.length === 0)) {
     troubles.unshift(health.reason);
@@ -324,8 +335,8 @@ function reasonOf(health: HealthDocument | undefined): string {
 }
 
 async function status(context: Context): Promise<void> {
-  const endpoints = await endpointsOf(context);
-  const answers = await askAll<ClusterView>(context, endpoints, "/cluster");
+  const endpoints = await discoverEndpoints(context);
+  const answers = await queryAllNodes<ClusterView>(context, endpoints, "/cluster");
   print(
     context,
     answers.map(({ endpoint, body, error }) => {

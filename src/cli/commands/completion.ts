@@ -11,14 +11,18 @@ interface Node {
   readonly words: readonly string[];
 }
 
-function nodesOf(command: Command, path: readonly string[], inherited: readonly string[]): Node[] {
+function collectNodes(
+  command: Command,
+  path: readonly string[],
+  inherited: readonly string[],
+): Node[] {
   const options = command.options.map(({ long }) => long).filter((long) => long !== undefined);
   const names = command.commands.map((child) => child.name());
   const words = [...names, ...options, ...inherited, "--help"];
   return [
     { path, words: [...new Set(words)] },
     ...command.commands.flatMap((child) =>
-      nodesOf(child, [...path, child.name()], [...inherited, ...options])
+      collectNodes(child, [...path, child.name()], [...inherited, ...options])
     ),
   ];
 }
@@ -77,7 +81,7 @@ export function addCompletionCommand(program: Command, run: Run): void {
     .description("Prints a script that completes commands and options in a shell.")
     .addHelpText("after", "\n  source <(kv completion bash)")
     .action(run((context: Context, [shell]) => {
-      const nodes = nodesOf(program, [], []);
+      const nodes = collectNodes(program, [], []);
       context.io.out.write(SHELLS[shell as keyof typeof SHELLS](nodes));
       return Promise.resolve();
     }));

@@ -64,7 +64,7 @@ async function increment(context: Context, [key, amount]: string[]): Promise<voi
   const result = await kv.increment(context.key(key), BigInt(amount), { signal });
   if (!result.ok) throw new Exit(EXIT.conflict, "The key has changed");
   const value = String(result.value);
-  context.tell({ value, revision: result.revision }, value);
+  context.printResult({ value, revision: result.revision }, value);
 }
 
 async function lock(context: Context, args: string[], options: WaitOptions): Promise<void> {
@@ -137,11 +137,11 @@ async function elect(
     if (leader === undefined) throw new Exit(EXIT.notFound, `${name} has no leader`);
     const text = valueText(leader.value);
     const isExact = typeof leader.value === "string" && !context.io.out.isTerminal;
-    return context.tell(leader, text, isExact ? leader.value : text);
+    return context.printResult(leader, text, isExact ? leader.value : text);
   }
   const ttlMs = options.ttl === undefined ? undefined : parseDuration(options.ttl);
   const leadership = await kv.elect(name, value, { ttlMs, signal });
-  context.tell({ value, token: leadership.token }, String(leadership.token));
+  context.printResult({ value, token: leadership.token }, String(leadership.token));
   await new Promise<void>((resolve) => {
     leadership.signal.addEventListener("abort", () => resolve());
     signal.addEventListener("abort", () => resolve());

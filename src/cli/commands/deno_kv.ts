@@ -2,13 +2,13 @@
 // file into the cluster, preserving value encodings and TTLs.
 
 import type { Command } from "commander";
-import { denoKvKeyOf } from "../../deno_kv_data/key_parts.ts";
-import { denoKvValueText, textOfValue } from "../../deno_kv_data/v8_value.ts";
+import { parseDenoKvKey } from "../../deno_kv_data/key_parts.ts";
+import { formatDenoKvValue, formatValue } from "../../deno_kv_data/v8_value.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { printable } from "../format.ts";
-import { Filler } from "../bulk_writer.ts";
-import { reasonOf } from "../io.ts";
+import { BulkWriter } from "../bulk_writer.ts";
+import { osErrorMessage } from "../io.ts";
 import { Progress } from "../progress.ts";
 
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
@@ -29,7 +29,7 @@ interface Row {
   readonly expiration_ms: number;
 }
 
-function prefixOf(name: string): string {
+function databasePrefix(name: string): string {
   if (NAME.test(name)) return `{deno/${name}}:`;
   throw usage("A database name must have 1 to 64 letters, digits, dots, dashes or underscores");
 }
@@ -47,23 +47,23 @@ export function addDenoKvCommands(program: Command, run: Run): void {
 
 async function list(context: Context, [name]: string[]): Promise<void> {
   const kv = await context.kv();
-  const selector = { prefix: prefixOf(name) };
+  const selector = { prefix: databasePrefix(name) };
   const signal = context.interrupted;
   for await (const entry of kv.list(selector, { json: "text", signal })) {
-    const parts = denoKvKeyOf(entry.key)?.parts;
+    const parts = parseDenoKvKey(entry.key)?.parts;
     if (parts === undefined) continue;
     const bytes = typeof entry.value === "string"
       ? new TextEncoder().encode(entry.value)
       : entry.value as Uint8Array;
-    const value = denoKvValueText(entry.contentType, bytes) ?? `bytes(${bytes.toBase64()})`;
-    const key = textOfValue(parts);
-    context.tell({ key, value }, `${printable(key)}  ${printable(value)}`);
+    const value = formatDenoKvValue(entry.contentType, bytes) ?? `bytes(${bytes.toBase64()})`;
+    const key = formatValue(parts);
+    context.printResult({ key, value }, `${printable(key)}  ${printable(value)}`);
     if (context.io.out.isClosed) return;
   }
 }
 
 /** Opens a Deno KV file and returns its rows. Throws `Exit` if it is not such a file. */
-async function rowsOf(file: string): Promise<{ count: number; rows: Iterable<Row> }> {
+async function readRows(file: string): Promise<{ count: number; rows: Iterable<Row> }> {
   const { DatabaseSync } = await import("node:sqlite");
   try {
     const database = new DatabaseSync(file, { readOnly: true });
@@ -71,7 +71,10 @@ async function rowsOf(file: string): Promise<{ count: number; rows: Iterable<Row
     const rows = database.prepare("select k, v, v_encoding, expiration_ms from kv order by k");
     return { count, rows: rows.iterate() as Iterable<unknown> as Iterable<Row> };
   } catch (cause) {
-    throw new Exit(EXIT.error, `Cannot read ${file} as a Deno KV database: ${reasonOf(cause)}`);
+    throw new Exit(
+      EXIT.error,
+      `Cannot read ${file} as a Deno KV database: ${osErrorMessage(cause)}`,
+    );
   }
 }
 
@@ -82,13 +85,13 @@ export async function importDenoKv(
   name = DEFAULT_DATABASE,
   isIfAbsent = false,
 ): Promise<void> {
-  const prefix = new TextEncoder().encode(prefixOf(name));
-  const { count: total, rows } = await rowsOf(file);
+  const prefix = new TextEncoder().encode(databasePrefix(name));
+  const { count: total, rows } = await readRows(file);
   const kv = await context.kv();
   const progress = new Progress(context.io.err, "imported", total);
   const nowMs = Date.now();
   let expired = 0;
-  const filler = new Filler(kv, context);
+  const filler = new BulkWriter(kv, context);
   const flush = async () => {
     await filler.flush();
     progress.update(filler.made + filler.skipped);

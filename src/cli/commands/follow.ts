@@ -15,9 +15,9 @@ import {
 } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import type { Context, Run } from "../context.ts";
-import { EXIT, Exit, messageOf, usage } from "../exit.ts";
+import { errorMessage, EXIT, Exit, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { Filler } from "../bulk_writer.ts";
+import { BulkWriter } from "../bulk_writer.ts";
 import { copyParts } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 import { readState, removeState, writeState } from "../resume_file.ts";
@@ -27,7 +27,7 @@ const PAGE_SIZE = 2000;
 /** Polling interval while the source has no changes. */
 const INTERVAL_MS = 500;
 /** Maximum number of polls in which `--finish` waits for the source to become idle. */
-const LAST_LOOKS_MAX = 10;
+const FINAL_POLLS_MAX = 10;
 const KEYS_SHOWN_MAX = 5;
 /** Lock held in the target. Two concurrent runs could overwrite newer values with older ones. */
 const LOCK = "kv follow";
@@ -106,7 +106,7 @@ async function follow(
     throw new Exit(EXIT.conflict, "Another kv follow is writing to the new cluster: stop it first");
   }
   try {
-    const work = new Following(context, source, target);
+    const work = new Migration(context, source, target);
     const keep = (cursor: string, at: string) => writeState(file, state = { from, to, cursor, at });
     if (state === undefined) await work.fill(keep);
     if (!finish) return await work.follow(state!.cursor, keep);
@@ -129,14 +129,14 @@ async function follow(
 function unreachable({ at }: FollowState, cause: unknown): Exit {
   return new Exit(
     EXIT.error,
-    `Cannot reach the old cluster: ${messageOf(cause)}\n` +
+    `Cannot reach the old cluster: ${errorMessage(cause)}\n` +
       `The new one has everything that was acknowledged before ${at}. Later writes are missing.`,
   );
 }
 
-type Keep = (cursor: string, at: string) => void;
+type SaveCheckpoint = (cursor: string, at: string) => void;
 
-class Following {
+class Migration {
   readonly #context: Context;
   readonly #source: Kv;
   readonly #target: Kv;
@@ -148,11 +148,11 @@ class Following {
   }
 
   /** Copies all keys, then checkpoints a watch cursor from the start of the copy. */
-  async fill(keep: Keep): Promise<void> {
+  async fill(keep: SaveCheckpoint): Promise<void> {
     const signal = this.#context.interrupted;
     const at = new Date().toISOString();
     const progress = new Progress(this.#context.io.err, "copied", await this.#source.count());
-    const filler = new Filler(this.#target, this.#context);
+    const filler = new BulkWriter(this.#target, this.#context);
     const list = this.#source.list({}, { json: "text", pageSize: PAGE_SIZE, signal });
     let count = 0;
     for await (const entry of list) {
@@ -170,7 +170,7 @@ class Following {
   }
 
   /** Polls and applies changes until the user interrupts. */
-  async follow(cursor: string, keep: Keep): Promise<void> {
+  async follow(cursor: string, keep: SaveCheckpoint): Promise<void> {
     const signal = this.#context.interrupted;
     this.#context.note(
       "Following. Press Ctrl-C to stop; run the same command to resume, or add --finish to cut over",
@@ -178,28 +178,28 @@ class Following {
     let next = cursor;
     while (!signal.aborted) {
       try {
-        const seen = await this.#look(next, keep);
+        const seen = await this.#poll(next, keep);
         next = seen.cursor;
         if (seen.changes.length === 0) await this.#context.pause(INTERVAL_MS);
       } catch (cause) {
         if (signal.aborted) return;
-        if (!(cause instanceof PontoonError && cause.retryable)) throw explained(cause);
-        this.#context.note(`kv: ${messageOf(cause)}; retrying`);
+        if (!(cause instanceof PontoonError && cause.retryable)) throw explainError(cause);
+        this.#context.note(`kv: ${errorMessage(cause)}; retrying`);
         await this.#context.pause(INTERVAL_MS);
       }
     }
   }
 
   /** Applies the remaining changes. Throws `Exit` unless a complete poll finds no more. */
-  async finish(state: FollowState, keep: Keep): Promise<void> {
+  async finish(state: FollowState, keep: SaveCheckpoint): Promise<void> {
     let { cursor } = state;
     let changed: readonly Change[] = [];
     let complete = false;
-    for (let looks = 0; looks < LAST_LOOKS_MAX; looks++) {
-      const seen = await this.#look(cursor, keep).catch((cause) => {
+    for (let looks = 0; looks < FINAL_POLLS_MAX; looks++) {
+      const seen = await this.#poll(cursor, keep).catch((cause) => {
         throw cause instanceof PontoonError && cause.retryable
           ? unreachable(state, cause)
-          : explained(cause);
+          : explainError(cause);
       });
       ({ cursor, changes: changed, complete } = seen);
       if (changed.length === 0 && complete) break;
@@ -220,7 +220,7 @@ class Following {
     }
   }
 
-  async #look(after: string, keep: Keep) {
+  async #poll(after: string, keep: SaveCheckpoint) {
     const at = new Date().toISOString();
     const signal = this.#context.interrupted;
     const seen = await this.#source.changes(EVERYTHING, { after, json: "text", signal });
@@ -232,7 +232,7 @@ class Following {
   /** Applies the last change of each key to the target. */
   async #apply(changes: readonly Change[]): Promise<void> {
     const last = new Map(changes.map((change) => [latin1OfKey(change.key), change]));
-    const filler = new Filler(this.#target, this.#context);
+    const filler = new BulkWriter(this.#target, this.#context);
     const long: Key[] = [];
     for (const change of last.values()) {
       if (change.type !== "put") filler.add({ op: "delete", key: change.key }, 0);
@@ -245,7 +245,7 @@ class Following {
 }
 
 /** Replaces a `history-gone` error with advice that is specific to a migration. */
-function explained(cause: unknown): unknown {
+function explainError(cause: unknown): unknown {
   return cause instanceof PontoonError && cause.code === "history-gone"
     ? new Exit(
       EXIT.error,
@@ -256,7 +256,10 @@ function explained(cause: unknown): unknown {
 }
 
 /** Queues a put of the entry in the target cluster. */
-function put(filler: Filler, { key, value, contentType, ttlMs }: Omit<Entry, "revision">): void {
+function put(
+  filler: BulkWriter,
+  { key, value, contentType, ttlMs }: Omit<Entry, "revision">,
+): void {
   const length = typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
   filler.add({ op: "put", key, value, contentType, ttlMs }, length);
 }

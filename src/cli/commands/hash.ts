@@ -6,7 +6,13 @@
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { tableLines } from "../format.ts";
-import { ask, askAll, type Asking, type Endpoint, endpointsOf } from "../endpoints.ts";
+import {
+  discoverEndpoints,
+  type Endpoint,
+  type NodeRequestOptions,
+  queryAllNodes,
+  queryNode,
+} from "../endpoints.ts";
 
 /** Maximum attempts to find all replicas at one index, which keeps advancing under load. */
 const ROUNDS_MAX = 20;
@@ -35,9 +41,9 @@ export async function hashEndpoints(
   context: Context,
   { partition }: { partition?: number },
 ): Promise<void> {
-  const endpoints = await endpointsOf(context);
+  const endpoints = await discoverEndpoints(context);
   const query = partition === undefined ? "" : `?partition=${partition}`;
-  const answers = await askAll<HashDocument>(context, endpoints, `/cluster/hash${query}`);
+  const answers = await queryAllNodes<HashDocument>(context, endpoints, `/cluster/hash${query}`);
   const silent = answers.filter(({ body }) => body === undefined);
   for (const { endpoint, error } of silent) context.note(`kv: ${endpoint.url}: ${error}`);
   const byPartition = new Map<number, ReplicaHash[]>();
@@ -73,7 +79,7 @@ export async function hashEndpoints(
 async function compare(
   partition: number,
   first: readonly ReplicaHash[],
-  asking: Asking,
+  asking: NodeRequestOptions,
 ): Promise<Comparison> {
   let replicas = first;
   if (replicas.length < 2) return { partition, hashes: replicas, verdict: "alone" };
@@ -94,7 +100,7 @@ async function compare(
     replicas = await Promise.all(replicas.map(async (replica) => {
       if (replica.applied === target) return replica;
       const path = `/cluster/hash?partition=${partition}&applied=${target}`;
-      const { body } = await ask<HashDocument>(asking, replica.endpoint, path);
+      const { body } = await queryNode<HashDocument>(asking, replica.endpoint, path);
       const found = body?.partitions.find((one) => one.partition === partition);
       return found === undefined ? replica : { ...replica, ...found };
     }));

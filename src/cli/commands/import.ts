@@ -3,33 +3,33 @@
 
 import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
-import { EXIT, Exit, exitCodeOf, messageOf, usage } from "../exit.ts";
+import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { type Change, Filler } from "../bulk_writer.ts";
-import { encodingOf, HEAD_BYTES, type Line, linesOf, type TextEncoding } from "../input.ts";
-import { type ItemsPart, PartsWriter } from "../collection_writer.ts";
+import { BulkWriter, type Change } from "../bulk_writer.ts";
+import { detectEncoding, HEAD_BYTES, type Line, readLines, type TextEncoding } from "../input.ts";
+import { CollectionWriter, type ItemsPart } from "../collection_writer.ts";
 import {
   assertKnown,
   type JsonStrings,
-  keyOf,
-  type LineDocument,
+  type OperationJson,
   parseDocument,
-  partOf,
-  ttlMsOf,
-  valueOf,
+  parseKey,
+  parsePart,
+  parseTtlMs,
+  parseValue,
 } from "../ndjson_operation.ts";
 import { importDenoKv } from "./deno_kv.ts";
 import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 
 /** Fields allowed in a line. Revisions are ignored, because the cluster assigns its own. */
-const MEMBERS = [
+const FIELDS = [
   ...["key", "key64", "value", "encoding", "json", "contentType", "ttlMs", "ttl"],
   ...["revision", "createRevision"],
 ];
 
 /** Fields allowed in a line that holds one part of a large collection. */
-const PART_MEMBERS = [...MEMBERS, "part", "more"];
+const PART_FIELDS = [...FIELDS, "part", "more"];
 
 /** Checkpoint stored in `FILE.imported`. Everything before it has been written to the cluster. */
 interface ImportState {
@@ -87,7 +87,7 @@ export async function importKeys(
     progress.update(run.count, resumable ? endBytes : run.count);
   };
   try {
-    for await (const line of linesOf(stream, encoding, lines)) {
+    for await (const line of readLines(stream, encoding, lines)) {
       const isFull = run.take(line);
       endBytes = offset + line.endBytes;
       lines = line.number;
@@ -119,7 +119,7 @@ function openSource(file: string, offset: number): Source {
   const head = new Uint8Array(HEAD_BYTES);
   const length = handle.readSync(head) ?? 0;
   handle.seekSync(offset, Deno.SeekMode.Start);
-  return { stream: handle.readable, encoding: encodingOf(head.subarray(0, length)) };
+  return { stream: handle.readable, encoding: detectEncoding(head.subarray(0, length)) };
 }
 
 /** One part of a large collection and its line number. */
@@ -130,10 +130,10 @@ interface PendingPart {
 
 /** Converts the lines of one run into batched writes. */
 class Import {
-  readonly filler: Filler;
+  readonly filler: BulkWriter;
   readonly #context: Context;
   readonly #options: ImportOptions;
-  readonly #parts: PartsWriter;
+  readonly #parts: CollectionWriter;
   /** Key of the collection that an earlier run left incomplete. */
   readonly #begun: string | undefined;
   /** Number of keys that `filler` does not count: those of earlier runs and large collections. */
@@ -150,8 +150,8 @@ class Import {
 
   constructor(context: Context, kv: Kv, options: ImportOptions, state: ImportState | undefined) {
     this.#context = context;
-    this.filler = new Filler(kv, context);
-    this.#parts = new PartsWriter(kv, context);
+    this.filler = new BulkWriter(kv, context);
+    this.#parts = new CollectionWriter(kv, context);
     this.#options = options;
     this.#begun = state?.begun;
     this.#otherCount = this.#countOfExport = state?.count ?? 0;
@@ -173,14 +173,14 @@ class Import {
     try {
       const document = parseDocument(text);
       if (this.#isEnd(document)) return false;
-      const place = partOf(document);
+      const place = parsePart(document);
       if (place !== undefined) {
-        this.#part = { part: this.#itemsOf(document, place), number };
+        this.#part = { part: this.#parseItems(document, place), number };
         this.#ended = false;
         if (!place.more) this.#countOfExport++;
         return true;
       }
-      this.filler.add(this.#operationOf(document, number), text.length, number);
+      this.filler.add(this.#parseOperation(document, number), text.length, number);
     } catch (cause) {
       if (!(cause instanceof TypeError)) throw cause;
       throw new Exit(EXIT.error, `Line ${number}: ${cause.message}`);
@@ -191,7 +191,7 @@ class Import {
   }
 
   /** Handles the end line of an export, which another export may follow. */
-  #isEnd({ members }: LineDocument): boolean {
+  #isEnd({ members }: OperationJson): boolean {
     const { done, key, key64, count } = members;
     if (done !== true || key !== undefined || key64 !== undefined) return false;
     if (typeof count === "number" && count !== this.#countOfExport) {
@@ -204,31 +204,34 @@ class Import {
     return true;
   }
 
-  #itemsOf(document: LineDocument, place: Pick<ItemsPart, "part" | "more">): ItemsPart {
-    assertKnown(document, PART_MEMBERS);
-    const { value, contentType } = valueOf(document, "text");
+  #parseItems(document: OperationJson, place: Pick<ItemsPart, "part" | "more">): ItemsPart {
+    assertKnown(document, PART_FIELDS);
+    const { value, contentType } = parseValue(document, "text");
     return {
       ...place,
-      key: keyOf(document),
+      key: parseKey(document),
       items: value,
       contentType,
-      ttlMs: ttlMsOf(document),
+      ttlMs: parseTtlMs(document),
     };
   }
 
-  #operationOf(document: LineDocument, number: number): Change {
+  #parseOperation(document: OperationJson, number: number): Change {
     const { members } = document;
     if ("op" in members) throw new TypeError('unexpected field "op": use kv batch for such lines');
-    assertKnown(document, MEMBERS);
-    const key = keyOf(document);
-    const { value, contentType, isGuess } = valueOf(document, this.#options.jsonStrings ?? "text");
+    assertKnown(document, FIELDS);
+    const key = parseKey(document);
+    const { value, contentType, isGuess } = parseValue(
+      document,
+      this.#options.jsonStrings ?? "text",
+    );
     if (isGuess && this.#guesses++ === 0) this.#firstGuess = `Line ${number}: "value":"${value}"`;
     return {
       op: "put",
       key,
       value,
       contentType,
-      ttlMs: ttlMsOf(document),
+      ttlMs: parseTtlMs(document),
       ifRevision: this.#options.ifAbsent ? 0 : undefined,
     };
   }
@@ -249,8 +252,8 @@ class Import {
       const isAdded = await this.#parts.add(part, ifAbsent);
       if (!isAdded && part.part === 1) this.#skippedParts++;
     } catch (cause) {
-      const why = `Line ${number}, ${keyText(part.key)}: ${messageOf(cause)}`;
-      throw new Exit(exitCodeOf(cause), why);
+      const why = `Line ${number}, ${keyText(part.key)}: ${errorMessage(cause)}`;
+      throw new Exit(toExitCode(cause), why);
     }
     if (!part.more) this.#otherCount++;
   }

@@ -6,41 +6,41 @@ import { bytesFromLatin1, isUtf8, latin1FromBytes, utf8Bytes } from "../../base/
 import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
 import { KEY_SIZE_BYTES_MAX, VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
 import { type BatchOperation, type Kv, PontoonError } from "../../client/mod.ts";
-import { DATABASES, holdsKey, prefixOfDatabase } from "../../redis_data/databases.ts";
-import { type Received, ReplyParser, ServerError } from "../../redis_data/resp/reply_parser.ts";
-import { pagesOf } from "../../redis_data/pages.ts";
-import { streamFrom } from "../../redis_data/stream_import.ts";
+import { belongsToDatabase, DATABASES, prefixOfDatabase } from "../../redis_data/databases.ts";
+import { type ParsedReply, ReplyParser, ServerError } from "../../redis_data/resp/reply_parser.ts";
+import { encodePages } from "../../redis_data/pages.ts";
+import { parseXinfoStream } from "../../redis_data/stream_import.ts";
 import { SortedSet } from "../../redis_data/sorted_set.ts";
 import { Stream } from "../../redis_data/stream.ts";
 import {
   CONTENT_TYPES,
-  decodeStructure,
-  encodeStructure,
+  decodeStoredCollection,
+  encodeCollection,
+  type InlineCollection,
   type Kind,
   kindOf,
-  type ShortStructure,
 } from "../../redis_data/codec.ts";
 import type { Context } from "../context.ts";
-import { EXIT, Exit, exitCodeOf, messageOf, usage } from "../exit.ts";
-import { grouped, keyText, textOf } from "../format.ts";
-import { Filler } from "../bulk_writer.ts";
-import { PartsWriter } from "../collection_writer.ts";
+import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
+import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
+import { BulkWriter } from "../bulk_writer.ts";
+import { CollectionWriter } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 
 /** Number of keys read per batch. All their values are in memory together. */
-const KEYS_AT_ONCE = 100;
+const KEYS_PER_BATCH = 100;
 const SCAN_COUNT = "1000";
 /** Maximum `MEMORY USAGE` of a collection, because each is read into memory completely. */
 const MEMORY_BYTES_MAX = 1024 * 1024 * 1024;
 /** Maximum number of skipped keys listed per reason. */
-const NAMES_TOLD = 10;
+const NAMES_REPORTED_MAX = 10;
 
 /** Minimal Redis client for the source server, with one pipeline in flight at a time. */
 class Source implements Disposable {
   readonly #connection: Deno.TcpConn;
   readonly #parser = new ReplyParser();
   readonly #buffer = new Uint8Array(256 * 1024);
-  readonly #early: Received[] = [];
+  readonly #early: ParsedReply[] = [];
   /** Database number in the address, or undefined to import all databases. */
   readonly database: string | undefined;
 
@@ -65,7 +65,7 @@ class Source implements Disposable {
       const connection = await Deno.connect({ hostname, port: Number(url.port || 6379) });
       source = new Source(connection, database);
     } catch (cause) {
-      throw new Exit(EXIT.error, `Cannot reach Redis at ${url.host}: ${messageOf(cause)}`);
+      throw new Exit(EXIT.error, `Cannot reach Redis at ${url.host}: ${errorMessage(cause)}`);
     }
     const [user, password] = [url.username, url.password].map(decodeURIComponent);
     if (password !== "") {
@@ -78,7 +78,7 @@ class Source implements Disposable {
    * Pipelines commands and returns their replies in order. Arguments have one character per byte.
    * Throws `Exit` if the connection closes.
    */
-  async all(commands: readonly (readonly string[])[]): Promise<Received[]> {
+  async all(commands: readonly (readonly string[])[]): Promise<ParsedReply[]> {
     const text = commands.map((words) =>
       `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`
     ).join("");
@@ -95,7 +95,7 @@ class Source implements Disposable {
   }
 
   /** Runs one command and returns its reply. Throws `Exit` on an error reply. */
-  async one(words: readonly string[]): Promise<Received> {
+  async one(words: readonly string[]): Promise<ParsedReply> {
     const [reply] = await this.all([words]);
     if (!(reply instanceof ServerError)) return reply;
     throw new Exit(EXIT.error, `Redis rejected ${words[0]}: ${reply.message}`);
@@ -128,7 +128,7 @@ export async function importFromRedis(
   using source = await Source.open(options.redis);
   const kv = await context.kv();
   const run = new RedisImport(context, kv, source, options.ifAbsent ?? false);
-  const parts = await partsOf(source, run);
+  const parts = await planDatabases(source, run);
   const total = parts.reduce((sum, { keys }) => sum + keys, 0);
   const progress = new Progress(context.io.err, "imported", total);
   const pattern = options.match === undefined ? [] : ["MATCH", latin1(options.match)];
@@ -138,8 +138,8 @@ export async function importFromRedis(
     do {
       const page = await source.one(["SCAN", cursor, ...pattern, "COUNT", SCAN_COUNT]);
       const [next, keys] = page as [string, string[]];
-      for (let at = 0; at < keys.length; at += KEYS_AT_ONCE) {
-        await run.take(to, keys.slice(at, at + KEYS_AT_ONCE));
+      for (let at = 0; at < keys.length; at += KEYS_PER_BATCH) {
+        await run.take(to, keys.slice(at, at + KEYS_PER_BATCH));
         progress.update(run.count);
       }
       cursor = next;
@@ -154,7 +154,7 @@ export async function importFromRedis(
 /**
  * Plans the copy. A database in the address maps to database 0; otherwise all keep their numbers.
  */
-async function partsOf(source: Source, run: RedisImport): Promise<Part[]> {
+async function planDatabases(source: Source, run: RedisImport): Promise<Part[]> {
   if (source.database !== undefined) {
     await source.one(["SELECT", source.database]);
     return [{ from: undefined, to: 0, keys: Number(await source.one(["DBSIZE"])) }];
@@ -189,32 +189,34 @@ function latin1(text: string): string {
 
 /** For each collection type, the command that reads all of it and the parser of the reply. */
 const STRUCTURES: Readonly<
-  Record<Kind, { request(key: string): string[]; structure(reply: string[]): ShortStructure }>
+  Record<Kind, { request(key: string): string[]; structure(reply: string[]): InlineCollection }>
 > = {
   hash: {
     request: (key) => ["HGETALL", key],
-    structure: (texts) => new Map(pairsOf(texts)),
+    structure: (texts) => new Map(toPairs(texts)),
   },
   list: { request: (key) => ["LRANGE", key, "0", "-1"], structure: (texts) => texts },
   set: { request: (key) => ["SMEMBERS", key], structure: (texts) => new Set(texts) },
   zset: {
     request: (key) => ["ZRANGE", key, "0", "-1", "WITHSCORES"],
     structure: (texts) =>
-      new SortedSet(pairsOf(texts).map(([member, score]) => ({ member, score: scoreOf(score) }))),
+      new SortedSet(
+        toPairs(texts).map(([member, score]) => ({ member, score: parseScore(score) })),
+      ),
   },
   stream: {
     request: (key) => ["XINFO", "STREAM", key, "FULL", "COUNT", "0"],
-    structure: streamFrom,
+    structure: parseXinfoStream,
   },
 };
 
-function pairsOf(texts: readonly string[]): [string, string][] {
+function toPairs(texts: readonly string[]): [string, string][] {
   const pairs: [string, string][] = [];
   for (let i = 0; i < texts.length; i += 2) pairs.push([texts[i], texts[i + 1]]);
   return pairs;
 }
 
-function scoreOf(text: string): number {
+function parseScore(text: string): number {
   return text === "inf" ? Infinity : text === "-inf" ? -Infinity : Number(text);
 }
 
@@ -225,7 +227,7 @@ interface Found {
   readonly contentType: string;
   readonly ttlMs: number;
   /** The parsed collection, set instead of `value` if it exceeds the hard value size limit. */
-  readonly structure?: ShortStructure;
+  readonly structure?: InlineCollection;
 }
 
 interface PutOperation extends Extract<BatchOperation, { readonly op: "put" }> {
@@ -235,9 +237,9 @@ interface PutOperation extends Extract<BatchOperation, { readonly op: "put" }> {
 }
 
 /** Decodes the collection in a put. Returns undefined for a string. */
-function structureOf({ value, contentType }: PutOperation): ShortStructure | undefined {
+function decodeCollection({ value, contentType }: PutOperation): InlineCollection | undefined {
   const kind = kindOf(contentType);
-  return kind && decodeStructure(kind, latin1FromBytes(value));
+  return kind && decodeStoredCollection(kind, latin1FromBytes(value));
 }
 
 /** Reasons for skipping keys, worded to follow "N keys". */
@@ -253,7 +255,7 @@ class RedisImport {
   readonly #kv: Kv;
   readonly #source: Source;
   readonly #ifAbsent: boolean;
-  readonly #filler: Filler;
+  readonly #filler: BulkWriter;
   /** Number of large collections written in parts. */
   #longCount = 0;
   #longPresent = 0;
@@ -269,7 +271,7 @@ class RedisImport {
     this.#kv = kv;
     this.#source = source;
     this.#ifAbsent = ifAbsent;
-    this.#filler = new Filler(kv, context);
+    this.#filler = new BulkWriter(kv, context);
   }
 
   get count(): number {
@@ -284,7 +286,7 @@ class RedisImport {
     const { names } = this.#leftOut[why];
     this.#leftOut[why].count++;
     const bytes = bytesFromLatin1(key);
-    if (names.length < NAMES_TOLD) names.push(keyText(textOf(bytes) ?? bytes));
+    if (names.length < NAMES_REPORTED_MAX) names.push(keyText(tryDecodeUtf8(bytes) ?? bytes));
   }
 
   /**
@@ -294,7 +296,7 @@ class RedisImport {
     const prefix = prefixOfDatabase(database);
     const fit = keys.filter((key) => {
       const isFit = key !== "" && prefix.length + key.length <= KEY_SIZE_BYTES_MAX &&
-        holdsKey(database, prefix + key);
+        belongsToDatabase(database, prefix + key);
       if (!isFit) this.#leaveOut("name", prefix + key);
       return isFit;
     });
@@ -321,7 +323,7 @@ class RedisImport {
       this.#filler.add(operation, 0);
       await this.#filler.flush(isTooLarge);
     }
-    for (const operation of refused) await this.#putLong(operation, structureOf(operation));
+    for (const operation of refused) await this.#putLong(operation, decodeCollection(operation));
   }
 
   /**
@@ -329,17 +331,17 @@ class RedisImport {
    */
   async #putLong(
     { key, contentType, ttlMs }: PutOperation,
-    structure: ShortStructure | undefined,
+    structure: InlineCollection | undefined,
   ): Promise<void> {
     const kind = kindOf(contentType);
     const name = latin1FromBytes(key);
     if (structure === undefined || kind === undefined) {
       return this.#leaveOut("size", name);
     }
-    const writer = new PartsWriter(this.#kv, this.#context);
+    const writer = new CollectionWriter(this.#kv, this.#context);
     let part = 0;
     try {
-      for (const document of pagesOf(kind, structure)) {
+      for (const document of encodePages(kind, structure)) {
         const items = bytesFromLatin1(document);
         const one = { key, items, contentType, ttlMs, part: ++part, more: true };
         if (await writer.add(one, this.#ifAbsent)) continue;
@@ -349,7 +351,10 @@ class RedisImport {
       this.#longCount++;
     } catch (cause) {
       if (!(cause instanceof PontoonError && cause.code === "value-too-large")) {
-        throw new Exit(exitCodeOf(cause), `${keyText(textOf(key) ?? key)}: ${messageOf(cause)}`);
+        throw new Exit(
+          toExitCode(cause),
+          `${keyText(tryDecodeUtf8(key) ?? key)}: ${errorMessage(cause)}`,
+        );
       }
       await writer.end();
       this.#leaveOut("size", name);
@@ -414,9 +419,11 @@ class RedisImport {
     }
     for (const [why, { count, names }] of Object.entries(this.#leftOut)) {
       if (count === 0) continue;
-      const more = count > names.length ? ` and ${grouped(count - names.length)} more` : "";
+      const more = count > names.length ? ` and ${formatCount(count - names.length)} more` : "";
       const reason = REASONS[why as keyof typeof REASONS];
-      this.note(`${grouped(count)} keys ${reason}, and were skipped: ${names.join(", ")}${more}`);
+      this.note(
+        `${formatCount(count)} keys ${reason}, and were skipped: ${names.join(", ")}${more}`,
+      );
     }
   }
 }
@@ -439,5 +446,5 @@ function asStructure(
   const length = texts.reduce((sum, text) => sum + text.length, 0);
   return length > VALUE_SIZE_BYTES_MAX_HARD
     ? { value: new Uint8Array(), contentType, structure }
-    : { value: bytesFromLatin1(encodeStructure(structure)), contentType };
+    : { value: bytesFromLatin1(encodeCollection(structure)), contentType };
 }

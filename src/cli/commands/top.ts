@@ -6,15 +6,15 @@ import type { ClusterView, Kv } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { usage } from "../exit.ts";
 import { parseDuration } from "../format.ts";
-import { askAll, endpointsOf } from "../endpoints.ts";
+import { discoverEndpoints, queryAllNodes } from "../endpoints.ts";
 import { parsePositive } from "../options.ts";
 import {
-  type Figures,
-  figuresOf,
+  computeStats,
   HISTORY_MAX,
-  type Look,
   plainLine,
+  type Sample,
   screenLines,
+  type Stats,
 } from "../top_view.ts";
 
 /** Key that each sample reads to measure linearizable read latency. It need not exist. */
@@ -48,12 +48,12 @@ one line.
     .action(run(top));
 }
 
-async function lookAt(context: Context, kv: Kv, intervalMs: number): Promise<Look> {
+async function takeSample(context: Context, kv: Kv, intervalMs: number): Promise<Sample> {
   const timeoutMs = Math.max(intervalMs, 1000);
-  const endpoints = await endpointsOf(context);
+  const endpoints = await discoverEndpoints(context);
   const startedMs = performance.now();
   const [nodes, readMs] = await Promise.all([
-    askAll<ClusterView>({ token: context.token, timeoutMs }, endpoints, "/cluster"),
+    queryAllNodes<ClusterView>({ token: context.token, timeoutMs }, endpoints, "/cluster"),
     kv.get(PROBE_KEY, { timeoutMs }).then(() => performance.now() - startedMs, () => undefined),
   ]);
   return { atMs: performance.now(), nodes, readMs };
@@ -66,7 +66,7 @@ async function top(context: Context, _: string[], options: TopOptions): Promise<
   const form = context.form(out.isTerminal ? "table" : "raw");
   const live = form === "table" && out.isTerminal;
   const kv = await context.kv();
-  const history: Figures[] = [];
+  const history: Stats[] = [];
   const stopKeys = live
     ? context.io.onKey((key) => {
       if (key === "q" || key === "\x03" || key === "\x1b") context.interrupt();
@@ -74,13 +74,13 @@ async function top(context: Context, _: string[], options: TopOptions): Promise<
     : undefined;
   if (live) out.write(ENTER_SCREEN);
   try {
-    let before = await lookAt(context, kv, intervalMs);
-    if (live) draw(context, [figuresOf(undefined, before)]);
+    let before = await takeSample(context, kv, intervalMs);
+    if (live) draw(context, [computeStats(undefined, before)]);
     for (let count = 0; count < (options.count ?? Infinity); count++) {
       await context.pause(intervalMs);
       if (context.interrupted.aborted || out.isClosed) return;
-      const now = await lookAt(context, kv, intervalMs);
-      const figures = figuresOf(before, now);
+      const now = await takeSample(context, kv, intervalMs);
+      const figures = computeStats(before, now);
       before = now;
       history.push(figures);
       if (history.length > HISTORY_MAX) history.shift();
@@ -95,7 +95,7 @@ async function top(context: Context, _: string[], options: TopOptions): Promise<
   }
 }
 
-function screen(context: Context, history: readonly Figures[]): string[] {
+function screen(context: Context, history: readonly Stats[]): string[] {
   const { out } = context.io;
   return screenLines(history, {
     columns: out.columns(),
@@ -106,7 +106,7 @@ function screen(context: Context, history: readonly Figures[]): string[] {
 }
 
 /** Overwrites the screen line by line instead of clearing it, which would flicker. */
-function draw(context: Context, history: readonly Figures[]): void {
+function draw(context: Context, history: readonly Stats[]): void {
   const lines = screen(context, history).map((line) => `${line}\x1b[K`);
   context.io.out.write(`\x1b[H${lines.join("\r\n")}\x1b[J`);
 }

@@ -15,20 +15,20 @@ import { OPERATION_HELP } from "../../client/txn.ts";
 import { parseExactJson } from "../../base/lossless_json.ts";
 import { TXN_SIZE_BYTES_MAX, VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
 import type { Context, Run } from "../context.ts";
-import { EXIT, Exit, type ExitCode, exitCodeOf, usage } from "../exit.ts";
+import { EXIT, Exit, type ExitCode, toExitCode, usage } from "../exit.ts";
 import {
   entryDocument,
   keyDocument,
   keyText,
   parseDuration,
   tableLines,
-  textOf,
+  tryDecodeUtf8,
   valueText,
 } from "../format.ts";
-import { linesOf, readAll, textOfInput } from "../input.ts";
-import { batchOperationOf } from "../ndjson_operation.ts";
+import { decodeInput, readAll, readLines } from "../input.ts";
+import { parseBatchOperation } from "../ndjson_operation.ts";
 import { addRangeOptions, parseCount } from "../options.ts";
-import { type RangeOptions, selectorOf } from "./read.ts";
+import { type RangeOptions, toSelector } from "./read.ts";
 
 const BATCH_SIZE = 500;
 const OPERATIONS = Object.entries(OPERATION_HELP)
@@ -136,7 +136,7 @@ async function put(context: Context, [name, text]: string[], options: PutOptions
   let value: string | Uint8Array = text;
   if (text === "-") {
     const bytes = await readAll(context.io.stdin(), VALUE_SIZE_BYTES_MAX_HARD, "A value");
-    value = textOf(bytes) ?? bytes;
+    value = tryDecodeUtf8(bytes) ?? bytes;
   }
   const kv = await context.kv();
   const result = await kv.set(key, value, {
@@ -147,7 +147,7 @@ async function put(context: Context, [name, text]: string[], options: PutOptions
   });
   if (!result.ok) throw conflict(key, result.revision);
   const { revision, created } = result;
-  context.tell(
+  context.printResult(
     { ...keyDocument(key), revision, created },
     `${created ? "created" : "replaced"} ${keyText(key)} at revision ${revision}`,
     String(revision),
@@ -181,7 +181,7 @@ async function remove(context: Context, names: string[], options: RemoveOptions)
     deleted = Number(result.deleted);
   } else deleted = await removeKeys(context, kv, names.map((name) => context.key(name)));
   const words = `removed ${deleted ?? "all"} ${deleted === 1 ? "key" : "keys"}`;
-  context.tell({ deleted }, words, String(deleted ?? ""));
+  context.printResult({ deleted }, words, String(deleted ?? ""));
   if (deleted === 0 && !ranged) throw new Exit(EXIT.notFound);
 }
 
@@ -193,7 +193,7 @@ async function clearRange(
 ): Promise<number | undefined> {
   try {
     const signal = context.interrupted;
-    return (await kv.clear(selectorOf(context, options), { signal })).deletedCount;
+    return (await kv.clear(toSelector(context, options), { signal })).deletedCount;
   } catch (error) {
     if (!(error instanceof PontoonError) || !CANNOT_CLEAR.has(error.code)) throw error;
     return await removeRange(context, kv, options);
@@ -202,7 +202,7 @@ async function clearRange(
 
 async function removeRange(context: Context, kv: Kv, options: RangeOptions): Promise<number> {
   let deleted = 0;
-  const list = kv.list(selectorOf(context, options), {
+  const list = kv.list(toSelector(context, options), {
     keysOnly: true,
     pageSize: BATCH_SIZE,
     signal: context.interrupted,
@@ -225,13 +225,13 @@ async function removeKeys(context: Context, kv: Kv, keys: readonly Key[]): Promi
 }
 
 /** Opens a file, or standard input for "-". */
-async function streamOf(context: Context, file: string): Promise<ReadableStream<Uint8Array>> {
+async function openInput(context: Context, file: string): Promise<ReadableStream<Uint8Array>> {
   return file === "-" ? context.io.stdin() : (await Deno.open(file)).readable;
 }
 
 async function txn(context: Context, [file]: string[]): Promise<void> {
-  const stream = await streamOf(context, file);
-  const text = textOfInput(await readAll(stream, DOCUMENT_SIZE_BYTES_MAX, "A transaction"));
+  const stream = await openInput(context, file);
+  const text = decodeInput(await readAll(stream, DOCUMENT_SIZE_BYTES_MAX, "A transaction"));
   let document: TxnDocument;
   try {
     document = parseExactJson(text) as TxnDocument;
@@ -296,9 +296,9 @@ function txnText(result: TxnOperationResult): string {
 }
 
 /** Parses a batch line. `waiting` counts the queued operations that an error here discards. */
-function operationOf(text: string, number: number, waiting: number): BatchOperation {
+function parseBatchLine(text: string, number: number, waiting: number): BatchOperation {
   try {
-    return batchOperationOf(text);
+    return parseBatchOperation(text);
   } catch (cause) {
     if (!(cause instanceof TypeError)) throw cause;
     const others = waiting === 0 ? "" : `, nor were the ${waiting} before it`;
@@ -307,7 +307,7 @@ function operationOf(text: string, number: number, waiting: number): BatchOperat
 }
 
 async function batch(context: Context, [file]: string[]): Promise<void> {
-  const stream = await streamOf(context, file);
+  const stream = await openInput(context, file);
   const kv = await context.kv();
   let worst: ExitCode = EXIT.ok;
   let operations: BatchOperation[] = [];
@@ -316,21 +316,21 @@ async function batch(context: Context, [file]: string[]): Promise<void> {
     operations = [];
     const results = await kv.batch(now, { json: "text", signal: context.interrupted });
     results.forEach((result, i) => {
-      worst = Math.max(worst, codeOf(result)) as ExitCode;
+      worst = Math.max(worst, batchExitCode(result)) as ExitCode;
       context.printJson(batchDocument(now[i], result));
     });
   };
-  for await (const { text, number } of linesOf(stream)) {
+  for await (const { text, number } of readLines(stream)) {
     if (text.trim() === "") continue;
-    operations.push(operationOf(text, number, operations.length));
+    operations.push(parseBatchLine(text, number, operations.length));
     if (operations.length >= BATCH_SIZE) await flush();
   }
   if (operations.length > 0) await flush();
   if (worst !== EXIT.ok) throw new Exit(worst);
 }
 
-function codeOf(result: BatchResult): ExitCode {
-  if (result.op === "error") return exitCodeOf(result.error);
+function batchExitCode(result: BatchResult): ExitCode {
+  if (result.op === "error") return toExitCode(result.error);
   if (result.op === "get") return result.entry.revision === 0 ? EXIT.notFound : EXIT.ok;
   if (!result.result.ok) return EXIT.conflict;
   return result.op === "delete" && !result.result.deleted ? EXIT.notFound : EXIT.ok;

@@ -9,7 +9,7 @@ import { isJsonType } from "../encoding/value.ts";
 const ENTRY_SIZE_BYTES = 200;
 
 /** A timestamp on both the monotonic clock and the wall clock. */
-export interface Moment {
+export interface Timestamp {
   readonly monotonicMs: number;
   readonly wallMs: number;
 }
@@ -18,7 +18,7 @@ export interface Moment {
  * Measures elapsed time as the maximum over both clocks, because the monotonic clock stops during
  * system suspend and the wall clock can be set back (invariant: cache-age).
  */
-export class Ages {
+export class AgeClock {
   readonly #monotonicMs: () => number;
   readonly #wallMs: () => number;
 
@@ -30,47 +30,47 @@ export class Ages {
     this.#wallMs = wallMs;
   }
 
-  now(): Moment {
+  now(): Timestamp {
     return { monotonicMs: this.#monotonicMs(), wallMs: this.#wallMs() };
   }
 
-  since({ monotonicMs, wallMs }: Moment): number {
+  since({ monotonicMs, wallMs }: Timestamp): number {
     return Math.max(this.#monotonicMs() - monotonicMs, this.#wallMs() - wallMs);
   }
 }
 
 /** Cached state of one key. */
-export interface Held {
+export interface CachedEntry {
   /**
    * The entry, or undefined for a large collection, which is not cached. JSON values are stored as
    * strings, so that callers never share an object.
    */
   readonly entry: Entry | undefined;
   /** Start time of the request that returned the entry. Its TTL is counted from this time. */
-  readonly since: Moment;
+  readonly since: Timestamp;
   readonly sizeBytes: number;
 }
 
 /** Freshness of one partition in the cache. */
-export interface Known {
+export interface PartitionFreshness {
   readonly appliedIndex: number;
   /** Time up to which the cache includes every committed write. */
-  readonly since: Moment;
+  readonly since: Timestamp;
 }
 
 /**
  * Cache contents at one cursor. They are replaced entirely if the watch history is no longer
  * retained.
  */
-export class Contents {
-  readonly held = new Map<string, Held>();
-  readonly known = new Map<number, Known>();
+export class CacheState {
+  readonly held = new Map<string, CachedEntry>();
+  readonly known = new Map<number, PartitionFreshness>();
   cursor: string | undefined;
   sizeBytes = 0;
   /** Sorted keys, or undefined if a key was added or removed since the last sort. */
   #keys: readonly string[] | undefined;
 
-  set(latin1: string, entry: Entry | undefined, since: Moment): void {
+  set(latin1: string, entry: Entry | undefined, since: Timestamp): void {
     const before = this.held.get(latin1);
     const value = entry?.value;
     const length = typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
@@ -96,10 +96,10 @@ export class Contents {
   /** Returns the sorted keys that have `prefix` and are in the range [`start`, `end`). */
   keysWithin(prefix: string, start: string, end: string | undefined): readonly string[] {
     const { keys } = this;
-    const first = firstFrom(keys, start > prefix ? start : prefix);
+    const first = lowerBound(keys, start > prefix ? start : prefix);
     // Every character of a key is a byte, so U+0100 sorts after all of them.
-    const last = firstFrom(keys, `${prefix}\u0100`);
-    return keys.slice(first, end === undefined ? last : Math.min(last, firstFrom(keys, end)));
+    const last = lowerBound(keys, `${prefix}\u0100`);
+    return keys.slice(first, end === undefined ? last : Math.min(last, lowerBound(keys, end)));
   }
 }
 
@@ -109,8 +109,8 @@ export class Contents {
  * cache-rechecks-expiry).
  */
 export function entryAt<T>(
-  { entry, since }: Held,
-  ages: Ages,
+  { entry, since }: CachedEntry,
+  ages: AgeClock,
   { json }: JsonOptions,
   key?: Key,
 ): Entry<T> | undefined {
@@ -132,7 +132,7 @@ export function entryAt<T>(
 }
 
 /** Returns the index of the first key that is not less than `bound`. */
-function firstFrom(keys: readonly string[], bound: string): number {
+function lowerBound(keys: readonly string[], bound: string): number {
   let low = 0;
   let high = keys.length;
   while (low < high) {

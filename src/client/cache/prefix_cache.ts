@@ -5,8 +5,8 @@
 // cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
 // client has already seen (invariant: cache-reads-own-writes).
 
-import type { Alarms } from "../calls/deadline_timer.ts";
-import type { Caller } from "../calls/call_executor.ts";
+import type { DeadlineTimer } from "../calls/deadline_timer.ts";
+import type { CallExecutor } from "../calls/call_executor.ts";
 import { PontoonError } from "../error.ts";
 import { poll } from "../changes.ts";
 import {
@@ -17,7 +17,7 @@ import {
   latin1OfMembers,
 } from "../encoding/key.ts";
 import { PagedList, partitionOfPrefix } from "../list.ts";
-import { type RecordDocument, textEntryOf } from "../encoding/records.ts";
+import { decodeRawEntry, type RecordDocument } from "../encoding/records.ts";
 import type { ServerEvent } from "../watches/sse.ts";
 import type {
   CacheOptions,
@@ -29,7 +29,7 @@ import type {
   ListSelector,
   ReadOptions,
 } from "../types.ts";
-import { type Ages, Contents, entryAt, type Moment } from "./cache_state.ts";
+import { type AgeClock, CacheState, entryAt, type Timestamp } from "./cache_state.ts";
 
 const INTERVAL_MS_DEFAULT = 1000;
 const SIZE_BYTES_MAX_DEFAULT = 64 * 1024 * 1024;
@@ -38,15 +38,15 @@ const BACKOFF_MS_MAX = 30_000;
 /** Timeout of one poll. */
 const POLL_TIMEOUT_MS = 10_000;
 
-export interface CopyParts {
-  readonly ages: Ages;
-  readonly alarms: Alarms;
-  readonly caller: Caller;
+export interface CacheDeps {
+  readonly ages: AgeClock;
+  readonly alarms: DeadlineTimer;
+  readonly caller: CallExecutor;
   readonly hooks: Hooks;
 }
 
 /** A list page that is served from the cache. */
-export interface MemoryPage<T> {
+export interface CachedPage<T> {
   readonly entries: Entry<T>[];
   /** Last key of the page, if more keys follow. */
   readonly last: string | undefined;
@@ -54,25 +54,25 @@ export interface MemoryPage<T> {
   readonly cursor: string | undefined;
 }
 
-export class MemoryCopy implements KvCache {
-  readonly #parts: CopyParts;
+export class PrefixCache implements KvCache {
+  readonly #deps: CacheDeps;
   readonly #prefix: string;
   readonly #intervalMs: number;
   readonly #sizeBytesMax: number;
   readonly #keepsReads: boolean;
   readonly #stop = new AbortController();
   readonly #onEnd: () => void;
-  #contents = new Contents();
+  #contents = new CacheState();
   #polling: Promise<void> = Promise.resolve();
   #error: PontoonError | undefined;
 
-  private constructor(parts: CopyParts, prefix: Key, options: CacheOptions, onEnd: () => void) {
+  private constructor(deps: CacheDeps, prefix: Key, options: CacheOptions, onEnd: () => void) {
     const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = SIZE_BYTES_MAX_DEFAULT } = options;
     if (!(intervalMs >= 10)) {
       throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);
     }
     if (!(maxBytes > 0)) throw new RangeError(`maxBytes must be greater than 0: got ${maxBytes}`);
-    this.#parts = parts;
+    this.#deps = deps;
     this.#prefix = latin1OfBound(prefix);
     this.#intervalMs = intervalMs;
     this.#sizeBytesMax = maxBytes;
@@ -84,16 +84,16 @@ export class MemoryCopy implements KvCache {
    * Creates a cache and resolves when it is loaded. Rejects if the scan or the first poll fails.
    */
   static async make(
-    parts: CopyParts,
+    deps: CacheDeps,
     prefix: Key,
     options: CacheOptions,
     onEnd: () => void,
-  ): Promise<MemoryCopy> {
-    const copy = new MemoryCopy(parts, prefix, options, onEnd);
+  ): Promise<PrefixCache> {
+    const copy = new PrefixCache(deps, prefix, options, onEnd);
     const signal = options.signal === undefined
       ? copy.#stop.signal
       : AbortSignal.any([copy.#stop.signal, options.signal]);
-    copy.#contents = await copy.#fill(signal);
+    copy.#contents = await copy.#load(signal);
     copy.#polling = copy.#poll();
     return copy;
   }
@@ -101,7 +101,7 @@ export class MemoryCopy implements KvCache {
   get ageMs(): number {
     return Math.max(
       0,
-      ...[...this.#contents.known.values()].map(({ since }) => this.#parts.ages.since(since)),
+      ...[...this.#contents.known.values()].map(({ since }) => this.#deps.ages.since(since)),
     );
   }
 
@@ -128,12 +128,12 @@ export class MemoryCopy implements KvCache {
   get<T>(key: Key, options: ReadOptions): EntryMaybe<T> | undefined {
     const latin1 = latin1OfKey(key);
     if (this.#isOver || !latin1.startsWith(this.#prefix)) return undefined;
-    if (!this.#isFresh(this.#parts.caller.routing.partitionOf(latin1), options)) return undefined;
+    if (!this.#isFresh(this.#deps.caller.routing.partitionOf(latin1), options)) return undefined;
     const held = this.#contents.held.get(latin1);
     if (held === undefined) {
       return this.#keepsReads ? undefined : { key, value: null, revision: 0 };
     }
-    return entryAt<T>(held, this.#parts.ages, options, key);
+    return entryAt<T>(held, this.#deps.ages, options, key);
   }
 
   /** Returns whether a list with this selector's prefix may include keys of this cache. */
@@ -146,14 +146,14 @@ export class MemoryCopy implements KvCache {
    * Returns the cached entries of a range in order, or undefined if the list must go to the
    * cluster.
    */
-  list<T>(selector: ListSelector, options: ListOptions): MemoryPage<T> | undefined {
+  list<T>(selector: ListSelector, options: ListOptions): CachedPage<T> | undefined {
     const { prefix = "", start = "", end } = selector;
     const within = latin1OfBound(prefix);
     if (this.#isOver || this.#keepsReads || !within.startsWith(this.#prefix)) return undefined;
-    const only = partitionOfPrefix(this.#parts.caller.routing, within);
+    const only = partitionOfPrefix(this.#deps.caller.routing, within);
     // Use the routing table, as `known` lacks partitions that have had no leader since the cache
     // was loaded.
-    const partitions = only === undefined ? this.#parts.caller.routing.partitions : [only];
+    const partitions = only === undefined ? this.#deps.caller.routing.partitions : [only];
     for (const partition of partitions) if (!this.#isFresh(partition, options)) return undefined;
     const until = end === undefined ? undefined : latin1OfBound(end);
     const keys = this.#contents.keysWithin(within, latin1OfBound(start), until);
@@ -163,7 +163,7 @@ export class MemoryCopy implements KvCache {
       : keys.slice(0, limit);
     const entries: Entry<T>[] = [];
     for (const latin1 of chosen) {
-      const entry = entryAt<T>(this.#contents.held.get(latin1)!, this.#parts.ages, options);
+      const entry = entryAt<T>(this.#contents.held.get(latin1)!, this.#deps.ages, options);
       if (entry === undefined) return undefined;
       entries.push(keysOnly ? { ...entry, value: undefined as T } : entry);
     }
@@ -174,10 +174,10 @@ export class MemoryCopy implements KvCache {
   /**
    * Stores the result of a read from the cluster, if this is a read-through cache (`keep: "read"`).
    */
-  note(key: Key, entryOf: () => Entry, appliedIndex: number, since: Moment): void {
+  note(key: Key, entryOf: () => Entry, appliedIndex: number, since: Timestamp): void {
     const latin1 = latin1OfKey(key);
     if (!this.#keepsReads || this.#isOver || !latin1.startsWith(this.#prefix)) return;
-    const known = this.#contents.known.get(this.#parts.caller.routing.partitionOf(latin1));
+    const known = this.#contents.known.get(this.#deps.caller.routing.partitionOf(latin1));
     // An older response may predate a change that a poll has already delivered (invariant:
     // cache-fill-order).
     if (known === undefined || appliedIndex < known.appliedIndex) return;
@@ -196,17 +196,17 @@ export class MemoryCopy implements KvCache {
     const known = this.#contents.known.get(partition);
     if (known === undefined) return false;
     // The cache must include everything that this client has written or read.
-    if (known.appliedIndex < this.#parts.caller.appliedAt(partition)) return false;
-    return maxStalenessMs === undefined || this.#parts.ages.since(known.since) <= maxStalenessMs;
+    if (known.appliedIndex < this.#deps.caller.appliedAt(partition)) return false;
+    return maxStalenessMs === undefined || this.#deps.ages.since(known.since) <= maxStalenessMs;
   }
 
   // Loading and refreshing
 
-  async #fill(signal: AbortSignal): Promise<Contents> {
-    const contents = new Contents();
+  async #load(signal: AbortSignal): Promise<CacheState> {
+    const contents = new CacheState();
     if (!this.#keepsReads) {
-      const since = this.#parts.ages.now();
-      const list = new PagedList(this.#parts.caller, { prefix: keyOfLatin1(this.#prefix) }, {
+      const since = this.#deps.ages.now();
+      const list = new PagedList(this.#deps.caller, { prefix: keyOfLatin1(this.#prefix) }, {
         consistency: "stale",
         json: "text",
         signal,
@@ -222,7 +222,7 @@ export class MemoryCopy implements KvCache {
     return contents;
   }
 
-  #checkSize({ sizeBytes }: Contents): void {
+  #checkSize({ sizeBytes }: CacheState): void {
     if (sizeBytes <= this.#sizeBytesMax || this.#keepsReads) return;
     throw new PontoonError(
       `The cache exceeds maxBytes (${this.#sizeBytesMax}): use a narrower prefix or raise the limit`,
@@ -231,12 +231,12 @@ export class MemoryCopy implements KvCache {
   }
 
   /** Applies one poll to `contents`. Returns false if no partition could be read. */
-  async #update(contents: Contents, signal: AbortSignal): Promise<boolean> {
-    const since = this.#parts.ages.now();
+  async #update(contents: CacheState, signal: AbortSignal): Promise<boolean> {
+    const since = this.#deps.ages.now();
     const selector = { prefix: keyOfLatin1(this.#prefix) };
     const options = { keysOnly: this.#keepsReads, timeoutMs: POLL_TIMEOUT_MS, signal };
     const { events, cursor, applied } = await poll(
-      this.#parts.caller,
+      this.#deps.caller,
       selector,
       contents.cursor,
       options,
@@ -250,16 +250,16 @@ export class MemoryCopy implements KvCache {
     return Object.keys(applied).length > 0;
   }
 
-  #apply(contents: Contents, { event, data }: ServerEvent, since: Moment): void {
+  #apply(contents: CacheState, { event, data }: ServerEvent, since: Timestamp): void {
     if (event !== "put" && event !== "delete" && event !== "expire") return;
     const document = JSON.parse(data) as RecordDocument & { readonly long?: boolean };
     const latin1 = latin1OfMembers(document);
     if (event !== "put" || this.#keepsReads) return contents.delete(latin1);
-    contents.set(latin1, document.long ? undefined : textEntryOf(data), since);
+    contents.set(latin1, document.long ? undefined : decodeRawEntry(data), since);
   }
 
   async #poll(): Promise<void> {
-    const { alarms, hooks } = this.#parts;
+    const { alarms, hooks } = this.#deps;
     const { signal } = this.#stop;
     let failures = 0;
     while (!signal.aborted) {
@@ -280,7 +280,7 @@ export class MemoryCopy implements KvCache {
             error: String(error),
           },
         );
-        if (isGone) failures = await this.#renew(signal) ? 0 : failures;
+        if (isGone) failures = await this.#reload(signal) ? 0 : failures;
         else if (error instanceof PontoonError && !error.retryable) return this.#end(error);
       }
     }
@@ -290,9 +290,9 @@ export class MemoryCopy implements KvCache {
    * Reloads the cache, and returns whether that succeeded. Until then the old contents serve the
    * reads whose staleness bound allows it.
    */
-  async #renew(signal: AbortSignal): Promise<boolean> {
+  async #reload(signal: AbortSignal): Promise<boolean> {
     try {
-      this.#contents = await this.#fill(signal);
+      this.#contents = await this.#load(signal);
       return true;
     } catch (error) {
       if (error instanceof PontoonError && !error.retryable) this.#end(error);
@@ -304,12 +304,12 @@ export class MemoryCopy implements KvCache {
     if (this.#isOver) return;
     this.#error = error;
     if (error !== undefined) {
-      this.#parts.hooks.log?.("warn", "cache closed after an error; reads now go to the cluster", {
+      this.#deps.hooks.log?.("warn", "cache closed after an error; reads now go to the cluster", {
         error: String(error),
       });
     }
     this.#stop.abort();
-    this.#contents = new Contents();
+    this.#contents = new CacheState();
     this.#onEnd();
   }
 }

@@ -4,7 +4,7 @@
 import { selectSnapshot } from "../validate_options.ts";
 import { base64UrlOfLatin1, latin1OfBase64Url } from "../encoding/base64.ts";
 import { type Key, keyOfLatin1 } from "../encoding/key.ts";
-import { textEntryOf } from "../encoding/records.ts";
+import { decodeRawEntry } from "../encoding/records.ts";
 import type {
   Entry,
   EntryMaybe,
@@ -14,18 +14,18 @@ import type {
   ListSelector,
   ReadOptions,
 } from "../types.ts";
-import type { Answer } from "../calls/retry_policy.ts";
-import { Ages } from "./cache_state.ts";
-import type { MemoryCopy, MemoryPage } from "./prefix_cache.ts";
+import type { CallResponse } from "../calls/retry_policy.ts";
+import { AgeClock } from "./cache_state.ts";
+import type { CachedPage, PrefixCache } from "./prefix_cache.ts";
 
 /** Prefix of a list cursor that a cache issued. The last key follows, in base64url. */
 const CURSOR_MARK = "key:";
 
-export class Copies {
-  readonly all: Set<MemoryCopy> = new Set();
-  readonly ages: Ages;
+export class CacheRegistry {
+  readonly all: Set<PrefixCache> = new Set();
+  readonly ages: AgeClock;
 
-  constructor(ages: Ages = new Ages()) {
+  constructor(ages: AgeClock = new AgeClock()) {
     this.ages = ages;
   }
 
@@ -36,8 +36,8 @@ export class Copies {
   async get<T>(
     key: Key,
     options: ReadOptions,
-    ask: () => Promise<Answer>,
-    entryOf: (answer: Answer) => EntryMaybe<T>,
+    ask: () => Promise<CallResponse>,
+    entryOf: (answer: CallResponse) => EntryMaybe<T>,
   ): Promise<EntryMaybe<T>> {
     for (const copy of this.all) {
       const entry = copy.get<T>(key, options);
@@ -49,7 +49,7 @@ export class Copies {
       for (const copy of this.all) {
         copy.note(
           key,
-          () => textEntryOf(answer.text),
+          () => decodeRawEntry(answer.text),
           answer.applied,
           since,
         );
@@ -91,9 +91,9 @@ function after(selector: ListSelector, cursor: string, reverse: boolean): ListSe
 }
 
 class MemoryList<T> implements KvList<T> {
-  readonly #page: MemoryPage<T>;
+  readonly #page: CachedPage<T>;
 
-  constructor(page: MemoryPage<T>) {
+  constructor(page: CachedPage<T>) {
     this.#page = page;
   }
 

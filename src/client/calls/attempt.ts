@@ -1,8 +1,8 @@
 // Sends one HTTP request to one node with a deadline. Retries are handled in `call_executor.ts`.
 
-import type { Alarms } from "./deadline_timer.ts";
+import type { DeadlineTimer } from "./deadline_timer.ts";
 import { onAbort } from "./on_abort.ts";
-import type { Answer } from "./retry_policy.ts";
+import type { CallResponse } from "./retry_policy.ts";
 
 export interface AttemptInit {
   readonly method: string;
@@ -24,7 +24,7 @@ export class AttemptTimeout extends Error {
 }
 
 /** Response to a call that was sent as a separate HTTP request. */
-export class HttpAnswer implements Answer {
+export class HttpResponse implements CallResponse {
   readonly status: number;
   readonly text: string;
   readonly #headers: Headers;
@@ -37,8 +37,8 @@ export class HttpAnswer implements Answer {
   }
 
   /** Reads the entire response body. */
-  static async of(response: Response): Promise<HttpAnswer> {
-    return new HttpAnswer(response, await response.text());
+  static async of(response: Response): Promise<HttpResponse> {
+    return new HttpResponse(response, await response.text());
   }
 
   get document(): unknown {
@@ -62,10 +62,10 @@ export class HttpAnswer implements Answer {
  */
 export async function attempt(
   fetcher: typeof fetch,
-  alarms: Alarms,
+  alarms: DeadlineTimer,
   url: string,
   { method, headers, body, deadlineMs, signal }: AttemptInit,
-): Promise<Answer> {
+): Promise<CallResponse> {
   const controller = new AbortController();
   const alarm = alarms.set(deadlineMs, () => controller.abort(new AttemptTimeout()));
   const abort = () => controller.abort(signal?.reason);
@@ -73,7 +73,7 @@ export async function attempt(
   const forget = signal && !signal.aborted ? onAbort(signal, abort) : undefined;
   try {
     const response = await fetcher(url, { method, headers, body, signal: controller.signal });
-    return await HttpAnswer.of(response);
+    return await HttpResponse.of(response);
   } catch (error) {
     // Runtimes differ in what an aborted `fetch` throws, so throw the signal's reason instead.
     throw controller.signal.aborted ? controller.signal.reason : error;

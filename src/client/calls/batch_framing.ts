@@ -1,21 +1,21 @@
 // NDJSON framing for `POST /calls`: callbacks for a batch in flight, and a splitter for the
 // response stream.
 
-import type { Answer } from "./retry_policy.ts";
+import type { CallResponse } from "./retry_policy.ts";
 
-export interface LineReceiver {
+export interface BatchReceiver {
   /**
    * Delivers some of the batch's responses. `line` is the NDJSON line that they were parsed from.
    */
   answered(answers: readonly (readonly unknown[])[], line: string): void;
   /** Reports that the batch as a whole got a status other than 200. */
-  refused(answer: Answer): void;
+  refused(answer: CallResponse): void;
   /** Reports that no more responses will arrive. */
   lost(error: unknown): void;
 }
 
 /** Handle of a batch in flight. */
-export interface Carried {
+export interface BatchHandle {
   /** Stops waiting for the remaining responses. `isLate` is true if one of the calls timed out. */
   abandon(isLate: boolean): void;
 }
@@ -37,13 +37,13 @@ export class LineReader {
     const end = piece.lastIndexOf(LF);
     this.#pieces.push(end < 0 ? piece : piece.subarray(0, end));
     if (end < 0) return;
-    const text = decoder.decode(joined(this.#pieces));
+    const text = decoder.decode(concatChunks(this.#pieces));
     this.#pieces = end + 1 < piece.length ? [piece.subarray(end + 1)] : [];
     for (const line of text.split("\n")) this.#onLine(line);
   }
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
+function concatChunks(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0];
   const all = new Uint8Array(pieces.reduce((length, piece) => length + piece.length, 0));
   let at = 0;

@@ -1,12 +1,12 @@
 // Transport for batches of calls. Uses one long-lived duplex request per node if the runtime has
 // sockets and the node has accepted the stream. Otherwise each batch is a separate `POST /calls`.
 
-import { HttpAnswer } from "./attempt.ts";
-import { type Carried, LineReader, type LineReceiver } from "./batch_framing.ts";
-import { OpenRequest } from "./call_stream.ts";
+import { HttpResponse } from "./attempt.ts";
+import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framing.ts";
+import { CallStream } from "./call_stream.ts";
 import { canStream } from "./duplex_post.ts";
 
-export interface CarrierParts {
+export interface BatchTransportDeps {
   readonly fetch: typeof fetch;
   /**
    * Whether `fetch` is the runtime's own. A custom `fetch` must see all traffic, so it disables
@@ -18,26 +18,26 @@ export interface CarrierParts {
 }
 
 /** Number of batches sent to a node before a stream is opened. Most short scripts send no more. */
-const LINES_BEFORE = 2;
+const BATCHES_BEFORE_STREAM = 2;
 /** Delay before opening another stream, after one failed to open or the bearer token changed. */
 const RETRY_MS = 60_000;
 
 /** Stream state for one node. */
-interface Way {
+interface NodeStreamState {
   lines: number;
-  open: OpenRequest | undefined;
+  open: CallStream | undefined;
   /** `Authorization` header with which the stream was opened. */
   authorization: string | undefined;
   retryAtMs: number;
 }
 
-export class Carrier {
-  readonly #parts: CarrierParts;
-  readonly #ways = new Map<string, Way>();
+export class BatchTransport {
+  readonly #deps: BatchTransportDeps;
+  readonly #streams = new Map<string, NodeStreamState>();
   readonly #mayOpen: boolean;
 
-  constructor(parts: CarrierParts) {
-    this.#parts = parts;
+  constructor(parts: BatchTransportDeps) {
+    this.#deps = parts;
     this.#mayOpen = parts.isPlain && canStream();
   }
 
@@ -45,7 +45,7 @@ export class Carrier {
    * Sends a batch of `count` calls. `line` is the JSON body of `POST /calls` without its opening
    * brace.
    */
-  carry(url: string, line: string, count: number, receiver: LineReceiver): Carried {
+  send(url: string, line: string, count: number, receiver: BatchReceiver): BatchHandle {
     const open = this.#mayOpen ? this.#openTo(url) : undefined;
     return open?.carry(line, count, receiver) ?? this.#request(url, line, count, receiver);
   }
@@ -53,13 +53,13 @@ export class Carrier {
   /**
    * Returns the node's stream if it is ready. Otherwise may start to open one for later batches.
    */
-  #openTo(url: string): OpenRequest | undefined {
+  #openTo(url: string): CallStream | undefined {
     const nowMs = performance.now();
-    const authorization = this.#parts.authorization();
-    let way = this.#ways.get(url);
+    const authorization = this.#deps.authorization();
+    let way = this.#streams.get(url);
     if (way === undefined) {
       way = { lines: 0, open: undefined, authorization, retryAtMs: 0 };
-      this.#ways.set(url, way);
+      this.#streams.set(url, way);
     }
     const { open } = way;
     if (open !== undefined && !(open.isAlive(nowMs) && way.authorization === authorization)) {
@@ -67,10 +67,10 @@ export class Carrier {
       open.retire();
       way.open = undefined;
     }
-    if (way.open === undefined && ++way.lines > LINES_BEFORE && nowMs >= way.retryAtMs) {
+    if (way.open === undefined && ++way.lines > BATCHES_BEFORE_STREAM && nowMs >= way.retryAtMs) {
       way.authorization = authorization;
       try {
-        way.open = new OpenRequest(`${url}/calls`, authorization, nowMs);
+        way.open = new CallStream(`${url}/calls`, authorization, nowMs);
       } catch {
         // The token may be an invalid header value, for example. The `fetch` fallback reports the
         // error.
@@ -80,17 +80,17 @@ export class Carrier {
     return way.open?.isReady ? way.open : undefined;
   }
 
-  #request(url: string, line: string, count: number, receiver: LineReceiver): Carried {
+  #request(url: string, line: string, count: number, receiver: BatchReceiver): BatchHandle {
     const controller = new AbortController();
     let left = count;
     const run = async () => {
-      const response = await this.#parts.fetch(`${url}/calls`, {
+      const response = await this.#deps.fetch(`${url}/calls`, {
         method: "POST",
         headers: { "content-type": "application/json" },
         body: `{${line}`,
         signal: controller.signal,
       });
-      if (response.status !== 200) return receiver.refused(await HttpAnswer.of(response));
+      if (response.status !== 200) return receiver.refused(await HttpResponse.of(response));
       const lines = new LineReader((text) => {
         const { answers } = JSON.parse(text);
         left -= answers.length;
@@ -116,6 +116,6 @@ export class Carrier {
   }
 
   async close(): Promise<void> {
-    await Promise.all(Array.from(this.#ways.values(), ({ open }) => open?.close()));
+    await Promise.all(Array.from(this.#streams.values(), ({ open }) => open?.close()));
   }
 }

@@ -6,28 +6,28 @@
 // keeps its own deadline, signal, sequence number and response (invariants: sequence-per-call,
 // calls-end-independently). Retries are handled in `call_executor.ts`.
 
-import type { Alarm, Alarms } from "./deadline_timer.ts";
+import type { Deadline, DeadlineTimer } from "./deadline_timer.ts";
 import { AttemptTimeout } from "./attempt.ts";
 import { type Attempt, isWrite } from "./call.ts";
-import type { Carried, LineReceiver } from "./batch_framing.ts";
-import type { Carrier } from "./batch_transport.ts";
-import { elementSlices, memberSlices } from "../encoding/json_slices.ts";
+import type { BatchHandle, BatchReceiver } from "./batch_framing.ts";
+import type { BatchTransport } from "./batch_transport.ts";
+import { elementSlices, fieldSlices } from "../encoding/json_slices.ts";
 import { onAbort } from "./on_abort.ts";
 import { PontoonError } from "../error.ts";
 import { NeverSent } from "./connect_errors.ts";
-import type { Answer } from "./retry_policy.ts";
+import type { CallResponse } from "./retry_policy.ts";
 
 /**
  * Maximum number of batches per queue that await a first response. More would make batches smaller.
  */
-const UNANSWERED_MAX = 1;
+const PENDING_BATCHES_MAX = 1;
 /**
  * The same limit for long polls. Browsers allow six connections per host, and other calls need
  * some.
  */
 const WAITS_MAX = "document" in globalThis || "importScripts" in globalThis ? 2 : Infinity;
 /** A batch stops blocking the next one after twice the average latency, but no sooner than this. */
-const PATIENCE_MS_MIN = 5;
+const BLOCKING_MS_MIN = 5;
 /**
  * Number of microtask steps without a new call after which a batch is sent. Responses that arrive
  * together trigger new calls a few steps apart, and those should share a batch.
@@ -35,10 +35,10 @@ const PATIENCE_MS_MIN = 5;
 const QUIET_STEPS = 8;
 const CALLS_MAX = 500;
 /** Maximum length of a batch, in characters. */
-const LINE_LENGTH_MAX = 256 * 1024;
+const BATCH_LENGTH_MAX = 256 * 1024;
 
 /** Wire format of one call's response in `POST /calls`. */
-type AnswerParts = readonly [
+type ResponseTuple = readonly [
   place: number,
   status: number,
   applied: number,
@@ -49,12 +49,12 @@ type AnswerParts = readonly [
 ];
 
 /** Response to one call of a batch. */
-class LineAnswer implements Answer {
+class BatchedResponse implements CallResponse {
   readonly #line: string;
   readonly #index: number;
-  readonly #parts: AnswerParts;
+  readonly #parts: ResponseTuple;
 
-  constructor(line: string, index: number, parts: AnswerParts) {
+  constructor(line: string, index: number, parts: ResponseTuple) {
     this.#line = line;
     this.#index = index;
     this.#parts = parts;
@@ -80,17 +80,17 @@ class LineAnswer implements Answer {
   /** The body exactly as the node sent it. */
   get text(): string {
     if (this.#parts[5] !== undefined) return this.#parts[5];
-    const answers = memberSlices(this.#line).get("answers")!;
+    const answers = fieldSlices(this.#line).get("answers")!;
     const { start } = elementSlices(this.#line, answers.start)[this.#index];
     const document = elementSlices(this.#line, start)[3];
     return this.#line.slice(document.start, document.end);
   }
 }
 
-type Settled = Answer | Promise<Answer>;
+type Settled = CallResponse | Promise<CallResponse>;
 
 /** A batched call that awaits its response. */
-class Waiting {
+class PendingCall {
   readonly attempt: Attempt;
   /** The call, encoded for `POST /calls`. */
   readonly text: string;
@@ -98,7 +98,7 @@ class Waiting {
   readonly #reject: (reason: unknown) => void;
   readonly #forget: (() => void) | undefined;
   /** Batch in which the call was sent, or undefined while it is queued. */
-  line: Line | undefined = undefined;
+  line: CallBatch | undefined = undefined;
   isOver = false;
 
   constructor(
@@ -135,52 +135,54 @@ class Waiting {
   }
 }
 
-interface LaneParts {
-  readonly alarms: Alarms;
-  readonly carrier: Carrier;
+interface BatcherDeps {
+  readonly alarms: DeadlineTimer;
+  readonly carrier: BatchTransport;
   /** Sends an attempt as a separate HTTP request. */
-  alone(attempt: Attempt): Promise<Answer>;
+  alone(attempt: Attempt): Promise<CallResponse>;
 }
 
-const NO_CALLS: readonly Waiting[] = [];
+const NO_CALLS: readonly PendingCall[] = [];
 
 /** A batch in flight. It lives until all of its calls have finished. */
-class Line implements LineReceiver {
+class CallBatch implements BatchReceiver {
   /** Calls of the batch. Cleared at the end, so that a lingering reference does not retain them. */
-  calls: readonly Waiting[];
-  readonly #lane: Lane;
-  readonly #parts: LaneParts;
+  calls: readonly PendingCall[];
+  readonly #lane: NodeBatchQueue;
+  readonly #deps: BatcherDeps;
   readonly #sentMs = performance.now();
-  readonly #carried: Carried;
+  readonly #carried: BatchHandle;
   #open: number;
   #isAnyLate = false;
   /** Timer after which this batch stops blocking the next one. */
-  #patience: Alarm | undefined;
+  #blockingTimer: Deadline | undefined;
 
   constructor(
-    lane: Lane,
-    parts: LaneParts,
-    calls: readonly Waiting[],
+    lane: NodeBatchQueue,
+    deps: BatcherDeps,
+    calls: readonly PendingCall[],
     text: string,
     patienceMs: number,
   ) {
     this.calls = calls;
     this.#lane = lane;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#open = calls.length;
     for (const one of calls) one.line = this;
-    this.#patience = parts.alarms.set(this.#sentMs + patienceMs, () => this.#letNextGo());
-    this.#carried = parts.carrier.carry(lane.url, text, calls.length, this);
+    this.#blockingTimer = deps.alarms.set(this.#sentMs + patienceMs, () => this.#unblockNext());
+    this.#carried = deps.carrier.send(lane.url, text, calls.length, this);
   }
 
   answered(answers: readonly (readonly unknown[])[], text: string): void {
     const { calls } = this;
     if (calls.length === 0) return;
     const { node } = calls[0].attempt;
-    if (this.#patience !== undefined) this.#lane.took(performance.now() - this.#sentMs);
+    if (this.#blockingTimer !== undefined) {
+      this.#lane.recordLatency(performance.now() - this.#sentMs);
+    }
     let bestStatus = Infinity;
     for (let i = 0; i < answers.length; i++) {
-      const parts = answers[i] as AnswerParts;
+      const parts = answers[i] as ResponseTuple;
       const [place, status] = parts;
       bestStatus = Math.min(bestStatus, status);
       const one = calls[place];
@@ -190,16 +192,16 @@ class Line implements LineReceiver {
       const { call } = one.attempt;
       if (status === 0 && isWrite(call.request)) call.outcome.recordEffect();
       one.answer(
-        status === 0 ? this.#parts.alone(one.attempt) : new LineAnswer(text, i, parts),
+        status === 0 ? this.#deps.alone(one.attempt) : new BatchedResponse(text, i, parts),
       );
     }
-    node.heard(bestStatus, this.#sentMs, this.#lane.isForWaits);
-    if (!this.#lane.isForWaits) this.#letNextGo();
+    node.recordResponse(bestStatus, this.#sentMs, this.#lane.isForWaits);
+    if (!this.#lane.isForWaits) this.#unblockNext();
   }
 
-  refused(answer: Answer): void {
+  refused(answer: CallResponse): void {
     const { calls } = this;
-    calls[0]?.attempt.node.heard(answer.status, this.#sentMs, this.#lane.isForWaits);
+    calls[0]?.attempt.node.recordResponse(answer.status, this.#sentMs, this.#lane.isForWaits);
     for (const one of calls) if (!one.isOver) one.answer(answer);
   }
 
@@ -214,25 +216,25 @@ class Line implements LineReceiver {
     this.#carried.abandon(this.#isAnyLate);
     this.calls = NO_CALLS;
     this.#lane.ended(this);
-    this.#letNextGo();
+    this.#unblockNext();
   }
 
-  #letNextGo(): void {
-    if (this.#patience === undefined) return;
-    this.#parts.alarms.cancel(this.#patience);
-    this.#patience = undefined;
-    this.#lane.goOn();
+  #unblockNext(): void {
+    if (this.#blockingTimer === undefined) return;
+    this.#deps.alarms.cancel(this.#blockingTimer);
+    this.#blockingTimer = undefined;
+    this.#lane.unblock();
   }
 }
 
 /** Batching queue for one kind of call to one node. */
-class Lane {
-  readonly #parts: LaneParts;
+class NodeBatchQueue {
+  readonly #deps: BatcherDeps;
   readonly url: string;
   readonly #head: string;
   readonly isForWaits: boolean;
-  #waiting: Waiting[] = [];
-  readonly #underWay = new Set<Line>();
+  #waiting: PendingCall[] = [];
+  readonly #underWay = new Set<CallBatch>();
   #unanswered = 0;
   /** Moving average of the time until a batch's first response. */
   #usualMs = 0;
@@ -241,16 +243,16 @@ class Lane {
    * Timer for the earliest deadline. A timer per call would cost more than the rest of the
    * batching.
    */
-  #alarm: Alarm | undefined;
+  #alarm: Deadline | undefined;
 
-  constructor(parts: LaneParts, url: string, head: string, isForWaits: boolean) {
-    this.#parts = parts;
+  constructor(deps: BatcherDeps, url: string, head: string, isForWaits: boolean) {
+    this.#deps = deps;
     this.url = url;
     this.#head = head;
     this.isForWaits = isForWaits;
   }
 
-  add(waiting: Waiting): void {
+  add(waiting: PendingCall): void {
     this.#waiting.push(waiting);
     const { deadlineMs } = waiting.attempt;
     if (this.#alarm === undefined || deadlineMs < this.#alarm.atMs) this.#expireAt(deadlineMs);
@@ -261,13 +263,13 @@ class Lane {
     for (const one of this.#open()) one.fail(reason);
   }
 
-  #open(): Waiting[] {
+  #open(): PendingCall[] {
     return [this.#waiting, ...Array.from(this.#underWay, ({ calls }) => calls)].flat();
   }
 
   #expireAt(atMs: number): void {
     this.#cancelAlarm();
-    this.#alarm = this.#parts.alarms.set(atMs, () => {
+    this.#alarm = this.#deps.alarms.set(atMs, () => {
       this.#alarm = undefined;
       let nextMs = Infinity;
       for (const one of this.#open()) {
@@ -281,34 +283,34 @@ class Lane {
   }
 
   #cancelAlarm(): void {
-    if (this.#alarm !== undefined) this.#parts.alarms.cancel(this.#alarm);
+    if (this.#alarm !== undefined) this.#deps.alarms.cancel(this.#alarm);
     this.#alarm = undefined;
   }
 
   /** Schedules the next batch if calls are queued and the in-flight limit allows it. */
   #sendNext(): void {
-    const unansweredMax = this.isForWaits ? WAITS_MAX : UNANSWERED_MAX;
+    const unansweredMax = this.isForWaits ? WAITS_MAX : PENDING_BATCHES_MAX;
     if (this.#isLeaving || this.#waiting.length === 0 || this.#unanswered >= unansweredMax) return;
     this.#isLeaving = true;
-    this.#leave();
+    this.#flush();
   }
 
   /** Waits until no more calls arrive in this turn, and then sends a batch. */
-  async #leave(): Promise<void> {
+  async #flush(): Promise<void> {
     for (let quiet = 0, count = 0; quiet < QUIET_STEPS; quiet++) {
       await undefined;
       if (this.#waiting.length > count) quiet = 0;
       count = this.#waiting.length;
     }
     this.#isLeaving = false;
-    const calls: Waiting[] = [];
+    const calls: PendingCall[] = [];
     let length = 0;
     let taken = 0;
     for (const one of this.#waiting) {
       // Skip calls that timed out or were aborted while queued.
       if (!one.isOver) {
         length += one.text.length;
-        if (calls.length === CALLS_MAX || length > LINE_LENGTH_MAX && calls.length > 0) break;
+        if (calls.length === CALLS_MAX || length > BATCH_LENGTH_MAX && calls.length > 0) break;
         calls.push(one);
       }
       taken++;
@@ -318,26 +320,26 @@ class Lane {
     else this.#rest();
   }
 
-  #send(calls: readonly Waiting[]): void {
+  #send(calls: readonly PendingCall[]): void {
     this.#unanswered++;
     // Bound the wait, so that a partition without a quorum does not block the others.
-    const patienceMs = this.isForWaits ? Infinity : Math.max(PATIENCE_MS_MIN, 2 * this.#usualMs);
+    const patienceMs = this.isForWaits ? Infinity : Math.max(BLOCKING_MS_MIN, 2 * this.#usualMs);
     const text = `${this.#head}${calls.map(({ text }) => text).join()}]}`;
-    this.#underWay.add(new Line(this, this.#parts, calls, text, patienceMs));
+    this.#underWay.add(new CallBatch(this, this.#deps, calls, text, patienceMs));
   }
 
   /** Records the time until a batch's first response. */
-  took(durationMs: number): void {
+  recordLatency(durationMs: number): void {
     this.#usualMs += 0.1 * (durationMs - this.#usualMs);
   }
 
   /** Records that a batch no longer blocks the next one. */
-  goOn(): void {
+  unblock(): void {
     this.#unanswered--;
     this.#sendNext();
   }
 
-  ended(line: Line): void {
+  ended(line: CallBatch): void {
     this.#underWay.delete(line);
     this.#rest();
   }
@@ -348,14 +350,14 @@ class Lane {
   }
 }
 
-export class Gatherer {
-  readonly #parts: LaneParts;
+export class CallBatcher {
+  readonly #deps: BatcherDeps;
   readonly #sessionId: string;
   /** Queues by node URL, indexed by kind of call. */
-  readonly #lanes = new Map<string, Lane[]>();
+  readonly #lanes = new Map<string, NodeBatchQueue[]>();
 
-  constructor(parts: LaneParts, sessionId: string) {
-    this.#parts = parts;
+  constructor(deps: BatcherDeps, sessionId: string) {
+    this.#deps = deps;
     this.#sessionId = sessionId;
   }
 
@@ -363,31 +365,31 @@ export class Gatherer {
    * Queues an attempt, encoded as `text`, and returns its response. Rejects with `AttemptTimeout`,
    * the signal's reason or the connection error, or with `NeverSent` if the call was still queued.
    */
-  send(attempt: Attempt, text: string): Promise<Answer> {
+  send(attempt: Attempt, text: string): Promise<CallResponse> {
     return new Promise((resolve, reject) => {
       const { signal } = attempt;
       if (signal?.aborted) return reject(new NeverSent(signal.reason));
-      this.#laneOf(attempt).add(new Waiting(attempt, text, resolve, reject));
+      this.#selectQueue(attempt).add(new PendingCall(attempt, text, resolve, reject));
     });
   }
 
   /** Fails all pending calls and closes the streams. */
   close(reason: PontoonError): Promise<void> {
     for (const lane of [...this.#lanes.values()].flat()) lane.close(reason);
-    return this.#parts.carrier.close();
+    return this.#deps.carrier.close();
   }
 
   /**
    * Returns the queue for an attempt. Reads have their own queues, so that they do not wait for
    * fsyncs.
    */
-  #laneOf({ call: { request, ticket }, node: { url }, forward }: Attempt): Lane {
+  #selectQueue({ call: { request, ticket }, node: { url }, forward }: Attempt): NodeBatchQueue {
     let lanes = this.#lanes.get(url);
     if (lanes === undefined) this.#lanes.set(url, lanes = []);
     const hasSession = ticket !== undefined;
     const isWait = request.waitMs !== undefined;
-    return lanes[(isWait ? 4 : hasSession ? 2 : 0) + (forward ? 1 : 0)] ??= new Lane(
-      this.#parts,
+    return lanes[(isWait ? 4 : hasSession ? 2 : 0) + (forward ? 1 : 0)] ??= new NodeBatchQueue(
+      this.#deps,
       url,
       `${hasSession ? `"session":"${this.#sessionId}",` : ""}${
         forward ? "" : '"forward":"never",'

@@ -4,11 +4,11 @@
 import type { CallOutcome } from "../call_outcome.ts";
 import { base64OfBytes } from "../encoding/base64.ts";
 import type { PontoonError } from "../error.ts";
-import type { Place } from "./limiter.ts";
+import type { Permit } from "./limiter.ts";
 import type { PooledNode } from "./node_pool.ts";
 import type { Ticket } from "./session.ts";
 import { TEXT_HEADERS } from "../encoding/value.ts";
-import type { Answer, Verdict } from "./retry_policy.ts";
+import type { CallResponse, RetryDecision } from "./retry_policy.ts";
 
 /** A request, independent of the node that receives it. */
 export interface CallRequest {
@@ -40,7 +40,7 @@ export interface CallRequest {
    */
   readonly waitMs?: number;
   /** Custom response classifier, for routes where the status and error code are not enough. */
-  readonly judge?: (answer: Answer) => Verdict;
+  readonly judge?: (answer: CallResponse) => RetryDecision;
 }
 
 /** State of a call in progress. */
@@ -67,7 +67,7 @@ export interface Call {
   /** Nodes that have failed this call. All calls share one empty set until a node fails. */
   tried: ReadonlySet<PooledNode>;
   /** In-flight permit, while the call holds one. */
-  place: Place | undefined;
+  place: Permit | undefined;
   ticket: Ticket | undefined;
   attempts: number;
   /** Minimum delay before the next attempt, before jitter. -1 means no backoff at all. */
@@ -104,13 +104,13 @@ export function isWrite({ kind }: CallRequest): boolean {
  * Maximum body length of a batched call, in characters or bytes. A larger body would delay its
  * batch.
  */
-const LENGTH_MAX = 64 * 1024;
+const BATCHED_BODY_LENGTH_MAX = 64 * 1024;
 
 /** Returns whether the request can be batched: it is small, and a single partition serves it. */
-export function mayTravel({ kind, partition, partitions, forward, body }: CallRequest): boolean {
+export function isBatchable({ kind, partition, partitions, forward, body }: CallRequest): boolean {
   return partition !== undefined && partitions === undefined && forward !== true &&
     kind !== "keyed" && kind !== "once" &&
-    (body === undefined || body.length <= LENGTH_MAX);
+    (body === undefined || body.length <= BATCHED_BODY_LENGTH_MAX);
 }
 
 /** Matches strings that need no escaping in JSON. */
@@ -120,7 +120,7 @@ const PLAIN = /^[ !#-[\]-~]*$/;
  * Encodes a call for `POST /calls`. `minApplied` is the lowest applied index that a stale read
  * accepts.
  */
-export function callText(
+export function encodeCall(
   { method, target, headers, body }: CallRequest,
   timeoutMs: number,
   place: readonly [sequence: number, acknowledged: number] | undefined,

@@ -11,22 +11,33 @@
 // write is applied at most once. A reported outcome covers all attempts: once one of them may have
 // been applied, the outcome stays `unknown` (invariant: outcome-per-call).
 
-import { refuseMisnamed } from "../validate_options.ts";
+import { rejectMisnamedOptions } from "../validate_options.ts";
 import { CallOutcome } from "../call_outcome.ts";
-import { type Call, type CallRequest, isWrite, mayTravel } from "./call.ts";
+import { type Call, type CallRequest, isBatchable, isWrite } from "./call.ts";
 import { PontoonError } from "../error.ts";
-import { checkedTimeoutMs, closedError, failed, givenUp, isTooLate } from "./failures.ts";
-import type { MapKeeper } from "./map_refresher.ts";
+import {
+  abortOrDeadlineError,
+  callError,
+  checkedTimeoutMs,
+  closedError,
+  isTooLate,
+} from "./failures.ts";
+import type { MapRefresher } from "./map_refresher.ts";
 import type { NodePool, PooledNode } from "./node_pool.ts";
-import { firstAnswer } from "./hedge.ts";
+import { hedge } from "./hedge.ts";
 import { type Routing, UNKNOWN_PARTITION } from "./routing.ts";
-import { Sender, type SenderParts } from "./sender.ts";
+import { Sender, type SenderDeps } from "./sender.ts";
 import type { CallOptions } from "../types.ts";
-import { NeverSent, reasonOf, wasNeverSent } from "./connect_errors.ts";
-import { type Answer, rejectsEveryCopy, type Verdict, verdictOf } from "./retry_policy.ts";
+import { NeverSent, rootCauseMessage, wasNeverSent } from "./connect_errors.ts";
+import {
+  type CallResponse,
+  classifyResponse,
+  rejectsEveryCopy,
+  type RetryDecision,
+} from "./retry_policy.ts";
 
-export interface CallerParts extends SenderParts {
-  readonly keeper: MapKeeper;
+export interface CallExecutorDeps extends SenderDeps {
+  readonly keeper: MapRefresher;
   readonly pool: NodePool;
   readonly routing: Routing;
   readonly timeoutMs: number;
@@ -45,7 +56,7 @@ const HOPS_MAX = 3;
  */
 const FAULTS_MAX = 2;
 /** Maximum concurrency of `callEach`, which is enough for a few batches per node. */
-const EACH_MAX = 2048;
+const CONCURRENCY_MAX = 2048;
 
 const NO_OPTIONS: CallOptions = {};
 const NO_NODES: ReadonlySet<PooledNode> = new Set();
@@ -59,60 +70,60 @@ interface Target {
 }
 const NOT_HEDGED: readonly PooledNode[] = [];
 
-const asItIs = (answer: Answer): Answer => answer;
+const identity = (answer: CallResponse): CallResponse => answer;
 
 /** Returns every partition that a write may change. */
-function partitionsOf({ partition, partitions }: CallRequest): readonly number[] {
+function listPartitions({ partition, partitions }: CallRequest): readonly number[] {
   return partitions ?? [partition ?? UNKNOWN_PARTITION];
 }
 
-export class Caller {
+export class CallExecutor {
   readonly routing: Routing;
-  readonly #parts: CallerParts;
+  readonly #deps: CallExecutorDeps;
   readonly #sender: Sender;
   /** Highest applied index seen per partition. Stale reads must not return older state. */
   readonly #applied = new Map<number, number>();
   #closed = false;
   /** Number of calls and call groups that `close` waits for. `#idle` runs when it drops to zero. */
-  #underWay = 0;
+  #inFlight = 0;
   #idle = () => {};
 
-  constructor(parts: CallerParts) {
+  constructor(parts: CallExecutorDeps) {
     this.routing = parts.routing;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#sender = new Sender(parts, this.#applied);
   }
 
   /** Rejects new calls, and resolves when the calls in flight have finished. */
   async close(): Promise<void> {
     this.#closed = true;
-    if (this.#underWay > 0) await new Promise<void>((resolve) => this.#idle = resolve);
+    if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#idle = resolve);
     await this.#sender.close();
   }
 
   #ended(): void {
-    if (--this.#underWay === 0) this.#idle();
+    if (--this.#inFlight === 0) this.#idle();
   }
 
   /** Returns the deadline of a call with these options. Throws `TypeError` or `RangeError`. */
-  deadlineOf(options: CallOptions, startedMs = performance.now()): number {
-    refuseMisnamed(options);
-    return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#parts.timeoutMs);
+  computeDeadline(options: CallOptions, startedMs = performance.now()): number {
+    rejectMisnamedOptions(options);
+    return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#deps.timeoutMs);
   }
 
   /** Returns a definitive response: 2xx, 404 for a missing key, or 412. Throws `PontoonError`. */
-  call(request: CallRequest, options: CallOptions = NO_OPTIONS): Promise<Answer> {
-    return this.ask(() => request, options, asItIs);
+  call(request: CallRequest, options: CallOptions = NO_OPTIONS): Promise<CallResponse> {
+    return this.execute(() => request, options, identity);
   }
 
   /**
    * Works like `call`, but builds the request with `make`, which may throw, and decodes the
    * response with `read`.
    */
-  ask<T>(
+  execute<T>(
     make: () => CallRequest,
     options: CallOptions,
-    read: (answer: Answer) => T,
+    read: (answer: CallResponse) => T,
   ): Promise<T> {
     return this.#closed ? Promise.reject(closedError()) : this.#run(make, options, read);
   }
@@ -121,14 +132,14 @@ export class Caller {
   callEach(
     requests: readonly CallRequest[],
     options: CallOptions = NO_OPTIONS,
-  ): Promise<(Answer | PontoonError)[]> {
+  ): Promise<(CallResponse | PontoonError)[]> {
     return this.runRounds((callEach) => callEach(requests, options));
   }
 
   /** Runs several rounds of calls as one operation: `close` waits for all of them and rejects none. */
-  async runRounds<T>(rounds: (callEach: Caller["callEach"]) => Promise<T>): Promise<T> {
+  async runRounds<T>(rounds: (callEach: CallExecutor["callEach"]) => Promise<T>): Promise<T> {
     if (this.#closed) throw closedError();
-    this.#underWay++;
+    this.#inFlight++;
     try {
       return await rounds((requests, options = NO_OPTIONS) => this.#runEach(requests, options));
     } finally {
@@ -139,44 +150,49 @@ export class Caller {
   async #runEach(
     requests: readonly CallRequest[],
     options: CallOptions,
-  ): Promise<(Answer | PontoonError)[]> {
-    const deadlineMs = this.deadlineOf(options);
+  ): Promise<(CallResponse | PontoonError)[]> {
+    const deadlineMs = this.computeDeadline(options);
     const { signal } = options;
-    const results: (Answer | PontoonError)[] = [];
+    const results: (CallResponse | PontoonError)[] = [];
     let next = 0;
     const work = async () => {
       while (next < requests.length) {
         const place = next++;
         const request = requests[place];
-        const isCounted = !(this.#parts.routing.takesCalls && mayTravel(request));
+        const isCounted = !(this.#deps.routing.takesCalls && isBatchable(request));
         const timeoutMs = Math.max(1, deadlineMs - performance.now());
         try {
-          results[place] = await this.#run(() => request, { signal, timeoutMs }, asItIs, isCounted);
+          results[place] = await this.#run(
+            () => request,
+            { signal, timeoutMs },
+            identity,
+            isCounted,
+          );
         } catch (error) {
           if (!(error instanceof PontoonError)) throw error;
           results[place] = error;
         }
       }
     };
-    await Promise.all(Array.from({ length: Math.min(EACH_MAX, requests.length) }, work));
+    await Promise.all(Array.from({ length: Math.min(CONCURRENCY_MAX, requests.length) }, work));
     return results;
   }
 
   async #run<T>(
     make: () => CallRequest,
     options: CallOptions,
-    read: (answer: Answer) => T,
+    read: (answer: CallResponse) => T,
     isCounted?: boolean,
   ): Promise<T> {
     const call = this.#begin(make(), options, isCounted);
     try {
       if (!this.#enter(call)) await this.#waitToEnter(call);
       for (;;) {
-        if (isTooLate(call) || call.signal?.aborted) throw givenUp(call);
+        if (isTooLate(call) || call.signal?.aborted) throw abortOrDeadlineError(call);
         const target = this.#choose(call);
-        let answer: Answer | undefined;
+        let answer: CallResponse | undefined;
         try {
-          answer = await this.#ask(call, target);
+          answer = await this.#sendAttempt(call, target);
           if (this.#isDecided(call, target.node, answer)) return read(answer);
         } catch (cause) {
           if (cause instanceof PontoonError) {
@@ -185,9 +201,9 @@ export class Caller {
             throw cause;
           }
           // A response that cannot be parsed, such as a proxy's error page, counts as lost.
-          this.#noAnswer(call, target, cause);
+          this.#handleLostResponse(call, target, cause);
         }
-        await this.#pause(call);
+        await this.#backOff(call);
       }
     } catch (cause) {
       const error = call.outcome.report(cause);
@@ -203,19 +219,19 @@ export class Caller {
     options: CallOptions,
     isCounted = request.waitMs === undefined,
   ): Call {
-    const { keeper, routing } = this.#parts;
+    const { keeper, routing } = this.#deps;
     const startedMs = performance.now();
-    const deadlineMs = this.deadlineOf(options, startedMs);
+    const deadlineMs = this.computeDeadline(options, startedMs);
     const isQuick = routing.takesCalls;
     keeper.touch(startedMs);
-    if (isCounted) this.#underWay++;
+    if (isCounted) this.#inFlight++;
     return {
       request,
       startedMs,
       deadlineMs,
       signal: options.signal,
       isQuick,
-      travels: isQuick && mayTravel(request),
+      travels: isQuick && isBatchable(request),
       isCounted,
       nowMs: startedMs,
       tried: NO_NODES,
@@ -233,7 +249,7 @@ export class Caller {
   }
 
   #end(call: Call): void {
-    const { hooks, limiter, session } = this.#parts;
+    const { hooks, limiter, session } = this.#deps;
     const { request, startedMs, place, ticket, attempts, error, isCounted } = call;
     if (ticket !== undefined) session.close(ticket);
     if (place !== undefined) limiter.leave(place);
@@ -248,42 +264,44 @@ export class Caller {
    * if either is unavailable.
    */
   #enter(call: Call): boolean {
-    const { limiter, session } = this.#parts;
+    const { limiter, session } = this.#deps;
     if (call.isCounted) {
       call.place ??= limiter.tryEnter(call.nowMs, call.travels);
       if (call.place === undefined) return false;
     }
     if (call.request.kind !== "session") return true;
-    call.ticket = session.tryOpen(...partitionsOf(call.request));
+    call.ticket = session.tryOpen(...listPartitions(call.request));
     return call.ticket !== undefined;
   }
 
   async #waitToEnter(call: Call): Promise<void> {
-    const { limiter, session } = this.#parts;
+    const { limiter, session } = this.#deps;
     const { deadlineMs, signal } = call;
     if (call.isCounted && call.place === undefined) {
       call.place = await limiter.wait(deadlineMs, signal, call.travels);
       call.nowMs = performance.now();
-      if (call.place === undefined) throw givenUp(call);
+      if (call.place === undefined) throw abortOrDeadlineError(call);
     }
     while (!this.#enter(call)) {
-      if (call.nowMs >= deadlineMs || signal?.aborted) throw givenUp(call);
-      await session.whenMoved(partitionsOf(call.request), deadlineMs);
+      if (call.nowMs >= deadlineMs || signal?.aborted) throw abortOrDeadlineError(call);
+      await session.whenMoved(listPartitions(call.request), deadlineMs);
       call.nowMs = performance.now();
     }
   }
 
   #choose({ request, tried, nowMs }: Call): Target {
-    const { pool, routing, keeper } = this.#parts;
+    const { pool, routing, keeper } = this.#deps;
     const { partition, kind } = request;
     if (partition === undefined) {
-      const node = kind === "once" ? pool.surest(nowMs, tried) : pool.nearest([], nowMs, tried);
+      const node = kind === "once"
+        ? pool.mostReliable(nowMs, tried)
+        : pool.nearest([], nowMs, tried);
       return { node, forward: true, hedged: NOT_HEDGED };
     }
     const replicas = routing.replicasOf(partition);
     if (kind === "stale") {
       const node = pool.nearest(replicas, nowMs, tried, true);
-      const hedged = this.#parts.hedgeAfterMs === undefined
+      const hedged = this.#deps.hedgeAfterMs === undefined
         ? NOT_HEDGED
         : replicas.filter((other) => other !== node && pool.isUsable(other, nowMs)).slice(0, 1);
       return { node, forward: true, hedged };
@@ -298,11 +316,11 @@ export class Caller {
     return { node: pool.nearest(replicas, nowMs, tried), forward: true, hedged: NOT_HEDGED };
   }
 
-  #ask(call: Call, target: Target): Promise<Answer> {
+  #sendAttempt(call: Call, target: Target): Promise<CallResponse> {
     const { node, forward, hedged } = target;
     return hedged.length === 0
       ? this.#sender.send(call, node, forward, call.signal, call.nowMs)
-      : this.#askSeveral(call, target);
+      : this.#sendHedged(call, target);
   }
 
   /**
@@ -310,25 +328,25 @@ export class Caller {
    * response. A retryable rejection moves on to the next replica, and is returned only if no
    * replica does better. Sets `target.node` to the node that responded.
    */
-  async #askSeveral(call: Call, target: Target): Promise<Answer> {
-    const { alarms, hedgeAfterMs } = this.#parts;
+  async #sendHedged(call: Call, target: Target): Promise<CallResponse> {
+    const { alarms, hedgeAfterMs } = this.#deps;
     const nodes = [target.node, ...target.hedged];
-    let refusal: Answer | undefined;
+    let refusal: CallResponse | undefined;
     const askOne = async (node: PooledNode, signal: AbortSignal) => {
-      let answer: Answer;
+      let answer: CallResponse;
       try {
         answer = await this.#sender.send(call, node, true, signal, performance.now());
       } catch (error) {
-        if (!signal.aborted) this.#lostNode(call, node);
+        if (!signal.aborted) this.#markNodeFailed(call, node);
         throw error;
       }
       target.node = node;
-      if (verdictOf(answer, false).kind !== "retry") return answer;
+      if (classifyResponse(answer, false).kind !== "retry") return answer;
       refusal = answer;
       throw new Error("rejected");
     };
     try {
-      return await firstAnswer(nodes, hedgeAfterMs!, alarms, askOne, call.signal);
+      return await hedge(nodes, hedgeAfterMs!, alarms, askOne, call.signal);
     } catch (error) {
       if (refusal === undefined || call.signal?.aborted) throw error;
       return refusal;
@@ -339,32 +357,32 @@ export class Caller {
    * Handles an attempt without a response. A write counts as possibly applied unless it was
    * provably never sent. Throws if the call must not be retried.
    */
-  #noAnswer(call: Call, { node, hedged }: Target, cause: unknown): void {
+  #handleLostResponse(call: Call, { node, hedged }: Target, cause: unknown): void {
     const { request, signal } = call;
     // An abort reason can be any error, including another request's connection failure.
     const isAbortReason = signal?.aborted === true && cause === signal.reason;
     // If `fetch` may resend, a connection failure can be that of the second copy.
     const isUnsent = !isAbortReason &&
-      (this.#parts.mayResend() ? cause instanceof NeverSent : wasNeverSent(cause));
+      (this.#deps.mayResend() ? cause instanceof NeverSent : wasNeverSent(cause));
     if (isWrite(request) && !isUnsent) call.outcome.recordEffect();
-    if (signal?.aborted) throw givenUp(call);
-    const message = `${node.url} did not respond: ${reasonOf(cause)}`;
+    if (signal?.aborted) throw abortOrDeadlineError(call);
+    const message = `${node.url} did not respond: ${rootCauseMessage(cause)}`;
     call.lastError = new Error(message, { cause });
-    if (request.kind === "once" && !isUnsent) throw failed(call, "connection", message);
+    if (request.kind === "once" && !isUnsent) throw callError(call, "connection", message);
     call.timeouts++;
     call.waitMs = 0;
-    if (hedged.length === 0) this.#lostNode(call, node);
+    if (hedged.length === 0) this.#markNodeFailed(call, node);
   }
 
   /**
    * Returns whether the response is definitive, and otherwise prepares the retry. Throws a
    * permanent error.
    */
-  #isDecided(call: Call, node: PooledNode, answer: Answer): boolean {
+  #isDecided(call: Call, node: PooledNode, answer: CallResponse): boolean {
     const { request } = call;
-    const verdict = request.judge?.(answer) ?? verdictOf(answer, isWrite(request));
+    const verdict = request.judge?.(answer) ?? classifyResponse(answer, isWrite(request));
     if (verdict.kind !== "decided") {
-      call.waitMs = this.#learn(call, node, verdict);
+      call.waitMs = this.#handleErrorResponse(call, node, verdict);
       return false;
     }
     // Parse a write's response here, where a failure still leads to a retry and has an outcome.
@@ -377,12 +395,16 @@ export class Caller {
    * Updates the routing state from an error response and returns the value for `call.waitMs`.
    * Throws a permanent error.
    */
-  #learn(call: Call, node: PooledNode, verdict: Exclude<Verdict, { kind: "decided" }>): number {
-    const { routing, pool, keeper } = this.#parts;
+  #handleErrorResponse(
+    call: Call,
+    node: PooledNode,
+    verdict: Exclude<RetryDecision, { kind: "decided" }>,
+  ): number {
+    const { routing, pool, keeper } = this.#deps;
     const { partition } = call.request;
     const { error } = verdict;
     call.lastError = error;
-    if (isWrite(call.request) && this.#parts.mayResend() && !rejectsEveryCopy(error)) {
+    if (isWrite(call.request) && this.#deps.mayResend() && !rejectsEveryCopy(error)) {
       call.outcome.recordEffect();
     }
     if (error.outcome === "unknown") {
@@ -394,33 +416,35 @@ export class Caller {
         throw error;
       case "elsewhere":
         if (partition !== undefined) {
-          routing.setLeader(partition, pool.at(pool.urlOf(verdict.leader)));
+          routing.setLeader(partition, pool.at(pool.resolveUrl(verdict.leader)));
         }
         keeper.hint(verdict.epoch);
         return ++call.hops <= HOPS_MAX ? -1 : 0;
       case "retry":
         if (verdict.where === "faulty" && ++call.faults > FAULTS_MAX) {
-          throw failed(call, error.code, error.message);
+          throw callError(call, error.code, error.message);
         }
         // With jitter, the earliest retry is after half of the requested delay.
-        if (verdict.waitMs / 2 > call.deadlineMs - performance.now()) throw givenUp(call);
+        if (verdict.waitMs / 2 > call.deadlineMs - performance.now()) {
+          throw abortOrDeadlineError(call);
+        }
         if (verdict.where === "same") return verdict.waitMs;
         if (error.code === "stopping") node.failed(performance.now(), 1000);
-        this.#passOver(call, node);
+        this.#avoidNode(call, node);
         return 0;
     }
   }
 
-  #lostNode(call: Call, node: PooledNode): void {
+  #markNodeFailed(call: Call, node: PooledNode): void {
     // Do not mark a node as down if it has served other calls: only this partition may lack a
     // quorum.
-    if (!node.hasAnsweredSince(call.nowMs)) node.failed(performance.now());
-    this.#passOver(call, node);
+    if (!node.hasRespondedSince(call.nowMs)) node.failed(performance.now());
+    this.#avoidNode(call, node);
   }
 
   /** Steers the next attempt away from `node`. */
-  #passOver(call: Call, node: PooledNode): void {
-    const { routing, keeper } = this.#parts;
+  #avoidNode(call: Call, node: PooledNode): void {
+    const { routing, keeper } = this.#deps;
     const { partition } = call.request;
     call.tried = new Set([...call.tried, node]);
     if (partition !== undefined && routing.leaderOf(partition) === node) {
@@ -432,12 +456,12 @@ export class Caller {
   /**
    * Waits before the next attempt, using exponential backoff with jitter, capped at the deadline.
    */
-  async #pause(call: Call): Promise<void> {
+  async #backOff(call: Call): Promise<void> {
     const ceilingMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(call.attempts, 10));
     const backoffMs = Math.max(call.waitMs, ceilingMs) * (0.5 + Math.random() / 2);
     const pauseMs = Math.min(backoffMs, call.deadlineMs - performance.now());
     if (call.waitMs >= 0 && pauseMs > 0) {
-      await this.#parts.alarms.sleep(pauseMs, call.signal).catch(() => {});
+      await this.#deps.alarms.sleep(pauseMs, call.signal).catch(() => {});
     }
     call.nowMs = performance.now();
   }

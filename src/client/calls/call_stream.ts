@@ -2,8 +2,8 @@
 // only after the node has responded, because a buffering proxy would hold the request until it
 // ends.
 
-import { type Carried, LineReader, type LineReceiver } from "./batch_framing.ts";
-import { StreamedPost } from "./duplex_post.ts";
+import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framing.ts";
+import { DuplexPost } from "./duplex_post.ts";
 
 /** Time limit for the node's first response. */
 const OPENING_MS_MAX = 5000;
@@ -16,12 +16,12 @@ const IDLE_MS_MAX = 10_000;
 const SILENCE_MS_MAX = 2000;
 
 interface SentLine {
-  readonly receiver: LineReceiver;
+  readonly receiver: BatchReceiver;
   left: number;
 }
 
-export class OpenRequest {
-  readonly #post: StreamedPost;
+export class CallStream {
+  readonly #post: DuplexPost;
   readonly #url: string;
   readonly #lines = new Map<number, SentLine>();
   /** Batches that wait for the socket to drain, by batch number. */
@@ -40,7 +40,7 @@ export class OpenRequest {
     this.#url = url;
     this.#aliveMs = nowMs;
     const lines = new LineReader((text) => this.#read(text));
-    this.#post = new StreamedPost(url, authorization, {
+    this.#post = new DuplexPost(url, authorization, {
       received: (bytes) => {
         this.#aliveMs = performance.now();
         lines.push(bytes);
@@ -67,7 +67,7 @@ export class OpenRequest {
     if (this.#lines.size === 0) this.#end();
   }
 
-  carry(line: string, count: number, receiver: LineReceiver): Carried {
+  carry(line: string, count: number, receiver: BatchReceiver): BatchHandle {
     const number = ++this.#lastLine;
     if (this.#lines.size === 0) {
       this.#post.wake();

@@ -3,9 +3,9 @@
 
 import type { ConnectOptions } from "../types.ts";
 
-const UNREACHED_CALLS: ReadonlySet<unknown> = new Set(["connect", "getaddrinfo"]);
+const CONNECT_SYSCALLS: ReadonlySet<unknown> = new Set(["connect", "getaddrinfo"]);
 /** Error messages of Node and Deno for a port that `fetch` blocks. */
-const UNREACHED_WORDS = /bad port|port \d+ are blocked/;
+const BLOCKED_PORT_MESSAGE = /bad port|port \d+ are blocked/;
 /** Deno's message for a failed connection, which may be that of a resend; see `withoutResends`. */
 const DENO_CONNECT_FAILED = /client error \(Connect\)/;
 
@@ -25,8 +25,8 @@ export function wasNeverSent(error: unknown): boolean {
   // Node tries every address of a host name and reports all failures.
   if (error instanceof AggregateError) return error.errors.every(wasNeverSent);
   const { syscall, code } = error as { syscall?: unknown; code?: unknown };
-  return UNREACHED_CALLS.has(syscall) || code === "UND_ERR_CONNECT_TIMEOUT" ||
-    UNREACHED_WORDS.test(error.message) || wasNeverSent(error.cause);
+  return CONNECT_SYSCALLS.has(syscall) || code === "UND_ERR_CONNECT_TIMEOUT" ||
+    BLOCKED_PORT_MESSAGE.test(error.message) || wasNeverSent(error.cause);
 }
 
 /**
@@ -43,7 +43,8 @@ function withoutResends(fetcher: typeof fetch): typeof fetch {
     // The SDK's bodies are strings or bytes.
     const body = new Blob([(init?.body ?? "") as string | Uint8Array<ArrayBuffer>]);
     return fetcher(input, { ...init, body }).catch((error) => {
-      throw DENO_CONNECT_FAILED.test(reasonOf(error)) || DENO_CONNECT_FAILED.test(error?.message)
+      throw DENO_CONNECT_FAILED.test(rootCauseMessage(error)) ||
+          DENO_CONNECT_FAILED.test(error?.message)
         ? new NeverSent(error)
         : error;
     });
@@ -51,9 +52,9 @@ function withoutResends(fetcher: typeof fetch): typeof fetch {
 }
 
 /** Returns the message of the innermost cause, since `fetch failed` alone is not informative. */
-export function reasonOf(error: unknown): string {
+export function rootCauseMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  return error.cause instanceof Error ? reasonOf(error.cause) : error.message || error.name;
+  return error.cause instanceof Error ? rootCauseMessage(error.cause) : error.message || error.name;
 }
 
 /** A client's `fetch`, and what is known about its retries. */

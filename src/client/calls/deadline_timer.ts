@@ -2,7 +2,7 @@
 // pending. A timer per request would cost more than the rest of the client's bookkeeping.
 
 import { onAbort } from "./on_abort.ts";
-import { Row, Standing } from "./intrusive_list.ts";
+import { IntrusiveList, ListNode } from "./intrusive_list.ts";
 
 /**
  * Maximum timer delay. It bounds how long the timer keeps the process alive after a cancellation.
@@ -10,7 +10,7 @@ import { Row, Standing } from "./intrusive_list.ts";
 const STEP_MS_MAX = 100;
 
 /** A pending deadline. `atMs` is on the `performance.now()` clock. */
-export class Alarm extends Standing {
+export class Deadline extends ListNode {
   readonly atMs: number;
   readonly ring: () => void;
 
@@ -22,19 +22,19 @@ export class Alarm extends Standing {
 }
 
 /** Set of deadlines. Each callback runs once, at its deadline, unless it is cancelled first. */
-export class Alarms {
-  readonly #pending = new Row<Alarm>();
+export class DeadlineTimer {
+  readonly #pending = new IntrusiveList<Deadline>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerAtMs = Infinity;
 
-  set(atMs: number, ring: () => void): Alarm {
-    const alarm = new Alarm(atMs, ring);
+  set(atMs: number, ring: () => void): Deadline {
+    const alarm = new Deadline(atMs, ring);
     this.#pending.add(alarm);
     if (atMs < this.#timerAtMs) this.#schedule(atMs);
     return alarm;
   }
 
-  cancel(alarm: Alarm): void {
+  cancel(alarm: Deadline): void {
     // Leave the timer running, as another call usually follows. It stops at its next step if idle.
     this.#pending.remove(alarm);
   }

@@ -46,7 +46,7 @@ function connectTo({ protocol, hostname, port }: URL): Socket {
   return builtin("tls")!.connect({ host, port: Number(port || 443), ...named });
 }
 
-function headOf({ host, pathname }: URL, authorization: string | undefined): Uint8Array {
+function encodeHead({ host, pathname }: URL, authorization: string | undefined): Uint8Array {
   const headers = new Headers({ host, "content-type": "application/json" });
   // `Headers` throws `TypeError` for an invalid value, which prevents header injection.
   if (authorization !== undefined) headers.set("authorization", authorization);
@@ -60,7 +60,7 @@ function headOf({ host, pathname }: URL, authorization: string | undefined): Uin
  * Encodes an HTTP chunk in one buffer, so that it takes one write. The size is filled in
  * afterwards.
  */
-function chunkOf(text: string): Uint8Array {
+function encodeChunk(text: string): Uint8Array {
   const bytes = encoder.encode(`00000000\r\n${text}\r\n`);
   const length = (bytes.length - 12).toString(16).padStart(8, "0");
   for (let i = 0; i < 8; i++) bytes[i] = length.charCodeAt(i);
@@ -76,7 +76,7 @@ export interface PostEvents {
   ended(error?: Error): void;
 }
 
-export class StreamedPost {
+export class DuplexPost {
   /** Promise that resolves when the socket is closed. */
   readonly closed: Promise<void>;
   readonly #socket: Socket;
@@ -95,7 +95,7 @@ export class StreamedPost {
    */
   constructor(target: string, authorization: string | undefined, events: PostEvents) {
     const url = new URL(target);
-    const head = headOf(url, authorization);
+    const head = encodeHead(url, authorization);
     this.#events = events;
     const socket = this.#socket = connectTo(url);
     socket.setNoDelay();
@@ -116,7 +116,7 @@ export class StreamedPost {
 
   /** Writes one chunk. Returns false if further writes are buffered until `drained`. */
   write(text: string): boolean {
-    return this.#socket.write(chunkOf(text));
+    return this.#socket.write(encodeChunk(text));
   }
 
   /** Makes the socket keep the process alive, while a response is pending. */

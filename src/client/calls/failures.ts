@@ -31,7 +31,12 @@ export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, outcome }: 
 }
 
 /** Builds an error whose outcome covers all attempts of the call (invariant: outcome-per-call). */
-export function failed(call: Call, code: string, message: string, cause?: unknown): PontoonError {
+export function callError(
+  call: Call,
+  code: string,
+  message: string,
+  cause?: unknown,
+): PontoonError {
   return new PontoonError(message, {
     code,
     outcome: call.outcome.value,
@@ -41,17 +46,17 @@ export function failed(call: Call, code: string, message: string, cause?: unknow
 }
 
 /** Builds the error for a call that was aborted or reached its deadline. */
-export function givenUp(call: Call): PontoonError {
+export function abortOrDeadlineError(call: Call): PontoonError {
   const { attempts, lastError, signal } = call;
   if (signal?.aborted) {
-    return failed(call, "aborted", "The call was aborted by its signal", signal.reason);
+    return callError(call, "aborted", "The call was aborted by its signal", signal.reason);
   }
   const words = attempts === 0
     ? "the call was still queued and was never sent"
     : `${attempts === 1 ? "1 attempt" : `${attempts} attempts`}, last error: ${
       lastError instanceof Error ? lastError.message : lastError
     }`;
-  return failed(call, "deadline", `Deadline exceeded: ${words}`);
+  return callError(call, "deadline", `Deadline exceeded: ${words}`);
 }
 
 export function closedError(): PontoonError {

@@ -1,17 +1,17 @@
 // Hedged requests. Sends a request to each candidate in turn, after a delay or as soon as the
 // previous one fails, and uses the first response. Only safe for reads.
 
-import type { Alarms } from "./deadline_timer.ts";
+import type { DeadlineTimer } from "./deadline_timer.ts";
 import { onAbort } from "./on_abort.ts";
 
 /**
  * Returns the first successful result of `ask(candidate, signal)` and aborts the other requests.
  * Aborting `signal` aborts all of them. Rejects with the last error if every candidate fails.
  */
-export function firstAnswer<Candidate, Answer>(
+export function hedge<Candidate, Answer>(
   candidates: readonly Candidate[],
   staggerMs: number,
-  alarms: Alarms,
+  alarms: DeadlineTimer,
   ask: (candidate: Candidate, signal: AbortSignal) => Promise<Answer>,
   signal?: AbortSignal,
 ): Promise<Answer> {
@@ -19,7 +19,7 @@ export function firstAnswer<Candidate, Answer>(
     const controllers: AbortController[] = [];
     let next = 0;
     let failed = 0;
-    let alarm: ReturnType<Alarms["set"]> | undefined;
+    let alarm: ReturnType<DeadlineTimer["set"]> | undefined;
     const end = () => {
       if (alarm !== undefined) alarms.cancel(alarm);
       next = candidates.length;

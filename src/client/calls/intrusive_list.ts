@@ -1,16 +1,16 @@
 // Intrusive doubly linked list with O(1) removal. A `Set` with high churn keeps reallocating its
 // table, and each old table retains its members until the next major garbage collection.
 
-/** Node of a {@linkcode Row}. It can be in only one list at a time. */
-export abstract class Standing {
+/** Node of a {@linkcode IntrusiveList}. It can be in only one list at a time. */
+export abstract class ListNode {
   /** Previous node, or undefined if this node is not in a list. */
-  before: Standing | undefined = undefined;
-  after: Standing | undefined = undefined;
+  before: ListNode | undefined = undefined;
+  after: ListNode | undefined = undefined;
 }
 
-class End extends Standing {}
+class End extends ListNode {}
 
-export class Row<T extends Standing> {
+export class IntrusiveList<T extends ListNode> {
   /** Sentinel that precedes the first node and follows the last. */
   readonly #end = new End();
 

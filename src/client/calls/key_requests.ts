@@ -8,7 +8,7 @@ import { checkedRevision, readEntry, type RecordDocument, ttlText } from "../enc
 import type { Routing } from "./routing.ts";
 import type { DeleteOptions, EntryMaybe, JsonOptions, ReadOptions, SetOptions } from "../types.ts";
 import { encodeValue, TEXT_HEADERS, TEXT_TYPE } from "../encoding/value.ts";
-import type { Answer } from "./retry_policy.ts";
+import type { CallResponse } from "./retry_policy.ts";
 
 /** Builds `GET /key`. Throws `TypeError`. */
 export function readRequest(routing: Routing, key: Key, options: ReadOptions): CallRequest {
@@ -22,7 +22,11 @@ export function readRequest(routing: Routing, key: Key, options: ReadOptions): C
   };
 }
 
-export function entryOfAnswer<T>(key: Key, answer: Answer, options: JsonOptions): EntryMaybe<T> {
+export function decodeGetResponse<T>(
+  key: Key,
+  answer: CallResponse,
+  options: JsonOptions,
+): EntryMaybe<T> {
   if (answer.status === 404) return { key, value: null, revision: 0 };
   return readEntry<T>(() => answer.text, answer.document as RecordDocument, options, key);
 }

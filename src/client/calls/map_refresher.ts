@@ -1,48 +1,48 @@
 // Refreshes the client's cluster map: on connect, when a response suggests that it is stale, and
 // periodically while the client is in use. At most one refresh is in flight.
 
-import type { Alarms } from "./deadline_timer.ts";
+import type { DeadlineTimer } from "./deadline_timer.ts";
 import { attempt } from "./attempt.ts";
 import { PontoonError } from "../error.ts";
 import type { NodePool, PooledNode } from "./node_pool.ts";
-import { firstAnswer } from "./hedge.ts";
+import { hedge } from "./hedge.ts";
 import type { ClusterDocument, Routing } from "./routing.ts";
 import type { Hooks } from "../types.ts";
-import { reasonOf } from "./connect_errors.ts";
-import { errorOf } from "./retry_policy.ts";
+import { rootCauseMessage } from "./connect_errors.ts";
+import { decodeError } from "./retry_policy.ts";
 
 /** Delay after which the request for the map is also sent to the next node. */
 const STAGGER_MS = 200;
-const ASK_TIMEOUT_MS = 2000;
+const REQUEST_TIMEOUT_MS = 2000;
 /** Minimum interval between refreshes. Hints within it are ignored. */
 const REFRESH_INTERVAL_MS_MIN = 100;
 /** Age at which the next call triggers a refresh. */
 const REFRESH_AFTER_MS = 5_000;
 
-interface KeeperParts {
-  readonly alarms: Alarms;
+interface MapRefresherDeps {
+  readonly alarms: DeadlineTimer;
   readonly fetch: typeof fetch;
   readonly hooks: Hooks;
   readonly pool: NodePool;
   readonly routing: Routing;
 }
 
-export class MapKeeper {
-  readonly #parts: KeeperParts;
-  #underWay: Promise<void> | undefined;
+export class MapRefresher {
+  readonly #deps: MapRefresherDeps;
+  #inFlight: Promise<void> | undefined;
   readonly #probes = new Map<PooledNode, Promise<void>>();
   readonly #stop = new AbortController();
   #askedMs = -Infinity;
   #closed = false;
 
-  constructor(parts: KeeperParts) {
-    this.#parts = parts;
+  constructor(parts: MapRefresherDeps) {
+    this.#deps = parts;
   }
 
   /** Fetches the map, or joins the refresh in flight. Rejects if no node returns a map. */
   refresh(signal?: AbortSignal): Promise<void> {
     this.#askedMs = performance.now();
-    return this.#underWay ??= this.#refresh(signal).finally(() => this.#underWay = undefined);
+    return this.#inFlight ??= this.#refresh(signal).finally(() => this.#inFlight = undefined);
   }
 
   /**
@@ -50,10 +50,10 @@ export class MapKeeper {
    * throws.
    */
   hint(epoch = Infinity): void {
-    if (this.#closed || epoch <= this.#parts.routing.epoch || this.#underWay !== undefined) return;
+    if (this.#closed || epoch <= this.#deps.routing.epoch || this.#inFlight !== undefined) return;
     if (performance.now() - this.#askedMs < REFRESH_INTERVAL_MS_MIN) return;
     this.refresh().catch((error) =>
-      this.#parts.hooks.log?.("debug", "failed to refresh cluster map", { error: String(error) })
+      this.#deps.hooks.log?.("debug", "failed to refresh cluster map", { error: String(error) })
     );
   }
 
@@ -66,48 +66,48 @@ export class MapKeeper {
   async close(): Promise<void> {
     this.#closed = true;
     this.#stop.abort();
-    await this.#underWay?.catch(() => {});
+    await this.#inFlight?.catch(() => {});
     await Promise.all(this.#probes.values());
   }
 
   async #refresh(signal?: AbortSignal): Promise<void> {
-    const nodes = this.#parts.pool.candidates(performance.now());
-    const document = await firstAnswer(
+    const nodes = this.#deps.pool.candidates(performance.now());
+    const document = await hedge(
       nodes,
       STAGGER_MS,
-      this.#parts.alarms,
-      (node, stop) => this.#ask(node, stop),
+      this.#deps.alarms,
+      (node, stop) => this.#fetchMap(node, stop),
       signal,
     );
-    const isNew = this.#parts.routing.adopt(document);
-    for (const node of this.#parts.pool.unproven()) this.#probe(node);
+    const isNew = this.#deps.routing.adopt(document);
+    for (const node of this.#deps.pool.unproven()) this.#probe(node);
     if (!isNew) return;
-    const { epoch, members } = this.#parts.routing;
-    this.#parts.hooks.onMap?.({ epoch, members });
-    this.#parts.hooks.log?.("info", "cluster map updated", { epoch, members: members.length });
+    const { epoch, members } = this.#deps.routing;
+    this.#deps.hooks.onMap?.({ epoch, members });
+    this.#deps.hooks.log?.("info", "cluster map updated", { epoch, members: members.length });
   }
 
   /** Checks whether the member is reachable from this client. */
   #probe(node: PooledNode): void {
     if (this.#closed || this.#probes.has(node)) return;
-    const probe = this.#ask(node, this.#stop.signal).then(() => {}, (error) => {
+    const probe = this.#fetchMap(node, this.#stop.signal).then(() => {}, (error) => {
       const details = { url: node.url, error: String(error) };
-      this.#parts.hooks.log?.("info", "member is unreachable from this client", details);
+      this.#deps.hooks.log?.("info", "member is unreachable from this client", details);
     }).finally(() => this.#probes.delete(node));
     this.#probes.set(node, probe);
   }
 
-  async #ask(node: PooledNode, signal: AbortSignal): Promise<ClusterDocument> {
+  async #fetchMap(node: PooledNode, signal: AbortSignal): Promise<ClusterDocument> {
     const startedMs = performance.now();
     try {
-      const answer = await attempt(this.#parts.fetch, this.#parts.alarms, `${node.url}/cluster`, {
+      const answer = await attempt(this.#deps.fetch, this.#deps.alarms, `${node.url}/cluster`, {
         method: "GET",
         headers: {},
         body: undefined,
-        deadlineMs: startedMs + ASK_TIMEOUT_MS,
+        deadlineMs: startedMs + REQUEST_TIMEOUT_MS,
         signal,
       });
-      if (answer.status !== 200) throw errorOf(answer, false);
+      if (answer.status !== 200) throw decodeError(answer, false);
       const document = answer.document as ClusterDocument;
       if (!Array.isArray(document.members) || !Array.isArray(document.routing)) {
         throw new TypeError(
@@ -119,21 +119,21 @@ export class MapKeeper {
           `${node.url} has no cluster map yet: it is starting or has not joined a cluster`,
         );
       }
-      this.#parts.pool.noteCluster(node, document.clusterId);
+      this.#deps.pool.noteCluster(node, document.clusterId);
       const nowMs = performance.now();
       node.answered(nowMs - startedMs, nowMs);
       return document;
     } catch (error) {
       if (!signal.aborted) {
         node.failed(performance.now());
-        this.#parts.pool.noteCluster(node, undefined);
+        this.#deps.pool.noteCluster(node, undefined);
       }
       if (
         error instanceof PontoonError || error instanceof TypeError && error.cause === undefined
       ) {
         throw error;
       }
-      throw new Error(`${node.url} did not respond: ${reasonOf(error)}`, { cause: error });
+      throw new Error(`${node.url} did not respond: ${rootCauseMessage(error)}`, { cause: error });
     }
   }
 }

@@ -36,7 +36,7 @@ export class PooledNode {
   }
 
   /** Returns whether the node has responded to any request since the given time. */
-  hasAnsweredSince(momentMs: number): boolean {
+  hasRespondedSince(momentMs: number): boolean {
     return this.#answeredMs > momentMs;
   }
 
@@ -48,7 +48,7 @@ export class PooledNode {
    * Records a response to a request sent at `sentMs`. A 5xx other than 504 does not count as
    * healthy.
    */
-  heard(status: number, sentMs: number, isWait: boolean): void {
+  recordResponse(status: number, sentMs: number, isWait: boolean): void {
     if (status >= 500 && status !== 504) return;
     const nowMs = performance.now();
     this.answered(nowMs - sentMs, nowMs, isWait);
@@ -101,7 +101,7 @@ export class NodePool {
    * Seeds that reach the cluster at an address that is not a member's, such as a tunnel, a
    * forwarded port or a load balancer. They may be the only route to the cluster.
    */
-  #entrances: readonly PooledNode[] = [];
+  #proxies: readonly PooledNode[] = [];
 
   /** @param seeds Initial addresses, which are kept as a fallback. */
   constructor(seeds: readonly string[] = []) {
@@ -115,7 +115,7 @@ export class NodePool {
   }
 
   /** Returns the base URL for an address that a node reported, using the scheme of the seeds. */
-  urlOf(address: string): string {
+  resolveUrl(address: string): string {
     return `${this.#scheme}//${address.replace(/^https?:\/\//, "").replace(/\/$/, "")}`;
   }
 
@@ -130,7 +130,7 @@ export class NodePool {
   setMembers(members: readonly Member[], clusterId = ""): void {
     this.#members = members.map(({ url }) => this.at(url));
     this.#clusterId = clusterId;
-    this.#findEntrances();
+    this.#findProxies();
     const kept = new Set([...this.#members, ...this.#seeds]);
     for (const [url, node] of this.#nodes) if (!kept.has(node)) this.#nodes.delete(url);
   }
@@ -138,11 +138,11 @@ export class NodePool {
   /** Records the cluster ID that a node reported, or undefined if it did not respond. */
   noteCluster(node: PooledNode, clusterId: string | undefined): void {
     node.clusterId = clusterId;
-    this.#findEntrances();
+    this.#findProxies();
   }
 
-  #findEntrances(): void {
-    this.#entrances = this.#seeds.filter((seed) =>
+  #findProxies(): void {
+    this.#proxies = this.#seeds.filter((seed) =>
       seed.clusterId === this.#clusterId && !this.#members.includes(seed)
     );
   }
@@ -153,7 +153,7 @@ export class NodePool {
    * directly.
    */
   unproven(): readonly PooledNode[] {
-    if (this.#entrances.length === 0) return [];
+    if (this.#proxies.length === 0) return [];
     return this.#members.filter(({ clusterId }) => clusterId !== this.#clusterId);
   }
 
@@ -162,7 +162,7 @@ export class NodePool {
    */
   isUsable(node: PooledNode, nowMs: number): boolean {
     return node.isUp(nowMs) &&
-      (this.#entrances.length === 0 || node.clusterId === this.#clusterId);
+      (this.#proxies.length === 0 || node.clusterId === this.#clusterId);
   }
 
   /**
@@ -186,7 +186,7 @@ export class NodePool {
     explore = false,
   ): PooledNode {
     const all = this.#members.length > 0 ? this.#members : this.#seeds;
-    const entrances = this.#entrances;
+    const entrances = this.#proxies;
     const up = (nodes: readonly PooledNode[]) => nodes.filter((node) => this.isUsable(node, nowMs));
     const fresh = (nodes: readonly PooledNode[]) => up(nodes).filter((node) => !tried.has(node));
     let usable = fresh(preferred);
@@ -204,7 +204,7 @@ export class NodePool {
   }
 
   /** Chooses a node for a request that cannot be retried. Prefers one that has responded before. */
-  surest(nowMs: number, tried: ReadonlySet<PooledNode>): PooledNode {
+  mostReliable(nowMs: number, tried: ReadonlySet<PooledNode>): PooledNode {
     const answering = this.candidates(nowMs).filter((node) =>
       node.latencyMs > 0 && this.isUsable(node, nowMs) && !tried.has(node)
     );

@@ -5,7 +5,7 @@
 import { PontoonError } from "../error.ts";
 
 /** A response whose body has been read. */
-export interface Answer {
+export interface CallResponse {
   readonly status: number;
   readonly text: string;
   /** Parsed body. Reading it throws `SyntaxError` if `text` is not JSON. */
@@ -17,7 +17,7 @@ export interface Answer {
 }
 
 /** Retry decision for a response. */
-export type Verdict =
+export type RetryDecision =
   | { readonly kind: "decided" }
   /** Permanent error: do not retry. */
   | { readonly kind: "refused"; readonly error: PontoonError }
@@ -42,7 +42,7 @@ export type Verdict =
     readonly error: PontoonError;
   };
 
-const DECIDED: Verdict = { kind: "decided" };
+const DECIDED: RetryDecision = { kind: "decided" };
 
 /** Error codes for which another node may succeed. */
 const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
@@ -56,7 +56,7 @@ const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
 /**
  * Returns the problem details of a response, or an empty object if the body is not a JSON object.
  */
-function problemOf(answer: Answer): Record<string, unknown> {
+function parseProblem(answer: CallResponse): Record<string, unknown> {
   try {
     const { document } = answer;
     if (typeof document === "object" && document !== null) {
@@ -72,8 +72,8 @@ function problemOf(answer: Answer): Record<string, unknown> {
  * Converts an error response to a `PontoonError`. `write` is whether the request can have an
  * effect.
  */
-export function errorOf(answer: Answer, write: boolean): PontoonError {
-  const problem = problemOf(answer);
+export function decodeError(answer: CallResponse, write: boolean): PontoonError {
+  const problem = parseProblem(answer);
   const { status } = answer;
   const code = typeof problem.code === "string" ? problem.code : "unexpected-answer";
   const detail = typeof problem.detail === "string" ? problem.detail : answer.text.slice(0, 200);
@@ -94,16 +94,16 @@ export function errorOf(answer: Answer, write: boolean): PontoonError {
 }
 
 /** Returns whether the response is a 404 for a missing key, as opposed to an unknown route. */
-function isAbsence(answer: Answer): boolean {
-  return answer.status === 404 && problemOf(answer).code === "not-found";
+function isAbsence(answer: CallResponse): boolean {
+  return answer.status === 404 && parseProblem(answer).code === "not-found";
 }
 
 /** Classifies a response. `write` is whether the request can have an effect. */
-export function verdictOf(answer: Answer, write: boolean): Verdict {
+export function classifyResponse(answer: CallResponse, write: boolean): RetryDecision {
   const { status } = answer;
   if (status >= 200 && status < 300) return DECIDED;
   if (status === 412 || isAbsence(answer)) return DECIDED;
-  const error = errorOf(answer, write);
+  const error = decodeError(answer, write);
   const { code, problem } = error;
   if (status === 421 && typeof problem?.leader === "string") {
     const epoch = typeof problem.epoch === "number" ? problem.epoch : 0;

@@ -2,7 +2,7 @@
 // epoch never decreases. A stale entry is harmless, because the node responds with a 421 redirect.
 
 import { Level } from "../../base/levels.ts";
-import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { NodePool, PooledNode } from "./node_pool.ts";
 import type { Member } from "../types.ts";
 
@@ -24,12 +24,12 @@ export interface ClusterDocument {
 /** Placeholder partition that is used until the first map arrives. */
 export const UNKNOWN_PARTITION = 0;
 
-interface NodeOfSlots {
+interface PartitionRoute {
   readonly replicas: readonly PooledNode[];
   leader: PooledNode | undefined;
 }
 
-const NOBODY: NodeOfSlots = { replicas: [], leader: undefined };
+const NO_ROUTE: PartitionRoute = { replicas: [], leader: undefined };
 
 export class Routing {
   readonly #pool: NodePool;
@@ -38,7 +38,7 @@ export class Routing {
   #level: number = Level.First;
   #members: readonly Member[] = [];
   #partitionOfSlot = new Uint16Array(SLOT_COUNT);
-  #places = new Map<number, NodeOfSlots>();
+  #routes = new Map<number, PartitionRoute>();
 
   constructor(pool: NodePool) {
     this.#pool = pool;
@@ -59,25 +59,25 @@ export class Routing {
 
   /** IDs of all data partitions, in ascending order. */
   get partitions(): number[] {
-    return [...this.#places.keys()];
+    return [...this.#routes.keys()];
   }
 
   /** Returns the key's partition, or {@linkcode UNKNOWN_PARTITION} before the first map. */
   partitionOf(latin1: string): number {
-    return this.#partitionOfSlot[slotOf(latin1)];
+    return this.#partitionOfSlot[hashSlot(latin1)];
   }
 
   replicasOf(partition: number): readonly PooledNode[] {
-    return (this.#places.get(partition) ?? NOBODY).replicas;
+    return (this.#routes.get(partition) ?? NO_ROUTE).replicas;
   }
 
   leaderOf(partition: number): PooledNode | undefined {
-    return (this.#places.get(partition) ?? NOBODY).leader;
+    return (this.#routes.get(partition) ?? NO_ROUTE).leader;
   }
 
   /** Records a partition's leader, or forgets it if `leader` is undefined. */
   setLeader(partition: number, leader: PooledNode | undefined): void {
-    const place = this.#places.get(partition);
+    const place = this.#routes.get(partition);
     if (place !== undefined) place.leader = leader;
   }
 
@@ -93,7 +93,7 @@ export class Routing {
       );
     }
     const urls = new Map(
-      document.members.map(({ nodeId, http }) => [nodeId, this.#pool.urlOf(http)]),
+      document.members.map(({ nodeId, http }) => [nodeId, this.#pool.resolveUrl(http)]),
     );
     const nodeOf = (nodeId: string | undefined) => {
       const url = nodeId === undefined ? undefined : urls.get(nodeId);
@@ -111,10 +111,10 @@ export class Routing {
     this.#members = document.members.map(({ nodeId, name, http }) => ({
       nodeId,
       name,
-      url: this.#pool.urlOf(http),
+      url: this.#pool.resolveUrl(http),
     }));
     this.#pool.setMembers(this.#members, document.clusterId);
-    const places = new Map<number, NodeOfSlots>();
+    const places = new Map<number, PartitionRoute>();
     const partitionOfSlot = new Uint16Array(SLOT_COUNT);
     for (const { partition, slots, replicas, leader } of document.routing) {
       for (const [start, end] of slots) partitionOfSlot.fill(partition, start, end);
@@ -123,7 +123,7 @@ export class Routing {
         leader: nodeOf(leader) ?? this.leaderOf(partition),
       });
     }
-    this.#places = places;
+    this.#routes = places;
     this.#partitionOfSlot = partitionOfSlot;
     return true;
   }

@@ -5,8 +5,8 @@
 // acknowledges the sequence number up to which the cluster may discard cached results. Invariant: a
 // sequence number is never acknowledged while its call may still be retried.
 
-import type { Alarms } from "./deadline_timer.ts";
-import { Row, Standing } from "./intrusive_list.ts";
+import type { DeadlineTimer } from "./deadline_timer.ts";
+import { IntrusiveList, ListNode } from "./intrusive_list.ts";
 
 /**
  * Maximum distance between a new sequence number and the oldest open one in its partition. It
@@ -15,7 +15,7 @@ import { Row, Standing } from "./intrusive_list.ts";
 export const SESSION_WINDOW = 8192;
 
 /** A write in flight in one partition. */
-class OpenWrite extends Standing {
+class OpenWrite extends ListNode {
   readonly sequence: number;
   readonly partition: number;
 
@@ -33,18 +33,18 @@ class OpenWrite extends Standing {
 export type Ticket = readonly OpenWrite[];
 
 /** Open writes of a partition. They are sorted, because sequence numbers are assigned in order. */
-type Open = Row<OpenWrite>;
+type Open = IntrusiveList<OpenWrite>;
 
 export class Session {
   readonly #id: string;
-  readonly #alarms: Alarms;
+  readonly #alarms: DeadlineTimer;
   readonly #open = new Map<number, Open>();
   #lastSequence = 0;
   /** Callbacks that wait for a partition's window to advance. */
   readonly #waiting = new Map<number, Set<() => void>>();
 
   /** @param id Unique session ID of 32 lowercase hex digits. */
-  constructor(id: string, alarms: Alarms) {
+  constructor(id: string, alarms: DeadlineTimer) {
     this.#id = id;
     this.#alarms = alarms;
   }
@@ -118,7 +118,7 @@ export class Session {
 
   #openOf(partition: number): Open {
     let open = this.#open.get(partition);
-    if (open === undefined) this.#open.set(partition, open = new Row());
+    if (open === undefined) this.#open.set(partition, open = new IntrusiveList());
     return open;
   }
 }

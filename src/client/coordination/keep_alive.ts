@@ -4,7 +4,7 @@
 // first sent. The cluster starts the TTL later than that, so the estimate errs on the early side.
 
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
-import { refuseMisnamed } from "../validate_options.ts";
+import { rejectMisnamedOptions } from "../validate_options.ts";
 import { PontoonError } from "../error.ts";
 import { setLongTimer } from "../calls/long_timer.ts";
 import type { CallOptions } from "../types.ts";
@@ -16,21 +16,21 @@ const TTL_MS_MIN = 500;
 
 /** Returns the requested TTL or the default. Throws `TypeError` or `RangeError`. */
 export function checkedTtlMs(options: { readonly ttlMs?: number }): number {
-  refuseMisnamed(options);
+  rejectMisnamedOptions(options);
   const { ttlMs = TTL_MS_DEFAULT } = options;
   if (ttlMs >= TTL_MS_MIN) return ttlMs;
   throw new RangeError(`ttlMs must be at least ${TTL_MS_MIN}: got ${ttlMs}`);
 }
 
 /** Resource that is kept alive. */
-export interface Kept {
+export interface RenewalTarget {
   /** Renews the resource. Returns false if it no longer exists. */
   renew(options: CallOptions): Promise<boolean>;
   end(options: CallOptions): Promise<unknown>;
 }
 
-export class Heartbeat {
-  readonly #kept: Kept;
+export class KeepAlive {
+  readonly #kept: RenewalTarget;
   readonly #what: string;
   readonly #ttlMs: number;
   readonly #lost = new AbortController();
@@ -44,7 +44,7 @@ export class Heartbeat {
    * @param sentMs Time at which the request that created `kept` was first sent
    * (`performance.now()`).
    */
-  constructor(what: string, kept: Kept, ttlMs: number, sentMs: number) {
+  constructor(what: string, kept: RenewalTarget, ttlMs: number, sentMs: number) {
     this.#what = what;
     this.#kept = kept;
     this.#ttlMs = ttlMs;
@@ -136,9 +136,9 @@ export class Heartbeat {
 
 /** A resource that is renewed in the background until it is released. `await using` releases it. */
 export class Renewable implements AsyncDisposable {
-  readonly #heartbeat: Heartbeat;
+  readonly #heartbeat: KeepAlive;
 
-  constructor(heartbeat: Heartbeat) {
+  constructor(heartbeat: KeepAlive) {
     this.#heartbeat = heartbeat;
   }
 

@@ -3,22 +3,22 @@
 // not know yet that it has lost the lock.
 
 import { CallOutcome } from "../call_outcome.ts";
-import type { Caller } from "../calls/call_executor.ts";
+import type { CallExecutor } from "../calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
 import type { Kv } from "../client.ts";
 import { setLongTimer } from "../calls/long_timer.ts";
 import type { Compare } from "../txn.ts";
 import type { CallOptions, Entry, Revision } from "../types.ts";
-import { linePrefix } from "../../base/lock_keys.ts";
+import { coordinationPrefix } from "../../base/lock_keys.ts";
 import { Renewable } from "./keep_alive.ts";
-import { askTurn } from "./lock_wait.ts";
+import { waitForTurn } from "./lock_wait.ts";
 import {
-  isFront,
-  lineOf,
-  type LinePlace,
+  enqueue,
+  isHead,
+  listWaiters,
   type LockOptions,
-  takePlace,
-  toFront,
+  type Waiter,
+  waitUntilHead,
 } from "./wait_queue.ts";
 
 /**
@@ -45,7 +45,7 @@ export class Lease extends Renewable {
    */
   readonly guard: Compare;
 
-  constructor(name: string, { key, token, guard, heartbeat }: LinePlace) {
+  constructor(name: string, { key, token, guard, heartbeat }: Waiter) {
     super(heartbeat);
     this.name = name;
     this.key = key;
@@ -57,7 +57,7 @@ export class Lease extends Renewable {
 /**
  * Builds the error for a wait that timed out: a `TimeoutError` with the fields of a `PontoonError`.
  */
-function takenError(kind: string, name: string, outcome: CallOutcome): DOMException {
+function lockHeldError(kind: string, name: string, outcome: CallOutcome): DOMException {
   const error = new DOMException(
     `Cannot acquire the ${kind} "${name}": it is held by another client`,
     "TimeoutError",
@@ -73,7 +73,7 @@ function takenError(kind: string, name: string, outcome: CallOutcome): DOMExcept
  * Leaves the wait queue after a failure. A waiter that could not be removed may still become the
  * holder.
  */
-async function leaveLine({ heartbeat }: LinePlace, outcome: CallOutcome): Promise<void> {
+async function leaveQueue({ heartbeat }: Waiter, outcome: CallOutcome): Promise<void> {
   await heartbeat.leave();
   if (!heartbeat.hasEnded) outcome.recordEffect();
 }
@@ -82,9 +82,9 @@ async function leaveLine({ heartbeat }: LinePlace, outcome: CallOutcome): Promis
  * Joins the wait queue and waits to reach its head, rejoining if the entry is lost. Leaves the
  * queue on failure. Implements {@linkcode Kv.lock} and {@linkcode Kv.elect}.
  */
-export async function front(
+export async function acquire(
   kv: Kv,
-  caller: Caller,
+  caller: CallExecutor,
   kind: "lock" | "election",
   name: string,
   value: unknown,
@@ -93,20 +93,20 @@ export async function front(
   const { signal, timeoutMs = Infinity } = options;
   const patience = new AbortController();
   const outcome = new CallOutcome();
-  const isOver = () => patience.abort(takenError(kind, name, outcome));
+  const isOver = () => patience.abort(lockHeldError(kind, name, outcome));
   const stopTimer = setLongTimer(isOver, timeoutMs);
   const limit = signal === undefined ? patience.signal : AbortSignal.any([signal, patience.signal]);
-  const prefix = linePrefix(kind, name);
+  const prefix = coordinationPrefix(kind, name);
   const callTimeoutMs = options.timeoutMs && Math.min(options.timeoutMs, TIMEOUT_MS_MAX);
   try {
     for (;;) {
       const callOptions = { ...options, timeoutMs: callTimeoutMs };
-      const place = await takePlace(kv, prefix, value, callOptions);
-      const ask = (given: AbortSignal) => askTurn(caller, kind, name, place.token, given);
+      const place = await enqueue(kv, prefix, value, callOptions);
+      const ask = (given: AbortSignal) => waitForTurn(caller, kind, name, place.token, given);
       try {
-        if (await toFront(place, ask, limit)) return new Lease(name, place);
+        if (await waitUntilHead(place, ask, limit)) return new Lease(name, place);
       } catch (error) {
-        await leaveLine(place, outcome);
+        await leaveQueue(place, outcome);
         throw outcome.report(error);
       }
     }
@@ -121,13 +121,13 @@ export async function tryLock(
   name: string,
   options: LockOptions,
 ): Promise<Lease | undefined> {
-  const place = await takePlace(kv, linePrefix("lock", name), null, options);
+  const place = await enqueue(kv, coordinationPrefix("lock", name), null, options);
   const { signal, timeoutMs } = options;
   try {
-    if (await isFront(place, { signal, timeoutMs })) return new Lease(name, place);
+    if (await isHead(place, { signal, timeoutMs })) return new Lease(name, place);
   } catch (error) {
     const outcome = new CallOutcome();
-    await leaveLine(place, outcome);
+    await leaveQueue(place, outcome);
     throw outcome.report(error);
   }
   await place.heartbeat.leave();
@@ -152,7 +152,7 @@ export async function leader<T>(
   name: string,
   options: CallOptions,
 ): Promise<Leader<T> | undefined> {
-  return leaderOf(await lineOf<T>(kv, linePrefix("election", name), options));
+  return leaderOf(await listWaiters<T>(kv, coordinationPrefix("election", name), options));
 }
 
 /** Implements {@linkcode Kv.leaders}. */
@@ -161,11 +161,11 @@ export async function* leaders<T>(
   name: string,
   signal?: AbortSignal,
 ): AsyncGenerator<Leader<T> | undefined, void, void> {
-  const prefix = linePrefix("election", name);
+  const prefix = coordinationPrefix("election", name);
   const watch = kv.watch({ prefix }, { signal });
   try {
     await watch.ready;
-    const news = async () => leaderOf(await lineOf<T>(kv, prefix, { signal }));
+    const news = async () => leaderOf(await listWaiters<T>(kv, prefix, { signal }));
     let now = await news();
     yield now;
     let told = now?.token;

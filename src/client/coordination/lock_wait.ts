@@ -1,8 +1,8 @@
 // Long poll that waits for a waiter to reach the head of its queue. The node removes the waiter if
 // the client disconnects during the poll (invariant: waiter-ends-with-connection).
 
-import type { Caller } from "../calls/call_executor.ts";
-import { linePrefix } from "../../base/lock_keys.ts";
+import type { CallExecutor } from "../calls/call_executor.ts";
+import { coordinationPrefix } from "../../base/lock_keys.ts";
 import type { Revision } from "../types.ts";
 
 /** Duration of one long poll. */
@@ -12,16 +12,16 @@ const WAIT_MS = 10_000;
  * Result of a poll: `front` if the waiter is at the head, `waiting` if it must poll again, and
  * `unable` if the cluster's feature level does not support long polls.
  */
-export type TurnAnswer = "front" | "waiting" | "unable";
+export type WaitResult = "front" | "waiting" | "unable";
 
 /** Waits for up to `WAIT_MS` until the waiter with this fencing token is at the head. */
-export async function askTurn(
-  caller: Caller,
+export async function waitForTurn(
+  caller: CallExecutor,
   kind: string,
   name: string,
   token: Revision,
   signal: AbortSignal,
-): Promise<TurnAnswer> {
+): Promise<WaitResult> {
   if (!caller.routing.takesCalls) return "unable";
   const route = `/${kind}/wait`;
   const answer = await caller.call({
@@ -30,7 +30,7 @@ export async function askTurn(
     target: route,
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ name, token, wait: WAIT_MS / 1000, leave: true }),
-    partition: caller.routing.partitionOf(linePrefix(kind, name)),
+    partition: caller.routing.partitionOf(coordinationPrefix(kind, name)),
     kind: "read",
     waitMs: WAIT_MS,
   }, { signal, timeoutMs: 2 * WAIT_MS });

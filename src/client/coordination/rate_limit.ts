@@ -1,11 +1,11 @@
 // Distributed rate limiter with fixed or sliding windows. Each check is one transaction.
 
-import { keyMembers, latin1OfKey } from "../encoding/key.ts";
+import { encodeKeyFields, latin1OfKey } from "../encoding/key.ts";
 import type { Kv } from "../client.ts";
 import { ttlSeconds } from "../encoding/records.ts";
 import type { TxnOperation, TxnOperationResult } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
-import { linePrefix } from "../../base/lock_keys.ts";
+import { coordinationPrefix } from "../../base/lock_keys.ts";
 
 export interface RateLimitOptions extends CallOptions {
   /** Maximum number of hits per window. */
@@ -31,7 +31,7 @@ export interface RateLimitResult {
   readonly retryAfterMs: number;
 }
 
-function countOf(result: TxnOperationResult | undefined): number | undefined {
+function parseCount(result: TxnOperationResult | undefined): number | undefined {
   if (result?.op === "number") return Number(result.value);
   return result?.op === "get" ? Number(result.entry?.value ?? 0) : undefined;
 }
@@ -40,7 +40,7 @@ function countOf(result: TxnOperationResult | undefined): number | undefined {
  * Builds the operations that add `cost` to a counter, which expires `ttlMs` after its first hit.
  */
 function hit(key: string, cost: number, ttlMs: number, max?: number): TxnOperation[] {
-  const members = keyMembers(latin1OfKey(key));
+  const members = encodeKeyFields(latin1OfKey(key));
   return [
     { op: "increment", ...members, by: cost, ...(max === undefined ? {} : { max }) },
     { op: "touch", ...members, ttl: ttlSeconds(ttlMs), has: "no-expiry" },
@@ -59,13 +59,13 @@ export async function rateLimit(
       throw new RangeError(`${option} must be a positive integer: got ${value}`);
     }
   }
-  const prefix = linePrefix("rate", name);
+  const prefix = coordinationPrefix("rate", name);
   if (window === "fixed") {
     const key = `${prefix}fixed`;
-    const look: TxnOperation = { op: "get", ...keyMembers(latin1OfKey(key)) };
+    const look: TxnOperation = { op: "get", ...encodeKeyFields(latin1OfKey(key)) };
     const then = [...hit(key, cost, windowMs, limit), look];
     const { results } = await kv.txn({ then, onFailure: "continue" }, options);
-    const count = countOf(results[0]);
+    const count = parseCount(results[0]);
     if (count !== undefined) return { allowed: true, remaining: limit - count, retryAfterMs: 0 };
     const held = results[2]?.op === "get" ? results[2].entry : undefined;
     const retryAfterMs = held?.ttlMs ?? windowMs;
@@ -77,11 +77,14 @@ export async function rateLimit(
   }
   const nowMs = Date.now();
   const index = Math.floor(nowMs / windowMs);
-  const last: TxnOperation = { op: "get", ...keyMembers(latin1OfKey(`${prefix}${index - 1}`)) };
+  const last: TxnOperation = {
+    op: "get",
+    ...encodeKeyFields(latin1OfKey(`${prefix}${index - 1}`)),
+  };
   const then = [...hit(`${prefix}${index}`, cost, 2 * windowMs), last];
   const { results } = await kv.txn({ then, onFailure: "continue" }, options);
   const passed = nowMs / windowMs - index;
-  const [current, before] = [countOf(results[0]) ?? limit + 1, countOf(results[2]) ?? 0];
+  const [current, before] = [parseCount(results[0]) ?? limit + 1, parseCount(results[2]) ?? 0];
   const count = current + before * (1 - passed);
   const allowed = count <= limit;
   return {

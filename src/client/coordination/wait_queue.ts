@@ -2,23 +2,23 @@
 // key under a common prefix. All keys are in one partition, so their creation revisions are totally
 // ordered, and the oldest key is the head.
 
-import { placePrefix } from "../../base/lock_keys.ts";
+import { waiterPrefix } from "../../base/lock_keys.ts";
 import type { Kv } from "../client.ts";
 import { PontoonError } from "../error.ts";
 import { randomId } from "../calls/session.ts";
 import type { Compare, TxnOperation } from "../txn.ts";
 import type { CallOptions, Entry, Revision } from "../types.ts";
-import { encodeValue, valueMembers } from "../encoding/value.ts";
-import { checkedTtlMs, Heartbeat, type Kept } from "./keep_alive.ts";
-import { grantOf, keptLease } from "./key_lease.ts";
-import type { TurnAnswer } from "./lock_wait.ts";
+import { encodeValue, encodeValueFields } from "../encoding/value.ts";
+import { checkedTtlMs, KeepAlive, type RenewalTarget } from "./keep_alive.ts";
+import { grantOperation, leaseRenewalTarget } from "./key_lease.ts";
+import type { WaitResult } from "./lock_wait.ts";
 
 /** Polling interval for clusters without long polls, and the delay after a retryable error. */
-const LOOK_AGAIN_MS = 200;
+const POLL_MS = 200;
 const GONE = "it expired, or its long poll was disconnected";
 
 function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));
+  return new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
 
 /** Options for acquiring a lock or campaigning in an election. */
@@ -34,7 +34,7 @@ export interface LockOptions extends CallOptions {
 export type LineOptions = LockOptions;
 
 /** Returns the waiters in queue order, head first. */
-export async function lineOf<T>(
+export async function listWaiters<T>(
   kv: Kv,
   prefix: string,
   options: CallOptions = {},
@@ -51,7 +51,7 @@ const NO_LEASES: ReadonlySet<string> = new Set(["feature-level", "invalid-body"]
 /**
  * Creates a waiter as a key with its own TTL, for clusters without leases. Returns its revision.
  */
-async function keyWithTime(
+async function createTtlWaiter(
   kv: Kv,
   key: string,
   value: unknown,
@@ -66,13 +66,13 @@ async function keyWithTime(
   return result.revision;
 }
 
-async function removePlace(kv: Kv, prefix: string, suffix: string): Promise<void> {
-  const line = await lineOf(kv, prefix, {}, true);
+async function removeWaiter(kv: Kv, prefix: string, suffix: string): Promise<void> {
+  const line = await listWaiters(kv, prefix, {}, true);
   const place = line.find(({ key }) => String(key).endsWith(suffix));
   if (place !== undefined) await kv.delete(place.key);
 }
 
-function keptKey(kv: Kv, key: string, ttlMs: number): Kept {
+function keyRenewalTarget(kv: Kv, key: string, ttlMs: number): RenewalTarget {
   return {
     renew: async (options) => {
       const result = await kv.touch(key, ttlMs, options);
@@ -83,7 +83,7 @@ function keptKey(kv: Kv, key: string, ttlMs: number): Kept {
 }
 
 /** An entry in a wait queue, which is renewed until it is released or lost. */
-export interface LinePlace {
+export interface Waiter {
   readonly kv: Kv;
   /** Common prefix of the queue's keys. */
   readonly prefix: string;
@@ -97,56 +97,56 @@ export interface LinePlace {
   readonly guard: Compare;
   /** Whether the queue was empty when the waiter joined. */
   readonly isFirst: boolean;
-  readonly heartbeat: Heartbeat;
+  readonly heartbeat: KeepAlive;
 }
 
 /** Appends a waiter to the queue and starts renewing it. */
-export async function takePlace(
+export async function enqueue(
   kv: Kv,
   prefix: string,
   value: unknown,
   options: LockOptions,
-): Promise<LinePlace> {
+): Promise<Waiter> {
   const ttlMs = checkedTtlMs(options);
   const { signal, timeoutMs } = options;
   const suffix = `/${randomId()}`;
   const sentMs = performance.now();
-  const beat = (kept: Kept) => new Heartbeat("The wait queue entry", kept, ttlMs, sentMs);
+  const beat = (kept: RenewalTarget) => new KeepAlive("The wait queue entry", kept, ttlMs, sentMs);
   try {
     const put: TxnOperation = {
       op: "putStamped",
       prefix,
       suffix,
-      ...valueMembers(encodeValue(value)),
+      ...encodeValueFields(encodeValue(value)),
       lease: "new",
     };
-    const then = [grantOf(prefix, ttlMs), put];
+    const then = [grantOperation(prefix, ttlMs), put];
     const document = { if: [{ prefix, exists: false }], then, else: then };
     const { succeeded, revision } = await kv.txn(document, { signal, timeoutMs });
-    const place = placePrefix(prefix, revision);
+    const place = waiterPrefix(prefix, revision);
     // Renew only while the key exists, so that deleting the key revokes the lock.
     const guard = { prefix: place, exists: true };
-    const heartbeat = beat(keptLease(kv, prefix, revision, [guard]));
+    const heartbeat = beat(leaseRenewalTarget(kv, prefix, revision, [guard]));
     const key = place + suffix;
     return { kv, prefix, key, token: revision, guard, isFirst: succeeded, heartbeat };
   } catch (error) {
     if (!(error instanceof PontoonError)) throw error;
     if (NO_LEASES.has(error.code)) {
       const key = prefix + suffix;
-      const token = await keyWithTime(kv, key, value, ttlMs, options);
-      const heartbeat = beat(keptKey(kv, key, ttlMs));
+      const token = await createTtlWaiter(kv, key, value, ttlMs, options);
+      const heartbeat = beat(keyRenewalTarget(kv, key, ttlMs));
       return { kv, prefix, key, token, guard: { key, exists: true }, isFirst: false, heartbeat };
     }
     // The entry may have been created, and would block the other waiters until it expires.
-    if (error.outcome === "unknown") removePlace(kv, prefix, suffix).catch(() => {});
+    if (error.outcome === "unknown") removeWaiter(kv, prefix, suffix).catch(() => {});
     throw error;
   }
 }
 
 /** Returns whether the waiter is at the head of its queue. */
-export async function isFront(place: LinePlace, options: CallOptions): Promise<boolean> {
+export async function isHead(place: Waiter, options: CallOptions): Promise<boolean> {
   if (place.isFirst) return true;
-  const [first] = await lineOf(place.kv, place.prefix, options, true);
+  const [first] = await listWaiters(place.kv, place.prefix, options, true);
   return first?.key === place.key;
 }
 
@@ -154,9 +154,9 @@ export async function isFront(place: LinePlace, options: CallOptions): Promise<b
  * Waits for the waiter to reach the head, and returns true. Returns false if the entry is lost
  * first, for example because its long poll was disconnected. Rejects when `signal` aborts.
  */
-export async function toFront(
-  place: LinePlace,
-  ask: (signal: AbortSignal) => Promise<TurnAnswer>,
+export async function waitUntilHead(
+  place: Waiter,
+  ask: (signal: AbortSignal) => Promise<WaitResult>,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { heartbeat, isFirst } = place;
@@ -167,7 +167,7 @@ export async function toFront(
     try {
       const answer = await ask(given);
       isNext = answer === "front" ||
-        answer === "unable" && await isFront(place, { signal: given });
+        answer === "unable" && await isHead(place, { signal: given });
       if (answer === "unable" && !isNext) await pause();
     } catch (error) {
       if (error instanceof PontoonError && error.code === "no-lease") heartbeat.lose(GONE);

@@ -2,11 +2,11 @@
 // collection of the same type.
 
 import { selectSnapshot } from "../validate_options.ts";
-import type { Caller } from "../calls/call_executor.ts";
+import type { CallExecutor } from "../calls/call_executor.ts";
 import { PontoonError } from "../error.ts";
 import { type Key, keyTarget, latin1OfKey, withQuery } from "./key.ts";
 import { conditionHeaders } from "../calls/key_requests.ts";
-import { readEntry, type RecordDocument, setResultOf, ttlText } from "./records.ts";
+import { decodeSetResult, readEntry, type RecordDocument, ttlText } from "./records.ts";
 import type { CallOptions, Conflict, Entry, JsonOptions, Revision, SetResult } from "../types.ts";
 
 /** Options for {@linkcode Kv.items}. */
@@ -40,8 +40,8 @@ export interface AddItemsOptions extends CallOptions {
 }
 
 /** Yields the pages of a collection, or nothing if the key does not exist. */
-export async function* pagesOf<T>(
-  caller: Caller,
+export async function* readItemPages<T>(
+  caller: CallExecutor,
   key: Key,
   options: ItemsOptions,
 ): AsyncGenerator<ItemsPage<T>, void, void> {
@@ -80,7 +80,7 @@ export async function* pagesOf<T>(
 
 /** Implements {@linkcode Kv.addItems}. */
 export async function addItems(
-  caller: Caller,
+  caller: CallExecutor,
   key: Key,
   items: unknown,
   options: AddItemsOptions,
@@ -97,5 +97,5 @@ export async function addItems(
     partition: caller.routing.partitionOf(latin1),
     kind: "session",
   }, options);
-  return setResultOf(answer);
+  return decodeSetResult(answer);
 }

@@ -61,7 +61,7 @@ function skipValue(text: string, at: number): number {
  * Returns the range of each field's value, including surrounding whitespace, in the object at
  * `start`. For a duplicate name, the last value wins.
  */
-export function memberSlices(text: string, start = 0): Map<string, Slice> {
+export function fieldSlices(text: string, start = 0): Map<string, Slice> {
   const members = new Map<string, Slice>();
   let at = skipSpace(text, skipSpace(text, start) + 1);
   while (text.charCodeAt(at) === QUOTE) {
@@ -92,7 +92,7 @@ export function elementSlices(text: string, start = 0): Slice[] {
  * Returns the source of the field `name`, including surrounding whitespace, in the object at
  * `start`. Returns undefined if there is no such field.
  */
-export function memberText(text: string, name: string, start = 0): string | undefined {
-  const slice = memberSlices(text, start).get(name);
+export function fieldSource(text: string, name: string, start = 0): string | undefined {
+  const slice = fieldSlices(text, start).get(name);
   return slice === undefined ? undefined : text.slice(slice.start, slice.end);
 }

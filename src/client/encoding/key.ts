@@ -79,24 +79,24 @@ export function keyTarget(latin1: string, suffix = ""): string {
 }
 
 /** JSON fields of a key. Exactly one is set. */
-export interface KeyMembers {
+export interface KeyFields {
   readonly key?: string;
   readonly key64?: string;
 }
 
 /** Encodes a key as JSON fields. */
-export function keyMembers(latin1: string): KeyMembers {
+export function encodeKeyFields(latin1: string): KeyFields {
   const text = textOfLatin1(latin1);
   return text === undefined ? { key64: base64UrlOfLatin1(latin1) } : { key: text };
 }
 
 /** Decodes a key from JSON fields to its API form. */
-export function keyOfMembers({ key, key64 }: KeyMembers): Key {
+export function decodeKeyFields({ key, key64 }: KeyFields): Key {
   return key ?? bytesOfLatin1(latin1OfBase64Url(key64 ?? ""));
 }
 
 /** Decodes a key from JSON fields to Latin-1. */
-export function latin1OfMembers({ key, key64 }: KeyMembers): string {
+export function latin1OfMembers({ key, key64 }: KeyFields): string {
   return key === undefined ? latin1OfBase64Url(key64 ?? "") : latin1OfText(key);
 }
 

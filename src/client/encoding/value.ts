@@ -61,14 +61,14 @@ export function encodeValue(value: unknown, contentType?: string): EncodedValue 
 }
 
 /** JSON fields of a value in `POST /txn` or `POST /batch`. */
-export interface ValueMembers {
+export interface ValueFields {
   readonly value: string;
   readonly encoding?: "base64";
   readonly contentType: string;
 }
 
 /** Encodes a value as JSON fields. */
-export function valueMembers({ body, contentType }: EncodedValue): ValueMembers {
+export function encodeValueFields({ body, contentType }: EncodedValue): ValueFields {
   return typeof body === "string"
     ? { value: body, contentType }
     : { value: base64OfBytes(body), encoding: "base64", contentType };

@@ -1,10 +1,10 @@
 // Resumable watch: an async iterator over `GET /watch` that reconnects to any node from the last
 // event's cursor. It delivers each event once, in order per partition, and applies backpressure.
 
-import type { Alarms } from "../calls/deadline_timer.ts";
+import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import { PontoonError } from "../error.ts";
-import { boundParameter, keyOfMembers, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
-import type { MapKeeper } from "../calls/map_refresher.ts";
+import { boundParameter, decodeKeyFields, latin1OfBound, latin1OfKey } from "../encoding/key.ts";
+import type { MapRefresher } from "../calls/map_refresher.ts";
 import type { NodePool, PooledNode } from "../calls/node_pool.ts";
 import { onAbort } from "../calls/on_abort.ts";
 import { readEntry, type RecordDocument } from "../encoding/records.ts";
@@ -23,10 +23,10 @@ import { StreamEnd, type WatchStreams } from "./watch_streams.ts";
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 2000;
 
-export interface WatchParts {
-  readonly alarms: Alarms;
+export interface WatchDeps {
+  readonly alarms: DeadlineTimer;
   readonly hooks: Hooks;
-  readonly keeper: MapKeeper;
+  readonly keeper: MapRefresher;
   readonly pool: NodePool;
   readonly routing: Routing;
   readonly streams: WatchStreams;
@@ -35,7 +35,7 @@ export interface WatchParts {
 /** A {@linkcode KvWatch} that reconnects with exponential backoff. */
 export class ResumingWatch<T> implements KvWatch<T> {
   readonly ready: Promise<void>;
-  readonly #parts: WatchParts;
+  readonly #deps: WatchDeps;
   readonly #query: string;
   readonly #partition: number | undefined;
   readonly #progress: boolean;
@@ -49,18 +49,18 @@ export class ResumingWatch<T> implements KvWatch<T> {
 
   /** @param onEnd Callback that runs once, when the watch ends. */
   constructor(
-    parts: WatchParts,
+    deps: WatchDeps,
     selector: WatchSelector,
     options: WatchOptions,
     onEnd: () => void,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#cursor = options.after;
     this.#progress = options.progress ?? false;
     this.#json = { json: options.json };
     this.#onEnd = onEnd;
-    this.#query = queryOf(watchParameter(selector));
-    if ("key" in selector) this.#partition = parts.routing.partitionOf(latin1OfKey(selector.key));
+    this.#query = encodeQuery(watchParameter(selector));
+    if ("key" in selector) this.#partition = deps.routing.partitionOf(latin1OfKey(selector.key));
     const { signal } = options;
     if (signal?.aborted) this.#stop.abort();
     else if (signal !== undefined) {
@@ -108,7 +108,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
   }
 
   async *#run(): AsyncGenerator<WatchEvent<T>, void, void> {
-    const { alarms, hooks, pool, routing, keeper } = this.#parts;
+    const { alarms, hooks, pool, routing, keeper } = this.#deps;
     const { signal } = this.#stop;
     const tried = new Set<PooledNode>();
     let failures = 0;
@@ -150,17 +150,17 @@ export class ResumingWatch<T> implements KvWatch<T> {
    * Yields batches of events from one node. Never returns normally: the end of the stream throws.
    */
   async *#stream(node: PooledNode): AsyncGenerator<WatchEvent<T>[], never, void> {
-    const { streams } = this.#parts;
+    const { streams } = this.#deps;
     const all = streams.events(node, this.#query, this.#cursor, this.#stop.signal);
     for await (const events of all) {
       const given: WatchEvent<T>[] = [];
       let end: Error | undefined;
       for (const event of events) {
         if (event.event === "bye" || event.event === "error") {
-          end = endOf(event);
+          end = decodeStreamEnd(event);
           break;
         }
-        const one = eventOf<T>(event, this.#json);
+        const one = decodeWatchEvent<T>(event, this.#json);
         if (one !== undefined) given.push(one);
       }
       if (given.length > 0) yield given;
@@ -179,12 +179,12 @@ export function watchParameter(selector: WatchSelector): [name: string, value: s
     : boundParameter("prefix", latin1OfBound(selector.prefix));
 }
 
-function queryOf([name, value]: [string, string]): string {
+function encodeQuery([name, value]: [string, string]): string {
   return `${name}=${encodeURIComponent(value)}`;
 }
 
 /** Converts a terminal `bye` or `error` event to an error. */
-function endOf({ event, data }: ServerEvent): Error {
+function decodeStreamEnd({ event, data }: ServerEvent): Error {
   const document = JSON.parse(data) as Record<string, unknown>;
   const { code, reason, detail, status } = document;
   if (event === "bye") return new StreamEnd(`the node closed the stream: ${reason}`);
@@ -202,7 +202,7 @@ interface EventDocument extends RecordDocument {
 }
 
 /** Decodes a watch event. Returns undefined for an unknown event type. */
-export function eventOf<T>(
+export function decodeWatchEvent<T>(
   { event, id: cursor, data }: ServerEvent,
   options: JsonOptions,
 ): WatchEvent<T> | undefined {
@@ -217,7 +217,7 @@ export function eventOf<T>(
     case "expire": {
       const document = JSON.parse(data) as EventDocument;
       const { partition, revision } = document;
-      return { type: event, partition, key: keyOfMembers(document), revision, cursor };
+      return { type: event, partition, key: decodeKeyFields(document), revision, cursor };
     }
     case "progress":
       return { type: "progress", cursor };

@@ -1,12 +1,12 @@
 // Multiplexes a client's watches over one event stream per node, because browsers allow only six
 // connections per host. Falls back to one connection per watch if a node cannot multiplex.
 
-import type { Alarm, Alarms } from "../calls/deadline_timer.ts";
-import { HttpAnswer } from "../calls/attempt.ts";
+import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
+import { HttpResponse } from "../calls/attempt.ts";
 import { PontoonError } from "../error.ts";
 import type { PooledNode } from "../calls/node_pool.ts";
 import { EventParser, type ServerEvent } from "./sse.ts";
-import { errorOf } from "../calls/retry_policy.ts";
+import { decodeError } from "../calls/retry_policy.ts";
 
 /** Silence after which a connection counts as lost. Nodes send a heartbeat every 20 s. */
 export const SILENCE_MS_MAX = 45_000;
@@ -17,7 +17,7 @@ export const SILENCE_MS_MAX = 45_000;
 const WAITING_EVENTS_MAX = 1000;
 const WAITING_LENGTH_MAX = 4 * 1024 * 1024;
 /** Time after which multiplexing is tried again, since the node may have been upgraded. */
-const ALONE_MS = 60_000;
+const MULTIPLEX_RETRY_MS = 60_000;
 
 /** Error for a stream that ended normally, so that the watch can resume on another stream. */
 export class StreamEnd extends Error {
@@ -25,21 +25,21 @@ export class StreamEnd extends Error {
 }
 
 /** Parameters of a watch request. */
-interface WantedWatch {
+interface WatchRequest {
   /** Selector, as `prefix=…` or `key=…`. */
   readonly query: string;
   readonly after: string | undefined;
 }
 
 export class WatchStreams {
-  readonly #alarms: Alarms;
+  readonly #alarms: DeadlineTimer;
   readonly #fetch: typeof fetch;
   readonly #streams = new Map<PooledNode, Stream>();
   /** Time until which each watch gets a separate stream, for nodes that cannot multiplex. */
   readonly #aloneUntilMs = new Map<PooledNode, number>();
   #names = 0;
 
-  constructor(fetcher: typeof fetch, alarms: Alarms) {
+  constructor(fetcher: typeof fetch, alarms: DeadlineTimer) {
     this.#fetch = fetcher;
     this.#alarms = alarms;
   }
@@ -73,7 +73,7 @@ export class WatchStreams {
   }
 
   /** Joins the node's shared stream, or opens a new stream. */
-  async #open(node: PooledNode, wish: WantedWatch, signal: AbortSignal): Promise<Inbox> {
+  async #open(node: PooledNode, wish: WatchRequest, signal: AbortSignal): Promise<Inbox> {
     for (;;) {
       const shared = this.#streams.get(node);
       if (shared === undefined) {
@@ -84,7 +84,7 @@ export class WatchStreams {
         if (!isAlone) this.#streams.set(node, stream);
         const inbox = await stream.begin(wish, isAlone ? undefined : this.#newName(), signal);
         if (inbox !== undefined) return inbox;
-        this.#aloneUntilMs.set(node, performance.now() + ALONE_MS);
+        this.#aloneUntilMs.set(node, performance.now() + MULTIPLEX_RETRY_MS);
         continue;
       }
       const inbox = await shared.join(wish, this.#newName());
@@ -92,7 +92,7 @@ export class WatchStreams {
       if (this.#streams.get(node) !== shared) continue;
       // The address probably balances over several nodes, so the stream cannot be joined.
       this.#streams.delete(node);
-      this.#aloneUntilMs.set(node, performance.now() + ALONE_MS);
+      this.#aloneUntilMs.set(node, performance.now() + MULTIPLEX_RETRY_MS);
     }
   }
 
@@ -165,7 +165,7 @@ class Inbox {
 class Stream {
   readonly #node: PooledNode;
   readonly #fetch: typeof fetch;
-  readonly #alarms: Alarms;
+  readonly #alarms: DeadlineTimer;
   readonly #onEnd: () => void;
   readonly #connection = new AbortController();
   readonly #inboxes = new Map<string, Inbox>();
@@ -179,7 +179,7 @@ class Stream {
   #proceed = () => {};
   #isOver = false;
 
-  constructor(node: PooledNode, fetcher: typeof fetch, alarms: Alarms, onEnd: () => void) {
+  constructor(node: PooledNode, fetcher: typeof fetch, alarms: DeadlineTimer, onEnd: () => void) {
     this.#node = node;
     this.#fetch = fetcher;
     this.#alarms = alarms;
@@ -193,7 +193,7 @@ class Stream {
    * error.
    */
   async begin(
-    wish: WantedWatch,
+    wish: WatchRequest,
     name: string | undefined,
     signal: AbortSignal,
   ): Promise<Inbox | undefined> {
@@ -202,7 +202,7 @@ class Stream {
     const query = name === undefined ? wish.query : `${wish.query}&name=${name}`;
     const abort = () => this.#connection.abort(signal.reason);
     signal.addEventListener("abort", abort, { once: true });
-    const alarm = this.#expectSign();
+    const alarm = this.#armSilenceTimer();
     try {
       if (signal.aborted) abort();
       const response = await this.#fetch(`${this.#node.url}/watch?${query}`, {
@@ -210,7 +210,7 @@ class Stream {
         signal: this.#connection.signal,
       });
       if (response.status !== 200) {
-        const error = await refusalOf(response);
+        const error = await readRejection(response);
         if (name !== undefined && error.code === "invalid-parameter") return undefined;
         throw error;
       }
@@ -232,7 +232,7 @@ class Stream {
    * Adds a watch, or returns undefined if this stream cannot take it. Throws the node's rejection
    * or the connection error.
    */
-  async join(wish: WantedWatch, name: string): Promise<Inbox | undefined> {
+  async join(wish: WatchRequest, name: string): Promise<Inbox | undefined> {
     const id = await this.#id;
     // A connection error affects every waiting watch, but a rejection applies only to the first.
     if (this.#failure !== undefined) throw this.#failure;
@@ -240,9 +240,12 @@ class Stream {
     const inbox = this.#add(name);
     try {
       const after = wish.after === undefined ? "" : `&after=${encodeURIComponent(wish.after)}`;
-      const response = await this.#tell("POST", `stream=${id}&name=${name}&${wish.query}${after}`);
+      const response = await this.#sendControl(
+        "POST",
+        `stream=${id}&name=${name}&${wish.query}${after}`,
+      );
       if (response.status === 204) return inbox;
-      const error = await refusalOf(response);
+      const error = await readRejection(response);
       this.#drop(name);
       if (error.status === 404) return undefined;
       throw error;
@@ -252,7 +255,7 @@ class Stream {
     }
   }
 
-  #tell(method: string, query: string): Promise<Response> {
+  #sendControl(method: string, query: string): Promise<Response> {
     const { signal } = this.#connection;
     return this.#fetch(`${this.#node.url}/watch?${query}`, { method, signal });
   }
@@ -273,7 +276,7 @@ class Stream {
     queueMicrotask(async () => {
       const id = await this.#id;
       if (this.#isOver) return;
-      this.#tell("DELETE", `stream=${id}&name=${name}`)
+      this.#sendControl("DELETE", `stream=${id}&name=${name}`)
         .then((response) => response.body?.cancel(), () => {});
     });
   }
@@ -299,7 +302,7 @@ class Stream {
     this.#onEnd();
   }
 
-  #expectSign(): Alarm {
+  #armSilenceTimer(): Deadline {
     return this.#alarms.set(
       performance.now() + SILENCE_MS_MAX,
       () => this.#connection.abort(new Error(`${this.#node.url} stopped responding`)),
@@ -316,7 +319,7 @@ class Stream {
         while (this.#inboxes.size === 1 && ![...this.#inboxes.values()][0].isEmpty) {
           await new Promise<void>((resolve) => this.#proceed = resolve);
         }
-        const alarm = this.#expectSign();
+        const alarm = this.#armSilenceTimer();
         const { done, value } = await reader.read().finally(() => this.#alarms.cancel(alarm));
         if (done) {
           end = new StreamEnd(`${this.#node.url} closed the stream`);
@@ -342,6 +345,6 @@ class Stream {
   }
 }
 
-async function refusalOf(response: Response): Promise<PontoonError> {
-  return errorOf(await HttpAnswer.of(response), false);
+async function readRejection(response: Response): Promise<PontoonError> {
+  return decodeError(await HttpResponse.of(response), false);
 }

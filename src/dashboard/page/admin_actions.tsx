@@ -11,7 +11,7 @@ import { counted } from "../format.ts";
 import { errorText, post } from "./client.ts";
 
 /** An admin action and the request that performs it. */
-export interface Verb {
+export interface AdminAction {
   readonly label: string;
   /** Description of the effect, shown before the operator confirms. */
   readonly meaning: string;
@@ -21,7 +21,11 @@ export interface Verb {
   readonly document: unknown;
 }
 
-export function transferVerb(partition: number, from: string | undefined, to: string): Verb {
+export function transferAction(
+  partition: number,
+  from: string | undefined,
+  to: string,
+): AdminAction {
   return {
     label: to,
     meaning:
@@ -34,7 +38,7 @@ export function transferVerb(partition: number, from: string | undefined, to: st
   };
 }
 
-export function moveVerb(partition: number, from: string, to: string): Verb {
+export function moveAction(partition: number, from: string, to: string): AdminAction {
   return {
     label: to,
     meaning:
@@ -46,7 +50,7 @@ export function moveVerb(partition: number, from: string, to: string): Verb {
   };
 }
 
-export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
+export function memberActions(view: DashboardView, member: MemberRow): AdminAction[] {
   const { name, replicas, leads, state } = member;
   const path = "/cluster/members";
   const others = view.members.filter((one) => one !== member && one.state === "active").length;
@@ -58,7 +62,7 @@ export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
       others === 1 ? "is" : "are"
     } active, so partitions will have fewer replicas, or the operation will be blocked.`
     : "";
-  const drain: Verb = {
+  const drain: AdminAction = {
     label: "Drain",
     meaning: `Its ${away} move to other nodes. ${name} remains a member and can then be stopped. ` +
       `All requests are still served, and the drain can be undone at any time.${narrow}`,
@@ -66,7 +70,7 @@ export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
     path,
     document: { action: "drain", node: name },
   };
-  const remove: Verb = {
+  const remove: AdminAction = {
     label: "Remove",
     meaning: `Its ${away} move to other nodes, and then ${name} is removed from the cluster. ` +
       `All requests are still served.${narrow}`,
@@ -75,7 +79,7 @@ export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
     path,
     document: { action: "remove", node: name },
   };
-  const activate: Verb = {
+  const activate: AdminAction = {
     label: "Reactivate",
     meaning: `${name} can hold replicas again and gradually receives its share.`,
     confirm: `Reactivate ${name}`,
@@ -86,7 +90,7 @@ export function memberVerbs(view: DashboardView, member: MemberRow): Verb[] {
   return state === "leaving" ? [activate] : [activate, remove];
 }
 
-export function addVerb(peer: string): Verb {
+export function addAction(peer: string): AdminAction {
   return {
     label: "Add",
     meaning:
@@ -99,7 +103,7 @@ export function addVerb(peer: string): Verb {
 }
 
 /** Asks for confirmation, sends the request and displays any error. */
-export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => void }) {
+export function Confirm(props: { verb: AdminAction; onBack: () => void; onDone: () => void }) {
   const { verb } = props;
   const [busy, setBusy] = useState(false);
   const [failure, setFailure] = useState("");
@@ -135,8 +139,8 @@ export function Confirm(props: { verb: Verb; onBack: () => void; onDone: () => v
 }
 
 /** A row with one button per action. */
-export function VerbList(
-  props: { title: Child; verbs: readonly Verb[]; onPick: (verb: Verb) => void },
+export function ActionList(
+  props: { title: Child; verbs: readonly AdminAction[]; onPick: (verb: AdminAction) => void },
 ) {
   if (props.verbs.length === 0) return null;
   return (

@@ -5,14 +5,14 @@
 // colour theme and the token prompt.
 
 import { useEffect, useState } from "hono/jsx/dom";
-import { healthOf } from "../health.ts";
+import { summarizeHealth } from "../health.ts";
 import type { DashboardView } from "../view.ts";
 import { short } from "../format.ts";
 import { Charts } from "./charts.tsx";
 import { storedToken, storeToken } from "./client.ts";
 import { HealthBanner } from "./health_banner.tsx";
 import { Keys } from "./keys.tsx";
-import { keysPlaceOf } from "./keys_url.ts";
+import { parseKeysLocation } from "./keys_url.ts";
 import type { Live } from "./live.ts";
 import { Members } from "./members.tsx";
 import { Moves } from "./moves.tsx";
@@ -38,7 +38,7 @@ function applyColours(colours: Colours): void {
 }
 
 function tabOf(hash: string): Tab {
-  return keysPlaceOf(hash) === undefined ? "cluster" : "keys";
+  return parseKeysLocation(hash) === undefined ? "cluster" : "keys";
 }
 
 /** Maximum wait for the prefix field after `/`. It never appears if a token is required first. */
@@ -165,7 +165,7 @@ export function App({ live }: { live: Live }) {
 
 function titleOf({ view, connection }: Live): string {
   if (connection !== "live" || view === undefined) return "Pontoon: no connection";
-  const { tone, sentence } = healthOf(view);
+  const { tone, sentence } = summarizeHealth(view);
   return tone === "well" ? "Pontoon" : `${tone === "broken" ? "✕" : "•"} ${sentence}`;
 }
 

@@ -9,9 +9,9 @@ import uPlot from "uplot";
 import { latency, short } from "../format.ts";
 import type { Live } from "./live.ts";
 import { colour, onColours, Section } from "./ui.tsx";
-import type { Line, Sample } from "./metrics_history.ts";
+import type { Sample, Series } from "./metrics_history.ts";
 
-const ROWS: readonly { readonly line: Line; readonly name: string; readonly unit: string }[] = [
+const ROWS: readonly { readonly line: Series; readonly name: string; readonly unit: string }[] = [
   { line: "put", name: "Puts", unit: "request to response" },
   { line: "get", name: "Gets", unit: "request to response" },
   { line: "scan", name: "Scans", unit: "request to response" },
@@ -27,7 +27,7 @@ const SYNC_KEY = "pontoon";
 
 type Kind = "rate" | "latency";
 
-function seriesOf(samples: readonly Sample[], line: Line, kind: Kind): uPlot.AlignedData {
+function seriesOf(samples: readonly Sample[], line: Series, kind: Kind): uPlot.AlignedData {
   const at = samples.map(({ atMs }) => atMs / 1000);
   const of = (pick: "p50Ms" | "p99Ms") => samples.map(({ lines }) => lines[line][pick] ?? null);
   return kind === "rate"
@@ -87,7 +87,7 @@ function niceBelow(value: number): number {
 
 interface ChartProps {
   readonly live: Live;
-  readonly line: Line;
+  readonly line: Series;
   readonly kind: Kind;
   readonly minutes: number;
   readonly label: string;
@@ -144,7 +144,7 @@ export function Charts({ live }: { live: Live }) {
   const [point, setPoint] = useState<number | null>(null);
   const { samples } = live.history;
   const sample = point === null ? samples.at(-1) : samples[point] ?? samples.at(-1);
-  const busy = (line: Line) => samples.some(({ lines }) => lines[line].perSecond > 0);
+  const busy = (line: Series) => samples.some(({ lines }) => lines[line].perSecond > 0);
   const rows = ROWS.filter(({ line }) => line !== "other" || busy(line));
   return (
     <Section

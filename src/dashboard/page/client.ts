@@ -70,7 +70,7 @@ export async function post(path: string, document: unknown): Promise<void> {
 }
 
 /** Waits until the page is visible or `signal` is aborted. */
-export async function shown(signal: AbortSignal): Promise<void> {
+export async function waitUntilVisible(signal: AbortSignal): Promise<void> {
   while (document.hidden && !signal.aborted) {
     await new Promise<void>((resolve) => {
       document.addEventListener("visibilitychange", () => resolve(), { once: true, signal });
@@ -87,7 +87,7 @@ export async function shown(signal: AbortSignal): Promise<void> {
  * all tabs, and a seventh request would block indefinitely.
  */
 export async function* events(path: string, signal: AbortSignal): AsyncGenerator<ServerEvent> {
-  await shown(signal);
+  await waitUntilVisible(signal);
   const response = await call(path, { signal, headers: { accept: "text/event-stream" } });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   const hide = () => document.hidden && reader.cancel().catch(() => {});

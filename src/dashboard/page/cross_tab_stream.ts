@@ -9,12 +9,12 @@
 // 4. A reader that stops broadcasts `bye`. If it crashes, the others time out and take over.
 
 import type { ServerEvent } from "../../client/watches/sse.ts";
-import { events, shown, storedToken } from "./client.ts";
+import { events, storedToken, waitUntilVisible } from "./client.ts";
 
 /** Maximum wait for the reader to reply to `ask`. */
-const ANSWER_MS = 150;
+const REPLY_TIMEOUT_MS = 150;
 /** Time without an event after which the reader is presumed dead. Events arrive every second. */
-const SILENCE_MS = 2_500;
+const READER_TIMEOUT_MS = 2_500;
 
 type Message =
   /** A tab is looking for the current reader. */
@@ -32,7 +32,7 @@ export async function* sharedEvents(
   signal: AbortSignal,
   whole: () => ServerEvent | undefined,
 ): AsyncGenerator<ServerEvent> {
-  await shown(signal);
+  await waitUntilVisible(signal);
   // The channel name includes the token, so that only tabs with the same token share data.
   const channel = new BroadcastChannel(`pontoon ${path} ${storedToken()}`);
   const own = crypto.getRandomValues(new Uint32Array(2)).join();
@@ -44,7 +44,7 @@ export async function* sharedEvents(
   const tell = (message: Message) => channel.postMessage(message);
   try {
     while (!stop.signal.aborted) {
-      yield* told(channel, stop.signal, tell);
+      yield* relayedEvents(channel, stop.signal, tell);
       if (stop.signal.aborted) return;
       const reading = new AbortController();
       const yieldTo = () => reading.abort();
@@ -80,7 +80,7 @@ export async function* sharedEvents(
 }
 
 /** Yields the events that another tab relays, until they time out or `signal` is aborted. */
-async function* told(
+async function* relayedEvents(
   channel: BroadcastChannel,
   signal: AbortSignal,
   tell: (message: Message) => void,
@@ -102,12 +102,12 @@ async function* told(
   signal.addEventListener("abort", end);
   try {
     while (!isOver) {
-      let patienceMs = SILENCE_MS;
+      let patienceMs = READER_TIMEOUT_MS;
       if (isLeft) {
         isLeft = false;
         tell({ kind: "ask" });
         // Add jitter so that tabs that lost the same reader do not all take over together.
-        patienceMs = ANSWER_MS * (0.5 + Math.random() / 2);
+        patienceMs = REPLY_TIMEOUT_MS * (0.5 + Math.random() / 2);
       }
       if (waiting.length === 0) {
         const timer = setTimeout(end, patienceMs);

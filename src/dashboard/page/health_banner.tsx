@@ -3,7 +3,7 @@
 /// <reference lib="dom" />
 // Banner at the top of the dashboard that shows the health summary or the connection status.
 
-import { healthOf, type Tone } from "../health.ts";
+import { summarizeHealth, type Tone } from "../health.ts";
 import { duration } from "../format.ts";
 import type { DashboardView } from "../view.ts";
 import type { Live } from "./live.ts";
@@ -47,7 +47,7 @@ export function HealthBanner({ live, compact }: { live: Live; compact: boolean }
       </div>
     );
   }
-  const { tone, sentence, doing, forMs, more } = healthOf(view!);
+  const { tone, sentence, doing, forMs, more } = summarizeHealth(view!);
   return (
     <div class={`health ${tone}${compact ? " compact" : ""}`} role="status" aria-live="polite">
       <p class="tone">

@@ -5,21 +5,21 @@
 // revision, so a concurrent change is reported as a conflict instead of being overwritten.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
-import { denoKvValueText } from "../../deno_kv_data/v8_value.ts";
-import type { KeyMembers } from "../../client/encoding/key.ts";
+import { formatDenoKvValue } from "../../deno_kv_data/v8_value.ts";
+import type { KeyFields } from "../../client/encoding/key.ts";
 import { bytes as bytesText, duration, number } from "../format.ts";
 import { ApiError, call, callJson, errorText } from "./client.ts";
 import type { KeyChange } from "./key_list.ts";
 import { Fact } from "./partition_map.tsx";
 import {
-  formOf,
+  detectFormat,
   HEX_SHOWN_BYTES,
   hexDump,
   keyLabel,
   type KeyRecord,
   keyTarget,
+  parseEtagRevision,
   prettyJson,
-  revisionOfTag,
   sameKey,
   textOrUndefined,
   type ValueForm,
@@ -42,7 +42,7 @@ interface Shown {
 }
 
 /** Reads a key's metadata and bytes. Returns undefined if the key does not exist. */
-async function readKey(name: KeyMembers): Promise<Shown | undefined> {
+async function readKey(name: KeyFields): Promise<Shown | undefined> {
   try {
     for (let i = 0; i < READS_MAX; i++) {
       const record = await callJson<KeyRecord>(keyTarget(name));
@@ -50,9 +50,9 @@ async function readKey(name: KeyMembers): Promise<Shown | undefined> {
       // Fetch the raw bytes, because parsing JSON can alter a value.
       const raw = await call(keyTarget(name, { raw: "" }));
       const bytes = new Uint8Array(await raw.arrayBuffer());
-      if (revisionOfTag(raw.headers.get("etag")) !== record.revision) continue;
+      if (parseEtagRevision(raw.headers.get("etag")) !== record.revision) continue;
       const text = textOrUndefined(bytes);
-      return { record, bytes, text, form: formOf(record.contentType, text), seenMs };
+      return { record, bytes, text, form: detectFormat(record.contentType, text), seenMs };
     }
   } catch (error) {
     if (error instanceof ApiError && error.status === 404) return undefined;
@@ -62,7 +62,7 @@ async function readKey(name: KeyMembers): Promise<Shown | undefined> {
   throw new Error("The key changes too quickly to be shown");
 }
 
-async function readItems(name: KeyMembers): Promise<Shown> {
+async function readItems(name: KeyFields): Promise<Shown> {
   const target = keyTarget(name, { limit: String(ITEMS_SHOWN) });
   const record = await callJson<KeyRecord & { readonly value: unknown }>(target);
   const text = JSON.stringify(record.value);
@@ -87,10 +87,10 @@ interface Draft {
 
 interface Props {
   /** The key to display, or undefined to create one. */
-  readonly name: KeyMembers | undefined;
+  readonly name: KeyFields | undefined;
   /** The latest watch event, which may be for any key. */
   readonly lastChange: KeyChange | undefined;
-  readonly onCreated: (name: KeyMembers) => void;
+  readonly onCreated: (name: KeyFields) => void;
   readonly onGone: () => void;
 }
 
@@ -332,7 +332,7 @@ function Value({ shown }: { shown: Shown | undefined }) {
   if (shown === undefined) return <p class="empty">Reading…</p>;
   const { form, bytes, text } = shown;
   if (bytes.length === 0) return <p class="empty">The value is empty.</p>;
-  const denoKv = denoKvValueText(shown.record.contentType, bytes);
+  const denoKv = formatDenoKvValue(shown.record.contentType, bytes);
   if (denoKv !== undefined) return <pre class="value text">{denoKv}</pre>;
   if (form === "bytes") {
     return (

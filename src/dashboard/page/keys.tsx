@@ -4,10 +4,10 @@
 // The key browser tab: a live, paginated list of the keys with a prefix, next to the key viewer.
 
 import { useEffect, useRef, useState } from "hono/jsx/dom";
-import type { KeyMembers } from "../../client/encoding/key.ts";
+import type { KeyFields } from "../../client/encoding/key.ts";
 import { duration, number } from "../format.ts";
 import { FRESH_MS, type KeyChange, KeyList, type ListedKey } from "./key_list.ts";
-import { hashOfKeysPlace, type KeysPlace, keysPlaceOf } from "./keys_url.ts";
+import { formatKeysLocation, type KeysLocation, parseKeysLocation } from "./keys_url.ts";
 import { KeyViewer } from "./key_viewer.tsx";
 import { Section } from "./ui.tsx";
 import { keyLabel, sameKey } from "./values.ts";
@@ -28,7 +28,7 @@ function shortType(contentType: string): string {
 
 export function Keys() {
   const [, redraw] = useState(0);
-  const [place, setPlace] = useState(keysPlaceOf(location.hash)!);
+  const [place, setPlace] = useState(parseKeysLocation(location.hash)!);
   const { prefix, isLastFirst, name: selected } = place;
   const [creating, setCreating] = useState(false);
   const change = useRef<KeyChange | undefined>(undefined);
@@ -39,13 +39,13 @@ export function Keys() {
     list.current = new KeyList(again, (one) => change.current = one);
   }
   const keys = list.current;
-  const go = (part: Partial<KeysPlace>) => setPlace((now) => ({ ...now, ...part }));
-  const setSelected = (name: KeyMembers | undefined) => go({ name });
-  useEffect(() => history.replaceState(null, "", hashOfKeysPlace(place)), [place]);
+  const go = (part: Partial<KeysLocation>) => setPlace((now) => ({ ...now, ...part }));
+  const setSelected = (name: KeyFields | undefined) => go({ name });
+  useEffect(() => history.replaceState(null, "", formatKeysLocation(place)), [place]);
   useEffect(() => {
     keys.open(prefix, isLastFirst);
     const onHash = () => {
-      const next = keysPlaceOf(location.hash);
+      const next = parseKeysLocation(location.hash);
       if (next === undefined) return;
       setPlace(next);
       keys.open(next.prefix, next.isLastFirst);

@@ -1,20 +1,20 @@
 // Converts between the key browser's state and the URL fragment, so that prefixes and keys can be
 // linked.
 
-import type { KeyMembers } from "../../client/encoding/key.ts";
+import type { KeyFields } from "../../client/encoding/key.ts";
 
-export interface KeysPlace {
+export interface KeysLocation {
   readonly prefix: string;
   /** Whether the order is descending. */
   readonly isLastFirst: boolean;
   /** The selected key. */
-  readonly name: KeyMembers | undefined;
+  readonly name: KeyFields | undefined;
 }
 
 const VIEW = "#keys";
 
 /** Parses a URL fragment. Returns undefined if it refers to another tab. */
-export function keysPlaceOf(hash: string): KeysPlace | undefined {
+export function parseKeysLocation(hash: string): KeysLocation | undefined {
   const [view, query = ""] = hash.split("?", 2);
   if (view !== VIEW) return undefined;
   const parameters = new URLSearchParams(query);
@@ -26,7 +26,7 @@ export function keysPlaceOf(hash: string): KeysPlace | undefined {
   };
 }
 
-export function hashOfKeysPlace({ prefix, isLastFirst, name }: KeysPlace): string {
+export function formatKeysLocation({ prefix, isLastFirst, name }: KeysLocation): string {
   const parameters = new URLSearchParams();
   if (prefix !== "") parameters.set("prefix", prefix);
   if (isLastFirst) parameters.set("order", "last");

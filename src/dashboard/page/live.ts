@@ -2,10 +2,10 @@
 // Observable store for the current cluster view. It reads the node's event stream, reconnects on
 // failure, and derives rates and move estimates from consecutive views.
 
-import { type DashboardFrame, type DashboardView, viewAfter } from "../view.ts";
+import { applyFrame, type DashboardFrame, type DashboardView } from "../view.ts";
 import { ApiError, errorText } from "./client.ts";
 import { sharedEvents } from "./cross_tab_stream.ts";
-import { WorkHistory } from "./metrics_history.ts";
+import { MetricsHistory } from "./metrics_history.ts";
 
 /** Connection state. `refused` needs a valid token; `lost` is retried indefinitely. */
 type Connection = "connecting" | "live" | "lost" | "refused";
@@ -32,7 +32,7 @@ export class Live {
   reason = "";
   /** Local time at which the last view arrived. */
   seenMs = 0;
-  readonly history = new WorkHistory();
+  readonly history = new MetricsHistory();
   readonly #listeners = new Set<() => void>();
   /** Smoothed committed entries per second, by partition. */
   readonly loads = new Map<number, number>();
@@ -99,7 +99,7 @@ export class Live {
   }
 
   #take(frame: DashboardFrame): void {
-    const view = viewAfter(this.view, frame);
+    const view = applyFrame(this.view, frame);
     this.view = view;
     this.seenMs = Date.now();
     this.history.push(view);

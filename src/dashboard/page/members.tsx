@@ -6,10 +6,16 @@
 import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
 import { bytes, counted, duration, short } from "../format.ts";
-import { isSilent } from "../finding.ts";
+import { isUnreachable } from "../finding.ts";
 import { Fact } from "./partition_map.tsx";
 import { Dialog, Section } from "./ui.tsx";
-import { addVerb, Confirm, memberVerbs, type Verb, VerbList } from "./admin_actions.tsx";
+import {
+  ActionList,
+  addAction,
+  type AdminAction,
+  Confirm,
+  memberActions,
+} from "./admin_actions.tsx";
 
 /** Smallest clock offset that is displayed. Network delay makes smaller offsets unreliable. */
 const CLOCK_ERROR_SHOWN_MS = 100;
@@ -101,7 +107,7 @@ export function Members({ view }: { view: DashboardView }) {
   const many = view.members.length > SHOWN_MAX;
   const ordered = inOrder(view.members);
   const shown = view.members.find(({ nodeId }) => nodeId === open);
-  const silent = view.members.filter(isSilent).length;
+  const silent = view.members.filter(isUnreachable).length;
   return (
     <Section
       id="members"
@@ -124,7 +130,7 @@ export function Members({ view }: { view: DashboardView }) {
             {(all || !many ? ordered : ordered.slice(0, SHOWN_OF_MANY)).map((member) => {
               const { tone, words } = stateOf(member);
               return (
-                <tr key={member.nodeId} class={isSilent(member) ? "silent" : ""}>
+                <tr key={member.nodeId} class={isUnreachable(member) ? "silent" : ""}>
                   <th scope="row">
                     <button type="button" class="link" onClick={() => setOpen(member.nodeId)}>
                       {member.name}
@@ -174,7 +180,7 @@ export function Members({ view }: { view: DashboardView }) {
 
 function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: () => void }) {
   const { view, member, onClose } = props;
-  const [verb, setVerb] = useState<Verb | undefined>(undefined);
+  const [verb, setVerb] = useState<AdminAction | undefined>(undefined);
   return (
     <Dialog title={member.name} onClose={onClose}>
       {verb !== undefined
@@ -198,9 +204,9 @@ function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: ()
                 </a>
               </p>
             )}
-            <VerbList
+            <ActionList
               title="Actions"
-              verbs={memberVerbs(view, member)}
+              verbs={memberActions(view, member)}
               onPick={setVerb}
             />
           </div>
@@ -215,7 +221,7 @@ function AddCard({ onClose }: { onClose: () => void }) {
   return (
     <Dialog title="Add a node" onClose={onClose}>
       {sure
-        ? <Confirm verb={addVerb(peer)} onBack={() => setSure(false)} onDone={onClose} />
+        ? <Confirm verb={addAction(peer)} onBack={() => setSure(false)} onDone={onClose} />
         : (
           <form
             class="confirm"

@@ -2,13 +2,13 @@
 // counters and histograms.
 
 import { DURATION_BOUNDS_SECONDS } from "../../base/histogram.ts";
-import type { DashboardView, MemberRow, WorkName, WorkRow } from "../view.ts";
+import type { DashboardView, MemberRow, OperationStatsRow, WorkName } from "../view.ts";
 
 /** The chart series. `other` combines several operation types. */
 const LINES = ["put", "get", "scan", "other", "sync", "apply"] as const;
-export type Line = typeof LINES[number];
+export type Series = typeof LINES[number];
 
-const WORKS_OF: Readonly<Record<Line, readonly WorkName[]>> = {
+const WORKS_OF: Readonly<Record<Series, readonly WorkName[]>> = {
   put: ["put"],
   get: ["get"],
   scan: ["scan"],
@@ -32,13 +32,13 @@ interface LineSample {
 
 export interface Sample {
   readonly atMs: number;
-  readonly lines: Readonly<Record<Line, LineSample>>;
+  readonly lines: Readonly<Record<Series, LineSample>>;
 }
 
 /** The counters of all members at one time. */
-interface Stand {
+interface CounterSnapshot {
   readonly atMs: number;
-  readonly members: ReadonlyMap<string, Readonly<Record<WorkName, WorkRow>>>;
+  readonly members: ReadonlyMap<string, Readonly<Record<WorkName, OperationStatsRow>>>;
 }
 
 /**
@@ -61,8 +61,8 @@ export function quantileMs(counts: readonly number[], quantile: number): number 
   return 1000 * DURATION_BOUNDS_SECONDS.at(-1)!;
 }
 
-export class WorkHistory {
-  #stands: Stand[] = [];
+export class MetricsHistory {
+  #stands: CounterSnapshot[] = [];
   #samples: Sample[] = [];
 
   get samples(): readonly Sample[] {
@@ -75,7 +75,7 @@ export class WorkHistory {
     // Restart the window if the node's wall clock has jumped backwards.
     if (last !== undefined && atMs < last.atMs) this.#stands = [];
     else if (last !== undefined && atMs - last.atMs < SAMPLE_GAP_MS) return false;
-    const stand: Stand = { atMs, members: new Map(members.flatMap(workOf)) };
+    const stand: CounterSnapshot = { atMs, members: new Map(members.flatMap(workOf)) };
     this.#stands.push(stand);
     while (this.#stands.length > 2 && atMs - this.#stands[1].atMs >= SPAN_MS) this.#stands.shift();
     const from = this.#stands[0];
@@ -86,13 +86,15 @@ export class WorkHistory {
   }
 }
 
-function workOf({ nodeId, work }: MemberRow): [string, Readonly<Record<WorkName, WorkRow>>][] {
+function workOf(
+  { nodeId, work }: MemberRow,
+): [string, Readonly<Record<WorkName, OperationStatsRow>>][] {
   return work === undefined ? [] : [[nodeId, work]];
 }
 
-function sampleBetween(from: Stand, to: Stand): Sample {
+function sampleBetween(from: CounterSnapshot, to: CounterSnapshot): Sample {
   const seconds = (to.atMs - from.atMs) / 1000;
-  const lines = Object.fromEntries(LINES.map((line): [Line, LineSample] => {
+  const lines = Object.fromEntries(LINES.map((line): [Series, LineSample] => {
     let count = 0;
     const counts = new Array<number>(DURATION_BOUNDS_SECONDS.length + 1).fill(0);
     for (const [nodeId, now] of to.members) {
@@ -114,5 +116,5 @@ function sampleBetween(from: Stand, to: Stand): Sample {
       p99Ms: quantileMs(counts, 0.99),
     }];
   }));
-  return { atMs: to.atMs, lines: lines as Record<Line, LineSample> };
+  return { atMs: to.atMs, lines: lines as Record<Series, LineSample> };
 }

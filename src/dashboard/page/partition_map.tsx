@@ -5,14 +5,20 @@
 // dialog. Small clusters get a table and large ones a canvas.
 
 import { useState } from "hono/jsx/dom";
-import { isSilent } from "../finding.ts";
+import { isUnreachable } from "../finding.ts";
 import type { DashboardView, PartitionRow, ReplicaCell } from "../view.ts";
 import { counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";
-import { MapPicture } from "./partition_map_compact.tsx";
-import { type CellKind, cellKind, cellWords, partitionTitle } from "./replica_cell.ts";
+import { CompactPartitionMap } from "./partition_map_compact.tsx";
+import { type CellKind, cellKind, describeCell, partitionTitle } from "./replica_cell.ts";
 import { Dialog, Section } from "./ui.tsx";
-import { Confirm, moveVerb, transferVerb, type Verb, VerbList } from "./admin_actions.tsx";
+import {
+  ActionList,
+  type AdminAction,
+  Confirm,
+  moveAction,
+  transferAction,
+} from "./admin_actions.tsx";
 
 const TABLE_PARTITIONS_MAX = 24;
 const TABLE_MEMBERS_MAX = 12;
@@ -66,7 +72,7 @@ export function PartitionMap({ live, view }: { live: Live; view: DashboardView }
       <div class="card">
         {small
           ? <MapTable view={view} onOpen={setOpen} />
-          : <MapPicture view={view} onOpen={setOpen} />}
+          : <CompactPartitionMap view={view} onOpen={setOpen} />}
       </div>
       {shown === undefined ? null : (
         <PartitionCard
@@ -110,7 +116,7 @@ function MapTable({ view, onOpen }: { view: DashboardView; onOpen: (partition: n
         </thead>
         <tbody>
           {members.map((member, index) => (
-            <tr key={member.nodeId} class={isSilent(member) ? "silent" : ""}>
+            <tr key={member.nodeId} class={isUnreachable(member) ? "silent" : ""}>
               <th scope="row">{member.name}</th>
               {partitions.map((row) => {
                 const cell = row.replicas.find((one) =>
@@ -124,7 +130,7 @@ function MapTable({ view, onOpen }: { view: DashboardView; onOpen: (partition: n
                   );
                 }
                 const kind = cellKind(member, cell);
-                const words = cellWords(member, row, cell);
+                const words = describeCell(member, row, cell);
                 return (
                   <td key={`p${row.partition}`}>
                     <button
@@ -207,16 +213,16 @@ function PartitionCard(
   props: { live: Live; view: DashboardView; row: PartitionRow; onClose: () => void },
 ) {
   const { live, view, row, onClose } = props;
-  const [verb, setVerb] = useState<Verb | undefined>(undefined);
+  const [verb, setVerb] = useState<AdminAction | undefined>(undefined);
   const [from, setFrom] = useState("");
   const { partition, replicas, leader } = row;
   const isData = partition !== 0;
   const leaderName = leader === undefined ? undefined : view.members[leader].name;
   const voters = replicas.filter(({ role }) => role !== "learner");
   const candidates = voters.map(({ member }) => view.members[member])
-    .filter((member) => member.name !== leaderName && !isSilent(member));
+    .filter((member) => member.name !== leaderName && !isUnreachable(member));
   const targets = view.members.filter((member, index) =>
-    member.state === "active" && !isSilent(member) &&
+    member.state === "active" && !isUnreachable(member) &&
     !replicas.some((cell) => cell.member === index)
   );
   const load = live.loads.get(partition);
@@ -263,16 +269,16 @@ function PartitionCard(
                       <i class={`cell ${cellKind(view.members[cell.member], cell)}`} />{" "}
                       {view.members[cell.member].name}
                     </td>
-                    <td>{cellWords(view.members[cell.member], row, cell)}</td>
+                    <td>{describeCell(view.members[cell.member], row, cell)}</td>
                   </tr>
                 ))}
               </tbody>
             </table>
             {!isData ? null : (
               <div>
-                <VerbList
+                <ActionList
                   title="Transfer leadership to"
-                  verbs={candidates.map(({ name }) => transferVerb(partition, leaderName, name))}
+                  verbs={candidates.map(({ name }) => transferAction(partition, leaderName, name))}
                   onPick={setVerb}
                 />
                 {targets.length === 0 ? null : (
@@ -291,9 +297,9 @@ function PartitionCard(
                   </div>
                 )}
                 {from === "" ? null : (
-                  <VerbList
+                  <ActionList
                     title="to"
-                    verbs={targets.map(({ name }) => moveVerb(partition, from, name))}
+                    verbs={targets.map(({ name }) => moveAction(partition, from, name))}
                     onPick={setVerb}
                   />
                 )}

@@ -7,8 +7,8 @@
 import { useRef, useState } from "hono/jsx/dom";
 import type { DashboardView, PartitionRow } from "../view.ts";
 import { partitionsText } from "../format.ts";
-import { isSilent } from "../finding.ts";
-import { type CellKind, cellKind, cellWords, partitionTitle } from "./replica_cell.ts";
+import { isUnreachable } from "../finding.ts";
+import { type CellKind, cellKind, describeCell, partitionTitle } from "./replica_cell.ts";
 import { colour, prepare, useCanvas } from "./ui.tsx";
 
 const COLUMN_MIN = 4;
@@ -44,7 +44,7 @@ interface Layout {
   readonly height: number;
 }
 
-function layoutOf(width: number, partitions: number, members: number): Layout {
+function computeLayout(width: number, partitions: number, members: number): Layout {
   const left = members <= 16 ? 54 : 34;
   const room = Math.max(60, width - left - 2);
   const column = Math.max(COLUMN_MIN, Math.min(COLUMN_MAX, Math.floor(room / partitions)));
@@ -94,12 +94,12 @@ function draw(
     context.globalAlpha = 1;
     context.fillStyle = dim;
     context.textAlign = "right";
-    const silentAt = members.findIndex(isSilent);
+    const silentAt = members.findIndex(isUnreachable);
     members.forEach((member, i) => {
       // A label spans several rows. The first unreachable member's label displaces its neighbours.
       const isNear = silentAt >= 0 && Math.abs(i - silentAt) < everyName && i !== silentAt;
       if ((i % everyName !== 0 || isNear) && i !== silentAt) return;
-      context.fillStyle = isSilent(member) ? bad : dim;
+      context.fillStyle = isUnreachable(member) ? bad : dim;
       context.fillText(member.name, left - 6, top + i * row + row / 2);
     });
     context.fillStyle = dim;
@@ -144,12 +144,12 @@ function nameOf({ partition }: PartitionRow): string {
 /** Returns the partitions that have no reachable leader, or a damaged or lagging replica. */
 function troubled({ partitions, members }: DashboardView): PartitionRow[] {
   return partitions.filter(({ leader, replicas }) =>
-    leader === undefined || isSilent(members[leader]) ||
+    leader === undefined || isUnreachable(members[leader]) ||
     replicas.some((cell) => ["broken", "behind"].includes(cellKind(members[cell.member], cell)))
   );
 }
 
-export function MapPicture(
+export function CompactPartitionMap(
   { view, onOpen }: { view: DashboardView; onOpen: (partition: number) => void },
 ) {
   const [at, setAt] = useState(-1);
@@ -157,7 +157,7 @@ export function MapPicture(
   const layout = useRef<Layout | null>(null);
   const { partitions, members } = view;
   const ref = useCanvas((canvas, width) => {
-    layout.current = layoutOf(width, partitions.length, members.length);
+    layout.current = computeLayout(width, partitions.length, members.length);
     draw(prepare(canvas, width, layout.current.height), view, layout.current, at);
   });
   const find = (event: MouseEvent): number => {
@@ -234,7 +234,7 @@ export function MapPicture(
             <span>
               <b>{partitionTitle(row.partition)}</b>{" "}
               {row.replicas.map((cell) =>
-                `${members[cell.member].name}: ${cellWords(members[cell.member], row, cell)}`
+                `${members[cell.member].name}: ${describeCell(members[cell.member], row, cell)}`
               ).join(" · ")}
             </span>
           )}

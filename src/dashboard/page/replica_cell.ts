@@ -1,6 +1,6 @@
 // Classifies and labels the cells of the partition map, for both its table and its canvas form.
 
-import { isSilent } from "../finding.ts";
+import { isUnreachable } from "../finding.ts";
 import type { MemberRow, PartitionRow, ReplicaCell } from "../view.ts";
 import { number } from "../format.ts";
 
@@ -20,7 +20,7 @@ export type CellKind =
 
 export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
   if (cell.trouble !== undefined) return "broken";
-  if (isSilent(member)) return "silent";
+  if (isUnreachable(member)) return "silent";
   if (cell.change === "adding") return "adding";
   if (cell.role === "leader") return "leader";
   if (cell.change === "removing") return "removing";
@@ -31,14 +31,14 @@ export function cellKind(member: MemberRow, cell: ReplicaCell): CellKind {
     : "voter";
 }
 
-export function cellWords(member: MemberRow, row: PartitionRow, cell: ReplicaCell): string {
+export function describeCell(member: MemberRow, row: PartitionRow, cell: ReplicaCell): string {
   const parts = [
     cell.role === "leader" ? "leader" : cell.role === "learner" ? "learner" : "follower",
   ];
   if (cell.change === "adding") parts.push("being added");
   if (cell.change === "removing") parts.push("being removed");
   if (cell.trouble !== undefined) parts.push(cell.trouble);
-  if (isSilent(member)) parts.push("node unreachable");
+  if (isUnreachable(member)) parts.push("node unreachable");
   else {
     if (cell.behind !== undefined && cell.role !== "leader") {
       parts.push(cell.behind === 0 ? "up to date" : `${number(cell.behind)} entries behind`);

@@ -6,7 +6,7 @@
 import type { DashboardView, MemberRow, PartitionRow } from "../view.ts";
 import { counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";
-import { isSilent } from "../finding.ts";
+import { isUnreachable } from "../finding.ts";
 import { colour, prepare, Section, useCanvas } from "./ui.tsx";
 
 const SLOTS = 16384;
@@ -115,7 +115,7 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
             short(load)
           } writes per second`;
           return (
-            <div key={member.nodeId} class={`strip-row${isSilent(member) ? " silent" : ""}`}>
+            <div key={member.nodeId} class={`strip-row${isUnreachable(member) ? " silent" : ""}`}>
               <span class="name">{member.name}</span>
               <Strip
                 led={led}

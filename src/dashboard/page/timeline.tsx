@@ -4,7 +4,7 @@
 // Timeline of recent cluster events, newest first.
 
 import { useState } from "hono/jsx/dom";
-import { happeningWords } from "../event_text.ts";
+import { describeEvent } from "../event_text.ts";
 import type { DashboardView } from "../view.ts";
 import { duration } from "../format.ts";
 import { Section } from "./ui.tsx";
@@ -35,7 +35,7 @@ export function Timeline({ view }: { view: DashboardView }) {
       <div class="card">
         <ol class="timeline">
           {shown.map((one) => {
-            const { tone, text } = happeningWords(one);
+            const { tone, text } = describeEvent(one);
             return (
               <li
                 key={`${one.atMs} ${one.kind} ${one.member} ${one.partitions.join()}`}

@@ -2,13 +2,13 @@
 // Pure helpers that address keys and format values as JSON, text or a hex dump without altering
 // their contents.
 
-import { denoKvKeyOf } from "../../deno_kv_data/key_parts.ts";
-import { textOfValue } from "../../deno_kv_data/v8_value.ts";
+import { parseDenoKvKey } from "../../deno_kv_data/key_parts.ts";
+import { formatValue } from "../../deno_kv_data/v8_value.ts";
 import { base64UrlOfLatin1, bytesOfLatin1 } from "../../client/encoding/base64.ts";
-import { type KeyMembers, latin1OfMembers } from "../../client/encoding/key.ts";
+import { type KeyFields, latin1OfMembers } from "../../client/encoding/key.ts";
 
 /** A record without its value, as returned by a `keysOnly` scan. */
-export interface KeyRecord extends KeyMembers {
+export interface KeyRecord extends KeyFields {
   readonly revision: number;
   readonly createRevision: number;
   readonly contentType: string;
@@ -23,12 +23,12 @@ const INDENTED_MAX = 50;
 export const HEX_SHOWN_BYTES = 4096;
 const HEX_ROW = 16;
 
-export function sameKey(a: KeyMembers, b: KeyMembers): boolean {
+export function sameKey(a: KeyFields, b: KeyFields): boolean {
   return a.key === b.key && a.key64 === b.key64;
 }
 
 /** Builds a key's URL. It uses `key64`, because some keys cannot be expressed in a path. */
-export function keyTarget(name: KeyMembers, parameters: Record<string, string> = {}): string {
+export function keyTarget(name: KeyFields, parameters: Record<string, string> = {}): string {
   const query = new URLSearchParams({
     key64: base64UrlOfLatin1(latin1OfMembers(name)),
     ...parameters,
@@ -38,22 +38,22 @@ export function keyTarget(name: KeyMembers, parameters: Record<string, string> =
 }
 
 /** Parses the revision from an ETag, ignoring its representation and cluster ID suffixes. */
-export function revisionOfTag(tag: string | null): number | undefined {
+export function parseEtagRevision(tag: string | null): number | undefined {
   const digits = tag === null ? null : /^"(\d+)[".]/.exec(tag);
   return digits === null ? undefined : Number(digits[1]);
 }
 
 /** Formats a key for display. A Deno KV key is shown as its database name and key parts. */
-export function keyLabel(name: KeyMembers): string {
+export function keyLabel(name: KeyFields): string {
   const { key, key64 } = name;
   const denoKv = (key64 !== undefined || key?.startsWith("{deno/")) &&
-    denoKvKeyOf(bytesOfLatin1(latin1OfMembers(name)));
-  if (denoKv) return `${denoKv.database} ${textOfValue(denoKv.parts)}`;
+    parseDenoKvKey(bytesOfLatin1(latin1OfMembers(name)));
+  if (denoKv) return `${denoKv.database} ${formatValue(denoKv.parts)}`;
   return key ?? `base64url:${key64}`;
 }
 
 /** Chooses the display format of a value. `text` is undefined if the bytes are not UTF-8. */
-export function formOf(contentType: string, text: string | undefined): ValueForm {
+export function detectFormat(contentType: string, text: string | undefined): ValueForm {
   // Deno KV values are decoded for display and must not be edited as text.
   if (text === undefined || contentType.startsWith("application/vnd.deno.kv.")) return "bytes";
   if (/^application\/(?:json|[\w.-]+\+json)\b/i.test(contentType)) return "json";

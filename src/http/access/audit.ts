@@ -1,7 +1,7 @@
 // Audit log for admin operations. It records each operation with its principal and status, as well
 // as requests that access control rejected. Bearer tokens are never logged.
 
-import { LineAllowance } from "../../base/log_rate_limiter.ts";
+import { LogRateLimiter } from "../../base/log_rate_limiter.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 
 /**
@@ -19,7 +19,7 @@ type By = string | null;
 export class Audit {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #refusals = new LineAllowance();
+  readonly #refusals = new LogRateLimiter();
 
   constructor(clock: Clock, log: Log) {
     this.#clock = clock;
@@ -30,7 +30,7 @@ export class Audit {
    * Logs an admin operation that its route executed or rejected. `document` is the parsed request
    * body.
    */
-  answered(by: By, path: string, document: unknown, status: number): void {
+  logOperation(by: By, path: string, document: unknown, status: number): void {
     const text = JSON.stringify(document);
     const asked = text.length <= DOCUMENT_LENGTH_MAX
       ? document
@@ -48,7 +48,7 @@ export class Audit {
    * Logs an admin request that access control rejected. Rate-limited, because any client can
    * trigger it.
    */
-  turnedAway(by: By, method: string, path: string, status: number): void {
+  logRejection(by: By, method: string, path: string, status: number): void {
     const left = this.#refusals.take(this.#clock.monotonicMs());
     if (left === undefined) return;
     this.#log.log("warn", "admin verb refused", {

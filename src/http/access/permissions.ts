@@ -3,9 +3,9 @@
 
 import { allowsKey, allowsRange, type Principal, type Role } from "../../auth/mod.ts";
 import { latin1FromBytes, prefixEnd, utf8Bytes } from "../../base/bytes.ts";
-import { linePrefix } from "../../base/lock_keys.ts";
+import { coordinationPrefix } from "../../base/lock_keys.ts";
 import { decodeBase64Url } from "../base64url.ts";
-import { databaseTagOf } from "../../kv_connect/mod.ts";
+import { parseDatabaseTag } from "../../kv_connect/mod.ts";
 import { keyFromBase64Url, keyFromSegment, parseQuery } from "../request_key.ts";
 import { bytesParameter } from "../key_range.ts";
 import { KEY_PATH, type KeySource, type Route } from "../route.ts";
@@ -14,11 +14,11 @@ import { KEY_PATH, type KeySource, type Route } from "../route.ts";
 const RANGE_PARAMETERS = ["prefix", "prefix64", "start", "start64", "end", "end64", "key", "key64"];
 
 /** Reasons for which a request is rejected before it reaches its route. */
-export const DOOR_REFUSALS = ["misdirected", "unauthorized", "forbidden", "rate-limited"] as const;
-export type DoorRefusal = typeof DOOR_REFUSALS[number];
+export const ACCESS_DENIALS = ["misdirected", "unauthorized", "forbidden", "rate-limited"] as const;
+export type AccessDenial = typeof ACCESS_DENIALS[number];
 
 /** Roles required by each kind of route. */
-export const ROLES_OF: Readonly<Record<Route["role"], readonly Role[]>> = {
+export const REQUIRED_ROLES: Readonly<Record<Route["role"], readonly Role[]>> = {
   open: [],
   read: ["read"],
   write: ["write"],
@@ -45,13 +45,13 @@ export function isRequestWithin(
 ): boolean {
   switch (keys) {
     case "path":
-      return allowsKey({ prefixes }, keyOf(path, template.slice(KEY_PATH.length), query));
+      return allowsKey({ prefixes }, parseRequestKey(path, template.slice(KEY_PATH.length), query));
     case "range":
       return isQueryWithin(query, prefixes);
     case "partition":
       return false; // requires access to all keys
     case "database": {
-      const tag = databaseTagOf(path);
+      const tag = parseDatabaseTag(path);
       return tag === undefined || allowsKey({ prefixes }, tag);
     }
     default:
@@ -73,7 +73,7 @@ function isQueryWithin(query: string, prefixes: readonly string[]): boolean {
 }
 
 /** Extracts the key from a request. `suffix` is the part of the route's path after the key. */
-function keyOf(path: string, suffix: string, query: string): string {
+function parseRequestKey(path: string, suffix: string, query: string): string {
   const named = path.slice(0, path.length - suffix.length);
   const start = KEY_PATH.indexOf("{");
   if (named.length > start) return keyFromSegment(named.slice(start));
@@ -82,7 +82,7 @@ function keyOf(path: string, suffix: string, query: string): string {
 }
 
 /** Permissions required by a JSON request body, such as a transaction or a batch. */
-export interface DocumentNeeds {
+export interface RequiredPermissions {
   readonly roles: ReadonlySet<Role>;
   /** Reports whether every key and range in the body lies within `prefixes`. */
   isWithin(prefixes: readonly string[]): boolean;
@@ -93,14 +93,14 @@ export interface DocumentNeeds {
  * names its keys. The check fails closed: an unparsable operation counts as outside all prefixes,
  * and as both a read and a write.
  */
-export function documentNeeds(document: unknown, keys: KeySource): DocumentNeeds {
+export function requiredPermissions(document: unknown, keys: KeySource): RequiredPermissions {
   if (keys !== "operations") {
     const { name, leave } = (document ?? {}) as Readonly<Record<string, unknown>>;
     const isNamed = typeof name === "string" && name !== "" && name.isWellFormed();
     return {
       // The route table lists the other roles. Leaving a wait queue is a write.
       roles: new Set<Role>(leave === true ? ["write"] : []),
-      isWithin: (prefixes) => isNamed && allowsKey({ prefixes }, linePrefix(keys, name)),
+      isWithin: (prefixes) => isNamed && allowsKey({ prefixes }, coordinationPrefix(keys, name)),
     };
   }
   const roles = new Set<Role>();
@@ -109,13 +109,15 @@ export function documentNeeds(document: unknown, keys: KeySource): DocumentNeeds
   for (const [name, list] of lists) {
     if (name === "onFailure") continue; // contains no operations
     for (const item of Array.isArray(list) ? list : [list]) {
-      const operation = operationOf(item);
+      const operation = getOperationName(item);
       const isRead = name === "if" || operation === "get";
       roles.add(isRead ? "read" : "write");
       // A write that returns a value, or information about a value, also needs `read`.
       if (!isRead && (!BLIND_WRITES.has(operation) || asksForPrevious(item))) roles.add("read");
-      ranges.push(rangeOf(item));
-      if (operation === "move") ranges.push(rangeOf({ key: item.from, key64: item.from64 }));
+      ranges.push(parseOperationRange(item));
+      if (operation === "move") {
+        ranges.push(parseOperationRange({ key: item.from, key64: item.from64 }));
+      }
     }
   }
   if (ranges.length === 0) roles.add("read");
@@ -132,11 +134,11 @@ function asksForPrevious(item: unknown): boolean {
   return typeof item === "object" && item !== null && "previous" in item;
 }
 
-function operationOf(item: unknown): unknown {
+function getOperationName(item: unknown): unknown {
   return typeof item === "object" && item !== null && "op" in item ? item.op : undefined;
 }
 
-function rangeOf(item: unknown): [string, string | undefined] | undefined {
+function parseOperationRange(item: unknown): [string, string | undefined] | undefined {
   if (typeof item !== "object" || item === null) return undefined;
   const fields = item as Record<string, unknown>;
   const bound = (name: string): string | undefined => {

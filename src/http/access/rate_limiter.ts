@@ -12,13 +12,13 @@ interface Bucket {
   inFlight: number;
 }
 
-export interface Refusal {
+export interface RateLimitRejection {
   readonly reason: string;
   readonly retryAfterSeconds: number;
 }
 
 /** Reports whether the principal has neither a rate limit nor a concurrency limit. */
-export function isUncounted({ requestsPerSecond, concurrency }: Principal): boolean {
+export function isUnlimited({ requestsPerSecond, concurrency }: Principal): boolean {
   return requestsPerSecond === undefined && concurrency === undefined;
 }
 
@@ -35,9 +35,9 @@ export class RateLimiter {
    * Admits and counts a request, or returns the reason for rejecting it. If concurrency is limited,
    * the caller must call `end` when an admitted request finishes.
    */
-  begin(principal: Principal): Refusal | undefined {
+  begin(principal: Principal): RateLimitRejection | undefined {
     const { name, requestsPerSecond, concurrency } = principal;
-    if (isUncounted(principal)) return undefined;
+    if (isUnlimited(principal)) return undefined;
     const nowMs = this.#clock.monotonicMs();
     let bucket = this.#buckets.get(name);
     if (bucket === undefined) {

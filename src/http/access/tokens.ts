@@ -15,7 +15,7 @@ export class TokenFileError extends Error {
 
 const TOKENS_MAX = 1000;
 /** Maximum number of cached headers. Hashing on every request would cost a quarter of a put. */
-const REMEMBERED_MAX = 256;
+const CACHED_HEADERS_MAX = 256;
 /**
  * Valid token names, in any script. Spaces and control characters would break logs and listings.
  */
@@ -76,7 +76,7 @@ export class TokenTable {
     if (tokens.length > TOKENS_MAX) {
       throw new TokenFileError(`the file has ${tokens.length} tokens; the limit is ${TOKENS_MAX}`);
     }
-    const entries = tokens.map((token, i) => entryOf(token, i));
+    const entries = tokens.map((token, i) => parseEntry(token, i));
     const names = new Set(entries.map(({ principal }) => principal.name));
     if (names.size < entries.length) throw new TokenFileError("two tokens have the same name");
     return new TokenTable(entries);
@@ -95,7 +95,7 @@ export class TokenTable {
       if (digest.equal(entry.hash, hash)) found = entry.principal;
     }
     if (found !== undefined) {
-      if (this.#remembered.size >= REMEMBERED_MAX) this.#remembered.clear();
+      if (this.#remembered.size >= CACHED_HEADERS_MAX) this.#remembered.clear();
       this.#remembered.set(authorization, found);
     }
     return found;
@@ -106,7 +106,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function entryOf(token: unknown, i: number): Entry {
+function parseEntry(token: unknown, i: number): Entry {
   const fail = (what: string): never => {
     throw new TokenFileError(`token ${i + 1}: ${what}`);
   };
@@ -127,7 +127,7 @@ function entryOf(token: unknown, i: number): Entry {
   if (!Array.isArray(roles) || roles.length === 0 || !roles.every(isRole)) {
     return fail(`roles: must be one or more of ${ROLES.join(", ")}`);
   }
-  if (prefixes !== undefined && !isTexts(prefixes)) {
+  if (prefixes !== undefined && !isNonEmptyStrings(prefixes)) {
     return fail("prefixes: must be a non-empty array of non-empty strings");
   }
   for (const [field, value] of Object.entries({ requestsPerSecond, concurrency })) {
@@ -154,7 +154,7 @@ function entryOf(token: unknown, i: number): Entry {
   };
 }
 
-function isTexts(value: unknown): value is string[] {
+function isNonEmptyStrings(value: unknown): value is string[] {
   return Array.isArray(value) && value.length > 0 &&
     value.every((text) => typeof text === "string" && text !== "");
 }

@@ -11,9 +11,9 @@
 import {
   BLOCK_TYPES_HEADER,
   BlockType,
-  copyBlocks,
   type CopyQuery,
-  type CopySource,
+  dumpBlocks,
+  type DumpSource,
   encodeBlock,
   writeChanges,
 } from "../../backup/mod.ts";
@@ -26,18 +26,18 @@ import {
   PARTITION_COPIES_MAX,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
 } from "../../base/limits.ts";
-import type { Client } from "../../node/response_budget.ts";
+import type { RequestClient } from "../../node/response_budget.ts";
 import type { NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { decodeBase64Url } from "../base64url.ts";
-import { CopyStream, type Probe } from "./dump_stream.ts";
+import { DumpStream, type Probe } from "./dump_stream.ts";
 import { OldBackupTools, UPGRADE_ADVICE } from "./old_backup_tools.ts";
-import type { NodeWideParts } from "../context.ts";
+import type { NodeWideDeps } from "../context.ts";
 import { failureResponse, problem, RequestError } from "../problem.ts";
-import { forwardMode, RequestHeaders, timeoutMsOf } from "../request_headers.ts";
-import { flagOf, parseQuery, partitionIn, splitUrl } from "../request_key.ts";
+import { forwardMode, parseTimeoutMs, RequestHeaders } from "../request_headers.ts";
+import { parseFlag, parseQuery, partitionIn, splitUrl } from "../request_key.ts";
 import { failure } from "../../node/errors.ts";
 
 export const BLOCKS_TYPE = "application/vnd.pontoon.blocks";
@@ -53,9 +53,9 @@ const SWEEP_MS = 5_000;
 const BUSY_MS = 1_000;
 
 /** A frozen partition that is being streamed to a client, or whose stream recently ended. */
-interface KeptCopy {
-  readonly source: CopySource;
-  stream: CopyStream | undefined;
+interface RetainedDump {
+  readonly source: DumpSource;
+  stream: DumpStream | undefined;
   /** Monotonic time at which the last stream ended. */
   idleSinceMs: number;
   /** Whether the last stream was read to its end. */
@@ -65,13 +65,13 @@ interface KeptCopy {
 }
 
 /** Returns the monotonic time at which the dump was last read. */
-function sinceMs({ stream, idleSinceMs }: KeptCopy): number {
+function sinceMs({ stream, idleSinceMs }: RetainedDump): number {
   return stream?.takenMs ?? idleSinceMs;
 }
 
 export class BackupRoutes {
-  readonly #options: NodeWideParts;
-  readonly #copies = new Map<string, KeptCopy>();
+  readonly #options: NodeWideDeps;
+  readonly #copies = new Map<string, RetainedDump>();
   readonly #oldTools: OldBackupTools;
   #count = 0;
   #requestsSeen = 0;
@@ -80,7 +80,7 @@ export class BackupRoutes {
   #forgetStop: (() => void) | undefined;
   readonly #outlivedBytesMax: number;
 
-  constructor(options: NodeWideParts, outlivedBytesMax = PARTITION_COPIES_OUTLIVED_BYTES_MAX) {
+  constructor(options: NodeWideDeps, outlivedBytesMax = PARTITION_COPIES_OUTLIVED_BYTES_MAX) {
     this.#options = options;
     this.#oldTools = new OldBackupTools(options.clock);
     this.#outlivedBytesMax = outlivedBytesMax;
@@ -90,13 +90,13 @@ export class BackupRoutes {
   // dumps
 
   /** Handles `GET …/copy`. Rejects with `RequestError`. */
-  async copy(request: Request, service: NodeService, client: Client): Promise<Response> {
+  async copy(request: Request, service: NodeService, client: RequestClient): Promise<Response> {
     const { path, query } = splitUrl(request.url);
     const parameters = parseQuery(query, ["want", "copy", "after64", "leaderless"]);
     const options = this.#requestOptions(request);
     const partition = this.#partitionOf(path);
     if (typeof partition !== "number") return partition;
-    const wish = wishOf(parameters);
+    const wish = parseCopyQuery(parameters);
     const name = parameters.get("copy");
     if (name === undefined && wish.after !== undefined) {
       throw new RequestError("invalid-parameter", "after64 requires the copy parameter");
@@ -106,13 +106,17 @@ export class BackupRoutes {
     const verdict = mayBeOld ? this.#oldTools.begin(client.name, partition) : undefined;
     if (verdict === "refuse") return problem("conflict", UPGRADE_ADVICE);
     const kept = name === undefined
-      ? await this.#begin(service, partition, options, flagOf(parameters, "leaderless"))
+      ? await this.#begin(service, partition, options, parseFlag(parameters, "leaderless"))
       : this.#kept(name, partition);
     if (kept instanceof Response) return kept;
-    return this.#answer(kept, wish, kept.source.state.records.longCount > 0 ? verdict : undefined);
+    return this.#streamDump(
+      kept,
+      wish,
+      kept.source.state.records.longCount > 0 ? verdict : undefined,
+    );
   }
 
-  #kept(name: string, partition: PartitionId): KeptCopy | Response {
+  #kept(name: string, partition: PartitionId): RetainedDump | Response {
     const kept = this.#copies.get(name);
     if (kept?.source.partition === partition) return kept;
     return problem(
@@ -126,7 +130,7 @@ export class BackupRoutes {
     partition: PartitionId,
     options: RequestOptions,
     isLeaderless: boolean,
-  ): Promise<KeptCopy | Response> {
+  ): Promise<RetainedDump | Response> {
     const { clock } = this.#options;
     if (!this.#hasRoom()) {
       return problem(
@@ -149,7 +153,7 @@ export class BackupRoutes {
     const { nodeId, appliedIndex, state } = frozen;
     // The name is unique across restarts, so a stale name cannot resume a different dump.
     const copy = `${Math.floor(clock.wallMs()).toString(36)}-${appliedIndex}-${++this.#count}`;
-    const kept: KeptCopy = {
+    const kept: RetainedDump = {
       source: { partition, nodeId, copy, applied: appliedIndex, state },
       stream: undefined,
       idleSinceMs: clock.monotonicMs(),
@@ -157,7 +161,7 @@ export class BackupRoutes {
       isNew: true,
     };
     this.#copies.set(copy, kept);
-    this.#watch();
+    this.#startSweep();
     return kept;
   }
 
@@ -180,8 +184,8 @@ export class BackupRoutes {
   }
 
   /** Aborts the dump's stream and releases its frozen state. */
-  #release({ source, stream }: KeptCopy, reason: string): void {
-    stream?.cut(reason);
+  #release({ source, stream }: RetainedDump, reason: string): void {
+    stream?.abort(reason);
     this.#copies.delete(source.copy);
     source.state.records.release();
   }
@@ -202,13 +206,13 @@ export class BackupRoutes {
     }
   }
 
-  #answer(kept: KeptCopy, wish: CopyQuery, probe: Probe | undefined): Response {
+  #streamDump(kept: RetainedDump, wish: CopyQuery, probe: Probe | undefined): Response {
     const { clock, log } = this.#options;
     const { source } = kept;
     // A client that resumes has lost its previous connection, even if this node has not noticed.
-    kept.stream?.cut("the copy was resumed by another request");
-    const blocks = copyBlocks(source, { ...wish, probes: probe !== undefined });
-    const stream: CopyStream = new CopyStream(clock, log, blocks, this.#isBusy, (isWhole) => {
+    kept.stream?.abort("the copy was resumed by another request");
+    const blocks = dumpBlocks(source, { ...wish, probes: probe !== undefined });
+    const stream: DumpStream = new DumpStream(clock, log, blocks, this.#isBusy, (isWhole) => {
       if (kept.stream !== stream) return;
       kept.stream = undefined;
       kept.isTaken = isWhole;
@@ -233,7 +237,7 @@ export class BackupRoutes {
   };
 
   /** Starts the periodic sweep of idle dumps, which runs as long as any dump exists. */
-  #watch(): void {
+  #startSweep(): void {
     const { clock, service } = this.#options;
     if (this.#timer !== undefined) return;
     this.#forgetStop = service.onStopping(() => this.#drop("this node is stopping"));
@@ -244,24 +248,24 @@ export class BackupRoutes {
         // Abort a stalled stream but keep the dump, so that the client can resume.
         if (kept.stream !== undefined) {
           if (idleMs < ANSWER_STALLED_MS_MAX) continue;
-          kept.stream.cut("the client stopped reading the copy");
+          kept.stream.abort("the client stopped reading the copy");
         } else if (idleMs >= (kept.isTaken ? COPY_TAKEN_MS_MAX : COPY_IDLE_MS_MAX)) {
           this.#release(kept, "");
         }
       }
       this.#boundMemory();
       if (this.#copies.size > 0) this.#timer = clock.setTimer(SWEEP_MS, sweep);
-      else this.#rest();
+      else this.#stopSweep();
     };
     this.#timer = clock.setTimer(SWEEP_MS, sweep);
   }
 
   #drop(reason: string): void {
     for (const kept of [...this.#copies.values()]) this.#release(kept, reason);
-    this.#rest();
+    this.#stopSweep();
   }
 
-  #rest(): void {
+  #stopSweep(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#forgetStop?.();
@@ -277,7 +281,7 @@ export class BackupRoutes {
     this.#requestOptions(request);
     const partition = this.#partitionOf(path);
     if (typeof partition !== "number") return partition;
-    const from = positionOf(parameters.get("after"));
+    const from = parsePosition(parameters.get("after"));
     const events: WatchEvent[] = [];
     let to = from;
     let timeMs = 0;
@@ -309,7 +313,7 @@ export class BackupRoutes {
   /** Handles `GET /cluster/moment`. Rejects with `RequestError`. */
   async moment(request: Request, service: NodeService): Promise<Response> {
     parseQuery(splitUrl(request.url).query, []);
-    const found = await service.findMoment(this.#requestOptions(request));
+    const found = await service.takeConsistentCut(this.#requestOptions(request));
     if (!found.ok) return failureResponse(found, "", false);
     const partitions = [...found.partitions].map(([partition, { appliedIndex, timeMs }]) => ({
       partition,
@@ -324,7 +328,7 @@ export class BackupRoutes {
   #requestOptions(request: Request): RequestOptions {
     const headers = new RequestHeaders(request.headers);
     forwardMode(headers.forward); // validation only: the receiving node makes the dump
-    const timeoutMs = timeoutMsOf(headers.timeoutMs, this.#options.requestTimeoutMs);
+    const timeoutMs = parseTimeoutMs(headers.timeoutMs, this.#options.requestTimeoutMs);
     return { forward: "forward", timeoutMs };
   }
 
@@ -337,7 +341,7 @@ export class BackupRoutes {
   }
 }
 
-function wishOf(parameters: ReadonlyMap<string, string>): CopyQuery {
+function parseCopyQuery(parameters: ReadonlyMap<string, string>): CopyQuery {
   const want = parameters.get("want") ?? "records";
   if (want !== "records" && want !== "hash") {
     throw new RequestError("invalid-parameter", `want=${want}: must be records or hash`);
@@ -351,7 +355,7 @@ function wishOf(parameters: ReadonlyMap<string, string>): CopyQuery {
   return { want, after };
 }
 
-function positionOf(text: string | undefined): WatchPosition {
+function parsePosition(text: string | undefined): WatchPosition {
   const found = /^(\d{1,16})(?:\.(\d{1,10}))?$/.exec(text ?? "");
   const revision = Number(found?.[1]);
   const subIndex = found?.[2] === undefined ? WHOLE_REVISION : Number(found[2]);

@@ -5,7 +5,7 @@
 // them.
 
 import type { PartitionId } from "../../base/ids.ts";
-import type { Failure, NodeService, ReadAnswer, RequestOptions } from "../../node/service.ts";
+import type { Failure, NodeService, ReadResponse, RequestOptions } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { plainLength } from "../../store/mod.ts";
 
@@ -36,9 +36,9 @@ export class BatchReads {
   }
 
   /** Reads all keys together. Returns undefined if the results exceed `sizeBytesMax`. */
-  async whole(sizeBytesMax: number): Promise<readonly (ReadAnswer | Failure)[] | undefined> {
+  async readAll(sizeBytesMax: number): Promise<readonly (ReadResponse | Failure)[] | undefined> {
     if (this.#keys.length === 0) return [];
-    const answers = await this.#together(this.#keys, sizeBytesMax);
+    const answers = await this.#readMany(this.#keys, sizeBytesMax);
     // The partitions count stored bytes, and a compressed value may expand a thousandfold.
     let plainBytes = 0;
     for (const answer of answers ?? []) {
@@ -53,13 +53,13 @@ export class BatchReads {
    * Reads the next window in order: as many keys as fit `sizeBytesMax`, but at least one.
    * Invalidates the records returned by the previous call.
    */
-  async next(sizeBytesMax: number): Promise<readonly (ReadAnswer | Failure)[]> {
+  async next(sizeBytesMax: number): Promise<readonly (ReadResponse | Failure)[]> {
     this.#release();
     for (;;) {
       const keys = this.#keys.slice(this.#read, this.#read + this.#count);
       const answers = keys.length === 1
         ? [await this.#service.read(keys[0], this.#options).catch(this.#onFault)]
-        : await this.#together(keys, sizeBytesMax);
+        : await this.#readMany(keys, sizeBytesMax);
       if (answers !== undefined) {
         this.#read += keys.length;
         this.#count = 2 * keys.length;
@@ -79,10 +79,10 @@ export class BatchReads {
     for (const release of this.#releases.splice(0)) release();
   }
 
-  async #together(
+  async #readMany(
     keys: readonly Key[],
     sizeBytesMax: number,
-  ): Promise<readonly (ReadAnswer | Failure)[] | undefined> {
+  ): Promise<readonly (ReadResponse | Failure)[] | undefined> {
     const places = new Map<PartitionId, number[]>();
     for (const [place, key] of keys.entries()) {
       const partition = this.#service.partitionOf(key);
@@ -91,7 +91,7 @@ export class BatchReads {
       else others.push(place);
     }
     const share = Math.floor(sizeBytesMax / places.size);
-    const answers = new Array<ReadAnswer | Failure>(keys.length);
+    const answers = new Array<ReadResponse | Failure>(keys.length);
     let fits = true;
     await Promise.all([...places].map(async ([partition, own]) => {
       const query = {

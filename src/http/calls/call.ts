@@ -3,7 +3,7 @@
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import { REQUEST_TIMEOUT_MS_MAX } from "../../base/limits.ts";
-import type { Client } from "../../node/response_budget.ts";
+import type { RequestClient } from "../../node/response_budget.ts";
 import {
   type AnyProblemCode,
   problemDocument,
@@ -16,16 +16,16 @@ import type { RouteHost } from "../route.ts";
 import type { CallGate } from "../route_context.ts";
 
 /** Context shared by all calls of one HTTP request. */
-export interface CallParts {
+export interface CallDeps {
   readonly host: RouteHost;
   readonly gate: CallGate;
   /** The enclosing `POST /calls` request. */
   readonly request: Request;
-  readonly client: Client;
+  readonly client: RequestClient;
 }
 
 /** A write's sequence number and acknowledgement in the batch's session. */
-interface CallPlace {
+interface CallSequence {
   readonly sequence: number;
   readonly acknowledgedThrough: number;
 }
@@ -35,7 +35,7 @@ export interface Call {
   readonly path: string;
   readonly query: string;
   readonly timeoutMs: number;
-  readonly place: CallPlace | undefined;
+  readonly place: CallSequence | undefined;
   readonly body: string | Uint8Array<ArrayBuffer> | undefined;
   /** Parsed headers, or undefined if the call has none. */
   readonly headers: RequestHeaders | undefined;
@@ -43,7 +43,7 @@ export interface Call {
   readonly headersGiven: Readonly<Record<string, string>> | undefined;
 }
 
-export interface CallAnswer {
+export interface CallResult {
   readonly status: number;
   /** Applied log index that the result reflects, or 0 if there is none. */
   readonly applied: number;
@@ -54,39 +54,42 @@ export interface CallAnswer {
 }
 
 /** Status 0: the response does not fit in a batch, so the client must send a separate request. */
-export const ALONE: CallAnswer = { status: 0, applied: 0, text: "null" };
+export const NEEDS_SEPARATE_REQUEST: CallResult = { status: 0, applied: 0, text: "null" };
 
-function headersOf(given: Readonly<Record<string, string>>): RequestHeaders {
+function wrapHeaders(given: Readonly<Record<string, string>>): RequestHeaders {
   return new RequestHeaders({ get: (name) => given[name] ?? null, has: (name) => name in given });
 }
 
-function refuse(what: string): never {
+function rejectCall(what: string): never {
   throw new RequestError(
     "invalid-body",
     `A call must be [METHOD,TARGET,TIMEOUT_MS,SEQUENCE,ACKNOWLEDGED,BODY,HEADERS]: ${what}`,
   );
 }
 
-function isWhole(value: unknown, min: number, max: number): value is number {
+function isIntegerInRange(value: unknown, min: number, max: number): value is number {
   return Number.isSafeInteger(value) && value as number >= min && value as number <= max;
 }
 
 /** Validates and parses one call. Throws `RequestError`. */
-export function callOf(given: unknown): Call {
-  if (!Array.isArray(given)) refuse("it is not an array");
+export function parseCall(given: unknown): Call {
+  if (!Array.isArray(given)) rejectCall("it is not an array");
   const [method, target, timeoutMs, sequence = 0, acknowledgedThrough = 0, body, headers] = given;
   if (typeof method !== "string" || typeof target !== "string" || !target.startsWith("/")) {
-    refuse("METHOD must be a string, and TARGET a path that starts with /");
+    rejectCall("METHOD must be a string, and TARGET a path that starts with /");
   }
-  if (!isWhole(timeoutMs, 1, REQUEST_TIMEOUT_MS_MAX)) {
-    refuse(`TIMEOUT_MS must be 1 to ${REQUEST_TIMEOUT_MS_MAX}`);
+  if (!isIntegerInRange(timeoutMs, 1, REQUEST_TIMEOUT_MS_MAX)) {
+    rejectCall(`TIMEOUT_MS must be 1 to ${REQUEST_TIMEOUT_MS_MAX}`);
   }
   const sequences = Number.MAX_SAFE_INTEGER;
-  if (!isWhole(sequence, 0, sequences) || !isWhole(acknowledgedThrough, 0, sequences)) {
-    refuse("SEQUENCE and ACKNOWLEDGED must be non-negative integers, 0 for a read");
+  if (
+    !isIntegerInRange(sequence, 0, sequences) ||
+    !isIntegerInRange(acknowledgedThrough, 0, sequences)
+  ) {
+    rejectCall("SEQUENCE and ACKNOWLEDGED must be non-negative integers, 0 for a read");
   }
   if (headers !== undefined && !isHeaders(headers)) {
-    refuse("HEADERS must map lower-case names to strings");
+    rejectCall("HEADERS must map lower-case names to strings");
   }
   const mark = target.indexOf("?");
   return {
@@ -95,8 +98,8 @@ export function callOf(given: unknown): Call {
     query: mark < 0 ? "" : target.slice(mark + 1),
     timeoutMs,
     place: sequence === 0 ? undefined : { sequence, acknowledgedThrough },
-    body: bodyOf(body),
-    headers: headers && headersOf(headers),
+    body: parseBody(body),
+    headers: headers && wrapHeaders(headers),
     headersGiven: headers,
   };
 }
@@ -106,7 +109,7 @@ function isHeaders(value: unknown): value is Record<string, string> {
     Object.values(value).every((text) => typeof text === "string");
 }
 
-function bodyOf(body: unknown): Call["body"] {
+function parseBody(body: unknown): Call["body"] {
   if (body === undefined || body === null) return undefined;
   if (typeof body === "string") return body;
   const { base64 } = body as { base64?: unknown };
@@ -115,15 +118,15 @@ function bodyOf(body: unknown): Call["body"] {
   } catch {
     // Invalid base64 is rejected below.
   }
-  refuse('BODY must be a string, or bytes as {"base64":…}');
+  rejectCall('BODY must be a string, or bytes as {"base64":…}');
 }
 
-export function problemAnswer(
+export function problemResult(
   code: AnyProblemCode,
   detail: string,
   extras?: ProblemExtras,
   applied = 0,
-): CallAnswer {
+): CallResult {
   const { status, retryAfter } = PROBLEMS[code];
   const text = JSON.stringify(problemDocument(code, detail, extras));
   return { status, applied, text, retryAfter };

@@ -8,14 +8,14 @@
 // batches.
 
 import { CALLS_LINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import type { LongAnswer } from "../../node/response_budget.ts";
+import type { StreamedResponse } from "../../node/response_budget.ts";
 import { errorResponse, RequestError } from "../problem.ts";
 import { RequestHeaders, requireJson } from "../request_headers.ts";
 import { parseQuery } from "../request_key.ts";
 import type { RouteHost } from "../route.ts";
-import type { RouteTarget } from "../route_context.ts";
-import type { CallParts } from "./call.ts";
-import { Line } from "./call_batch.ts";
+import type { RouteContext } from "../route_context.ts";
+import type { CallDeps } from "./call.ts";
+import { CallBatch } from "./call_batch.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
 import { checkDepth, checkValueCount, mayHaveTooManyValues } from "../json/document.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
@@ -31,7 +31,7 @@ const UNREAD_LENGTH_MAX = 1024 * 1024;
  */
 const OPEN_LENGTH_MAX = 16 * 1024 * 1024;
 /** Age at which an unfinished batch counts as stalled. */
-const HELD_UP_MS = 250;
+const STALLED_AFTER_MS = 250;
 /** Fixed overhead charged per batch, in addition to its length. */
 const LINE_LENGTH_MIN = 1024;
 
@@ -39,7 +39,7 @@ const LINE_LENGTH_MIN = 1024;
 export async function handleCalls(
   request: Request,
   host: RouteHost,
-  { query, gate, client }: RouteTarget,
+  { query, gate, client }: RouteContext,
 ): Promise<Response> {
   try {
     parseQuery(query, []);
@@ -66,8 +66,8 @@ function checkLineLength(line: string): void {
 }
 
 class Exchange {
-  readonly #parts: CallParts;
-  #out: LongAnswer | undefined;
+  readonly #deps: CallDeps;
+  #out: StreamedResponse | undefined;
   /** Response lines that the client has not read yet, and their total length. */
   readonly #texts: string[] = [];
   #length = 0;
@@ -83,8 +83,8 @@ class Exchange {
   /** Cancels reading of the request body. */
   #stop = () => {};
 
-  constructor(parts: CallParts) {
-    this.#parts = parts;
+  constructor(deps: CallDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -94,10 +94,10 @@ class Exchange {
   answer(line: string): Promise<Response> {
     this.#isLast = true;
     return new Promise((resolve, reject) => {
-      this.#begin(line, new TimeSlices(this.#parts.host.clock), (text, isLast) => {
+      this.#begin(line, new TimeSlices(this.#deps.host.clock), (text, isLast) => {
         if (isLast && this.#out === undefined) return resolve(new Response(text, LINES_TYPE));
         if (this.#out === undefined) resolve(new Response(this.#stream(), LINES_TYPE));
-        this.#say(text);
+        this.#writeLine(text);
       }).catch(reject);
     });
   }
@@ -105,13 +105,13 @@ class Exchange {
   /** Executes batches until the client ends the request or the node stops. */
   open(): Response {
     const stream = this.#stream();
-    this.#say(GREETING);
-    this.#read(this.#parts.request.body?.getReader());
+    this.#writeLine(GREETING);
+    this.#read(this.#deps.request.body?.getReader());
     return new Response(stream, LINES_TYPE);
   }
 
   #stream(): ReadableStream<Uint8Array> {
-    this.#out = this.#parts.host.answers.open(this.#parts.client);
+    this.#out = this.#deps.host.answers.open(this.#deps.client);
     this.#out.signal.addEventListener("abort", () => {
       this.#isOver = true;
       this.#stop();
@@ -137,14 +137,14 @@ class Exchange {
 
   async #read(reader: ReadableStreamDefaultReader<Uint8Array> | undefined): Promise<void> {
     this.#stop = () => void reader?.cancel().catch(() => {});
-    const forget = this.#parts.host.service.onStopping(this.#stop);
+    const forget = this.#deps.host.service.onStopping(this.#stop);
     const decoder = new TextDecoder();
-    const { clock, log } = this.#parts.host;
-    const say = (text: string) => this.#say(text);
+    const { clock, log } = this.#deps.host;
+    const say = (text: string) => this.#writeLine(text);
     let rest = "";
     try {
       while (reader !== undefined) {
-        await this.#room();
+        await this.#waitForCapacity();
         if (this.#isOver) break;
         const { done, value } = await reader.read();
         if (done) break;
@@ -163,7 +163,7 @@ class Exchange {
       // Report the error and stop reading. Calls after this line get no result.
       const response = errorResponse(error, "POST", log);
       if (error instanceof RequestError) {
-        this.#parts.gate.countMalformed();
+        this.#deps.gate.countMalformed();
         say(`{"line":0,"answers":[],"error":${await response.text()}}\n`);
       }
     }
@@ -174,7 +174,7 @@ class Exchange {
   }
 
   /** Resolves when backpressure allows more of the request to be read. */
-  async #room(): Promise<void> {
+  async #waitForCapacity(): Promise<void> {
     while (
       !this.#isOver &&
       (this.#openLength >= OPEN_LENGTH_MAX || this.#length >= UNREAD_LENGTH_MAX)
@@ -183,9 +183,9 @@ class Exchange {
     }
   }
 
-  readonly #isHeldUp = (nowMs: number): boolean => {
+  readonly #isStalled = (nowMs: number): boolean => {
     const [oldest] = this.#open;
-    return oldest !== undefined && nowMs - oldest.sinceMs > HELD_UP_MS;
+    return oldest !== undefined && nowMs - oldest.sinceMs > STALLED_AFTER_MS;
   };
 
   /** Starts all calls of a batch. Rejects with `RequestError` if the batch is malformed. */
@@ -204,10 +204,10 @@ class Exchange {
     }
     checkDepth(document);
     const length = LINE_LENGTH_MIN + text.length;
-    const open = { sinceMs: this.#parts.host.clock.monotonicMs() };
-    const line = new Line({
-      ...this.#parts,
-      isHeldUp: this.#isHeldUp,
+    const open = { sinceMs: this.#deps.host.clock.monotonicMs() };
+    const line = new CallBatch({
+      ...this.#deps,
+      isHeldUp: this.#isStalled,
       write: (text, isLast) => {
         if (isLast) {
           this.#open.delete(open);
@@ -227,7 +227,7 @@ class Exchange {
     }
   }
 
-  #say(text: string): void {
+  #writeLine(text: string): void {
     if (this.#isOver) return;
     this.#texts.push(text);
     this.#length += text.length;

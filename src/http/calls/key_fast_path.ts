@@ -6,12 +6,12 @@ import type { Operation } from "../../node/metrics.ts";
 import type {
   Failure,
   NodeService,
-  ReadAnswer,
+  ReadResponse,
   RequestOptions,
-  WriteAnswer,
+  WriteResponse,
 } from "../../node/service.ts";
 import type { DeleteCommand, Idempotency, Key, PutCommand } from "../../store/types.ts";
-import { clusterMark } from "../cluster_id_suffix.ts";
+import { clusterIdSuffix } from "../cluster_id_suffix.ts";
 import { quickFingerprint } from "../idempotency.ts";
 import { writeDocument } from "../keys/key_responses.ts";
 import {
@@ -22,13 +22,19 @@ import {
   PUT_PARAMETERS,
   putIdentity,
 } from "../keys/key_request.ts";
-import { ttlMsOf } from "../keys/ttl.ts";
+import { parseTtlMs } from "../keys/ttl.ts";
 import { failureExtras } from "../problem.ts";
 import { writeCondition } from "../request_headers.ts";
 import type { CallGate } from "../route_context.ts";
-import { consistencyOf } from "../staleness.ts";
+import { parseConsistency } from "../staleness.ts";
 import { recordJson, storedContentType, TEXT_TYPE } from "../value_format.ts";
-import { ALONE, type Call, type CallAnswer, type CallParts, problemAnswer } from "./call.ts";
+import {
+  type Call,
+  type CallDeps,
+  type CallResult,
+  NEEDS_SEPARATE_REQUEST,
+  problemResult,
+} from "./call.ts";
 
 /**
  * Largest value returned in a batch. A larger value would delay other results, so the client must
@@ -47,7 +53,7 @@ export interface KeyCall {
   /** Operation label for the request metrics. */
   readonly operation: Operation;
   /** The call's result. Rejects only on an internal error. */
-  readonly answer: Promise<CallAnswer>;
+  readonly answer: Promise<CallResult>;
 }
 
 /**
@@ -55,7 +61,7 @@ export interface KeyCall {
  * empty if the batch has no session. Throws `RequestError`.
  */
 export function beginKeyCall(
-  { host, gate, client }: CallParts,
+  { host, gate, client }: CallDeps,
   sessionId: string,
   call: Call,
   forward: RequestOptions["forward"],
@@ -68,9 +74,9 @@ export function beginKeyCall(
   if (method === "GET") return beginGet(service, gate, call, options);
   if (place === undefined || sessionId === "") return undefined;
   const command = method === "PUT"
-    ? putOf(service, call)
+    ? parsePut(service, call)
     : method === "DELETE" && call.body === undefined
-    ? deleteOf(service, call)
+    ? parseDelete(service, call)
     : undefined;
   if (command === undefined || !gate.isFree("write", command.key)) return undefined;
   const { key, kind } = command;
@@ -78,7 +84,9 @@ export function beginKeyCall(
     ? quickFingerprint(digest, putIdentity(command), command.value)
     : quickFingerprint(digest, deleteIdentity(command), NO_BYTES);
   const idempotency: Idempotency = { kind: "session", sessionId, ...place, fingerprint };
-  const answer = service.write(command, idempotency, options).then((one) => writeAnswer(one, key));
+  const answer = service.write(command, idempotency, options).then((one) =>
+    toWriteResult(one, key)
+  );
   return { key, operation: kind, answer };
 }
 
@@ -92,26 +100,26 @@ function beginGet(
   const isPlain = query === "" ||
     !["raw", "limit", "after", "snapshot", "moment"].some((name) => parameters.has(name));
   if (!isPlain || !gate.isFree("read", key)) return undefined;
-  const bounds = consistencyOf(parameters, headers?.minApplied);
+  const bounds = parseConsistency(parameters, headers?.minApplied);
   const answer = bounds === undefined
     ? service.read(key, options)
     : service.readStale(key, bounds, options);
-  return { key, operation: "get", answer: answer.then(readAnswer) };
+  return { key, operation: "get", answer: answer.then(toReadResult) };
 }
 
-function deleteOf(service: NodeService, { path, query, headers }: Call): DeleteCommand {
+function parseDelete(service: NodeService, { path, query, headers }: Call): DeleteCommand {
   const { key } = parseTarget(path, query, KEY_PARAMETERS);
-  const condition = headers && writeCondition(headers, false, clusterMark(service));
+  const condition = headers && writeCondition(headers, false, clusterIdSuffix(service));
   return { kind: "delete", key, condition };
 }
 
-function putOf(
+function parsePut(
   service: NodeService,
   { path, query, headers, body = "" }: Call,
 ): PutCommand & { readonly value: Uint8Array } | undefined {
   const { key, parameters } = parseTarget(path, query, PUT_PARAMETERS);
-  const condition = headers && writeCondition(headers, true, clusterMark(service));
-  const ttlMs = ttlMsOf(parameters.get("ttl"));
+  const condition = headers && writeCondition(headers, true, clusterIdSuffix(service));
+  const ttlMs = parseTtlMs(parameters.get("ttl"));
   const value = typeof body === "string" ? slab.utf8(body) : body;
   if (value.length > service.valueSizeBytesMax) return undefined;
   // A string body is always valid UTF-8, so the content type needs no detection.
@@ -121,30 +129,32 @@ function putOf(
   return { kind: "put", key, value, contentType, condition, ttlMs };
 }
 
-function readAnswer(answer: ReadAnswer | Failure): CallAnswer {
-  if (!answer.ok) return failureAnswer(answer);
+function toReadResult(answer: ReadResponse | Failure): CallResult {
+  if (!answer.ok) return toFailureResult(answer);
   const { record, appliedIndex, timeMs } = answer;
   if (record === undefined) {
-    return problemAnswer("not-found", "There is no such key", undefined, appliedIndex);
+    return problemResult("not-found", "There is no such key", undefined, appliedIndex);
   }
   const { value } = record;
   // Compressed values count as large.
-  if (typeof value !== "string" || value.length > VALUE_SIZE_BYTES_MAX) return ALONE;
+  if (typeof value !== "string" || value.length > VALUE_SIZE_BYTES_MAX) {
+    return NEEDS_SEPARATE_REQUEST;
+  }
   return { status: 200, applied: appliedIndex, text: recordJson(record, timeMs) };
 }
 
-function writeAnswer(answer: WriteAnswer | Failure, key: string): CallAnswer {
-  if (!answer.ok) return failureAnswer(answer);
+function toWriteResult(answer: WriteResponse | Failure, key: string): CallResult {
+  if (!answer.ok) return toFailureResult(answer);
   const { applied } = answer;
   const { appliedIndex } = applied;
   const document = writeDocument(applied, key);
   if ("code" in document) {
     const { code, detail, members } = document;
-    return problemAnswer(code, detail, { members }, appliedIndex);
+    return problemResult(code, detail, { members }, appliedIndex);
   }
   return { status: document.isCreated ? 201 : 200, applied: appliedIndex, text: document.text };
 }
 
-function failureAnswer(failure: Failure): CallAnswer {
-  return problemAnswer(failure.code, failure.detail, failureExtras(failure));
+function toFailureResult(failure: Failure): CallResult {
+  return problemResult(failure.code, failure.detail, failureExtras(failure));
 }

@@ -2,20 +2,20 @@
 // `/renew`, `/wait`, `/release` and `/holder`. `lock_service.ts` implements the algorithm.
 
 import { z } from "@hono/zod-openapi";
-import { linePrefix, placePrefix } from "../../base/lock_keys.ts";
+import { coordinationPrefix, waiterPrefix } from "../../base/lock_keys.ts";
 import { KEY_SIZE_BYTES_MAX, REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from "../../base/limits.ts";
-import type { Failure, WriteAnswer } from "../../node/service.ts";
+import type { Failure, WriteResponse } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { type DocumentRequest, schemaRoute } from "../openapi/schema_route.ts";
-import { idempotencyOf } from "../idempotency.ts";
-import { storedValueOf } from "../json_fields.ts";
-import { refusedWrite } from "../keys/key_responses.ts";
+import { parseIdempotency } from "../idempotency.ts";
+import { parseStoredValue } from "../json_fields.ts";
+import { writeErrorResponse } from "../keys/key_responses.ts";
 import { json, KeyedHeaders, problemResponse } from "../keys/openapi_keys.ts";
 import { failureResponse, problem, RequestError } from "../problem.ts";
-import { requestOptionsOf } from "../request_headers.ts";
+import { parseRequestOptions } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
 import { storedMembers, ttlLeftMs } from "../value_format.ts";
-import { type Holder, Lines } from "./lock_service.ts";
+import { type Holder, LockService } from "./lock_service.ts";
 
 const Name = z.string().min(1).max(255).openapi({
   description: "Name of the lock or election. Any string.",
@@ -88,33 +88,33 @@ const common = {
 };
 
 /** Returns the key prefix for a named lock, election or rate limit. Throws `RequestError`. */
-export function prefixOf(kind: string, name: string): Key {
-  if (name.isWellFormed()) return linePrefix(kind, name);
+export function toQueuePrefix(kind: string, name: string): Key {
+  if (name.isWellFormed()) return coordinationPrefix(kind, name);
   throw new RequestError("invalid-body", "name contains an unpaired surrogate");
 }
 
 /** Creates the routes for locks or for elections. */
-export function lineRoutes(
+export function lockRoutes(
   kind: "lock" | "election",
   { service, scope, clock, digest, requestTimeoutMs }: RouteHost,
 ) {
-  const lines = new Lines(service, clock, scope);
+  const lines = new LockService(service, clock, scope);
   const path = `/${kind}`;
   /** Returns a request's options and idempotency, and a function that renders its failures. */
   const asked = (route: string, { headers, body, client }: DocumentRequest) => {
-    const options = { ...requestOptionsOf(headers, requestTimeoutMs), client };
+    const options = { ...parseRequestOptions(headers, requestTimeoutMs), client };
     const identity = { method: "POST", route, key: "", details: [], contentType: "" };
     return {
       options,
-      idempotency: () => idempotencyOf(headers, digest, identity, body),
-      refused: (answer: WriteAnswer | Failure) =>
+      idempotency: () => parseIdempotency(headers, digest, identity, body),
+      refused: (answer: WriteResponse | Failure) =>
         answer.ok
-          ? refusedWrite(answer.applied)
+          ? writeErrorResponse(answer.applied)
           : failureResponse(answer, route, options.forward === "redirect"),
     };
   };
   const held = (name: string, token: number, ttlMs: number) => {
-    const guard = { prefix: placePrefix(linePrefix(kind, name), token), exists: true };
+    const guard = { prefix: waiterPrefix(coordinationPrefix(kind, name), token), exists: true };
     return Response.json({ name, token, ttlMs, guard });
   };
 
@@ -135,9 +135,9 @@ export function lineRoutes(
     KeyedHeaders,
     async ({ name, ttl, wait, value = null }, request) => {
       const { options, idempotency, refused } = asked(path, request);
-      const prefix = prefixOf(kind, name);
+      const prefix = toQueuePrefix(kind, name);
       const ttlMs = Math.round(ttl * 1000);
-      const stored = storedValueOf({ json: value }, prefix, service.valueSizeBytesMax);
+      const stored = parseStoredValue({ json: value }, prefix, service.valueSizeBytesMax);
       const place = { ...stored, ttlMs, waitMs: Math.round(wait * 1000) };
       const acquired = await lines.acquire(prefix, place, idempotency(), options);
       if ("ok" in acquired) return refused(acquired);
@@ -174,7 +174,7 @@ export function lineRoutes(
     async ({ name, token }, request) => {
       const { options, idempotency, refused } = asked(`${path}/renew`, request);
       const answer = await lines.renew(
-        { prefix: prefixOf(kind, name), token, options },
+        { prefix: toQueuePrefix(kind, name), token, options },
         idempotency(),
       );
       const result = answer.ok ? answer.applied.result : undefined;
@@ -200,7 +200,7 @@ export function lineRoutes(
     KeyedHeaders,
     async ({ name, token, wait, leave }, request) => {
       const { options, refused } = asked(`${path}/wait`, request);
-      const standing = { prefix: prefixOf(kind, name), token, options };
+      const standing = { prefix: toQueuePrefix(kind, name), token, options };
       const turn = await lines[leave ? "turnOrLeave" : "turn"](standing, wait * 1000);
       if ("ok" in turn) return refused(turn);
       return turn.kind === "lost"
@@ -221,7 +221,7 @@ export function lineRoutes(
     async ({ name, token }, request) => {
       const { options, idempotency, refused } = asked(`${path}/release`, request);
       const answer = await lines.release(
-        { prefix: prefixOf(kind, name), token, options },
+        { prefix: toQueuePrefix(kind, name), token, options },
         idempotency(),
       );
       const result = answer.ok ? answer.applied.result : undefined;
@@ -244,7 +244,7 @@ export function lineRoutes(
     KeyedHeaders,
     async ({ name }, request) => {
       const { options, refused } = asked(`${path}/holder`, request);
-      const found = await lines.holder(prefixOf(kind, name), options);
+      const found = await lines.holder(toQueuePrefix(kind, name), options);
       if (found === undefined) return problem("not-found", "There is no holder");
       if ("ok" in found) return refused(found);
       const { record } = found;

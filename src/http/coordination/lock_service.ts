@@ -11,17 +11,17 @@
 import type { Scope } from "../../auth/mod.ts";
 import { prefixEnd } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
-import { placePrefix } from "../../base/lock_keys.ts";
+import { waiterPrefix } from "../../base/lock_keys.ts";
 import { SCAN_ANSWER_SIZE_BYTES_MAX, SCAN_LIMIT_MAX } from "../../base/limits.ts";
 import { failure } from "../../node/errors.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
 import type {
   Failure,
   NodeService,
-  PageAnswer,
+  PageResponse,
   RequestOptions,
   StaleBounds,
-  WriteAnswer,
+  WriteResponse,
 } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
@@ -42,7 +42,7 @@ const GONE = failure(
   "the client disconnected and its queue entry was removed",
 );
 
-export interface LinePlace {
+export interface AcquireRequest {
   readonly value: Uint8Array;
   readonly contentType: string;
   readonly ttlMs: number;
@@ -57,7 +57,7 @@ export type Acquired =
   /** The queue entry expired or was deleted during the wait. */
   | { readonly kind: "lost" }
   /** The write that creates the queue entry was rejected when it was applied. */
-  | { readonly kind: "refused"; readonly answer: WriteAnswer }
+  | { readonly kind: "refused"; readonly answer: WriteResponse }
   | Failure;
 
 export interface Holder {
@@ -67,7 +67,7 @@ export interface Holder {
 }
 
 /** Identifies a queue entry, with the options for requests about it. */
-interface Standing {
+interface Waiter {
   /** Key prefix of the queue. */
   readonly prefix: Key;
   readonly token: Revision;
@@ -75,15 +75,15 @@ interface Standing {
 }
 
 /** Position of an entry in its queue. */
-export type Turn =
+export type QueuePosition =
   /** The entry is at the head. */
   | { readonly kind: "front" }
   /** The entry `key` was ahead when the page `line` was read. */
-  | { readonly kind: "behind"; readonly key: Key; readonly line: PageAnswer }
+  | { readonly kind: "behind"; readonly key: Key; readonly line: PageResponse }
   | { readonly kind: "lost" };
 
 /** Detaches a waiter from its client, for writes that must happen even after a disconnect. */
-function withoutClient(standing: Standing): Standing {
+function withoutClient(standing: Waiter): Waiter {
   return { ...standing, options: { ...standing.options, client: undefined } };
 }
 
@@ -92,11 +92,11 @@ function txn(then: readonly TxnOperation[], compares: TxnCommand["compares"] = [
 }
 
 /** Reports whether a renewal found both the lease and the queue entry. */
-function isDone({ applied }: WriteAnswer): boolean {
+function isDone({ applied }: WriteResponse): boolean {
   return applied.result.kind === "txn" && applied.result.succeeded;
 }
 
-export class Lines {
+export class LockService {
   readonly #service: NodeService;
   readonly #clock: Clock;
   readonly #scope: Scope | undefined;
@@ -110,7 +110,7 @@ export class Lines {
   /** Joins the queue under `prefix` and waits up to `place.waitMs` for the lock. */
   async acquire(
     prefix: Key,
-    place: LinePlace,
+    place: AcquireRequest,
     idempotency: Idempotency | undefined,
     options: RequestOptions,
   ): Promise<Acquired> {
@@ -138,7 +138,7 @@ export class Lines {
     }
     if (!result.succeeded) return await this.#lockedBy(prefix, options);
     const takenMs = answer.applied.replayed ? undefined : sentMs;
-    return await this.#toFront({ prefix, token, options }, place, takenMs);
+    return await this.#waitForHead({ prefix, token, options }, place, takenMs);
   }
 
   async #lockedBy(prefix: Key, options: RequestOptions): Promise<Acquired> {
@@ -150,9 +150,9 @@ export class Lines {
    * Waits for an entry to reach the head, renewing its lease as needed. `takenMs` is when the entry
    * was requested. It is undefined after a replay, whose first attempt may be arbitrarily old.
    */
-  async #toFront(
-    standing: Standing,
-    { ttlMs, waitMs }: LinePlace,
+  async #waitForHead(
+    standing: Waiter,
+    { ttlMs, waitMs }: AcquireRequest,
     takenMs: number | undefined,
   ): Promise<Acquired> {
     const { prefix, token, options } = standing;
@@ -191,13 +191,13 @@ export class Lines {
    * Like `turn`, but removes the entry if the client disconnects, so that it never becomes the
    * holder (invariant: waiter-ends-with-connection).
    */
-  turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+  turnOrLeave(standing: Waiter, waitMs: number): Promise<QueuePosition | Failure> {
     // The client chose the entry, so recheck its bearer token: the body may have arrived late.
     const denial = this.#scope?.checkKey("write", standing.prefix);
     return denial === undefined ? this.#turnOrLeave(standing, waitMs) : Promise.resolve(denial);
   }
 
-  async #turnOrLeave(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+  async #turnOrLeave(standing: Waiter, waitMs: number): Promise<QueuePosition | Failure> {
     const { client } = standing.options;
     const turn = await this.turn(standing, waitMs);
     // Yield once, in case the disconnect arrived in the same event loop turn as the wakeup.
@@ -211,7 +211,7 @@ export class Lines {
   /**
    * Removes a waiter's entry, even if its client has disconnected or its bearer token was revoked.
    */
-  #leave(standing: Standing): Promise<WriteAnswer | Failure> {
+  #leave(standing: Waiter): Promise<WriteResponse | Failure> {
     const { prefix, token, options } = withoutClient(standing);
     const drop = { kind: "drop", key: prefix, lease: token } as const;
     this.#scope?.exemptFromRevocation(drop);
@@ -224,7 +224,7 @@ export class Lines {
    * Stale reads are safe here. If a replica has applied the entry and sees none ahead of it, that
    * remains true, because later entries have greater tokens.
    */
-  async turn(standing: Standing, waitMs: number): Promise<Turn | Failure> {
+  async turn(standing: Waiter, waitMs: number): Promise<QueuePosition | Failure> {
     const { token, options: { client } } = standing;
     const untilMs = this.#clock.monotonicMs() + waitMs;
     const applied: number = token; // a revision is a log index
@@ -242,10 +242,10 @@ export class Lines {
         const leftMs = untilMs - this.#clock.monotonicMs();
         // A partitioned replica sees no changes, so the final check is a linearizable read.
         const bounds = leftMs > 0 ? { minApplied: applied } : undefined;
-        const look = await this.#ahead(standing, bounds);
+        const look = await this.#findPredecessor(standing, bounds);
         if ("ok" in look || look.kind !== "behind" || leftMs <= 0) return look;
         if (end !== undefined) return end;
-        await this.#change(look, leftMs, (resolve) => wake = resolve);
+        await this.#waitForChange(look, leftMs, (resolve) => wake = resolve);
       }
     } finally {
       forget();
@@ -254,11 +254,11 @@ export class Lines {
   }
 
   /** Finds an entry ahead of the waiter, usually the nearest. */
-  async #ahead(
-    { prefix, token, options }: Standing,
+  async #findPredecessor(
+    { prefix, token, options }: Waiter,
     bounds: StaleBounds | undefined,
-  ): Promise<Turn | Failure> {
-    const own = placePrefix(prefix, token);
+  ): Promise<QueuePosition | Failure> {
+    const own = waiterPrefix(prefix, token);
     const place = { start: own, end: prefixEnd(own), reverse: false, limit: 1 };
     const mine = await this.#page(prefix, place, bounds, options);
     if (!mine.ok) return mine;
@@ -280,8 +280,8 @@ export class Lines {
    * Resolves when the entry ahead has changed since `line` was read, after `limitMs`, or when the
    * callback passed to `onWait` is called.
    */
-  async #change(
-    { key, line }: Extract<Turn, { kind: "behind" }>,
+  async #waitForChange(
+    { key, line }: Extract<QueuePosition, { kind: "behind" }>,
     limitMs: number,
     onWait: (resolve: () => void) => void,
   ): Promise<void> {
@@ -305,7 +305,7 @@ export class Lines {
     range: Pick<PageQuery, "start" | "end" | "reverse" | "limit">,
     bounds: StaleBounds | undefined,
     options: RequestOptions,
-  ): Promise<PageAnswer | Failure> {
+  ): Promise<PageResponse | Failure> {
     const query = { ...range, want: "keys", sizeBytesMax: SCAN_ANSWER_SIZE_BYTES_MAX } as const;
     return this.#service.scanPage(this.#service.partitionOf(prefix), query, bounds, options);
   }
@@ -323,19 +323,19 @@ export class Lines {
   }
 
   renew(
-    { prefix, token, options }: Standing,
+    { prefix, token, options }: Waiter,
     idempotency?: Idempotency,
-  ): Promise<WriteAnswer | Failure> {
+  ): Promise<WriteResponse | Failure> {
     // An entry whose key was deleted is lost, even if its lease still exists.
-    const isThere = { target: "prefix", key: placePrefix(prefix, token), exists: true } as const;
+    const isThere = { target: "prefix", key: waiterPrefix(prefix, token), exists: true } as const;
     const then = [{ kind: "renew", key: prefix, lease: token }] as const;
     return this.#service.write(txn(then, [isThere]), idempotency, options);
   }
 
   release(
-    { prefix, token, options }: Standing,
+    { prefix, token, options }: Waiter,
     idempotency?: Idempotency,
-  ): Promise<WriteAnswer | Failure> {
+  ): Promise<WriteResponse | Failure> {
     const drop = { kind: "drop", key: prefix, lease: token } as const;
     return this.#service.write(txn([drop]), idempotency, options);
   }

@@ -4,16 +4,16 @@
 import { z } from "@hono/zod-openapi";
 import { TTL_MS_MAX } from "../../base/limits.ts";
 import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
-import { plainValue, wholeValue } from "../../store/mod.ts";
+import { expectInlineValue, plainValue } from "../../store/mod.ts";
 import { type SchemaRoute, schemaRoute } from "../openapi/schema_route.ts";
-import { idempotencyOf } from "../idempotency.ts";
-import { refusedWrite } from "../keys/key_responses.ts";
+import { parseIdempotency } from "../idempotency.ts";
+import { writeErrorResponse } from "../keys/key_responses.ts";
 import { KeyedHeaders, problemResponse } from "../keys/openapi_keys.ts";
 import { failureResponse } from "../problem.ts";
-import { requestOptionsOf } from "../request_headers.ts";
+import { parseRequestOptions } from "../request_headers.ts";
 import type { RouteHost } from "../route.ts";
 import { TEXT_TYPE, ttlLeftMs } from "../value_format.ts";
-import { prefixOf } from "./lock_routes.ts";
+import { toQueuePrefix } from "./lock_routes.ts";
 
 const PATH = "/rate-limit";
 
@@ -44,7 +44,7 @@ interface Verdict {
   readonly retryAfterMs: number;
 }
 
-function verdictOf(
+function toRateLimitResult(
   [counted, , look]: readonly TxnOperationResult[],
   limit: number,
   windowMs: number,
@@ -55,7 +55,7 @@ function verdictOf(
   }
   // If a replayed result omits the counter, assume that the limit is used up for a full window.
   const record = look.kind === "get" && !look.omitted ? look.record : undefined;
-  const count = record === undefined ? limit : Number(plainValue(wholeValue(record.value)));
+  const count = record === undefined ? limit : Number(plainValue(expectInlineValue(record.value)));
   return {
     allowed: false,
     remaining: Math.max(0, limit - count),
@@ -83,30 +83,30 @@ export function rateRoute(options: RouteHost): SchemaRoute {
   };
   return schemaRoute(description, RateSchema, KeyedHeaders, async (document, { headers, body }) => {
     const { name, limit, window, cost } = document;
-    const key = `${prefixOf("rate", name)}fixed`;
+    const key = `${toQueuePrefix("rate", name)}fixed`;
     const windowMs = Math.round(window * 1000);
     const then: TxnOperation[] = [
       { kind: "increment", key, amount: BigInt(cost), max: BigInt(limit), contentType: TEXT_TYPE },
       { kind: "touch", key, expiry: { kind: "after", ttlMs: windowMs }, has: "no-expiry" },
       { kind: "get", key },
     ];
-    const asked = requestOptionsOf(headers, requestTimeoutMs);
+    const asked = parseRequestOptions(headers, requestTimeoutMs);
     const identity = { method: "POST", route: PATH, key: "", details: [], contentType: "" };
     const answer = await service.write(
       { kind: "txn", compares: [], then, else: [], onFailure: "continue" },
-      idempotencyOf(headers, digest, identity, body),
+      parseIdempotency(headers, digest, identity, body),
       asked,
     );
     if (!answer.ok) return failureResponse(answer, PATH, asked.forward === "redirect");
     const { result } = answer.applied;
-    if (result.kind !== "txn") return refusedWrite(answer.applied);
+    if (result.kind !== "txn") return writeErrorResponse(answer.applied);
     const [counted] = result.results;
     if (counted.kind === "failed" && counted.error !== "out-of-range") {
-      return refusedWrite({
+      return writeErrorResponse({
         ...answer.applied,
         result: { kind: "txn-failed", operation: 0, error: counted.error },
       });
     }
-    return Response.json(verdictOf(result.results, limit, windowMs, answer.timeMs ?? 0));
+    return Response.json(toRateLimitResult(result.results, limit, windowMs, answer.timeMs ?? 0));
   });
 }

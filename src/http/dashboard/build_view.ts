@@ -4,7 +4,7 @@
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type {
   DashboardView,
-  HappeningRow,
+  EventRow,
   MemberRow,
   MoveRow,
   PartitionRow,
@@ -12,7 +12,7 @@ import type {
 } from "../../dashboard/view.ts";
 import { keyText } from "../value_format.ts";
 import type { Readiness } from "../../node/report/readiness.ts";
-import type { NodeFigures } from "../../node/metrics.ts";
+import type { NodeStats } from "../../node/metrics.ts";
 import type { ClusterView, MoveView, OverviewSource } from "../../node/service.ts";
 
 /** Age above which a node's report is ignored. */
@@ -25,9 +25,9 @@ type Report = Reports extends ReadonlyMap<NodeId, infer Known> ? Known : never;
 type ReplicaReport = Report["report"]["replicas"][number];
 type Happenings = ReturnType<OverviewSource["happenings"]>;
 
-export interface ViewParts {
+export interface ViewInputs {
   readonly cluster: ClusterView;
-  readonly figures: NodeFigures;
+  readonly figures: NodeStats;
   readonly reports: Reports;
   readonly happenings: Happenings;
   readonly readiness?: Readiness;
@@ -38,7 +38,7 @@ export interface ViewParts {
 /** Reports about one partition's replicas, by node. */
 type PartitionReports = ReadonlyMap<NodeId, ReplicaReport>;
 
-export function composeView(parts: ViewParts): DashboardView {
+export function composeView(parts: ViewInputs): DashboardView {
   const { cluster, nowMs } = parts;
   const fresh = new Map<NodeId, Report>();
   for (const [nodeId, known] of parts.reports) {
@@ -54,7 +54,7 @@ export function composeView(parts: ViewParts): DashboardView {
     if (partition !== META_PARTITION && leader !== undefined) leads[leader]++;
   }
   const clocks = clockErrors(parts);
-  const distances = distancesOf(parts);
+  const distances = collectDistances(parts);
   return {
     atMs: nowMs,
     clusterId: cluster.clusterId,
@@ -71,7 +71,7 @@ export function composeView(parts: ViewParts): DashboardView {
       .filter(({ partition }) => partition !== META_PARTITION)
       .map((move) => moveRow(move, fresh, nameOf)),
     ...(cluster.plan === undefined ? {} : { plan: cluster.plan }),
-    happenings: parts.happenings.map((one): HappeningRow => ({
+    happenings: parts.happenings.map((one): EventRow => ({
       atMs: one.atMs,
       kind: one.kind,
       member: nameOf(one.nodeId),
@@ -128,7 +128,7 @@ function memberRow(
 }
 
 /** Returns the network distance to each connected peer in milliseconds, by peer name. */
-function distancesOf({ figures }: ViewParts): Map<string, number> {
+function collectDistances({ figures }: ViewInputs): Map<string, number> {
   return new Map(
     figures.links.flatMap(({ to, up, distanceMs }) =>
       up && distanceMs !== null ? [[to, Math.round(distanceMs)]] : []
@@ -139,7 +139,7 @@ function distancesOf({ figures }: ViewParts): Map<string, number> {
 /**
  * Returns each clock's offset from the median in milliseconds, by peer name. This node's key is "".
  */
-function clockErrors({ figures }: ViewParts): Map<string, number> {
+function clockErrors({ figures }: ViewInputs): Map<string, number> {
   const offsets = new Map<string, number>([["", 0]]);
   for (const { to, up, wallOffsetMs } of figures.links) {
     if (up && wallOffsetMs !== null) offsets.set(to, wallOffsetMs);
@@ -190,7 +190,7 @@ function partitionRows(
  * Determines a partition's leader, preferring the replica that claims leadership in the latest
  * term.
  */
-function leaderOf(
+function findLeader(
   routed: NodeId | undefined,
   ownTerm: number | undefined,
   told: PartitionReports,
@@ -213,7 +213,7 @@ function partitionRow(
   move: MoveView | undefined,
   indexOf: ReadonlyMap<NodeId, number>,
 ): PartitionRow {
-  const { leader, term } = leaderOf(routing.leader, own.term, told);
+  const { leader, term } = findLeader(routing.leader, own.term, told);
   const leading = leader === undefined ? undefined : told.get(leader);
   const behind = leading?.role === "leader" ? leading.behind : undefined;
   const nodes = new Set([...routing.replicas, ...move?.adding ?? []]);

@@ -17,7 +17,7 @@ const CHANGE_GAP_MS = 100;
 /** Maximum number of open streams. A browser opens one per tab. */
 export const DASHBOARD_STREAMS_MAX = 32;
 
-type Source = Pick<NodeService, "cluster" | "figures" | "overview" | "onStopping" | "ready">;
+type Source = Pick<NodeService, "cluster" | "stats" | "overview" | "onStopping" | "ready">;
 
 /** A view with its parts serialized, so that changes can be detected by string comparison. */
 interface Composed {
@@ -152,7 +152,7 @@ export class DashboardFeed {
     this.#composedMs = this.#clock.monotonicMs();
     return composed(composeView({
       cluster: this.#source.cluster(),
-      figures: this.#source.figures(),
+      figures: this.#source.stats(),
       reports: overview.reports(),
       happenings: overview.happenings(),
       readiness: this.#source.ready(),

@@ -3,7 +3,7 @@
 
 import type { Principal } from "../../auth/mod.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
-import type { RouteParts } from "../context.ts";
+import type { RouteDeps } from "../context.ts";
 import { problem } from "../problem.ts";
 import { parseQuery, splitUrl } from "../request_key.ts";
 import { DashboardFeed } from "./feed.ts";
@@ -16,11 +16,11 @@ export function wantsPage(request: Request): boolean {
 }
 
 export class DashboardRoutes {
-  readonly #options: RouteParts;
+  readonly #options: RouteDeps;
   readonly #feed: DashboardFeed;
   #page: Promise<{ readonly html: string; readonly headers: Record<string, string> }> | undefined;
 
-  constructor(options: RouteParts) {
+  constructor(options: RouteDeps) {
     this.#options = options;
     this.#feed = new DashboardFeed(options.service, options.clock);
   }

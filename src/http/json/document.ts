@@ -9,7 +9,7 @@ import { parseExactJson } from "../../base/lossless_json.ts";
 import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
 import type { TimeSlices } from "../../node/time_slices.ts";
-import { JsonFault, JsonScan, type ListPlace } from "./scan.ts";
+import { type ArrayOffsets, JsonFault, JsonScan } from "./scan.ts";
 
 /** Largest input that is parsed in one step, which takes a few milliseconds at worst. */
 export const JSON_WHOLE_BYTES_MAX = 32 * 1024;
@@ -30,7 +30,7 @@ function notJson(reason: string): RequestError {
   return new RequestError("invalid-json", `The body is not JSON: ${reason}`);
 }
 
-function textOf(bytes: Uint8Array): string {
+function decodeUtf8(bytes: Uint8Array): string {
   const text = utf8TextOrUndefined(bytes);
   if (text === undefined) throw notJson("it is not valid UTF-8");
   return text;
@@ -65,20 +65,20 @@ function step(scan: JsonScan, lengthBytes: number): boolean {
 
 /** Parses `bytes` in one step. */
 function parseWhole(bytes: Uint8Array, parser?: (text: string) => unknown): unknown {
-  const text = textOf(bytes);
+  const text = decodeUtf8(bytes);
   if (mayBeDeeper(text, JSON_DEPTH_MAX)) step(new JsonScan(bytes, JSON_DEPTH_MAX), bytes.length);
   return parse(text, parser);
 }
 
 /** Parses a small JSON body. */
-export function jsonOf(body: Uint8Array): unknown {
+export function parseSmallJson(body: Uint8Array): unknown {
   return parseWhole(body, JSON.parse);
 }
 
 /** Validates in one step that `value` is JSON. */
 export function checkJson(value: Uint8Array): void {
   if (value.length <= JSON_WHOLE_BYTES_MAX) return void parseWhole(value, JSON.parse);
-  textOf(value);
+  decodeUtf8(value);
   step(new JsonScan(value, JSON_DEPTH_MAX), value.length);
 }
 
@@ -102,7 +102,7 @@ async function scanned(
 
 /** Validates in time slices that `value` is JSON. */
 export async function checkJsonInSteps(value: Uint8Array, steps: TimeSlices): Promise<void> {
-  textOf(value);
+  decodeUtf8(value);
   await scanned(value, steps);
 }
 
@@ -136,7 +136,7 @@ export function checkDepth(value: unknown, depth = 0): void {
 }
 
 /** Rejects a partly scanned body as soon as it cannot be a valid list of operations. */
-function checkShape(lists: readonly ListPlace[], elementBytesMax: number): void {
+function checkShape(lists: readonly ArrayOffsets[], elementBytesMax: number): void {
   if (lists.length > LISTS_MAX) {
     throw new RequestError(
       "invalid-body",
@@ -176,7 +176,7 @@ export async function parseDocument(
   if (body.length <= JSON_WHOLE_BYTES_MAX) return parseWhole(body);
   const elementBytesMax = ESCAPED_RATIO * valueSizeBytesMax + ELEMENT_EXTRA_BYTES;
   const { lists } = await scanned(body, steps, ({ lists }) => checkShape(lists, elementBytesMax));
-  const frame = frameOf(body, lists);
+  const frame = buildFrame(body, lists);
   const document = parse(frame);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
   if (!isObject) throw new RequestError("invalid-body", "The body is not a JSON object");
@@ -192,7 +192,7 @@ export async function parseDocument(
         // Each value takes at least two bytes of stored JSON.
         await checkValueCount(element, steps, valueSizeBytesMax / 2 + MEMBERS_MAX);
       }
-      list.push(parse(textOf(element)));
+      list.push(parse(decodeUtf8(element)));
       if (steps.isOver) await steps.rest();
     }
     members[name] = list;
@@ -203,7 +203,7 @@ export async function parseDocument(
 /**
  * Returns the body's text with the elements of each top-level array replaced by the array's index.
  */
-function frameOf(body: Uint8Array, lists: readonly ListPlace[]): string {
+function buildFrame(body: Uint8Array, lists: readonly ArrayOffsets[]): string {
   let text = "";
   let from = 0;
   let lengthBytes = body.length;
@@ -215,8 +215,8 @@ function frameOf(body: Uint8Array, lists: readonly ListPlace[]): string {
     );
   }
   lists.forEach(({ start, end }, i) => {
-    text += `${textOf(body.subarray(from, start))}[${i}]`;
+    text += `${decodeUtf8(body.subarray(from, start))}[${i}]`;
     from = end;
   });
-  return text + textOf(body.subarray(from));
+  return text + decodeUtf8(body.subarray(from));
 }

@@ -9,7 +9,7 @@ export class JsonFault extends Error {
 }
 
 /** Byte offsets of an array that is a field of the top-level object. */
-export interface ListPlace {
+export interface ArrayOffsets {
   readonly start: number;
   end: number;
   /** Alternating start and end offsets of the elements. */
@@ -67,7 +67,7 @@ export class JsonScan {
   /** The number of values so far, at any depth. */
   valueCount = 0;
   /** Arrays that are fields of the top-level object, in input order. */
-  readonly lists: ListPlace[] = [];
+  readonly lists: ArrayOffsets[] = [];
 
   constructor(bytes: Uint8Array, depthMax: number) {
     this.#bytes = bytes;

@@ -4,12 +4,12 @@
 
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { ITEMS_PAGE_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
-import type { ItemsAnswer } from "../../node/service.ts";
-import { editsOfDocument, hasKeyedItems, type ItemsPosition } from "../../store/mod.ts";
+import type { ItemsResponse } from "../../node/service.ts";
+import { editsFromJson, hasKeyedItems, type ItemsPosition } from "../../store/mod.ts";
 import type { Condition, ItemsQuery, RecordView, TxnCommand } from "../../store/types.ts";
 import { decodeBase64Url, encodeBase64Url } from "../base64url.ts";
 import { RequestError } from "../problem.ts";
-import { momentOf } from "../scan/scan_request.ts";
+import { parseSnapshotParameter } from "../scan/scan_request.ts";
 import { isJson } from "../value_format.ts";
 
 /** A parsed page request. */
@@ -21,10 +21,12 @@ export interface ItemsPageQuery extends Omit<ItemsQuery, "key"> {
 const CURSOR = /^(\d):(\d{1,15}):(\d{1,15}):([^]*)$/;
 
 /** Parses the pagination parameters. Returns undefined if there are none. Throws `RequestError`. */
-export function pageWishOf(parameters: ReadonlyMap<string, string>): ItemsPageQuery | undefined {
+export function parsePageQuery(
+  parameters: ReadonlyMap<string, string>,
+): ItemsPageQuery | undefined {
   const limit = parameters.get("limit");
   const after = parameters.get("after") ?? "";
-  const moment = momentOf(parameters);
+  const moment = parseSnapshotParameter(parameters);
   if (limit === undefined && after === "" && moment === undefined) return undefined;
   const itemsMax = limit === undefined
     ? ITEMS_PAGE_MAX
@@ -47,13 +49,16 @@ export function pageWishOf(parameters: ReadonlyMap<string, string>): ItemsPageQu
  * Reports whether a cursor is still valid for `record`. A positional cursor would refer to
  * different items after a change, whereas a keyed cursor stays valid.
  */
-export function mayGoOn(wish: ItemsPageQuery | undefined, record: RecordView | undefined): boolean {
+export function canResume(
+  wish: ItemsPageQuery | undefined,
+  record: RecordView | undefined,
+): boolean {
   return wish?.revision === undefined || record === undefined ||
     wish.revision === record.revision || hasKeyedItems(record.contentType);
 }
 
 /** Encodes the cursor of the next page, or returns null after the last page. */
-export function cursorOf({ next, record }: ItemsAnswer): string | null {
+export function encodeItemsCursor({ next, record }: ItemsResponse): string | null {
   if (next === undefined || record === undefined) return null;
   const { list, place, key }: ItemsPosition = next;
   return encodeBase64Url(`${list}:${record.revision}:${place}:${key}`);
@@ -65,7 +70,7 @@ export function pageValuesMax(contentType: string | null): number {
 }
 
 /** Builds the transaction that adds a page of items. Throws `RequestError`. */
-export function additionOf(
+export function buildAddItemsTxn(
   key: string,
   contentType: string | null,
   body: Uint8Array,
@@ -86,7 +91,7 @@ export function additionOf(
     );
   }
   const type = contentType?.split(";", 1)[0].trim().toLowerCase() ?? "";
-  const added = isJson(type) ? editsOfDocument(type, latin1FromBytes(body), isNew) : undefined;
+  const added = isJson(type) ? editsFromJson(type, latin1FromBytes(body), isNew) : undefined;
   if (added === undefined) {
     throw new RequestError(
       "invalid-body",

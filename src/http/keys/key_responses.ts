@@ -2,8 +2,13 @@
 // writes that were rejected when they were applied.
 
 import { TXN_RANGE_KEYS_MAX } from "../../base/limits.ts";
-import type { ReadAnswer, WriteAnswer } from "../../node/service.ts";
-import { compressedBytes, isLong, plainValue, tableFullText } from "../../store/mod.ts";
+import type { ReadResponse, WriteResponse } from "../../node/service.ts";
+import {
+  compressedBytes,
+  formatTableFull,
+  isCollectionMarker,
+  plainValue,
+} from "../../store/mod.ts";
 import type { Applied, OperationError, TxnOperationResult } from "../../store/types.ts";
 import { problem, type RequestProblemCode } from "../problem.ts";
 import { BYTES_TYPE, keyMember, recordJson, TEXT_TYPE, valueBody } from "../value_format.ts";
@@ -42,7 +47,7 @@ export function readTag(revision: number, form: ReadForm, mark: string): string 
  * and `next` is the cursor of the next page in a paginated read.
  */
 export function renderRead(
-  answer: ReadAnswer,
+  answer: ReadResponse,
   verdict: "send" | "unmodified" | "failed",
   form: ReadForm,
   tag: string,
@@ -53,7 +58,7 @@ export function renderRead(
   let response: Response;
   if (verdict === "failed") response = conditionFailed(record?.revision ?? 0);
   else if (record === undefined) response = problem("not-found", "There is no such key");
-  else if (isLong(value)) {
+  else if (isCollectionMarker(value)) {
     response = problem(
       "long-value",
       "The value is a large collection: read it in pages with limit=",
@@ -90,11 +95,11 @@ export function renderRead(
 }
 
 /** Renders the result of a put, delete, touch or increment of `key`. */
-export function renderWrite(answer: WriteAnswer, key: string): Response {
+export function renderWrite(answer: WriteResponse, key: string): Response {
   const { applied, partition } = answer;
   const document = writeDocument(applied, key);
   let response: Response;
-  if ("code" in document) response = refusalResponse(document);
+  if ("code" in document) response = rejectionResponse(document);
   else {
     const { isCreated, text, revision } = document;
     response = new Response(text, isCreated ? CREATED_INIT : JSON_INIT);
@@ -116,7 +121,7 @@ interface WriteDocument {
 }
 
 /** Returns the response data of an applied single-key write, or the reason why it was rejected. */
-export function writeDocument(applied: Applied, key: string): WriteDocument | Refusal {
+export function writeDocument(applied: Applied, key: string): WriteDocument | WriteRejection {
   const { result } = applied;
   switch (result.kind) {
     case "txn":
@@ -132,7 +137,7 @@ export function writeDocument(applied: Applied, key: string): WriteDocument | Re
       return { isCreated: false, text: `{${keyMember(key)},"revision":${revision}}`, revision };
     }
     default:
-      return refusalOf(applied);
+      return toWriteRejection(applied);
   }
 }
 
@@ -148,8 +153,8 @@ function putDocument(
  * Converts the result of a write that ran as a transaction. A `get` result comes from the else
  * branch and means that the condition failed.
  */
-function changeDocument(result: TxnOperationResult, key: string): WriteDocument | Refusal {
-  if (result.kind === "get") return conditionRefusal(result.revision);
+function changeDocument(result: TxnOperationResult, key: string): WriteDocument | WriteRejection {
+  if (result.kind === "get") return conditionRejection(result.revision);
   if (result.kind === "put") return putDocument(result, key);
   if (result.kind !== "number") {
     throw new Error(`Unexpected result of an increment: "${result.kind}"`);
@@ -160,7 +165,7 @@ function changeDocument(result: TxnOperationResult, key: string): WriteDocument 
 }
 
 /** Problem details for a write that was rejected when it was applied. */
-export interface Refusal {
+export interface WriteRejection {
   readonly code: RequestProblemCode | "idempotency-table-full";
   readonly detail: string;
   readonly members?: Readonly<Record<string, unknown>>;
@@ -181,12 +186,12 @@ const OPERATION_FAILURES: Readonly<Record<OperationError, string>> = {
 /**
  * Converts a rejected write's result to problem details. Throws if the result is not a rejection.
  */
-export function refusalOf({ result }: Applied): Refusal {
+export function toWriteRejection({ result }: Applied): WriteRejection {
   switch (result.kind) {
     case "not-found":
       return { code: result.kind, detail: "There is no such key" };
     case "condition-failed":
-      return conditionRefusal(result.revision);
+      return conditionRejection(result.revision);
     case "txn-failed":
       return {
         code: result.error,
@@ -221,7 +226,7 @@ export function refusalOf({ result }: Applied): Refusal {
     case "idempotency-table-full":
       return {
         code: result.kind,
-        detail: `${tableFullText(result)}; nothing was applied`,
+        detail: `${formatTableFull(result)}; nothing was applied`,
         retryAfterSeconds: Math.max(1, Math.ceil((result.waitMs ?? 0) / 1000)),
       };
     default:
@@ -230,20 +235,20 @@ export function refusalOf({ result }: Applied): Refusal {
 }
 
 /** Describes a failed condition. `revision` is the key's current revision, or 0 if it is absent. */
-function conditionRefusal(revision: number): Refusal {
+function conditionRejection(revision: number): WriteRejection {
   const detail = revision === 0 ? "There is no such key" : `The key is at revision ${revision}`;
   return { code: "condition-failed", detail, members: { revision } };
 }
 
 export function conditionFailed(revision: number): Response {
-  return refusalResponse(conditionRefusal(revision));
+  return rejectionResponse(conditionRejection(revision));
 }
 
-function refusalResponse({ code, detail, members, retryAfterSeconds }: Refusal): Response {
+function rejectionResponse({ code, detail, members, retryAfterSeconds }: WriteRejection): Response {
   return problem(code, detail, { members, retryAfterSeconds });
 }
 
 /** Renders a write that was rejected when it was applied. Throws on any other result. */
-export function refusedWrite(applied: Applied): Response {
-  return refusalResponse(refusalOf(applied));
+export function writeErrorResponse(applied: Applied): Response {
+  return rejectionResponse(toWriteRejection(applied));
 }

@@ -6,14 +6,20 @@
 
 import { NO_BYTES } from "../../base/bytes.ts";
 import { ANSWER_CHUNK_SIZE_BYTES, ITEMS_BODY_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import type { LongAnswer } from "../../node/response_budget.ts";
+import type { StreamedResponse } from "../../node/response_budget.ts";
 import { failure } from "../../node/errors.ts";
-import type { Failure, ItemsAnswer, RequestOptions, WriteAnswer } from "../../node/service.ts";
+import type { Failure, ItemsResponse, RequestOptions, WriteResponse } from "../../node/service.ts";
 import type { Command, Condition, TxnCompare } from "../../store/types.ts";
-import { asksForIdempotency, idempotencyOf } from "../idempotency.ts";
-import { clusterMark, markToGive } from "../cluster_id_suffix.ts";
-import { incrementOfBody } from "../increment.ts";
-import { additionOf, cursorOf, mayGoOn, pageValuesMax, pageWishOf } from "./items.ts";
+import { hasIdempotencyHeader, parseIdempotency } from "../idempotency.ts";
+import { clusterIdSuffix, suffixForNewCursors } from "../cluster_id_suffix.ts";
+import { parseIncrementBody } from "../increment.ts";
+import {
+  buildAddItemsTxn,
+  canResume,
+  encodeItemsCursor,
+  pageValuesMax,
+  parsePageQuery,
+} from "./items.ts";
 import { readTag, renderRead, renderWrite } from "./key_responses.ts";
 import {
   conditionDetails,
@@ -30,75 +36,75 @@ import {
   JSON_WHOLE_BYTES_MAX,
   mayHaveTooManyValues,
 } from "../json/document.ts";
-import type { RouteParts } from "../context.ts";
+import type { RouteDeps } from "../context.ts";
 import { errorResponse, failureResponse, RequestError } from "../problem.ts";
-import type { RouteTarget } from "../route_context.ts";
+import type { RouteContext } from "../route_context.ts";
 import type { BodyReceiver } from "../request_body.ts";
 import {
   acceptsZstd,
+  parseRequestOptions,
   prefersBytes,
   readCondition,
   RequestHeaders,
-  requestOptionsOf,
   requireJson,
   requireUncoded,
   writeCondition,
 } from "../request_headers.ts";
-import { flagOf } from "../request_key.ts";
-import { ttlMsOf, ttlMsOfBody } from "./ttl.ts";
-import { appendStaleness, consistencyOf } from "../staleness.ts";
+import { parseFlag } from "../request_key.ts";
+import { parseTtlBody, parseTtlMs } from "./ttl.ts";
+import { appendStaleness, parseConsistency } from "../staleness.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
-import { refuseUnmet } from "../unsupported_headers.ts";
+import { rejectUnsupportedHeaders } from "../unsupported_headers.ts";
 import { plainLength } from "../../store/mod.ts";
-import { inPieces } from "../chunked_body.ts";
+import { chunked } from "../chunked_body.ts";
 import { isJson, storedContentType } from "../value_format.ts";
 
 /** Body size limit of `POST …/ttl` and `…/increment`, which contain only a few numbers. */
 const POST_BODY_SIZE_BYTES_MAX = 1024;
 
-const NO_ROOM: Failure = failure(
+const RESPONSE_MEMORY_FULL: Failure = failure(
   "overloaded",
   "none",
   "too many large responses are waiting for clients to read them",
 );
 
 /** Returns the uncompressed length of the value in a read result. */
-function lengthOf(answer: ItemsAnswer | Failure): number {
+function lengthOf(answer: ItemsResponse | Failure): number {
   const value = answer.ok ? answer.record?.value : undefined;
   return value === undefined ? 0 : plainLength(value);
 }
 
 /** Serves `/key/SEGMENT` and `/key?key64=…`. */
 export class KeyRoutes {
-  readonly #options: RouteParts;
+  readonly #options: RouteDeps;
 
-  constructor(options: RouteParts) {
+  constructor(options: RouteDeps) {
     this.#options = options;
   }
 
   // ---------------------------------------------------------------------------------------- reading
 
-  async get(request: Request, { path, query, client }: RouteTarget): Promise<Response> {
-    let room: LongAnswer | undefined;
+  async get(request: Request, { path, query, client }: RouteContext): Promise<Response> {
+    let room: StreamedResponse | undefined;
     try {
       const { key, pathAndQuery, parameters } = parseTarget(path, query, GET_PARAMETERS);
       const headers = new RequestHeaders(request.headers);
-      const bounds = consistencyOf(parameters, headers.minApplied);
-      const raw = flagOf(parameters, "raw") || prefersBytes(headers.accept);
+      const bounds = parseConsistency(parameters, headers.minApplied);
+      const raw = parseFlag(parameters, "raw") || prefersBytes(headers.accept);
       const form = !raw ? "json" : acceptsZstd(headers.acceptEncoding) ? "zstd" : "bytes";
       const { service, answers } = this.#options;
       const isConditional = headers.ifMatch !== null || headers.ifNoneMatch !== null;
       // Reject malformed conditions before reading.
-      if (isConditional) readCondition(headers, 0, "", clusterMark(service));
-      const options = requestOptionsOf(headers, this.#options.requestTimeoutMs);
-      const page = pageWishOf(parameters);
+      if (isConditional) readCondition(headers, 0, "", clusterIdSuffix(service));
+      const options = parseRequestOptions(headers, this.#options.requestTimeoutMs);
+      const page = parsePageQuery(parameters);
       if (page !== undefined && (raw || bounds !== undefined)) {
         throw new RequestError(
           "invalid-parameter",
           "Paginated reads cannot be combined with raw or stale reads",
         );
       }
-      const read = (): Promise<ItemsAnswer | Failure> =>
+      const read = (): Promise<ItemsResponse | Failure> =>
         page !== undefined
           ? service.readItems({ key, ...page }, options)
           : bounds === undefined
@@ -110,7 +116,7 @@ export class KeyRoutes {
         const begun = answers.begin(client, length, options.timeoutMs);
         if (begun instanceof Promise) {
           // Drop the value while waiting for response memory, and read it again afterwards.
-          answer = NO_ROOM;
+          answer = RESPONSE_MEMORY_FULL;
           room = await begun;
           if (room !== undefined) answer = await read();
         } else room = begun;
@@ -122,14 +128,14 @@ export class KeyRoutes {
       const { record, stale } = answer;
       const revision = record?.revision ?? 0;
       const coded = form === "zstd" && typeof record?.value === "string" ? "bytes" : form;
-      const mark = request.method === "HEAD" ? "" : markToGive(service);
+      const mark = request.method === "HEAD" ? "" : suffixForNewCursors(service);
       const tag = readTag(revision, coded, mark);
-      const verdict = !mayGoOn(page, record)
+      const verdict = !canResume(page, record)
         ? "failed"
         : isConditional
-        ? readCondition(headers, revision, tag, clusterMark(service))
+        ? readCondition(headers, revision, tag, clusterIdSuffix(service))
         : "send";
-      const response = renderRead(answer, verdict, form, tag, page && cursorOf(answer));
+      const response = renderRead(answer, verdict, form, tag, page && encodeItemsCursor(answer));
       // Only a linearizable read has a position in the partition's order (invariant:
       // applied-index-order).
       if (stale === undefined) {
@@ -138,7 +144,7 @@ export class KeyRoutes {
       if (bounds !== undefined) {
         appendStaleness(response.headers, stale);
       }
-      return room === undefined ? response : await inPieces(response, room);
+      return room === undefined ? response : await chunked(response, room);
     } catch (error) {
       room?.end();
       return errorResponse(error, request.method, this.#options.log);
@@ -152,10 +158,10 @@ export class KeyRoutes {
       const { key, pathAndQuery, parameters } = parseTarget(path, query, PUT_PARAMETERS);
       const headers = new RequestHeaders(request.headers);
       requireUncoded(headers);
-      refuseUnmet(request.headers, "PUT", headers.contentLength);
-      const condition = writeCondition(headers, true, clusterMark(this.#options.service));
-      const ttlMs = ttlMsOf(parameters.get("ttl"));
-      const options = requestOptionsOf(headers, this.#options.requestTimeoutMs);
+      rejectUnsupportedHeaders(request.headers, "PUT", headers.contentLength);
+      const condition = writeCondition(headers, true, clusterIdSuffix(this.#options.service));
+      const ttlMs = parseTtlMs(parameters.get("ttl"));
+      const options = parseRequestOptions(headers, this.#options.requestTimeoutMs);
       const wishes = { key, pathAndQuery, headers, condition, ttlMs, options };
       const { service, bodies } = this.#options;
       return new Promise((resolve) => {
@@ -171,12 +177,12 @@ export class KeyRoutes {
     try {
       const { key, pathAndQuery } = parseTarget(path, query, KEY_PARAMETERS);
       const headers = new RequestHeaders(request.headers);
-      refuseUnmet(request.headers, "DELETE", headers.contentLength);
-      const condition = writeCondition(headers, false, clusterMark(this.#options.service));
-      const options = requestOptionsOf(headers, this.#options.requestTimeoutMs);
+      rejectUnsupportedHeaders(request.headers, "DELETE", headers.contentLength);
+      const condition = writeCondition(headers, false, clusterIdSuffix(this.#options.service));
+      const options = parseRequestOptions(headers, this.#options.requestTimeoutMs);
       const command = { kind: "delete", key, condition } as const;
       const { service, digest } = this.#options;
-      const idempotency = idempotencyOf(headers, digest, deleteIdentity(command), NO_BYTES);
+      const idempotency = parseIdempotency(headers, digest, deleteIdentity(command), NO_BYTES);
       const answer = await service.write(command, idempotency, options);
       if (!answer.ok) return failureResponse(answer, pathAndQuery, options.forward === "redirect");
       return renderWrite(answer, key);
@@ -188,7 +194,7 @@ export class KeyRoutes {
   /** Sets or removes a key's TTL without changing its value. */
   touch(request: Request, path: string, query: string): Promise<Response> {
     return this.#post(request, path, query, "/ttl", (key, condition, body) => {
-      const ttlMs = ttlMsOfBody(body);
+      const ttlMs = parseTtlBody(body);
       return {
         command: { kind: "touch", key, condition, ttlMs },
         details: [ttlMs, ...conditionDetails(condition)],
@@ -202,8 +208,8 @@ export class KeyRoutes {
     return this.#post(request, path, query, "/increment", (key, condition, body) => ({
       command: {
         kind: "txn",
-        compares: condition === undefined ? [] : [compareOf(key, condition)],
-        then: [incrementOfBody(key, body)],
+        compares: condition === undefined ? [] : [toCompare(key, condition)],
+        then: [parseIncrementBody(key, body)],
         else: [{ kind: "get", key }],
       },
       details: conditionDetails(condition),
@@ -214,10 +220,10 @@ export class KeyRoutes {
   /** Adds items to a large collection. */
   addItems(request: Request, path: string, query: string): Promise<Response> {
     return this.#post(request, path, query, "/items", (key, condition, body, parameters) => {
-      const ttlMs = ttlMsOf(parameters.get("ttl"));
+      const ttlMs = parseTtlMs(parameters.get("ttl"));
       const contentType = request.headers.get("content-type");
       return {
-        command: additionOf(key, contentType, body, condition, ttlMs),
+        command: buildAddItemsTxn(key, contentType, body, condition, ttlMs),
         details: [ttlMs, ...conditionDetails(condition)],
         hashed: body,
       };
@@ -250,9 +256,9 @@ export class KeyRoutes {
       );
       const headers = new RequestHeaders(request.headers);
       requireJson(headers);
-      refuseUnmet(request.headers, "POST", headers.contentLength);
-      const condition = writeCondition(headers, isPage, clusterMark(this.#options.service));
-      const options = requestOptionsOf(headers, this.#options.requestTimeoutMs);
+      rejectUnsupportedHeaders(request.headers, "POST", headers.contentLength);
+      const condition = writeCondition(headers, isPage, clusterIdSuffix(this.#options.service));
+      const options = parseRequestOptions(headers, this.#options.requestTimeoutMs);
       const { service, bodies, digest } = this.#options;
       const body = await bodies.read(
         request,
@@ -265,7 +271,7 @@ export class KeyRoutes {
       }
       const { command, details, hashed } = changeOf(key, condition, body, parameters);
       const identity = { method: "POST", route: `/key${suffix}`, key, details, contentType: "" };
-      const idempotency = idempotencyOf(headers, digest, identity, hashed);
+      const idempotency = parseIdempotency(headers, digest, identity, hashed);
       const answer = await service.write(command, idempotency, options);
       if (answer.ok) return renderWrite(answer, key);
       const target = query === "" ? path : `${path}?${query}`;
@@ -284,7 +290,7 @@ interface PostedChange {
 }
 
 /** Converts a single-key condition to a transaction comparison. */
-function compareOf(key: string, condition: Condition): TxnCompare {
+function toCompare(key: string, condition: Condition): TxnCompare {
   return condition.kind === "revision"
     ? { target: "revision", key, operator: "=", revision: condition.revision }
     : { target: "exists", key, exists: condition.kind === "present" };
@@ -305,11 +311,11 @@ interface PutRequest {
  * an async function would allocate four more promises per put.
  */
 class Put implements BodyReceiver {
-  readonly #routes: RouteParts;
+  readonly #routes: RouteDeps;
   readonly #wishes: PutRequest;
   readonly #answer: (response: Response) => void;
 
-  constructor(routes: RouteParts, wishes: PutRequest, answer: (response: Response) => void) {
+  constructor(routes: RouteDeps, wishes: PutRequest, answer: (response: Response) => void) {
     this.#routes = routes;
     this.#wishes = wishes;
     this.#answer = answer;
@@ -334,8 +340,8 @@ class Put implements BodyReceiver {
       const { key, headers, condition, ttlMs, options } = this.#wishes;
       const command = { kind: "put", key, value, contentType, condition, ttlMs } as const;
       const { service, digest } = this.#routes;
-      const idempotency = asksForIdempotency(headers)
-        ? idempotencyOf(headers, digest, putIdentity(command), value)
+      const idempotency = hasIdempotencyHeader(headers)
+        ? parseIdempotency(headers, digest, putIdentity(command), value)
         : undefined;
       service.write(command, idempotency, options).then(
         (answer) => this.#onOutcome(answer),
@@ -350,7 +356,7 @@ class Put implements BodyReceiver {
     this.#answer(errorResponse(error, "PUT", this.#routes.log));
   }
 
-  #onOutcome(answer: WriteAnswer | Failure): void {
+  #onOutcome(answer: WriteResponse | Failure): void {
     const { key, pathAndQuery, options } = this.#wishes;
     let response: Response;
     try {

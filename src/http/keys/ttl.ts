@@ -2,7 +2,7 @@
 // milliseconds.
 
 import { TTL_MS_MAX } from "../../base/limits.ts";
-import { jsonOf } from "../json/document.ts";
+import { parseSmallJson } from "../json/document.ts";
 import { RequestError } from "../problem.ts";
 
 export const TTL_SECONDS_MIN = 0.001;
@@ -20,7 +20,7 @@ const BOUNDS = `must be seconds from ${TTL_SECONDS_MIN} to ${TTL_SECONDS_MAX}, f
 /**
  * Parses `?ttl=SECONDS` into milliseconds, or returns undefined if absent. Throws `RequestError`.
  */
-export function ttlMsOf(text: string | undefined): number | undefined {
+export function parseTtlMs(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const ttlMs = /^\d{1,12}(?:\.\d{1,9})?$/.test(text) ? ttlMsOfSeconds(Number(text)) : undefined;
   if (ttlMs === undefined) throw new RequestError("invalid-parameter", `ttl=${text}: ${BOUNDS}`);
@@ -31,8 +31,8 @@ export function ttlMsOf(text: string | undefined): number | undefined {
  * Parses the body `{"ttl":SECONDS}` into milliseconds, or returns undefined for `{"ttl":null}`.
  * Throws `RequestError`.
  */
-export function ttlMsOfBody(body: Uint8Array): number | undefined {
-  const document = jsonOf(body);
+export function parseTtlBody(body: Uint8Array): number | undefined {
+  const document = parseSmallJson(body);
   const members = typeof document === "object" && document !== null ? Object.entries(document) : [];
   if (members.length !== 1 || members[0][0] !== "ttl") {
     throw new RequestError(

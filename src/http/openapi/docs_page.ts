@@ -84,14 +84,14 @@ function code(text: string): string {
 }
 
 /** Returns a short HTML description of the values that a schema allows. */
-function typeWords(schema: Schema | undefined): string {
+function describeType(schema: Schema | undefined): string {
   if (schema === undefined) return "";
   if (schema.$ref !== undefined) {
     const name = schema.$ref.slice(schema.$ref.lastIndexOf("/") + 1);
     return `<a href="#schema-${escape(name)}">${escape(name)}</a>`;
   }
   const choices = schema.oneOf ?? schema.anyOf;
-  if (choices !== undefined) return choices.map(typeWords).join(" or ");
+  if (choices !== undefined) return choices.map(describeType).join(" or ");
   if (schema.const !== undefined) return code(JSON.stringify(schema.const));
   if (schema.enum !== undefined) {
     return schema.enum.length > 8
@@ -100,10 +100,10 @@ function typeWords(schema: Schema | undefined): string {
   }
   if (schema.items !== undefined) {
     const most = schema.maxItems === undefined ? "" : `, at most ${schema.maxItems}`;
-    return `array of ${typeWords(schema.items)}${most}`;
+    return `array of ${describeType(schema.items)}${most}`;
   }
   if (typeof schema.additionalProperties === "object") {
-    return `object of ${typeWords(schema.additionalProperties)}`;
+    return `object of ${describeType(schema.additionalProperties)}`;
   }
   const type = typeof schema.type === "string" ? schema.type : schema.type?.join(" or ") ?? "any";
   const low = schema.minimum ?? schema.exclusiveMinimum;
@@ -127,7 +127,7 @@ function membersTable(schema: Schema): string {
   const rows = Object.entries(schema.properties ?? {}).map(([name, member]) =>
     row(
       code(name) + (schema.required?.includes(name) ? "" : " <small>optional</small>"),
-      typeWords(member),
+      describeType(member),
       escape(member.description ?? ""),
     )
   );
@@ -140,15 +140,15 @@ function schemaBody(schema: Schema): string {
     return choices.map((choice) =>
       choice.$ref === undefined
         ? `<p>one of:</p>${schemaBody(choice)}`
-        : `<p>${typeWords(choice)}</p>`
+        : `<p>${describeType(choice)}</p>`
     ).join("");
   }
-  return membersTable(schema) || `<p>${typeWords(schema)}</p>`;
+  return membersTable(schema) || `<p>${describeType(schema)}</p>`;
 }
 
-function contentWords({ content, description }: Content): string {
+function describeContent({ content, description }: Content): string {
   const forms = Object.entries(content ?? {}).map(([type, { schema }]) =>
-    `${code(type)} ${schema?.$ref === undefined ? "" : typeWords(schema)}`
+    `${code(type)} ${schema?.$ref === undefined ? "" : describeType(schema)}`
   );
   return [escape(description ?? ""), ...forms].filter((part) => part !== "").join("<br>");
 }
@@ -171,17 +171,19 @@ function operationSection(method: string, path: string, operation: Operation): s
       table(parameters.map((parameter) =>
         row(
           `${code(parameter.name)} <small>${parameter.in}</small>`,
-          typeWords(parameter.schema),
+          describeType(parameter.schema),
           escape(parameter.description ?? parameter.schema?.description ?? ""),
         )
       )),
     );
   }
-  if (requestBody !== undefined) parts.push("<h3>Body</h3>", `<p>${contentWords(requestBody)}</p>`);
+  if (requestBody !== undefined) {
+    parts.push("<h3>Body</h3>", `<p>${describeContent(requestBody)}</p>`);
+  }
   const answers = Object.entries(responses);
   parts.push(
     "<h3>Responses</h3>",
-    table(answers.map(([status, answer]) => row(code(status), contentWords(answer)))),
+    table(answers.map(([status, answer]) => row(code(status), describeContent(answer)))),
     "</section>",
   );
   return parts.join("");
@@ -190,7 +192,7 @@ function operationSection(method: string, path: string, operation: Operation): s
 /** Section order: single-key routes, then multi-key routes, then everything else. */
 const FIRST_PATHS = ["/key", "/keys", "/watch", "/txn", "/batch"];
 
-function placeOf(path: string): number {
+function sectionRank(path: string): number {
   const place = FIRST_PATHS.indexOf(`/${path.split("/")[1]}`);
   return place < 0 ? FIRST_PATHS.length : place;
 }
@@ -199,7 +201,7 @@ function placeOf(path: string): number {
 export function docsPage({ info, paths = {}, components }: ApiDocument): string {
   const operations = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => ({ method, path, operation }))
-  ).toSorted((a, b) => placeOf(a.path) - placeOf(b.path));
+  ).toSorted((a, b) => sectionRank(a.path) - sectionRank(b.path));
   const links = operations.map(({ method, path }) =>
     `<a href="#${anchor(method, path)}"><span class="method">${method}</span>${escape(path)}</a>`
   );

@@ -6,7 +6,7 @@
 
 import type { RouteConfig, z } from "@hono/zod-openapi";
 import type { PartitionId } from "../../base/ids.ts";
-import type { Client } from "../../node/response_budget.ts";
+import type { RequestClient } from "../../node/response_budget.ts";
 import { problem } from "../problem.ts";
 import type { RequestHeaders } from "../request_headers.ts";
 
@@ -16,7 +16,7 @@ export interface DocumentRequest {
   readonly body: Uint8Array;
   /** Partition ID from the path, if the route has one. */
   readonly partition?: PartitionId;
-  readonly client: Client;
+  readonly client: RequestClient;
 }
 
 /** OpenAPI description of a route, without the fields that come from the route table. */

@@ -101,7 +101,7 @@ export const TimeToLiveSchema = z.strictObject({
 
 const NodeName = z.string().min(1).max(255);
 
-function memberVerb<Verb extends string>(verb: Verb, description: string) {
+function memberAction<Verb extends string>(verb: Verb, description: string) {
   return z.strictObject({
     action: z.literal(verb),
     node: NodeName.openapi({ description, example: "n3" }),
@@ -116,9 +116,9 @@ export const MemberChangeSchema = z.discriminatedUnion("action", [
       example: "127.0.0.1:7104",
     }),
   }),
-  memberVerb("remove", "Name or nodeId of a member."),
-  memberVerb("drain", "Member whose replicas are moved to other nodes. It remains a member."),
-  memberVerb("activate", "Member whose drain or pending removal is cancelled."),
+  memberAction("remove", "Name or nodeId of a member."),
+  memberAction("drain", "Member whose replicas are moved to other nodes. It remains a member."),
+  memberAction("activate", "Member whose drain or pending removal is cancelled."),
 ]).openapi("MemberChange");
 
 export const LevelSchema = z.strictObject({

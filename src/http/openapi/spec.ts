@@ -12,7 +12,7 @@ export { docsPage } from "./docs_page.ts";
  * Returns the OpenAPI operations of a route. A key route has two: with the key in the path and in
  * `?key64=`.
  */
-export function configsOf(route: Route, description: RouteDescription): RouteConfig[] {
+export function toRouteConfigs(route: Route, description: RouteDescription): RouteConfig[] {
   const { path, text: summary } = route;
   const method = route.method.toLowerCase() as RouteConfig["method"];
   const config = { ...description, method, path, summary };

@@ -4,24 +4,29 @@
 
 import { failure } from "../../node/errors.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
-import type { Failure, WriteAnswer } from "../../node/service.ts";
-import { idempotencyOf } from "../idempotency.ts";
-import { JSON_INIT, refusalOf, refusedWrite } from "../keys/key_responses.ts";
-import { bytesParameter, partitionsOfPrefix, RANGE_PARAMETERS, rangeOf } from "../key_range.ts";
-import type { RouteParts } from "../context.ts";
+import type { Failure, WriteResponse } from "../../node/service.ts";
+import { parseIdempotency } from "../idempotency.ts";
+import { JSON_INIT, toWriteRejection, writeErrorResponse } from "../keys/key_responses.ts";
+import {
+  bytesParameter,
+  intersectRange,
+  partitionsOfPrefix,
+  RANGE_PARAMETERS,
+} from "../key_range.ts";
+import type { RouteDeps } from "../context.ts";
 import { failureResponse, RequestError } from "../problem.ts";
-import { RequestHeaders, timeoutMsOf } from "../request_headers.ts";
+import { parseTimeoutMs, RequestHeaders } from "../request_headers.ts";
 import { parseQuery, splitUrl } from "../request_key.ts";
-import { refuseConditions } from "../unsupported_headers.ts";
+import { rejectConditionalHeaders } from "../unsupported_headers.ts";
 import { SCAN_PATH } from "./scan_route.ts";
 
 /** `Accept` parameter that requests the log index at which each partition finished. */
 const WANTS_APPLIED = /;\s*applied=true\b/;
 
 /** Handles `DELETE /keys`. Rejects with `RequestError`. */
-export async function handleClear(
+export async function handleDeleteRange(
   request: Request,
-  { service, digest, requestTimeoutMs }: RouteParts,
+  { service, digest, requestTimeoutMs }: RouteDeps,
 ): Promise<Response> {
   const parameters = parseQuery(splitUrl(request.url).query, RANGE_PARAMETERS);
   if (parameters.size === 0) {
@@ -31,11 +36,11 @@ export async function handleClear(
     );
   }
   const headers = new RequestHeaders(request.headers);
-  refuseConditions(request.headers);
+  rejectConditionalHeaders(request.headers);
   const bounds = ["prefix", "start", "end"].map((name) => bytesParameter(parameters, name));
   const [prefix, start, end] = bounds;
-  const range = rangeOf(prefix, start, end);
-  const timeoutMs = timeoutMsOf(headers.timeoutMs, requestTimeoutMs);
+  const range = intersectRange(prefix, start, end);
+  const timeoutMs = parseTimeoutMs(headers.timeoutMs, requestTimeoutMs);
   const partitions = partitionsOfPrefix(service, prefix ?? "");
   const identity = {
     method: "DELETE",
@@ -44,7 +49,7 @@ export async function handleClear(
     details: bounds,
     contentType: "",
   };
-  const idempotency = idempotencyOf(headers, digest, identity, new Uint8Array());
+  const idempotency = parseIdempotency(headers, digest, identity, new Uint8Array());
   const options = { forward: "forward", timeoutMs } as const;
   const isEmpty = range.end !== undefined && range.end <= range.start;
   const answers = isEmpty
@@ -53,31 +58,31 @@ export async function handleClear(
       service.clear(partition, range.start, range.end, idempotency, options)
     ));
   return renderFailure(answers) ??
-    renderCleared(answers as WriteAnswer[], WANTS_APPLIED.test(headers.accept ?? ""));
+    renderCleared(answers as WriteResponse[], WANTS_APPLIED.test(headers.accept ?? ""));
 }
 
 /** Renders the error for the whole request. Returns undefined if every partition was cleared. */
-function renderFailure(answers: readonly (WriteAnswer | Failure)[]): Response | undefined {
+function renderFailure(answers: readonly (WriteResponse | Failure)[]): Response | undefined {
   const outcome = new RequestOutcome();
-  let failed: WriteAnswer | Failure | undefined;
+  let failed: WriteResponse | Failure | undefined;
   for (const answer of answers) {
     if (answer.ok && answer.applied.result.kind === "cleared") outcome.recordEffect();
     else failed ??= answer;
     if (!answer.ok) outcome.recordFailure(answer);
   }
   if (failed === undefined) return undefined;
-  if (failed.ok && outcome.isNone) return refusedWrite(failed.applied);
+  if (failed.ok && outcome.isNone) return writeErrorResponse(failed.applied);
   const cause = failed.ok
     ? failure(
       "unavailable",
       "none",
-      `in partition ${failed.partition}: ${refusalOf(failed.applied).detail}`,
+      `in partition ${failed.partition}: ${toWriteRejection(failed.applied).detail}`,
     )
     : failed;
   return failureResponse(outcome.report(cause), SCAN_PATH, false);
 }
 
-function renderCleared(answers: readonly WriteAnswer[], withApplied: boolean): Response {
+function renderCleared(answers: readonly WriteResponse[], withApplied: boolean): Response {
   let deletedCount: number | undefined = 0;
   for (const { applied: { result } } of answers) {
     const count = result.kind === "cleared" ? result.deletedCount : undefined;

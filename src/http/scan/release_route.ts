@@ -3,14 +3,14 @@
 
 import type { Principal } from "../../auth/mod.ts";
 import { utf8Bytes } from "../../base/bytes.ts";
-import { OWNER_TAG_BYTES, parseMomentOwner } from "../../node/cut_name.ts";
+import { OWNER_TAG_BYTES, parseCutOwner } from "../../node/cut_name.ts";
 import type { Digest } from "../../platform/ports.ts";
 import { JSON_INIT } from "../keys/key_responses.ts";
-import type { RouteParts } from "../context.ts";
+import type { RouteDeps } from "../context.ts";
 import { problem, RequestError } from "../problem.ts";
 import { parseQuery } from "../request_key.ts";
-import type { RouteTarget } from "../route_context.ts";
-import { momentOf, SNAPSHOT_PARAMETERS } from "./scan_request.ts";
+import type { RouteContext } from "../route_context.ts";
+import { parseSnapshotParameter, SNAPSHOT_PARAMETERS } from "./scan_request.ts";
 
 /** Returns the tag that marks a principal's snapshots. It survives a rotation of the secret. */
 export function ownerTag(principal: Principal | undefined, digest: Digest): string | undefined {
@@ -22,16 +22,16 @@ export function ownerTag(principal: Principal | undefined, digest: Digest): stri
 /** Handles DELETE /keys/moment. Throws RequestError. */
 export function handleRelease(
   _request: Request,
-  { service, digest }: RouteParts,
-  { query, principal }: Pick<RouteTarget, "query" | "principal">,
+  { service, digest }: RouteDeps,
+  { query, principal }: Pick<RouteContext, "query" | "principal">,
 ): Response {
-  const moment = momentOf(parseQuery(query, SNAPSHOT_PARAMETERS));
+  const moment = parseSnapshotParameter(parseQuery(query, SNAPSHOT_PARAMETERS));
   if (moment === undefined || moment === "new") {
     throw new RequestError("invalid-parameter", "Cannot release: give the `snapshot` of a scan");
   }
-  if (parseMomentOwner(moment) !== ownerTag(principal, digest)) {
+  if (parseCutOwner(moment) !== ownerTag(principal, digest)) {
     return problem("forbidden", "Cannot release a snapshot that another token created");
   }
-  service.releaseMoment(moment);
+  service.releaseCut(moment);
   return new Response('{"released":true}', JSON_INIT);
 }

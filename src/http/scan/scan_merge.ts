@@ -6,12 +6,17 @@
 
 import { Heap } from "../../base/heap.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
-import type { Failure, JointPage, JointPages, RangeRest } from "../../node/service.ts";
+import type {
+  Failure,
+  MultiPartitionPage,
+  MultiPartitionPages,
+  RemainingRange,
+} from "../../node/service.ts";
 import { contentLength } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
 
 /** Fetches the next pages of a set of partitions. */
-export type FetchPages = (rest: RangeRest) => Promise<JointPages>;
+export type FetchPages = (rest: RemainingRange) => Promise<MultiPartitionPages>;
 
 /** A record with the partition time at which it was read. */
 export interface Scanned {
@@ -21,7 +26,7 @@ export interface Scanned {
 
 /** A page and the index of its next record. */
 interface Source {
-  readonly page: JointPage;
+  readonly page: MultiPartitionPage;
   index: number;
 }
 
@@ -30,7 +35,7 @@ export class ScanMerge {
   /** Sources ordered by their next key. Invariant: each has at least one record left. */
   readonly #sources: Heap<Source>;
   /** Ranges whose next page must be fetched before the merge can continue. */
-  #wanted: RangeRest[];
+  #wanted: RemainingRange[];
   readonly #applied = new Map<PartitionId, LogIndex>();
 
   constructor(partitions: readonly PartitionId[], reverse: boolean, fetch: FetchPages) {
@@ -64,7 +69,7 @@ export class ScanMerge {
     return undefined;
   }
 
-  #accept(page: JointPage): void {
+  #accept(page: MultiPartitionPage): void {
     for (const { partition, appliedIndex } of page.parts) {
       if (!this.#applied.has(partition)) this.#applied.set(partition, appliedIndex);
     }
@@ -87,7 +92,7 @@ export class ScanMerge {
       const record = records[source.index];
       taken.push({ record, timeMs: parts[places[source.index]].timeMs });
       sizeBytes += record.key.length + contentLength(record);
-      if (++source.index < records.length) this.#sources.moved();
+      if (++source.index < records.length) this.#sources.siftDownFirst();
       else {
         this.#sources.shift();
         this.#wanted.push(...rest);

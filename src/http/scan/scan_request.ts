@@ -7,11 +7,11 @@ import { SCAN_LIMIT_MAX } from "../../base/limits.ts";
 import type { Digest } from "../../platform/ports.ts";
 import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
-import { bytesParameter, type KeyRange, RANGE_PARAMETERS, rangeOf } from "../key_range.ts";
+import { bytesParameter, intersectRange, type KeyRange, RANGE_PARAMETERS } from "../key_range.ts";
 import { CursorWriter, type PartitionPosition, readCursor } from "../cursor_codec.ts";
 import { RequestError } from "../problem.ts";
-import { flagOf } from "../request_key.ts";
-import { type Consistency, consistencyOf } from "../staleness.ts";
+import { parseFlag } from "../request_key.ts";
+import { type Consistency, parseConsistency } from "../staleness.ts";
 
 /** Names of the parameter that selects a snapshot. `moment` is an alias that older clients send. */
 export const SNAPSHOT_PARAMETERS = ["snapshot", "moment"];
@@ -53,7 +53,9 @@ export interface ScanRequest {
 }
 
 /** Parses the `snapshot` parameter or its alias `moment`. Throws `RequestError`. */
-export function momentOf(parameters: ReadonlyMap<string, string>): string | undefined {
+export function parseSnapshotParameter(
+  parameters: ReadonlyMap<string, string>,
+): string | undefined {
   if (parameters.has("snapshot") && parameters.has("moment")) {
     throw new RequestError("invalid-parameter", "Cannot use both snapshot and its alias moment");
   }
@@ -63,7 +65,7 @@ export function momentOf(parameters: ReadonlyMap<string, string>): string | unde
   throw new RequestError("invalid-parameter", `${name} must be "new" or the ${name} of a response`);
 }
 
-function limitOf(text: string | undefined): number | undefined {
+function parseLimit(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const limit = /^\d{1,6}$/.test(text) ? Number(text) : 0;
   if (limit < 1 || limit > SCAN_LIMIT_MAX) {
@@ -73,7 +75,7 @@ function limitOf(text: string | undefined): number | undefined {
 }
 
 /** Parses a scan request. `lines` is true if the client accepts NDJSON. Throws `RequestError`. */
-export function scanRequestOf(
+export function parseScanRequest(
   parameters: ReadonlyMap<string, string>,
   lines: boolean,
   digest: Digest,
@@ -81,10 +83,10 @@ export function scanRequestOf(
   const prefix = bytesParameter(parameters, "prefix");
   const start = bytesParameter(parameters, "start");
   const end = bytesParameter(parameters, "end");
-  const reverse = flagOf(parameters, "reverse");
-  const keysOnly = flagOf(parameters, "keysOnly");
-  const countOnly = flagOf(parameters, "countOnly");
-  const limit = limitOf(parameters.get("limit"));
+  const reverse = parseFlag(parameters, "reverse");
+  const keysOnly = parseFlag(parameters, "keysOnly");
+  const countOnly = parseFlag(parameters, "countOnly");
+  const limit = parseLimit(parameters.get("limit"));
   const cursor = parameters.get("cursor");
   if (countOnly && (keysOnly || limit !== undefined || cursor !== undefined || lines)) {
     throw new RequestError(
@@ -92,24 +94,24 @@ export function scanRequestOf(
       "countOnly counts the entire range and cannot be combined with keysOnly, limit, cursor or NDJSON",
     );
   }
-  const moment = momentOf(parameters);
+  const moment = parseSnapshotParameter(parameters);
   if (moment !== undefined && parameters.has("consistency")) {
     throw new RequestError(
       "invalid-parameter",
       "A snapshot is read from the leaders and cannot be combined with consistency",
     );
   }
-  const range = rangeOf(prefix, start, end);
+  const range = intersectRange(prefix, start, end);
   const parametersHash = hashOf(digest, [range.start, range.end ?? null, reverse, keysOnly]);
-  const resumed = cursor === undefined ? undefined : scanCursorOf(cursor, parametersHash);
+  const resumed = cursor === undefined ? undefined : decodeScanCursor(cursor, parametersHash);
   return {
-    range: resumed === undefined ? range : rangeBehind(range, resumed.lastKey, reverse),
+    range: resumed === undefined ? range : rangeAfter(range, resumed.lastKey, reverse),
     prefix: prefix ?? "",
     reverse,
     want: countOnly ? "count" : keysOnly ? "keys" : "records",
     limit: limit ?? (lines || countOnly ? Infinity : JSON_LIMIT_DEFAULT),
     moment,
-    consistency: consistencyOf(parameters),
+    consistency: parseConsistency(parameters),
     firstApplied: resumed?.firstApplied ?? new Map(),
     parametersHash,
   };
@@ -124,7 +126,7 @@ function hashOf(digest: Digest, parts: readonly unknown[]): string {
  * Returns the part of `range` that follows `lastKey`. A client can edit a cursor, so a key outside
  * the range is rejected: a cursor may only narrow the range that was authorized.
  */
-function rangeBehind(range: KeyRange, lastKey: Key, reverse: boolean): KeyRange {
+function rangeAfter(range: KeyRange, lastKey: Key, reverse: boolean): KeyRange {
   if (lastKey < range.start || (range.end !== undefined && lastKey >= range.end)) {
     throw new RequestError("invalid-cursor", "The cursor points outside the range of this scan");
   }
@@ -150,7 +152,7 @@ export function scanCursor(
     .positions(positionsAt(firstApplied)).finish();
 }
 
-function scanCursorOf(
+function decodeScanCursor(
   text: string,
   parametersHash: string,
 ): { lastKey: Key; firstApplied: FirstApplied } {

@@ -9,7 +9,7 @@ import type { WatchSession } from "./watch_session.ts";
 /** Number of unread bytes at which further events are left queued in their watches. */
 const AHEAD_BYTES_MAX = 64 * 1024;
 
-export class SharedStream {
+export class MultiplexedStream {
   readonly stream: ReadableStream<Uint8Array>;
   readonly #readers = new Map<string, ReadableStreamDefaultReader<Uint8Array>>();
   readonly #onEnd: () => void;

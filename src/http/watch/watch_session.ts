@@ -166,7 +166,7 @@ export class WatchSession {
       this.#pending[index] = undefined;
       if (this.#ending) return;
       if (!answer.ok) {
-        this.#sourceless(index, answer);
+        this.#onReadFailure(index, answer);
         continue;
       }
       this.#sourcelessSinceMs[index] = undefined;
@@ -179,7 +179,7 @@ export class WatchSession {
     }
   }
 
-  #sourceless(index: number, failure: Failure): void {
+  #onReadFailure(index: number, failure: Failure): void {
     // The client reconnects and is then authorized against its token's current rights.
     if (failure.code === "forbidden") return this.bye(failure.detail);
     if (failure.code === "history-gone") {

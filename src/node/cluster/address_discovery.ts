@@ -8,17 +8,17 @@ import type { Address } from "../../platform/ports.ts";
 import { decodeMap, type MemberDetails, sameDetails } from "../../partition/mod.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../transport/mod.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
-import { askAddress, pause } from "./bootstrap.ts";
-import type { ControlAnswer } from "./control_messages.ts";
-import type { NodeRecordKeeper } from "./node_metadata.ts";
-import type { MoveStarter } from "./rebalancer.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import { pause, sendControlRequest } from "./bootstrap.ts";
+import type { ControlResponse } from "./control_messages.ts";
+import type { NodeMetadataStore } from "./node_metadata.ts";
+import type { Rebalancer } from "./rebalancer.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
-export interface MembershipParts extends NodeParts {
+export interface MembershipDeps extends NodeDeps {
   readonly details: MemberDetails;
-  readonly keeper: NodeRecordKeeper;
+  readonly keeper: NodeMetadataStore;
   readonly metaProposals: MetaProposals;
-  readonly planner: MoveStarter;
+  readonly planner: Rebalancer;
   /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
@@ -37,7 +37,7 @@ const RELAY_TIMEOUT_MS = 1500;
  * through a relay.
  */
 const SETTLED_MS = HANDSHAKE_TIMEOUT_MS + RELAY_TIMEOUT_MS;
-/** Timeout for each of the two steps of `otherLife`. */
+/** Timeout for each of the two steps of `findDuplicateProcess`. */
 const OTHER_LIFE_MS = 1000;
 const LOOK_INTERVAL_MS = 1000;
 const LOOK_INTERVAL_MS_MAX = 5000;
@@ -48,15 +48,15 @@ const LOOK_INTERVAL_MS_MAX = 5000;
  * can lose acknowledged writes. The function asks the seeds for this node's address in the cluster
  * map, and then asks that address for its identity.
  */
-export async function otherLife(
-  parts: MembershipParts,
+export async function findDuplicateProcess(
+  deps: MembershipDeps,
   seeds: readonly Address[],
 ): Promise<Address | undefined> {
-  const { clock } = parts;
-  const { nodeId, clusterId, bootNonce } = parts.keeper.record;
+  const { clock } = deps;
+  const { nodeId, clusterId, bootNonce } = deps.keeper.record;
   const places = new Map<Address, LogIndex>();
   const asking = seeds.map(async (seed) => {
-    const answer = await askAddress(parts.transport, seed, { ask: "map" });
+    const answer = await sendControlRequest(deps.transport, seed, { ask: "map" });
     if (!answer?.ok || answer.clusterId !== clusterId || answer.map === undefined) return;
     const { members, epoch } = decodeMap(utf8Bytes(answer.map));
     const peer = members.find((member) => member.nodeId === nodeId)?.peer;
@@ -67,7 +67,9 @@ export async function otherLife(
   const newest = [...places].toSorted(([, a], [, b]) => b - a)[0]?.[0];
   if (newest === undefined) return undefined;
   const identity = await Promise.race([
-    askAddress(parts.transport, newest, { ask: "identity" }).then((answer) => answer?.identity),
+    sendControlRequest(deps.transport, newest, { ask: "identity" }).then((answer) =>
+      answer?.identity
+    ),
     pause(clock, OTHER_LIFE_MS),
   ]);
   // Compare nonces, not addresses: another address may reach this process, and this node's own host
@@ -83,28 +85,28 @@ export async function otherLife(
  * It stops there because two processes with one ID would otherwise overwrite each other
  * indefinitely.
  */
-export async function announce(parts: MembershipParts, seeds: readonly Address[]): Promise<void> {
-  const { clock, details, topology } = parts;
-  const { nodeId } = parts.keeper.record;
+export async function announce(deps: MembershipDeps, seeds: readonly Address[]): Promise<void> {
+  const { clock, details, topology } = deps;
+  const { nodeId } = deps.keeper.record;
   let announcements = 0;
-  announceByCalls(parts, seeds, () => announcements > 0);
+  announceByCalls(deps, seeds, () => announcements > 0);
   let lastRefusal = "";
-  while (!parts.stopping.aborted) {
+  while (!deps.stopping.aborted) {
     let pauseMs = ANNOUNCE_INTERVAL_MS;
     const member = topology.member(nodeId);
     if (announcements > 0 && (member === undefined || sameDetails(member, details))) return;
     if (member !== undefined) {
       const command = { kind: "updateMember", nodeId, details } as const;
-      const result = await parts.metaProposals.propose(command, ANNOUNCE_TIMEOUT_MS);
+      const result = await deps.metaProposals.propose(command, ANNOUNCE_TIMEOUT_MS);
       if (result.ok) {
-        parts.hosting.mapWasAt(result.epoch);
+        deps.hosting.mapWasAt(result.epoch);
         if (++announcements === 2) return;
         pauseMs = SETTLED_MS;
       } else if (!("outcome" in result)) {
         pauseMs = REFUSED_INTERVAL_MS;
         if (result.detail !== lastRefusal) {
           lastRefusal = result.detail;
-          parts.log.log("warn", "the cluster rejected this node's addresses", {
+          deps.log.log("warn", "the cluster rejected this node's addresses", {
             event: "node.addresses_rejected",
             reason: result.detail,
           });
@@ -121,20 +123,20 @@ export async function announce(parts: MembershipParts, seeds: readonly Address[]
  * node has an old address. A control response uses the request's own connection.
  */
 async function announceByCalls(
-  parts: MembershipParts,
+  deps: MembershipDeps,
   seeds: readonly Address[],
   isAnnounced: () => boolean,
 ): Promise<void> {
-  const { clock, details, topology } = parts;
-  const { nodeId } = parts.keeper.record;
+  const { clock, details, topology } = deps;
+  const { nodeId } = deps.keeper.record;
   for (let i = 0;; i++) {
     await pause(clock, ANNOUNCE_INTERVAL_MS);
-    if (isAnnounced() || parts.stopping.aborted) return;
-    if (hearsMetaLeader(parts) || topology.member(nodeId) === undefined) continue;
+    if (isAnnounced() || deps.stopping.aborted) return;
+    if (hearsMetaLeader(deps) || topology.member(nodeId) === undefined) continue;
     const others = topology.map.members.filter((member) => member.nodeId !== nodeId);
     const sources = [...new Set([...seeds, ...others.map(({ peer }) => peer)])];
     if (sources.length === 0) continue;
-    await askAddress(parts.transport, sources[i % sources.length], {
+    await sendControlRequest(deps.transport, sources[i % sources.length], {
       ask: "moved",
       nodeId,
       details,
@@ -143,10 +145,10 @@ async function announceByCalls(
 }
 
 /** Returns whether the meta group's leader is known and connected in both directions. */
-export function hearsMetaLeader({ keeper, leaders, transport }: MembershipParts): boolean {
+export function hearsMetaLeader({ keeper, leaders, transport }: MembershipDeps): boolean {
   const leader = leaders.metaLeader();
   if (leader === keeper.record.nodeId) return true;
-  return leader !== undefined && transport.isUp(leader) && transport.isHeard(leader);
+  return leader !== undefined && transport.isUp(leader) && transport.isInboundUp(leader);
 }
 
 /**
@@ -154,16 +156,16 @@ export function hearsMetaLeader({ keeper, leaders, transport }: MembershipParts)
  * group.
  */
 export async function takeAnnouncement(
-  parts: MembershipParts,
+  deps: MembershipDeps,
   nodeId: NodeId,
   details: MemberDetails,
-): Promise<ControlAnswer> {
-  if (parts.topology.member(nodeId) === undefined) {
+): Promise<ControlResponse> {
+  if (deps.topology.member(nodeId) === undefined) {
     return { ok: false, reason: `node ${nodeId} is not a member` };
   }
-  parts.transport.seenAt(nodeId, details.peer);
+  deps.transport.seenAt(nodeId, details.peer);
   const command = { kind: "updateMember", nodeId, details } as const;
-  const result = await parts.metaProposals.propose(command, RELAY_TIMEOUT_MS);
+  const result = await deps.metaProposals.propose(command, RELAY_TIMEOUT_MS);
   return result.ok ? { ok: true } : { ok: false, reason: result.detail };
 }
 
@@ -172,25 +174,29 @@ export async function takeAnnouncement(
  * it finds. After all addresses of a cluster have changed, the map can be corrected only once a
  * quorum has reconnected in this way.
  */
-export async function findMoved(parts: MembershipParts, seeds: readonly Address[]): Promise<void> {
-  const { clock, topology } = parts;
+export async function rediscoverPeers(
+  deps: MembershipDeps,
+  seeds: readonly Address[],
+): Promise<void> {
+  const { clock, topology } = deps;
   const answeredBy = new Map<Address, NodeId>();
   let pauseMs = LOOK_INTERVAL_MS;
-  while (!parts.stopping.aborted) {
+  while (!deps.stopping.aborted) {
     await pause(clock, pauseMs);
-    const { nodeId: own, clusterId } = parts.keeper.record;
+    const { nodeId: own, clusterId } = deps.keeper.record;
     const isWhole = topology.map.members.every(({ nodeId }) =>
-      nodeId === own || parts.transport.isUp(nodeId)
+      nodeId === own || deps.transport.isUp(nodeId)
     );
     pauseMs = isWhole ? LOOK_INTERVAL_MS : Math.min(LOOK_INTERVAL_MS_MAX, pauseMs * 1.5);
     if (isWhole) continue;
     await Promise.all(seeds.map(async (seed) => {
       const last = answeredBy.get(seed);
-      if (last !== undefined && parts.transport.isUp(last)) return;
-      const identity = (await askAddress(parts.transport, seed, { ask: "identity" }))?.identity;
+      if (last !== undefined && deps.transport.isUp(last)) return;
+      const identity = (await sendControlRequest(deps.transport, seed, { ask: "identity" }))
+        ?.identity;
       if (identity === undefined || identity.clusterId !== clusterId) return;
       answeredBy.set(seed, identity.nodeId);
-      parts.transport.seenAt(identity.nodeId, seed);
+      deps.transport.seenAt(identity.nodeId, seed);
     }));
   }
 }

@@ -7,14 +7,14 @@ import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import {
   type BeginMove,
-  drainObstacle,
+  drainBlocker,
   type Member,
   type MetaCommand,
-  moveObstacle,
+  moveBlocker,
 } from "../../partition/mod.ts";
-import { aboveLevel, failure, unknownMember, unknownPartition } from "../errors.ts";
-import { type Accepted, acceptedOr, type MetaProposals } from "../routing/meta_proposals.ts";
-import type { CopiesAccepted, Failure, MemberChange } from "../api_types.ts";
+import { failure, featureLevelError, unknownMember, unknownPartition } from "../errors.ts";
+import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
+import type { Failure, MemberChange, ReplicationFactorResponse } from "../api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { Membership } from "./membership.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
@@ -22,7 +22,7 @@ import type { ClusterHealth } from "./cluster_health.ts";
 /** Smallest replication factor at which one failure loses neither the quorum nor the data. */
 const SAFE_COPIES = 3;
 
-interface AdministrationParts {
+interface AdministrationDeps {
   readonly topology: Topology;
   readonly health: ClusterHealth;
   readonly membership: Membership;
@@ -30,17 +30,17 @@ interface AdministrationParts {
 }
 
 export class Administration {
-  readonly #parts: AdministrationParts;
+  readonly #deps: AdministrationDeps;
 
-  constructor(parts: AdministrationParts) {
-    this.#parts = parts;
+  constructor(deps: AdministrationDeps) {
+    this.#deps = deps;
   }
 
   // --------------------------------------------------------------------------------------- members
 
   async changeMembers(change: MemberChange, timeoutMs: number): Promise<Accepted | Failure> {
-    if (change.kind === "add") return await this.#parts.membership.admit(change.peer, timeoutMs);
-    const member = this.#parts.topology.findMember(change.node);
+    if (change.kind === "add") return await this.#deps.membership.admit(change.peer, timeoutMs);
+    const member = this.#deps.topology.findMember(change.node);
     if (member === undefined) return unknownMember(change.node);
     const { nodeId } = member;
     if (change.kind === "activate") {
@@ -60,7 +60,7 @@ export class Administration {
    */
   #drainObstacle({ nodeId, state }: Member): string | undefined {
     if (state !== "active") return undefined;
-    return drainObstacle(this.#parts.topology.map, nodeId, this.#parts.health.status());
+    return drainBlocker(this.#deps.topology.map, nodeId, this.#deps.health.status());
   }
 
   // ---------------------------------------------------------------------------- replication factor
@@ -70,9 +70,11 @@ export class Administration {
     copies: number,
     force: boolean,
     timeoutMs: number,
-  ): Promise<CopiesAccepted | Failure> {
-    const { map } = this.#parts.topology;
-    if (map.level < Level.Upkeep) return aboveLevel(Level.Upkeep, map.level);
+  ): Promise<ReplicationFactorResponse | Failure> {
+    const { map } = this.#deps.topology;
+    if (map.level < Level.HistoryTrimAndReplicaCount) {
+      return featureLevelError(Level.HistoryTrimAndReplicaCount, map.level);
+    }
     if (copies < SAFE_COPIES && copies !== map.replication && !force) {
       return failure(
         "conflict",
@@ -100,7 +102,7 @@ export class Administration {
     to: string,
     timeoutMs: number,
   ): Promise<Accepted | Failure> {
-    const { topology } = this.#parts;
+    const { topology } = this.#deps;
     const entry = topology.map.partitions[partition];
     if (entry === undefined) return unknownPartition(partition);
     const source = topology.findMember(from);
@@ -119,7 +121,7 @@ export class Administration {
       replace: [],
       expected: entry.replicas.map(({ replicaId }) => replicaId),
     };
-    const obstacle = moveObstacle(topology.map, command, this.#parts.health.status());
+    const obstacle = moveBlocker(topology.map, command, this.#deps.health.status());
     if (obstacle !== undefined) return failure("conflict", "none", obstacle);
     return await this.#propose(command, timeoutMs);
   }
@@ -135,7 +137,7 @@ export class Administration {
     zone: string | undefined,
     timeoutMs: number,
   ): Promise<Accepted | Failure> {
-    const { map } = this.#parts.topology;
+    const { map } = this.#deps.topology;
     if (partition === META_PARTITION || map.partitions[partition] === undefined) {
       return unknownPartition(partition);
     }
@@ -147,6 +149,6 @@ export class Administration {
   }
 
   async #propose(command: MetaCommand, timeoutMs: number): Promise<Accepted | Failure> {
-    return acceptedOr(await this.#parts.metaProposals.propose(command, timeoutMs));
+    return toAdminResponse(await this.#deps.metaProposals.propose(command, timeoutMs));
   }
 }

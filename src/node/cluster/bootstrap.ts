@@ -32,14 +32,14 @@ import {
 } from "../../partition/mod.ts";
 import { levelKnownBy, type NodeConfig } from "../config.ts";
 import {
-  type ControlAnswer,
-  type ControlQuestion,
+  type ControlRequest,
+  type ControlResponse,
   decodeControl,
   encodeControl,
   type Identity,
 } from "./control_messages.ts";
 import { HandshakeError, type Transport } from "../../transport/mod.ts";
-import type { NodeRecordKeeper } from "./node_metadata.ts";
+import type { NodeMetadataStore } from "./node_metadata.ts";
 
 /** Timeout for the response to a control request, once the node has been reached. */
 const CALL_TIMEOUT_MS = 2000;
@@ -49,20 +49,20 @@ const POLL_INTERVAL_MS_MAX = 1000;
  * Time before an unreachable initial node is logged. Operators usually start the nodes one at a
  * time.
  */
-const SILENCE_TOLD_MS = 10_000;
+const UNREACHABLE_LOG_DELAY_MS = 10_000;
 
-interface BootstrapParts {
+interface BootstrapDeps {
   readonly config: NodeConfig;
   readonly platform: Platform;
   readonly details: MemberDetails;
-  readonly keeper: NodeRecordKeeper;
+  readonly keeper: NodeMetadataStore;
   readonly transport: Transport;
   /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
 
 /** The reason why a control request got no response. */
-export interface NoAnswer {
+export interface ControlFailure {
   readonly reason: string;
   /** Whether a node is listening but the handshake was rejected, so that a retry will not help. */
   readonly refused: boolean;
@@ -73,15 +73,15 @@ export interface NoAnswer {
  * reason for a failed call to `onNoAnswer`. `onVersion` receives the highest feature level that
  * both nodes support.
  */
-export async function askAddress(
+export async function sendControlRequest(
   transport: Transport,
   address: Address,
-  question: ControlQuestion,
-  onNoAnswer: (why: NoAnswer) => void = () => {},
+  question: ControlRequest,
+  onNoAnswer: (why: ControlFailure) => void = () => {},
   onVersion?: (version: number) => void,
-): Promise<ControlAnswer | undefined> {
+): Promise<ControlResponse | undefined> {
   try {
-    return decodeControl<ControlAnswer>(
+    return decodeControl<ControlResponse>(
       await transport.callAddress(address, encodeControl(question), CALL_TIMEOUT_MS, onVersion),
     );
   } catch (error) {
@@ -94,23 +94,24 @@ export async function askAddress(
 
 /**
  * Logs the initial nodes that bootstrap is waiting for, once per reason. A rejected handshake is
- * logged immediately, and any other failure after `SILENCE_TOLD_MS`.
+ * logged immediately, and any other failure after `UNREACHABLE_LOG_DELAY_MS`.
  */
 class Waiting {
-  readonly #parts: BootstrapParts;
+  readonly #deps: BootstrapDeps;
   readonly #told = new Map<Address, string>();
   readonly #beganMs: number;
 
-  constructor(parts: BootstrapParts) {
-    this.#parts = parts;
-    this.#beganMs = parts.platform.clock.monotonicMs();
+  constructor(deps: BootstrapDeps) {
+    this.#deps = deps;
+    this.#beganMs = deps.platform.clock.monotonicMs();
   }
 
-  for(address: Address, { reason, refused }: NoAnswer): void {
-    const isLong = this.#parts.platform.clock.monotonicMs() - this.#beganMs >= SILENCE_TOLD_MS;
+  for(address: Address, { reason, refused }: ControlFailure): void {
+    const isLong =
+      this.#deps.platform.clock.monotonicMs() - this.#beganMs >= UNREACHABLE_LOG_DELAY_MS;
     if (!refused && !isLong || this.#told.get(address) === reason) return;
     this.#told.set(address, reason);
-    this.#parts.platform.log.log("warn", "waiting for an initial node", {
+    this.#deps.platform.log.log("warn", "waiting for an initial node", {
       event: "bootstrap.waiting",
       peer: address,
       reason,
@@ -124,25 +125,25 @@ class Waiting {
  * case `onForeign` receives the reason.
  */
 export async function bootstrap(
-  parts: BootstrapParts,
+  deps: BootstrapDeps,
   onForeign: (reason: string, seeds: readonly Address[]) => void,
 ): Promise<Genesis | undefined> {
-  const others = parts.config.initial.filter(({ name }) => name !== parts.config.name);
-  const waiting = new Waiting(parts);
+  const others = deps.config.initial.filter(({ name }) => name !== deps.config.name);
+  const waiting = new Waiting(deps);
   let pauseMs = POLL_INTERVAL_MS;
-  while (!parts.stopping.aborted) {
-    const { record } = parts.keeper;
+  while (!deps.stopping.aborted) {
+    const { record } = deps.keeper;
     if (record.genesis !== undefined) {
       if (record.genesisComplete) return decodeGenesis(utf8Bytes(record.genesis));
-      if (await everyoneHolds(parts, waiting, record.genesis)) {
-        await parts.keeper.save({ ...parts.keeper.record, genesisComplete: true });
+      if (await distributeGenesis(deps, waiting, record.genesis)) {
+        await deps.keeper.save({ ...deps.keeper.record, genesisComplete: true });
         continue;
       }
     } else {
-      const identities = await identitiesOf(parts, waiting, others.map(({ peer }) => peer));
+      const identities = await fetchIdentities(deps, waiting, others.map(({ peer }) => peer));
       const existing = identities.find((identity) => identity?.genesis !== undefined);
       if (existing?.genesis !== undefined) {
-        const refusal = await adoptGenesis(parts.keeper, existing.genesis);
+        const refusal = await adoptGenesis(deps.keeper, existing.genesis);
         if (refusal === undefined) continue;
         onForeign(refusal, others.map(({ peer }) => peer));
         return undefined;
@@ -157,12 +158,12 @@ export async function bootstrap(
         onForeign(`${name} is in cluster ${clusterId}`, others.map(({ peer }) => peer));
         return undefined;
       }
-      if (isLowest(parts.config) && identities.every((identity) => identity !== undefined)) {
-        await writeGenesis(parts, identities as FirstNode[]);
+      if (isLowest(deps.config) && identities.every((identity) => identity !== undefined)) {
+        await writeGenesis(deps, identities as InitialNodeIdentity[]);
         continue;
       }
     }
-    await pause(parts.platform.clock, pauseMs);
+    await pause(deps.platform.clock, pauseMs);
     pauseMs = Math.min(POLL_INTERVAL_MS_MAX, pauseMs * 1.3);
   }
   return undefined;
@@ -176,15 +177,15 @@ export function pause(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.setTimer(delayMs, resolve));
 }
 
-async function identitiesOf(
-  parts: BootstrapParts,
+async function fetchIdentities(
+  deps: BootstrapDeps,
   waiting: Waiting,
   addresses: readonly Address[],
-): Promise<(FirstNode | undefined)[]> {
+): Promise<(InitialNodeIdentity | undefined)[]> {
   return await Promise.all(addresses.map(async (address) => {
     let level: number = Level.First;
-    const answer = await askAddress(
-      parts.transport,
+    const answer = await sendControlRequest(
+      deps.transport,
       address,
       { ask: "identity" },
       (why) => waiting.for(address, why),
@@ -197,18 +198,18 @@ async function identitiesOf(
 /**
  * An initial node's identity, with the highest feature level that both it and this node support.
  */
-type FirstNode = Identity & { readonly level: number };
+type InitialNodeIdentity = Identity & { readonly level: number };
 
 /**
  * Creates and stores the genesis record, with a random cluster ID. The cluster starts at the
  * highest feature level that all initial nodes support.
  */
 async function writeGenesis(
-  parts: BootstrapParts,
-  identities: readonly FirstNode[],
+  deps: BootstrapDeps,
+  identities: readonly InitialNodeIdentity[],
 ): Promise<void> {
-  const { config, platform: { random, log } } = parts;
-  const own = { nodeId: parts.keeper.record.nodeId, ...parts.details };
+  const { config, platform: { random, log } } = deps;
+  const own = { nodeId: deps.keeper.record.nodeId, ...deps.details };
   const members = [own, ...identities.map(({ nodeId, details }) => ({ nodeId, ...details }))];
   const genesis = encodeGenesis({
     level: Math.min(levelKnownBy(config), ...identities.map(({ level }) => level)),
@@ -217,7 +218,7 @@ async function writeGenesis(
     partitionCount: config.partitions,
     members,
   });
-  const refusal = await adoptGenesis(parts.keeper, new TextDecoder().decode(genesis));
+  const refusal = await adoptGenesis(deps.keeper, new TextDecoder().decode(genesis));
   if (refusal !== undefined) throw new Error(`Cannot create the cluster: ${refusal}`);
   log.log("info", "genesis written", {
     event: "bootstrap.genesis_written",
@@ -230,7 +231,7 @@ async function writeGenesis(
  * Returns the reason for a rejection, or undefined on success. Idempotent.
  */
 export async function adoptGenesis(
-  keeper: NodeRecordKeeper,
+  keeper: NodeMetadataStore,
   text: string,
 ): Promise<string | undefined> {
   const { record } = keeper;
@@ -253,24 +254,24 @@ export async function adoptGenesis(
  * Sends the genesis record to the other initial nodes, and returns whether all of them have stored
  * it.
  */
-async function everyoneHolds(
-  parts: BootstrapParts,
+async function distributeGenesis(
+  deps: BootstrapDeps,
   waiting: Waiting,
   text: string,
 ): Promise<boolean> {
   const genesis = decodeGenesis(utf8Bytes(text));
-  const own = parts.keeper.record.nodeId;
+  const own = deps.keeper.record.nodeId;
   const holds = await Promise.all(
     genesis.members.filter(({ nodeId }) => nodeId !== own).map(async (member) => {
       const question = { ask: "genesis", genesis: text } as const;
-      const answer = await askAddress(
-        parts.transport,
+      const answer = await sendControlRequest(
+        deps.transport,
         member.peer,
         question,
         (why) => waiting.for(member.peer, why),
       );
       if (answer !== undefined && !answer.ok) {
-        parts.platform.log.log("warn", "an initial node rejected the genesis record", {
+        deps.platform.log.log("warn", "an initial node rejected the genesis record", {
           event: "bootstrap.genesis_rejected",
           peer: member.name,
           reason: answer.reason,

@@ -3,11 +3,11 @@
 // its view to plan repairs.
 
 import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
-import { ALL_WELL, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
-import type { LeaderSurvey } from "../routing/leader_discovery.ts";
-import type { MemoryNews } from "./memory_pressure.ts";
-import type { MemberWatch } from "./liveness.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import { ALL_HEALTHY, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
+import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
+import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import type { Liveness } from "./liveness.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between checks for partitions that have lost their quorum to damage. */
 const LOST_INTERVAL_MS = 500;
@@ -21,16 +21,16 @@ const LOST_REMEDY =
   "recover the data of the healthy replicas into a new cluster (deno task kv recover), or restore a " +
   "backup (deno task kv restore); never put old copies of data directories back";
 
-interface ClusterHealthParts extends NodeParts {
-  readonly memberWatch: MemberWatch;
-  readonly survey: LeaderSurvey;
-  readonly memoryNews: MemoryNews;
+interface ClusterHealthDeps extends NodeDeps {
+  readonly memberWatch: Liveness;
+  readonly survey: LeaderDiscovery;
+  readonly memoryNews: MemoryPressureTracker;
   /** Time after which an unreachable node is considered dead and its replicas are replaced. */
   readonly deadAfterMs: number;
 }
 
 export class ClusterHealth {
-  readonly #parts: ClusterHealthParts;
+  readonly #deps: ClusterHealthDeps;
   readonly #downSinceMs = new Map<NodeId, number>();
   readonly #damaged = new Map<PartitionId, Set<ReplicaId>>();
   /**
@@ -40,8 +40,8 @@ export class ClusterHealth {
   readonly #lostQuorums = new Map<PartitionId, number>();
   #nextLostMs = 0;
 
-  constructor(parts: ClusterHealthParts) {
-    this.#parts = parts;
+  constructor(deps: ClusterHealthDeps) {
+    this.#deps = deps;
   }
 
   /** Records a node's report that its replica is damaged. */
@@ -52,15 +52,15 @@ export class ClusterHealth {
 
   /** Updates member reachability and checks for lost quorums. Call on every tick. */
   tick(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     this.#watchMembers(nowMs);
     if (nowMs < this.#nextLostMs) return;
     this.#nextLostMs = nowMs + LOST_INTERVAL_MS;
-    this.#tellLostQuorums(nowMs);
+    this.#logLostQuorums(nowMs);
   }
 
   #watchMembers(nowMs: number): void {
-    const { topology, nodeId: own, memberWatch } = this.#parts;
+    const { topology, nodeId: own, memberWatch } = this.#deps;
     for (const { nodeId } of topology.map.members) {
       if (nodeId === own || memberWatch.isReachable(nodeId)) this.#downSinceMs.delete(nodeId);
       else if (!this.#downSinceMs.has(nodeId)) this.#downSinceMs.set(nodeId, nowMs);
@@ -68,10 +68,10 @@ export class ClusterHealth {
   }
 
   status(): ClusterStatus {
-    const { clock, hosting, topology, memberWatch, memoryNews, survey, deadAfterMs } = this.#parts;
+    const { clock, hosting, topology, memberWatch, memoryNews, survey, deadAfterMs } = this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
-    if (!hosting.isLoaded) return ALL_WELL;
+    if (!hosting.isLoaded) return ALL_HEALTHY;
     const nowMs = clock.monotonicMs();
     this.#watchMembers(nowMs);
     const dead = [...this.#downSinceMs]
@@ -89,13 +89,13 @@ export class ClusterHealth {
   }
 
   /** Restarts every member's downtime from zero. A new leader of the meta group calls this. */
-  restartSilences(): void {
+  resetDowntimes(): void {
     this.#downSinceMs.clear();
   }
 
   /** Forgets damaged replicas that are no longer in the cluster map. */
   forgetReplaced(): void {
-    const { map } = this.#parts.topology;
+    const { map } = this.#deps.topology;
     for (const [partition, replicaIds] of this.#damaged) {
       const entry = map.partitions[partition];
       for (const replicaId of replicaIds) {
@@ -111,9 +111,9 @@ export class ClusterHealth {
    * Logs each partition that has lost its quorum. Every node that knows of the damage does so,
    * because the lost partition may be the meta group.
    */
-  #tellLostQuorums(nowMs: number): void {
+  #logLostQuorums(nowMs: number): void {
     if (this.#damaged.size === 0) return;
-    const { topology: { map }, log } = this.#parts;
+    const { topology: { map }, log } = this.#deps;
     const status = this.status();
     for (const partition of this.#damaged.keys()) {
       const entry = map.partitions[partition];

@@ -7,7 +7,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { MemberDetails } from "../../partition/mod.ts";
 
 /** A control request. */
-export type ControlQuestion =
+export type ControlRequest =
   /** Requests the node's identity and cluster ID. */
   | { readonly ask: "identity" }
   /** Offers a genesis record, which the node adopts if it belongs to no cluster. */
@@ -39,7 +39,7 @@ export interface Identity {
 }
 
 /** A control response. Which fields are present depends on the request. */
-export interface ControlAnswer {
+export interface ControlResponse {
   readonly ok: boolean;
   readonly reason?: string;
   readonly identity?: Identity;
@@ -48,7 +48,7 @@ export interface ControlAnswer {
   readonly map?: string;
 }
 
-export function encodeControl(message: ControlQuestion | ControlAnswer): Uint8Array<ArrayBuffer> {
+export function encodeControl(message: ControlRequest | ControlResponse): Uint8Array<ArrayBuffer> {
   return utf8Bytes(JSON.stringify(message));
 }
 

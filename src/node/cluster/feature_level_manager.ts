@@ -8,16 +8,16 @@
 import { Level } from "../../base/levels.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { MetaResult } from "../../partition/mod.ts";
-import { type Accepted, acceptedOr, type MetaProposals } from "../routing/meta_proposals.ts";
+import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
 import { failure } from "../errors.ts";
 import type { Failure, LevelView } from "../api_types.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between checks of the members' levels. */
 const LOOK_INTERVAL_MS = 500;
 const PROPOSAL_TIMEOUT_MS = 5000;
 
-interface LevelKeeperParts extends NodeParts {
+interface LevelKeeperDeps extends NodeDeps {
   /** The highest level that this node supports. */
   readonly newest: number;
   /** Delay between the last upgrade and the automatic raise. Infinity disables it. */
@@ -31,15 +31,15 @@ interface Known {
   readonly sinceMs: number;
 }
 
-export class LevelKeeper {
-  readonly #parts: LevelKeeperParts;
+export class FeatureLevelManager {
+  readonly #deps: LevelKeeperDeps;
   /** The level that each member was last seen to support. Unreachable members keep their entry. */
   readonly #known = new Map<NodeId, Known>();
   #nextLookMs = 0;
   #proposing = false;
 
-  constructor(parts: LevelKeeperParts) {
-    this.#parts = parts;
+  constructor(deps: LevelKeeperDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -47,14 +47,14 @@ export class LevelKeeper {
    * Call on every tick.
    */
   tick(): void {
-    const { clock, raiseAfterMs, topology } = this.#parts;
+    const { clock, raiseAfterMs, topology } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (nowMs < this.#nextLookMs || topology.map.level >= this.#parts.newest) return;
+    if (nowMs < this.#nextLookMs || topology.map.level >= this.#deps.newest) return;
     this.#nextLookMs = nowMs + LOOK_INTERVAL_MS;
-    this.#look(nowMs);
+    this.#recordLevels(nowMs);
     const level = this.#common();
     if (level === undefined || level <= topology.map.level || this.#proposing) return;
-    const leadsMeta = this.#parts.hosting.meta()?.replica.isLeader ?? false;
+    const leadsMeta = this.#deps.hosting.meta()?.replica.isLeader ?? false;
     if (!leadsMeta || nowMs < this.#lastUpgradeMs() + raiseAfterMs) return;
     this.#proposing = true;
     this.#propose(level, PROPOSAL_TIMEOUT_MS).finally(() => this.#proposing = false);
@@ -62,7 +62,7 @@ export class LevelKeeper {
 
   /** Raises the cluster to the highest level that all members support, without the delay. */
   async raise(timeoutMs: number): Promise<Accepted | Failure> {
-    const { topology } = this.#parts;
+    const { topology } = this.#deps;
     const level = this.#common();
     const heldBackBy = this.#heldBackBy();
     if (level === undefined || (level <= topology.map.level && heldBackBy.length > 0)) {
@@ -73,12 +73,12 @@ export class LevelKeeper {
       );
       return failure("conflict", "none", `the feature level is held back by ${names.join("; ")}`);
     }
-    return acceptedOr(await this.#propose(level, timeoutMs));
+    return toAdminResponse(await this.#propose(level, timeoutMs));
   }
 
   /** Returns the feature level section of `GET /cluster`. */
   view(): LevelView {
-    const { topology, newest, clock, raiseAfterMs } = this.#parts;
+    const { topology, newest, clock, raiseAfterMs } = this.#deps;
     const { level } = topology.map;
     const heldBackBy = this.#heldBackBy();
     const next = this.#common();
@@ -94,8 +94,8 @@ export class LevelKeeper {
    * connected.
    */
   #levelOf(nodeId: NodeId): number | undefined {
-    const { newest, transport } = this.#parts;
-    return nodeId === this.#parts.nodeId ? newest : transport.versionOf(nodeId);
+    const { newest, transport } = this.#deps;
+    return nodeId === this.#deps.nodeId ? newest : transport.versionOf(nodeId);
   }
 
   /**
@@ -103,8 +103,8 @@ export class LevelKeeper {
    * unreachable, even a dead one.
    */
   #common(): number | undefined {
-    let common: number = this.#parts.newest;
-    for (const { nodeId } of this.#parts.topology.map.members) {
+    let common: number = this.#deps.newest;
+    for (const { nodeId } of this.#deps.topology.map.members) {
       const level = this.#levelOf(nodeId);
       if (level === undefined) return undefined;
       common = Math.min(common, level);
@@ -113,7 +113,7 @@ export class LevelKeeper {
   }
 
   #heldBackBy(): LevelView["heldBackBy"] {
-    const { topology, newest } = this.#parts;
+    const { topology, newest } = this.#deps;
     if (topology.map.level >= newest) return [];
     const all = topology.map.members.flatMap(({ nodeId, name }) => {
       const level = this.#levelOf(nodeId);
@@ -123,8 +123,8 @@ export class LevelKeeper {
     return all.sort((a, b) => a.name < b.name ? -1 : 1);
   }
 
-  #look(nowMs: number): void {
-    const { members } = this.#parts.topology.map;
+  #recordLevels(nowMs: number): void {
+    const { members } = this.#deps.topology.map;
     for (const { nodeId } of members) {
       const level = this.#levelOf(nodeId);
       if (level === undefined || level === this.#known.get(nodeId)?.level) continue;
@@ -144,7 +144,7 @@ export class LevelKeeper {
   }
 
   async #propose(level: number, timeoutMs: number): Promise<MetaResult | Failure> {
-    const { topology, metaProposals, log } = this.#parts;
+    const { topology, metaProposals, log } = this.#deps;
     const members = topology.map.members.map(({ nodeId }) => nodeId);
     if (level === Level.First) return { ok: true, changed: false, epoch: topology.epoch };
     const result = await metaProposals.propose({ kind: "raiseLevel", level, members }, timeoutMs);

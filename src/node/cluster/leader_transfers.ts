@@ -4,21 +4,21 @@
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { PartitionEntry } from "../../partition/mod.ts";
-import { hears } from "../../replica/followers.ts";
+import { isRecentlyActive } from "../../replica/followers.ts";
 import { failure, NOT_LEADER, unknownMember, unknownPartition, unreadable } from "../errors.ts";
 import { RequestOutcome } from "../request_outcome.ts";
-import { decodePlainAnswer, encodeTransferRequest, readable } from "../peer_codec.ts";
+import { decodeJsonResponse, encodeTransferRequest, tryDecode } from "../peer_codec.ts";
 import type { Failure } from "../api_types.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Delay between attempts to reach the partition's leader. */
 const RETRY_PAUSE_MS = 50;
 
 export class LeaderTransfers {
-  readonly #parts: NodeParts;
+  readonly #deps: NodeDeps;
 
-  constructor(parts: NodeParts) {
-    this.#parts = parts;
+  constructor(deps: NodeDeps) {
+    this.#deps = deps;
   }
 
   /** Asks the partition's leader to transfer leadership to a member, given by name or node ID. */
@@ -27,7 +27,7 @@ export class LeaderTransfers {
     to: string,
     timeoutMs: number,
   ): Promise<{ ok: true } | Failure> {
-    const { clock, nodeId, topology, leaders } = this.#parts;
+    const { clock, nodeId, topology, leaders } = this.#deps;
     const entry = topology.map.partitions[partition];
     if (entry === undefined) return unknownPartition(partition);
     const member = topology.findMember(to);
@@ -66,15 +66,15 @@ export class LeaderTransfers {
     budgetMs: number,
   ): Promise<{ ok: true } | Failure | undefined> {
     const body = encodeTransferRequest(partition, to);
-    const result = await this.#parts.transport.request(leader, body, budgetMs);
+    const result = await this.#deps.transport.request(leader, body, budgetMs);
     if (result.kind === "not-sent") return undefined;
     if (result.kind === "unknown") return failure("timeout", "unknown", result.reason);
-    return readable(decodePlainAnswer<{ ok: true } | Failure>, result.body) ?? unreadable();
+    return tryDecode(decodeJsonResponse<{ ok: true } | Failure>, result.body) ?? unreadable();
   }
 
   /** Starts the transfer if this node leads the partition. Also handles forwarded requests. */
   transferHere(partition: PartitionId, to: NodeId): { ok: true } | Failure {
-    const { hosting, topology } = this.#parts;
+    const { hosting, topology } = this.#deps;
     const hosted = hosting.get(partition);
     if (hosted === undefined || hosted.kind === "damaged" || !hosted.replica.isLeader) {
       return { ...NOT_LEADER, detail: "this node does not lead the partition" };
@@ -85,7 +85,7 @@ export class LeaderTransfers {
     if (target === undefined || !replica.configuration.confState.voters.includes(target)) {
       return failure("conflict", "none", `${name} has no voting replica of partition ${partition}`);
     }
-    if (target !== replica.id && !hears(replica.core, target)) {
+    if (target !== replica.id && !isRecentlyActive(replica.core, target)) {
       return failure(
         "conflict",
         "none",

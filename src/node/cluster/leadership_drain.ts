@@ -3,9 +3,9 @@
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { bestHeir } from "../../replica/followers.ts";
-import type { LeaderTable } from "../routing/leader_cache.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
+import { bestTransferee } from "../../replica/followers.ts";
+import type { LeaderCache } from "../routing/leader_cache.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
 
 /** Maximum time that a stopping node waits for its leadership transfers. */
 const HANDOVER_MS_MAX = 1000;
@@ -16,15 +16,15 @@ const LOOK_INTERVAL_MS = 100;
  * Starts a leadership transfer for every group that this node leads. The target is the live voter
  * with the longest log among those that `mayLead` accepts. Returns whether any transfer started.
  */
-export function giveLeadershipAway(
-  hosting: Hosting,
+export function transferLeaderships(
+  hosting: ReplicaManager,
   mayLead: (partition: PartitionId, replicaId: ReplicaId) => boolean = () => true,
 ): boolean {
   let led = false;
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
     const { partition } = hosted;
-    const heir = bestHeir(hosted.replica.core, (replicaId) => mayLead(partition, replicaId));
+    const heir = bestTransferee(hosted.replica.core, (replicaId) => mayLead(partition, replicaId));
     if (heir === undefined) continue;
     hosted.replica.transferLeadership(heir);
     led = true;
@@ -34,21 +34,21 @@ export function giveLeadershipAway(
 
 /** Transfers all leaderships and waits up to `HANDOVER_MS_MAX` for the transfers to complete. */
 export async function handOver(
-  hosting: Hosting,
+  hosting: ReplicaManager,
   clock: Clock,
-  leaders: LeaderTable,
+  leaders: LeaderCache,
 ): Promise<void> {
-  if (!giveLeadershipAway(hosting)) return;
+  if (!transferLeaderships(hosting)) return;
   const deadlineMs = clock.monotonicMs() + HANDOVER_MS_MAX;
   while (clock.monotonicMs() < deadlineMs && leadsForOthers(hosting)) {
     await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + LOOK_INTERVAL_MS));
   }
 }
 
-function leadsForOthers(hosting: Hosting): boolean {
+function leadsForOthers(hosting: ReplicaManager): boolean {
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
-    if (bestHeir(hosted.replica.core) !== undefined) return true;
+    if (bestTransferee(hosted.replica.core) !== undefined) return true;
   }
   return false;
 }

@@ -6,10 +6,10 @@ import { META_PARTITION } from "../../base/ids.ts";
 import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { encodeReplicaRequest, RequestKind } from "../peer_codec.ts";
-import { giveLeadershipAway } from "./leadership_drain.ts";
-import type { MemberWatch } from "./liveness.ts";
+import { transferLeaderships } from "./leadership_drain.ts";
+import type { Liveness } from "./liveness.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between damage reports and snapshot requests. */
 const HELP_INTERVAL_TICKS = 20;
@@ -27,19 +27,19 @@ const EARLY_SNAPSHOTS_SHARE = 1 / 8;
 /** Interval between attempts to transfer leadership while the disk is full. */
 const DISK_HANDOVER_INTERVAL_MS = 2000;
 
-interface HousekeepingParts extends NodeParts {
+interface HousekeepingDeps extends NodeDeps {
   readonly wal: Wal;
-  readonly memberWatch: MemberWatch;
+  readonly memberWatch: Liveness;
   readonly health: ClusterHealth;
 }
 
-export class Housekeeping {
-  readonly #parts: HousekeepingParts;
+export class Maintenance {
+  readonly #deps: HousekeepingDeps;
   #ticks = 0;
   #nextHandoverMs = 0;
 
-  constructor(parts: HousekeepingParts) {
-    this.#parts = parts;
+  constructor(deps: HousekeepingDeps) {
+    this.#deps = deps;
   }
 
   /** Runs the tasks that are due. Call once per tick. */
@@ -47,7 +47,7 @@ export class Housekeeping {
     this.#ticks++;
     if (this.#ticks % HELP_INTERVAL_TICKS === 0) this.#askForHelp();
     if (this.#ticks % LOG_SIZE_INTERVAL_TICKS === 0) this.#releaseOldSegments();
-    if (this.#parts.wal.diskLow) this.#handOverForSpace();
+    if (this.#deps.wal.diskLow) this.#handOverForSpace();
   }
 
   /**
@@ -55,7 +55,7 @@ export class Housekeeping {
    * replica that needs one.
    */
   #askForHelp(): void {
-    const { topology, nodeId: own, hosting, health, transport } = this.#parts;
+    const { topology, nodeId: own, hosting, health, transport } = this.#deps;
     for (const { partition, replicaId } of hosting.unusable()) {
       const body = encodeReplicaRequest(RequestKind.Suspect, partition, replicaId);
       for (const { nodeId } of topology.map.partitions[META_PARTITION]?.replicas ?? []) {
@@ -67,7 +67,7 @@ export class Housekeeping {
       const { partition, replicaId } = hosted;
       if (hosted.kind !== "damaged" && hosted.replica.awaitingSnapshot) {
         const leader = topology.nodeOf(partition, hosted.replica.leader);
-        const body = encodeReplicaRequest(RequestKind.SnapshotWanted, partition, replicaId);
+        const body = encodeReplicaRequest(RequestKind.SnapshotRequest, partition, replicaId);
         if (leader !== undefined) transport.request(leader, body, HELP_TIMEOUT_MS);
       }
     }
@@ -79,7 +79,7 @@ export class Housekeeping {
    * earlier if the snapshots are cheap.
    */
   #releaseOldSegments(): void {
-    const { wal, hosting } = this.#parts;
+    const { wal, hosting } = this.#deps;
     const { sizeBytes } = wal;
     if (sizeBytes < WAL_SEGMENT_SIZE_BYTES) return;
     const replicas = wal.oldestPins().map((group) => hosting.get(group))
@@ -98,13 +98,13 @@ export class Housekeeping {
    * writes.
    */
   #handOverForSpace(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#nextHandoverMs) return;
     this.#nextHandoverMs = nowMs + DISK_HANDOVER_INTERVAL_MS;
-    const { topology, hosting, memberWatch } = this.#parts;
+    const { topology, hosting, memberWatch } = this.#deps;
     // A node that is also full would transfer it straight back, and every transfer pauses the
     // group's writes.
-    giveLeadershipAway(hosting, (partition, replicaId) => {
+    transferLeaderships(hosting, (partition, replicaId) => {
       const nodeId = topology.nodeOf(partition, replicaId);
       return nodeId !== undefined && !memberWatch.isFull(nodeId);
     });

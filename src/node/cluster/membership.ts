@@ -6,23 +6,23 @@ import { utf8Bytes } from "../../base/bytes.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
 import type { Address } from "../../platform/ports.ts";
 import { decodeMap, encodeMap, type MetaCommand, type MetaResult } from "../../partition/mod.ts";
-import { adoptGenesis, askAddress, type NoAnswer, pause } from "./bootstrap.ts";
+import { adoptGenesis, type ControlFailure, pause, sendControlRequest } from "./bootstrap.ts";
 import {
-  type ControlAnswer,
-  type ControlQuestion,
+  type ControlRequest,
+  type ControlResponse,
   decodeControl,
   encodeControl,
 } from "./control_messages.ts";
 import {
   announce,
-  findMoved,
+  findDuplicateProcess,
   hearsMetaLeader,
-  type MembershipParts,
-  otherLife,
+  type MembershipDeps,
+  rediscoverPeers,
   takeAnnouncement,
 } from "./address_discovery.ts";
 import { failure } from "../errors.ts";
-import { type Accepted, acceptedOr } from "../routing/meta_proposals.ts";
+import { type Accepted, toAdminResponse } from "../routing/meta_proposals.ts";
 import type { Failure } from "../api_types.ts";
 
 const MAP_FETCH_INTERVAL_MS = 1000;
@@ -31,26 +31,26 @@ const JOIN_INTERVAL_MS = 300;
  * Number of consecutive checks without a reachable leader after which the local meta replica is
  * considered isolated.
  */
-const CUT_OFF_LOOKS = 3;
+const ISOLATED_CHECKS = 3;
 /**
  * Number of consecutive checks in which the map must omit a starting node before it is considered
  * removed. A single map may be out of date.
  */
-const REMOVED_LOOKS = 6;
+const REMOVED_CHECKS = 6;
 
-type JoinQuestion = ControlQuestion & { readonly ask: "join" };
+type JoinQuestion = ControlRequest & { readonly ask: "join" };
 
-function isRefused(result: MetaResult | Failure): result is Exclude<MetaResult, { ok: true }> {
+function isRejected(result: MetaResult | Failure): result is Exclude<MetaResult, { ok: true }> {
   return !result.ok && !("outcome" in result);
 }
 
 export class Membership {
-  readonly #parts: MembershipParts;
+  readonly #deps: MembershipDeps;
   /** Whether a request for a newer map is in flight. */
   #fetching = false;
 
-  constructor(parts: MembershipParts) {
-    this.#parts = parts;
+  constructor(deps: MembershipDeps) {
+    this.#deps = deps;
   }
 
   // -------------------------------------------------------------------------------- control
@@ -58,8 +58,8 @@ export class Membership {
 
   /** Handles a control request, which the transport has already authenticated. Never rejects. */
   async onControl(body: Uint8Array): Promise<Uint8Array> {
-    const question = decodeControl<ControlQuestion>(body);
-    let answer: ControlAnswer;
+    const question = decodeControl<ControlRequest>(body);
+    let answer: ControlResponse;
     try {
       answer = question === undefined
         ? { ok: false, reason: "malformed control request" }
@@ -70,16 +70,16 @@ export class Membership {
     return encodeControl(answer);
   }
 
-  async #answer(question: ControlQuestion): Promise<ControlAnswer> {
-    const { nodeId, clusterId, genesis, bootNonce } = this.#parts.keeper.record;
+  async #answer(question: ControlRequest): Promise<ControlResponse> {
+    const { nodeId, clusterId, genesis, bootNonce } = this.#deps.keeper.record;
     switch (question.ask) {
       case "identity":
         return {
           ok: true,
-          identity: { nodeId, details: this.#parts.details, clusterId, genesis, bootNonce },
+          identity: { nodeId, details: this.#deps.details, clusterId, genesis, bootNonce },
         };
       case "genesis": {
-        const reason = await adoptGenesis(this.#parts.keeper, question.genesis);
+        const reason = await adoptGenesis(this.#deps.keeper, question.genesis);
         return reason === undefined ? { ok: true } : { ok: false, reason };
       }
       case "map":
@@ -87,7 +87,7 @@ export class Membership {
       case "join":
         return await this.#admit(question);
       case "moved":
-        return await takeAnnouncement(this.#parts, question.nodeId, question.details);
+        return await takeAnnouncement(this.#deps, question.nodeId, question.details);
       case "adopt":
         return await this.#adopt(question.clusterId, question.map);
       default:
@@ -95,24 +95,24 @@ export class Membership {
     }
   }
 
-  #mapAnswer(): ControlAnswer {
-    const { topology } = this.#parts;
-    const { clusterId } = this.#parts.keeper.record;
+  #mapAnswer(): ControlResponse {
+    const { topology } = this.#deps;
+    const { clusterId } = this.#deps.keeper.record;
     if (topology.epoch === 0) {
       return { ok: false, reason: "this node does not have the cluster map yet" };
     }
     return { ok: true, clusterId, map: new TextDecoder().decode(encodeMap(topology.map)) };
   }
 
-  async #admit(question: JoinQuestion): Promise<ControlAnswer> {
+  async #admit(question: JoinQuestion): Promise<ControlResponse> {
     const { nodeId, details } = question;
-    if (this.#parts.keeper.record.clusterId === "") {
+    if (this.#deps.keeper.record.clusterId === "") {
       return { ok: false, reason: "the seed node does not belong to a cluster" };
     }
     const command: MetaCommand = { kind: "addMember", nodeId, details };
-    const result = await this.#parts.metaProposals.propose(command, 5000);
+    const result = await this.#deps.metaProposals.propose(command, 5000);
     if (result.ok) return this.#mapAnswer();
-    if (isRefused(result) && result.code === "conflict") {
+    if (isRejected(result) && result.code === "conflict") {
       return { ok: false, reason: await this.#retireLost(question) ?? result.detail };
     }
     return { ok: false, reason: result.detail };
@@ -127,7 +127,7 @@ export class Membership {
    */
   async #retireLost(question: JoinQuestion): Promise<string | undefined> {
     const { nodeId, details } = question;
-    const { keeper, leaders, log, metaProposals, planner, topology, transport } = this.#parts;
+    const { keeper, leaders, log, metaProposals, planner, topology, transport } = this.#deps;
     const old = topology.map.members.find((member) =>
       member.nodeId !== nodeId && member.name === details.name
     );
@@ -137,7 +137,7 @@ export class Membership {
       const leader = leaders.metaLeader();
       const peer = leader === undefined ? undefined : topology.member(leader)?.peer;
       if (peer !== undefined && leader !== keeper.record.nodeId && !question.passedOn) {
-        await askAddress(transport, peer, { ...question, passedOn: true });
+        await sendControlRequest(transport, peer, { ...question, passedOn: true });
       }
       return `the name ${old.name} belongs to a member at ${old.peer} until that member is declared dead`;
     }
@@ -150,8 +150,8 @@ export class Membership {
     return undefined;
   }
 
-  async #adopt(clusterId: string, map: string): Promise<ControlAnswer> {
-    const record = this.#parts.keeper.record;
+  async #adopt(clusterId: string, map: string): Promise<ControlResponse> {
+    const record = this.#deps.keeper.record;
     if (record.clusterId !== "" && record.clusterId !== clusterId) {
       return { ok: false, reason: `this node belongs to cluster ${record.clusterId}` };
     }
@@ -159,14 +159,14 @@ export class Membership {
     if (decoded.clusterId !== clusterId) {
       return { ok: false, reason: "the map belongs to a different cluster" };
     }
-    if (record.clusterId === "") await this.#parts.keeper.save({ ...record, clusterId });
-    this.#parts.topology.offer(decoded);
+    if (record.clusterId === "") await this.#deps.keeper.save({ ...record, clusterId });
+    this.#deps.topology.offer(decoded);
     return { ok: true };
   }
 
   /** Looks for another process with this node's identity. See {@linkcode otherLife}. */
   otherLife(seeds: readonly Address[]): Promise<Address | undefined> {
-    return otherLife(this.#parts, seeds);
+    return findDuplicateProcess(this.#deps, seeds);
   }
 
   // ---------------------------------------------------------------------------------------- joining
@@ -174,21 +174,21 @@ export class Membership {
   /** Sends join requests to the seeds in turn until one of them admits this node. */
   async join(seeds: readonly Address[]): Promise<void> {
     let lastReason = "";
-    for (let i = 0; !this.#parts.stopping.aborted; i++) {
-      const { nodeId, clusterId } = this.#parts.keeper.record;
+    for (let i = 0; !this.#deps.stopping.aborted; i++) {
+      const { nodeId, clusterId } = this.#deps.keeper.record;
       if (clusterId !== "") return;
       const seed = seeds[i % seeds.length];
-      const question = { ask: "join", nodeId, details: this.#parts.details } as const;
-      let why: NoAnswer | undefined;
-      const answer = await askAddress(
-        this.#parts.transport,
+      const question = { ask: "join", nodeId, details: this.#deps.details } as const;
+      let why: ControlFailure | undefined;
+      const answer = await sendControlRequest(
+        this.#deps.transport,
         seed,
         question,
         (found) => why = found,
       );
       if (answer?.ok && answer.clusterId !== undefined && answer.map !== undefined) {
         await this.#adopt(answer.clusterId, answer.map);
-        this.#parts.log.log("info", "joined", {
+        this.#deps.log.log("info", "joined", {
           event: "node.joined",
           clusterId: answer.clusterId,
         });
@@ -197,14 +197,14 @@ export class Membership {
       const reason = why?.reason ?? answer?.reason ?? `${seed} sent an invalid response`;
       const level = why?.refused ? "warn" : "info";
       if (reason !== lastReason) {
-        this.#parts.log.log(level, "not yet admitted", {
+        this.#deps.log.log(level, "not yet admitted", {
           event: "node.not_admitted",
           seed,
           reason,
         });
       }
       lastReason = reason;
-      await pause(this.#parts.clock, JOIN_INTERVAL_MS);
+      await pause(this.#deps.clock, JOIN_INTERVAL_MS);
     }
   }
 
@@ -213,7 +213,7 @@ export class Membership {
    * through Raft.
    */
   async newerMapExists(epoch: LogIndex, from: NodeId): Promise<void> {
-    const { topology, keeper } = this.#parts;
+    const { topology, keeper } = this.#deps;
     const address = topology.member(from)?.peer;
     if (this.#fetching || this.#followsMap() || epoch <= topology.epoch) return;
     if (address === undefined || keeper.record.clusterId === "") return;
@@ -223,10 +223,10 @@ export class Membership {
   }
 
   async #fetchMap(address: Address): Promise<void> {
-    const answer = await askAddress(this.#parts.transport, address, { ask: "map" });
-    const ours = answer?.clusterId === this.#parts.keeper.record.clusterId;
+    const answer = await sendControlRequest(this.#deps.transport, address, { ask: "map" });
+    const ours = answer?.clusterId === this.#deps.keeper.record.clusterId;
     if (answer?.ok && ours && answer.map !== undefined) {
-      this.#parts.topology.offer(decodeMap(utf8Bytes(answer.map)));
+      this.#deps.topology.offer(decodeMap(utf8Bytes(answer.map)));
     }
   }
 
@@ -237,19 +237,19 @@ export class Membership {
    */
   async followMap(seeds: readonly Address[]): Promise<void> {
     let leaderless = 0;
-    for (let i = 0; !this.#parts.stopping.aborted; i++) {
-      leaderless = hearsMetaLeader(this.#parts) ? 0 : leaderless + 1;
-      const follows = this.#followsMap() && leaderless < CUT_OFF_LOOKS;
-      if (!follows && this.#parts.keeper.record.clusterId !== "") {
-        const { topology } = this.#parts;
-        const own = this.#parts.keeper.record.nodeId;
+    for (let i = 0; !this.#deps.stopping.aborted; i++) {
+      leaderless = hearsMetaLeader(this.#deps) ? 0 : leaderless + 1;
+      const follows = this.#followsMap() && leaderless < ISOLATED_CHECKS;
+      if (!follows && this.#deps.keeper.record.clusterId !== "") {
+        const { topology } = this.#deps;
+        const own = this.#deps.keeper.record.nodeId;
         const known = topology.map.members.filter((member) => member.nodeId !== own)
           .map((member) => member.peer);
         // The seeds are included because every member's address may have changed.
         const sources = [...new Set([...known, ...seeds])];
         if (sources.length > 0) await this.#fetchMap(sources[i % sources.length]);
       }
-      await pause(this.#parts.clock, MAP_FETCH_INTERVAL_MS);
+      await pause(this.#deps.clock, MAP_FETCH_INTERVAL_MS);
     }
   }
 
@@ -258,12 +258,12 @@ export class Membership {
    * keeps omitting it. Otherwise it never resolves. Call at startup.
    */
   async wasRemoved(): Promise<void> {
-    const { clock, keeper, stopping, topology } = this.#parts;
+    const { clock, keeper, stopping, topology } = this.#deps;
     const isOut = () => topology.isKnown && topology.member(keeper.record.nodeId) === undefined;
-    for (let looks = 0; looks < REMOVED_LOOKS; looks = isOut() ? looks + 1 : 0) {
+    for (let looks = 0; looks < REMOVED_CHECKS; looks = isOut() ? looks + 1 : 0) {
       await pause(clock, MAP_FETCH_INTERVAL_MS);
       // The node is a member. If it is removed later, it keeps running and reports that to clients.
-      if (stopping.aborted || topology.isKnown && !isOut() && hearsMetaLeader(this.#parts)) {
+      if (stopping.aborted || topology.isKnown && !isOut() && hearsMetaLeader(this.#deps)) {
         return await new Promise(() => {});
       }
     }
@@ -271,7 +271,7 @@ export class Membership {
 
   /** Returns whether this node receives the cluster map through its own meta replica. */
   #followsMap(): boolean {
-    const meta = this.#parts.hosting.meta();
+    const meta = this.#deps.hosting.meta();
     return meta !== undefined && meta.replica.serving && meta.machine.map.epoch > 0;
   }
 
@@ -279,14 +279,14 @@ export class Membership {
    * Announces this node's addresses, and searches for members that have moved until the node stops.
    */
   announce(seeds: readonly Address[]): void {
-    announce(this.#parts, seeds);
-    findMoved(this.#parts, seeds);
+    announce(this.#deps, seeds);
+    rediscoverPeers(this.#deps, seeds);
   }
 
   /** Adds the node that listens at `peer` to the cluster, unless it belongs to another cluster. */
   async admit(peer: Address, timeoutMs: number): Promise<Accepted | Failure> {
-    const { topology } = this.#parts;
-    const answer = await askAddress(this.#parts.transport, peer, { ask: "identity" });
+    const { topology } = this.#deps;
+    const answer = await sendControlRequest(this.#deps.transport, peer, { ask: "identity" });
     if (answer?.identity === undefined) {
       return failure("unknown-member", "none", `no Pontoon node responds at ${peer}`);
     }
@@ -295,10 +295,10 @@ export class Membership {
       return failure("conflict", "none", `${peer} belongs to cluster ${clusterId}`);
     }
     const command: MetaCommand = { kind: "addMember", nodeId, details };
-    const added = acceptedOr(await this.#parts.metaProposals.propose(command, timeoutMs));
+    const added = toAdminResponse(await this.#deps.metaProposals.propose(command, timeoutMs));
     if (!added.ok) return added;
     const map = new TextDecoder().decode(encodeMap(topology.map));
-    await askAddress(this.#parts.transport, peer, {
+    await sendControlRequest(this.#deps.transport, peer, {
       ask: "adopt",
       clusterId: topology.map.clusterId,
       map,

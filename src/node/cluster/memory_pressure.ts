@@ -10,10 +10,10 @@ import { Level } from "../../base/levels.ts";
 import { MEMORY_RESUME_SHARE } from "../../base/limits.ts";
 import { encodeMemoryRequest } from "../peer_codec.ts";
 import type { MemoryGuard } from "../hosting/memory_guard.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
-/** A member's memory pressure. Below `Level.Upkeep`, only `None` and `Full` are sent. */
-export const enum MemoryNeed {
+/** A member's memory pressure. Below `Level.HistoryTrimAndReplicaCount`, only `None` and `Full` are sent. */
+export const enum MemoryPressure {
   None = 0,
   Full = 1,
   Short = 2,
@@ -24,42 +24,42 @@ const TELL_INTERVAL_MS = 500;
 /** Age at which a notification expires: the member is gone, or its all-clear was lost. */
 const NEWS_MS_MAX = 2_000;
 
-interface MemoryNewsParts extends NodeParts {
+interface MemoryNewsDeps extends NodeDeps {
   readonly memory: MemoryGuard;
 }
 
-export class MemoryNews {
-  readonly #parts: MemoryNewsParts;
+export class MemoryPressureTracker {
+  readonly #deps: MemoryNewsDeps;
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
    */
-  readonly #told = new Map<NodeId, { readonly need: MemoryNeed; readonly atMs: number }>();
+  readonly #told = new Map<NodeId, { readonly need: MemoryPressure; readonly atMs: number }>();
   /** The pressure that this node last reported. */
-  #said = MemoryNeed.None;
+  #said = MemoryPressure.None;
   #nextMs = 0;
 
-  constructor(parts: MemoryNewsParts) {
-    this.#parts = parts;
+  constructor(deps: MemoryNewsDeps) {
+    this.#deps = deps;
   }
 
   /** Records a member's notification. */
-  heard(from: NodeId, need: MemoryNeed): void {
-    if (need === MemoryNeed.None) this.#told.delete(from);
-    else this.#told.set(from, { need, atMs: this.#parts.clock.monotonicMs() });
+  heard(from: NodeId, need: MemoryPressure): void {
+    if (need === MemoryPressure.None) this.#told.delete(from);
+    else this.#told.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
   }
 
   /** Returns whether a member, which may be this node, has no memory for more values. */
   isFull(nodeId: NodeId): boolean {
-    if (nodeId === this.#parts.nodeId) return this.#parts.memory.isFull;
-    return this.#needOf(nodeId) === MemoryNeed.Full;
+    if (nodeId === this.#deps.nodeId) return this.#deps.memory.isFull;
+    return this.#needOf(nodeId) === MemoryPressure.Full;
   }
 
-  #needOf(nodeId: NodeId): MemoryNeed {
+  #needOf(nodeId: NodeId): MemoryPressure {
     const told = this.#told.get(nodeId);
-    if (told === undefined) return MemoryNeed.None;
-    if (this.#parts.clock.monotonicMs() - told.atMs < NEWS_MS_MAX) return told.need;
+    if (told === undefined) return MemoryPressure.None;
+    if (this.#deps.clock.monotonicMs() - told.atMs < NEWS_MS_MAX) return told.need;
     this.#told.delete(nodeId);
-    return MemoryNeed.None;
+    return MemoryPressure.None;
   }
 
   /**
@@ -67,7 +67,7 @@ export class MemoryNews {
    * values.
    */
   hasFullFollower(partition: PartitionId): boolean {
-    return this.#hasFollower(partition, (need) => need === MemoryNeed.Full);
+    return this.#hasFollower(partition, (need) => need === MemoryPressure.Full);
   }
 
   /** Whether another member has reported memory pressure. */
@@ -77,12 +77,12 @@ export class MemoryNews {
 
   /** Returns whether another replica of the partition is on a node that is short of memory. */
   hasShortFollower(partition: PartitionId): boolean {
-    return this.#hasFollower(partition, (need) => need !== MemoryNeed.None);
+    return this.#hasFollower(partition, (need) => need !== MemoryPressure.None);
   }
 
-  #hasFollower(partition: PartitionId, isMeant: (need: MemoryNeed) => boolean): boolean {
+  #hasFollower(partition: PartitionId, isMeant: (need: MemoryPressure) => boolean): boolean {
     if (this.#told.size === 0) return false;
-    const { nodeId, topology: { map } } = this.#parts;
+    const { nodeId, topology: { map } } = this.#deps;
     return map.partitions[partition]?.replicas
       .some((replica) => replica.nodeId !== nodeId && isMeant(this.#needOf(replica.nodeId))) ??
       false;
@@ -90,12 +90,17 @@ export class MemoryNews {
 
   /** Sends this node's notification if it has changed or is due again. Call once per tick. */
   tick(): void {
-    const { clock, memory, topology, transport, nodeId } = this.#parts;
+    const { clock, memory, topology, transport, nodeId } = this.#deps;
     const { level } = topology.map;
-    const isShort = level >= Level.Upkeep && memory.memoryFill >= MEMORY_RESUME_SHARE;
-    const need = memory.isFull ? MemoryNeed.Full : isShort ? MemoryNeed.Short : MemoryNeed.None;
+    const isShort = level >= Level.HistoryTrimAndReplicaCount &&
+      memory.memoryFill >= MEMORY_RESUME_SHARE;
+    const need = memory.isFull
+      ? MemoryPressure.Full
+      : isShort
+      ? MemoryPressure.Short
+      : MemoryPressure.None;
     const nowMs = clock.monotonicMs();
-    if (need === this.#said && (need === MemoryNeed.None || nowMs < this.#nextMs)) return;
+    if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
     this.#said = need;
     this.#nextMs = nowMs + TELL_INTERVAL_MS;
     // The first release does not support this request.
@@ -107,7 +112,7 @@ export class MemoryNews {
   }
 
   #listeners(): Set<NodeId> {
-    const { hosting, leaders, topology } = this.#parts;
+    const { hosting, leaders, topology } = this.#deps;
     const meta = topology.map.partitions[META_PARTITION]?.replicas ?? [];
     const listeners = new Set(meta.map(({ nodeId }) => nodeId));
     for (const [partition] of hosting.stores()) {

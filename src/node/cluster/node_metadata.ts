@@ -15,7 +15,7 @@ const FORMAT_VERSION = 1;
  */
 const LOSS_LEAP_MS = 2 ** 40;
 
-export interface NodeRecord {
+export interface NodeMetadata {
   readonly nodeId: NodeId;
   /** Number of times that the node has started. */
   readonly boots: number;
@@ -42,11 +42,11 @@ export interface NodeRecord {
 }
 
 /** Reads and updates the node record in the WAL. */
-export class NodeRecordKeeper {
+export class NodeMetadataStore {
   readonly #wal: Pick<Wal, "putNodeRecord" | "flush">;
-  #record: NodeRecord;
+  #record: NodeMetadata;
 
-  private constructor(wal: Pick<Wal, "putNodeRecord" | "flush">, record: NodeRecord) {
+  private constructor(wal: Pick<Wal, "putNodeRecord" | "flush">, record: NodeMetadata) {
     this.#wal = wal;
     this.#record = record;
   }
@@ -56,10 +56,10 @@ export class NodeRecordKeeper {
     wal: Pick<Wal, "nodeId" | "putNodeRecord" | "flush">,
     { nodeRecords, losses }: Pick<Recovered, "nodeRecords" | "losses">,
     wallMs: number,
-  ): Promise<NodeRecordKeeper> {
+  ): Promise<NodeMetadataStore> {
     const bytes = nodeRecords.get(NODE_RECORD_KIND);
     const known = bytes === undefined ? undefined : decode(bytes);
-    const keeper = new NodeRecordKeeper(wal, {
+    const keeper = new NodeMetadataStore(wal, {
       clusterId: "",
       ...known,
       nodeId: wal.nodeId,
@@ -70,12 +70,12 @@ export class NodeRecordKeeper {
     return keeper;
   }
 
-  get record(): NodeRecord {
+  get record(): NodeMetadata {
     return this.#record;
   }
 
   /** Replaces the record, and resolves once it is durable. */
-  save(record: NodeRecord): Promise<void> {
+  save(record: NodeMetadata): Promise<void> {
     this.#record = record;
     return new Promise((resolve) => {
       const bytes = utf8Bytes(JSON.stringify({ formatVersion: FORMAT_VERSION, ...record }));
@@ -85,7 +85,7 @@ export class NodeRecordKeeper {
   }
 }
 
-function decode(bytes: Uint8Array): Partial<NodeRecord> {
+function decode(bytes: Uint8Array): Partial<NodeMetadata> {
   const { formatVersion, ...record } = JSON.parse(utf8TextOrUndefined(bytes) ?? "null");
   if (formatVersion !== FORMAT_VERSION) {
     throw new Error(

@@ -5,7 +5,7 @@
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import {
   admitSteps,
-  isCalm,
+  isLowPriority,
   type MetaCommand,
   planLeaders,
   planMoves,
@@ -15,7 +15,7 @@ import type { MetaProposals } from "../routing/meta_proposals.ts";
 import type { PlanView } from "../api_types.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
 import type { LeaderTransfers } from "./leader_transfers.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between planning passes. */
 const PLAN_INTERVAL_MS = 500;
@@ -37,14 +37,14 @@ const CALM_MOVE_INTERVAL_MS = 2000;
  */
 const LEADER_BALANCE_INTERVAL_MS = 5000;
 
-interface MoveStarterParts extends NodeParts {
+interface MoveStarterDeps extends NodeDeps {
   readonly health: ClusterHealth;
   readonly metaProposals: MetaProposals;
   readonly transfers: LeaderTransfers;
 }
 
-export class MoveStarter {
-  readonly #parts: MoveStarterParts;
+export class Rebalancer {
+  readonly #deps: MoveStarterDeps;
   #nextPlanMs = 0;
   #nextLeadersMs = 0;
   /** Whether proposals of the last plan are in flight. */
@@ -54,8 +54,8 @@ export class MoveStarter {
   #ledMeta = false;
   #lastPlan: PlanView | undefined;
 
-  constructor(parts: MoveStarterParts) {
-    this.#parts = parts;
+  constructor(deps: MoveStarterDeps) {
+    this.#deps = deps;
   }
 
   /** The moves that remain to be started. Undefined unless this node leads the meta group. */
@@ -65,23 +65,23 @@ export class MoveStarter {
 
   /** Returns whether this node leads the meta group and considers the member dead. */
   isLost(nodeId: NodeId): boolean {
-    return this.#lastPlan !== undefined && this.#parts.health.status().dead.has(nodeId);
+    return this.#lastPlan !== undefined && this.#deps.health.status().dead.has(nodeId);
   }
 
   /** Runs a planning pass when one is due. Call on every tick. */
   tick(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#nextPlanMs) return;
     this.#nextPlanMs = nowMs + PLAN_INTERVAL_MS;
-    const leads = this.#parts.hosting.meta()?.replica.isLeader ?? false;
-    if (leads && !this.#ledMeta) this.#parts.health.restartSilences();
+    const leads = this.#deps.hosting.meta()?.replica.isLeader ?? false;
+    if (leads && !this.#ledMeta) this.#deps.health.resetDowntimes();
     this.#ledMeta = leads;
     if (!leads) this.#lastPlan = undefined;
     else if (!this.#planning) this.#plan(nowMs);
   }
 
   #plan(nowMs: number): void {
-    const { topology: { map }, health, log, leaders, metaProposals } = this.#parts;
+    const { topology: { map }, health, log, leaders, metaProposals } = this.#deps;
     const status = health.status();
     const { steps, blocked } = planMoves(map, status);
     for (const { partition, reason } of blocked) {
@@ -91,7 +91,7 @@ export class MoveStarter {
     const commands: MetaCommand[] = admitted.map((step) => {
       const { command, reason } = step;
       log.log("info", "move", { event: "move.started", partition: command.partition, reason });
-      if (isCalm(step) && command.kind === "beginMove") {
+      if (isLowPriority(step) && command.kind === "beginMove") {
         for (const nodeId of receivers(map, command)) this.#calmMovesMs.set(nodeId, nowMs);
       }
       return command;
@@ -126,7 +126,7 @@ export class MoveStarter {
   }
 
   #transferLeaders(planned: ReturnType<typeof planLeaders>): void {
-    const { topology, transfers } = this.#parts;
+    const { topology, transfers } = this.#deps;
     for (const { partition, to } of planned) {
       const nodeId = topology.nodeOf(partition, to);
       if (nodeId !== undefined) transfers.transfer(partition, nodeId, TRANSFER_TIMEOUT_MS);
@@ -134,7 +134,7 @@ export class MoveStarter {
   }
 
   #holdsReplicas(nodeId: NodeId): boolean {
-    const { index, map } = this.#parts.topology;
+    const { index, map } = this.#deps.topology;
     return index.hostedBy(nodeId).some(({ partition }) => partition !== META_PARTITION) ||
       map.partitions[META_PARTITION].replicas.some((ref) => ref.nodeId === nodeId);
   }

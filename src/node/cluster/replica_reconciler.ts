@@ -13,18 +13,18 @@ import {
 import { type AnyConfChange, ConfChangeTransition, ConfChangeType } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
 /**
  * Time to wait for a proposed configuration change to be applied before the next step is computed.
  */
-const STEP_PATIENCE_MS = 2000;
+const STEP_TIMEOUT_MS = 2000;
 /** Interval between reconciliation passes. */
 const GROUP_INTERVAL_MS = 100;
 /** Timeout for a proposal to the meta group. A later pass retries it. */
 const PROPOSAL_TIMEOUT_MS = 2000;
 
-interface GroupStepsParts extends NodeParts {
+interface GroupStepsDeps extends NodeDeps {
   readonly metaProposals: MetaProposals;
 }
 
@@ -33,7 +33,7 @@ interface StepInProgress {
   readonly untilMs: number;
 }
 
-interface CommitLook {
+interface CommitSample {
   readonly atMs: number;
   readonly index: LogIndex;
   readonly before: LogIndex | undefined;
@@ -44,8 +44,8 @@ interface Settled {
   readonly configuration: Replica["configuration"];
 }
 
-export class GroupSteps {
-  readonly #parts: GroupStepsParts;
+export class ReplicaReconciler {
+  readonly #deps: GroupStepsDeps;
   readonly #steps = new Map<PartitionId, StepInProgress>();
   /**
    * For each reconciled group, the map epoch and the configuration at which it needed no change.
@@ -54,13 +54,13 @@ export class GroupSteps {
   /** Partitions with a proposal to the meta group in flight. */
   readonly #recording = new Set<PartitionId>();
   /** The last two samples of the commit index of each group that is still being reconciled. */
-  readonly #commits = new Map<PartitionId, CommitLook>();
+  readonly #commits = new Map<PartitionId, CommitSample>();
   #nextLookMs = 0;
   /** The reason why each blocked move is waiting. */
   readonly #waitReasons = new Map<PartitionId, string>();
 
-  constructor(parts: GroupStepsParts) {
-    this.#parts = parts;
+  constructor(deps: GroupStepsDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -73,18 +73,18 @@ export class GroupSteps {
 
   /** Runs a reconciliation pass when one is due. Call on every tick. */
   tick(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#nextLookMs) return;
     this.#nextLookMs = nowMs + GROUP_INTERVAL_MS;
-    for (const hosted of this.#parts.hosting.all()) {
+    for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "damaged" && hosted.replica.isLeader) {
-        this.#take(hosted.replica as Replica, nowMs);
+        this.#reconcile(hosted.replica as Replica, nowMs);
       }
     }
   }
 
-  #take(replica: Replica, nowMs: number): void {
-    const { map } = this.#parts.topology;
+  #reconcile(replica: Replica, nowMs: number): void {
+    const { map } = this.#deps.topology;
     const entry = map.partitions[replica.group];
     if (entry === undefined) return;
     const { configuration } = replica;
@@ -98,7 +98,7 @@ export class GroupSteps {
       this.#commits.delete(replica.group);
     } else this.#settled.delete(replica.group);
     if (step === null || step.kind === "wait") return;
-    this.#parts.log.log("debug", "membership step", {
+    this.#deps.log.log("debug", "membership step", {
       event: "partition.membership_step",
       partition: replica.group,
       step,
@@ -172,14 +172,14 @@ export class GroupSteps {
   #change(replica: Replica, nowMs: number, change: AnyConfChange): void {
     const { confIndex } = replica.configuration;
     if (replica.proposeConfChange(change)) {
-      this.#steps.set(replica.group, { confIndex, untilMs: nowMs + STEP_PATIENCE_MS });
+      this.#steps.set(replica.group, { confIndex, untilMs: nowMs + STEP_TIMEOUT_MS });
     }
   }
 
   #record(partition: PartitionId, command: MetaCommand): void {
     if (this.#recording.has(partition)) return;
     this.#recording.add(partition);
-    this.#parts.metaProposals.propose(command, PROPOSAL_TIMEOUT_MS)
+    this.#deps.metaProposals.propose(command, PROPOSAL_TIMEOUT_MS)
       .finally(() => this.#recording.delete(partition));
   }
 }

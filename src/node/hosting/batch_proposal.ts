@@ -7,15 +7,15 @@ import type { SharedResults } from "../../replica/state_machine.ts";
 import type { Changes, ProposalFailure } from "../../replica/proposals.ts";
 import type { Applied, Store } from "../../store/mod.ts";
 import { busy, failure, proposalFailure } from "../errors.ts";
-import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
+import type { BatchResponse, Failure, WriteResponse } from "../api_types.ts";
 
 /** A run of consecutive writes that completed together. */
 interface Ended {
   readonly end: number;
-  readonly answerAt: (place: number) => WriteAnswer | Failure;
+  readonly answerAt: (place: number) => WriteResponse | Failure;
 }
 
-export interface ChangesParts {
+export interface ChangesDeps {
   readonly partition: PartitionId;
   /** The encoded writes, each prefixed with its length and stamped with the partition time. */
   readonly data: Uint8Array;
@@ -24,12 +24,12 @@ export interface ChangesParts {
   readonly deadlineMs: number;
   readonly store: Store;
   /** Called once, with a failure if all writes failed. */
-  settle(answer: ChangesAnswer | Failure): void;
+  settle(answer: BatchResponse | Failure): void;
 }
 
-export class ChangesProposal implements Changes<Applied | undefined>, ChangesAnswer {
+export class BatchProposal implements Changes<Applied | undefined>, BatchResponse {
   readonly ok = true;
-  readonly #parts: ChangesParts;
+  readonly #deps: ChangesDeps;
   /** Completed runs, ordered by position in the batch. */
   readonly #ended: Ended[] = [];
   #left: number;
@@ -37,25 +37,25 @@ export class ChangesProposal implements Changes<Applied | undefined>, ChangesAns
   #failure: Failure | undefined;
   #failedCount = 0;
 
-  constructor(parts: ChangesParts) {
-    this.#parts = parts;
-    this.#left = parts.count;
+  constructor(deps: ChangesDeps) {
+    this.#deps = deps;
+    this.#left = deps.count;
   }
 
   get data(): Uint8Array {
-    return this.#parts.data;
+    return this.#deps.data;
   }
 
   get count(): number {
-    return this.#parts.count;
+    return this.#deps.count;
   }
 
   get shares(): boolean {
-    return this.#parts.shares;
+    return this.#deps.shares;
   }
 
   get deadlineMs(): number {
-    return this.#parts.deadlineMs;
+    return this.#deps.deadlineMs;
   }
 
   applied(
@@ -65,8 +65,8 @@ export class ChangesProposal implements Changes<Applied | undefined>, ChangesAns
     place: number,
     _index: LogIndex,
   ): void {
-    const { partition } = this.#parts;
-    const { timeMs } = this.#parts.store;
+    const { partition } = this.#deps;
+    const { timeMs } = this.#deps.store;
     this.#end(first, count, (at) => {
       const applied = results.at(place + at - first);
       if (applied?.result.kind === "busy") return busy(applied.result.keys);
@@ -86,7 +86,7 @@ export class ChangesProposal implements Changes<Applied | undefined>, ChangesAns
    * The response: a single failure if every write failed, even across several entries, and
    * otherwise the individual results.
    */
-  get #answer(): ChangesAnswer | Failure {
+  get #answer(): BatchResponse | Failure {
     return this.#failedCount === this.count ? this.#failure! : this;
   }
 
@@ -95,10 +95,10 @@ export class ChangesProposal implements Changes<Applied | undefined>, ChangesAns
     const behind = this.#ended.findIndex((one) => one.end > end);
     this.#ended.splice(behind < 0 ? this.#ended.length : behind, 0, { end, answerAt });
     this.#left -= count;
-    if (this.#left === 0) this.#parts.settle(this.#answer);
+    if (this.#left === 0) this.#deps.settle(this.#answer);
   }
 
-  at(place: number): WriteAnswer | Failure {
+  at(place: number): WriteResponse | Failure {
     let part = 0;
     while (place >= this.#ended[part].end) part++;
     return this.#ended[part].answerAt(place);

@@ -9,30 +9,30 @@ import type { Topology } from "../topology.ts";
 import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { SnapshotTransfers } from "./snapshot_transfers.ts";
 
-interface GroupLinksParts {
+interface GroupLinksDeps {
   readonly topology: Topology;
   readonly transport: Transport;
   readonly snapshotTransfers: SnapshotTransfers;
   readonly snapshots: SharedGroupSnapshots;
 }
 
-export class GroupLinks implements ReplicaLinks {
+export class GroupTransport implements ReplicaLinks {
   readonly #group: PartitionId;
-  readonly #parts: GroupLinksParts;
+  readonly #deps: GroupLinksDeps;
 
-  constructor(group: PartitionId, parts: GroupLinksParts) {
+  constructor(group: PartitionId, deps: GroupLinksDeps) {
     this.#group = group;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   send(to: ReplicaId, message: Message): boolean {
-    const { topology, transport } = this.#parts;
+    const { topology, transport } = this.#deps;
     const nodeId = topology.nodeOf(this.#group, to);
     return nodeId !== undefined && transport.sendRaft(nodeId, this.#group, message);
   }
 
   sendSnapshot(to: ReplicaId, file: SnapshotFile, message: Message): Promise<boolean> {
-    const { topology, snapshots, snapshotTransfers } = this.#parts;
+    const { topology, snapshots, snapshotTransfers } = this.#deps;
     const nodeId = topology.nodeOf(this.#group, to);
     if (nodeId === undefined) return Promise.resolve(false);
     return snapshotTransfers.send(nodeId, this.#group, snapshots.storedFile(file), message);

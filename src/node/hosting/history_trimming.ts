@@ -9,29 +9,29 @@ import {
   PARTITION_FILL_MAX,
 } from "../../base/limits.ts";
 import type { PartitionId } from "../../base/ids.ts";
-import type { Hosting } from "./replica_manager.ts";
+import type { ReplicaManager } from "./replica_manager.ts";
 import type { MemoryGuard } from "./memory_guard.ts";
 
 /** Maximum number of partitions trimmed per pass. Each costs a log entry and a sync. */
 const BEGUN_MAX = 32;
 
-interface HistoryTrimmingParts {
-  readonly hosting: Hosting;
+interface HistoryTrimmingDeps {
+  readonly hosting: ReplicaManager;
   readonly memory: MemoryGuard;
   /** Returns whether another replica of the partition is on a node that is short of memory. */
   readonly hasShortFollower: (partition: PartitionId) => boolean;
 }
 
 export class HistoryTrimming {
-  readonly #parts: HistoryTrimmingParts;
+  readonly #deps: HistoryTrimmingDeps;
 
-  constructor(parts: HistoryTrimmingParts) {
-    this.#parts = parts;
+  constructor(deps: HistoryTrimmingDeps) {
+    this.#deps = deps;
   }
 
   /** Runs one trimming pass. Call repeatedly while any node is short of memory. */
   run(): void {
-    const { hosting, memory, hasShortFollower } = this.#parts;
+    const { hosting, memory, hasShortFollower } = this.#deps;
     let begun = 0;
     for (const [partition, store] of hosting.stores()) {
       const fill = Math.max(memory.memoryFill, store.fill / PARTITION_FILL_MAX);

@@ -38,4 +38,4 @@ interface HostedDamaged extends HostedBase {
   readonly reason: string;
 }
 
-export type Hosted = HostedData | HostedMeta | HostedDamaged;
+export type HostedReplica = HostedData | HostedMeta | HostedDamaged;

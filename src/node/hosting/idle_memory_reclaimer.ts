@@ -8,25 +8,25 @@ import type { Clock, Process } from "../../platform/ports.ts";
 
 const LOOK_INTERVAL_MS = 1000;
 /** Bytes of records compacted per check, which takes a few milliseconds. */
-const TIDY_SIZE_BYTES = 8 * 1024 * 1024;
+const COMPACTION_STEP_BYTES = 8 * 1024 * 1024;
 /**
  * Time for which all groups must have been quiesced. By then V8 has collected the workload's
  * garbage.
  */
 const REST_MS = 15_000;
 
-interface MemoryRestParts {
+interface MemoryRestDeps {
   readonly clock: Clock;
   readonly process: Process;
   readonly hosting: {
     /** Whether all groups on this node are quiesced. */
     readonly isAtRest: boolean;
-    stores(): Iterable<readonly [PartitionId, { tidy(sizeBytes: number): boolean }]>;
+    stores(): Iterable<readonly [PartitionId, { compact(sizeBytes: number): boolean }]>;
   };
 }
 
-export class MemoryRest {
-  readonly #parts: MemoryRestParts;
+export class IdleMemoryReclaimer {
+  readonly #deps: MemoryRestDeps;
   #lookedMs = -Infinity;
   #restsSinceMs: number | undefined;
   /**
@@ -36,15 +36,15 @@ export class MemoryRest {
   #runtimeBytes = Infinity;
   #hasTrimmed = false;
   /** Whether records were compacted since the last garbage collection. */
-  #hasTidied = false;
+  #hasCompacted = false;
 
-  constructor(parts: MemoryRestParts) {
-    this.#parts = parts;
+  constructor(deps: MemoryRestDeps) {
+    this.#deps = deps;
   }
 
   /** Reclaims memory if the node has been idle long enough. Call once per tick. */
   tick(): void {
-    const { clock, process, hosting } = this.#parts;
+    const { clock, process, hosting } = this.#deps;
     const nowMs = clock.monotonicMs();
     if (process.trimMemory === undefined || nowMs - this.#lookedMs < LOOK_INTERVAL_MS) return;
     this.#lookedMs = nowMs;
@@ -58,18 +58,18 @@ export class MemoryRest {
       return;
     }
     this.#restsSinceMs ??= nowMs;
-    if (nowMs - this.#restsSinceMs < REST_MS || this.#tidy()) return;
-    if (this.#hasTidied) process.releaseMemory?.();
+    if (nowMs - this.#restsSinceMs < REST_MS || this.#compact()) return;
+    if (this.#hasCompacted) process.releaseMemory?.();
     else if (otherBytes - this.#runtimeBytes < MEMORY_UNUSED_BYTES_MIN) return;
-    this.#hasTidied = false;
+    this.#hasCompacted = false;
     process.trimMemory();
     this.#hasTrimmed = true;
   }
 
   /** Compacts records of one partition. Returns false if no partition has anything to compact. */
-  #tidy(): boolean {
-    for (const [, store] of this.#parts.hosting.stores()) {
-      if (store.tidy(TIDY_SIZE_BYTES)) return this.#hasTidied = true;
+  #compact(): boolean {
+    for (const [, store] of this.#deps.hosting.stores()) {
+      if (store.compact(COMPACTION_STEP_BYTES)) return this.#hasCompacted = true;
     }
     return false;
   }

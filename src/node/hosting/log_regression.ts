@@ -11,7 +11,7 @@ import { type Message, MessageType } from "../../raft/mod.ts";
  * entries are never truncated, so delayed and duplicated messages cause no false positive. Messages
  * from earlier terms are left to the Raft core, which ignores them.
  */
-export function hasLostAcknowledged(
+export function hasLogRegressed(
   { term, lastIndex }: { readonly term: Term; readonly lastIndex: LogIndex },
   message: Message,
 ): boolean {

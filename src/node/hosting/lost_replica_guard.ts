@@ -6,7 +6,7 @@
 import type { LogIndex, PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { ClusterMap } from "../../partition/mod.ts";
 
-export class LostRecords {
+export class LostReplicaGuard {
   readonly #mayHaveLostGroups: boolean;
   /** Partitions for which the WAL's last replica is known, so that any later replica is new. */
   readonly #accounted = new Set<PartitionId>();

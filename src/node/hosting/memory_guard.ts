@@ -24,7 +24,7 @@ const LOOK_INTERVAL_TICKS = 5;
 /** Fraction of the limit that may be written before another measurement is forced. */
 const LOOK_SHARE = 1 / 64;
 /** Bytes of records compacted per partition after a measurement, which takes at most 1 ms. */
-const TIDY_SIZE_BYTES = 1024 * 1024;
+const COMPACTION_STEP_BYTES = 1024 * 1024;
 /**
  * Bounds of the interval between forced garbage collections, each of which pauses the node for
  * several milliseconds. The interval doubles after each collection, and returns to the minimum when
@@ -49,10 +49,10 @@ interface GuardedStore {
   readonly sizeBytes: number;
   /** Fraction of a partition's maximum size that is in use, from 0 to 1. */
   readonly fill: number;
-  tidy(sizeBytes: number): void;
+  compact(sizeBytes: number): void;
 }
 
-interface MemoryGuardParts {
+interface MemoryGuardDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly process: Process;
@@ -68,7 +68,7 @@ interface MemoryGuardParts {
 }
 
 export class MemoryGuard {
-  readonly #parts: MemoryGuardParts;
+  readonly #deps: MemoryGuardDeps;
   readonly #maxBytes: number;
   readonly #resident: ResidentMemory;
   readonly #fullPartitions = new Set<PartitionId>();
@@ -86,11 +86,11 @@ export class MemoryGuard {
   /** Memory in use other than data after the last collection, which is therefore not garbage. */
   #keptBytes = 0;
 
-  constructor(parts: MemoryGuardParts) {
-    this.#parts = parts;
-    const machineBytes = parts.process.machineMemoryBytes?.() ?? Infinity;
-    this.#maxBytes = parts.maxBytes ?? machineBytes * MEMORY_SHARE_DEFAULT;
-    this.#resident = new ResidentMemory(parts.process);
+  constructor(deps: MemoryGuardDeps) {
+    this.#deps = deps;
+    const machineBytes = deps.process.machineMemoryBytes?.() ?? Infinity;
+    this.#maxBytes = deps.maxBytes ?? machineBytes * MEMORY_SHARE_DEFAULT;
+    this.#resident = new ResidentMemory(deps.process);
   }
 
   /** Whether the node has no memory for more values. */
@@ -119,23 +119,23 @@ export class MemoryGuard {
   /** Measures memory and compacts records when that is due. Call once per tick. */
   tick(): void {
     const isDue = ++this.#ticks % LOOK_INTERVAL_TICKS === 0;
-    // A follower's writes bypass `refusal`, so measure on every tick while memory is short.
-    if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.#look();
+    // A follower's writes bypass `checkAdmission`, so measure on every tick while memory is short.
+    if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.#measure();
     if (!isDue || this.#fill < MEMORY_SHORT_SHARE) return;
-    for (const [, store] of this.#parts.hosting.stores()) store.tidy(TIDY_SIZE_BYTES);
+    for (const [, store] of this.#deps.hosting.stores()) store.compact(COMPACTION_STEP_BYTES);
   }
 
   /**
    * Returns why an encoded command cannot be proposed to the partition now, or undefined if it can.
    */
-  refusal(partition: PartitionId, envelope: Uint8Array): Failure | undefined {
+  checkAdmission(partition: PartitionId, envelope: Uint8Array): Failure | undefined {
     this.#offeredBytes += envelope.length;
-    if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.#look();
+    if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.#measure();
     const cause = this.#isFull
       ? "the leader's memory is full: delete keys, or start it with a larger --memory-max"
       : this.#fullPartitions.has(partition)
       ? "the partition has reached its maximum size: delete keys"
-      : this.#parts.hasFullFollower(partition)
+      : this.#deps.hasFullFollower(partition)
       ? "a follower's memory is full: delete keys, or start it with a larger --memory-max"
       : undefined;
     if (cause === undefined) return undefined;
@@ -146,12 +146,12 @@ export class MemoryGuard {
     return failure("memory-full", "none", cause);
   }
 
-  #look(): void {
+  #measure(): void {
     this.#offeredBytes = 0;
     let dataBytes = 0;
     let partitionFill = 0;
     let replicas = 0;
-    for (const [partition, { sizeBytes, fill }] of this.#parts.hosting.stores()) {
+    for (const [partition, { sizeBytes, fill }] of this.#deps.hosting.stores()) {
       replicas++;
       dataBytes += sizeBytes;
       const share = fill / PARTITION_FILL_MAX;
@@ -177,18 +177,18 @@ export class MemoryGuard {
       if (!isFull) this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
       const fields = { maxBytes: this.#maxBytes, dataBytes };
       if (isFull) {
-        this.#parts.log.log("warn", "memory is full: rejecting writes", {
+        this.#deps.log.log("warn", "memory is full: rejecting writes", {
           event: "memory.full",
           ...fields,
         });
-      } else {this.#parts.log.log("info", "memory is available again: accepting writes", {
+      } else {this.#deps.log.log("info", "memory is available again: accepting writes", {
           event: "memory.available",
           ...fields,
         });}
     }
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);
-    if (this.#fill >= MEMORY_SHORT_SHARE) this.#parts.makeRoom();
+    if (this.#fill >= MEMORY_SHORT_SHARE) this.#deps.makeRoom();
   }
 
   /**
@@ -199,7 +199,7 @@ export class MemoryGuard {
     const neededBytes = MEMORY_MAX_BYTES_MIN + replicas * MEMORY_REPLICA_BYTES_MIN;
     if (replicas <= this.#toldReplicas || neededBytes <= this.#maxBytes) return;
     this.#toldReplicas = replicas;
-    this.#parts.log.log("warn", "the memory limit is too small for this node's replicas", {
+    this.#deps.log.log("warn", "the memory limit is too small for this node's replicas", {
       event: "memory.limit_too_small",
       maxBytes: this.#maxBytes,
       replicas,
@@ -213,13 +213,13 @@ export class MemoryGuard {
    * garbage, which an idle node would keep for hours and a busy node produces constantly.
    */
   #collectGarbage(besideDataBytes: number): boolean {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     const isWorthIt = besideDataBytes - this.#keptBytes >= GARBAGE_SHARE * this.#maxBytes;
     const intervalMs = isWorthIt ? RELEASE_INTERVAL_MS_BUSY : this.#releaseIntervalMs;
     if (nowMs - this.#releasedMs < intervalMs) return false;
     this.#releasedMs = nowMs;
     this.#releaseIntervalMs = Math.min(2 * this.#releaseIntervalMs, RELEASE_INTERVAL_MS_MAX);
-    this.#parts.process.releaseMemory?.();
+    this.#deps.process.releaseMemory?.();
     return true;
   }
 
@@ -228,11 +228,11 @@ export class MemoryGuard {
    * large as the data.
    */
   #trim(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs - this.#trimmedMs < TRIM_INTERVAL_MS) return;
     if (this.#resident.unusedBytes < MEMORY_UNUSED_BYTES_MIN) return;
     this.#trimmedMs = nowMs;
-    this.#parts.process.trimMemory?.();
+    this.#deps.process.trimMemory?.();
   }
 }
 

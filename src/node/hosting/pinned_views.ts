@@ -8,22 +8,22 @@
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
-  MOMENTS_KEPT_MAX,
-  MOMENTS_OUTLIVED_BYTES_MAX,
   MOMENTS_PER_TOKEN_MAX,
+  PINNED_VIEWS_MAX,
+  PINNED_VIEWS_RETAINED_BYTES_MAX,
 } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { Store, type StoreState } from "../../store/mod.ts";
-import { parseMomentOwner } from "../cut_name.ts";
+import { parseCutOwner } from "../cut_name.ts";
 
-export interface KeptState {
+export interface PinnedView {
   readonly store: Store;
   readonly appliedIndex: LogIndex;
   /** The partition time at which the view was taken. */
   readonly timeMs: number;
 }
 
-interface View extends KeptState {
+interface View extends PinnedView {
   readonly state: StoreState;
   /** Whether the validation round found the partition unchanged. */
   isProven: boolean;
@@ -46,7 +46,7 @@ const UNREAD_MS_MAX = 10_000;
 const IDLE_MS_MAX = 300_000;
 const MEMORY_CHECK_INTERVAL_MS = 1_000;
 
-export class KeptMoments {
+export class PinnedViews {
   readonly #clock: Pick<Clock, "setTimer">;
   readonly #snapshots = new Map<string, Snapshot>();
   #reads = 0;
@@ -66,7 +66,7 @@ export class KeptMoments {
     moment: string,
     partition: PartitionId,
     source: Store,
-    { appliedIndex, timeMs }: Omit<KeptState, "store">,
+    { appliedIndex, timeMs }: Omit<PinnedView, "store">,
   ): boolean {
     this.drop(moment, partition); // A repeated request replaces the view.
     const snapshot = this.#snapshots.get(moment) ?? this.#admit(moment);
@@ -87,7 +87,7 @@ export class KeptMoments {
   }
 
   /** Returns a view and restarts its idle timer, or returns undefined if the view is gone. */
-  get(moment: string, partition: PartitionId): KeptState | undefined {
+  get(moment: string, partition: PartitionId): PinnedView | undefined {
     const snapshot = this.#snapshots.get(moment);
     const kept = snapshot?.views.get(partition);
     if (!kept?.isProven) return undefined;
@@ -116,11 +116,11 @@ export class KeptMoments {
 
   /** Adds a pinned snapshot. An owner at its own limit can evict only its own released snapshots. */
   #admit(name: string): Snapshot | undefined {
-    const owner = parseMomentOwner(name);
+    const owner = parseCutOwner(name);
     const all = [...this.#snapshots.values()];
     const own = all.filter((snapshot) => snapshot.owner === owner);
     const isOwnerFull = owner !== undefined && own.length >= MOMENTS_PER_TOKEN_MAX;
-    if (isOwnerFull || all.length >= MOMENTS_KEPT_MAX) {
+    if (isOwnerFull || all.length >= PINNED_VIEWS_MAX) {
       const victim = findEvictable(own) ?? (isOwnerFull ? undefined : findEvictable(all));
       if (victim === undefined) return undefined;
       for (const partition of [...victim.views.keys()]) this.drop(victim.name, partition);
@@ -149,7 +149,7 @@ export class KeptMoments {
     ).sort((a, b) => Number(a.isPinned) - Number(b.isPinned) || b.sizeBytes - a.sizeBytes);
     let totalBytes = views.reduce((total, { sizeBytes }) => total + sizeBytes, 0);
     for (const { name, partition, sizeBytes } of views) {
-      if (totalBytes <= MOMENTS_OUTLIVED_BYTES_MAX) return;
+      if (totalBytes <= PINNED_VIEWS_RETAINED_BYTES_MAX) return;
       if (sizeBytes > 0) this.drop(name, partition);
       totalBytes -= sizeBytes;
     }

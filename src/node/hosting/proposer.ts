@@ -11,22 +11,22 @@ import {
   type Command,
   type CommandResult,
   encodeEnvelope,
-  mayShare,
+  isBatchable,
   stampEnvelope,
   type Store,
 } from "../../store/mod.ts";
 import type { PartitionTime } from "./partition_time.ts";
-import type { Standstill } from "./write_barrier.ts";
+import type { WriteBarrier } from "./write_barrier.ts";
 
 /** Timeout of the leader's internal proposals. */
 const OWN_TIMEOUT_MS = 5000;
 
-interface ProposerParts {
+interface ProposerDeps {
   readonly clock: Clock;
   readonly replica: Replica<Applied>;
   readonly store: Store;
   readonly time: PartitionTime;
-  readonly standstill: Pick<Standstill, "isOn">;
+  readonly standstill: Pick<WriteBarrier, "isActive">;
 }
 
 export class Proposer {
@@ -34,14 +34,14 @@ export class Proposer {
   readonly #replica: Replica<Applied>;
   readonly #store: Store;
   readonly #time: PartitionTime;
-  readonly #standstill: Pick<Standstill, "isOn">;
+  readonly #standstill: Pick<WriteBarrier, "isActive">;
   readonly #levelAllowed: () => number;
   /** The level that this leader has proposed, and the term in which it did. */
   #raised = { term: 0, level: 0 };
 
   /** `levelAllowed` returns the feature level that all members support. */
   constructor(
-    { clock, replica, store, time, standstill }: ProposerParts,
+    { clock, replica, store, time, standstill }: ProposerDeps,
     levelAllowed: () => number,
   ) {
     this.#clock = clock;
@@ -65,7 +65,7 @@ export class Proposer {
 
   /** Whether writes proposed now may be batched into one entry. */
   get sharesEntries(): boolean {
-    return this.#logLevel >= Level.SharedEntries;
+    return this.#logLevel >= Level.BatchedEntries;
   }
 
   /**
@@ -92,7 +92,7 @@ export class Proposer {
     settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
   ): void {
     stampEnvelope(envelope, this.#time.nextMs());
-    const shares = this.#logLevel >= Level.SharedEntries && mayShare(envelope);
+    const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);
     this.#replica.propose(envelope, deadlineMs, settle, shares);
   }
 
@@ -101,7 +101,7 @@ export class Proposer {
    * result if the command was applied and otherwise with undefined.
    */
   proposeOwn(command: Command, settle: (result: CommandResult | undefined) => void): void {
-    if (this.#standstill.isOn) return settle(undefined);
+    if (this.#standstill.isActive) return settle(undefined);
     const deadlineMs = this.#clock.monotonicMs() + OWN_TIMEOUT_MS;
     const data = encodeEnvelope({ timeMs: 0, command });
     this.propose(data, deadlineMs, (outcome) => {

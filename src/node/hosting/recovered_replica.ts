@@ -2,7 +2,7 @@
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Entry, HardState } from "../../raft/mod.ts";
-import { pointOf } from "../../replica/group_storage.ts";
+import { toSnapshotPoint } from "../../replica/group_storage.ts";
 import type { SnapshotPoint } from "../../replica/storage_interfaces.ts";
 import type { RecoveredGroup } from "../../wal/mod.ts";
 
@@ -31,7 +31,7 @@ export function recoveredReplica(group: RecoveredGroup): RecoveredReplica {
     group: group.group,
     replicaId: group.replicaId,
     hardState: { ...hardState, commit: Math.max(hardState.commit, effective) },
-    snapshot: pointOf(group.snapshot),
+    snapshot: toSnapshotPoint(group.snapshot),
     entries: [],
     damage: group.damage,
   };

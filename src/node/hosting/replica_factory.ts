@@ -4,7 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
-import { Level, levelOfEntry } from "../../base/levels.ts";
+import { Level, readEntryLevel } from "../../base/levels.ts";
 import {
   LOG_HELPING_WINDOWS_MAX,
   LOG_WINDOW_BYTES_MAX,
@@ -21,36 +21,36 @@ import {
   UNKNOWN_MAP,
 } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
-import { NoticeBoard } from "../../replica/batching/commit_piggyback.ts";
+import { CommitUpdateFlusher } from "../../replica/batching/commit_piggyback.ts";
 import type { StateMachine } from "../../replica/state_machine.ts";
 import type { ReplicaObserver } from "../../replica/replica.ts";
-import { ProposalRounds } from "../../replica/batching/proposal_batcher.ts";
-import { ReadRounds } from "../../replica/batching/read_index_batcher.ts";
+import { ProposalBatcher } from "../../replica/batching/proposal_batcher.ts";
+import { ReadIndexBatcher } from "../../replica/batching/read_index_batcher.ts";
 import { Replica } from "../../replica/replica.ts";
 import type { Scheduler } from "../../replica/scheduler.ts";
-import type { WindowLimits } from "../../replica/log_cache.ts";
+import type { LogCacheLimits } from "../../replica/log_cache.ts";
 import type { SnapshotStore } from "../../snapshot/mod.ts";
 import { type Applied, StoreMachine } from "../../store/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { levelKnownBy, type NodeConfig } from "../config.ts";
 import type { Topology } from "../topology.ts";
-import type { Companions } from "./txn_sync_coalescer.ts";
+import type { TxnSyncCoalescer } from "./txn_sync_coalescer.ts";
 import { type Admission, DataPartition } from "./data_partition.ts";
-import type { Hosted } from "./hosted_replica.ts";
-import type { KeptMoments } from "./pinned_views.ts";
+import type { HostedReplica } from "./hosted_replica.ts";
+import type { PinnedViews } from "./pinned_views.ts";
 import { SharedGroupLog, SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { RecoveredReplica } from "./recovered_replica.ts";
-import { patienceOf } from "../timeout_multiplier.ts";
-import { GroupLinks } from "./group_transport.ts";
+import { timeoutMultiplier } from "../timeout_multiplier.ts";
+import { GroupTransport } from "./group_transport.ts";
 import type { SnapshotTransfers } from "./snapshot_transfers.ts";
 
-interface ReplicaOpenerParts {
+interface ReplicaOpenerDeps {
   readonly platform: Platform;
   readonly wal: Wal;
   readonly store: SnapshotStore;
   readonly scheduler: Scheduler;
-  readonly companions: Companions;
+  readonly companions: TxnSyncCoalescer;
   readonly topology: Topology;
   readonly transport: Transport;
   readonly snapshotTransfers: SnapshotTransfers;
@@ -60,32 +60,32 @@ interface ReplicaOpenerParts {
   readonly refusal: Admission;
   readonly isMemoryShort: () => boolean;
   readonly observer: ReplicaObserver;
-  readonly moments: KeptMoments;
+  readonly moments: PinnedViews;
   /** The replicas on this node. */
-  readonly groups: ReadonlyMap<PartitionId, Hosted>;
+  readonly groups: ReadonlyMap<PartitionId, HostedReplica>;
 }
 
-export class ReplicaOpener {
-  readonly #parts: ReplicaOpenerParts;
+export class ReplicaFactory {
+  readonly #deps: ReplicaOpenerDeps;
   /** The highest feature level that this node supports. No entry of a higher level may reach it. */
   readonly #levelKnown: number;
-  readonly #proposalRounds: ProposalRounds;
-  readonly #readRounds: ReadRounds;
-  readonly #notices: NoticeBoard;
+  readonly #proposalRounds: ProposalBatcher;
+  readonly #readRounds: ReadIndexBatcher;
+  readonly #notices: CommitUpdateFlusher;
 
-  constructor(parts: ReplicaOpenerParts) {
-    this.#parts = parts;
-    this.#levelKnown = levelKnownBy(parts.config);
-    const { clock } = parts.platform;
-    this.#proposalRounds = new ProposalRounds(clock);
-    this.#readRounds = new ReadRounds(clock);
-    this.#notices = new NoticeBoard(clock, () => this.#proposalRounds.hasQueued);
+  constructor(deps: ReplicaOpenerDeps) {
+    this.#deps = deps;
+    this.#levelKnown = levelKnownBy(deps.config);
+    const { clock } = deps.platform;
+    this.#proposalRounds = new ProposalBatcher(clock);
+    this.#readRounds = new ReadIndexBatcher(clock);
+    this.#notices = new CommitUpdateFlusher(clock, () => this.#proposalRounds.hasQueued);
   }
 
   /** Opens a replica. `genesis` is the genesis record if this is an initial node. */
-  async open(recovered: RecoveredReplica, genesis: Genesis | undefined): Promise<Hosted> {
+  async open(recovered: RecoveredReplica, genesis: Genesis | undefined): Promise<HostedReplica> {
     const { group: partition, replicaId, damage } = recovered;
-    const { platform, store } = this.#parts;
+    const { platform, store } = this.#deps;
     const snapshots = new SharedGroupSnapshots(store, partition);
     if (damage !== null) {
       platform.log.log("error", "replica lost acknowledged data: it waits to be replaced", {
@@ -106,11 +106,11 @@ export class ReplicaOpener {
       return { kind: "meta", ...base, replica, machine };
     }
     const machine = new StoreMachine(genesis?.level ?? Level.First, this.#levelKnown);
-    machine.store.documentSizeBytesMax = this.#parts.config.valueSizeBytesMax;
+    machine.store.documentSizeBytesMax = this.#deps.config.valueSizeBytesMax;
     const whole = await this.#loadState(machine, recovered, snapshots, genesis);
     const options = this.#options(recovered, snapshots, !whole);
     const replica = new Replica<Applied>({ ...options, machine }, recovered);
-    const { topology, refusal } = this.#parts;
+    const { topology, refusal } = this.#deps;
     const levelAllowed = () => topology.map.level;
     const data = new DataPartition(
       replica,
@@ -118,7 +118,7 @@ export class ReplicaOpener {
       platform.clock,
       levelAllowed,
       refusal,
-      this.#parts.moments,
+      this.#deps.moments,
     );
     return { kind: "data", ...base, replica, machine, data };
   }
@@ -142,7 +142,7 @@ export class ReplicaOpener {
       loader.finish();
       return true;
     } catch (cause) {
-      this.#parts.platform.log.log("error", "snapshot is damaged: a new one will be fetched", {
+      this.#deps.platform.log.log("error", "snapshot is damaged: a new one will be fetched", {
         event: "snapshot.refetching",
         partition: group,
         error: String(cause),
@@ -159,14 +159,14 @@ export class ReplicaOpener {
     awaitingSnapshot: boolean,
   ) {
     const { config, observer, platform, scheduler, snapshotTransfers, store, topology, wal } =
-      this.#parts;
-    const { companions, transport } = this.#parts;
+      this.#deps;
+    const { companions, transport } = this.#deps;
     return {
       group,
       id: replicaId,
       log: new SharedGroupLog(wal, store, group, (entries) => companions.appended(entries)),
       snapshots,
-      links: new GroupLinks(group, { topology, transport, snapshotTransfers, snapshots }),
+      links: new GroupTransport(group, { topology, transport, snapshotTransfers, snapshots }),
       clock: platform.clock,
       random: platform.random,
       logger: platform.log.with({ partition: group }),
@@ -179,7 +179,7 @@ export class ReplicaOpener {
       notices: this.#notices,
       awaitingSnapshot,
       maySleep: () => this.#maySleep(group),
-      patience: patienceOf(topology.map),
+      patience: timeoutMultiplier(topology.map),
       snapshotLogBytes: config.snapshotLogBytes,
       windowLimits: () => this.#windowLimits(),
       epochOf: decodeEpoch,
@@ -188,9 +188,9 @@ export class ReplicaOpener {
   }
 
   /** Returns one group's share of the node's memory for cached log entries. */
-  #windowLimits(): WindowLimits {
-    const groups = Math.max(1, this.#parts.groups.size);
-    const { config: { logWindowBytes }, isMemoryShort } = this.#parts;
+  #windowLimits(): LogCacheLimits {
+    const groups = Math.max(1, this.#deps.groups.size);
+    const { config: { logWindowBytes }, isMemoryShort } = this.#deps;
     const share = logWindowBytes ?? LOG_WINDOW_BYTES_MAX / groups;
     const leastBytes = isMemoryShort() ? LOG_WINDOW_BYTES_SHORT : LOG_WINDOW_BYTES_MIN;
     const bytesMax = logWindowBytes ?? Math.max(leastBytes, share);
@@ -202,28 +202,28 @@ export class ReplicaOpener {
    * members are connected in both directions.
    */
   #maySleep(partition: PartitionId): boolean {
-    const { groups, topology, nodeId, transport } = this.#parts;
+    const { groups, topology, nodeId, transport } = this.#deps;
     const hosted = groups.get(partition);
     if (hosted === undefined || hosted.kind === "damaged") return false;
     const entry = topology.map.partitions[partition];
     if (entry === undefined || entry.move !== undefined || entry.dropping.length > 0) return false;
-    if (hosted.kind === "data" && !hosted.data.maySleep()) return false;
+    if (hosted.kind === "data" && !hosted.data.mayQuiesce()) return false;
     const { voters, learners } = hosted.replica.configuration.confState;
     return [...voters, ...learners].every((replicaId) => {
       const member = topology.nodeOf(partition, replicaId);
       return member === nodeId ||
-        member !== undefined && transport.isUp(member) && transport.isHeard(member);
+        member !== undefined && transport.isUp(member) && transport.isInboundUp(member);
     });
   }
 
   /** Wraps the meta group's state machine so that every new map is passed to the topology. */
   #watched(machine: MetaMachine): StateMachine<MetaResult> {
-    const { topology } = this.#parts;
+    const { topology } = this.#deps;
     const levelKnown = this.#levelKnown;
     return {
       apply: (index, term, data) => {
         assert(
-          levelOfEntry(data) <= levelKnown,
+          readEntryLevel(data) <= levelKnown,
           "a node must never apply an entry above its feature level",
         );
         const result = machine.apply(index, term, data);

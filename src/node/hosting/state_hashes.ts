@@ -5,9 +5,9 @@
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { failure } from "../errors.ts";
-import type { Hosted } from "./hosted_replica.ts";
-import type { Hosting } from "./replica_manager.ts";
-import type { Failure, HashesAnswer, RequestOptions } from "../api_types.ts";
+import type { HostedReplica } from "./hosted_replica.ts";
+import type { ReplicaManager } from "./replica_manager.ts";
+import type { Failure, HashesResponse, RequestOptions } from "../api_types.ts";
 
 /** Selects one replica, to be hashed once it has applied at least `applied`. */
 export interface HashQuery {
@@ -18,10 +18,10 @@ export interface HashQuery {
 interface HashSources {
   readonly nodeId: NodeId;
   readonly clock: Clock;
-  readonly hosting: Hosting;
+  readonly hosting: ReplicaManager;
 }
 
-type OneHash = HashesAnswer["partitions"][number];
+type OneHash = HashesResponse["partitions"][number];
 
 const POLL_MS = 10;
 /** Number of hashing steps per turn of the event loop, which take about 1 ms. */
@@ -35,7 +35,7 @@ export async function stateHashes(
   sources: HashSources,
   wanted: HashQuery | undefined,
   options: RequestOptions,
-): Promise<HashesAnswer | Failure> {
+): Promise<HashesResponse | Failure> {
   const { nodeId, clock, hosting } = sources;
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
   const chosen = wanted === undefined ? [...hosting.all()] : [hosting.get(wanted.partition)];
@@ -45,7 +45,7 @@ export async function stateHashes(
       if (wanted === undefined) continue; // a damaged replica has no state to compare
       return failure("conflict", "none", "this node has no healthy replica of the partition");
     }
-    const hash = await hashOf(hosted, wanted?.applied ?? 0, clock, deadlineMs);
+    const hash = await computeHash(hosted, wanted?.applied ?? 0, clock, deadlineMs);
     if (hash === undefined) {
       return failure(
         "unavailable",
@@ -59,8 +59,8 @@ export async function stateHashes(
   return { ok: true, nodeId, partitions };
 }
 
-async function hashOf(
-  hosted: Exclude<Hosted, { kind: "damaged" }>,
+async function computeHash(
+  hosted: Exclude<HostedReplica, { kind: "damaged" }>,
   applied: LogIndex,
   clock: Clock,
   deadlineMs: number,

@@ -21,7 +21,7 @@ const RETRY_MS = 50;
 /** Longest timer of a quiesced group. It is set again when it fires early. */
 const TIMER_MS_MAX = 3_600_000;
 
-interface ReaperParts {
+interface ReaperDeps {
   readonly clock: Clock;
   readonly replica: Replica<Applied>;
   readonly store: Store;
@@ -29,14 +29,14 @@ interface ReaperParts {
   readonly proposer: Proposer;
 }
 
-export class Reaper {
-  readonly #parts: ReaperParts;
+export class TtlReaper {
+  readonly #deps: ReaperDeps;
   /** Whether an `expire` proposal is in flight. */
   #isReaping = false;
   #timer: TimerHandle | undefined;
 
-  constructor(parts: ReaperParts) {
-    this.#parts = parts;
+  constructor(deps: ReaperDeps) {
+    this.#deps = deps;
   }
 
   /** Whether the group may quiesce because nothing expires soon. */
@@ -46,7 +46,7 @@ export class Reaper {
 
   /** Returns the time until the next key expires, or Infinity if no key has a TTL. */
   #untilExpiryMs(): number {
-    const { replica, store, time } = this.#parts;
+    const { replica, store, time } = this.#deps;
     if (store.awaitsStep(replica.term)) return 0;
     const dueMs = store.nextExpiryMs();
     return dueMs === undefined ? Infinity : dueMs - time.nextMs();
@@ -54,10 +54,10 @@ export class Reaper {
 
   /** Proposes a batch of expirations if one is due. Call on every tick. */
   tick(): void {
-    const { time, proposer, store } = this.#parts;
+    const { time, proposer, store } = this.#deps;
     if (!time.isLeading || this.#isReaping) return;
     const untilMs = this.#untilExpiryMs();
-    if (untilMs > 0) return this.#lookAfter(untilMs);
+    if (untilMs > 0) return this.#scheduleCheck(untilMs);
     this.#isReaping = true;
     proposer.proposeOwn({ kind: "expire", limit: EXPIRE_BATCH_KEYS }, (result) => {
       this.#isReaping = false;
@@ -66,18 +66,18 @@ export class Reaper {
       const isStuck = store.transactions.locks.size > 0 && result?.kind === "expired" &&
         result.count === 0;
       if (result !== undefined && !isStuck) this.tick();
-      else this.#lookAfter(RETRY_MS);
+      else this.#scheduleCheck(RETRY_MS);
     });
   }
 
   /** Resets the timer. Call when the group quiesces or unquiesces. */
   onQuiescence(): void {
-    if (this.#parts.time.isLeading && !this.#isReaping) this.#lookAfter(this.#untilExpiryMs());
+    if (this.#deps.time.isLeading && !this.#isReaping) this.#scheduleCheck(this.#untilExpiryMs());
   }
 
   /** Sets the timer, unless a tick will come first. */
-  #lookAfter(delayMs: number): void {
-    const { clock, replica, time } = this.#parts;
+  #scheduleCheck(delayMs: number): void {
+    const { clock, replica, time } = this.#deps;
     this.#timer?.cancel();
     this.#timer = undefined;
     if (!time.isLeading || delayMs > (replica.asleep ? Number.MAX_VALUE : TICKS_MS)) return;

@@ -15,11 +15,11 @@ import type { Failure } from "../api_types.ts";
 
 type GatedReplica = Pick<Replica<Applied>, "appliedIndex" | "appliedTerm" | "term" | "core">;
 
-export class LockGate {
+export class TxnLockGate {
   readonly #replica: GatedReplica;
   readonly #store: Store;
   /** For each key, the number of prepares that are proposed but not yet applied. */
-  #coming = new Map<Key, number>();
+  #pendingLocks = new Map<Key, number>();
   /**
    * Prepares whose outcome is unknown. If they are ever applied, that happens at or before `index`.
    */
@@ -32,13 +32,14 @@ export class LockGate {
 
   /** Forgets the pending prepares. Call when leadership is gained or lost. */
   reset(): void {
-    this.#coming = new Map();
+    this.#pendingLocks = new Map();
     this.#lost = [];
   }
 
   /** Whether a conflict is possible. If not, callers can skip decoding their commands. */
-  get isShut(): boolean {
-    return this.#store.transactions.locks.size > 0 || this.#coming.size > 0 || !this.#isSettled;
+  get mayConflict(): boolean {
+    return this.#store.transactions.locks.size > 0 || this.#pendingLocks.size > 0 ||
+      !this.#isSettled;
   }
 
   /** Whether the entries of earlier terms, which may take locks, have all been applied. */
@@ -48,7 +49,7 @@ export class LockGate {
   }
 
   /** Returns why the commands cannot be proposed now, or undefined if they have no conflict. */
-  refusal(commands: Iterable<Command>): Failure | undefined {
+  checkLocks(commands: Iterable<Command>): Failure | undefined {
     if (!this.#isSettled) {
       return failure(
         "busy",
@@ -66,7 +67,7 @@ export class LockGate {
   }
 
   *#comingFor(command: Command): Generator<Key> {
-    const coming = this.#coming;
+    const coming = this.#pendingLocks;
     if (coming.size === 0) return;
     if ("key" in command) {
       if (coming.has(command.key)) yield command.key;
@@ -86,7 +87,7 @@ export class LockGate {
    * function with whether its outcome is known.
    */
   enter(command: PrepareCommand): (isKnown: boolean) => void {
-    const coming = this.#coming;
+    const coming = this.#pendingLocks;
     const keys = [...touchedBy(command.txn)].map(({ start }) => start);
     for (const key of keys) coming.set(key, (coming.get(key) ?? 0) + 1);
     const leave = () => {

@@ -25,15 +25,15 @@ import { readsHistory, withoutHistory } from "../../store/txn/legacy_prepare.ts"
 import { isBinding } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure, proposalFailure } from "../errors.ts";
-import type { Failure, WriteAnswer } from "../api_types.ts";
-import type { LockGate } from "./txn_lock_gate.ts";
-import type { Standstill } from "./write_barrier.ts";
+import type { Failure, WriteResponse } from "../api_types.ts";
+import type { TxnLockGate } from "./txn_lock_gate.ts";
+import type { WriteBarrier } from "./write_barrier.ts";
 
-export interface BallotParts {
+export interface BallotDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly store: Pick<Store, "transactions" | "holds">;
-  readonly gate: LockGate;
-  readonly standstill: Pick<Standstill, "isOn">;
+  readonly gate: TxnLockGate;
+  readonly standstill: Pick<WriteBarrier, "isActive">;
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   refusal(envelope: Uint8Array): Failure | undefined;
   propose(
@@ -41,7 +41,7 @@ export interface BallotParts {
     deadlineMs: number,
     settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
   ): void;
-  answerOf(applied: Applied): WriteAnswer | Failure;
+  answerOf(applied: Applied): WriteResponse | Failure;
 }
 
 /** Interval at which a waiting prepare rechecks its locks. */
@@ -68,42 +68,42 @@ interface Vote {
   readonly command: PrepareCommand;
   readonly keys: readonly Key[];
   /** Start time of the transaction, on this node's monotonic clock. */
-  readonly bornMs: number;
+  readonly txnStartMs: number;
   readonly deadlineMs: number;
   readonly waitsUntilMs: number;
-  readonly settle: (answer: WriteAnswer | Failure) => void;
+  readonly settle: (answer: WriteResponse | Failure) => void;
 }
 
-export class Ballot {
-  readonly #parts: BallotParts;
+export class TxnParticipant {
+  readonly #deps: BallotDeps;
   /** For each key, the start time of the last transaction that locked it. */
   #holders = new Map<Key, number>();
   /** For each key, the start time of the oldest transaction that waits for it. */
   #waiting = new Map<Key, number>();
 
-  constructor(parts: BallotParts) {
-    this.#parts = parts;
+  constructor(deps: BallotDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Handles an encoded `prepare`, whose time field holds the transaction's age. `settle` receives
    * the vote.
    */
-  vote(
+  prepare(
     envelope: Uint8Array,
     deadlineMs: number,
-    settle: (answer: WriteAnswer | Failure) => void,
+    settle: (answer: WriteResponse | Failure) => void,
   ): void {
     // The bytes may belong to a network buffer that will be reused.
     const own = envelope.slice();
     const { command, timeMs: ageMs } = decodeEnvelope(own);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     this.#ask({
       envelope: own,
       command,
       keys: [...touchedBy(command.txn)].map(({ start }) => start),
-      bornMs: nowMs - ageMs,
+      txnStartMs: nowMs - ageMs,
       deadlineMs,
       waitsUntilMs: Math.min(deadlineMs, nowMs + WAITING_MS_MAX),
       settle,
@@ -111,26 +111,26 @@ export class Ballot {
   }
 
   #ask(vote: Vote): void {
-    const { envelope, command, keys, bornMs, deadlineMs, settle } = vote;
-    const { gate, standstill } = this.#parts;
-    if (standstill.isOn) return settle(HELD_UP);
-    const refusal = this.#parts.refusal(envelope);
+    const { envelope, command, keys, txnStartMs, deadlineMs, settle } = vote;
+    const { gate, standstill } = this.#deps;
+    if (standstill.isActive) return settle(HELD_UP);
+    const refusal = this.#deps.refusal(envelope);
     if (refusal !== undefined) return settle(refusal);
-    const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < bornMs);
-    const locked = awaited.length > 0 ? busy(awaited) : gate.refusal([command]);
-    if (locked !== undefined) return this.#waitOrLeave(vote, locked);
+    const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < txnStartMs);
+    const locked = awaited.length > 0 ? busy(awaited) : gate.checkLocks([command]);
+    if (locked !== undefined) return this.#waitOrDie(vote, locked);
     const entry = this.#entryFor(vote);
-    if ("ok" in entry) return this.#waitOrLeave(vote, entry);
+    if ("ok" in entry) return this.#waitOrDie(vote, entry);
     const leave = gate.enter(command);
     this.#forgetHolders();
-    for (const key of keys) this.#holders.set(key, bornMs);
-    this.#parts.propose(entry, deadlineMs, (outcome) => {
+    for (const key of keys) this.#holders.set(key, txnStartMs);
+    this.#deps.propose(entry, deadlineMs, (outcome) => {
       leave(outcome.kind !== "unknown");
       if (outcome.kind !== "applied" || outcome.result === undefined) {
         return settle(proposalFailure(outcome));
       }
-      const answer = this.#parts.answerOf(outcome.result);
-      if (!answer.ok && answer.code === "busy") this.#waitOrLeave(vote, answer);
+      const answer = this.#deps.answerOf(outcome.result);
+      if (!answer.ok && answer.code === "busy") this.#waitOrDie(vote, answer);
       else settle(answer);
     });
   }
@@ -141,12 +141,12 @@ export class Ballot {
    * protects; these are evaluated here (`store/txn/legacy_prepare.ts`).
    */
   #entryFor({ envelope, command }: Vote): Uint8Array | Failure {
-    const { gate, store } = this.#parts;
+    const { gate, store } = this.#deps;
     const unprotected = isBinding(envelope) ? [] : command.txn.compares.filter(readsHistory);
     if (unprotected.length === 0) return envelope.slice();
     const failed = unprotected.filter((compare) => !store.holds(compare));
     // Any lock on these keys may belong to an earlier attempt of the request, which may commit.
-    const locked = gate.refusal(failed.map(({ key }) => ({ kind: "delete", key })));
+    const locked = gate.checkLocks(failed.map(({ key }) => ({ kind: "delete", key })));
     if (locked !== undefined) return locked;
     const compares = withoutHistory(command.txn.compares, failed.length === 0);
     const txn = { ...command.txn, compares };
@@ -157,26 +157,26 @@ export class Ballot {
    * Applies wait-die: retries shortly if no holder or waiter of the locked keys is older, and
    * otherwise rejects the prepare.
    */
-  #waitOrLeave(vote: Vote, locked: Failure): void {
-    const { clock } = this.#parts;
-    const { bornMs, settle, waitsUntilMs } = vote;
+  #waitOrDie(vote: Vote, locked: Failure): void {
+    const { clock } = this.#deps;
+    const { txnStartMs, settle, waitsUntilMs } = vote;
     const { keys = [] } = locked;
     const isEldest = keys.every((key) =>
-      (this.#holders.get(key) ?? -Infinity) >= bornMs &&
-      (this.#waiting.get(key) ?? Infinity) >= bornMs
+      (this.#holders.get(key) ?? -Infinity) >= txnStartMs &&
+      (this.#waiting.get(key) ?? Infinity) >= txnStartMs
     );
     if (keys.length === 0 || !isEldest || clock.monotonicMs() >= waitsUntilMs) {
       return settle(locked);
     }
-    for (const key of keys) this.#waiting.set(key, bornMs);
+    for (const key of keys) this.#waiting.set(key, txnStartMs);
     clock.setTimer(LOOK_INTERVAL_MS, () => {
-      for (const key of keys) if (this.#waiting.get(key) === bornMs) this.#waiting.delete(key);
+      for (const key of keys) if (this.#waiting.get(key) === txnStartMs) this.#waiting.delete(key);
       this.#ask(vote);
     });
   }
 
   #forgetHolders(): void {
-    const { locks } = this.#parts.store.transactions;
+    const { locks } = this.#deps.store.transactions;
     if (this.#holders.size <= 2 * locks.size + LEFT_OVER_MAX) return;
     this.#holders = new Map(this.#holders.entries().filter(([key]) => locks.has(key)));
   }

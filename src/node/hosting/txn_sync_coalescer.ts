@@ -10,7 +10,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import { attemptText, isSettling, type PartHead, partHeadOf } from "../../store/mod.ts";
+import { formatAttempt, isResolutionEntry, type PartHead, readPartHead } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 
 /** Maximum time that a flush waits for another participant's record. */
@@ -31,7 +31,7 @@ interface Parts {
   settled: number;
 }
 
-export class Companions {
+export class TxnSyncCoalescer {
   readonly #clock: Pick<Clock, "setTimer">;
   readonly #wal: Pick<Wal, "flush" | "isSyncing">;
   readonly #isHere: (partition: PartitionId) => boolean;
@@ -60,14 +60,14 @@ export class Companions {
   appended(entries: readonly { readonly data: Uint8Array }[]): void {
     if (entries.length === 0) this.#isMixed = true;
     for (const { data } of entries) {
-      const head = partHeadOf(data);
+      const head = readPartHead(data);
       if (head !== undefined) this.#note(head);
-      else if (!isSettling(data)) this.#isMixed = true;
+      else if (!isResolutionEntry(data)) this.#isMixed = true;
     }
   }
 
   #note({ attempt, participants, commits }: PartHead): void {
-    const id = attemptText(attempt);
+    const id = formatAttempt(attempt);
     if (participants !== undefined) {
       const parts = this.#known.get(id) ?? this.#learn(id, participants);
       this.#came(id, parts, ++parts.votes);

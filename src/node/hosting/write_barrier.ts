@@ -9,7 +9,7 @@ import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Store } from "../../store/mod.ts";
 
-interface StandstillParts {
+interface StandstillDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly replica: Pick<Replica<Applied>, "appliedIndex" | "core" | "pendingProposals">;
   readonly store: Pick<Store, "transactions">;
@@ -18,12 +18,12 @@ interface StandstillParts {
 /** Interval between checks of whether the partition has drained. */
 const LOOK_INTERVAL_MS = 1;
 /** Minimum cooldown between two barriers. */
-const BETWEEN_MS = 50;
+const COOLDOWN_MS_MIN = 50;
 /** Minimum cooldown as a multiple of the previous barrier's duration. */
-const BETWEEN_TIMES = 3;
+const COOLDOWN_FACTOR = 3;
 
-export class Standstill {
-  readonly #parts: StandstillParts;
+export class WriteBarrier {
+  readonly #deps: StandstillDeps;
   /** ID of the cut attempt that holds the barrier, if it is up. */
   #id: string | undefined;
   #timer: TimerHandle | undefined;
@@ -31,11 +31,11 @@ export class Standstill {
   #beganMs = 0;
   #nextMs = -Infinity;
 
-  constructor(parts: StandstillParts) {
-    this.#parts = parts;
+  constructor(deps: StandstillDeps) {
+    this.#deps = deps;
   }
 
-  get isOn(): boolean {
+  get isActive(): boolean {
     return this.#id !== undefined;
   }
 
@@ -45,15 +45,15 @@ export class Standstill {
    * already up or is in its cooldown.
    */
   begin(id: string, durationMs: number, settle: (isStill: boolean) => void): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (this.isOn || nowMs < this.#nextMs) return settle(false);
+    if (this.isActive || nowMs < this.#nextMs) return settle(false);
     this.#beganMs = nowMs;
     this.#id = id;
     this.#timer = clock.setTimer(durationMs, () => this.end());
     const look = () => {
       if (this.#id !== id) return settle(false);
-      if (this.#isStill) return settle(true);
+      if (this.#isDrained) return settle(true);
       clock.setTimer(LOOK_INTERVAL_MS, look);
     };
     look();
@@ -62,14 +62,14 @@ export class Standstill {
   /**
    * Whether the partition is drained: every proposal is applied, and no transaction is prepared.
    */
-  get #isStill(): boolean {
-    const { replica, store } = this.#parts;
+  get #isDrained(): boolean {
+    const { replica, store } = this.#deps;
     return replica.pendingProposals === 0 && replica.core.lastIndex === replica.appliedIndex &&
       store.transactions.preparedCount === 0;
   }
 
   /** Queues `write` to run when the barrier is lowered. */
-  hold(write: () => void): void {
+  enqueue(write: () => void): void {
     this.#waiting.push(write);
   }
 
@@ -78,11 +78,11 @@ export class Standstill {
    * holder.
    */
   end(id = this.#id): void {
-    if (!this.isOn || id !== this.#id) return;
+    if (!this.isActive || id !== this.#id) return;
     this.#id = undefined;
     this.#timer?.cancel();
-    const nowMs = this.#parts.clock.monotonicMs();
-    this.#nextMs = nowMs + Math.max(BETWEEN_MS, BETWEEN_TIMES * (nowMs - this.#beganMs));
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (nowMs - this.#beganMs));
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const write of waiting) write();

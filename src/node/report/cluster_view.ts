@@ -3,13 +3,13 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { Member, Move, PartitionEntry } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
-import type { LevelKeeper } from "../cluster/feature_level_manager.ts";
-import type { MemberWatch } from "../cluster/liveness.ts";
-import type { NodeRecordKeeper } from "../cluster/node_metadata.ts";
-import type { GroupSteps } from "../cluster/replica_reconciler.ts";
-import type { MoveStarter } from "../cluster/rebalancer.ts";
+import type { FeatureLevelManager } from "../cluster/feature_level_manager.ts";
+import type { Liveness } from "../cluster/liveness.ts";
+import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
+import type { ReplicaReconciler } from "../cluster/replica_reconciler.ts";
+import type { Rebalancer } from "../cluster/rebalancer.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
-import type { Hosted } from "../hosting/hosted_replica.ts";
+import type { HostedReplica } from "../hosting/hosted_replica.ts";
 import { routingView } from "../routing/routing_view.ts";
 import type {
   ClusterView,
@@ -19,35 +19,35 @@ import type {
   ReplicaView,
 } from "../api_types.ts";
 import type { Topology } from "../topology.ts";
-import type { NodeParts } from "../routing/node_deps.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
 
-interface ViewParts extends NodeParts {
+interface ViewDeps extends NodeDeps {
   readonly config: NodeConfig;
   readonly platform: Platform;
-  readonly keeper: NodeRecordKeeper;
-  readonly levels: LevelKeeper;
-  readonly memberWatch: MemberWatch;
-  readonly groupSteps: GroupSteps;
-  readonly planner: MoveStarter;
+  readonly keeper: NodeMetadataStore;
+  readonly levels: FeatureLevelManager;
+  readonly memberWatch: Liveness;
+  readonly groupSteps: ReplicaReconciler;
+  readonly planner: Rebalancer;
 }
 
-export function clusterView(parts: ViewParts): ClusterView {
-  const { keeper, topology, transport, hosting, memberWatch } = parts;
+export function clusterView(deps: ViewDeps): ClusterView {
+  const { keeper, topology, transport, hosting, memberWatch } = deps;
   const { clusterId, nodeId } = keeper.record;
-  const nowMs = parts.platform.clock.monotonicMs();
+  const nowMs = deps.platform.clock.monotonicMs();
   const partitions: PartitionView[] = [];
   const held = replicaCounts(topology);
   for (const hosted of hosting.all()) partitions.push(partitionView(hosted, topology));
   return {
     clusterId,
     nodeId,
-    name: parts.config.name,
+    name: deps.config.name,
     version: PONTOON_VERSION,
     epoch: topology.epoch,
-    featureLevel: parts.levels.view(),
+    featureLevel: deps.levels.view(),
     copies: topology.map.replication,
     members: topology.map.members.map((member) => {
-      const news = memberWatch.newsOf(member.nodeId);
+      const news = memberWatch.gossipState(member.nodeId);
       return {
         nodeId: member.nodeId,
         name: member.name,
@@ -67,11 +67,11 @@ export function clusterView(parts: ViewParts): ClusterView {
       };
     }),
     partitions: partitions.sort((a, b) => a.partition - b.partition),
-    routing: routingView(topology, parts.leaders.known()),
+    routing: routingView(topology, deps.leaders.known()),
     moves: topology.map.partitions.flatMap((entry) =>
-      entry.move === undefined ? [] : [moveView(entry, entry.move, parts)]
+      entry.move === undefined ? [] : [moveView(entry, entry.move, deps)]
     ),
-    plan: parts.planner.plan,
+    plan: deps.planner.plan,
   };
 }
 
@@ -90,9 +90,9 @@ function memberState({ state }: Member, replicas: number): MemberView["state"] {
   return state === "draining" && replicas === 0 ? "drained" : state;
 }
 
-function moveView(entry: PartitionEntry, move: Move, parts: ViewParts): MoveView {
+function moveView(entry: PartitionEntry, move: Move, deps: ViewDeps): MoveView {
   const { partition } = entry;
-  const hosted = parts.hosting.get(partition);
+  const hosted = deps.hosting.get(partition);
   const replica = hosted?.kind === "damaged" ? undefined : hosted?.replica;
   const nodesOf = (refs: readonly { readonly nodeId: NodeId }[]) =>
     refs.map(({ nodeId }) => nodeId);
@@ -112,11 +112,11 @@ function moveView(entry: PartitionEntry, move: Move, parts: ViewParts): MoveView
       const matchIndex = progress.find(({ id }) => id === replicaId)?.match ?? 0;
       return { nodeId, matchIndex, lag: Math.max(0, lastIndex - matchIndex) };
     }),
-    waitingFor: parts.groupSteps.waitingFor(partition),
+    waitingFor: deps.groupSteps.waitingFor(partition),
   };
 }
 
-function partitionView(hosted: Hosted, topology: Topology): PartitionView {
+function partitionView(hosted: HostedReplica, topology: Topology): PartitionView {
   const { partition } = hosted;
   if (hosted.kind === "damaged") {
     return {

@@ -3,8 +3,8 @@
 
 import type { NodeId, PartitionId, Term } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import type { Meters } from "../metrics.ts";
-import type { Journal } from "./event_log.ts";
+import type { NodeMetrics } from "../metrics.ts";
+import type { EventLog } from "./event_log.ts";
 
 /** A replica's view of its group's leadership. */
 interface Electorate {
@@ -18,14 +18,14 @@ interface Electorate {
 export class Elections {
   readonly #clock: Clock;
   readonly #nodeId: NodeId;
-  readonly #journal: Journal;
-  readonly #meters: Meters;
+  readonly #journal: EventLog;
+  readonly #meters: NodeMetrics;
   /** The last term that each local replica won. */
   readonly #wonTerms = new Map<PartitionId, Term>();
   /** The monotonic time at which each leaderless replica lost its leader. */
   readonly #leaderlessSinceMs = new Map<PartitionId, number>();
 
-  constructor(clock: Clock, nodeId: NodeId, journal: Journal, meters: Meters) {
+  constructor(clock: Clock, nodeId: NodeId, journal: EventLog, meters: NodeMetrics) {
     this.#clock = clock;
     this.#nodeId = nodeId;
     this.#journal = journal;

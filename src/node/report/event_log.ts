@@ -23,7 +23,7 @@ const SHARED_KINDS = [
 type HappeningKind = typeof OWN_KINDS[number] | typeof SHARED_KINDS[number];
 
 /** One event, or a burst of events of one kind. Sent between nodes: see `wire_types.ts`. */
-export interface Happening {
+export interface ClusterEvent {
   /**
    * ID that increases within one run of the node. It stays the same when events are merged into the
    * entry.
@@ -54,7 +54,7 @@ export interface Happening {
 /** The optional fields of an event. */
 type HappeningDetails =
   & { readonly partition?: PartitionId }
-  & Pick<Happening, "term" | "durationMs" | "to" | "from">;
+  & Pick<ClusterEvent, "term" | "durationMs" | "to" | "from">;
 
 export const HAPPENINGS_KEPT_MAX = 200;
 const PARTITIONS_NAMED_MAX = 8;
@@ -70,12 +70,12 @@ const ROWS: ReadonlySet<HappeningKind> = new Set(["elected", "disk-slow"]);
 const OWN: ReadonlySet<HappeningKind> = new Set(OWN_KINDS);
 
 interface Kept {
-  happening: Happening;
+  happening: ClusterEvent;
   readonly beganMs: number;
   lastMs: number;
 }
 
-export class Journal {
+export class EventLog {
   readonly #clock: Clock;
   #kept: Kept[] = [];
   #nextId = 1;
@@ -132,18 +132,18 @@ export class Journal {
   }
 
   /** Returns the entries added or updated after `change`, oldest first. */
-  since(change: number): Happening[] {
+  since(change: number): ClusterEvent[] {
     return this.#kept.map(({ happening }) => happening)
       .filter((happening) => happening.change > change);
   }
 
   /** Does the same as `since`, but omits the events that every node observes. */
-  ownSince(change: number): Happening[] {
+  ownSince(change: number): ClusterEvent[] {
     return this.since(change).filter(({ kind }) => OWN.has(kind));
   }
 }
 
-function longer(before: Happening, now: HappeningDetails): { durationMs?: number } {
+function longer(before: ClusterEvent, now: HappeningDetails): { durationMs?: number } {
   if (before.durationMs === undefined && now.durationMs === undefined) return {};
   return { durationMs: Math.max(before.durationMs ?? 0, now.durationMs ?? 0) };
 }

@@ -3,13 +3,13 @@
 
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import type { ClusterMap, Member, PartitionEntry } from "../../partition/mod.ts";
-import type { Journal } from "./event_log.ts";
+import type { EventLog } from "./event_log.ts";
 
 /**
  * Records the differences between two maps in `journal`. The first map that a node sees produces no
  * events.
  */
-export function noteMapChange(journal: Journal, before: ClusterMap, after: ClusterMap): void {
+export function recordMapEvents(journal: EventLog, before: ClusterMap, after: ClusterMap): void {
   if (before.members.length === 0) return;
   noteMembers(journal, before.members, after.members);
   for (const entry of after.partitions) {
@@ -20,7 +20,7 @@ export function noteMapChange(journal: Journal, before: ClusterMap, after: Clust
 }
 
 function noteMembers(
-  journal: Journal,
+  journal: EventLog,
   before: readonly Member[],
   after: readonly Member[],
 ): void {
@@ -34,7 +34,7 @@ function noteMembers(
   for (const nodeId of old.keys()) journal.note("left", nodeId);
 }
 
-function noteMove(journal: Journal, before: PartitionEntry, after: PartitionEntry): void {
+function noteMove(journal: EventLog, before: PartitionEntry, after: PartitionEntry): void {
   const { partition } = after;
   // The meta group's moves follow from membership changes, which are already recorded.
   if (partition === META_PARTITION) return;

@@ -5,18 +5,18 @@ import type { DurationHistogram } from "../../base/histogram.ts";
 import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/ids.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { MemberWatch } from "../cluster/liveness.ts";
-import type { NodeRecordKeeper } from "../cluster/node_metadata.ts";
+import type { Liveness } from "../cluster/liveness.ts";
+import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
-import type { Hosted } from "../hosting/hosted_replica.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
+import type { HostedReplica } from "../hosting/hosted_replica.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { MemoryGuard } from "../hosting/memory_guard.ts";
 import type { SnapshotSend } from "../hosting/snapshot_transfers.ts";
 import type { Router } from "../routing/router.ts";
 import type { Elections } from "./elections.ts";
-import type { Happening } from "./event_log.ts";
-import type { Meters } from "../metrics.ts";
+import type { ClusterEvent } from "./event_log.ts";
+import type { NodeMetrics } from "../metrics.ts";
 import type { Topology } from "../topology.ts";
 
 /** The timed activities: client operations, WAL syncs and applying entries. */
@@ -96,21 +96,21 @@ export interface NodeReport {
   readonly replicas: readonly ReplicaReport[];
   readonly sends: readonly SnapshotSend[];
   /** Events after the position in the request. */
-  readonly happenings: readonly Happening[];
+  readonly happenings: readonly ClusterEvent[];
   /** The position to send in the next request. */
   readonly changes: number;
 }
 
-interface ReportParts {
+interface ReportDeps {
   readonly config: NodeConfig;
   readonly platform: Platform;
   readonly wal: Wal;
-  readonly keeper: NodeRecordKeeper;
-  readonly meters: Meters;
+  readonly keeper: NodeMetadataStore;
+  readonly meters: NodeMetrics;
   readonly topology: Topology;
-  readonly hosting: Hosting;
+  readonly hosting: ReplicaManager;
   readonly memory: MemoryGuard;
-  readonly memberWatch: MemberWatch;
+  readonly memberWatch: Liveness;
   readonly router: Router;
   readonly elections: Elections;
   readonly startedMs: number;
@@ -121,15 +121,15 @@ interface ReportParts {
  * cluster-mode port.
  */
 export function nodeReport(
-  parts: ReportParts,
+  deps: ReportDeps,
   redis: string | undefined,
 ): Omit<NodeReport, "happenings" | "changes"> {
-  const { config, platform, wal, topology, hosting, memory, elections } = parts;
+  const { config, platform, wal, topology, hosting, memory, elections } = deps;
   const memoryBytes = platform.process.memoryBytes?.();
   return {
     version: PONTOON_VERSION,
-    boots: parts.keeper.record.boots,
-    uptimeMs: platform.clock.monotonicMs() - parts.startedMs,
+    boots: deps.keeper.record.boots,
+    uptimeMs: platform.clock.monotonicMs() - deps.startedMs,
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
     memoryFill: memory.state.fill,
     memoryFull: memory.state.isFull,
@@ -137,11 +137,11 @@ export function nodeReport(
     diskFreeBytes: platform.disk.freeBytes(),
     diskLow: wal.diskLow,
     diskSlow: wal.diskSlow,
-    requestsInFlight: parts.router.inFlight,
+    requestsInFlight: deps.router.inFlight,
     ...(redis === undefined ? {} : { redis }),
-    requestsPerSecond: parts.memberWatch.requestsPerSecond,
+    requestsPerSecond: deps.memberWatch.requestsPerSecond,
     deadAfterMs: config.deadAfterMs,
-    work: workCounts(parts.meters),
+    work: workCounts(deps.meters),
     replicas: Array.from(
       hosting.all(),
       (hosted) => replicaReport(hosted, topology, elections.leaderlessMs(hosted.partition)),
@@ -154,7 +154,7 @@ function countOf({ count, sumSeconds, counts }: DurationHistogram): WorkCount {
   return { count, sumSeconds, counts: [...counts] };
 }
 
-function workCounts({ requests, sync, apply }: Meters): Record<Work, WorkCount> {
+function workCounts({ requests, sync, apply }: NodeMetrics): Record<Work, WorkCount> {
   return {
     put: countOf(requests.put),
     get: countOf(requests.get),
@@ -169,7 +169,7 @@ function workCounts({ requests, sync, apply }: Meters): Record<Work, WorkCount> 
 
 /** Returns one replica's status. `leaderlessMs` is how long it has known no leader. */
 function replicaReport(
-  hosted: Hosted,
+  hosted: HostedReplica,
   topology: Topology,
   leaderlessMs: number | undefined,
 ): ReplicaReport {
@@ -217,7 +217,7 @@ function locksOf(data: DataPartition): { locks?: LockReport } {
 }
 
 function behindOf(
-  hosted: Exclude<Hosted, { kind: "damaged" }>,
+  hosted: Exclude<HostedReplica, { kind: "damaged" }>,
   topology: Topology,
 ): Record<NodeId, number> {
   const { core } = hosted.replica;

@@ -4,24 +4,24 @@
 
 import { type LogIndex, META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import {
-  ALL_WELL,
+  ALL_HEALTHY,
   type ClusterMap,
   intendedVoters,
-  isCalm,
+  isLowPriority,
   planMoves,
   type ReplicaRef,
 } from "../../partition/mod.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { NONE } from "../../raft/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
-import type { NodeRecordKeeper } from "../cluster/node_metadata.ts";
-import type { Hosted } from "../hosting/hosted_replica.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
-import type { LeaderLooks } from "../routing/leader_index_probe.ts";
+import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
+import type { HostedReplica } from "../hosting/hosted_replica.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
+import type { LeaderIndexProbe } from "../routing/leader_index_probe.ts";
 import type { Topology } from "../topology.ts";
 import type { Elections } from "./elections.ts";
 
-type Replica = Exclude<Hosted, { kind: "damaged" }>["replica"];
+type Replica = Exclude<HostedReplica, { kind: "damaged" }>["replica"];
 
 /** The response of `/health/ready`. */
 export interface Readiness {
@@ -29,10 +29,10 @@ export interface Readiness {
   /** "ok", or a description of what the node is waiting for. */
   readonly reason: string;
   /** Health warnings, whether or not the node is ready. Absent if there are none. */
-  readonly troubles?: readonly Trouble[];
+  readonly troubles?: readonly HealthWarning[];
 }
 
-export interface Trouble {
+export interface HealthWarning {
   readonly code: "disk-full" | "disk-slow" | "memory-full" | "no-leader";
   /** Human-readable description. */
   readonly detail: string;
@@ -46,13 +46,13 @@ const LEADERLESS_MS = 1_000;
 /** Maximum number of partitions listed in a warning. */
 const NAMED_MAX = 8;
 
-export function troublesOf(
+export function healthWarnings(
   wal: Pick<Wal, "diskLow" | "diskSlow">,
   memory: { readonly isFull: boolean },
-  hosting: Hosting,
+  hosting: ReplicaManager,
   elections: Elections,
-): Trouble[] {
-  const troubles: Trouble[] = [];
+): HealthWarning[] {
+  const troubles: HealthWarning[] = [];
   const stuck = [...hosting.all()].map(({ partition }) => partition)
     .filter((partition) => (elections.leaderlessMs(partition) ?? 0) >= LEADERLESS_MS);
   if (stuck.length > 0) {
@@ -77,12 +77,12 @@ export function troublesOf(
   return troubles;
 }
 
-interface HoldingsParts {
+interface HoldingsDeps {
   readonly clock: Clock;
-  readonly keeper: NodeRecordKeeper;
+  readonly keeper: NodeMetadataStore;
   readonly topology: Topology;
-  readonly hosting: Hosting;
-  readonly looks: LeaderLooks;
+  readonly hosting: ReplicaManager;
+  readonly looks: LeaderIndexProbe;
 }
 
 /** Maximum number of concurrent probes of leaders' applied indexes. */
@@ -90,7 +90,7 @@ const LOOKS_MAX = 32;
 /** A replica has caught up if it reaches its leader's probed index within this time. */
 const CATCH_UP_MS_MAX = 5_000;
 
-interface Look {
+interface Probe {
   readonly atMs: number;
   /** The leader's applied index, or undefined until it responds. */
   index?: LogIndex;
@@ -100,36 +100,36 @@ interface Look {
  * Tracks whether the node has caught up on the replicas that the map assigned to it at startup.
  * Replicas that later moves add or remove do not affect readiness.
  */
-export class Holdings {
-  readonly #parts: HoldingsParts;
+export class CatchUpTracker {
+  readonly #deps: HoldingsDeps;
   /** Followers that have caught up with their leaders since startup. */
   readonly #current = new Set<Replica>();
-  readonly #looks = new Map<Replica, Look>();
+  readonly #looks = new Map<Replica, Probe>();
   #isWhole = false;
   #planned: { readonly map: ClusterMap; readonly count: number } | undefined;
 
-  constructor(parts: HoldingsParts) {
-    this.#parts = parts;
+  constructor(deps: HoldingsDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Returns whether the node has, at some point since startup, caught up on all its replicas. Call
    * on every tick until it returns true.
    */
-  becomesWhole(): boolean {
+  checkCaughtUp(): boolean {
     if (this.#isWhole) return true;
-    this.#lookAtLeaders();
-    if (this.obstacle() !== undefined) return false;
+    this.#probeLeaders();
+    if (this.blocker() !== undefined) return false;
     this.#isWhole = true;
     this.#current.clear();
-    const { keeper } = this.#parts;
+    const { keeper } = this.#deps;
     if (!keeper.record.wasWhole) keeper.save({ ...keeper.record, wasWhole: true });
     return true;
   }
 
   /** Returns why the node is not ready, or undefined if it is. */
-  obstacle(): string | undefined {
-    const { hosting, keeper: { record }, topology } = this.#parts;
+  blocker(): string | undefined {
+    const { hosting, keeper: { record }, topology } = this.#deps;
     if (!hosting.isLoaded) {
       return record.clusterId === "" ? "not in a cluster yet" : "loading its data";
     }
@@ -158,14 +158,14 @@ export class Holdings {
    */
   #counts(partition: PartitionId): boolean {
     if (partition === META_PARTITION) return true;
-    const { keeper: { record }, topology } = this.#parts;
+    const { keeper: { record }, topology } = this.#deps;
     const entry = topology.map.partitions[partition];
     const isHere = ({ nodeId }: ReplicaRef) => nodeId === record.nodeId;
     if (entry === undefined || !intendedVoters(entry).some(isHere)) return false;
     return !record.wasWhole || entry.replicas.some(isHere);
   }
 
-  #obstacleIn(hosted: Hosted): string | undefined {
+  #obstacleIn(hosted: HostedReplica): string | undefined {
     if (hosted.kind === "damaged") {
       // If the replica's ID was lost, the map may no longer assign a replica to this node.
       return hosted.replicaId === NONE ? undefined : "replica is damaged";
@@ -183,10 +183,10 @@ export class Holdings {
    * Probes the leaders' applied indexes. A follower cannot detect its own lag, because the commit
    * index that it receives is capped at its match index.
    */
-  #lookAtLeaders(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+  #probeLeaders(): void {
+    const nowMs = this.#deps.clock.monotonicMs();
     for (const replica of this.#looks.keys()) if (replica.ended) this.#looks.delete(replica);
-    for (const hosted of this.#parts.hosting.all()) {
+    for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "data" || this.#current.has(hosted.replica)) continue;
       const { partition, replica } = hosted;
       const look = this.#looks.get(replica);
@@ -200,10 +200,10 @@ export class Holdings {
   }
 
   async #look(partition: PartitionId, replica: Replica): Promise<void> {
-    const { clock, looks } = this.#parts;
-    const look: Look = { atMs: clock.monotonicMs() };
+    const { clock, looks } = this.#deps;
+    const look: Probe = { atMs: clock.monotonicMs() };
     this.#looks.set(replica, look);
-    look.index = await looks.look(partition);
+    look.index = await looks.fetchAppliedIndex(partition);
     if (look.index === undefined) this.#looks.delete(replica);
   }
 
@@ -212,11 +212,11 @@ export class Holdings {
    * node.
    */
   #copiesToCome(): number {
-    const { keeper: { record }, topology: { map } } = this.#parts;
+    const { keeper: { record }, topology: { map } } = this.#deps;
     if (this.#planned?.map !== map) {
       // Member liveness is ignored, because a replica that cannot be created now is still missing.
-      const count = planMoves(map, ALL_WELL).steps.filter((step) =>
-        !isCalm(step) && step.command.kind === "beginMove" &&
+      const count = planMoves(map, ALL_HEALTHY).steps.filter((step) =>
+        !isLowPriority(step) && step.command.kind === "beginMove" &&
         step.command.add.includes(record.nodeId)
       ).length;
       this.#planned = { map, count };
@@ -225,7 +225,7 @@ export class Holdings {
   }
 }
 
-function isCutOff(hosting: Hosting): boolean {
+function isCutOff(hosting: ReplicaManager): boolean {
   for (const hosted of hosting.all()) {
     if (hosted.kind !== "damaged" && hosted.replica.leader !== NONE) return false;
   }

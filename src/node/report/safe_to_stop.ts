@@ -29,7 +29,7 @@ type Reports = ReadonlyMap<NodeId, readonly ReplicaReport[]>;
  * Returns why `nodeId` should not be stopped now, or undefined if it can be. `reports` covers the
  * members that responded.
  */
-export function stopObstacle(
+export function stopBlocker(
   map: ClusterMap,
   nodeId: NodeId,
   reports: Reports,
@@ -38,7 +38,7 @@ export function stopObstacle(
   const costs: string[] = [];
   for (const entry of map.partitions) {
     const replicas = told.get(entry.partition) ?? new Map<NodeId, ReplicaReport>();
-    const cost = costOf(entry, nodeId, replicas);
+    const cost = describeImpact(entry, nodeId, replicas);
     if (cost === undefined) continue;
     const name = entry.partition === META_PARTITION
       ? "the cluster's map"
@@ -68,7 +68,7 @@ function byPartition(reports: Reports): Map<number, Map<NodeId, ReplicaReport>> 
  * Returns the consequence for one partition as the end of a sentence, or undefined if it stays
  * available without the node.
  */
-function costOf(
+function describeImpact(
   entry: PartitionEntry,
   nodeId: NodeId,
   told: ReadonlyMap<NodeId, ReplicaReport>,

@@ -1,16 +1,16 @@
 // Slow request log. Writes one rate-limited line per slow request, with a breakdown of its time. It
 // never logs a value, and logs only a prefix of a key.
 
-import { LineAllowance } from "../../base/log_rate_limiter.ts";
+import { LogRateLimiter } from "../../base/log_rate_limiter.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
 
 /** Maximum logged length of a request's path. */
 const TARGET_LENGTH_MAX = 100;
 
 /** A completed request. */
-interface AnsweredRequest {
+interface CompletedRequest {
   /** The operation, such as `put`, or `peer write` for a forwarded write. */
   readonly operation: string;
   /** The request's path, if it has one. */
@@ -35,13 +35,13 @@ type Spent =
 export class SlowRequests {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #hosting: Hosting;
+  readonly #hosting: ReplicaManager;
   /** The threshold, or Infinity if the log is disabled. */
   readonly #slowMs: number;
-  readonly #lines = new LineAllowance();
+  readonly #lines = new LogRateLimiter();
 
   /** @param slowMs the threshold, or undefined to disable the log */
-  constructor(clock: Clock, log: Log, hosting: Hosting, slowMs: number | undefined) {
+  constructor(clock: Clock, log: Log, hosting: ReplicaManager, slowMs: number | undefined) {
     this.#clock = clock;
     this.#log = log;
     this.#hosting = hosting;
@@ -53,7 +53,7 @@ export class SlowRequests {
   }
 
   /** Logs a slow request that has just completed. */
-  tell(request: AnsweredRequest): void {
+  record(request: CompletedRequest): void {
     const nowMs = this.#clock.monotonicMs();
     const left = this.#lines.take(nowMs);
     if (left === undefined) return;
@@ -80,7 +80,7 @@ export class SlowRequests {
 
   #spent(
     partition: PartitionId,
-    index: AnsweredRequest["index"],
+    index: CompletedRequest["index"],
     startedMs: number,
     nowMs: number,
   ): Spent {
@@ -94,7 +94,7 @@ export class SlowRequests {
         ...(readIndexMs === undefined ? {} : { readIndexMs: rounded(readIndexMs) }),
       };
     }
-    const batch = index === undefined ? undefined : replica.times.batchOf(index);
+    const batch = index === undefined ? undefined : replica.times.findBatch(index);
     if (batch === undefined) return { ledHere: true };
     const { appendedMs, durableMs, committedMs, appliedMs } = batch;
     const parts = {

@@ -6,15 +6,15 @@ import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { Level, READABLE_LEVEL } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { EntryType, NONE } from "../../raft/mod.ts";
-import { encodeEnvelope, LOOK, StoreMachine } from "../../store/mod.ts";
+import { encodeEnvelope, INDEX_ONLY_QUERY, StoreMachine } from "../../store/mod.ts";
 import { failure, NOT_LEADER } from "../errors.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
 import { PAGE } from "./read_kinds.ts";
 import type { Router } from "./router.ts";
 import type { Failure, FrozenPartition, RequestOptions } from "../api_types.ts";
-import { isWhole } from "./watch_source.ts";
+import { isServingVoter } from "./watch_source.ts";
 
-interface FreezeParts {
+interface FreezeDeps {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly router: Router;
@@ -29,17 +29,17 @@ const POLL_MS = 10;
 
 /** Returns the local state once it includes every write acknowledged before the call. */
 export async function freezePartition(
-  parts: FreezeParts,
+  deps: FreezeDeps,
   partition: PartitionId,
   options: RequestOptions,
 ): Promise<FrozenPartition | Failure> {
-  const { clock, hosted, nodeId, leaderHttp } = parts;
-  if (hosted === undefined || !isWhole(hosted)) {
+  const { clock, hosted, nodeId, leaderHttp } = deps;
+  if (hosted === undefined || !isServingVoter(hosted)) {
     const detail = "this node has no healthy replica of the partition";
     return { ...NOT_LEADER, detail, leaderHttp };
   }
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
-  const index = await presentIndex(parts, partition, options);
+  const index = await presentIndex(deps, partition, options);
   if (typeof index !== "number") return index;
   const { replica, data } = hosted;
   while (!replica.serving || replica.appliedIndex < index) {
@@ -56,7 +56,7 @@ export async function freezePartition(
 
 /** Returns an index that covers every write acknowledged so far. */
 async function presentIndex(
-  { router, mayWrite }: FreezeParts,
+  { router, mayWrite }: FreezeDeps,
   partition: PartitionId,
   options: RequestOptions,
 ): Promise<LogIndex | Failure> {
@@ -71,7 +71,7 @@ async function presentIndex(
       return failure("no-leader", "none", written.detail);
     }
   }
-  const answer = await router.read(PAGE, partition, LOOK, options);
+  const answer = await router.read(PAGE, partition, INDEX_ONLY_QUERY, options);
   return answer.ok ? answer.appliedIndex : answer;
 }
 
@@ -84,7 +84,7 @@ export function salvagePartition(
   nodeId: NodeId,
   hosted: HostedData | undefined,
 ): FrozenPartition | Failure {
-  if (hosted === undefined || !isWhole(hosted)) {
+  if (hosted === undefined || !isServingVoter(hosted)) {
     return { ...NOT_LEADER, detail: "this node has no healthy replica of the partition" };
   }
   const { data, partition, replica } = hosted;

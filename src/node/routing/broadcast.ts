@@ -6,9 +6,9 @@ import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { BROADCAST_IN_FLIGHT_BYTES_MAX, BROADCAST_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { decodePlainAnswer, encodePlainAnswer, readable } from "../peer_codec.ts";
+import { decodeJsonResponse, encodeJsonResponse, tryDecode } from "../peer_codec.ts";
 import type { WireBroadcastResponse } from "../wire_types.ts";
-import type { NodeParts } from "./node_deps.ts";
+import type { NodeDeps } from "./node_deps.ts";
 
 const BUDGET_MS = 5_000;
 /** Maximum wait for replies, so that a hung node does not block the sender. */
@@ -20,7 +20,7 @@ const ASK_MS = 300;
 const MESSAGES = 0x80;
 
 /** Returns whether a peer request is a broadcast for {@linkcode Broadcast.receive}. */
-export function bringsMessages(request: Uint8Array): boolean {
+export function isBroadcast(request: Uint8Array): boolean {
   return request[0] === MESSAGES;
 }
 
@@ -33,15 +33,15 @@ export type BroadcastListener = (message: Uint8Array) => unknown;
 type Asker = (replies: readonly unknown[]) => void;
 
 export class Broadcast {
-  readonly #parts: NodeParts;
+  readonly #deps: NodeDeps;
   #listener: BroadcastListener = () => null;
   /** The messages of this turn of the event loop, and the callbacks for their replies. */
   #waiting: { readonly bytes: BytesWriter; readonly askers: Asker[] } | undefined;
   /** Unacknowledged bytes by peer. */
   readonly #inFlight = new Map<NodeId, number>();
 
-  constructor(parts: NodeParts) {
-    this.#parts = parts;
+  constructor(deps: NodeDeps) {
+    this.#deps = deps;
   }
 
   /** Sets the listener for messages from other nodes, replacing any earlier one. */
@@ -58,10 +58,10 @@ export class Broadcast {
   }
 
   #add(message: Uint8Array, asker: Asker): void {
-    if (this.#parts.topology.map.members.length < 2) return asker([]);
+    if (this.#deps.topology.map.members.length < 2) return asker([]);
     if (this.#waiting === undefined) {
       this.#waiting = { bytes: new BytesWriter(message.length + 64).u8(MESSAGES), askers: [] };
-      this.#parts.clock.defer(() => this.#flush());
+      this.#deps.clock.defer(() => this.#flush());
     }
     const { bytes, askers } = this.#waiting;
     bytes.u32(message.length).raw(message);
@@ -74,11 +74,11 @@ export class Broadcast {
     const { bytes, askers } = this.#waiting;
     this.#waiting = undefined;
     const request = bytes.take();
-    const { nodeId, topology, transport } = this.#parts;
+    const { nodeId, topology, transport } = this.#deps;
     const answers: Promise<readonly unknown[]>[] = [];
     for (const { nodeId: other } of topology.map.members) {
       // Older versions do not support broadcasts.
-      const understands = (transport.versionOf(other) ?? 0) >= Level.ClusterMarks;
+      const understands = (transport.versionOf(other) ?? 0) >= Level.ClusterIdSuffixes;
       if (other !== nodeId && understands && transport.isUp(other)) {
         answers.push(this.#sendTo(other, request));
       }
@@ -94,7 +94,7 @@ export class Broadcast {
       timer.cancel();
       askers.forEach((asker, i) => asker(replies[i]));
     };
-    const timer = this.#parts.clock.setTimer(ASK_MS, () => {
+    const timer = this.#deps.clock.setTimer(ASK_MS, () => {
       open = 0;
       end();
     });
@@ -114,10 +114,10 @@ export class Broadcast {
     // Drop messages to a slow peer, so that they do not delay requests on the same connection.
     if (before > 0 && before + body.length > BROADCAST_IN_FLIGHT_BYTES_MAX) return [];
     this.#inFlight.set(to, before + body.length);
-    const result = await this.#parts.transport.request(to, body, BUDGET_MS);
+    const result = await this.#deps.transport.request(to, body, BUDGET_MS);
     this.#inFlight.set(to, (this.#inFlight.get(to) ?? 0) - body.length);
     if (result.kind !== "answered") return [];
-    const answer = readable(decodePlainAnswer, result.body) as { replies?: unknown } | undefined;
+    const answer = tryDecode(decodeJsonResponse, result.body) as { replies?: unknown } | undefined;
     return Array.isArray(answer?.replies) ? answer.replies : [];
   }
 
@@ -135,6 +135,6 @@ export class Broadcast {
     } catch (cause) {
       if (!(cause instanceof CodecError)) throw cause;
     }
-    return encodePlainAnswer({ ok: true, replies } satisfies WireBroadcastResponse);
+    return encodeJsonResponse({ ok: true, replies } satisfies WireBroadcastResponse);
   }
 }

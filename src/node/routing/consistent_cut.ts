@@ -22,32 +22,32 @@
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
-import { STANDSTILL_MS_MAX } from "../../base/limits.ts";
+import { WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
 import type { Clock, Random } from "../../platform/ports.ts";
-import { aboveLevel, failure } from "../errors.ts";
-import { formatMomentName } from "../cut_name.ts";
+import { failure, featureLevelError } from "../errors.ts";
+import { formatCutName } from "../cut_name.ts";
 import type {
+  ConsistentCut,
+  CutProbe,
+  CutProbeResult,
   Failure,
-  MomentAnswer,
-  MomentLook,
-  MomentView,
   RequestOptions,
 } from "../api_types.ts";
 import type { KvService } from "../kv_service.ts";
-import { MOMENT } from "./read_kinds.ts";
+import { CUT_PROBE } from "./read_kinds.ts";
 import type { Router } from "./router.ts";
 
-export interface MomentParts {
+export interface MomentDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly random: Pick<Random, "float">;
   readonly nodeId: NodeId;
   readonly bootNonce: number;
-  readonly service: Pick<KvService, "levelOf" | "releaseMoment">;
+  readonly service: Pick<KvService, "levelOf" | "releaseCut">;
   readonly router: Pick<Router, "read">;
 }
 
 /**
- * Maximum duration of the barrier in the first attempt. It doubles up to `STANDSTILL_MS_MAX`,
+ * Maximum duration of the barrier in the first attempt. It doubles up to `WRITE_BARRIER_MS_MAX`,
  * because slow disks take longer to drain.
  */
 const HOLD_MS = 100;
@@ -57,12 +57,12 @@ const HOLD_MS = 100;
  */
 const PAUSE_MS = 100;
 
-export class Moments {
-  readonly #parts: MomentParts;
+export class CutCoordinator {
+  readonly #deps: MomentDeps;
   #last = 0;
 
-  constructor(parts: MomentParts) {
-    this.#parts = parts;
+  constructor(deps: MomentDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -74,16 +74,16 @@ export class Moments {
     keeps: boolean,
     { timeoutMs }: RequestOptions,
     owner?: string,
-  ): Promise<MomentAnswer | Failure> {
-    const { clock, nodeId, bootNonce, random, service } = this.#parts;
+  ): Promise<ConsistentCut | Failure> {
+    const { clock, nodeId, bootNonce, random, service } = this.#deps;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const level = Math.min(...partitions.map((partition) => service.levelOf(partition)));
-    if (level < Level.Moments) return aboveLevel(Level.Moments, level);
-    for (let holdMs = HOLD_MS;; holdMs = Math.min(2 * holdMs, STANDSTILL_MS_MAX)) {
-      const id = formatMomentName(`${nodeId}-${bootNonce}-${++this.#last}`, owner);
+    if (level < Level.ConsistentCuts) return featureLevelError(Level.ConsistentCuts, level);
+    for (let holdMs = HOLD_MS;; holdMs = Math.min(2 * holdMs, WRITE_BARRIER_MS_MAX)) {
+      const id = formatCutName(`${nodeId}-${bootNonce}-${++this.#last}`, owner);
       const found = await this.#try(partitions, { id, holdMs, keeps }, deadlineMs);
       // Some leaders may have taken views for an attempt that failed elsewhere.
-      if (!found.ok && keeps) service.releaseMoment(id);
+      if (!found.ok && keeps) service.releaseCut(id);
       if (found.ok || found.code !== "busy") return found;
       const pauseMs = PAUSE_MS * (1 + random.float());
       if (clock.monotonicMs() + pauseMs >= deadlineMs) {
@@ -96,13 +96,13 @@ export class Moments {
   /** Makes one attempt. Fails with `busy` if a retry may succeed. */
   async #try(
     partitions: readonly PartitionId[],
-    look: MomentLook,
+    look: CutProbe,
     deadlineMs: number,
-  ): Promise<MomentAnswer | Failure> {
-    const first = await this.#lookAt(partitions, () => look, deadlineMs);
+  ): Promise<ConsistentCut | Failure> {
+    const first = await this.#runRound(partitions, () => look, deadlineMs);
     if (!Array.isArray(first)) return first;
     // Round 2 runs even if a partition did not drain, because it lowers the barriers.
-    const second = await this.#lookAt(
+    const second = await this.#runRound(
       partitions,
       (i) => ({ ...look, since: first[i].appliedIndex }),
       deadlineMs,
@@ -120,18 +120,18 @@ export class Moments {
   }
 
   /** Runs one round on all partitions concurrently. Returns the first failure if there is any. */
-  async #lookAt(
+  async #runRound(
     partitions: readonly PartitionId[],
-    lookAt: (place: number) => MomentLook,
+    lookAt: (place: number) => CutProbe,
     deadlineMs: number,
-  ): Promise<MomentView[] | Failure> {
-    const { clock, router } = this.#parts;
+  ): Promise<CutProbeResult[] | Failure> {
+    const { clock, router } = this.#deps;
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
     const views = await Promise.all(
       partitions.map((partition, i) =>
-        router.read(MOMENT, partition, lookAt(i), { forward: "forward", timeoutMs })
+        router.read(CUT_PROBE, partition, lookAt(i), { forward: "forward", timeoutMs })
       ),
     );
-    return views.find((view) => !view.ok) ?? views as MomentView[];
+    return views.find((view) => !view.ok) ?? views as CutProbeResult[];
   }
 }

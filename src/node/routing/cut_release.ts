@@ -4,14 +4,14 @@
 
 import { Level } from "../../base/levels.ts";
 import { encodeReleaseRequest } from "../peer_codec.ts";
-import type { NodeParts } from "./node_deps.ts";
+import type { NodeDeps } from "./node_deps.ts";
 
 const RELEASE_TIMEOUT_MS = 5_000;
 /** The highest protocol version that does not support the request. */
-const VERSION_WITHOUT_RELEASE = Level.JointPages;
+const VERSION_WITHOUT_RELEASE = Level.MultiPartitionScans;
 
 export function broadcastRelease(
-  { hosting, topology, transport }: Pick<NodeParts, "hosting" | "topology" | "transport">,
+  { hosting, topology, transport }: Pick<NodeDeps, "hosting" | "topology" | "transport">,
   moment: string,
 ): void {
   hosting.moments.release(moment);

@@ -4,7 +4,7 @@
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
 import type { Topology } from "../topology.ts";
 
@@ -18,45 +18,45 @@ export type Route =
   | { readonly kind: "remote"; readonly nodeId: NodeId; readonly http: string | undefined }
   | { readonly kind: "unknown" };
 
-interface LeaderTableParts {
+interface LeaderTableDeps {
   readonly clock: Clock;
   readonly nodeId: NodeId;
   readonly topology: Topology;
   readonly transport: Transport;
-  readonly hosting: Hosting;
+  readonly hosting: ReplicaManager;
   /** Whether nodes serve clients over TLS. This is the same on all nodes of a cluster. */
   readonly isSecure: boolean;
 }
 
-export class LeaderTable {
-  readonly #parts: LeaderTableParts;
+export class LeaderCache {
+  readonly #deps: LeaderTableDeps;
   /** Leader hints for partitions without a local replica. */
   readonly #noted = new Map<PartitionId, NodeId>();
   #rotation = 0;
   #waiting: { deadlineMs: number; resolve: () => void }[] = [];
 
-  constructor(parts: LeaderTableParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderTableDeps) {
+    this.#deps = deps;
   }
 
   /** Returns the node that leads a data partition, if it is known. */
   leaderOf(partition: PartitionId): NodeId | undefined {
-    const hosted = this.#parts.hosting.data(partition);
+    const hosted = this.#deps.hosting.data(partition);
     if (hosted === undefined) return this.#noted.get(partition);
     const { leader } = hosted.replica;
-    return leader === 0 ? undefined : this.#parts.topology.nodeOf(partition, leader);
+    return leader === 0 ? undefined : this.#deps.topology.nodeOf(partition, leader);
   }
 
   /** Returns the node that leads the meta group, if the local meta replica knows it. */
   metaLeader(): NodeId | undefined {
-    const meta = this.#parts.hosting.meta();
-    return meta && this.#parts.topology.nodeOf(META_PARTITION, meta.replica.leader);
+    const meta = this.#deps.hosting.meta();
+    return meta && this.#deps.topology.nodeOf(META_PARTITION, meta.replica.leader);
   }
 
   /** Returns the known leaders of all data partitions. */
   known(): ReadonlyMap<PartitionId, NodeId> {
     const leaders = new Map<PartitionId, NodeId>();
-    for (const { partition } of this.#parts.topology.map.partitions) {
+    for (const { partition } of this.#deps.topology.map.partitions) {
       const leader = partition === 0 ? undefined : this.leaderOf(partition);
       if (leader !== undefined) leaders.set(partition, leader);
     }
@@ -70,7 +70,7 @@ export class LeaderTable {
   }
 
   route(partition: PartitionId): Route {
-    const hosted = this.#parts.hosting.data(partition);
+    const hosted = this.#deps.hosting.data(partition);
     if (hosted !== undefined && hosted.replica.isLeader && hosted.replica.serving) {
       return { kind: "local", partition: hosted.data };
     }
@@ -78,18 +78,18 @@ export class LeaderTable {
     let leads = true;
     // If the cached leader is unknown or unreachable, any node with a replica can name the current
     // one.
-    if (hosted === undefined && (nodeId === undefined || !this.#parts.transport.isUp(nodeId))) {
+    if (hosted === undefined && (nodeId === undefined || !this.#deps.transport.isUp(nodeId))) {
       nodeId = this.#anyReplica(partition);
       leads = false;
     }
     if (
-      nodeId === undefined || nodeId === this.#parts.nodeId || !this.#parts.transport.isUp(nodeId)
+      nodeId === undefined || nodeId === this.#deps.nodeId || !this.#deps.transport.isUp(nodeId)
     ) {
       return { kind: "unknown" };
     }
     // A client is redirected only to a leader, never to a node that merely may know it.
-    const http = leads ? this.#parts.topology.member(nodeId)?.http : undefined;
-    const scheme = this.#parts.isSecure ? "https://" : "";
+    const http = leads ? this.#deps.topology.member(nodeId)?.http : undefined;
+    const scheme = this.#deps.isSecure ? "https://" : "";
     return { kind: "remote", nodeId, http: http && scheme + http };
   }
 
@@ -100,10 +100,10 @@ export class LeaderTable {
 
   /** Returns the next reachable node with a replica of the partition, in round-robin order. */
   #anyReplica(partition: PartitionId): NodeId | undefined {
-    const replicas = this.#parts.topology.map.partitions[partition]?.replicas ?? [];
+    const replicas = this.#deps.topology.map.partitions[partition]?.replicas ?? [];
     for (let i = 0; i < replicas.length; i++) {
       const { nodeId } = replicas[this.#rotation++ % replicas.length];
-      if (this.#parts.transport.isUp(nodeId)) return nodeId;
+      if (this.#deps.transport.isUp(nodeId)) return nodeId;
     }
     return undefined;
   }
@@ -124,7 +124,7 @@ export class LeaderTable {
   /** Wakes the waiters whose deadline has passed. Call on every tick. */
   expire(): void {
     if (this.#waiting.length === 0) return;
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     const waiting = this.#waiting;
     this.#waiting = waiting.filter(({ deadlineMs }) => deadlineMs > nowMs);
     for (const { deadlineMs, resolve } of waiting) if (deadlineMs <= nowMs) resolve();

@@ -3,31 +3,31 @@
 import { encodeCommand, type MetaCommand, type MetaResult } from "../../partition/mod.ts";
 import type { CallResult } from "../../transport/mod.ts";
 import { failure, unreadable } from "../errors.ts";
-import { decodePlainAnswer, encodeMetaRequest, readable } from "../peer_codec.ts";
+import { decodeJsonResponse, encodeMetaRequest, tryDecode } from "../peer_codec.ts";
 import { RequestOutcome } from "../request_outcome.ts";
 import type { Failure } from "../api_types.ts";
-import type { NodeParts } from "./node_deps.ts";
+import type { NodeDeps } from "./node_deps.ts";
 
 /** Delay between attempts while the leader does not change. */
 const RETRY_INTERVAL_MS = 50;
 
-interface MetaProposalsParts extends NodeParts {
+interface MetaProposalsDeps extends NodeDeps {
   /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
 }
 
 export class MetaProposals {
-  readonly #parts: MetaProposalsParts;
+  readonly #deps: MetaProposalsDeps;
 
-  constructor(parts: MetaProposalsParts) {
-    this.#parts = parts;
+  constructor(deps: MetaProposalsDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Retries a command until it is applied, the state machine rejects it, or `timeoutMs` elapses.
    */
   async propose(command: MetaCommand, timeoutMs: number): Promise<MetaResult | Failure> {
-    const { clock, leaders, stopping } = this.#parts;
+    const { clock, leaders, stopping } = this.#deps;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const bytes = encodeCommand(command);
     const outcome = new RequestOutcome();
@@ -54,25 +54,25 @@ export class MetaProposals {
     attempt: number,
     timeoutMs: number,
   ): Promise<MetaResult | Failure | undefined> {
-    const { topology, nodeId, hosting, leaders, transport } = this.#parts;
+    const { topology, nodeId, hosting, leaders, transport } = this.#deps;
     if (hosting.meta()?.replica.isLeader) return this.proposeHere(command, timeoutMs);
     const { members } = topology.map;
     const target = leaders.metaLeader() ??
       members[attempt % Math.max(1, members.length)]?.nodeId;
     if (target === undefined || target === nodeId) return undefined;
     const request = encodeMetaRequest(command);
-    return metaAnswer(await transport.request(target, request, timeoutMs, true));
+    return decodeMetaResult(await transport.request(target, request, timeoutMs, true));
   }
 
   /** Proposes the command once to the local meta replica. */
   proposeHere(command: Uint8Array, timeoutMs: number): Promise<MetaResult | Failure> {
-    const meta = this.#parts.hosting.meta();
+    const meta = this.#deps.hosting.meta();
     if (meta === undefined) {
       return Promise.resolve(
         failure("not-leader", "none", "this node has no replica of the meta group"),
       );
     }
-    const deadlineMs = this.#parts.clock.monotonicMs() + timeoutMs;
+    const deadlineMs = this.#deps.clock.monotonicMs() + timeoutMs;
     return new Promise((settle) => {
       meta.replica.propose(command, deadlineMs, (outcome) => {
         if (outcome.kind === "applied" && outcome.result !== undefined) settle(outcome.result);
@@ -85,10 +85,10 @@ export class MetaProposals {
   }
 }
 
-function metaAnswer(result: CallResult): MetaResult | Failure {
+function decodeMetaResult(result: CallResult): MetaResult | Failure {
   switch (result.kind) {
     case "answered":
-      return readable(decodePlainAnswer<MetaResult | Failure>, result.body) ?? unreadable();
+      return tryDecode(decodeJsonResponse<MetaResult | Failure>, result.body) ?? unreadable();
     case "not-sent":
       return failure("no-leader", "none", result.reason);
     case "unknown":
@@ -103,7 +103,7 @@ export interface Accepted {
 }
 
 /** Converts a meta command's result to the response of an admin operation. */
-export function acceptedOr(result: MetaResult | Failure): Accepted | Failure {
+export function toAdminResponse(result: MetaResult | Failure): Accepted | Failure {
   if (result.ok) return { ok: true, epoch: result.epoch };
   return "outcome" in result ? result : failure("conflict", "none", result.detail);
 }

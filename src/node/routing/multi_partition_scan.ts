@@ -5,22 +5,22 @@
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { type PageQuery, readJointPage, type Store } from "../../store/mod.ts";
+import { type PageQuery, readMultiPartitionPage, type Store } from "../../store/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
-import { readable } from "../peer_codec.ts";
+import { tryDecode } from "../peer_codec.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
-import { decodeJointAnswer, encodeJointRequest } from "../page_codec.ts";
+import { decodeMultiPageResponse, encodeMultiPageRequest } from "../page_codec.ts";
 import type {
   Failure,
-  JointPage,
-  JointPages,
-  PageAnswer,
+  MultiPartitionPage,
+  MultiPartitionPages,
+  PageResponse,
   ReadAt,
   RequestOptions,
   StaleBounds,
   Staleness,
 } from "../api_types.ts";
-import type { LeaderTable } from "./leader_cache.ts";
+import type { LeaderCache } from "./leader_cache.ts";
 import { PAGE } from "./read_kinds.ts";
 import { forwardBudgetMs, type Router } from "./router.ts";
 import type { Topology } from "../topology.ts";
@@ -28,10 +28,10 @@ import type { Topology } from "../topology.ts";
 /** Returns the local replica of a partition, if there is one. */
 type FindHosted = (partition: PartitionId) => HostedData | undefined;
 
-export interface JointParts {
+export interface JointDeps {
   readonly clock: Clock;
   readonly hosted: FindHosted;
-  readonly leaders: Pick<LeaderTable, "route">;
+  readonly leaders: Pick<LeaderCache, "route">;
   readonly transport: Pick<Transport, "request" | "versionOf">;
   readonly router: Pick<Router, "read">;
   readonly staleReads: { within(hosted: HostedData, bounds: StaleBounds): Staleness | undefined };
@@ -40,17 +40,17 @@ export interface JointParts {
 
 /** Implements `KvService.scanPages`. */
 export async function scanPages(
-  parts: JointParts,
+  deps: JointDeps,
   partitions: readonly PartitionId[],
   queryFor: (partitionCount: number) => PageQuery,
   boundsOf: ((partition: PartitionId) => StaleBounds) | undefined,
   options: RequestOptions,
-): Promise<JointPages> {
-  const { clock, hosted, staleReads, router, topology } = parts;
+): Promise<MultiPartitionPages> {
+  const { clock, hosted, staleReads, router, topology } = deps;
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
-  const pages: JointPage[] = [];
+  const pages: MultiPartitionPage[] = [];
   const left = new Set(partitions);
-  const take = (page: JointPage | undefined) => {
+  const take = (page: MultiPartitionPage | undefined) => {
     if (page === undefined) return;
     pages.push(page);
     for (const { partition } of page.parts) left.delete(partition);
@@ -60,16 +60,16 @@ export async function scanPages(
       const here = hosted(partition);
       return here !== undefined && staleReads.within(here, boundsOf(partition)) ? [here] : [];
     });
-    if (fresh.length > 0) take(pageOf(statesOf(fresh), queryFor(fresh.length), "pass"));
+    if (fresh.length > 0) take(mergePage(statesOf(fresh), queryFor(fresh.length), "pass"));
   }
-  const groups = groupsOf(parts, left);
+  const groups = groupByLeader(deps, left);
   await Promise.all(
     groups.entries().map(async ([nodeId, group]) => {
       const query = queryFor(group.length);
       take(
         nodeId === undefined
           ? await readHere(hosted, group, query, deadlineMs)
-          : await ask(parts, nodeId, group, query, options.timeoutMs),
+          : await requestPage(deps, nodeId, group, query, options.timeoutMs),
       );
     }),
   );
@@ -77,7 +77,7 @@ export async function scanPages(
   await Promise.all([...left].map(async (partition) => {
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
     const answer = await router.read(PAGE, partition, queryFor(1), { ...options, timeoutMs });
-    if (answer.ok) pages.push(jointPageOf(answer));
+    if (answer.ok) pages.push(toMultiPartitionPage(answer));
     else failures.set(partition, answer);
   }));
   const gone = [...failures.keys()].filter((one) => failures.get(one)!.code === "history-gone");
@@ -86,7 +86,7 @@ export async function scanPages(
     // leader.
     const query = queryFor(gone.length);
     const others = topology.map.members.map(({ nodeId }) => {
-      return ask(parts, nodeId, gone, query, Math.max(1, deadlineMs - clock.monotonicMs()));
+      return requestPage(deps, nodeId, gone, query, Math.max(1, deadlineMs - clock.monotonicMs()));
     });
     for (const page of await Promise.all([readHere(hosted, gone, query, deadlineMs), ...others])) {
       if (page !== undefined) pages.push(page);
@@ -100,8 +100,8 @@ export async function scanPages(
  * Groups partitions by their leader's node, with undefined for this node. Omits groups of one
  * partition, unknown leaders and nodes that do not support the request.
  */
-export function groupsOf(
-  { leaders, transport }: Pick<JointParts, "leaders" | "transport">,
+export function groupByLeader(
+  { leaders, transport }: Pick<JointDeps, "leaders" | "transport">,
   partitions: Iterable<PartitionId>,
 ): Map<NodeId | undefined, PartitionId[]> {
   const groups = new Map<NodeId | undefined, PartitionId[]>();
@@ -114,23 +114,24 @@ export function groupsOf(
     else groups.set(nodeId, [partition]);
   }
   for (const [nodeId, group] of groups) {
-    const isOlder = nodeId !== undefined && (transport.versionOf(nodeId) ?? 0) < Level.JointPages;
+    const isOlder = nodeId !== undefined &&
+      (transport.versionOf(nodeId) ?? 0) < Level.MultiPartitionScans;
     if (isOlder || group.length === 1) groups.delete(nodeId);
   }
   return groups;
 }
 
 /** Requests a page of those `partitions` that the node leads. Returns undefined if that fails. */
-export async function ask(
-  { transport }: Pick<JointParts, "transport">,
+export async function requestPage(
+  { transport }: Pick<JointDeps, "transport">,
   nodeId: NodeId,
   partitions: readonly PartitionId[],
   query: PageQuery,
   timeoutMs: number,
-): Promise<JointPage | undefined> {
-  const body = encodeJointRequest(partitions, query);
+): Promise<MultiPartitionPage | undefined> {
+  const body = encodeMultiPageRequest(partitions, query);
   const result = await transport.request(nodeId, body, forwardBudgetMs(timeoutMs), true);
-  return result.kind === "answered" ? readable(decodeJointAnswer, result.body) : undefined;
+  return result.kind === "answered" ? tryDecode(decodeMultiPageResponse, result.body) : undefined;
 }
 
 /**
@@ -144,20 +145,20 @@ export function readHere(
   partitions: readonly PartitionId[],
   query: PageQuery,
   deadlineMs: number,
-): Promise<JointPage | undefined> {
+): Promise<MultiPartitionPage | undefined> {
   const { moment } = query;
   if (moment !== undefined) {
     const kept = partitions.flatMap((partition) => {
       const state = hosted(partition)?.data.kept(moment);
       return state === undefined ? [] : [{ partition, ...state }];
     });
-    return Promise.resolve(pageOf(kept, query, "pass"));
+    return Promise.resolve(mergePage(kept, query, "pass"));
   }
   return new Promise((resolve) => {
     const ready: HostedData[] = [];
     let waiting = partitions.length;
     const settled = () => {
-      if (--waiting === 0) resolve(pageOf(statesOf(ready), query, "stop"));
+      if (--waiting === 0) resolve(mergePage(statesOf(ready), query, "stop"));
     };
     for (const partition of partitions) {
       const one = hosted(partition);
@@ -179,7 +180,7 @@ interface PartitionState extends ReadAt {
 /** Returns the current state of the replicas that are serving. */
 function statesOf(replicas: readonly HostedData[]): PartitionState[] {
   return replicas.filter(({ replica }) => replica.serving).map(
-    ({ partition, replica: { appliedIndex }, data: { store, shownTimeMs: timeMs } }) => ({
+    ({ partition, replica: { appliedIndex }, data: { store, estimatedTimeMs: timeMs } }) => ({
       partition,
       store,
       appliedIndex,
@@ -192,14 +193,14 @@ function statesOf(replicas: readonly HostedData[]): PartitionState[] {
  * Merges one page from several states. A partition is omitted if its locked key would start the
  * page.
  */
-function pageOf(
+function mergePage(
   states: readonly PartitionState[],
   query: PageQuery,
   atLocks: "stop" | "pass",
-): JointPage | undefined {
+): MultiPartitionPage | undefined {
   let read = states;
   while (read.length > 0) {
-    const page = readJointPage(read.map(({ store }) => store), query, atLocks);
+    const page = readMultiPartitionPage(read.map(({ store }) => store), query, atLocks);
     if (!("locked" in page)) {
       const { left, ...found } = page;
       return {
@@ -221,9 +222,9 @@ function pageOf(
 }
 
 /** Converts a single partition's page to a multi-partition page. */
-export function jointPageOf(
-  { partition, appliedIndex, timeMs, records, count, resume }: PageAnswer,
-): JointPage {
+export function toMultiPartitionPage(
+  { partition, appliedIndex, timeMs, records, count, resume }: PageResponse,
+): MultiPartitionPage {
   return {
     parts: [{ partition, appliedIndex, timeMs }],
     records,

@@ -3,16 +3,16 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { Clock, Log } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { Topology } from "../topology.ts";
-import type { LeaderTable } from "./leader_cache.ts";
+import type { LeaderCache } from "./leader_cache.ts";
 
-export interface NodeParts {
+export interface NodeDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeId: NodeId;
   readonly topology: Topology;
   readonly transport: Transport;
-  readonly hosting: Hosting;
-  readonly leaders: LeaderTable;
+  readonly hosting: ReplicaManager;
+  readonly leaders: LeaderCache;
 }

@@ -4,14 +4,14 @@
 import type { PartitionId } from "../../base/ids.ts";
 import { failure, unreadable } from "../errors.ts";
 import {
-  decodeChangesAnswer,
-  decodeWriteAnswer,
+  decodeBatchResponse,
+  decodeWriteResponse,
   encodeRequest,
   RequestKind,
 } from "../peer_codec.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
 import type { RequestOutcome } from "../request_outcome.ts";
-import type { ChangesAnswer, Failure, WriteAnswer } from "../api_types.ts";
+import type { BatchResponse, Failure, WriteResponse } from "../api_types.ts";
 import type { ReadKind } from "./read_kinds.ts";
 
 /** A request that can run locally or be forwarded. */
@@ -46,15 +46,15 @@ export interface Operation<Answer> {
  * the rejection, so an earlier attempt of unknown outcome can still be applied afterwards.
  */
 function reportWrite(
-  answer: WriteAnswer | Failure,
+  answer: WriteResponse | Failure,
   outcome: RequestOutcome,
-): WriteAnswer | Failure {
+): WriteResponse | Failure {
   if (!answer.ok) return outcome.report(answer);
   if (answer.applied.result.kind !== "idempotency-table-full") return answer;
   return outcome.report(failure("idempotency-table-full", "none", "the idempotency table is full"));
 }
 
-export class WriteOperation implements Operation<WriteAnswer> {
+export class WriteOperation implements Operation<WriteResponse> {
   readonly changes = true;
   #isGiven = false;
 
@@ -68,7 +68,7 @@ export class WriteOperation implements Operation<WriteAnswer> {
   local(
     data: DataPartition,
     deadlineMs: number,
-    settle: (answer: WriteAnswer | Failure) => void,
+    settle: (answer: WriteResponse | Failure) => void,
   ): void {
     // A proposal takes ownership of its bytes, so a second attempt needs a copy.
     const envelope = this.#isGiven ? this.envelope.slice() : this.envelope;
@@ -80,11 +80,11 @@ export class WriteOperation implements Operation<WriteAnswer> {
     return encodeRequest(RequestKind.Write, this.partition, this.envelope);
   }
 
-  decode(bytes: Uint8Array): WriteAnswer | Failure {
-    return decodeWriteAnswer(bytes);
+  decode(bytes: Uint8Array): WriteResponse | Failure {
+    return decodeWriteResponse(bytes);
   }
 
-  report(answer: WriteAnswer, outcome: RequestOutcome): WriteAnswer | Failure {
+  report(answer: WriteResponse, outcome: RequestOutcome): WriteResponse | Failure {
     return reportWrite(answer, outcome);
   }
 }
@@ -92,7 +92,7 @@ export class WriteOperation implements Operation<WriteAnswer> {
 /**
  * A batch of independent writes that is forwarded as one request. Each write has its own outcome.
  */
-export class ChangesOperation implements Operation<ChangesAnswer> {
+export class ChangesOperation implements Operation<BatchResponse> {
   readonly changes = true;
 
   constructor(
@@ -105,7 +105,7 @@ export class ChangesOperation implements Operation<ChangesAnswer> {
   local(
     data: DataPartition,
     deadlineMs: number,
-    settle: (answer: ChangesAnswer | Failure) => void,
+    settle: (answer: BatchResponse | Failure) => void,
   ): void {
     data.writeMany(this.encoded, this.count, deadlineMs, settle);
   }
@@ -114,12 +114,12 @@ export class ChangesOperation implements Operation<ChangesAnswer> {
     return encodeRequest(RequestKind.Changes, this.partition, this.encoded);
   }
 
-  decode(bytes: Uint8Array): ChangesAnswer | Failure {
-    const answer = decodeChangesAnswer(bytes);
+  decode(bytes: Uint8Array): BatchResponse | Failure {
+    const answer = decodeBatchResponse(bytes);
     return answer.ok && answer.count !== this.count ? unreadable() : answer;
   }
 
-  report(answer: ChangesAnswer, outcome: RequestOutcome): ChangesAnswer {
+  report(answer: BatchResponse, outcome: RequestOutcome): BatchResponse {
     return { ok: true, count: answer.count, at: (index) => reportWrite(answer.at(index), outcome) };
   }
 }

@@ -15,28 +15,33 @@ import { READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
-import { aboveLevel } from "../errors.ts";
-import type { Failure, ManyReadAnswer, RequestOptions, SnapshotAnswer } from "../api_types.ts";
+import { featureLevelError } from "../errors.ts";
+import type {
+  AtomicReadResponse,
+  Failure,
+  ReadManyResponse,
+  RequestOptions,
+} from "../api_types.ts";
 import type { KvService } from "../kv_service.ts";
 
-export interface LookParts {
+export interface LookDeps {
   readonly clock: Pick<Clock, "monotonicMs">;
-  readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "unchanged">;
+  readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "validateReadSet">;
 }
 
 /** Maximum number of read-and-validate rounds. */
 const CHANGES_MAX = 3;
 
 /** The keys requested from one partition, and the last result of reading them. */
-interface View {
+interface PartitionReadSet {
   readonly partition: PartitionId;
   /** For each key, its positions in the request. */
   readonly places: Map<Key, number[]>;
-  seen: ManyReadAnswer | undefined;
+  seen: ReadManyResponse | undefined;
 }
 
-function viewsOf({ service }: LookParts, keys: readonly Key[]): View[] {
-  const views = new Map<PartitionId, View>();
+function groupByPartition({ service }: LookDeps, keys: readonly Key[]): PartitionReadSet[] {
+  const views = new Map<PartitionId, PartitionReadSet>();
   for (const [place, key] of keys.entries()) {
     const partition = service.partitionOf(key);
     let view = views.get(partition);
@@ -52,49 +57,49 @@ function viewsOf({ service }: LookParts, keys: readonly Key[]): View[] {
 }
 
 /** Reads the keys atomically. Returns undefined if validation kept failing. Never rejects. */
-export async function twoLooks(
-  parts: LookParts,
+export async function readAndValidate(
+  deps: LookDeps,
   keys: readonly Key[],
   options: RequestOptions,
-): Promise<SnapshotAnswer | Failure | undefined> {
-  const deadlineMs = parts.clock.monotonicMs() + options.timeoutMs;
+): Promise<AtomicReadResponse | Failure | undefined> {
+  const deadlineMs = deps.clock.monotonicMs() + options.timeoutMs;
   /**
    * Returns the options for the next step. It always forwards, because the partitions can have
    * different leaders.
    */
   const rest = (): RequestOptions => ({
     forward: "forward",
-    timeoutMs: Math.max(1, deadlineMs - parts.clock.monotonicMs()),
+    timeoutMs: Math.max(1, deadlineMs - deps.clock.monotonicMs()),
   });
-  const views = viewsOf(parts, keys);
-  const level = Math.min(...views.map(({ partition }) => parts.service.levelOf(partition)));
+  const views = groupByPartition(deps, keys);
+  const level = Math.min(...views.map(({ partition }) => deps.service.levelOf(partition)));
   if (views.length > 1 && level < Level.SnapshotReads) {
-    return aboveLevel(Level.SnapshotReads, level);
+    return featureLevelError(Level.SnapshotReads, level);
   }
   for (let changes = 0; changes < CHANGES_MAX; changes++) {
-    const unread = await firstLook(parts, views, rest);
+    const unread = await readPhase(deps, views, rest);
     if (unread !== undefined) return unread;
-    if (views.length < 2) return snapshotOf(views, keys.length);
+    if (views.length < 2) return buildResponse(views, keys.length);
     const answers = await Promise.all(
-      views.map((view) => parts.service.unchanged(view.partition, seenBy(view), rest())),
+      views.map((view) => deps.service.validateReadSet(view.partition, seenBy(view), rest())),
     );
     for (const [i, answer] of answers.entries()) {
       if (!answer.ok) return answer;
       // Unchanged partitions are not read again, but the next round validates them again.
       if (!answer.unchanged) views[i].seen = undefined;
     }
-    if (views.every(({ seen }) => seen !== undefined)) return snapshotOf(views, keys.length);
+    if (views.every(({ seen }) => seen !== undefined)) return buildResponse(views, keys.length);
   }
   return undefined;
 }
 
 /** Reads the partitions that have not been read yet or have changed since. */
-async function firstLook(
-  { service }: LookParts,
-  views: readonly View[],
+async function readPhase(
+  { service }: LookDeps,
+  views: readonly PartitionReadSet[],
   rest: () => RequestOptions,
 ): Promise<Failure | undefined> {
-  const read = async (view: View, sizeBytesMax: number) => {
+  const read = async (view: PartitionReadSet, sizeBytesMax: number) => {
     const query = { keys: [...view.places.keys()], ranges: [], sizeBytesMax };
     // A single-partition read sends no size limit, because its leader may run a version that does
     // not support one.
@@ -116,7 +121,7 @@ async function firstLook(
   return undefined;
 }
 
-function sizeOf(views: readonly View[]): number {
+function sizeOf(views: readonly PartitionReadSet[]): number {
   let sizeBytes = 0;
   for (const { seen } of views) {
     for (const record of seen?.records ?? []) {
@@ -126,13 +131,13 @@ function sizeOf(views: readonly View[]): number {
   return sizeBytes;
 }
 
-function seenBy({ places, seen }: View) {
+function seenBy({ places, seen }: PartitionReadSet) {
   const { appliedIndex, records } = seen!;
   const keys = [...places.keys()].map((key, i) => ({ key, revision: records[i]?.revision ?? 0 }));
   return { appliedIndex, keys };
 }
 
-function snapshotOf(views: readonly View[], count: number): SnapshotAnswer {
+function buildResponse(views: readonly PartitionReadSet[], count: number): AtomicReadResponse {
   const records = new Array<RecordView | undefined>(count);
   for (const { places, seen } of views) {
     let at = 0;

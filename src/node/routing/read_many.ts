@@ -7,10 +7,10 @@ import { TOGETHER_HELD_MAX, TOGETHER_HOLD_MS } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
 import { failure } from "../errors.ts";
-import { readable } from "../peer_codec.ts";
-import type { Failure, ManyReadAnswer } from "../api_types.ts";
+import { tryDecode } from "../peer_codec.ts";
+import type { Failure, ReadManyResponse } from "../api_types.ts";
 import {
-  assembled,
+  assembleResponse,
   decodePiece,
   encodeNextRequest,
   encodePiece,
@@ -42,7 +42,7 @@ export class HeldReads {
   }
 
   /** Returns the first piece of a response, and holds the rest. */
-  begin(answer: ManyReadAnswer): Uint8Array {
+  begin(answer: ReadManyResponse): Uint8Array {
     const { records, ranges, release = () => {}, ...header } = answer;
     const items = [...records, ...ranges.flat()];
     const length = pieceLength(items, 0);
@@ -95,13 +95,13 @@ export class HeldReads {
  * Starts a read with `begin` and fetches its remaining pieces, restarting it on a loss until
  * `deadlineMs`. `inPlace` is the query's option of that name.
  */
-export async function readWhole(
+export async function readAllPieces(
   clock: Clock,
   transport: Transport,
-  begin: (timeoutMs: number) => Promise<ManyReadPiece | ManyReadAnswer | Failure>,
+  begin: (timeoutMs: number) => Promise<ManyReadPiece | ReadManyResponse | Failure>,
   deadlineMs: number,
   inPlace = false,
-): Promise<ManyReadAnswer | Failure> {
+): Promise<ReadManyResponse | Failure> {
   for (;;) {
     const leftMs = deadlineMs - clock.monotonicMs();
     if (leftMs <= 0) {
@@ -109,13 +109,13 @@ export async function readWhole(
     }
     const first = await begin(leftMs);
     if (!first.ok || !("items" in first)) return first;
-    const items = await pulled(clock, transport, first, deadlineMs, inPlace);
-    if (items !== undefined) return assembled(first, items);
+    const items = await fetchRemainingPieces(clock, transport, first, deadlineMs, inPlace);
+    if (items !== undefined) return assembleResponse(first, items);
   }
 }
 
 /** Fetches all items of a response. Returns undefined if a piece is lost. */
-async function pulled(
+async function fetchRemainingPieces(
   clock: Clock,
   transport: Transport,
   first: ManyReadPiece,
@@ -132,7 +132,7 @@ async function pulled(
     const body = encodeNextRequest(rest.read, items.length);
     const result = await transport.request(rest.nodeId, body, budgetMs, true);
     const piece = result.kind === "answered"
-      ? readable((bytes) => decodePiece(bytes, inPlace), result.body)
+      ? tryDecode((bytes) => decodePiece(bytes, inPlace), result.body)
       : undefined;
     if (piece === undefined || !piece.ok || piece.items.length === 0) return undefined;
     for (const item of piece.items) items.push(item);

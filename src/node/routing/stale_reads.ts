@@ -2,23 +2,23 @@
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { Freshness } from "./staleness_tracker.ts";
+import { StalenessTracker } from "./staleness_tracker.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
 import type { StaleBounds, Staleness } from "../api_types.ts";
-import type { LeaderLooks } from "./leader_index_probe.ts";
+import type { LeaderIndexProbe } from "./leader_index_probe.ts";
 
 interface Tracked {
   readonly replicaId: ReplicaId;
-  readonly freshness: Freshness;
+  readonly freshness: StalenessTracker;
 }
 
 export class StaleReads {
   readonly #clock: Clock;
-  readonly #looks: LeaderLooks;
+  readonly #looks: LeaderIndexProbe;
   /** Staleness trackers of the partitions that were read with a staleness bound. */
   readonly #tracked = new Map<PartitionId, Tracked>();
 
-  constructor(clock: Clock, looks: LeaderLooks) {
+  constructor(clock: Clock, looks: LeaderIndexProbe) {
     this.#clock = clock;
     this.#looks = looks;
   }
@@ -40,15 +40,15 @@ export class StaleReads {
     return ageMs !== undefined && ageMs <= bounds.maxStalenessMs ? { ageMs } : undefined;
   }
 
-  #freshnessOf({ partition, replica }: HostedData): Freshness {
+  #freshnessOf({ partition, replica }: HostedData): StalenessTracker {
     const known = this.#tracked.get(partition);
     if (known?.replicaId === replica.id) return known.freshness;
     // A new replica needs a new tracker, because it may lack entries that its predecessor had
     // applied.
-    const freshness = new Freshness({
+    const freshness = new StalenessTracker({
       clock: this.#clock,
       replica,
-      confirm: () => this.#looks.look(partition),
+      confirm: () => this.#looks.fetchAppliedIndex(partition),
     });
     this.#tracked.set(partition, { replicaId: replica.id, freshness });
     return freshness;

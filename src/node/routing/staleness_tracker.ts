@@ -9,7 +9,7 @@
 import type { LogIndex } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 
-interface FreshnessParts {
+interface FreshnessDeps {
   readonly clock: Clock;
   readonly replica: { readonly appliedIndex: LogIndex };
   /** Returns the leader's applied index after a new ReadIndex, or undefined if the probe fails. */
@@ -26,8 +26,8 @@ const INTERVAL_MS_MAX = 1_000;
  */
 const AWAITED_MAX = 32;
 
-export class Freshness {
-  readonly #parts: FreshnessParts;
+export class StalenessTracker {
+  readonly #deps: FreshnessDeps;
   /** The replica has applied everything committed before this time. */
   #freshAtMs = -Infinity;
   /** Confirmed probes whose index is not applied yet, oldest first. */
@@ -37,8 +37,8 @@ export class Freshness {
   #lastDemandMs = -Infinity;
   #intervalMs = INTERVAL_MS_MAX;
 
-  constructor(parts: FreshnessParts) {
-    this.#parts = parts;
+  constructor(deps: FreshnessDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -48,7 +48,7 @@ export class Freshness {
     this.#settle();
     return this.#freshAtMs === -Infinity
       ? undefined
-      : this.#parts.clock.monotonicMs() - this.#freshAtMs;
+      : this.#deps.clock.monotonicMs() - this.#freshAtMs;
   }
 
   /**
@@ -56,7 +56,7 @@ export class Freshness {
    * leader responds.
    */
   demand(maxStalenessMs: number): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     const wantedMs = Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, maxStalenessMs / 3));
     // The strictest recent bound determines the interval.
     if (nowMs - this.#lastDemandMs > DEMAND_MS || wantedMs < this.#intervalMs) {
@@ -68,7 +68,7 @@ export class Freshness {
 
   /** Starts a probe if one is due. Call on every tick. */
   tick(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs - this.#lastDemandMs <= DEMAND_MS) this.#askIfDue(nowMs);
   }
 
@@ -78,7 +78,7 @@ export class Freshness {
     if (this.#awaited.length >= AWAITED_MAX) return;
     this.#asking = true;
     this.#lastAskedMs = nowMs;
-    this.#parts.confirm().then((index) => {
+    this.#deps.confirm().then((index) => {
       this.#asking = false;
       if (index !== undefined) this.#awaited.push({ atMs: nowMs, index });
       this.#settle();
@@ -87,7 +87,7 @@ export class Freshness {
 
   #settle(): void {
     if (this.#awaited.length === 0) return;
-    const applied = this.#parts.replica.appliedIndex;
+    const applied = this.#deps.replica.appliedIndex;
     while (this.#awaited.length > 0 && this.#awaited[0].index <= applied) {
       this.#freshAtMs = Math.max(this.#freshAtMs, this.#awaited.shift()!.atMs);
     }

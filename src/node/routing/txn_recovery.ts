@@ -23,16 +23,16 @@
 import type { PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { encodeEnvelope } from "../../store/mod.ts";
-import type { Attempt, Command, CommandResult } from "../../store/types.ts";
-import type { Hosting } from "../hosting/replica_manager.ts";
-import type { Meters } from "../metrics.ts";
+import type { Command, CommandResult, TxnAttemptId } from "../../store/types.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
+import type { NodeMetrics } from "../metrics.ts";
 import type { Router } from "./router.ts";
 
-export interface FinisherParts {
+export interface FinisherDeps {
   readonly clock: Pick<Clock, "monotonicMs">;
-  readonly hosting: Pick<Hosting, "all">;
+  readonly hosting: Pick<ReplicaManager, "all">;
   readonly router: Pick<Router, "write">;
-  readonly meters: Pick<Meters, "transactionsFinished">;
+  readonly meters: Pick<NodeMetrics, "transactionsFinished">;
 }
 
 /** Age at which a prepare is recovered. A healthy coordinator resolves it within milliseconds. */
@@ -45,31 +45,31 @@ const LOOK_INTERVAL_MS = 100;
 /** Maximum number of recoveries started per partition in one pass. */
 const FINISHED_TOGETHER_MAX = 100;
 /** Timeout of a status query or decision sent to a participant. */
-const TELL_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 2_000;
 
 interface Unfinished {
-  readonly attempt: Attempt;
+  readonly attempt: TxnAttemptId;
   readonly participants: readonly PartitionId[];
 }
 
-export class Finisher {
-  readonly #parts: FinisherParts;
+export class TxnRecovery {
+  readonly #deps: FinisherDeps;
   #lookAtMs = 0;
   /** Recoveries in progress, keyed by partition and attempt. */
-  readonly #underWay = new Set<string>();
+  readonly #inFlight = new Set<string>();
 
-  constructor(parts: FinisherParts) {
-    this.#parts = parts;
+  constructor(deps: FinisherDeps) {
+    this.#deps = deps;
   }
 
   /** Starts the recoveries that are due. Call on every tick. */
   tick(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#lookAtMs) return;
     this.#lookAtMs = nowMs + LOOK_INTERVAL_MS;
-    for (const hosted of this.#parts.hosting.all()) {
+    for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "data" || !hosted.replica.isLeader) continue;
-      const { partition, data: { store: { transactions }, shownTimeMs } } = hosted;
+      const { partition, data: { store: { transactions }, estimatedTimeMs: shownTimeMs } } = hosted;
       if (transactions.preparedCount + transactions.committedCount === 0) continue;
       const isOld = (timeMs: number, ageMs: number) => shownTimeMs - timeMs >= ageMs;
       let left = FINISHED_TOGETHER_MAX;
@@ -94,9 +94,9 @@ export class Finisher {
   #begin(partition: PartitionId, unfinished: Unfinished, decided: boolean | undefined): boolean {
     const { node, boot, number } = unfinished.attempt;
     const id = `${partition} ${node} ${boot} ${number}`;
-    if (this.#underWay.has(id)) return false;
-    this.#underWay.add(id);
-    this.#finish(partition, unfinished, decided).finally(() => this.#underWay.delete(id));
+    if (this.#inFlight.has(id)) return false;
+    this.#inFlight.add(id);
+    this.#finish(partition, unfinished, decided).finally(() => this.#inFlight.delete(id));
     return true;
   }
 
@@ -106,17 +106,17 @@ export class Finisher {
     decided: boolean | undefined,
   ): Promise<void> {
     const others = participants.filter((other) => other !== partition);
-    const commits = decided ?? await this.#decision(attempt, others);
+    const commits = decided ?? await this.#queryDecision(attempt, others);
     if (commits === undefined) return;
     const settled = await Promise.all(
-      participants.map((one) => this.#tell(one, { kind: "settle", attempt, commits })),
+      participants.map((one) => this.#send(one, { kind: "settle", attempt, commits })),
     );
-    this.#parts.meters.transactionsFinished++;
+    this.#deps.meters.transactionsFinished++;
     // Forget only after all have resolved. Otherwise a participant that is still prepared would be
     // told `never` and abort (invariant: forget-after-resolve).
     if (!commits || settled.includes(undefined)) return;
     await Promise.all(
-      participants.map((one) => this.#tell(one, { kind: "forget", attempts: [attempt] })),
+      participants.map((one) => this.#send(one, { kind: "forget", attempts: [attempt] })),
     );
   }
 
@@ -124,11 +124,11 @@ export class Finisher {
    * Returns whether the attempt is committed, or undefined if that is unknown. A missing response
    * never justifies an abort (invariant: abort-needs-proof).
    */
-  async #decision(
-    attempt: Attempt,
+  async #queryDecision(
+    attempt: TxnAttemptId,
     others: readonly PartitionId[],
   ): Promise<boolean | undefined> {
-    const fates = await Promise.all(others.map((one) => this.#tell(one, { kind: "ask", attempt })));
+    const fates = await Promise.all(others.map((one) => this.#send(one, { kind: "ask", attempt })));
     if (fates.some((fate) => fate?.kind === "committed")) return true;
     if (fates.some((fate) => fate?.kind === "never")) return false;
     return fates.every((fate) => fate?.kind === "prepared") ? true : undefined;
@@ -138,10 +138,10 @@ export class Finisher {
    * Sends a command to a participant and returns its result, or undefined if it may not have been
    * applied.
    */
-  async #tell(partition: PartitionId, command: Command): Promise<CommandResult | undefined> {
+  async #send(partition: PartitionId, command: Command): Promise<CommandResult | undefined> {
     const envelope = encodeEnvelope({ timeMs: 0, command });
-    const options = { forward: "forward", timeoutMs: TELL_MS } as const;
-    const answer = await this.#parts.router.write(partition, envelope, true, options);
+    const options = { forward: "forward", timeoutMs: REQUEST_TIMEOUT_MS } as const;
+    const answer = await this.#deps.router.write(partition, envelope, true, options);
     return answer.ok ? answer.applied.result : undefined;
   }
 }

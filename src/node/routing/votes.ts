@@ -6,18 +6,18 @@ import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { isVeto } from "../../store/txn/veto.ts";
 import type { CommandResult, TxnOperationResult, TxnUsage, Veto } from "../../store/types.ts";
 import { failure } from "../errors.ts";
-import type { Failure, SpreadAnswer, WriteAnswer } from "../api_types.ts";
+import type { CrossPartitionTxnResponse, Failure, WriteResponse } from "../api_types.ts";
 import { NO_USAGE, type Part } from "./txn_parts.ts";
 
 /** A partition's response to its part. */
 export type Vote =
   | { readonly kind: "yes"; readonly usage: TxnUsage }
   /** An earlier attempt of the request committed, and this partition has applied it. */
-  | { readonly kind: "done"; readonly answer: WriteAnswer }
+  | { readonly kind: "done"; readonly answer: WriteResponse }
   /** The result of the request whatever the other votes are, such as a false comparison. */
-  | { readonly kind: "final"; readonly answer: WriteAnswer }
+  | { readonly kind: "final"; readonly answer: WriteResponse }
   /** The part cannot commit for a reason that counts only if no comparison is false. */
-  | { readonly kind: "refused"; readonly answer: WriteAnswer | Failure }
+  | { readonly kind: "refused"; readonly answer: WriteResponse | Failure }
   | VetoVote
   /** The part is not prepared, but another attempt may succeed. */
   | { readonly kind: "busy"; readonly failure: Failure }
@@ -27,7 +27,7 @@ export type Vote =
 export interface VetoVote {
   readonly kind: "veto";
   readonly veto: Veto;
-  readonly answer: WriteAnswer;
+  readonly answer: WriteResponse;
   /**
    * The bytes that the part needs, if it holds locks. Absent if the partition has recorded the veto
    * as the outcome of the request instead.
@@ -51,7 +51,7 @@ const UNPREPARED: Record<Extract<CommandResult, { kind: "unprepared" }>["reason"
   ),
 };
 
-export function parseVote(answer: WriteAnswer | Failure): Vote {
+export function parseVote(answer: WriteResponse | Failure): Vote {
   if (!answer.ok) {
     if (answer.outcome === "unknown") return { kind: "unknown", failure: answer };
     // Keys are locked, or the leader has changed.
@@ -96,10 +96,10 @@ export function pickVeto(parts: readonly Part[], votes: readonly Vote[]): VetoVo
 }
 
 /** Restates the result of a part that did not commit as the result of the whole transaction. */
-export function widenRefusal(
+export function toTxnRejection(
   parts: readonly Part[],
-  { partition, applied, timeMs = 0 }: WriteAnswer,
-): SpreadAnswer {
+  { partition, applied, timeMs = 0 }: WriteResponse,
+): CrossPartitionTxnResponse {
   const { places } = parts.find((part) => part.partition === partition)!;
   const { appliedIndex, replayed } = applied;
   let result = applied.result.kind === "vetoed" ? applied.result.veto : applied.result;
@@ -111,8 +111,8 @@ export function widenRefusal(
 /** Merges the results of all committed parts, in the order of the transaction's operations. */
 export function mergeResults(
   parts: readonly Part[],
-  answers: readonly WriteAnswer[],
-): SpreadAnswer {
+  answers: readonly WriteResponse[],
+): CrossPartitionTxnResponse {
   const results: TxnOperationResult[] = [];
   const applied = new Map<PartitionId, LogIndex>();
   for (const [i, { partition, places }] of parts.entries()) {

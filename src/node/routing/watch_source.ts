@@ -7,14 +7,14 @@ import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchPosition } from "../../store/mod.ts";
 import { failure } from "../errors.ts";
-import { readable } from "../peer_codec.ts";
+import { tryDecode } from "../peer_codec.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
-import type { EventQuery, EventsAnswer, Failure, PendingEvents } from "../api_types.ts";
-import { decodeEventsAnswer, encodeEventsRequest } from "../watch_codec.ts";
-import { type EventBatch, isBehind, type Waiter } from "../hosting/watch_hub.ts";
-import type { NodeParts } from "./node_deps.ts";
+import type { EventQuery, EventsResponse, Failure, PendingEvents } from "../api_types.ts";
+import { decodeEventsResponse, encodeEventsRequest } from "../watch_codec.ts";
+import { type EventBatch, isAfter, type Waiter } from "../hosting/watch_hub.ts";
+import type { NodeDeps } from "./node_deps.ts";
 
-type WatchSourceParts = Pick<NodeParts, "clock" | "hosting" | "leaders" | "topology" | "transport">;
+type WatchSourceDeps = Pick<NodeDeps, "clock" | "hosting" | "leaders" | "topology" | "transport">;
 
 /** Duration of a long poll to another node. */
 const REMOTE_WAIT_MS = 10_000;
@@ -38,12 +38,12 @@ const NO_REPLICA: Failure = failure(
  * A read of events from the local replica, which waits in the replica's hub if there are none yet.
  */
 export class LocalEvents implements PendingEvents {
-  readonly result: Promise<EventsAnswer | Failure>;
+  readonly result: Promise<EventsResponse | Failure>;
   readonly #hosted: HostedData;
   readonly #query: EventQuery;
   readonly #clock: Pick<Clock, "defer">;
   #waiter: Waiter | undefined;
-  #settle: (answer: EventsAnswer | Failure) => void = () => {};
+  #settle: (answer: EventsResponse | Failure) => void = () => {};
 
   constructor(hosted: HostedData, query: EventQuery, clock: Pick<Clock, "defer">) {
     this.#clock = clock;
@@ -75,7 +75,7 @@ export class LocalEvents implements PendingEvents {
         const { position } = this.#query;
         // After a switch of source, this replica may still be applying changes that the watcher has
         // already seen.
-        const isNew = from !== undefined && isBehind(from, position);
+        const isNew = from !== undefined && isAfter(from, position);
         Promise.resolve().then(() => this.#read(isNew ? from : position, from !== undefined));
       },
     };
@@ -83,7 +83,7 @@ export class LocalEvents implements PendingEvents {
   }
 
   #answer({ events, position }: EventBatch): void {
-    const { replica, shownTimeMs } = this.#hosted.data;
+    const { replica, estimatedTimeMs: shownTimeMs } = this.#hosted.data;
     this.#settle({
       ok: true,
       partition: replica.group,
@@ -120,26 +120,26 @@ export class LocalEvents implements PendingEvents {
 
 /** A long poll of another node's replica. It cannot be cancelled, and times out there. */
 class RemoteEvents implements PendingEvents {
-  readonly result: Promise<EventsAnswer | Failure>;
+  readonly result: Promise<EventsResponse | Failure>;
 
-  constructor(parts: WatchSourceParts, partition: PartitionId, query: EventQuery, waitMs: number) {
-    this.result = RemoteEvents.#ask(parts, partition, query, waitMs);
+  constructor(deps: WatchSourceDeps, partition: PartitionId, query: EventQuery, waitMs: number) {
+    this.result = RemoteEvents.#ask(deps, partition, query, waitMs);
   }
 
   static async #ask(
-    { clock, leaders, topology, transport }: WatchSourceParts,
+    { clock, leaders, topology, transport }: WatchSourceDeps,
     partition: PartitionId,
     query: EventQuery,
     waitMs: number,
-  ): Promise<EventsAnswer | Failure> {
+  ): Promise<EventsResponse | Failure> {
     const node = leaders.replicaElsewhere(partition);
     if (node !== undefined) {
-      const knowsDocuments = topology.map.level >= Level.LongDocuments;
+      const knowsDocuments = topology.map.level >= Level.CollectionDocuments;
       const filter = knowsDocuments ? query.filter : { ...query.filter, documents: undefined };
       const body = encodeEventsRequest(partition, { ...query, filter, waitMs });
       const result = await transport.request(node, body, waitMs + REMOTE_GRACE_MS, true);
       if (result.kind === "answered") {
-        const answer = readable(decodeEventsAnswer, result.body);
+        const answer = tryDecode(decodeEventsResponse, result.body);
         if (answer?.ok || answer?.code === "history-gone") return answer;
       }
     }
@@ -156,22 +156,22 @@ class RemoteEvents implements PendingEvents {
  * Returns whether a replica is a serving voter. One that is still catching up would delay its
  * watchers.
  */
-export function isWhole({ replica }: HostedData): boolean {
+export function isServingVoter({ replica }: HostedData): boolean {
   return replica.serving && replica.configuration.confState.voters.includes(replica.id);
 }
 
 /** Returns the partition's events after a position. With `waits`, it waits for at least one. */
 export function eventsFrom(
-  parts: WatchSourceParts,
+  deps: WatchSourceDeps,
   partition: PartitionId,
   query: EventQuery,
   waits: boolean,
 ): PendingEvents {
-  const hosted = parts.hosting.data(partition);
-  if (hosted === undefined || !isWhole(hosted)) {
-    return new RemoteEvents(parts, partition, query, waits ? REMOTE_WAIT_MS : 0);
+  const hosted = deps.hosting.data(partition);
+  if (hosted === undefined || !isServingVoter(hosted)) {
+    return new RemoteEvents(deps, partition, query, waits ? REMOTE_WAIT_MS : 0);
   }
-  const pending = new LocalEvents(hosted, query, parts.clock);
+  const pending = new LocalEvents(hosted, query, deps.clock);
   if (!waits) pending.nudge();
   return pending;
 }
@@ -182,7 +182,7 @@ export async function eventsForPeer(
   query: EventQuery,
   waitMs: number,
   clock: Clock,
-): Promise<EventsAnswer | Failure> {
+): Promise<EventsResponse | Failure> {
   const pending = new LocalEvents(hosted, query, clock);
   const timer = clock.setTimer(waitMs, () => pending.nudge());
   const answer = await pending.result;

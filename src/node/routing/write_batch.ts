@@ -6,11 +6,17 @@ import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { encodeChanges } from "../../store/mod.ts";
-import type { Change, ChangesAnswer, Failure, RequestOptions, WriteAnswer } from "../api_types.ts";
+import type {
+  BatchResponse,
+  Change,
+  Failure,
+  RequestOptions,
+  WriteResponse,
+} from "../api_types.ts";
 import type { KvService } from "../kv_service.ts";
 import type { Router } from "./router.ts";
 
-export interface WriteEachParts {
+export interface WriteEachDeps {
   readonly clock: Clock;
   readonly service: Pick<KvService, "partitionOf" | "levelOf" | "write">;
   readonly router: Pick<Router, "writeMany">;
@@ -31,24 +37,24 @@ interface Group {
   readonly places: number[];
 }
 
-/** Implements `KvService.writeEach`. Returns the results in request order, and never rejects. */
-export async function writeEach(
-  parts: WriteEachParts,
+/** Implements `KvService.writeBatch`. Returns the results in request order, and never rejects. */
+export async function writeBatch(
+  deps: WriteEachDeps,
   changes: readonly Change[],
   options: RequestOptions,
   overtakes = false,
-): Promise<(WriteAnswer | Failure)[]> {
-  const answers = new Array<WriteAnswer | Failure>(changes.length);
+): Promise<(WriteResponse | Failure)[]> {
+  const answers = new Array<WriteResponse | Failure>(changes.length);
   await Promise.all(
     Array.from(
-      groupsOf(parts, changes),
-      (group) => writeGroup(parts, changes, group, options, answers, overtakes),
+      groupByPartition(deps, changes),
+      (group) => writeGroup(deps, changes, group, options, answers, overtakes),
     ),
   );
   return answers;
 }
 
-function groupsOf({ service }: WriteEachParts, changes: readonly Change[]): Iterable<Group> {
+function groupByPartition({ service }: WriteEachDeps, changes: readonly Change[]): Iterable<Group> {
   const groups = new Map<number, Group>();
   for (let place = 0; place < changes.length; place++) {
     const { command, idempotency } = changes[place];
@@ -63,32 +69,32 @@ function groupsOf({ service }: WriteEachParts, changes: readonly Change[]): Iter
 }
 
 async function writeGroup(
-  parts: WriteEachParts,
+  deps: WriteEachDeps,
   changes: readonly Change[],
   group: Group,
   options: RequestOptions,
-  answers: (WriteAnswer | Failure)[],
+  answers: (WriteResponse | Failure)[],
   overtakes: boolean,
 ): Promise<void> {
   const { partition, places } = group;
-  const refusal = parts.refusal(partition);
+  const refusal = deps.refusal(partition);
   if (refusal !== undefined) {
     for (const place of places) answers[place] = refusal;
     return;
   }
-  const deadlineMs = parts.clock.monotonicMs() + options.timeoutMs;
+  const deadlineMs = deps.clock.monotonicMs() + options.timeoutMs;
   const writeAlone = async (place: number, timeoutMs: number) => {
     const { command, idempotency } = changes[place];
-    answers[place] = await parts.service.write(command, idempotency, { ...options, timeoutMs });
+    answers[place] = await deps.service.write(command, idempotency, { ...options, timeoutMs });
   };
   // Below this level, a remote leader may run a version that does not support batches.
-  const mayGoTogether = parts.service.levelOf(partition) >= Level.ClusterMarks;
+  const mayGoTogether = deps.service.levelOf(partition) >= Level.ClusterIdSuffixes;
   const answer = mayGoTogether && places.length > 1
     ? await writeTogether(
-      parts,
+      deps,
       changes,
       group,
-      overtakes ? { ...options, tellsLocked: true } : options,
+      overtakes ? { ...options, failFastOnLock: true } : options,
     )
     : undefined;
   if (answer === undefined) {
@@ -96,7 +102,7 @@ async function writeGroup(
     return;
   }
   if (overtakes && !answer.ok && answer.code === "busy" && answer.keys !== undefined) {
-    const timeoutMs = Math.max(1, deadlineMs - parts.clock.monotonicMs());
+    const timeoutMs = Math.max(1, deadlineMs - deps.clock.monotonicMs());
     const rest = { ...options, timeoutMs };
     const { keys } = answer;
     // Writes to the same key stay in order.
@@ -106,7 +112,7 @@ async function writeGroup(
     });
     await Promise.all(Array.from(byKey, ([key, own]) => {
       const isFree = key === undefined && byKey.size > 1;
-      return writeGroup(parts, changes, { ...group, places: own }, rest, answers, isFree);
+      return writeGroup(deps, changes, { ...group, places: own }, rest, answers, isFree);
     }));
     return;
   }
@@ -118,7 +124,7 @@ async function writeGroup(
   }
   // Some writes were rejected, for example because the leader changed mid-batch. They had no
   // effect, so retry them individually.
-  const leftMs = deadlineMs - parts.clock.monotonicMs();
+  const leftMs = deadlineMs - deps.clock.monotonicMs();
   if (options.forward === "forward" && leftMs > 0) {
     await Promise.all(refused.map((place) => writeAlone(place, leftMs)));
   }
@@ -129,11 +135,11 @@ async function writeGroup(
  * individually.
  */
 async function writeTogether(
-  { router, pack }: WriteEachParts,
+  { router, pack }: WriteEachDeps,
   changes: readonly Change[],
   { partition, isRepeatable, places }: Group,
   options: RequestOptions,
-): Promise<ChangesAnswer | Failure | undefined> {
+): Promise<BatchResponse | Failure | undefined> {
   let encoded: Uint8Array;
   try {
     encoded = encodeChanges(places.map((place) => {

@@ -6,7 +6,7 @@
 import * as fs from "node:fs";
 import type { Disk, DiskErrorCode, DiskFile, OpenOptions } from "../ports.ts";
 import { DiskError } from "../ports.ts";
-import type { SpareFiles } from "./reserved_fds.ts";
+import type { ReservedFds } from "./reserved_fds.ts";
 
 const LOCK_FILE = "LOCK";
 
@@ -20,7 +20,7 @@ const CODES: Readonly<Record<string, DiskErrorCode>> = {
   EIO: "io",
 };
 
-function codeOf(cause: unknown): DiskErrorCode {
+function toDiskErrorCode(cause: unknown): DiskErrorCode {
   if (cause instanceof Deno.errors.NotFound) return "not-found";
   if (cause instanceof Deno.errors.AlreadyExists) return "exists";
   return CODES[(cause as { code?: string } | undefined)?.code ?? ""] ?? "other";
@@ -28,7 +28,7 @@ function codeOf(cause: unknown): DiskErrorCode {
 
 function failure(action: string, path: string, cause: unknown): DiskError {
   const reason = cause instanceof Error ? cause.message : String(cause);
-  return new DiskError(codeOf(cause), `Cannot ${action} ${path}: ${reason}`, { cause });
+  return new DiskError(toDiskErrorCode(cause), `Cannot ${action} ${path}: ${reason}`, { cause });
 }
 
 /** Runs a blocking call and converts any exception into a `DiskError`. */
@@ -49,7 +49,7 @@ async function attemptAsync<T>(action: string, path: string, call: () => Promise
 }
 
 /** Wraps a callback-style `node:fs` call in a promise for the number of bytes transferred. */
-function moved(call: (done: (cause: Error | null, bytes: number) => void) => void) {
+function awaitTransfer(call: (done: (cause: Error | null, bytes: number) => void) => void) {
   return new Promise<number>((resolve, reject) => {
     call((cause, bytes) => cause === null ? resolve(bytes) : reject(cause));
   });
@@ -95,7 +95,7 @@ class DenoFile implements DiskFile {
     return attemptAsync("read", this.path, async () => {
       let done = 0;
       while (done < into.length) {
-        const read = await moved((callback) =>
+        const read = await awaitTransfer((callback) =>
           fs.read(this.#descriptor, into, done, into.length - done, offset + done, callback)
         );
         if (read === 0) break;
@@ -109,7 +109,7 @@ class DenoFile implements DiskFile {
     return attemptAsync("write", this.path, async () => {
       let done = 0;
       while (done < bytes.length) {
-        done += await moved((callback) =>
+        done += await awaitTransfer((callback) =>
           fs.write(this.#descriptor, bytes, done, bytes.length - done, offset + done, callback)
         );
       }
@@ -155,23 +155,23 @@ function openFlags({ create = false, exclusive = false, truncate = false }: Open
  */
 export class DenoDisk implements Disk {
   readonly #root: string;
-  readonly #spare: SpareFiles | undefined;
+  readonly #spare: ReservedFds | undefined;
   /** Lock file, which stays open and locked until the process exits. */
   #lock: Deno.FsFile | undefined;
 
   /** The descriptors reserved by `spare` are released when the process runs out of descriptors. */
-  constructor(root: string, spare?: SpareFiles) {
+  constructor(root: string, spare?: ReservedFds) {
     this.#root = root.replace(/\/+$/, "");
     this.#spare = spare;
     attempt("create", root, () => Deno.mkdirSync(root, { recursive: true }));
   }
 
   /** Calls `open`. If no descriptor is available, releases the reserve and retries once. */
-  #opened<T>(open: () => T): T {
+  #openWithReserve<T>(open: () => T): T {
     try {
       return open();
     } catch (cause) {
-      if (codeOf(cause) !== "no-files" || !this.#spare?.release()) throw cause;
+      if (toDiskErrorCode(cause) !== "no-files" || !this.#spare?.release()) throw cause;
       return open();
     }
   }
@@ -191,7 +191,7 @@ export class DenoDisk implements Disk {
       () =>
         new DenoFile(
           resolved,
-          this.#opened(() => fs.openSync(resolved, openFlags(options), 0o644)),
+          this.#openWithReserve(() => fs.openSync(resolved, openFlags(options), 0o644)),
         ),
     );
   }
@@ -205,7 +205,7 @@ export class DenoDisk implements Disk {
     const resolved = this.#resolve(path);
     try {
       const names = () => Array.from(Deno.readDirSync(resolved), (entry) => entry.name);
-      return this.#opened(names).sort();
+      return this.#openWithReserve(names).sort();
     } catch (cause) {
       if (cause instanceof Deno.errors.NotFound) return [];
       throw failure("list", resolved, cause);
@@ -239,7 +239,7 @@ export class DenoDisk implements Disk {
   async syncDirectory(path: string): Promise<void> {
     const resolved = this.#resolve(path);
     await attemptAsync("sync", resolved, async () => {
-      using directory = this.#opened(() => Deno.openSync(resolved, { read: true }));
+      using directory = this.#openWithReserve(() => Deno.openSync(resolved, { read: true }));
       await directory.sync();
     });
   }
@@ -247,7 +247,7 @@ export class DenoDisk implements Disk {
   syncDirectorySync(path: string): void {
     const resolved = this.#resolve(path);
     attempt("sync", resolved, () => {
-      using directory = this.#opened(() => Deno.openSync(resolved, { read: true }));
+      using directory = this.#openWithReserve(() => Deno.openSync(resolved, { read: true }));
       directory.syncSync();
     });
   }

@@ -3,8 +3,8 @@
 
 import { X509Certificate } from "node:crypto";
 import type { Address, HttpHandler, HttpListener, HttpServer, Log } from "../ports.ts";
-import { formatAddress, targetOf } from "./network.ts";
-import type { SpareFiles } from "./reserved_fds.ts";
+import { formatAddress, parseAddressOrThrow } from "./network.ts";
+import type { ReservedFds } from "./reserved_fds.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
 /**
@@ -13,9 +13,9 @@ import { oneAtATime, type TlsSource } from "./tls_material.ts";
  */
 const REBIND_INTERVAL_MS = 2;
 /** Maximum time spent draining the body of a rejected request. */
-const DROPPED_MS_MAX = 10_000;
+const DRAIN_MS_MAX = 10_000;
 /** Interval between checks whether connections can be accepted again. */
-const REFUSED_PAUSE_MS = 100;
+const ACCEPT_RETRY_MS = 100;
 /** Grace period for the requests of a replaced server. The server is not awaited any longer. */
 const REPLACED_GRACE_MS = 30_000;
 
@@ -52,7 +52,7 @@ async function shutdown(server: Server, graceMs: number): Promise<void> {
  * no route has started to read. A client that is still sending would otherwise see a stream reset
  * instead of the response.
  */
-async function answered(
+async function handleAndDrain(
   request: Request,
   address: () => string,
   handler: HttpHandler,
@@ -61,7 +61,7 @@ async function answered(
   // HTTP/1 clients, which send a `Host` header, can handle an early response.
   if (response.status < 400 || request.headers.has("host")) return response;
   if (request.body === null || request.bodyUsed) return response;
-  const timer = AbortSignal.timeout(DROPPED_MS_MAX);
+  const timer = AbortSignal.timeout(DRAIN_MS_MAX);
   const sink = new WritableStream<Uint8Array>({ write() {} });
   await request.body.pipeTo(sink, { signal: timer }).catch(() => {});
   return response;
@@ -71,10 +71,10 @@ async function answered(
 export class DenoHttpServer implements HttpServer {
   readonly #tls: TlsSource | undefined;
   readonly #log: Log | undefined;
-  readonly #spare: SpareFiles | undefined;
+  readonly #spare: ReservedFds | undefined;
 
   /** `spare` reports when descriptors are available for new connections again. */
-  constructor(tls?: TlsSource, log?: Log, spare?: SpareFiles) {
+  constructor(tls?: TlsSource, log?: Log, spare?: ReservedFds) {
     this.#tls = tls;
     this.#log = log;
     this.#spare = spare;
@@ -87,7 +87,7 @@ export class DenoHttpServer implements HttpServer {
 
   // deno-lint-ignore require-await -- what it throws is a rejection
   async listen(address: Address, handler: HttpHandler): Promise<HttpListener> {
-    const target = targetOf(address);
+    const target = parseAddressOrThrow(address);
     const serve = (port: number): Server => {
       const server = Deno.serve({
         hostname: target.hostname,
@@ -102,7 +102,7 @@ export class DenoHttpServer implements HttpServer {
         const address = () => info.remoteAddr.hostname;
         return this.#tls === undefined
           ? handler(request, address)
-          : answered(request, address, handler);
+          : handleAndDrain(request, address, handler);
       });
       server.finished.catch((cause) => refused(server, cause));
       return server;
@@ -131,8 +131,8 @@ export class DenoHttpServer implements HttpServer {
         event: "http.accept_failed",
         error: String(cause),
       });
-      await new Promise((resolve) => setTimeout(resolve, REFUSED_PAUSE_MS));
-      await rebind(() => this.#spare?.areThere ?? true, REFUSED_PAUSE_MS);
+      await new Promise((resolve) => setTimeout(resolve, ACCEPT_RETRY_MS));
+      await rebind(() => this.#spare?.isHeld ?? true, ACCEPT_RETRY_MS);
       if (!stopping) {
         this.#log?.log("info", "HTTP listener is accepting connections again", {
           event: "http.accept_resumed",

@@ -11,22 +11,22 @@ import { DenoHttpServer } from "./http_server.ts";
 import { DenoLog } from "./log.ts";
 import { DenoNetwork } from "./network.ts";
 import { DenoRandom, NodeDigest } from "./random.ts";
-import { SpareFiles } from "./reserved_fds.ts";
+import { ReservedFds } from "./reserved_fds.ts";
 import type { TlsSource } from "./tls_material.ts";
 import { TlsNetwork } from "./tls_network.ts";
 import { trimMemory } from "./trim_memory.ts";
 
 export { parseAddress } from "./network.ts";
 export {
-  hostsMissing,
-  isForServersOnly,
+  findUncoveredHosts,
+  isServerAuthOnly,
   oneAtATime,
   type TlsMaterial,
   type TlsSource,
-  usableTls,
+  validateTls,
 } from "./tls_material.ts";
 export { TlsNetwork } from "./tls_network.ts";
-export { tellSupervisor } from "./systemd_watchdog.ts";
+export { startWatchdog } from "./systemd_watchdog.ts";
 export { watchFiles } from "./watched_file.ts";
 export { DenoClock, DenoDisk, DenoHttpServer, DenoLog, DenoNetwork, DenoRandom, NodeDigest };
 
@@ -54,7 +54,7 @@ interface DenoPlatformOptions {
 export function createDenoPlatform(options: DenoPlatformOptions): Platform {
   const log = new DenoLog(options.logLevel, { node: options.name });
   const { tls, dataDir } = options;
-  const spare = new SpareFiles(dataDir);
+  const spare = new ReservedFds(dataDir);
   const peers = { admits: () => spare.admitsPeer() };
   const clients = { admits: () => spare.admitsClient(), rejection: REDIS_REJECTION };
   return {

@@ -19,7 +19,7 @@ export function formatAddress({ hostname, port }: { hostname: string; port: numb
 }
 
 /** Works like {@linkcode parseAddress}, but throws if the address is malformed. */
-export function targetOf(address: Address): { hostname: string; port: number } {
+export function parseAddressOrThrow(address: Address): { hostname: string; port: number } {
   const result = parseAddress(address);
   if (result === undefined) throw new Error(`Cannot use address "${address}": expected host:port`);
   return result;
@@ -67,7 +67,7 @@ export class DenoNetwork implements Network {
   listen(address: Address, onConnection: (connection: Connection) => void): Promise<Listener> {
     let listener: Deno.TcpListener;
     try {
-      listener = Deno.listen({ ...targetOf(address), transport: "tcp" });
+      listener = Deno.listen({ ...parseAddressOrThrow(address), transport: "tcp" });
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : String(cause);
       return Promise.reject(new Error(`Cannot listen on ${address}: ${reason}`, { cause }));
@@ -113,7 +113,7 @@ export class DenoNetwork implements Network {
   async dial(address: Address, timeoutMs: number): Promise<Connection> {
     const signal = AbortSignal.timeout(timeoutMs);
     try {
-      return new DenoConnection(await Deno.connect({ ...targetOf(address), signal }));
+      return new DenoConnection(await Deno.connect({ ...parseAddressOrThrow(address), signal }));
     } catch (cause) {
       const reason = signal.aborted
         ? `no response within ${timeoutMs} ms`

@@ -27,7 +27,7 @@ export interface ConnectionLimit {
   readonly rejection?: Uint8Array;
 }
 
-export class SpareFiles {
+export class ReservedFds {
   /** Directory that is opened repeatedly to occupy descriptors. */
   readonly #path: string;
   #files: Deno.FsFile[] = [];
@@ -42,14 +42,14 @@ export class SpareFiles {
   }
 
   /** Whether the reserve is currently held, which implies that connections may be accepted. */
-  get areThere(): boolean {
+  get isHeld(): boolean {
     return this.#files.length > 0;
   }
 
   /** Returns whether enough descriptors remain to keep a newly accepted client. */
   admitsClient(): boolean {
-    if (!this.areThere && !this.#closed) this.#take();
-    if (!this.areThere) return false;
+    if (!this.isHeld && !this.#closed) this.#take();
+    if (!this.isHeld) return false;
     if (this.#credit === 0) {
       const free = this.#countFree(CLIENT_HEADROOM + CLIENTS_PER_PROBE - 1);
       this.#credit = Math.max(0, free - CLIENT_HEADROOM + 1);

@@ -4,15 +4,15 @@
 import type { Log } from "../ports.ts";
 
 /** Time without a keep-alive after which systemd kills the process. */
-const STANDSTILL_MS = 10_000;
+const WATCHDOG_TIMEOUT_MS = 10_000;
 /** Number of keep-alives per watchdog timeout, so that a late or lost datagram is tolerated. */
-const SIGNS = 3;
+const KEEPALIVES_PER_TIMEOUT = 3;
 
 /**
  * Starts sending keep-alives to the socket at `path`, from a socket that it creates in `folder`.
  * Returns a function that stops them. Throws if the socket cannot be created.
  */
-export function tellSupervisor(path: string, folder: string, log: Log): () => void {
+export function startWatchdog(path: string, folder: string, log: Log): () => void {
   const own = `${folder}/watchdog.socket`;
   try {
     Deno.removeSync(own); // Left behind by a previous process.
@@ -21,7 +21,7 @@ export function tellSupervisor(path: string, folder: string, log: Log): () => vo
   }
   const socket = Deno.listenDatagram({ transport: "unixpacket", path: own });
   // The first datagram sets the timeout, so that startup may take longer than the timeout.
-  let sign = `WATCHDOG_USEC=${STANDSTILL_MS * 1000}\nWATCHDOG=1`;
+  let sign = `WATCHDOG_USEC=${WATCHDOG_TIMEOUT_MS * 1000}\nWATCHDOG=1`;
   let isHeard = true;
   const send = async () => {
     try {
@@ -40,7 +40,7 @@ export function tellSupervisor(path: string, folder: string, log: Log): () => vo
     }
   };
   send();
-  const timer = setInterval(send, STANDSTILL_MS / SIGNS);
+  const timer = setInterval(send, WATCHDOG_TIMEOUT_MS / KEEPALIVES_PER_TIMEOUT);
   Deno.unrefTimer(timer);
   return () => {
     clearInterval(timer);

@@ -25,7 +25,7 @@ const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE---
  * not start with them, for example when only one of the files has been replaced so far. The check
  * opens a temporary listener, because only a listener enforces all requirements.
  */
-export function usableTls([cert, key, ca]: readonly string[]): TlsMaterial {
+export function validateTls([cert, key, ca]: readonly string[]): TlsMaterial {
   try {
     Deno.listenTls({ hostname: "127.0.0.1", port: 0, cert, key }).close();
   } catch (cause) {
@@ -59,7 +59,7 @@ const CLIENT_USES = ["\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x02", "\x06\x04\x55\x
  * Returns whether the first certificate in `cert` is restricted to server authentication. Nodes
  * also connect to each other as TLS clients, so peers would reject such a certificate.
  */
-export function isForServersOnly(cert: string): boolean {
+export function isServerAuthOnly(cert: string): boolean {
   const [pem = ""] = cert.match(PEM_CERTIFICATE) ?? [];
   const der = atob(pem.replace(/-----[^-]+-----|\s/g, ""));
   const extension = der.indexOf(EXTENDED_KEY_USAGE);
@@ -77,14 +77,14 @@ export function isForServersOnly(cert: string): boolean {
  * Returns the host names and IP addresses in `hosts` that the first certificate in `cert` does not
  * cover. A client that connects to such a host rejects the certificate.
  */
-export function hostsMissing(cert: string, hosts: readonly string[]): string[] {
+export function findUncoveredHosts(cert: string, hosts: readonly string[]): string[] {
   const [pem = ""] = cert.match(PEM_CERTIFICATE) ?? [];
   const names = new X509Certificate(pem).subjectAltName?.split(", ") ?? [];
-  return [...new Set(hosts)].filter((host) => !names.some((name) => isFor(name, host)));
+  return [...new Set(hosts)].filter((host) => !names.some((name) => matchesAltName(name, host)));
 }
 
 /** Returns whether a subject alternative name, such as `DNS:*.example`, matches `host`. */
-function isFor(name: string, host: string): boolean {
+function matchesAltName(name: string, host: string): boolean {
   const wanted = host.replace(/^\[|\]$/g, "").toLowerCase();
   const [, kind, value] = /^([^:]+):(.*)$/.exec(name.toLowerCase()) ?? [];
   if (kind !== "dns") return kind === "ip address" && canonicalIp(value) === canonicalIp(wanted);

@@ -5,7 +5,7 @@
 
 import { connect, createServer, type Server, type TLSSocket } from "node:tls";
 import type { Address, Connection, Listener, Log, Network } from "../ports.ts";
-import { formatAddress, targetOf } from "./network.ts";
+import { formatAddress, parseAddressOrThrow } from "./network.ts";
 import type { ConnectionLimit } from "./reserved_fds.ts";
 import { oneAtATime, type TlsSource } from "./tls_material.ts";
 
@@ -107,7 +107,7 @@ export class TlsNetwork implements Network {
     address: Address,
     onConnection: (connection: Connection) => void,
   ): Promise<Listener> {
-    const { hostname, port } = targetOf(address);
+    const { hostname, port } = parseAddressOrThrow(address);
     let server = await this.#serve(hostname, port, onConnection);
     const bound = (server.address() as { port: number }).port;
     let closed = false;
@@ -172,7 +172,7 @@ export class TlsNetwork implements Network {
   }
 
   dial(address: Address, timeoutMs: number): Promise<Connection> {
-    const { hostname, port } = targetOf(address);
+    const { hostname, port } = parseAddressOrThrow(address);
     const { cert, key, ca } = this.#source.current;
     return new Promise((resolve, reject) => {
       const fail = (reason: string, cause?: unknown) => {
@@ -181,7 +181,14 @@ export class TlsNetwork implements Network {
         reject(new Error(`Cannot reach ${address}: ${reason}`, { cause }));
       };
       const timer = setTimeout(() => fail(`no response within ${timeoutMs} ms`), timeoutMs);
-      const socket = connect({ host: hostname, port, cert, key, ca, servername: nameOf(hostname) });
+      const socket = connect({
+        host: hostname,
+        port,
+        cert,
+        key,
+        ca,
+        servername: toServerName(hostname),
+      });
       socket.once("error", (error: Error) => fail(error.message, error));
       socket.once("secureConnect", () => {
         clearTimeout(timer);
@@ -196,6 +203,6 @@ export class TlsNetwork implements Network {
  * Returns the SNI name for a host, or undefined for an IP address (RFC 6066 §3). An IP address is
  * still verified against the certificate.
  */
-function nameOf(hostname: string): string | undefined {
+function toServerName(hostname: string): string | undefined {
   return /^[\d.]+$|:/.test(hostname) ? undefined : hostname;
 }

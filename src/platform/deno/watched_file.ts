@@ -8,7 +8,7 @@ interface WatchedFile<T> {
   onChange(callback: (value: T) => void): void;
 }
 
-const LOOK_INTERVAL_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 /**
  * Reads and parses `paths` now and after every change. An error in the first read is thrown. Later
@@ -43,7 +43,7 @@ export function watchFiles<T>(
       return;
     }
     for (const callback of callbacks) callback(current);
-  }, LOOK_INTERVAL_MS);
+  }, POLL_INTERVAL_MS);
   Deno.unrefTimer(timer);
   return {
     get current() {

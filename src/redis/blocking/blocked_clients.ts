@@ -9,9 +9,9 @@
 
 import type { NodeService } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
-import { Follower, type FollowerOptions } from "../push/history_tailer.ts";
+import { HistoryTailer, type HistoryTailerOptions } from "../push/history_tailer.ts";
 
-export interface BlockedClientsOptions extends FollowerOptions {
+export interface BlockedClientsOptions extends HistoryTailerOptions {
   readonly service: Pick<NodeService, "partitionOf" | "readMany" | "events">;
 }
 
@@ -31,51 +31,53 @@ export interface Waiter {
 export class WaitingClient {
   readonly queue: string | WaitingClient;
   readonly needsKeys: boolean;
-  readonly #lines: readonly Line[];
-  #wake: (() => void) | undefined;
-  #isRung = false;
+  readonly #waitQueues: readonly WaitQueue[];
+  #resolveWait: (() => void) | undefined;
+  #isWoken = false;
 
-  constructor(lines: readonly Line[], { queue, needsKeys }: Waiter) {
+  constructor(lines: readonly WaitQueue[], { queue, needsKeys }: Waiter) {
     this.queue = queue ?? this;
     this.needsKeys = needsKeys ?? false;
-    this.#lines = lines;
+    this.#waitQueues = lines;
     for (const line of lines) line.enter(this);
   }
 
   /** Resolves when one of the keys may have received data since the last call. */
-  async rung(): Promise<void> {
-    if (!this.#isRung) await new Promise<void>((wake) => this.#wake = wake);
-    this.#isRung = false;
+  async waitForWakeup(): Promise<void> {
+    if (!this.#isWoken) await new Promise<void>((wake) => this.#resolveWait = wake);
+    this.#isWoken = false;
   }
 
   /**
-   * Removes the client from its queues. Call it exactly once; a pending `rung` may then never
+   * Removes the client from its queues. Call it exactly once; a pending `waitForWakeup` may then never
    * resolve. Set `leavesSomething` if elements may remain, so that the next client is woken.
    */
   leave({ leavesSomething }: { readonly leavesSomething: boolean }): void {
-    for (const line of this.#lines) line.leave(this);
-    if (this.#isRung || leavesSomething) { for (const line of this.#lines) line.ring(this.queue); }
+    for (const line of this.#waitQueues) line.leave(this);
+    if (this.#isWoken || leavesSomething) {
+      for (const line of this.#waitQueues) line.wakeFirst(this.queue);
+    }
   }
 
   /** Whether the client is waiting and has not been woken yet. */
-  get isFree(): boolean {
-    return this.#wake !== undefined;
+  get isIdle(): boolean {
+    return this.#resolveWait !== undefined;
   }
 
-  ring(): void {
-    this.#isRung = true;
-    this.#wake?.();
-    this.#wake = undefined;
+  wake(): void {
+    this.#isWoken = true;
+    this.#resolveWait?.();
+    this.#resolveWait = undefined;
   }
 }
 
 /** The clients blocked on one key, in FIFO order per queue. */
-class Line {
+class WaitQueue {
   readonly #queues = new Map<WaitingClient["queue"], Set<WaitingClient>>();
   readonly #key: Key;
   readonly #options: BlockedClientsOptions;
   readonly #onEmpty: () => void;
-  #follower: Follower | undefined;
+  #follower: HistoryTailer | undefined;
 
   constructor(key: Key, options: BlockedClientsOptions, onEmpty: () => void) {
     this.#key = key;
@@ -90,7 +92,7 @@ class Line {
     this.#queues.set(place.queue, new Set([place]));
     if (isFirst) this.#follower = this.#follow();
     // Data may have arrived since the client's attempt, when its queue did not exist to be woken.
-    else place.ring();
+    else place.wake();
   }
 
   leave(place: WaitingClient): void {
@@ -105,36 +107,36 @@ class Line {
   /**
    * Wakes the first idle client of a queue. If all are retrying, the first one retries once more.
    */
-  ring(queue: WaitingClient["queue"]): void {
+  wakeFirst(queue: WaitingClient["queue"]): void {
     const places = this.#queues.get(queue);
     if (places === undefined) return;
     const [first] = places;
-    const free = places.values().find(({ isFree }) => isFree);
-    (free ?? first).ring();
+    const free = places.values().find(({ isIdle: isFree }) => isFree);
+    (free ?? first).wake();
   }
 
-  #ringAll(): void {
-    for (const queue of [...this.#queues.keys()]) this.ring(queue);
+  #wakeAllQueues(): void {
+    for (const queue of [...this.#queues.keys()]) this.wakeFirst(queue);
   }
 
   /** Wakes all clients that must learn that the key no longer exists. */
-  #ringForLoss(): void {
+  #wakeOnDeletion(): void {
     for (const places of this.#queues.values()) {
-      for (const place of places) if (place.needsKeys) place.ring();
+      for (const place of places) if (place.needsKeys) place.wake();
     }
   }
 
   /** Starts a watch that wakes clients for the key's current value and for every change. */
-  #follow(): Follower {
+  #follow(): HistoryTailer {
     const key = this.#key;
-    return new Follower(this.#options, {
+    return new HistoryTailer(this.#options, {
       partition: this.#options.service.partitionOf(key),
       filter: { kind: "key", key },
       keys: [key],
-      began: ([record]) => record === undefined ? this.#ringForLoss() : this.#ringAll(),
+      began: ([record]) => record === undefined ? this.#wakeOnDeletion() : this.#wakeAllQueues(),
       changed: (events) => {
-        if (events.some(({ kind }) => kind === "put")) this.#ringAll();
-        if (events.some(({ kind }) => kind !== "put")) this.#ringForLoss();
+        if (events.some(({ kind }) => kind === "put")) this.#wakeAllQueues();
+        if (events.some(({ kind }) => kind !== "put")) this.#wakeOnDeletion();
       },
     });
   }
@@ -143,7 +145,7 @@ class Line {
 /** All blocked clients of this node. */
 export class BlockedClients {
   readonly #options: BlockedClientsOptions;
-  readonly #lines = new Map<Key, Line>();
+  readonly #waitQueues = new Map<Key, WaitQueue>();
 
   constructor(options: BlockedClientsOptions) {
     this.#options = options;
@@ -154,14 +156,17 @@ export class BlockedClients {
    * wakeup.
    */
   enter(waiter: Waiter): WaitingClient {
-    return new WaitingClient([...new Set(waiter.keys)].map((key) => this.#lineOf(key)), waiter);
+    return new WaitingClient(
+      [...new Set(waiter.keys)].map((key) => this.#waitQueueFor(key)),
+      waiter,
+    );
   }
 
-  #lineOf(key: Key): Line {
-    let line = this.#lines.get(key);
+  #waitQueueFor(key: Key): WaitQueue {
+    let line = this.#waitQueues.get(key);
     if (line === undefined) {
-      line = new Line(key, this.#options, () => this.#lines.delete(key));
-      this.#lines.set(key, line);
+      line = new WaitQueue(key, this.#options, () => this.#waitQueues.delete(key));
+      this.#waitQueues.set(key, line);
     }
     return line;
   }

@@ -4,9 +4,9 @@
 import type { Key } from "../../store/types.ts";
 import type { BlockingCall, Call } from "../commands/command.ts";
 import { WRONG_TYPE } from "../errors.ts";
-import { ErrorReply, NO_LIST, type Reply, WrittenReply } from "../../redis_data/resp/reply.ts";
-import { draftOfEdit } from "../execution/speculative_command.ts";
-import { placeOf } from "../execution/multi_exec.ts";
+import { EncodedReply, ErrorReply, NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
+import { fromCollectionAccess } from "../execution/speculative_command.ts";
+import { routeKeys } from "../execution/multi_exec.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
 
 /** Maximum timer delay, about 24.8 days. */
@@ -21,7 +21,7 @@ const TOO_MANY_KEYS = new ErrorReply(
   `ERR the command would wait for more than the limit of ${REDIS_BLOCKING_KEYS_MAX} keys`,
 );
 
-export async function carryOutBlocking(
+export async function executeBlocking(
   given: Call,
   blockingCall: BlockingCall,
 ): Promise<Reply> {
@@ -35,17 +35,17 @@ export async function carryOutBlocking(
   const { timeoutMs } = blockingCall;
   const timer = timeoutMs === Infinity
     ? undefined
-    : context.clock.setTimer(Math.min(timeoutMs, WAIT_MS_MAX), () => over.resolve(NO_LIST));
+    : context.clock.setTimer(Math.min(timeoutMs, WAIT_MS_MAX), () => over.resolve(NULL_ARRAY));
   client.endWait = over.resolve;
-  client.line.watchOver(() => {
+  client.line.watchForDisconnect(() => {
     client.isLeaving = true;
-    over.resolve(NO_LIST);
+    over.resolve(NULL_ARRAY);
   });
   let leavesSomething = false;
   const end = over.promise.then((reply): { reply: Reply } => ({ reply }));
   try {
     for (;;) {
-      const ended = await Promise.race([place.rung(), end]);
+      const ended = await Promise.race([place.waitForWakeup(), end]);
       if (ended !== undefined) return ended.reply;
       const found = await attempt(call, blockingCall);
       const isOfOtherType = found instanceof ErrorReply && found.text === WRONG_TYPE;
@@ -72,14 +72,14 @@ async function attempt(
   const { context, client } = call;
   for (const keys of byPartition(call, blockingCall.keys)) {
     const edit = blockingCall.edit(keys);
-    const drafted = await context.draft(client, placeOf(call, edit.keys)!, {
-      ...draftOfEdit(edit),
+    const drafted = await context.draft(client, routeKeys(call, edit.keys)!, {
+      ...fromCollectionAccess(edit),
       errand: { call, noteWords: (words) => call.words = words },
     });
-    if (!drafted.ok) return context.refusal(client, drafted, keys[0]);
+    if (!drafted.ok) return context.failureToReply(client, drafted, keys[0]);
     const { reply } = drafted;
-    const isNothing = reply instanceof WrittenReply && reply.isNothing;
-    if (!isNothing && reply !== null && reply !== NO_LIST) return reply;
+    const isNothing = reply instanceof EncodedReply && reply.isNothing;
+    if (!isNothing && reply !== null && reply !== NULL_ARRAY) return reply;
   }
   return undefined;
 }

@@ -9,30 +9,30 @@ export const INT64_MAX = 2n ** 63n - 1n;
 export const INT64_MIN = -(2n ** 63n);
 
 /** Parses a signed 64-bit integer. Returns undefined if the string is not one. */
-export function int64Of(text: string): bigint | undefined {
+export function tryParseInt64(text: string): bigint | undefined {
   if (!INTEGER.test(text)) return undefined;
   const value = BigInt(text);
   return value > INT64_MAX || value < INT64_MIN ? undefined : value;
 }
 
 /** Parses a signed 64-bit integer. Throws `CommandError` if the string is not one. */
-export function bigIntegerOf(text: string): bigint {
-  const value = int64Of(text);
+export function parseInt64(text: string): bigint {
+  const value = tryParseInt64(text);
   if (value === undefined) throw new CommandError(NOT_INTEGER);
   return value;
 }
 
 /** Parses a count, offset or index. Values beyond 2^53 are rounded. Throws `CommandError`. */
-export function integerOf(text: string): number {
-  return Number(bigIntegerOf(text));
+export function parseInteger(text: string): number {
+  return Number(parseInt64(text));
 }
 
 /**
  * Parses an integer that is at least `least`. Any invalid input throws `CommandError` with
  * `message`.
  */
-export function integerFrom(text: string, least: number, message: string): number {
-  const value = int64Of(text);
+export function parseIntegerAtLeast(text: string, least: number, message: string): number {
+  const value = tryParseInt64(text);
   if (value === undefined || value < least) throw new CommandError(`ERR ${message}`);
   return Number(value);
 }

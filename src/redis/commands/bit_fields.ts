@@ -6,10 +6,10 @@ import { REDIS_BITFIELD_OPERATIONS_MAX } from "../../base/limits.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
 import { OPERATION_ERRORS, syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { checkString, stringOf } from "../values.ts";
-import { bigIntegerOf } from "./arguments.ts";
+import { checkString, readString } from "../values.ts";
+import { parseInt64 } from "./arguments.ts";
 import { parseBitOffset } from "./bitmaps.ts";
-import type { Call, Command, ReadThenWrite, Work } from "./command.ts";
+import type { Call, Command, OperationPlan, ReadModifyWrite } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readOne } from "./read_helpers.ts";
 
@@ -66,7 +66,7 @@ function parseOperations(words: readonly string[]): Operation[] {
       overflow = mode;
     } else if (kind === "GET" && left >= 2 || (kind === "SET" || kind === "INCRBY") && left >= 3) {
       const field = parseField(words[at++], words[at++]);
-      const operand = kind === "GET" ? 0n : bigIntegerOf(words[at++]);
+      const operand = kind === "GET" ? 0n : parseInt64(words[at++]);
       operations.push({ ...field, kind, operand, overflow });
     } else throw syntaxError();
   }
@@ -165,7 +165,7 @@ function apply(bits: Bits, operation: Operation): Reply {
   return kind === "SET" ? before : after;
 }
 
-function bitField({ context, words }: Call): ReadThenWrite {
+function bitField({ context, words }: Call): ReadModifyWrite {
   const key = words[1];
   const operations = parseOperations(words);
   // As in Redis, the string grows even for an operation that fails with an overflow.
@@ -179,7 +179,7 @@ function bitField({ context, words }: Call): ReadThenWrite {
       if (length > context.service.valueSizeBytesMax) {
         throw new CommandError(OPERATION_ERRORS["value-too-large"].text);
       }
-      const bits = new Bits(stringOf(record) ?? "");
+      const bits = new Bits(readString(record) ?? "");
       bits.grow(length);
       const replies = operations.map((operation) => apply(bits, operation));
       return { operations: bits.toOperations(key), reply: () => replies };
@@ -187,13 +187,13 @@ function bitField({ context, words }: Call): ReadThenWrite {
   };
 }
 
-function readBitFields({ words }: Call): Work {
+function readBitFields({ words }: Call): OperationPlan {
   const operations = parseOperations(words);
   if (operations.some(isWrite)) {
     throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
   }
   return readOne(words[1], (record) => {
-    const bits = new Bits(stringOf(record) ?? "");
+    const bits = new Bits(readString(record) ?? "");
     return operations.map((operation) => bits.get(operation));
   });
 }

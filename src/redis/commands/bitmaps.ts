@@ -5,13 +5,13 @@ import { latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
 import { REDIS_BITOP_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { NOT_INTEGER, syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { checkString, stringOf, written } from "../values.ts";
-import { int64Of, integerOf } from "./arguments.ts";
-import type { Call, Command, ReadThenWrite, Work } from "./command.ts";
+import { checkString, readString, toStoreValue } from "../values.ts";
+import { parseInteger, tryParseInt64 } from "./arguments.ts";
+import type { Call, Command, OperationPlan, ReadModifyWrite } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readOne } from "./read_helpers.ts";
 import { BYTES_TYPE } from "../../base/content_type.ts";
-import { rangeOf } from "./strings.ts";
+import { resolveRange } from "./strings.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
 
 /** Largest bit offset that Redis accepts, which corresponds to 512 MiB. */
@@ -19,7 +19,7 @@ const OFFSET_MAX = 2 ** 32 - 1;
 
 /** Parses an offset that counts units of `unitBits` bits. Throws CommandError. */
 export function parseBitOffset(text: string, unitBits = 1): number {
-  const offset = Number(int64Of(text) ?? -1n) * unitBits;
+  const offset = Number(tryParseInt64(text) ?? -1n) * unitBits;
   if (offset >= 0 && offset <= OFFSET_MAX) return offset;
   throw new CommandError("ERR bit offset is not an integer or out of range");
 }
@@ -29,7 +29,7 @@ function bitAt(text: string, offset: number): number {
   return byte >> (7 - offset % 8) & 1;
 }
 
-function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
+function setBit({ words: [, key, place, value] }: Call): ReadModifyWrite {
   const offset = parseBitOffset(place);
   if (value !== "0" && value !== "1") {
     throw new CommandError("ERR bit is not an integer or out of range");
@@ -38,7 +38,7 @@ function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
   return {
     keys: [key],
     decide: ([record]) => {
-      const text = stringOf(record) ?? "";
+      const text = readString(record) ?? "";
       const mask = 1 << (7 - offset % 8);
       const before = at < text.length ? text.charCodeAt(at) : 0;
       const byte = value === "1" ? before | mask : before & ~mask;
@@ -58,9 +58,9 @@ function setBit({ words: [, key, place, value] }: Call): ReadThenWrite {
   };
 }
 
-function getBit({ words }: Call): Work {
+function getBit({ words }: Call): OperationPlan {
   const offset = parseBitOffset(words[2]);
-  return readOne(words[1], (record) => bitAt(stringOf(record) ?? "", offset));
+  return readOne(words[1], (record) => bitAt(readString(record) ?? "", offset));
 }
 
 /** Parses the BIT or BYTE option and returns whether indexes count bits. Throws `CommandError`. */
@@ -85,13 +85,13 @@ function countOnes(text: string, from: number, to: number): number {
   return count;
 }
 
-function bitCount({ words: [, key, start, end, ...rest] }: Call): Work {
+function bitCount({ words: [, key, start, end, ...rest] }: Call): OperationPlan {
   if (rest.length > 1 || (start !== undefined && end === undefined)) throw syntaxError();
-  const [first, last] = start === undefined ? [0, -1] : [integerOf(start), integerOf(end)];
+  const [first, last] = start === undefined ? [0, -1] : [parseInteger(start), parseInteger(end)];
   const inBits = countsBits(rest[0]);
   return readOne(key, (record) => {
-    const text = stringOf(record) ?? "";
-    const [from, to] = rangeOf(first, last, inBits ? 8 * text.length : text.length);
+    const text = readString(record) ?? "";
+    const [from, to] = resolveRange(first, last, inBits ? 8 * text.length : text.length);
     return inBits ? countOnes(text, from, to) : countOnes(text, 8 * from, 8 * to);
   });
 }
@@ -108,21 +108,21 @@ function findBit(text: string, bit: number, from: number, to: number): number {
   return from < to ? from : -1;
 }
 
-function bitPosition({ words: [, key, wanted, start, end, ...rest] }: Call): Work {
-  const bit = int64Of(wanted);
+function bitPosition({ words: [, key, wanted, start, end, ...rest] }: Call): OperationPlan {
+  const bit = tryParseInt64(wanted);
   if (bit === undefined) throw new CommandError(NOT_INTEGER);
   if (bit !== 0n && bit !== 1n) throw new CommandError("ERR The bit argument must be 1 or 0.");
   if (rest.length > 1) throw syntaxError();
-  const first = start === undefined ? 0 : integerOf(start);
-  const last = end === undefined ? -1 : integerOf(end);
+  const first = start === undefined ? 0 : parseInteger(start);
+  const last = end === undefined ? -1 : parseInteger(end);
   const unit = countsBits(rest[0]) ? 1 : 8;
   return readOne(key, (record) => {
     if (record === undefined) return bit === 1n ? -1 : 0;
-    const text = stringOf(record)!;
+    const text = readString(record)!;
     const length = 8 * text.length / unit;
     // Unlike BITCOUNT, BITPOS clamps negative indexes to 0 even if the range ends before it starts.
     const placeOf = (index: number) => index < 0 ? Math.max(0, length + index) : index;
-    const [from, to] = rangeOf(placeOf(first), placeOf(last), length);
+    const [from, to] = resolveRange(placeOf(first), placeOf(last), length);
     if (from === to) return -1;
     const found = findBit(text, Number(bit), from * unit, to * unit);
     // Without an end index, the string is treated as padded with zeros.
@@ -156,7 +156,7 @@ function combineBits(
   return latin1FromBytes(new Uint8Array(result.buffer, 0, length));
 }
 
-function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
+function bitOperation({ words: [, name, into, ...keys] }: Call): ReadModifyWrite {
   const operation = name.toUpperCase();
   const combine = OPERATIONS[operation];
   if (combine === undefined && operation !== "NOT") throw syntaxError();
@@ -170,7 +170,7 @@ function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
       const texts: string[] = [];
       let length = 0;
       for (const record of records) {
-        texts.push(stringOf(record) ?? "");
+        texts.push(readString(record) ?? "");
         length = Math.max(length, texts.at(-1)!.length);
         if (length * texts.length > REDIS_BITOP_SIZE_BYTES_MAX) {
           throw new CommandError(
@@ -183,7 +183,7 @@ function bitOperation({ words: [, name, into, ...keys] }: Call): ReadThenWrite {
       spend(length * texts.length * Cost.copiedByte);
       const made = combineBits(texts, length, combine);
       return {
-        operations: [{ kind: "put", key: into, ...written(made) }],
+        operations: [{ kind: "put", key: into, ...toStoreValue(made) }],
         reply: (): Reply => length,
       };
     },

@@ -3,8 +3,14 @@
 
 import type { Client } from "../client.ts";
 import { syntaxError } from "../errors.ts";
-import { ErrorReply, NO_LIST, OK, type Reply, TextReply } from "../../redis_data/resp/reply.ts";
-import { integerOf } from "./arguments.ts";
+import {
+  ErrorReply,
+  NULL_ARRAY,
+  OK,
+  type Reply,
+  VerbatimReply,
+} from "../../redis_data/resp/reply.ts";
+import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { checkedName } from "./connection.ts";
@@ -18,7 +24,7 @@ function isListener({ subscriptionCount, listening }: Client): boolean {
   return subscriptionCount + listening.shard.size > 0;
 }
 
-function flagsOf(client: Client): string {
+function formatFlags(client: Client): string {
   const { transaction, endWait, tracked } = client;
   const flags = [
     isListener(client) && "P",
@@ -45,7 +51,7 @@ function describe(client: Client, nowMs: number): string {
     name,
     age: secondsSince(client.connectedMs, nowMs),
     idle: secondsSince(client.lastUsedMs, nowMs),
-    flags: flagsOf(client),
+    flags: formatFlags(client),
     db: client.database,
     sub: listening.channel.size,
     psub: listening.pattern.size,
@@ -122,10 +128,10 @@ function list(call: Call): Reply {
       throw syntaxError();
   }
   const nowMs = context.clock.monotonicMs();
-  return new TextReply(clients.map((one) => `${describe(one, nowMs)}\n`).join(""));
+  return new VerbatimReply(clients.map((one) => `${describe(one, nowMs)}\n`).join(""));
 }
 
-function isWanted(client: Client, filter: string, value: string): boolean {
+function matchesFilter(client: Client, filter: string, value: string): boolean {
   switch (filter.toUpperCase()) {
     case "ID":
       if (!/^[1-9]\d*$/.test(value)) {
@@ -150,7 +156,7 @@ function kill(call: Call): Reply {
   const cut = (one: Client) => {
     // The calling client receives its reply before it is disconnected.
     if (one === client) client.isLeaving = true;
-    else one.line.cut();
+    else one.line.close();
   };
   if (words.length === 2) {
     const found = visibleClients(call).find(({ remote }) => remote === words[1]);
@@ -167,7 +173,8 @@ function kill(call: Call): Reply {
     else throw syntaxError();
   }
   const doomed = visibleClients(call).filter((one) =>
-    filters.every(([filter, value]) => isWanted(one, filter, value)) && !(skipsMe && one === client)
+    filters.every(([filter, value]) => matchesFilter(one, filter, value)) &&
+    !(skipsMe && one === client)
   );
   for (const one of doomed) cut(one);
   return doomed.length;
@@ -179,11 +186,11 @@ function unblock(call: Call): Reply {
   if (rest.length > 0 || !asError && how.toUpperCase() !== "TIMEOUT") {
     throw new CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   }
-  const wanted = integerOf(id);
+  const wanted = parseInteger(id);
   const found = visibleClients(call).find((client) => client.id === wanted);
   if (found?.endWait === undefined) return 0;
   found.endWait(
-    asError ? new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK") : NO_LIST,
+    asError ? new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK") : NULL_ARRAY,
   );
   return 1;
 }
@@ -203,7 +210,7 @@ function setInfo({ client, words }: Call): Reply {
   }
 }
 
-function silence({ client, words }: Call): Reply {
+function setReplyMode({ client, words }: Call): Reply {
   switch (words[1].toUpperCase()) {
     case "ON":
       client.silence = "none";
@@ -268,7 +275,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     since: "6.2.0",
     summary: "Returns information about this connection.",
     answer: ({ client, context }) =>
-      new TextReply(`${describe(client, context.clock.monotonicMs())}\n`),
+      new VerbatimReply(`${describe(client, context.clock.monotonicMs())}\n`),
   },
   {
     ...BASE,
@@ -302,7 +309,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     flags: ["no_multi", ...BASE.flags],
     since: "3.2.0",
     summary: "Turns replies on or off, or skips the next reply.",
-    steps: silence,
+    steps: setReplyMode,
   },
   {
     ...BASE,

@@ -2,13 +2,13 @@
 // not listed as replicas, because clients would send commands to them.
 
 import { allowedParts } from "../../auth/mod.ts";
-import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
-import { clusterIdOf, type Master } from "../cluster_topology.ts";
+import { type Master, toClusterNodeId } from "../cluster_topology.ts";
 import { failureReply } from "../errors.ts";
-import { MapReply, OK, type Reply, TextReply } from "../../redis_data/resp/reply.ts";
-import { integerOf } from "./arguments.ts";
+import { MapReply, OK, type Reply, VerbatimReply } from "../../redis_data/resp/reply.ts";
+import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
@@ -52,7 +52,7 @@ async function nodes(call: Call): Promise<Reply> {
     const place = `${host}:${port}@${port + BUS_PORT_DISTANCE}`;
     return [id, place, flags, "-", 0, 0, epoch, link, ...ranges].join(" ");
   });
-  return new TextReply(lines.map((line) => `${line}\n`).join(""));
+  return new VerbatimReply(lines.map((line) => `${line}\n`).join(""));
 }
 
 async function info(call: Call): Promise<Reply> {
@@ -71,13 +71,13 @@ async function info(call: Call): Promise<Reply> {
     cluster_current_epoch: epoch,
     cluster_my_epoch: epoch,
   };
-  return new TextReply(
+  return new VerbatimReply(
     Object.entries(fields).map(([name, value]) => `${name}:${value}\r\n`).join(""),
   );
 }
 
 function slotIn(text: string): number {
-  const slot = integerOf(text);
+  const slot = parseInteger(text);
   if (slot < 0 || slot >= SLOT_COUNT) throw new CommandError("ERR Invalid slot");
   return slot;
 }
@@ -108,7 +108,7 @@ async function keysIn(
       const answer = await service.scanPage(own.partition, query, undefined, options);
       if (!answer.ok) return failureReply(answer);
       for (const { key } of answer.records) {
-        if (slotOf(key) === slot && found.length < limit) found.push(key);
+        if (hashSlot(key) === slot && found.length < limit) found.push(key);
       }
       query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
     }
@@ -122,7 +122,7 @@ async function countKeys(call: Call): Promise<Reply> {
 }
 
 function getKeys(call: Call): Promise<Reply> {
-  const count = integerOf(call.words[2]);
+  const count = parseInteger(call.words[2]);
   if (count < 0) throw new CommandError("ERR Invalid number of keys");
   return keysIn(call, slotIn(call.words[1]), count);
 }
@@ -169,14 +169,14 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     name: "cluster|myid",
     arity: 2,
     summary: "Returns this node's ID.",
-    answer: ({ context }) => clusterIdOf(context.service.cluster().nodeId),
+    answer: ({ context }) => toClusterNodeId(context.service.cluster().nodeId),
   },
   {
     ...BASE,
     name: "cluster|keyslot",
     arity: 3,
     summary: "Returns the hash slot of a key.",
-    answer: ({ words }) => slotOf(words[1]),
+    answer: ({ words }) => hashSlot(words[1]),
   },
   {
     ...BASE,

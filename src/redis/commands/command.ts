@@ -13,11 +13,11 @@ import type {
 } from "../../store/types.ts";
 import type { Lists } from "../../store/mod.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import type { Client, Queued } from "../client.ts";
+import type { Client, QueuedCommand } from "../client.ts";
 import type { RedisContext } from "../context.ts";
-import type { Draft } from "../execution/speculative_command.ts";
+import type { SpeculativeCommand } from "../execution/speculative_command.ts";
 import type { Waiter } from "../blocking/blocked_clients.ts";
-import type { Structures } from "../structures/accessor.ts";
+import type { CollectionAccessor } from "../structures/accessor.ts";
 
 /** Command flags as reported by COMMAND. Cluster-aware clients use `readonly` for routing. */
 export type Flag =
@@ -58,7 +58,7 @@ export type Group =
  * Positions of the keys among a request's arguments, in Redis's notation. The command name has
  * index 0.
  */
-export interface KeyPlaces {
+export interface KeySpec {
   readonly first: number;
   /** Index of the last key; counted from the end if negative. */
   readonly last: number;
@@ -66,7 +66,7 @@ export interface KeyPlaces {
 }
 
 /** Store operations, with a function that builds the reply from their results. */
-export interface Work {
+export interface OperationPlan {
   /** Operations in execution order. Each has a key. */
   readonly operations: readonly TxnOperation[];
   /**
@@ -80,14 +80,14 @@ export interface Work {
   readonly divisible?: boolean;
   /**
    * Revisions that keys must still have (0 for absent). Otherwise nothing is applied and the reply
-   * is `NO_LIST`.
+   * is `NULL_ARRAY`.
    */
   readonly requires?: ReadonlyMap<Key, number>;
   /**
    * The collection read behind these operations. It is re-executed if a key holds a large
    * collection, whose items are not part of its record.
    */
-  readonly edit?: Edit;
+  readonly edit?: CollectionAccess;
   /** Whether `reply` also handles the results of failed operations. */
   readonly takesFailures?: boolean;
 }
@@ -102,7 +102,7 @@ export interface SourceRecord extends RecordView {
  * A read-modify-write command. Its keys are read first, and its writes commit only if they are
  * unchanged.
  */
-export interface ReadThenWrite {
+export interface ReadModifyWrite {
   /** Keys to read. */
   readonly keys: readonly Key[];
   /**
@@ -114,18 +114,18 @@ export interface ReadThenWrite {
     held: readonly (SourceRecord | undefined)[],
     timeMs: PartitionTimeMs,
     listsOf: (key: Key) => Lists,
-  ): Work;
+  ): OperationPlan;
 }
 
 /** A command that modifies collections, or only reads them if it is flagged `readonly`. */
-export interface Edit {
+export interface CollectionAccess {
   /** Keys that the command declares. */
   readonly keys: readonly Key[];
   /**
    * Executes the command. May be called several times. May throw `CommandError`, but only
    * before changing anything.
    */
-  run(structures: Structures, timeMs: PartitionTimeMs): Reply;
+  run(structures: CollectionAccessor, timeMs: PartitionTimeMs): Reply;
 }
 
 /** A parsed blocking command. */
@@ -142,10 +142,10 @@ export interface BlockingCall extends Waiter {
    */
   words?(): readonly string[];
   /**
-   * Builds one attempt on keys of one partition. Its reply is null or `NO_LIST` if no data is
+   * Builds one attempt on keys of one partition. Its reply is null or `NULL_ARRAY` if no data is
    * available.
    */
-  edit(keys: readonly Key[]): Edit;
+  edit(keys: readonly Key[]): CollectionAccess;
 }
 
 /** One invocation of a command: the client, the shared context and the arguments. */
@@ -162,31 +162,31 @@ export interface Call {
  * A command's handler, whose kind selects the execution path. Every handler may throw {@linkcode
  * CommandError}.
  */
-export type Manner =
-  | PlainManner
+export type Handler =
+  | StaticHandler
   /** Chooses a handler from the connection's state, as EXEC does. */
-  | { readonly choose: (call: Call) => PlainManner };
+  | { readonly choose: (call: Call) => StaticHandler };
 
-export type PlainManner =
+export type StaticHandler =
   /** Replies immediately from the state of the node and the connection. */
   | { readonly answer: (call: Call) => Reply }
   /**
    * Returns store operations, which are batched with those of neighbouring commands in a pipeline.
    */
-  | { readonly work: (call: Call) => Work }
+  | { readonly work: (call: Call) => OperationPlan }
   /** Returns a read-modify-write of records. */
-  | { readonly revise: (call: Call) => ReadThenWrite }
+  | { readonly revise: (call: Call) => ReadModifyWrite }
   /** Returns a read or a modification of collections. */
-  | { readonly edit: (call: Call) => Edit }
+  | { readonly edit: (call: Call) => CollectionAccess }
   /** Returns a speculative command that executes other commands atomically. */
-  | { readonly draft: (call: Call) => Draft | Promise<Draft> }
+  | { readonly draft: (call: Call) => SpeculativeCommand | Promise<SpeculativeCommand> }
   /**
    * Runs a multi-step command alone, after all earlier requests have their replies and before any
    * later one starts.
    */
   | { readonly steps: (call: Call) => Promise<Reply> | Reply };
 
-export type Command = Manner & {
+export type Command = Handler & {
   /** Lowercase name. */
   readonly name: string;
   /** Number of arguments, including the name. A negative value means at least that many. */
@@ -197,7 +197,7 @@ export type Command = Manner & {
   readonly since: string;
   readonly summary: string;
   /** Key positions. Omitted if the command has no keys, or if only `keysOf` can find them. */
-  readonly keys?: KeyPlaces;
+  readonly keys?: KeySpec;
   /** Extracts the keys if fixed positions cannot describe them. */
   readonly keysOf?: (words: readonly string[]) => readonly Key[];
   /** Whether the values of the declared keys determine further keys, as with SORT ... BY. */
@@ -235,7 +235,7 @@ export interface CommandTable {
    * Resolves a request and replaces its first argument with the command's name. Throws {@linkcode
    * CommandError}.
    */
-  find(request: readonly string[]): Queued;
+  find(request: readonly string[]): QueuedCommand;
   all(): Iterable<Command>;
   /** Looks up a command by lowercase name, such as `config|get` for a subcommand. */
   named(name: string): Command | undefined;
@@ -244,7 +244,7 @@ export interface CommandTable {
 }
 
 /** Returns the keys among a request's arguments. */
-export function keysOf(command: Command, words: readonly string[]): readonly Key[] {
+export function extractKeys(command: Command, words: readonly string[]): readonly Key[] {
   if (command.keysOf !== undefined) return command.keysOf(words);
   if (command.keys === undefined) return [];
   const { first, last, step } = command.keys;

@@ -1,12 +1,12 @@
 // Connection commands: HELLO, AUTH, SELECT, PING, ECHO, RESET and QUIT.
 
-import { isProven, login } from "../authorization.ts";
+import { isAuthenticated, login } from "../authorization.ts";
 import type { Client } from "../client.ts";
 import { DATABASES } from "../../redis_data/databases.ts";
 import { NO_AUTH, syntaxError, wrongArguments } from "../errors.ts";
 import { MapReply, OK, type Reply, type RespVersion, Status } from "../../redis_data/resp/reply.ts";
 import { REDIS_VERSION } from "../version.ts";
-import { int64Of, integerOf } from "./arguments.ts";
+import { parseInteger, tryParseInt64 } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
@@ -27,7 +27,7 @@ export function checkedName(name: string): string {
 function auth({ client, context, words }: Call): Reply {
   if (words.length > 3) throw syntaxError();
   const [, first, second] = words;
-  if (second === undefined && !context.access.isGuarded()) {
+  if (second === undefined && !context.access.requiresAuth()) {
     throw new CommandError(
       "ERR AUTH <password> called without any password configured for the default user. Are you sure " +
         "your configuration is correct?",
@@ -43,7 +43,7 @@ interface HelloOptions {
   readonly name?: string;
 }
 
-function helloOptions(options: readonly string[]): HelloOptions {
+function parseHelloOptions(options: readonly string[]): HelloOptions {
   let wishes: HelloOptions = {};
   for (let i = 0; i < options.length;) {
     const option = options[i].toUpperCase();
@@ -70,9 +70,9 @@ function hello({ client, context, words }: Call): Reply {
     }
     resp = version === "2" ? 2 : 3;
   }
-  const { user, password, name } = helloOptions(options);
+  const { user, password, name } = parseHelloOptions(options);
   if (password !== undefined) login(client, context, user, password);
-  if (!isProven(client, context)) {
+  if (!isAuthenticated(client, context)) {
     throw new CommandError(
       `${
         NO_AUTH.split(" ")[0]
@@ -100,17 +100,17 @@ function quit(client: Client): Reply {
 }
 
 /** Parses a database number. Returns undefined if there is no such database. */
-export function databaseOf(text: string): number | undefined {
-  const number = int64Of(text);
+export function parseDatabase(text: string): number | undefined {
+  const number = tryParseInt64(text);
   return number === undefined || number < 0 || number >= DATABASES ? undefined : Number(number);
 }
 
 /** Returns the database that SELECT names. Throws CommandError if the client cannot use it. */
 export function selectedDatabase(client: Client, text: string): number {
-  integerOf(text);
-  const database = databaseOf(text);
+  parseInteger(text);
+  const database = parseDatabase(text);
   if (database === undefined) throw new CommandError("ERR DB index is out of range");
-  if (client.isStrict && database !== 0) {
+  if (client.isClusterMode && database !== 0) {
     throw new CommandError("ERR SELECT is not allowed in cluster mode");
   }
   return database;
@@ -195,6 +195,6 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     flags: ["loading", "stale", "fast"],
     summary: "Selects a database, from 0 to 15.",
     answer: select,
-    after: ({ client, words }) => client.database = databaseOf(words[1]) ?? client.database,
+    after: ({ client, words }) => client.database = parseDatabase(words[1]) ?? client.database,
   },
 ];

@@ -2,10 +2,16 @@
 // the database's prefix wherever a key reaches the store.
 
 import type { Key, TxnOperation } from "../../store/types.ts";
-import type { Queued } from "../client.ts";
-import { holdsKey, prefixOfDatabase } from "../../redis_data/databases.ts";
-import type { Structures } from "../structures/accessor.ts";
-import { type Call, type Command, type Edit, keysOf, type Work } from "./command.ts";
+import type { QueuedCommand } from "../client.ts";
+import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.ts";
+import type { CollectionAccessor } from "../structures/accessor.ts";
+import {
+  type Call,
+  type CollectionAccess,
+  type Command,
+  extractKeys,
+  type OperationPlan,
+} from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
 /** Cache of wrapped commands, by database and command. */
@@ -15,18 +21,18 @@ const made = new Map<number, WeakMap<Command, Command>>();
  * Returns a request adapted to a database. Throws `CommandError` if a key belongs to another
  * database.
  */
-export function inDatabase(database: number, found: Queued): Queued {
+export function inDatabase(database: number, found: QueuedCommand): QueuedCommand {
   const { command, words } = found;
   if (database === 0) {
     // Few arguments have the reserved prefix, so the keys are extracted only if one does.
-    if (words.some((word) => !holdsKey(0, word))) checkNames(command, words);
+    if (words.some((word) => !belongsToDatabase(0, word))) checkNames(command, words);
     return found;
   }
   let own = made.get(database);
   if (own === undefined) made.set(database, own = new WeakMap());
   let there = own.get(command);
   if (there === undefined) {
-    there = command.inDatabase?.(database) ?? translated(command, database);
+    there = command.inDatabase?.(database) ?? withKeyPrefix(command, database);
     own.set(command, there);
   }
   return { command: there, words, database };
@@ -34,17 +40,17 @@ export function inDatabase(database: number, found: Queued): Queued {
 
 function checkNames(command: Command, words: readonly string[]): void {
   const { inDatabase } = command;
-  const names = keysOf(
+  const names = extractKeys(
     inDatabase === undefined ? command : { ...command, keysOf: undefined },
     words,
   );
-  if (names.every((key) => holdsKey(0, key))) return;
+  if (names.every((key) => belongsToDatabase(0, key))) return;
   throw new CommandError(
     "ERR this key name is reserved for another database; use SELECT to access it",
   );
 }
 
-function translated(command: Command, database: number): Command {
+function withKeyPrefix(command: Command, database: number): Command {
   const prefix = prefixOfDatabase(database);
   const there = (key: Key): Key => prefix + key;
   const back = (key: Key): Key => key.slice(prefix.length);
@@ -54,17 +60,20 @@ function translated(command: Command, database: number): Command {
     const key = there(one.key);
     return one.kind === "move" ? { ...one, key, from: there(one.from) } : { ...one, key };
   };
-  const work = (one: Work): Work => ({ ...one, operations: one.operations.map(operation) });
-  const edit = ({ keys, run }: Edit): Edit => ({
+  const work = (one: OperationPlan): OperationPlan => ({
+    ...one,
+    operations: one.operations.map(operation),
+  });
+  const edit = ({ keys, run }: CollectionAccess): CollectionAccess => ({
     keys: keys.map(there),
-    run: (structures, timeMs) => run(structuresIn(structures, there), timeMs),
+    run: (structures, timeMs) => run(prefixAccessor(structures, there), timeMs),
   });
   const own = (call: Call): Call => ({ ...call, database });
 
   const { keys: _places, blockingCall, after, ...facts } = command;
   const shared = {
     ...facts,
-    keysOf: (words: readonly string[]) => keysOf(command, words).map(there),
+    keysOf: (words: readonly string[]) => extractKeys(command, words).map(there),
     after: after && ((call: Call) => after(own(call))),
     blockingCall: blockingCall && ((call: Call) => {
       const given = blockingCall(own(call));
@@ -105,7 +114,10 @@ function translated(command: Command, database: number): Command {
 }
 
 /** Wraps a collection accessor so that it maps the client's key names to store keys. */
-function structuresIn(structures: Structures, there: (key: Key) => Key): Structures {
+function prefixAccessor(
+  structures: CollectionAccessor,
+  there: (key: Key) => Key,
+): CollectionAccessor {
   return {
     need: (keys) => structures.need(Array.from(keys, there)),
     heldBy: (key) => structures.heldBy(there(key)),

@@ -14,7 +14,7 @@ const NUMBER = /^([+-]?)(\d*)(?:\.(\d*))?(?:[eE]([+-]?\d{1,5}))?$/;
 const INFINITY = /^[+-]?inf(?:inity)?$/i;
 
 /** Parses a decimal number. Returns undefined if the string is not one. */
-export function decimalOf(text: string): Decimal | undefined {
+export function parseDecimal(text: string): Decimal | undefined {
   if (text.length > LENGTH_MAX) return undefined;
   if (INFINITY.test(text)) return "infinite";
   const match = NUMBER.exec(withoutHexadecimal(text));

@@ -5,8 +5,8 @@
 import type { Expiry, Key, RecordView, TouchOperation } from "../../store/types.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { bigIntegerOf, INT64_MAX } from "./arguments.ts";
-import type { Call, Command, Work } from "./command.ts";
+import { INT64_MAX, parseInt64 } from "./arguments.ts";
+import type { Call, Command, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readOne } from "./read_helpers.ts";
 
@@ -27,8 +27,8 @@ function invalid(command: string): CommandError {
  * Parses a time in milliseconds: relative for EX and PX, since the Unix epoch for EXAT and PXAT.
  * Throws `CommandError` if it is not an integer or would overflow in Redis.
  */
-function timeOf(unit: ExpiryUnit, text: string, command: string, nowMs: number): bigint {
-  let timeMs = bigIntegerOf(text);
+function parseTimeMs(unit: ExpiryUnit, text: string, command: string, nowMs: number): bigint {
+  let timeMs = parseInt64(text);
   if (unit === "EX" || unit === "EXAT") {
     if (timeMs > INT64_MAX / SECOND_MS || timeMs < -INT64_MAX / SECOND_MS) throw invalid(command);
     timeMs *= SECOND_MS;
@@ -55,12 +55,12 @@ function expiryAt(unit: ExpiryUnit, timeMs: bigint): Expiry {
  * Parses the expiry option of a write such as SET. Throws `CommandError` unless the time is
  * positive.
  */
-export function writtenExpiry(
+export function parseWriteExpiry(
   unit: ExpiryUnit,
   text: string,
   { words, context }: Call,
 ): Expiry {
-  const timeMs = timeOf(unit, text, words[0], context.clock.wallMs());
+  const timeMs = parseTimeMs(unit, text, words[0], context.clock.wallMs());
   if (timeMs <= 0n) throw invalid(words[0]);
   return expiryAt(unit, timeMs);
 }
@@ -88,7 +88,7 @@ export function expiryOption<T extends string>(
 }
 
 /** Parses the NX, XX, GT and LT conditions of the EXPIRE commands. */
-function conditionsOf(options: readonly string[]): Pick<TouchOperation, "has" | "only"> {
+function parseConditions(options: readonly string[]): Pick<TouchOperation, "has" | "only"> {
   const given = new Set<string>();
   for (const option of options) {
     const name = option.toUpperCase();
@@ -111,18 +111,18 @@ function conditionsOf(options: readonly string[]): Pick<TouchOperation, "has" | 
   };
 }
 
-function touch(operation: TouchOperation): Work {
+function touch(operation: TouchOperation): OperationPlan {
   return {
     operations: [operation],
     reply: ([result]) => result.kind === "touch" && result.touched ? 1 : 0,
   };
 }
 
-function expire(unit: ExpiryUnit): (call: Call) => Work {
+function expire(unit: ExpiryUnit): (call: Call) => OperationPlan {
   return ({ words, context }) => {
     const [name, key, time, ...options] = words;
-    const conditions = conditionsOf(options);
-    const expiry = expiryAt(unit, timeOf(unit, time, name, context.clock.wallMs()));
+    const conditions = parseConditions(options);
+    const expiry = expiryAt(unit, parseTimeMs(unit, time, name, context.clock.wallMs()));
     return touch({ kind: "touch", key, expiry, ...conditions });
   };
 }
@@ -131,7 +131,9 @@ function expire(unit: ExpiryUnit): (call: Call) => Work {
  * Builds a handler that returns `how` applied to a key's deadline: -1 if it has none, -2 if the key
  * is absent.
  */
-function remaining(how: (expiresAtMs: number, nowMs: number) => number): (call: Call) => Work {
+function remaining(
+  how: (expiresAtMs: number, nowMs: number) => number,
+): (call: Call) => OperationPlan {
   const answer = (record: RecordView | undefined, nowMs: number): Reply => {
     if (record === undefined) return -2;
     return record.expiresAtMs === undefined ? -1 : how(record.expiresAtMs, nowMs);

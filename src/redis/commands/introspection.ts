@@ -1,9 +1,9 @@
 // COMMAND and its subcommands, which describe the command table. Cluster-aware clients use them to
 // route requests.
 
-import { matcherOf } from "../glob.ts";
+import { compileMatcher } from "../glob.ts";
 import { MapReply, type Reply, SetReply, Status } from "../../redis_data/resp/reply.ts";
-import { type Call, type Command, type CommandTable, keysOf } from "./command.ts";
+import { type Call, type Command, type CommandTable, extractKeys } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
 
@@ -99,7 +99,7 @@ const POLICIES: Readonly<Record<string, readonly [request: string, response?: st
   wait: ["all_shards", "agg_min"],
 };
 
-function tipsOf({ name }: Command): string[] {
+function buildTips({ name }: Command): string[] {
   const [request, response] = POLICIES[name] ?? [];
   const tips = [];
   if (request !== undefined) tips.push(`request_policy:${request}`);
@@ -107,7 +107,7 @@ function tipsOf({ name }: Command): string[] {
   return tips;
 }
 
-function keySpecsOf({ flags }: Command, first: number, last: number, step: number): Reply {
+function buildKeySpecs({ flags }: Command, first: number, last: number, step: number): Reply {
   const uses = flags.includes("write") ? ["RW", "access", "update"] : ["RO", "access"];
   return new SetReply([
     new MapReply([
@@ -137,7 +137,7 @@ function keySpecsOf({ flags }: Command, first: number, last: number, step: numbe
  * Builds the COMMAND INFO entry of a command. A subcommand's key positions count from the
  * container's name.
  */
-function described(table: CommandTable, command: Command): Reply {
+function describeCommand(table: CommandTable, command: Command): Reply {
   spend(DESCRIPTION_COST);
   const { name, arity, flags, keys } = command;
   const shift = name.includes("|") ? 1 : 0;
@@ -152,20 +152,22 @@ function described(table: CommandTable, command: Command): Reply {
     last,
     step,
     describeCategories(table, name),
-    new SetReply(tipsOf(command)),
-    keys === undefined ? new SetReply([]) : keySpecsOf(command, first, last, step),
+    new SetReply(buildTips(command)),
+    keys === undefined ? new SetReply([]) : buildKeySpecs(command, first, last, step),
     new SetReply([]),
   ];
 }
 
-function subcommandsOf(table: CommandTable, name: string): Command[] {
+function listSubcommands(table: CommandTable, name: string): Command[] {
   spend(DESCRIPTION_COST);
   const own = [...table.all()].filter((command) => command.name.startsWith(`${name}|`));
   return [...own, table.named(`${name}|help`)!];
 }
 
-function describedContainer(table: CommandTable, name: string): Reply {
-  const subcommands = subcommandsOf(table, name).map((command) => described(table, command));
+function describeContainer(table: CommandTable, name: string): Reply {
+  const subcommands = listSubcommands(table, name).map((command) =>
+    describeCommand(table, command)
+  );
   return [
     name,
     table.named(name)?.arity ?? -2,
@@ -185,16 +187,16 @@ function namesIn(table: CommandTable): string[] {
   return [...new Set(Array.from(table.all(), ({ name }) => name.split("|")[0]))];
 }
 
-function infoOf(table: CommandTable, asked: string): Reply {
+function describeByName(table: CommandTable, asked: string): Reply {
   const name = asked.toLowerCase();
-  if (table.isContainer(name)) return describedContainer(table, name);
+  if (table.isContainer(name)) return describeContainer(table, name);
   const command = table.named(name);
-  return command === undefined ? null : described(table, command);
+  return command === undefined ? null : describeCommand(table, command);
 }
 
-function docsOf(table: CommandTable, name: string): [Reply, Reply][] {
+function buildDocs(table: CommandTable, name: string): [Reply, Reply][] {
   const container = table.isContainer(name);
-  const command = table.named(name) ?? (container ? subcommandsOf(table, name)[0] : undefined);
+  const command = table.named(name) ?? (container ? listSubcommands(table, name)[0] : undefined);
   if (command === undefined) return [];
   spend(Cost.key);
   const fields: [Reply, Reply][] = [
@@ -203,7 +205,7 @@ function docsOf(table: CommandTable, name: string): [Reply, Reply][] {
     ["group", command.group],
   ];
   if (container) {
-    const own = subcommandsOf(table, name).flatMap((one) => docsOf(table, one.name));
+    const own = listSubcommands(table, name).flatMap((one) => buildDocs(table, one.name));
     fields.push(["subcommands", new MapReply(own)]);
   }
   return [[name, new MapReply(fields)]];
@@ -213,13 +215,13 @@ function docs({ context: { commands }, words }: Call): Reply {
   const names = words.length > 1
     ? words.slice(1).map((name) => name.toLowerCase())
     : namesIn(commands);
-  return new MapReply(names.flatMap((name) => docsOf(commands, name)));
+  return new MapReply(names.flatMap((name) => buildDocs(commands, name)));
 }
 
 function list({ context: { commands }, words }: Call): Reply {
   const names = namesIn(commands).flatMap((name) =>
     commands.isContainer(name)
-      ? [name, ...subcommandsOf(commands, name).map((command) => command.name)]
+      ? [name, ...listSubcommands(commands, name).map((command) => command.name)]
       : [name]
   );
   if (words.length === 1) return names;
@@ -229,7 +231,7 @@ function list({ context: { commands }, words }: Call): Reply {
   }
   switch (by.toUpperCase()) {
     case "PATTERN":
-      return names.filter(matcherOf(value.toLowerCase()));
+      return names.filter(compileMatcher(value.toLowerCase()));
     case "ACLCAT":
       return names.filter((name) => listCategories(commands, name).includes(value.toLowerCase()));
     case "MODULE":
@@ -256,7 +258,7 @@ function getKeys({ context: { commands }, words }: Call): Reply {
   }
   // COPY names its keys as they are stored, with the prefix of the target database.
   const asWritten = command.inDatabase === undefined ? command : { ...command, keysOf: undefined };
-  const keys = keysOf(asWritten, isContainer ? request.slice(1) : request);
+  const keys = extractKeys(asWritten, isContainer ? request.slice(1) : request);
   if (keys.length > 0 || group === "scripting") return keys;
   throw new CommandError("ERR Invalid arguments specified for command");
 }
@@ -269,7 +271,8 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     name: "command",
     arity: -1,
     summary: "Returns details about all commands.",
-    answer: ({ context: { commands } }) => namesIn(commands).map((name) => infoOf(commands, name)),
+    answer: ({ context: { commands } }) =>
+      namesIn(commands).map((name) => describeByName(commands, name)),
   },
   {
     ...BASE,
@@ -284,7 +287,9 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     arity: -2,
     summary: "Returns details about the given commands.",
     answer: ({ context: { commands }, words }) =>
-      (words.length > 1 ? words.slice(1) : namesIn(commands)).map((name) => infoOf(commands, name)),
+      (words.length > 1 ? words.slice(1) : namesIn(commands)).map((name) =>
+        describeByName(commands, name)
+      ),
   },
   {
     ...BASE,

@@ -1,24 +1,24 @@
 // Commands that work on keys of any type: DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, RENAMENX and
 // COPY.
 
-import { isLong } from "../../store/mod.ts";
+import { isCollectionMarker } from "../../store/mod.ts";
 import type { Key, TxnOperation } from "../../store/types.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
-import { copyLongValue } from "../execution/large_collection_transfer.ts";
+import { copyLargeCollection } from "../execution/large_collection_transfer.ts";
 import { OK, Status } from "../../redis_data/resp/reply.ts";
-import { commandValueOf, typeOf } from "../values.ts";
-import { integerOf } from "./arguments.ts";
-import type { Call, Command, ReadThenWrite, SourceRecord, Work } from "./command.ts";
+import { toCommandValue, typeOf } from "../values.ts";
+import { parseInteger } from "./arguments.ts";
+import type { Call, Command, OperationPlan, ReadModifyWrite, SourceRecord } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { databaseOf } from "./connection.ts";
+import { parseDatabase } from "./connection.ts";
 import { readMany, readOne } from "./read_helpers.ts";
 
 const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;
 const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
 
-function remove({ words }: Call): Work {
+function remove({ words }: Call): OperationPlan {
   return {
     operations: words.slice(1).map((key) => ({ kind: "delete", key })),
     reply: (results) =>
@@ -28,7 +28,7 @@ function remove({ words }: Call): Work {
 }
 
 /** Counts the keys that exist. A key that is named twice counts twice. */
-function count({ words }: Call): Work {
+function count({ words }: Call): OperationPlan {
   return readMany(
     words.slice(1),
     (records) => records.filter((record) => record !== undefined).length,
@@ -36,13 +36,13 @@ function count({ words }: Call): Work {
 }
 
 /** Returns a put that stores a record's value and expiry under another key. */
-function putAgain(key: Key, { value, contentType, expiry }: SourceRecord): TxnOperation {
-  const put = { kind: "put", key, value: commandValueOf(value), contentType } as const;
+function putCopy(key: Key, { value, contentType, expiry }: SourceRecord): TxnOperation {
+  const put = { kind: "put", key, value: toCommandValue(value), contentType } as const;
   return expiry.kind === "none" ? put : { ...put, expiry };
 }
 
 /** Builds the handler of RENAME, or of RENAMENX if `replaces` is false. */
-function rename(replaces: boolean): (call: Call) => ReadThenWrite {
+function rename(replaces: boolean): (call: Call) => ReadModifyWrite {
   return ({ words: [, from, to] }) => ({
     keys: [from, to],
     decide: ([source, target]) => {
@@ -50,36 +50,36 @@ function rename(replaces: boolean): (call: Call) => ReadThenWrite {
       if (!replaces && target !== undefined) return { operations: [], reply: () => 0 };
       const operations: TxnOperation[] = from === to
         ? []
-        : isLong(source.value)
+        : isCollectionMarker(source.value)
         ? [{ kind: "move", key: to, from }]
-        : [putAgain(to, source), { kind: "delete", key: from }];
+        : [putCopy(to, source), { kind: "delete", key: from }];
       return { operations, reply: () => replaces ? OK : 1 };
     },
   });
 }
 
 /** Returns the store keys of COPY's source and destination, which may be in different databases. */
-function copied([, from, to, ...options]: readonly string[], database: number): [Key, Key] {
+function copyKeys([, from, to, ...options]: readonly string[], database: number): [Key, Key] {
   const at = options.findIndex((option) => option.toUpperCase() === "DB");
-  const into = at < 0 ? database : databaseOf(options[at + 1] ?? "") ?? database;
+  const into = at < 0 ? database : parseDatabase(options[at + 1] ?? "") ?? database;
   return [prefixOfDatabase(database) + from, prefixOfDatabase(into) + to];
 }
 
-function copy({ words, client }: Call, database: number): ReadThenWrite {
+function copy({ words, client }: Call, database: number): ReadModifyWrite {
   const options = words.slice(3);
   let replaces = false;
   for (let i = 0; i < options.length; i++) {
     const option = options[i].toUpperCase();
     if (option === "REPLACE") replaces = true;
     else if (option === "DB" && i + 1 < options.length) {
-      integerOf(options[++i]);
-      const into = databaseOf(options[i]);
-      if (into === undefined || client.isStrict && into !== 0) {
+      parseInteger(options[++i]);
+      const into = parseDatabase(options[i]);
+      if (into === undefined || client.isClusterMode && into !== 0) {
         throw new CommandError("ERR DB index is out of range");
       }
     } else throw syntaxError();
   }
-  const [from, to] = copied(words, database);
+  const [from, to] = copyKeys(words, database);
   if (from === to) {
     throw new CommandError("ERR source and destination objects are the same");
   }
@@ -89,9 +89,9 @@ function copy({ words, client }: Call, database: number): ReadThenWrite {
       if (source === undefined || (target !== undefined && !replaces)) {
         return { operations: [], reply: () => 0 };
       }
-      const operation = isLong(source.value)
-        ? copyLongValue(to, source, listsOf(from))
-        : putAgain(to, source);
+      const operation = isCollectionMarker(source.value)
+        ? copyLargeCollection(to, source, listsOf(from))
+        : putCopy(to, source);
       return { operations: [operation], reply: () => 1 };
     },
   };
@@ -108,7 +108,7 @@ function copyIn(database: number): Command {
     since: "6.2.0",
     summary: "Copies the value of a key to another key.",
     keys: TWO_KEYS,
-    keysOf: (words) => copied(words, database),
+    keysOf: (words) => copyKeys(words, database),
     inDatabase: copyIn,
     reveals: () => true,
     revise: (call) => copy(call, database),

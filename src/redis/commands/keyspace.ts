@@ -3,19 +3,19 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limits.ts";
-import type { PageAnswer } from "../../node/service.ts";
+import type { PageResponse } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { allowedParts, allowsKey } from "../../auth/mod.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
-import { clearPartition } from "../flush.ts";
+import { flushPartition } from "../flush.ts";
 import { endOfPrefix } from "../cursors.ts";
 import { type KeyRange, prefixOfDatabase, rangesOfDatabase } from "../../redis_data/databases.ts";
 import { failureReply, syntaxError } from "../errors.ts";
-import { matcherOf, prefixOf } from "../glob.ts";
+import { compileMatcher, literalPrefix } from "../glob.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
 import { typeOf } from "../values.ts";
-import { integerOf } from "./arguments.ts";
+import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { TimeSlices } from "../../node/time_slices.ts";
@@ -24,7 +24,7 @@ import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 
 const PAGE_SIZE_BYTES = 256 * 1024;
 const COUNT_DEFAULT = 10;
-const LOOKED_AT_MIN = 1000;
+const EXAMINED_KEYS_MIN = 1000;
 const CURSOR = /^\d{1,20}$/;
 
 const EVERYWHERE: KeyRange = { start: "", end: undefined };
@@ -37,7 +37,7 @@ const ALL: PageQuery = {
 };
 
 /** Reads one scan page. Throws `CommandError` if the read fails. */
-async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageAnswer> {
+async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageResponse> {
   const { context, client } = call;
   const answer = await context.serviceFor(client).scanPage(
     partition,
@@ -54,7 +54,7 @@ async function page(call: Call, partition: PartitionId, query: PageQuery): Promi
  * does not match.
  */
 function visible(call: Call, pattern: string): (record: RecordView) => Key | undefined {
-  const matches = matcherOf(pattern);
+  const matches = compileMatcher(pattern);
   const { database = 0 } = call;
   const prefixLength = prefixOfDatabase(database).length;
   return ({ key }) => {
@@ -64,8 +64,8 @@ function visible(call: Call, pattern: string): (record: RecordView) => Key | und
 }
 
 /** Returns the ranges that can hold keys which match the pattern and which the client may see. */
-function rangesOf({ client, database = 0 }: Call, pattern = ""): KeyRange[] {
-  const prefix = prefixOfDatabase(database) + prefixOf(pattern);
+function visibleRanges({ client, database = 0 }: Call, pattern = ""): KeyRange[] {
+  const prefix = prefixOfDatabase(database) + literalPrefix(pattern);
   const prefixEnd = endOfPrefix(prefix);
   return rangesOfDatabase(database).map(({ start, end }) => ({
     start: prefix > start ? prefix : start,
@@ -79,7 +79,7 @@ interface ScanOptions {
   readonly count: number;
 }
 
-function scanWish(options: readonly string[]): ScanOptions {
+function parseScanOptions(options: readonly string[]): ScanOptions {
   let wish: ScanOptions = { pattern: "*", type: undefined, count: COUNT_DEFAULT };
   for (let i = 0; i < options.length; i += 2) {
     const value = options[i + 1];
@@ -92,7 +92,7 @@ function scanWish(options: readonly string[]): ScanOptions {
         wish = { ...wish, type: value.toLowerCase() };
         break;
       case "COUNT": {
-        const count = integerOf(value);
+        const count = parseInteger(value);
         if (count < 1) throw syntaxError();
         wish = { ...wish, count: Math.min(count, REDIS_SCAN_COUNT_MAX) };
         break;
@@ -107,19 +107,19 @@ function scanWish(options: readonly string[]): ScanOptions {
 async function scan(call: Call): Promise<Reply> {
   const { context, client, words } = call;
   if (!CURSOR.test(words[1])) throw new CommandError("ERR invalid cursor");
-  const { pattern, type, count } = scanWish(words.slice(2));
+  const { pattern, type, count } = parseScanOptions(words.slice(2));
   const partitions = context.partitionsFor(client);
   const position = words[1] === "0"
     ? { partition: 0, after: undefined }
     : context.cursors.find(client, words[1]);
   if (position === undefined) throw new CommandError("ERR invalid cursor");
-  const ranges = rangesOf(call, pattern);
+  const ranges = visibleRanges(call, pattern);
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
   const slices = new TimeSlices(context.clock);
   // With a pattern, examine more keys than COUNT, because a round trip costs more than the extra
   // keys.
-  let left = pattern === "*" ? count : Math.max(count, LOOKED_AT_MIN);
+  let left = pattern === "*" ? count : Math.max(count, EXAMINED_KEYS_MIN);
   for (const partition of partitions) {
     if (partition < position.partition) continue;
     const after = partition === position.partition ? position.after : undefined;
@@ -161,19 +161,19 @@ async function scan(call: Call): Promise<Reply> {
 }
 
 /** Reads all pages of the ranges in a partition. */
-async function* pagesOf(
+async function* scanPages(
   call: Call,
   partition: PartitionId,
   ranges: readonly KeyRange[],
   want: PageQuery["want"] = "keys",
-): AsyncGenerator<PageAnswer> {
+): AsyncGenerator<PageResponse> {
   // On the leader, page reads resolve without yielding to the event loop, so yield explicitly.
   const slices = new TimeSlices(call.context.clock);
   for (const range of ranges) {
     let query: PageQuery | undefined = { ...ALL, ...range, want };
     while (query !== undefined) {
       if (slices.isOver) await slices.rest();
-      const answer: PageAnswer = await page(call, partition, query);
+      const answer: PageResponse = await page(call, partition, query);
       yield answer;
       query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
     }
@@ -187,7 +187,7 @@ async function keys(call: Call): Promise<Reply> {
   const slices = new TimeSlices(call.context.clock);
   let sizeBytes = 0;
   for (const partition of call.context.partitionsFor(call.client)) {
-    for await (const { records } of pagesOf(call, partition, rangesOf(call, pattern))) {
+    for await (const { records } of scanPages(call, partition, visibleRanges(call, pattern))) {
       for (const record of records) {
         if (slices.isOver) await slices.rest();
         const name = nameOf(record);
@@ -216,7 +216,9 @@ function checkWholeDatabase({ client: { principal }, database = 0, words }: Call
 
 async function countIn(call: Call, partition: PartitionId): Promise<number> {
   let sum = 0;
-  for await (const { count } of pagesOf(call, partition, rangesOf(call), "count")) sum += count;
+  for await (const { count } of scanPages(call, partition, visibleRanges(call), "count")) {
+    sum += count;
+  }
   return sum;
 }
 
@@ -256,7 +258,7 @@ async function randomIn(
 
 async function randomkey(call: Call): Promise<Reply> {
   checkWholeDatabase(call);
-  const ranges = rangesOf(call);
+  const ranges = visibleRanges(call);
   const places = call.context.partitionsFor(call.client)
     .flatMap((partition) => ranges.map((range) => ({ partition, range })));
   while (places.length > 0) {
@@ -275,11 +277,11 @@ async function flush(call: Call): Promise<Reply> {
     throw syntaxError();
   }
   checkWholeDatabase(call);
-  const ranges = words[0] === "flushall" ? [EVERYWHERE] : rangesOf(call);
+  const ranges = words[0] === "flushall" ? [EVERYWHERE] : visibleRanges(call);
   const outcome = new RequestOutcome();
   const failures = await Promise.all(
     context.partitionsFor(client).map((partition) =>
-      clearPartition(
+      flushPartition(
         context.serviceFor(client),
         partition,
         ranges,

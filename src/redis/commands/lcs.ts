@@ -2,9 +2,9 @@
 
 import { syntaxError } from "../errors.ts";
 import { MapReply, type Reply } from "../../redis_data/resp/reply.ts";
-import { stringOf, typeOf } from "../values.ts";
-import { integerOf } from "./arguments.ts";
-import type { Call, Command, Work } from "./command.ts";
+import { readString, typeOf } from "../values.ts";
+import { parseInteger } from "./arguments.ts";
+import type { Call, Command, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { recordOf } from "./read_helpers.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
@@ -21,7 +21,7 @@ interface MatchOptions {
   readonly withLengths: boolean;
 }
 
-function wishOf(options: readonly string[]): MatchOptions {
+function parseOptions(options: readonly string[]): MatchOptions {
   let [length, matches, withLengths] = [false, false, false];
   let lengthMin = 0;
   for (let i = 0; i < options.length; i++) {
@@ -30,7 +30,7 @@ function wishOf(options: readonly string[]): MatchOptions {
     else if (option === "IDX") matches = true;
     else if (option === "WITHMATCHLEN") withLengths = true;
     else if (option === "MINMATCHLEN" && i + 1 < options.length) {
-      lengthMin = Math.max(0, integerOf(options[++i]));
+      lengthMin = Math.max(0, parseInteger(options[++i]));
     } else throw syntaxError();
   }
   if (length && matches) {
@@ -40,7 +40,7 @@ function wishOf(options: readonly string[]): MatchOptions {
 }
 
 /** Computes the table of LCS lengths for all prefixes of `a` and `b`, in row-major order. */
-function lengthsOf(a: string, b: string): Uint16Array {
+function buildLengthTable(a: string, b: string): Uint16Array {
   const width = b.length + 1;
   const codes = bytesFromLatin1(b);
   const lengths = new Uint16Array((a.length + 1) * width);
@@ -67,7 +67,7 @@ interface Match {
 }
 
 /** Backtracks through the table and returns the matches, last first. */
-function matchesOf(a: string, b: string, lengths: Uint16Array): Match[] {
+function findMatches(a: string, b: string, lengths: Uint16Array): Match[] {
   const width = b.length + 1;
   const matches: Match[] = [];
   let [i, j] = [a.length, b.length];
@@ -85,17 +85,17 @@ function matchesOf(a: string, b: string, lengths: Uint16Array): Match[] {
   return matches;
 }
 
-function answer(a: string, b: string, { wants, lengthMin, withLengths }: MatchOptions): Reply {
+function buildReply(a: string, b: string, { wants, lengthMin, withLengths }: MatchOptions): Reply {
   if ((a.length + 1) * (b.length + 1) > CELLS_MAX) {
     throw new CommandError(
       `ERR the strings are too long to be compared: the product of their lengths exceeds the limit of ${CELLS_MAX}`,
     );
   }
   spend((a.length + 1) * (b.length + 1) * Cost.cell);
-  const lengths = lengthsOf(a, b);
+  const lengths = buildLengthTable(a, b);
   const length = lengths[lengths.length - 1];
   if (wants === "length") return length;
-  const matches = matchesOf(a, b, lengths);
+  const matches = findMatches(a, b, lengths);
   if (wants === "text") {
     return matches.map(({ a: [from, to] }) => a.slice(from, to + 1)).reverse().join("");
   }
@@ -107,8 +107,8 @@ function answer(a: string, b: string, { wants, lengthMin, withLengths }: MatchOp
   return new MapReply([["matches", shown], ["len", length]]);
 }
 
-function lcs({ words: [, first, second, ...options] }: Call): Work {
-  const wish = wishOf(options);
+function lcs({ words: [, first, second, ...options] }: Call): OperationPlan {
+  const wish = parseOptions(options);
   return {
     operations: [first, second].map((key) => ({ kind: "get", key })),
     reply: (results) => {
@@ -116,13 +116,13 @@ function lcs({ words: [, first, second, ...options] }: Call): Work {
       if (records.some((record) => !["none", "string"].includes(typeOf(record)))) {
         throw new CommandError("ERR The specified keys must contain string values");
       }
-      const [a, b] = records.map((record) => stringOf(record) ?? "");
-      return answer(a, b, wish);
+      const [a, b] = records.map((record) => readString(record) ?? "");
+      return buildReply(a, b, wish);
     },
   };
 }
 
-export const COMMON_TEXT_COMMANDS: readonly Command[] = [{
+export const LCS_COMMANDS: readonly Command[] = [{
   name: "lcs",
   arity: -3,
   flags: ["readonly"],

@@ -4,22 +4,22 @@ import { NOT_FLOAT } from "../errors.ts";
 import { TEXT_TYPE } from "../../base/content_type.ts";
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import type { Key } from "../../store/types.ts";
-import { stringOf } from "../values.ts";
-import { bigIntegerOf, INT64_MIN, integerReply } from "./arguments.ts";
-import type { Command, Work } from "./command.ts";
+import { readString } from "../values.ts";
+import { INT64_MIN, integerReply, parseInt64 } from "./arguments.ts";
+import type { Command, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { decimalOf, decimalSum } from "./decimal.ts";
+import { decimalSum, parseDecimal } from "./decimal.ts";
 
 const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 
-function increment(key: Key, amount: bigint): Work {
+function increment(key: Key, amount: bigint): OperationPlan {
   return {
     operations: [{ kind: "increment", key, amount, contentType: TEXT_TYPE }],
     reply: ([result]) => result.kind === "number" ? integerReply(result.value) : null,
   };
 }
 
-function decrement(key: Key, amount: bigint): Work {
+function decrement(key: Key, amount: bigint): OperationPlan {
   if (amount === INT64_MIN) throw new CommandError("ERR decrement would overflow");
   return increment(key, -amount);
 }
@@ -52,14 +52,14 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     name: "incrby",
     arity: 3,
     summary: "Increments an integer by the given amount.",
-    work: ({ words }) => increment(words[1], bigIntegerOf(words[2])),
+    work: ({ words }) => increment(words[1], parseInt64(words[2])),
   },
   {
     ...BASE,
     name: "decrby",
     arity: 3,
     summary: "Decrements an integer by the given amount.",
-    work: ({ words }) => decrement(words[1], bigIntegerOf(words[2])),
+    work: ({ words }) => decrement(words[1], parseInt64(words[2])),
   },
   {
     ...BASE,
@@ -70,7 +70,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     revise: ({ words }) => ({
       keys: [words[1]],
       decide: ([record]) => {
-        const [before, amount] = [stringOf(record) ?? "0", words[2]].map(decimalOf);
+        const [before, amount] = [readString(record) ?? "0", words[2]].map(parseDecimal);
         if (before === undefined || amount === undefined) throw new CommandError(NOT_FLOAT);
         const sum = decimalSum(before, amount);
         if (sum === undefined) {

@@ -1,15 +1,15 @@
 // OBJECT and MEMORY USAGE. The OBJECT subcommands emulate Redis's replies for inspection tools, and
 // do not describe how Pontoon stores the value.
 
-import { isLong } from "../../store/mod.ts";
+import { isCollectionMarker } from "../../store/mod.ts";
 import type { RecordView } from "../../store/types.ts";
 import type { RedisContext } from "../context.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { structureOf } from "../structures/accessor.ts";
+import { decodeRecord } from "../structures/accessor.ts";
 import { kindOf } from "../../redis_data/codec.ts";
-import { stringOf } from "../values.ts";
-import { int64Of, integerFrom } from "./arguments.ts";
+import { readString } from "../values.ts";
+import { parseIntegerAtLeast, tryParseInt64 } from "./arguments.ts";
 import type { Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readOne } from "./read_helpers.ts";
@@ -19,13 +19,13 @@ const EMBEDDED_LENGTH_MAX = 44;
 function encodingOf({ encodings }: RedisContext, record: RecordView | undefined): Reply {
   const kind = record && kindOf(record.contentType);
   if (kind !== undefined) {
-    return isLong(record!.value)
-      ? encodings.ofLong(kind)
-      : encodings.of(kind, structureOf(record, kind)!);
+    return isCollectionMarker(record!.value)
+      ? encodings.forLargeCollection(kind)
+      : encodings.forCollection(kind, decodeRecord(record, kind)!);
   }
-  const value = stringOf(record);
+  const value = readString(record);
   if (value === null) return null;
-  if (value.length <= 20 && int64Of(value) !== undefined) return "int";
+  if (value.length <= 20 && tryParseInt64(value) !== undefined) return "int";
   return value.length <= EMBEDDED_LENGTH_MAX ? "embstr" : "raw";
 }
 
@@ -47,7 +47,7 @@ export const OBJECT_COMMANDS: readonly Command[] = [
     edit: ({ words: [, key, ...options] }) => {
       if (options.length > 0) {
         if (options.length !== 2 || options[0].toLowerCase() !== "samples") throw syntaxError();
-        integerFrom(options[1], 0, "value is out of range, must be positive");
+        parseIntegerAtLeast(options[1], 0, "value is out of range, must be positive");
       }
       return { keys: [key], run: (structures) => structures.sizeBytes(key) ?? null };
     },

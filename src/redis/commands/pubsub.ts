@@ -3,9 +3,9 @@
 
 import { allowsKey } from "../../auth/mod.ts";
 import { maySubscribe, ownsName } from "../push/channel_access.ts";
-import type { Listening } from "../push/channels.ts";
+import type { SubscriptionKind } from "../push/channels.ts";
 import type { Client } from "../client.ts";
-import { matcherOf, prefixOf } from "../glob.ts";
+import { compileMatcher, literalPrefix } from "../glob.ts";
 import { NOTHING, PushReply, type Reply } from "../../redis_data/resp/reply.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
@@ -26,11 +26,11 @@ function checkPublisher({ principal }: Client, channel: string): void {
  * Returns the subscription count for a confirmation. As in Redis, shard channels are counted
  * separately.
  */
-function countFor(client: Client, how: Listening): number {
+function countFor(client: Client, how: SubscriptionKind): number {
   return how === "shard" ? client.listening.shard.size : client.subscriptionCount;
 }
 
-function subscribing(how: Listening): (call: Call) => Promise<Reply> {
+function subscribing(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async ({ client, context, words: [name, ...names] }) => {
     if (!names.every((one) => maySubscribe(client.principal, one, how === "pattern"))) {
       throw new CommandError(NO_PERMISSION);
@@ -46,7 +46,7 @@ function subscribing(how: Listening): (call: Call) => Promise<Reply> {
   };
 }
 
-function unsubscribing(how: Listening): (call: Call) => Promise<Reply> {
+function unsubscribing(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async ({ client, context, words: [name, ...given] }) => {
     const slices = new TimeSlices(context.clock);
     const names = given.length > 0 ? given : [...client.listening[how]];
@@ -83,19 +83,19 @@ function publishing(
 }
 
 /** Returns the channels or patterns in use on any node that the client may know of. */
-async function visibleNames({ client, context }: Call, how: Listening): Promise<string[]> {
+async function visibleNames({ client, context }: Call, how: SubscriptionKind): Promise<string[]> {
   return (await context.channels.names(how))
-    .filter((name) => ownsName(client.principal, how === "pattern" ? prefixOf(name) : name));
+    .filter((name) => ownsName(client.principal, how === "pattern" ? literalPrefix(name) : name));
 }
 
-function channelsNamed(how: Listening): (call: Call) => Promise<Reply> {
+function channelsNamed(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async (call) => {
     const names = await visibleNames(call, how);
-    return replyWithinBudget(() => names.filter(matcherOf(call.words[1] ?? "*")));
+    return replyWithinBudget(() => names.filter(compileMatcher(call.words[1] ?? "*")));
   };
 }
 
-function counts(how: Listening): (call: Call) => Promise<Reply> {
+function counts(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async ({ client, context, words: [, ...names] }) => {
     const found = await context.channels.counts(how, names);
     return names.flatMap((name, i) => [name, ownsName(client.principal, name) ? found[i] : 0]);

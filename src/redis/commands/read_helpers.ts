@@ -3,9 +3,14 @@
 import { assert } from "../../base/assert.ts";
 import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import type { KeptStructures } from "../structures/decoded_cache.ts";
-import { heldIn, sizeBytesIn, type Structures, textIn } from "../structures/accessor.ts";
-import type { Edit, Work } from "./command.ts";
+import type { DecodedCache } from "../structures/decoded_cache.ts";
+import {
+  type CollectionAccessor,
+  sizeBytesIn,
+  textIn,
+  valueTypeOf,
+} from "../structures/accessor.ts";
+import type { CollectionAccess, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
 const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
@@ -24,7 +29,7 @@ export function recordOf(result: TxnOperationResult): RecordView | undefined {
 export function readOne(
   key: Key,
   answer: (record: RecordView | undefined, timeMs: PartitionTimeMs) => Reply,
-): Work {
+): OperationPlan {
   return {
     operations: [{ kind: "get", key }],
     reply: ([result], timeMs) => answer(recordOf(result), timeMs),
@@ -35,7 +40,7 @@ export function readOne(
 export function readMany(
   keys: readonly Key[],
   answer: (records: readonly (RecordView | undefined)[]) => Reply,
-): Work {
+): OperationPlan {
   return {
     operations: keys.map((key) => ({ kind: "get", key })),
     reply: (results) => answer(results.map(recordOf)),
@@ -47,7 +52,7 @@ export function readMany(
  * Converts a read-only collection command to plain reads, so that it can be batched with other
  * reads.
  */
-export function lookAt(edit: Edit, kept: KeptStructures): Work {
+export function asPlainReads(edit: CollectionAccess, kept: DecodedCache): OperationPlan {
   const { keys, run } = edit;
   const unchangeable = (): never =>
     assert(false, "a read-only command must not modify a collection") as never;
@@ -56,13 +61,13 @@ export function lookAt(edit: Edit, kept: KeptStructures): Work {
     operations: keys.map((key) => ({ kind: "get", key })),
     reply: (results, timeMs) => {
       const records = new Map(keys.map((key, i) => [key, recordOf(results[i])]));
-      const structures: Structures = {
+      const structures: CollectionAccessor = {
         need: (all) =>
           assert(
             [...all].every((key) => records.has(key)),
             "a batched read must declare all its keys",
           ),
-        heldBy: (key) => heldIn(records.get(key)),
+        heldBy: (key) => valueTypeOf(records.get(key)),
         text: (key) => textIn(records.get(key)),
         sizeBytes: (key) => sizeBytesIn(records.get(key)),
         find: (key, kind) => kept.read(records.get(key), kind),

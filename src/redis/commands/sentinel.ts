@@ -6,9 +6,9 @@
 // next sentinel on its list, and so reaches a live node.
 
 import type { NodeId } from "../../base/ids.ts";
-import { clusterIdOf, parseAddress } from "../cluster_topology.ts";
+import { parseAddress, toClusterNodeId } from "../cluster_topology.ts";
 import type { RedisContext } from "../context.ts";
-import { MapReply, NO_LIST, type Reply, Status } from "../../redis_data/resp/reply.ts";
+import { MapReply, NULL_ARRAY, type Reply, Status } from "../../redis_data/resp/reply.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
@@ -61,7 +61,7 @@ function describeMaster(call: Call, name: string): Reply {
     name,
     ip: host,
     port,
-    runid: clusterIdOf(nodeId),
+    runid: toClusterNodeId(nodeId),
     flags: isUp ? "master" : "s_down,o_down,master",
     "role-reported": "master",
     "config-epoch": epoch,
@@ -72,7 +72,7 @@ function describeMaster(call: Call, name: string): Reply {
 }
 
 function masterAddress(call: Call): Reply {
-  if (!checkHealth(call.context).isUp) return NO_LIST;
+  if (!checkHealth(call.context).isUp) return NULL_ARRAY;
   const { host, port } = ownEndpoint(call);
   return [host, String(port)];
 }
@@ -154,6 +154,6 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns this node's ID.",
-    answer: ({ context }) => clusterIdOf(context.service.cluster().nodeId),
+    answer: ({ context }) => toClusterNodeId(context.service.cluster().nodeId),
   },
 ];

@@ -7,11 +7,11 @@ import type { Client } from "../client.ts";
 import type { RedisContext } from "../context.ts";
 import { DATABASES, prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError, wrongArguments } from "../errors.ts";
-import { eventFlagsOf } from "../push/notifications.ts";
-import { MapReply, OK, type Reply, Status, TextReply } from "../../redis_data/resp/reply.ts";
-import { matcherOf } from "../glob.ts";
+import { parseEventFlags } from "../push/notifications.ts";
+import { MapReply, OK, type Reply, Status, VerbatimReply } from "../../redis_data/resp/reply.ts";
+import { compileMatcher } from "../glob.ts";
 import { REDIS_VERSION } from "../version.ts";
-import { integerOf } from "./arguments.ts";
+import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
@@ -27,7 +27,7 @@ function humanSize(bytes: number): string {
 
 function memoryFields({ memoryBytes, service, tally }: RedisContext): Fields {
   const used = memoryBytes() ?? 0;
-  const most = Math.floor(service.figures().memory.maxBytes ?? 0);
+  const most = Math.floor(service.stats().memory.maxBytes ?? 0);
   tally.peakBytes = Math.max(tally.peakBytes, used);
   return {
     used_memory: used,
@@ -114,7 +114,7 @@ const SECTIONS: Readonly<Record<string, (context: RedisContext, client: Client) 
   // The platform reports only the total CPU time, which is shown as user time.
   CPU: ({ service }) => ({
     used_cpu_sys: "0.000000",
-    used_cpu_user: (service.figures().cpuSeconds ?? 0).toFixed(6),
+    used_cpu_user: (service.stats().cpuSeconds ?? 0).toFixed(6),
   }),
   Cluster: () => ({ cluster_enabled: 1 }),
   Keyspace: keyspaceFields,
@@ -133,14 +133,14 @@ function info({ client, context, words }: Call): Reply {
     );
     parts.push(`# ${name}\r\n${lines.join("")}`);
   }
-  return new TextReply(parts.join("\r\n"));
+  return new VerbatimReply(parts.join("\r\n"));
 }
 
 /**
  * Returns the settings that CONFIG GET exposes. Client libraries read them to detect server
  * behaviour.
  */
-function settingsOf({ encodings, notifications, port, service }: RedisContext): Fields {
+function listSettings({ encodings, notifications, port, service }: RedisContext): Fields {
   return {
     ...encodings.settings(),
     appendfsync: "always",
@@ -148,7 +148,7 @@ function settingsOf({ encodings, notifications, port, service }: RedisContext): 
     "cluster-enabled": "yes",
     databases: DATABASES,
     maxclients: REDIS_CLIENTS_MAX,
-    maxmemory: Math.floor(service.figures().memory.maxBytes ?? 0),
+    maxmemory: Math.floor(service.stats().memory.maxBytes ?? 0),
     "maxmemory-policy": "noeviction",
     "notify-keyspace-events": notifications.flags,
     port,
@@ -159,9 +159,9 @@ function settingsOf({ encodings, notifications, port, service }: RedisContext): 
 }
 
 function configGet({ context, words }: Call): Reply {
-  const matchers = words.slice(1).map((pattern) => matcherOf(pattern.toLowerCase()));
+  const matchers = words.slice(1).map((pattern) => compileMatcher(pattern.toLowerCase()));
   return new MapReply(
-    Object.entries(settingsOf(context))
+    Object.entries(listSettings(context))
       .filter(([name]) => matchers.some((matches) => matches(name)))
       .map(([name, value]) => [name, String(value)]),
   );
@@ -172,7 +172,7 @@ function configGet({ context, words }: Call): Reply {
  * is accepted only with its current value, because it comes from the node's flags.
  */
 function configSet({ context, words }: Call): Reply {
-  const settings = settingsOf(context);
+  const settings = listSettings(context);
   if (words.length % 2 === 0) throw wrongArguments("config|set");
   for (let at = 1; at < words.length; at += 2) {
     const name = words[at].toLowerCase();
@@ -182,7 +182,7 @@ function configSet({ context, words }: Call): Reply {
       );
     }
     if (name === "notify-keyspace-events") {
-      const flags = eventFlagsOf(words[at + 1]);
+      const flags = parseEventFlags(words[at + 1]);
       if (flags === undefined) {
         throw new CommandError(
           `ERR CONFIG SET failed (possibly related to argument '${name}') - Invalid event class ` +
@@ -211,8 +211,8 @@ function time({ context }: Call): Reply {
  * acknowledged.
  */
 function wait({ context, words }: Call): Reply {
-  integerOf(words[1]);
-  if (integerOf(words[2]) < 0) throw new CommandError("ERR timeout is negative");
+  parseInteger(words[1]);
+  if (parseInteger(words[2]) < 0) throw new CommandError("ERR timeout is negative");
   const copies = context.service.cluster().routing.map(({ replicas }) => replicas.length);
   return copies.length === 0 ? 0 : Math.floor(Math.min(...copies) / 2);
 }

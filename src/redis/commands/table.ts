@@ -6,10 +6,10 @@ import { BIT_FIELD_COMMANDS } from "./bit_fields.ts";
 import { BIT_COMMANDS } from "./bitmaps.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
-import type { Queued } from "../client.ts";
-import { type Command, type CommandTable, keysOf } from "./command.ts";
+import type { QueuedCommand } from "../client.ts";
+import { type Command, type CommandTable, extractKeys } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { COMMON_TEXT_COMMANDS } from "./lcs.ts";
+import { LCS_COMMANDS } from "./lcs.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { EXPIRY_COMMANDS } from "./expiry.ts";
 import { INTROSPECTION_COMMANDS } from "./introspection.ts";
@@ -44,7 +44,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...STRING_COMMANDS,
     ...BIT_COMMANDS,
     ...BIT_FIELD_COMMANDS,
-    ...COMMON_TEXT_COMMANDS,
+    ...LCS_COMMANDS,
     ...NUMBER_COMMANDS,
     ...EXPIRY_COMMANDS,
     ...KEY_COMMANDS,
@@ -75,7 +75,7 @@ function hasArity({ arity }: Command, count: number): boolean {
 }
 
 /** Looks up and validates the command of a request. Throws `CommandError`. */
-function find(request: readonly string[]): Queued {
+function find(request: readonly string[]): QueuedCommand {
   let command = AS_WRITTEN.get(request[0]);
   let words = request;
   if (command === undefined) {
@@ -105,7 +105,7 @@ function checkRequestSize(command: Command, words: readonly string[]): void {
     new CommandError(`ERR the command exceeds the limit of ${limit}`);
   if (words.length > REDIS_WORDS_MAX) throw exceeds(`${REDIS_WORDS_MAX} arguments`);
   if (words.length <= TXN_COMPARES_MAX && sumLengths(words) <= REDIS_KEYS_SIZE_BYTES_MAX) return;
-  const keys = keysOf(command, words);
+  const keys = extractKeys(command, words);
   if (sumLengths(keys) > REDIS_KEYS_SIZE_BYTES_MAX) {
     throw exceeds(`${REDIS_KEYS_SIZE_BYTES_MAX} bytes of keys`);
   }

@@ -6,7 +6,7 @@ import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
 import { MapReply, OK, type Reply, SetReply } from "../../redis_data/resp/reply.ts";
 import type { TrackingOptions } from "../push/tracking.ts";
-import { integerOf } from "./arguments.ts";
+import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { REDIS_TRACKED_PREFIXES_MAX } from "../../base/limits.ts";
@@ -36,7 +36,7 @@ function parseOptions({ client, context, words }: Call): GivenOptions {
       if (redirect !== undefined) {
         throw new CommandError("ERR A client can only redirect to a single other client");
       }
-      redirect = integerOf(words[++i]);
+      redirect = parseInteger(words[++i]);
       if (context.tracking.redirectTarget(client, redirect) === undefined) {
         throw new CommandError("ERR The client ID you want redirect to does not exist");
       }

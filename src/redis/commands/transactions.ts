@@ -2,13 +2,13 @@
 // fails during EXEC does not roll back the others. Execution is in `execution/multi_exec.ts`.
 
 import { REDIS_QUEUED_MAX, REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import type { Client, Queued, Transaction } from "../client.ts";
+import type { Client, QueuedCommand, Transaction } from "../client.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
-import { executionOf, sightsOf } from "../execution/multi_exec.ts";
-import type { Call, Command, PlainManner } from "./command.ts";
+import { chooseExecHandler, watchedVersions } from "../execution/multi_exec.ts";
+import type { Call, Command, StaticHandler } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { databaseOf } from "./connection.ts";
+import { parseDatabase } from "./connection.ts";
 
 /**
  * Minimum size charged for a queued argument, because short arguments also cost memory and time.
@@ -35,7 +35,7 @@ function discard({ client }: Call): Reply {
   return OK;
 }
 
-function exec(call: Call): PlainManner {
+function exec(call: Call): StaticHandler {
   const { client } = call;
   const { transaction } = client;
   if (transaction === undefined) throw new CommandError("ERR EXEC without MULTI");
@@ -46,14 +46,14 @@ function exec(call: Call): PlainManner {
   if (transaction.isBroken || isUnwatched) {
     throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
   }
-  return executionOf(call, transaction.queued, watched);
+  return chooseExecHandler(call, transaction.queued, watched);
 }
 
 /**
  * Marks the client's open transaction as aborted after a request was rejected, and discards it if
  * that request was EXEC. Returns the error text for the reply.
  */
-export function spoil(client: Client, name: string, message: string): string {
+export function abortMulti(client: Client, name: string, message: string): string {
   if (client.transaction !== undefined) client.transaction.isBroken = true;
   if (name.toLowerCase() !== "exec") return message;
   client.transaction = undefined;
@@ -71,7 +71,7 @@ async function watch(call: Call): Promise<Reply> {
   // Keys that are already watched were filtered out: a second WATCH must not hide a change since
   // the first.
   try {
-    for (const [key, sight] of await sightsOf(call, keys)) client.watched.set(key, sight);
+    for (const [key, sight] of await watchedVersions(call, keys)) client.watched.set(key, sight);
   } catch (error) {
     client.isUnwatched = true;
     throw error;
@@ -80,7 +80,7 @@ async function watch(call: Call): Promise<Reply> {
 }
 
 /** Queues a request for EXEC. Throws `CommandError` if the transaction would exceed its limits. */
-export function queue(transaction: Transaction, request: Queued): void {
+export function queue(transaction: Transaction, request: QueuedCommand): void {
   const { command, words } = request;
   transaction.sizeBytes += words.reduce(
     (sum, word) => sum + Math.max(WORD_SIZE_BYTES_MIN, word.length),
@@ -96,7 +96,7 @@ export function queue(transaction: Transaction, request: Queued): void {
   }
   transaction.queued.push(request);
   if (command.name === "select") {
-    transaction.database = databaseOf(words[1]) ?? transaction.database;
+    transaction.database = parseDatabase(words[1]) ?? transaction.database;
   }
 }
 

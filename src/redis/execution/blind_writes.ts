@@ -12,12 +12,12 @@ import type {
   Failure,
   NodeService,
   RequestOptions,
-  WriteAnswer,
+  WriteResponse,
 } from "../../node/service.ts";
 import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 
 /** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
-function changeOf(operation: TxnOperation): Change | undefined {
+function asBlindWrite(operation: TxnOperation): Change | undefined {
   if (operation.kind === "delete" && !operation.previous) {
     return { command: { kind: "delete", key: operation.key } };
   }
@@ -32,10 +32,10 @@ function changeOf(operation: TxnOperation): Change | undefined {
 }
 
 /** Converts operations to blind writes. Returns undefined if any of them needs a transaction. */
-export function plainChanges(operations: readonly TxnOperation[]): Change[] | undefined {
+export function asBlindWrites(operations: readonly TxnOperation[]): Change[] | undefined {
   const changes: Change[] = [];
   for (const operation of operations) {
-    const change = changeOf(operation);
+    const change = asBlindWrite(operation);
     if (change === undefined) return undefined;
     changes.push(change);
   }
@@ -53,24 +53,26 @@ export interface ChangesDone {
 
 /** Proposes blind writes in order. Never rejects. */
 export async function writeChanges(
-  service: Pick<NodeService, "writeEach">,
+  service: Pick<NodeService, "writeBatch">,
   changes: readonly Change[],
   options: RequestOptions,
 ): Promise<ChangesDone> {
-  const answers = await service.writeEach(changes, options);
+  const answers = await service.writeBatch(changes, options);
   const results: TxnOperationResult[] = [];
   let appliedIndex: LogIndex = 0;
   let timeMs = 0;
   for (const answer of answers) {
     if (!answer.ok) return { results, appliedIndex, timeMs, failure: answer };
-    results.push(resultOf(answer));
+    results.push(toOperationResult(answer));
     appliedIndex = answer.applied.appliedIndex;
     timeMs = answer.timeMs ?? 0;
   }
   return { results, appliedIndex, timeMs };
 }
 
-function resultOf({ applied: { result, appliedIndex } }: WriteAnswer): TxnOperationResult {
+function toOperationResult(
+  { applied: { result, appliedIndex } }: WriteResponse,
+): TxnOperationResult {
   switch (result.kind) {
     case "put":
       return result;

@@ -7,43 +7,43 @@ import type { Revision } from "../../base/ids.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { failureReply } from "../errors.ts";
-import type { Draft } from "./speculative_command.ts";
-import { Impossible } from "./speculative_txn.ts";
+import type { SpeculativeCommand } from "./speculative_command.ts";
+import { SpeculationError } from "./speculative_txn.ts";
 
 function enforce(denial: Failure | undefined): void {
-  if (denial !== undefined) throw new Impossible(failureReply(denial));
+  if (denial !== undefined) throw new SpeculationError(failureReply(denial));
 }
 
 /** Returns a draft that fails without effect if it leaves `scope`, or runs after a revocation. */
-export function scopedDraft(draft: Draft, scope: Scope): Draft {
+export function withScopeCheck(draft: SpeculativeCommand, scope: Scope): SpeculativeCommand {
   return {
     ...draft,
-    tryOut: (dryRun) => {
+    execute: (dryRun) => {
       enforce(scope.checkRole("lookup"));
       return dryRun.observe(
         (key, writes) => enforce(scope.checkGranted(writes ? "write" : "lookup", key)),
-        () => draft.tryOut(dryRun),
+        () => draft.execute(dryRun),
       );
     },
   };
 }
 
 /** Returns a draft that reports the keys it may have changed, once it has taken effect. */
-export function reportingDraft(
-  draft: Draft,
+export function withWriteReports(
+  draft: SpeculativeCommand,
   report: (key: Key, revision: Revision) => void,
-): Draft {
+): SpeculativeCommand {
   return {
     ...draft,
-    tryOut: (dryRun) => {
+    execute: (dryRun) => {
       const written = new Set<Key>();
-      dryRun.afterwards((appliedIndex) => {
+      dryRun.afterCommit((appliedIndex) => {
         const revision: number = appliedIndex; // a revision is the log index of the change
         for (const key of written) report(key, revision);
       });
       return dryRun.observe(
         (key, writes) => void (writes && written.add(key)),
-        () => draft.tryOut(dryRun),
+        () => draft.execute(dryRun),
       );
     },
   };

@@ -13,9 +13,9 @@ import type {
 } from "../../store/types.ts";
 
 /** Result of operations that were submitted together. */
-export type KeyspaceAnswer = Done | Failure;
+export type KeyspaceResult = KeyspaceSuccess | Failure;
 
-export interface Done {
+export interface KeyspaceSuccess {
   readonly ok: true;
   /** False if a comparison failed, in which case nothing was applied. */
   readonly succeeded: boolean;
@@ -40,17 +40,21 @@ export interface KeyspaceOptions {
 }
 
 /** Delay between retries during a leader change. */
-const AGAIN_MS = 10;
+const RETRY_DELAY_MS = 10;
 
 /** Failure codes that are caused by the request itself, not by the state of the cluster. */
-const OWN_FAULTS: ReadonlySet<string> = new Set(["feature-level", "conflict", "read-too-large"]);
+const REQUEST_FAILURE_CODES: ReadonlySet<string> = new Set([
+  "feature-level",
+  "conflict",
+  "read-too-large",
+]);
 
 /**
  * Returns whether a request caused the failure, so that the rest of its batch may succeed without
  * it.
  */
-export function isOwnFault({ outcome, code }: Failure): boolean {
-  return outcome === "none" && OWN_FAULTS.has(code);
+export function isCausedByRequest({ outcome, code }: Failure): boolean {
+  return outcome === "none" && REQUEST_FAILURE_CODES.has(code);
 }
 
 export function isRead(operation: TxnOperation): boolean {
@@ -74,7 +78,7 @@ export function hasEffect(result: TxnOperationResult): boolean {
 }
 
 /** Returns the size of an operation's payload in the log, excluding its key. */
-export function sizeBytesOf(operation: TxnOperation): number {
+export function payloadSizeBytes(operation: TxnOperation): number {
   if ("value" in operation) return commandValueLength(operation.value);
   if ("edits" in operation) return operation.edits.length;
   return "bytes" in operation ? operation.bytes.length : 0;
@@ -86,12 +90,12 @@ export function touches(operations: readonly TxnOperation[], keys: readonly Key[
     .some(({ start }) => keys.includes(start));
 }
 
-/** Converts the store's result of a transaction to a `KeyspaceAnswer`. */
-export function doneOf(
+/** Converts the store's result of a transaction to a `KeyspaceResult`. */
+export function toKeyspaceResult(
   result: CommandResult,
   appliedIndex: LogIndex,
   timeMs: PartitionTimeMs = 0,
-): KeyspaceAnswer {
+): KeyspaceResult {
   switch (result.kind) {
     case "txn": {
       const { succeeded, results } = result;
@@ -126,7 +130,7 @@ export function doneOf(
  * Retries a request until the timeout while it fails with `unavailable`. That is safe because a
  * proposal lost in a leader change was not applied.
  */
-export async function persist<Answer extends { readonly ok: true }>(
+export async function retryUntilDeadline<Answer extends { readonly ok: true }>(
   { clock, forward }: KeyspaceOptions,
   timeoutMs: number,
   ask: (options: RequestOptions) => Promise<Answer | Failure>,
@@ -134,7 +138,7 @@ export async function persist<Answer extends { readonly ok: true }>(
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   for (let leftMs = timeoutMs;; leftMs = deadlineMs - clock.monotonicMs()) {
     const answer = await ask({ forward, timeoutMs: Math.max(1, leftMs) });
-    if (answer.ok || answer.code !== "unavailable" || leftMs <= AGAIN_MS) return answer;
-    await new Promise<void>((resolve) => clock.setTimer(AGAIN_MS, resolve));
+    if (answer.ok || answer.code !== "unavailable" || leftMs <= RETRY_DELAY_MS) return answer;
+    await new Promise<void>((resolve) => clock.setTimer(RETRY_DELAY_MS, resolve));
   }
 }

@@ -6,16 +6,16 @@ import { concatBytes } from "../../base/bytes.ts";
 import { ITEMS_PAGE_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Failure } from "../../node/service.ts";
 import {
-  editsOfDocument,
+  buildLists,
+  editsFromJson,
+  encodeItemChunks,
+  expectInlineValue,
   type Lists,
-  listsMadeBy,
-  piecesOf,
   plainValue,
-  wholeValue,
 } from "../../store/mod.ts";
 import type { EditOperation, ItemsPosition, Key, RecordView } from "../../store/types.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { type KeyspaceOptions, persist } from "./keyspace_results.ts";
+import { type KeyspaceOptions, retryUntilDeadline } from "./keyspace_results.ts";
 
 export const TOO_LARGE_TO_COPY =
   `ERR Cannot copy a collection of more than ${TXN_SIZE_BYTES_MAX} ` +
@@ -25,14 +25,14 @@ export const TOO_LARGE_TO_COPY =
  * Returns the operation that stores a copy of a large collection under `key`. Throws
  * `CommandError`.
  */
-export function copyLongValue(
+export function copyLargeCollection(
   key: Key,
   { contentType, expiry }: Pick<EditOperation, "contentType" | "expiry">,
   lists: Lists,
 ): EditOperation {
   const pieces: Uint8Array[] = [];
   let sizeBytes = 0;
-  for (const piece of piecesOf(lists)) {
+  for (const piece of encodeItemChunks(lists)) {
     sizeBytes += piece.length;
     if (sizeBytes > TXN_SIZE_BYTES_MAX) throw new CommandError(TOO_LARGE_TO_COPY);
     pieces.push(piece);
@@ -60,19 +60,19 @@ export async function fetchItems(
   let after: ItemsPosition | undefined;
   do {
     const query = { key, after, itemsMax: ITEMS_PAGE_MAX };
-    const page = await persist(
+    const page = await retryUntilDeadline(
       options,
       options.timeoutMs,
       (request) => options.service.readItems(query, request),
     );
     if (!page.ok) return page;
     if (page.record?.revision !== revision) return "changed";
-    const document = plainValue(wholeValue(page.record.value));
-    const { edits } = editsOfDocument(contentType, document, after === undefined)!;
+    const document = plainValue(expectInlineValue(page.record.value));
+    const { edits } = editsFromJson(contentType, document, after === undefined)!;
     sizeBytes += edits.length;
     if (sizeBytes > sizeBytesMax) return "too-large";
     pieces.push(edits);
     after = page.next;
   } while (after !== undefined);
-  return { ok: true, revision, lists: listsMadeBy(concatBytes(pieces)), sizeBytes };
+  return { ok: true, revision, lists: buildLists(concatBytes(pieces)), sizeBytes };
 }

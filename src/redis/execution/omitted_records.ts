@@ -7,7 +7,12 @@
 import type { PartitionId, Revision } from "../../base/ids.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../../store/types.ts";
-import { type Done, hasEffect, type KeyspaceOptions, persist } from "./keyspace_results.ts";
+import {
+  hasEffect,
+  type KeyspaceOptions,
+  type KeyspaceSuccess,
+  retryUntilDeadline,
+} from "./keyspace_results.ts";
 
 /** Polling interval while the replica that serves the history has not yet applied a revision. */
 const CATCH_UP_PAUSE_MS = 10;
@@ -26,14 +31,14 @@ export async function restoreOmitted(
   options: KeyspaceOptions,
   partition: PartitionId,
   operations: readonly TxnOperation[],
-  done: Done,
+  done: KeyspaceSuccess,
 ): Promise<readonly TxnOperationResult[]> {
   const { service, clock, timeoutMs } = options;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const reads = omittedReads(operations, done);
   const keys = [...new Set(reads.map(({ key }) => key))];
   // The write is already applied, so a cluster-mode client can no longer be redirected.
-  const now = await persist(
+  const now = await retryUntilDeadline(
     { ...options, forward: "forward" },
     timeoutMs,
     (request) => service.readMany(partition, { keys, ranges: [] }, request),
@@ -57,7 +62,7 @@ export async function restoreOmitted(
 
 function omittedReads(
   operations: readonly TxnOperation[],
-  { results, appliedIndex }: Done,
+  { results, appliedIndex }: KeyspaceSuccess,
 ): OmittedRead[] {
   const own: number = appliedIndex; // a revision is the log index of the change
   const writeCounts = new Map<Key, number>();

@@ -11,14 +11,14 @@ import {
 import type { Failure } from "../../node/service.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, TxnOperation, TxnOperationResult } from "../../store/types.ts";
-import type { Call, Work } from "../commands/command.ts";
-import { type Done, isRead } from "./keyspace_results.ts";
-import { NO_LIST, type Reply } from "../../redis_data/resp/reply.ts";
+import type { Call, OperationPlan } from "../commands/command.ts";
+import { isRead, type KeyspaceSuccess } from "./keyspace_results.ts";
+import { NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
 import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
 
 /** A command whose store operations are in flight. */
-export interface Task {
-  readonly work: Work;
+export interface PendingCommand {
+  readonly work: OperationPlan;
   readonly call: Call;
   /** Results by operation index. */
   readonly results: TxnOperationResult[];
@@ -34,7 +34,7 @@ export interface Task {
   timeMs: number;
 }
 
-export function taskOf(work: Work, call: Call): Task {
+export function newPendingCommand(work: OperationPlan, call: Call): PendingCommand {
   return {
     work,
     call,
@@ -49,23 +49,23 @@ export function taskOf(work: Work, call: Call): Task {
 }
 
 /** Operations on one partition that are submitted together, in order. */
-export interface Portion {
+export interface OperationBatch {
   readonly operations: readonly TxnOperation[];
   /** Task of each operation. */
-  readonly owners: readonly Task[];
+  readonly owners: readonly PendingCommand[];
   /** Index of each operation within its task. */
   readonly places: readonly number[];
 }
 
 /** A batch under construction. */
-export class OpenPortion implements Portion {
+export class OperationBatchBuilder implements OperationBatch {
   readonly operations: TxnOperation[] = [];
-  readonly owners: Task[] = [];
+  readonly owners: PendingCommand[] = [];
   readonly places: number[] = [];
   #onlyReads = true;
 
   /** Returns whether `count` operations of a task, starting with `next`, may join the batch. */
-  hasRoom(task: Task, next: TxnOperation, count: number): boolean {
+  hasRoom(task: PendingCommand, next: TxnOperation, count: number): boolean {
     const last = this.owners.at(-1);
     const isGuarded = (task.work.requires ?? last?.work.requires) !== undefined;
     if (isGuarded && last !== undefined && last !== task) return false;
@@ -73,7 +73,7 @@ export class OpenPortion implements Portion {
     return this.operations.length + count <= max;
   }
 
-  add(task: Task, place: number): void {
+  add(task: PendingCommand, place: number): void {
     const operation = task.work.operations[place];
     this.operations.push(operation);
     this.owners.push(task);
@@ -83,12 +83,16 @@ export class OpenPortion implements Portion {
 }
 
 /** Returns the key by which an operation is routed. */
-export function keyOf(operation: TxnOperation): Key {
+export function routingKey(operation: TxnOperation): Key {
   assert("key" in operation, "every operation of a Redis command has a key");
   return operation.key;
 }
 
-function part({ operations, owners, places }: Portion, from: number, to?: number): Portion {
+function part(
+  { operations, owners, places }: OperationBatch,
+  from: number,
+  to?: number,
+): OperationBatch {
   return {
     operations: operations.slice(from, to),
     owners: owners.slice(from, to),
@@ -96,12 +100,12 @@ function part({ operations, owners, places }: Portion, from: number, to?: number
   };
 }
 
-function isSeam({ owners }: Portion, at: number): boolean {
+function isSplitPoint({ owners }: OperationBatch, at: number): boolean {
   return owners[at] !== owners[at - 1] || owners[at].work.divisible === true;
 }
 
 /** Returns whether the batch can be split without breaking an atomic command. */
-export function mayBeCut({ owners }: Portion): boolean {
+export function canSplit({ owners }: OperationBatch): boolean {
   const [first] = owners;
   return owners.length > 1 && (owners.at(-1) !== first || first.work.divisible === true);
 }
@@ -110,17 +114,20 @@ export function mayBeCut({ owners }: Portion): boolean {
  * Splits a batch in two, after `count` operations if allowed and otherwise at a nearby command
  * boundary. Returns undefined if it cannot be split.
  */
-export function cut(portion: Portion, count: number): [Portion, Portion] | undefined {
-  if (!mayBeCut(portion)) return undefined;
+export function split(
+  portion: OperationBatch,
+  count: number,
+): [OperationBatch, OperationBatch] | undefined {
+  if (!canSplit(portion)) return undefined;
   let at = Math.max(1, count);
-  while (at > 0 && !isSeam(portion, at)) at--;
-  if (at === 0) { for (at = count + 1; !isSeam(portion, at);) at++; }
+  while (at > 0 && !isSplitPoint(portion, at)) at--;
+  if (at === 0) { for (at = count + 1; !isSplitPoint(portion, at);) at++; }
   return [part(portion, 0, at), part(portion, at)];
 }
 
 /** Splits a batch into one batch per task. */
-export function singlesOf(portion: Portion): Portion[] {
-  const singles: Portion[] = [];
+export function splitByCommand(portion: OperationBatch): OperationBatch[] {
+  const singles: OperationBatch[] = [];
   const { owners } = portion;
   for (let from = 0, to = 1; from < owners.length; from = to++) {
     while (to < owners.length && owners[to] === owners[from]) to++;
@@ -130,15 +137,15 @@ export function singlesOf(portion: Portion): Portion[] {
 }
 
 /** Result of a batch. */
-export type Delivered = Failure | Omit<Done, "appliedIndex">;
+export type Delivered = Failure | Omit<KeyspaceSuccess, "appliedIndex">;
 
 /** Distributes a batch's result to its tasks. Returns the total size of the values read. */
-export function deliver({ owners, places }: Portion, outcome: Delivered): number {
+export function deliver({ owners, places }: OperationBatch, outcome: Delivered): number {
   let readBytes = 0;
   owners.forEach((owner, i) => {
     owner.missing--;
     if (!outcome.ok) owner.failure ??= outcome;
-    else if (!outcome.succeeded) owner.reply = NO_LIST;
+    else if (!outcome.succeeded) owner.reply = NULL_ARRAY;
     else {
       const result = outcome.results[i];
       owner.results[places[i]] = result;

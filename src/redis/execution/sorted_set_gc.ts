@@ -4,17 +4,17 @@
 
 import { REDIS_ITEMS_CHANGED_MAX } from "../../base/limits.ts";
 import type { Key } from "../../store/types.ts";
-import { LongSortedSet } from "../../redis_data/large_collections.ts";
-import { type Draft, draftOfEdit } from "./speculative_command.ts";
-import type { Drafted } from "./optimistic_executor.ts";
+import { LargeSortedSet } from "../../redis_data/large_collections.ts";
+import { fromCollectionAccess, type SpeculativeCommand } from "./speculative_command.ts";
+import type { SpeculationResult } from "./optimistic_executor.ts";
 
-export class Tidying {
-  readonly #carryOut: (draft: Draft) => Promise<Drafted>;
+export class SortedSetGc {
+  readonly #execute: (draft: SpeculativeCommand) => Promise<SpeculationResult>;
   /** Keys whose collection is in progress. */
   readonly #keys = new Set<Key>();
 
-  constructor(carryOut: (draft: Draft) => Promise<Drafted>) {
-    this.#carryOut = carryOut;
+  constructor(carryOut: (draft: SpeculativeCommand) => Promise<SpeculationResult>) {
+    this.#execute = carryOut;
   }
 
   async begin(key: Key): Promise<void> {
@@ -23,15 +23,15 @@ export class Tidying {
     let after: string | undefined;
     for (let isTidy = false; !isTidy;) {
       let last: string | undefined;
-      const drafted = await this.#carryOut(draftOfEdit({
+      const drafted = await this.#execute(fromCollectionAccess({
         keys: [key],
         run: (structures) => {
           const set = structures.find(key, "zset");
-          isTidy = !(set instanceof LongSortedSet);
-          if (!(set instanceof LongSortedSet)) return null;
-          last = set.tidy(after, REDIS_ITEMS_CHANGED_MAX);
+          isTidy = !(set instanceof LargeSortedSet);
+          if (!(set instanceof LargeSortedSet)) return null;
+          last = set.collectGarbage(after, REDIS_ITEMS_CHANGED_MAX);
           structures.changed(key);
-          isTidy = !set.hasLeftovers;
+          isTidy = !set.hasOrphans;
           return null;
         },
       }));

@@ -3,7 +3,7 @@
 // collection's size.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
-import { isLong, plainValue, wholeValue } from "../../store/mod.ts";
+import { expectInlineValue, isCollectionMarker, plainValue } from "../../store/mod.ts";
 import type { PutOperation, RecordView, SpliceOperation } from "../../store/types.ts";
 import { kindOf } from "../../redis_data/codec.ts";
 
@@ -36,8 +36,13 @@ export function partialWrite(
 ): PutOperation | SpliceOperation {
   const { key, contentType, expiry } = put;
   const isDocument = kindOf(contentType) !== undefined && expiry !== undefined;
-  if (!isDocument || before?.contentType !== contentType || isLong(before.value)) return put;
-  const [old, next] = [plainValue(wholeValue(before.value)), plainValue(wholeValue(after.value))];
+  if (!isDocument || before?.contentType !== contentType || isCollectionMarker(before.value)) {
+    return put;
+  }
+  const [old, next] = [
+    plainValue(expectInlineValue(before.value)),
+    plainValue(expectInlineValue(after.value)),
+  ];
   const padding = old.length - next.length;
   if (next.length < LENGTH_MIN || padding > next.length * PADDING_MAX) return put;
   const offset = commonLength(old, next);

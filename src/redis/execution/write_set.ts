@@ -3,7 +3,7 @@
 // before the move.
 
 import { concatBytes, latin1FromBytes } from "../../base/bytes.ts";
-import { editsOfDocument, isLong, type Overlay } from "../../store/mod.ts";
+import { editsFromJson, isCollectionMarker, type Overlay } from "../../store/mod.ts";
 import type {
   EditOperation,
   Expiry,
@@ -13,7 +13,7 @@ import type {
   TxnOperation,
 } from "../../store/types.ts";
 import { kindOf } from "../../redis_data/codec.ts";
-import { commandValueOf } from "../values.ts";
+import { toCommandValue } from "../values.ts";
 import { partialWrite } from "./suffix_writes.ts";
 
 const NO_EXPIRY = { kind: "none" } as const;
@@ -28,7 +28,7 @@ function unconditional(operation: TxnOperation): TxnOperation {
   return { kind: "touch", key: operation.key, expiry: operation.expiry };
 }
 
-export interface NetChangesOptions {
+export interface WriteSetOptions {
   /** Returns a key's record from before the execution. */
   before(key: Key): RecordView | undefined;
   /** Current records, including speculative writes. */
@@ -44,8 +44,8 @@ export interface NetChangesOptions {
   readonly documentSizeBytesMax: number;
 }
 
-export class NetChanges {
-  readonly #options: NetChangesOptions;
+export class WriteSet {
+  readonly #options: WriteSetOptions;
   /**
    * Moves and the writes that they depend on, in order. They are committed before all other
    * operations.
@@ -61,7 +61,7 @@ export class NetChanges {
    */
   readonly #ttlsMs = new Map<Key, number>();
 
-  constructor(options: NetChangesOptions) {
+  constructor(options: WriteSetOptions) {
     this.#options = options;
   }
 
@@ -159,12 +159,14 @@ export class NetChanges {
   #operationFor(key: Key, own: readonly TxnOperation[]): TxnOperation | undefined {
     const { overlay, documentSizeBytesMax, valueSizeBytesMax } = this.#options;
     const after = overlay.get(key);
-    if (after !== undefined && isLong(after.value)) return this.#changingLong(after, own);
+    if (after !== undefined && isCollectionMarker(after.value)) {
+      return this.#largeCollectionOperation(after, own);
+    }
     const operation = own.length === 1 ? unconditional(own[0]) : this.#replacing(key, after);
     if (operation?.kind !== "put") return operation;
     const { contentType, value, expiry = NO_EXPIRY } = operation;
     if (value instanceof Uint8Array && value.length > documentSizeBytesMax && kindOf(contentType)) {
-      const made = editsOfDocument(contentType, latin1FromBytes(value), true);
+      const made = editsFromJson(contentType, latin1FromBytes(value), true);
       if (made) return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
     }
     if (!this.#options.maySplice) return operation;
@@ -177,11 +179,14 @@ export class NetChanges {
     }
     const { value, contentType } = after;
     const expiry = this.#expiryChange(after);
-    return { kind: "put", key, value: commandValueOf(value), contentType, expiry };
+    return { kind: "put", key, value: toCommandValue(value), contentType, expiry };
   }
 
   /** Returns the operation that applies the changes to a large collection's items and expiry. */
-  #changingLong(after: RecordView, own: readonly TxnOperation[]): TxnOperation | undefined {
+  #largeCollectionOperation(
+    after: RecordView,
+    own: readonly TxnOperation[],
+  ): TxnOperation | undefined {
     const { key, contentType } = after;
     const edits = this.#options.takeEdits(key);
     if (edits.length === 0 && own.length === 1) return unconditional(own[0]);

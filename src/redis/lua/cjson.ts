@@ -11,7 +11,7 @@ import {
 } from "./interpreter.ts";
 import { type JsonSettings, readJson } from "./cjson_decoder.ts";
 import { LimitExceeded } from "./limits.ts";
-import { generalText, INT32_MAX, toInt32 } from "./numbers.ts";
+import { formatGeneral, INT32_MAX, toInt32 } from "./numbers.ts";
 
 /** Maximum number of `cjson.new()` instances per script. */
 const LIBRARIES_MAX = 1000;
@@ -171,7 +171,7 @@ const TYPE_NAMES: Readonly<Record<number, string>> = {
 };
 
 /** Raises the "Cannot serialise" error for the value at `at`. */
-function refuse(lua: Interpreter, state: LuaState, at: number, reason: string): never {
+function raiseEncodeError(lua: Interpreter, state: LuaState, at: number, reason: string): never {
   const type = TYPE_NAMES[lua.typeAt(state, at)] ?? "userdata";
   return lua.fail(state, `Cannot serialise ${type}: ${reason}`);
 }
@@ -183,10 +183,12 @@ function numberText(
   { encodeInvalidNumbers, precision }: JsonSettings,
 ): string {
   const value = lua.numberAt(state, at);
-  if (Number.isFinite(value) || encodeInvalidNumbers === "on") return generalText(value, precision);
+  if (Number.isFinite(value) || encodeInvalidNumbers === "on") {
+    return formatGeneral(value, precision);
+  }
   return encodeInvalidNumbers === "null"
     ? "null"
-    : refuse(lua, state, at, "must not be NaN or Inf");
+    : raiseEncodeError(lua, state, at, "must not be NaN or Inf");
 }
 
 /** The number of parts that are joined at a time, and of characters that are escaped at a time. */
@@ -244,7 +246,7 @@ function encodeJson(
     case LuaType.Table:
       return encodeTable(lua, state, settings, depth + 1, output);
     default:
-      return refuse(lua, state, -1, "type not supported");
+      return raiseEncodeError(lua, state, -1, "type not supported");
   }
 }
 
@@ -275,7 +277,7 @@ function encodeTable(
     const type = lua.typeAt(state, -2);
     if (type === LuaType.String) encodeString(lua, lua.stringAt(state, -2), output);
     else if (type === LuaType.Number) output.write(`"${numberText(lua, state, -2, settings)}"`);
-    else refuse(lua, state, -2, "table key must be a number or string");
+    else raiseEncodeError(lua, state, -2, "table key must be a number or string");
     output.write(":");
     encodeJson(lua, state, settings, depth, output);
     lua.setTop(state, -2);
@@ -300,5 +302,5 @@ function listLength(lua: Interpreter, state: LuaState, { sparse }: JsonSettings)
   }
   const { convert, ratio, safe } = sparse;
   if (ratio === 0 || highest <= count * ratio || highest <= safe) return highest;
-  return convert ? 0 : refuse(lua, state, -1, "excessively sparse array");
+  return convert ? 0 : raiseEncodeError(lua, state, -1, "excessively sparse array");
 }

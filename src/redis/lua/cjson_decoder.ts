@@ -68,7 +68,7 @@ const FOREIGN_NUMBER = /\+|-?(?:0[x\d]|inf|nan)/iy;
 const PLAIN_TEXT = /[^"\\\0]*/y;
 const UNIT = /\\u([\da-f]{4})/iy;
 
-function numberOf(text: string): number {
+function parseNumber(text: string): number {
   const [sign, size] = text.startsWith("-")
     ? [-1, text.slice(1)]
     : [1, text.startsWith("+") ? text.slice(1) : text];
@@ -162,7 +162,7 @@ class Reader {
   #number(): void {
     const text = this.#take(NUMBER);
     if (text === undefined) return this.#fault("invalid number");
-    this.#set("T_NUMBER", numberOf(text));
+    this.#set("T_NUMBER", parseNumber(text));
   }
 
   #text(): void {
@@ -246,7 +246,7 @@ class Reader {
       this.#next();
       this.#pushValue(depth + 1);
       this.#lua.setPair(this.#state, -3);
-      if (!this.#goesOn("T_OBJ_END", "comma or object end")) return;
+      if (!this.#skipComma("T_OBJ_END", "comma or object end")) return;
     }
   }
 
@@ -256,12 +256,12 @@ class Reader {
     for (let index = 1;; index++) {
       this.#pushValue(depth + 1);
       this.#lua.setElement(this.#state, -2, index);
-      if (!this.#goesOn("T_ARR_END", "comma or array end")) return;
+      if (!this.#skipComma("T_ARR_END", "comma or array end")) return;
     }
   }
 
   /** Consumes a comma and advances to the next token, or returns false at the closing token. */
-  #goesOn(end: Token, expected: string): boolean {
+  #skipComma(end: Token, expected: string): boolean {
     this.#next();
     if (this.#is(end)) return false;
     if (!this.#is("T_COMMA")) this.#expected(expected);

@@ -24,7 +24,7 @@ const EXACT_DIGITS = 100;
 /**
  * Returns the first `count` significant digits of a non-negative number, and its decimal exponent.
  */
-function digitsOf(value: number, count: number): { digits: string; exponent: number } {
+function significantDigits(value: number, count: number): { digits: string; exponent: number } {
   const [exact] = value.toExponential(EXACT_DIGITS).replace(".", "").split("e");
   // C rounds ties to even, while JavaScript rounds them up.
   const isHalfway = /^50*$/.test(exact.slice(count)) && Number(exact[count - 1]) % 2 === 0;
@@ -36,7 +36,7 @@ const WHOLE_DIGITS = 14;
 const WHOLE_MAX = 10 ** WHOLE_DIGITS;
 
 /** Formats a number like `%.Ng`, with at most `count` significant digits. */
-export function generalText(value: number, count: number): string {
+export function formatGeneral(value: number, count: number): string {
   // Fast path for small integers, which need no rounding.
   if (Number.isInteger(value) && Math.abs(value) < WHOLE_MAX && !Object.is(value, -0)) {
     if (count >= WHOLE_DIGITS) return String(value);
@@ -44,7 +44,7 @@ export function generalText(value: number, count: number): string {
   if (Number.isNaN(value)) return "nan";
   const sign = value < 0 || Object.is(value, -0) ? "-" : "";
   if (!Number.isFinite(value)) return `${sign}inf`;
-  const { digits, exponent } = digitsOf(Math.abs(value), count);
+  const { digits, exponent } = significantDigits(Math.abs(value), count);
   const isWide = exponent < -4 || exponent >= count;
   const point = isWide ? 1 : exponent + 1;
   const text = point > 0

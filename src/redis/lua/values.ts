@@ -7,21 +7,21 @@ import { OverBudget, REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
 import type { RespVersion } from "../../redis_data/resp/reply.ts";
 import {
   DoubleReply,
+  EncodedReply,
   ErrorReply,
   KeyedReply,
   MapReply,
-  NO_LIST,
   NOTHING,
+  NULL_ARRAY,
   PairsReply,
   PushReply,
   type Reply,
   SetReply,
   Status,
-  TextReply,
-  WrittenReply,
+  VerbatimReply,
 } from "../../redis_data/resp/reply.ts";
 import { type Interpreter, type LuaState, LuaType } from "./interpreter.ts";
-import { generalText, toInt64 } from "./numbers.ts";
+import { formatGeneral, toInt64 } from "./numbers.ts";
 
 /** Number of significant digits that round-trips every double. */
 const ARGUMENT_DIGITS = 17;
@@ -32,14 +32,14 @@ const STEP = 4;
  * Truncates a Lua number to an integer. As on x86-64, values outside 64 bits become the lowest
  * integer.
  */
-function integerOf(value: number): number | bigint {
+function toInteger(value: number): number | bigint {
   const whole = Math.trunc(value);
   return Number.isSafeInteger(whole) ? whole + 0 : toInt64(whole);
 }
 
 /** Formats a number as a command argument. */
-export function textOfNumber(value: number): string {
-  return generalText(value, ARGUMENT_DIGITS);
+export function formatNumber(value: number): string {
+  return formatGeneral(value, ARGUMENT_DIGITS);
 }
 
 /**
@@ -79,15 +79,15 @@ export function pushReply(
   if (typeof reply === "string") lua.pushString(state, reply);
   else if (typeof reply === "number" || typeof reply === "bigint") {
     lua.pushNumber(state, Number(reply));
-  } else if (reply === null || reply === NO_LIST || reply === NOTHING) {
+  } else if (reply === null || reply === NULL_ARRAY || reply === NOTHING) {
     if (resp === 3) lua.pushNil(state);
     else lua.pushBoolean(state, false);
   } else if (reply instanceof Status) pushWrapped("ok", () => push(reply.text));
   else if (reply instanceof ErrorReply) pushWrapped("err", () => push(reply.text));
-  else if (reply instanceof TextReply) push(reply.text);
+  else if (reply instanceof VerbatimReply) push(reply.text);
   else if (reply instanceof DoubleReply) {
     if (resp === 2) push(reply.text);
-    else pushWrapped("double", () => lua.pushNumber(state, doubleOf(reply)));
+    else pushWrapped("double", () => lua.pushNumber(state, parseDouble(reply)));
   } else if (reply instanceof MapReply) {
     if (resp === 2) pushList(reply.pairs.flat());
     else pushWrapped("map", () => pushPairs(reply.pairs));
@@ -111,14 +111,14 @@ export function pushReply(
   } else if (reply instanceof PushReply) pushList(reply.items);
   else {
     assert(
-      !(reply instanceof WrittenReply),
+      !(reply instanceof EncodedReply),
       "a script's commands are never forwarded individually",
     );
     pushList(reply as readonly Reply[]); // `DryRun.carryOut` has read deferred strings.
   }
 }
 
-function doubleOf({ text }: DoubleReply): number {
+function parseDouble({ text }: DoubleReply): number {
   return text === "inf" ? Infinity : text === "-inf" ? -Infinity : Number(text);
 }
 
@@ -184,7 +184,7 @@ class ReplyReader {
       case LuaType.String:
         return this.#readString();
       case LuaType.Number:
-        return integerOf(lua.numberAt(state, -1));
+        return toInteger(lua.numberAt(state, -1));
       case LuaType.Boolean:
         return lua.booleanAt(state, -1) ? 1 : null;
       case LuaType.Table:
@@ -230,14 +230,14 @@ class ReplyReader {
     }
     if (type === LuaType.String && mark === "big_number") return this.#readString();
     if (type === LuaType.Number && mark === "double") {
-      return new DoubleReply(textOfNumber(lua.numberAt(state, -1)));
+      return new DoubleReply(formatNumber(lua.numberAt(state, -1)));
     }
     if (type !== LuaType.Table) return undefined;
     if (mark === "verbatim_string") {
       lua.field(state, -1, "string");
       const text = lua.typeAt(state, -1) === LuaType.String ? this.#readString() : undefined;
       lua.setTop(state, -2);
-      return text === undefined ? undefined : new TextReply(text);
+      return text === undefined ? undefined : new VerbatimReply(text);
     }
     if (mark !== "map" && mark !== "set") return undefined;
     const pairs: [Reply, Reply][] = [];

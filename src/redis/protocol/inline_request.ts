@@ -15,7 +15,7 @@ const HEX_ESCAPE = /^\\x([0-9a-fA-F]{2})/;
  * Splits a line into latin1 arguments. Returns undefined if a quote is unclosed or not followed by
  * a space.
  */
-export function wordsOf(line: string): string[] | undefined {
+export function splitInlineCommand(line: string): string[] | undefined {
   const words: string[] = [];
   let at = 0;
   for (;;) {

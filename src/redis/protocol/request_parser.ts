@@ -9,7 +9,7 @@ import {
   REDIS_READ_SIZE_BYTES_MIN,
   REDIS_REQUEST_SIZE_BYTES_MAX,
 } from "../../base/limits.ts";
-import { wordsOf } from "./inline_request.ts";
+import { splitInlineCommand } from "./inline_request.ts";
 
 /** A command and its arguments. */
 export interface Request {
@@ -42,8 +42,8 @@ const LINE_END = 2;
 const WORDS_MAX = 2 ** 31 - 1;
 const WORD_SIZE_BYTES_MAX = 512 * 1024 * 1024;
 /** Limits for clients that have not authenticated. */
-const STRANGER_WORDS_MAX = 10;
-const STRANGER_WORD_SIZE_BYTES_MAX = 16 * 1024;
+const UNAUTHENTICATED_ARGS_MAX = 10;
+const UNAUTHENTICATED_ARG_SIZE_BYTES_MAX = 16 * 1024;
 /** Size charged per argument in addition to its bytes, because empty arguments also use memory. */
 const WORD_OVERHEAD_BYTES = 32;
 /** Minimum free buffer space offered to a read. */
@@ -54,7 +54,7 @@ type Counted = number | "invalid" | undefined;
 
 export class RequestParser {
   /** Whether the client has yet to authenticate, in which case lower limits apply. */
-  isStranger = false;
+  isUnauthenticated = false;
   #buffer = new Uint8Array(REDIS_READ_SIZE_BYTES_MIN);
   /** Unparsed input occupies [start, end) of the buffer. */
   #start = 0;
@@ -78,7 +78,7 @@ export class RequestParser {
   }
 
   /** Returns the free buffer space for the next read. It is never empty. */
-  room(): Uint8Array {
+  freeSpace(): Uint8Array {
     const held = this.#end - this.#start;
     // Grow only in proportion to the bytes received, because a client can announce any length.
     const announced = Math.min((this.#wordLength ?? 0) + LINE_END, 2 * held);
@@ -95,7 +95,7 @@ export class RequestParser {
     return this.#buffer.subarray(this.#end);
   }
 
-  /** Records that `count` bytes were written to the space returned by `room`. */
+  /** Records that `count` bytes were written to the space returned by `freeSpace`. */
   filled(count: number): void {
     this.#end += count;
     if (this.#end === this.#buffer.length) {
@@ -121,7 +121,7 @@ export class RequestParser {
         if (count === "invalid" || count > WORDS_MAX) {
           throw new ProtocolError("invalid multibulk length");
         }
-        if (this.isStranger && count > STRANGER_WORDS_MAX) {
+        if (this.isUnauthenticated && count > UNAUTHENTICATED_ARGS_MAX) {
           throw new ProtocolError("unauthenticated multibulk length");
         }
         if (count <= 0) continue;
@@ -154,7 +154,7 @@ export class RequestParser {
       if (length === "invalid" || length < 0 || length > WORD_SIZE_BYTES_MAX) {
         throw new ProtocolError("invalid bulk length");
       }
-      if (this.isStranger && length > STRANGER_WORD_SIZE_BYTES_MAX) {
+      if (this.isUnauthenticated && length > UNAUTHENTICATED_ARG_SIZE_BYTES_MAX) {
         throw new ProtocolError("unauthenticated bulk length");
       }
       this.#sizeBytes += length + WORD_OVERHEAD_BYTES;
@@ -219,7 +219,7 @@ export class RequestParser {
     }
     const line = latin1FromRange(held, 0, length);
     this.#start += length + 1;
-    const words = wordsOf(line);
+    const words = splitInlineCommand(line);
     if (words === undefined) throw new ProtocolError("unbalanced quotes in request");
     return words;
   }

@@ -4,16 +4,16 @@
 import type { PartitionId } from "../../base/ids.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { WatchEvent } from "../../store/types.ts";
-import { Follower, type FollowerOptions } from "./history_tailer.ts";
+import { HistoryTailer, type HistoryTailerOptions } from "./history_tailer.ts";
 
 const ALL_KEYS = { kind: "prefix", prefix: "" } as const;
 
-export interface ChangesOptions extends FollowerOptions {
+export interface ChangeFeedOptions extends HistoryTailerOptions {
   readonly service: Pick<NodeService, "dataPartitions" | "readMany" | "events">;
 }
 
 /**
- * Once {@linkcode Changes.follow} has resolved, a listener receives every change, or a call to
+ * Once {@linkcode ChangeFeed.follow} has resolved, a listener receives every change, or a call to
  * `missed`.
  */
 export interface ChangeListener {
@@ -25,11 +25,13 @@ export interface ChangeListener {
 /** The listeners of one partition, and a history reader that runs while there are any. */
 class Feed {
   readonly #partition: PartitionId;
-  readonly #options: ChangesOptions;
+  readonly #options: ChangeFeedOptions;
   readonly #listeners = new Set<ChangeListener>();
-  #reader: { readonly begun: PromiseWithResolvers<void>; readonly follower: Follower } | undefined;
+  #reader:
+    | { readonly begun: PromiseWithResolvers<void>; readonly follower: HistoryTailer }
+    | undefined;
 
-  constructor(partition: PartitionId, options: ChangesOptions) {
+  constructor(partition: PartitionId, options: ChangeFeedOptions) {
     this.#partition = partition;
     this.#options = options;
   }
@@ -51,7 +53,7 @@ class Feed {
   #begin() {
     const begun = Promise.withResolvers<void>();
     let hasBegun = false;
-    const follower = new Follower(this.#options, {
+    const follower = new HistoryTailer(this.#options, {
       partition: this.#partition,
       filter: ALL_KEYS,
       keys: [],
@@ -71,11 +73,11 @@ class Feed {
   }
 }
 
-export class Changes {
-  readonly #options: ChangesOptions;
+export class ChangeFeed {
+  readonly #options: ChangeFeedOptions;
   readonly #feeds = new Map<PartitionId, Feed>();
 
-  constructor(options: ChangesOptions) {
+  constructor(options: ChangeFeedOptions) {
     this.#options = options;
   }
 

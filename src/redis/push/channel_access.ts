@@ -5,7 +5,7 @@
 import { allowsKey, type Principal } from "../../auth/mod.ts";
 import type { Key } from "../../store/types.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
-import { prefixOf } from "../glob.ts";
+import { literalPrefix } from "../glob.ts";
 
 /** The channel on which RESP2 clients receive redirected invalidations. */
 export const INVALIDATION_CHANNEL = "__redis__:invalidate";
@@ -32,7 +32,7 @@ export function maySubscribe(
   name: string,
   isPattern: boolean,
 ): boolean {
-  const start = isPattern ? prefixOf(name) : name;
+  const start = isPattern ? literalPrefix(name) : name;
   if (ownsName(principal, start) || start === INVALIDATION_CHANNEL) return true;
   if (!isPattern) return name.startsWith("__keyevent@");
   const key = parseKeyspaceName(start);

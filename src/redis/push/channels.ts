@@ -16,7 +16,7 @@ import {
 import { CommandError } from "../../redis_data/command_error.ts";
 
 /** Kind of subscription: SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
-export type Listening = "channel" | "pattern" | "shard";
+export type SubscriptionKind = "channel" | "pattern" | "shard";
 
 /** Broadcast transport to the other nodes. */
 export interface Broadcasting {
@@ -37,18 +37,18 @@ const enum Kind {
 }
 
 /** A query to another node. Sent as JSON: do not rename the properties. */
-type Question =
+type PeerQuery =
   /** Requests the subscriber count of each name. */
-  | { readonly counts: Listening; readonly names: readonly string[] }
+  | { readonly counts: SubscriptionKind; readonly names: readonly string[] }
   /** Requests the names that have subscribers. */
-  | { readonly names: Listening }
+  | { readonly names: SubscriptionKind }
   /** Exchanges a shared setting. The response is the receiver's value. */
   | { readonly exchange: unknown };
 
 /** Maximum number of channels whose remote subscriber count is cached. */
-const REMEMBERED_MAX = 10_000;
+const REMOTE_COUNTS_MAX = 10_000;
 
-interface Audience {
+interface Subscribers {
   /** Compiled matcher, present for a pattern. */
   readonly matches: BoundedMatcher | undefined;
   readonly clients: Set<Client>;
@@ -56,14 +56,14 @@ interface Audience {
 
 export class Channels {
   readonly #broadcast: Broadcasting;
-  readonly #audiences: Readonly<Record<Listening, Map<string, Audience>>> = {
+  readonly #audiences: Readonly<Record<SubscriptionKind, Map<string, Subscribers>>> = {
     channel: new Map(),
     pattern: new Map(),
     shard: new Map(),
   };
 
   /** Callback invoked when a name gains its first local subscriber or loses its last. */
-  onAudience: (how: Listening, name: string, change: 1 | -1) => void = () => {};
+  onAudience: (how: SubscriptionKind, name: string, change: 1 | -1) => void = () => {};
   /** Callback that receives another node's shared setting and returns this node's. */
   onExchange: (given: unknown) => unknown = () => null;
   /**
@@ -82,12 +82,12 @@ export class Channels {
       const channel = reader.latin1(reader.u32());
       const text = reader.latin1(reader.remaining);
       return kind === Kind.Question
-        ? this.#answerTo(JSON.parse(text))
+        ? this.#respondTo(JSON.parse(text))
         : this.#deliver(kind === Kind.ShardMessage, channel, text);
     });
   }
 
-  subscribe(client: Client, how: Listening, name: string): void {
+  subscribe(client: Client, how: SubscriptionKind, name: string): void {
     const audiences = this.#audiences[how];
     let audience = audiences.get(name);
     if (audience === undefined) {
@@ -126,7 +126,7 @@ export class Channels {
     return REDIS_WORK_UNITS_MAX / 2 / this.#audiences.pattern.size;
   }
 
-  unsubscribe(client: Client, how: Listening, name: string): void {
+  unsubscribe(client: Client, how: SubscriptionKind, name: string): void {
     const audience = this.#audiences[how].get(name);
     audience?.clients.delete(client);
     if (audience?.clients.size === 0 && this.#audiences[how].delete(name)) {
@@ -151,7 +151,7 @@ export class Channels {
     const name = nameIn(isShard, channel);
     this.#elsewhere.delete(name);
     if (elsewhere > 0) this.#elsewhere.set(name, elsewhere);
-    if (this.#elsewhere.size > REMEMBERED_MAX) {
+    if (this.#elsewhere.size > REMOTE_COUNTS_MAX) {
       this.#elsewhere.delete(this.#elsewhere.keys().next().value!);
     }
     return here + elsewhere;
@@ -210,13 +210,13 @@ export class Channels {
     return count;
   }
 
-  #countOf(how: Listening, name: string): number {
+  #countOf(how: SubscriptionKind, name: string): number {
     return this.#audiences[how].get(name)?.clients.size ?? 0;
   }
 
   // ---------------------------------------------------------------------------- queries
 
-  #answerTo(question: Question): unknown {
+  #respondTo(question: PeerQuery): unknown {
     if ("exchange" in question) return this.onExchange(question.exchange);
     return "counts" in question
       ? question.names.map((name) => this.#countOf(question.counts, name))
@@ -225,31 +225,31 @@ export class Channels {
 
   /** Sends this node's shared setting to the other nodes and resolves with theirs. */
   exchange(given: unknown): Promise<readonly unknown[]> {
-    return this.#question({ exchange: given });
+    return this.#queryPeers({ exchange: given });
   }
 
-  #question(question: Question): Promise<readonly unknown[]> {
+  #queryPeers(question: PeerQuery): Promise<readonly unknown[]> {
     return this.#ask(Kind.Question, "", JSON.stringify(question));
   }
 
   /** Returns the responses of all reachable nodes, including this one. */
-  async #askAll(question: Question): Promise<readonly unknown[]> {
-    return [this.#answerTo(question), ...await this.#question(question)];
+  async #queryAll(question: PeerQuery): Promise<readonly unknown[]> {
+    return [this.#respondTo(question), ...await this.#queryPeers(question)];
   }
 
   /** Returns the channels or patterns that have subscribers on this node. */
-  ownNames(how: Listening): string[] {
+  ownNames(how: SubscriptionKind): string[] {
     return [...this.#audiences[how].keys()];
   }
 
   /** Returns the channels or patterns that have subscribers on any reachable node. */
-  async names(how: Listening): Promise<string[]> {
-    return [...new Set((await this.#askAll({ names: how })).flat() as string[])];
+  async names(how: SubscriptionKind): Promise<string[]> {
+    return [...new Set((await this.#queryAll({ names: how })).flat() as string[])];
   }
 
   /** Returns the cluster-wide subscriber count of each name, by exact match. */
-  async counts(how: Listening, names: readonly string[]): Promise<number[]> {
-    const answers = await this.#askAll({ counts: how, names }) as number[][];
+  async counts(how: SubscriptionKind, names: readonly string[]): Promise<number[]> {
+    const answers = await this.#queryAll({ counts: how, names }) as number[][];
     return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i], 0));
   }
 }

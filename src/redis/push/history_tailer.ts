@@ -9,13 +9,13 @@ import type { Key, RecordView, WatchEvent, WatchFilter } from "../../store/types
 /** Delay before a failed read or poll is retried. */
 const RETRY_MS = 100;
 
-export interface FollowerOptions {
+export interface HistoryTailerOptions {
   readonly service: Pick<NodeService, "readMany" | "events">;
   readonly clock: Clock;
   readonly requestTimeoutMs: number;
 }
 
-export interface Followed {
+export interface TailTarget {
   readonly partition: PartitionId;
   readonly filter: WatchFilter;
   /** Keys whose records are read at the starting position and passed to `began`. */
@@ -28,13 +28,13 @@ export interface Followed {
   changed(events: readonly WatchEvent[]): void;
 }
 
-export class Follower {
-  readonly #options: FollowerOptions;
-  readonly #followed: Followed;
+export class HistoryTailer {
+  readonly #options: HistoryTailerOptions;
+  readonly #followed: TailTarget;
   #pending: PendingEvents | undefined;
-  #isOver = false;
+  #isStopped = false;
 
-  constructor(options: FollowerOptions, followed: Followed) {
+  constructor(options: HistoryTailerOptions, followed: TailTarget) {
     this.#options = options;
     this.#followed = followed;
     void this.#read();
@@ -42,7 +42,7 @@ export class Follower {
 
   /** Stops the reader. No callback is invoked afterwards. */
   end(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     // A cancelled poll may never resolve.
     this.#pending?.cancel();
   }
@@ -52,11 +52,11 @@ export class Follower {
     const { service, requestTimeoutMs: timeoutMs } = this.#options;
     const { partition, filter, keys } = this.#followed;
     let position: WatchPosition | undefined;
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       if (position === undefined) {
         const options = { forward: "forward", timeoutMs } as const;
         const answer = await service.readMany(partition, { keys, ranges: [] }, options);
-        if (this.#isOver) return;
+        if (this.#isStopped) return;
         if (answer.ok) {
           const revision: number = answer.appliedIndex;
           position = { revision, subIndex: WHOLE_REVISION };
@@ -66,7 +66,7 @@ export class Follower {
       } else {
         this.#pending = service.events(partition, position, filter, true);
         const answer = await this.#pending.result;
-        if (this.#isOver) return;
+        if (this.#isStopped) return;
         if (answer.ok) this.#followed.changed(answer.events);
         if (answer.ok || answer.code === "history-gone") {
           position = answer.ok ? answer.position : undefined;

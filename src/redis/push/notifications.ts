@@ -4,11 +4,11 @@
 
 import type { Clock } from "../../platform/ports.ts";
 import type { WatchEvent } from "../../store/types.ts";
-import type { Changes } from "./change_feed.ts";
+import type { ChangeFeed } from "./change_feed.ts";
 import { NOTIFICATION_PREFIX } from "./channel_access.ts";
-import type { Channels, Listening } from "./channels.ts";
-import { nameOfKey } from "../../redis_data/databases.ts";
-import { prefixOf } from "../glob.ts";
+import type { Channels, SubscriptionKind } from "./channels.ts";
+import { splitDatabaseKey } from "../../redis_data/databases.ts";
+import { literalPrefix } from "../glob.ts";
 import { kindOf } from "../../redis_data/codec.ts";
 
 /** Event classes that `A` stands for, in Redis's order. `REST` has the remaining flags. */
@@ -29,7 +29,7 @@ const NAMES = {
  * Normalizes a `notify-keyspace-events` value as Redis does. Returns undefined if a flag is
  * unknown.
  */
-export function eventFlagsOf(text: string): string | undefined {
+export function parseEventFlags(text: string): string | undefined {
   if (!/^[Ag$lshzxeKEtmdn]*$/.test(text)) return undefined;
   const has = (flag: string) => text.includes(flag) || CLASSES.includes(flag) && text.includes("A");
   const all = [...CLASSES].every(has);
@@ -40,7 +40,7 @@ export function eventFlagsOf(text: string): string | undefined {
  * Returns whether a name explicitly targets notification channels, unlike a broad pattern such as
  * `*`.
  */
-function isMeant(name: string): boolean {
+function targetsNotifications(name: string): boolean {
   return name.startsWith(NOTIFICATION_PREFIX);
 }
 
@@ -51,7 +51,7 @@ interface Setting {
 }
 
 export class Notifications {
-  readonly #changes: Changes;
+  readonly #changes: ChangeFeed;
   readonly #channels: Channels;
   readonly #clock: Clock;
   #setting: Setting = { flags: "", atMs: 0 };
@@ -62,7 +62,7 @@ export class Notifications {
   readonly #audiences = { meant: 0, others: 0 };
   #following: Promise<void> | undefined;
 
-  constructor(changes: Changes, channels: Channels, clock: Clock) {
+  constructor(changes: ChangeFeed, channels: Channels, clock: Clock) {
     this.#changes = changes;
     this.#channels = channels;
     this.#clock = clock;
@@ -97,10 +97,10 @@ export class Notifications {
     return this.#following;
   }
 
-  #count(how: Listening, name: string, change: 1 | -1): void {
+  #count(how: SubscriptionKind, name: string, change: 1 | -1): void {
     if (how === "shard") return;
-    const start = how === "pattern" ? prefixOf(name) : name;
-    if (isMeant(start)) this.#audiences.meant += change;
+    const start = how === "pattern" ? literalPrefix(name) : name;
+    if (targetsNotifications(start)) this.#audiences.meant += change;
     else if (how === "pattern" && NOTIFICATION_PREFIX.startsWith(start)) {
       this.#audiences.others += change;
     } else return;
@@ -132,23 +132,23 @@ export class Notifications {
   changed(
     { key, kind, contentType = "", revision, createRevision, expiresAtMs }: WatchEvent,
   ): void {
-    if (kind === "delete") return this.#tell(key, "g", "del");
-    if (kind === "expire") return this.#tell(key, "x", "expired");
-    if (createRevision === revision) this.#tell(key, "n", "new");
+    if (kind === "delete") return this.#notify(key, "g", "del");
+    if (kind === "expire") return this.#notify(key, "x", "expired");
+    if (createRevision === revision) this.#notify(key, "n", "new");
     const [eventClass, event] = NAMES[kindOf(contentType) ?? "string"];
-    this.#tell(key, eventClass, event);
-    if (expiresAtMs !== undefined) this.#tell(key, "g", "expire");
+    this.#notify(key, eventClass, event);
+    if (expiresAtMs !== undefined) this.#notify(key, "g", "expire");
   }
 
-  #tell(key: string, eventClass: string, event: string): void {
-    const { database, name } = nameOfKey(key);
+  #notify(key: string, eventClass: string, event: string): void {
+    const { database, name } = splitDatabaseKey(key);
     const { flags } = this;
     const isOn = flags !== "";
     const isAmongAll = CLASSES.includes(eventClass);
     const isWanted = flags.includes(eventClass) || isAmongAll && (!isOn || flags.includes("A"));
     if (!isWanted) return;
     const tell = (channel: string, message: string) =>
-      this.#channels.notify(key, channel, message, isOn ? undefined : isMeant);
+      this.#channels.notify(key, channel, message, isOn ? undefined : targetsNotifications);
     if (!isOn || flags.includes("K")) tell(`__keyspace@${database}__:${name}`, event);
     if (!isOn || flags.includes("E")) tell(`__keyevent@${database}__:${event}`, name);
   }

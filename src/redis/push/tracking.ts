@@ -8,10 +8,10 @@ import type { Clock } from "../../platform/ports.ts";
 import type { Key, WatchEvent } from "../../store/types.ts";
 import { Authors } from "./authors.ts";
 import { INVALIDATION_CHANNEL } from "./channel_access.ts";
-import type { Changes } from "./change_feed.ts";
+import type { ChangeFeed } from "./change_feed.ts";
 import type { Client } from "../client.ts";
-import { type Command, keysOf } from "../commands/command.ts";
-import { nameOfKey } from "../../redis_data/databases.ts";
+import { type Command, extractKeys } from "../commands/command.ts";
+import { splitDatabaseKey } from "../../redis_data/databases.ts";
 import { PushReply } from "../../redis_data/resp/reply.ts";
 
 /** Options of CLIENT TRACKING. */
@@ -43,7 +43,7 @@ export interface Tracked {
 }
 
 export class Tracking {
-  readonly #changes: Changes;
+  readonly #changes: ChangeFeed;
   readonly #clientOf: (id: number) => Client | undefined;
   /** Readers of each key. The oldest key comes first and is evicted first. */
   readonly #readers = new Map<Key, Set<Client>>();
@@ -52,7 +52,7 @@ export class Tracking {
   readonly #noLoopClients = new Set<Client>();
   #authors: Authors | undefined;
 
-  constructor(changes: Changes, clock: Clock, clientOf: (id: number) => Client | undefined) {
+  constructor(changes: ChangeFeed, clock: Clock, clientOf: (id: number) => Client | undefined) {
     this.#clock = clock;
     this.#changes = changes;
     this.#clientOf = clientOf;
@@ -118,7 +118,7 @@ export class Tracking {
     const reads = command.flags.includes("readonly") || command.group === "scripting";
     const counts = wish.counts === "optin" ? caching === true : caching !== false;
     if (wish.prefixes !== undefined || !reads || !counts) return;
-    for (const key of keysOf(command, words)) {
+    for (const key of extractKeys(command, words)) {
       let readers = this.#readers.get(key);
       if (readers === undefined) this.#readers.set(key, readers = new Set());
       readers.add(client);
@@ -126,7 +126,7 @@ export class Tracking {
       tracked.reading.push(key);
     }
     while (this.#readers.size > REDIS_TRACKED_KEYS_MAX) {
-      this.#tellReaders(this.#readers.keys().next().value!);
+      this.#invalidateReaders(this.#readers.keys().next().value!);
     }
   }
 
@@ -134,18 +134,18 @@ export class Tracking {
    * Repeats the invalidations that were sent while a read was in flight, because the client could
    * otherwise cache the stale reply. Call it after the replies are queued.
    */
-  answered(client: Client): void {
+  afterReplies(client: Client): void {
     const { tracked, transaction } = client;
     if (tracked === undefined || transaction !== undefined) return;
     const late = tracked.reading.filter((key) => !tracked.keys.has(key));
     tracked.reading = [];
-    if (late.length > 0) this.#tell(client, late);
+    if (late.length > 0) this.#sendInvalidation(client, late);
   }
 
   changed(event: Pick<WatchEvent, "key" | "revision" | "kind">): void {
     const { key } = event;
     for (const client of [...this.#readers.get(key) ?? []]) this.#changedFor(client, event);
-    const { name } = nameOfKey(key);
+    const { name } = splitDatabaseKey(key);
     for (const client of this.#clients) {
       const { tracked, principal } = client;
       if (!tracked!.wish.prefixes?.some((prefix) => name.startsWith(prefix))) continue;
@@ -176,23 +176,23 @@ export class Tracking {
     if (tracked === undefined) return;
     if (tracked.wish.prefixes === undefined && !tracked.keys.delete(key)) return;
     this.#forget(client, key);
-    this.#tell(client, [key]);
+    this.#sendInvalidation(client, [key]);
   }
 
   missed(): void {
     this.#readers.clear();
     for (const client of this.#clients) {
       client.tracked!.keys.clear();
-      this.#tell(client, undefined);
+      this.#sendInvalidation(client, undefined);
     }
   }
 
-  #tellReaders(key: Key): void {
+  #invalidateReaders(key: Key): void {
     for (const client of [...this.#readers.get(key) ?? []]) this.#invalidate(client, key);
   }
 
   /** Sends an invalidation for `keys`, or for all keys if it is undefined. */
-  #tell(client: Client, keys: readonly Key[] | undefined): void {
+  #sendInvalidation(client: Client, keys: readonly Key[] | undefined): void {
     const redirect = client.tracked?.wish.redirect;
     const target = redirect === undefined ? client : this.redirectTarget(client, redirect);
     if (target === undefined) {
@@ -203,7 +203,7 @@ export class Tracking {
       return;
     }
     // Invalidation messages carry key names without a database.
-    const names = keys?.map((key) => nameOfKey(key).name) ?? null;
+    const names = keys?.map((key) => splitDatabaseKey(key).name) ?? null;
     if (target.resp === 3) target.line.push(new PushReply(["invalidate", names]));
     else if (redirect !== undefined && target.listening.channel.has(INVALIDATION_CHANNEL)) {
       target.line.push(new PushReply(["message", INVALIDATION_CHANNEL, names]));

@@ -2,40 +2,40 @@
 // decode records.
 
 import {
-  isLong,
+  expectInlineValue,
+  isCollectionMarker,
   plainLength,
   plainValue,
   storedLength,
   type StoredValue,
-  wholeValue,
 } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { TOO_LONG_HERE, WRONG_TYPE } from "../errors.ts";
+import { NO_LOCAL_REPLICA, WRONG_TYPE } from "../errors.ts";
 import {
   type CollectionKind,
-  decodeStructure,
+  type CollectionKinds,
+  decodeStoredCollection,
   type Kind,
   kindOf,
-  type StructureKinds,
 } from "../../redis_data/codec.ts";
 import { Cost, spend, spendBytes } from "../../redis_data/budget.ts";
 
 /** Type of a key's value as Redis clients see it. */
-export type Held = Kind | "string";
+export type ValueType = Kind | "string";
 
 /**
  * Access to the collections of one command. After modifying a collection, call `changed`, or the
  * change is lost.
  */
-export interface Structures {
+export interface CollectionAccessor {
   /**
    * Declares keys that are not among the command's arguments. Call it once with all of them, before
    * reading any.
    */
   need(keys: Iterable<Key>): void;
   /** Returns the type of a key's value, or undefined if the key is absent. */
-  heldBy(key: Key): Held | undefined;
+  heldBy(key: Key): ValueType | undefined;
   /** Returns a key's string value, or undefined if it is absent or a collection. */
   text(key: Key): string | undefined;
   /** Returns the stored size of a key and its value, or undefined if the key is absent. */
@@ -44,22 +44,22 @@ export interface Structures {
    * Returns a key's collection, or undefined if the key is absent. Throws `CommandError` for
    * another type.
    */
-  find<K extends Kind>(key: Key, kind: K): StructureKinds[K] | undefined;
+  find<K extends Kind>(key: Key, kind: K): CollectionKinds[K] | undefined;
   /**
    * Works like `find`, but returns an empty collection for an absent key. It is stored only if
    * `changed` is called.
    */
-  open<K extends CollectionKind>(key: Key, kind: K): StructureKinds[K];
+  open<K extends CollectionKind>(key: Key, kind: K): CollectionKinds[K];
   /**
    * Marks a collection as modified. The TTL is kept. An empty collection is deleted, unless it is a
    * stream.
    */
   changed(key: Key): void;
   /** Replaces the key's value and clears its TTL. */
-  replace<K extends Kind>(key: Key, kind: K, structure: StructureKinds[K]): void;
+  replace<K extends Kind>(key: Key, kind: K, structure: CollectionKinds[K]): void;
 }
 
-export function heldIn(record: RecordView | undefined): Held | undefined {
+export function valueTypeOf(record: RecordView | undefined): ValueType | undefined {
   return record && (kindOf(record.contentType) ?? "string");
 }
 
@@ -73,26 +73,28 @@ export function sizeBytesIn(record: RecordView | undefined): number | undefined 
 /** Returns a value's plain bytes, and charges their decompression to the request's budget. */
 export function readValue(value: StoredValue): string {
   if (typeof value !== "string") spendBytes(plainLength(value), Cost.scannedByte);
-  return plainValue(wholeValue(value));
+  return plainValue(expectInlineValue(value));
 }
 
 export function textIn(record: RecordView | undefined): string | undefined {
-  return record !== undefined && heldIn(record) === "string" ? readValue(record.value) : undefined;
+  return record !== undefined && valueTypeOf(record) === "string"
+    ? readValue(record.value)
+    : undefined;
 }
 
 /**
  * Decodes a record's inline collection. Throws `CommandError` if it is of another type, large or
  * malformed.
  */
-export function structureOf<K extends Kind>(
+export function decodeRecord<K extends Kind>(
   record: RecordView | undefined,
   kind: K,
-): StructureKinds[K] | undefined {
+): CollectionKinds[K] | undefined {
   if (record === undefined) return undefined;
   if (kindOf(record.contentType) !== kind) throw new CommandError(WRONG_TYPE);
-  if (isLong(record.value)) throw new CommandError(TOO_LONG_HERE);
+  if (isCollectionMarker(record.value)) throw new CommandError(NO_LOCAL_REPLICA);
   spend(plainLength(record.value) * Cost.documentByte);
-  const structure = decodeStructure(kind, readValue(record.value));
+  const structure = decodeStoredCollection(kind, readValue(record.value));
   if (structure !== undefined) return structure;
   throw new CommandError(
     `ERR Cannot decode the ${kind}: it was written through another API and is not in the form of a ${kind}`,

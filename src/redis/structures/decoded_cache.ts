@@ -5,20 +5,25 @@ import type { Revision } from "../../base/ids.ts";
 import { REDIS_KEPT_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
-import type { Kind, ShortKinds, ShortStructure, StructureKinds } from "../../redis_data/codec.ts";
-import { structureOf } from "./accessor.ts";
+import type {
+  CollectionKinds,
+  InlineCollection,
+  InlineKinds,
+  Kind,
+} from "../../redis_data/codec.ts";
+import { decodeRecord } from "./accessor.ts";
 
-interface Kept {
+interface CacheEntry {
   readonly kind: Kind;
-  readonly structure: ShortStructure;
+  readonly structure: InlineCollection;
   /** Revision of the record that the collection corresponds to. */
   readonly revision: Revision;
   readonly sizeBytes: number;
 }
 
-export class KeptStructures {
+export class DecodedCache {
   /** Entries by key, least recently used first. */
-  readonly #kept = new Map<Key, Kept>();
+  readonly #kept = new Map<Key, CacheEntry>();
   /** Total stored size of the cached collections. */
   #sizeBytes = 0;
 
@@ -27,27 +32,27 @@ export class KeptStructures {
    * commands modify it in place and may then be aborted. Call `keep` once the resulting record is
    * known.
    */
-  take<K extends Kind>({ key, revision }: RecordView, kind: K): ShortKinds[K] | undefined {
+  take<K extends Kind>({ key, revision }: RecordView, kind: K): InlineKinds[K] | undefined {
     const kept = this.#kept.get(key);
     if (kept === undefined) return undefined;
     this.#drop(key, kept);
     const isSame = kept.revision === revision && kept.kind === kind;
-    return isSame ? kept.structure as ShortKinds[K] : undefined;
+    return isSame ? kept.structure as InlineKinds[K] : undefined;
   }
 
   /**
    * Returns a record's collection for reading, valid only in this event-loop turn. Throws like
-   * {@linkcode structureOf}.
+   * {@linkcode decodeRecord}.
    */
-  read<K extends Kind>(record: RecordView | undefined, kind: K): StructureKinds[K] | undefined {
+  read<K extends Kind>(record: RecordView | undefined, kind: K): CollectionKinds[K] | undefined {
     if (record === undefined) return undefined;
-    const structure = this.take(record, kind) ?? structureOf(record, kind) as ShortKinds[K];
+    const structure = this.take(record, kind) ?? decodeRecord(record, kind) as InlineKinds[K];
     const { key, revision, value } = record;
     this.keep(key, { kind, structure, revision, sizeBytes: storedLength(value) });
     return structure;
   }
 
-  keep(key: Key, kept: Kept): void {
+  keep(key: Key, kept: CacheEntry): void {
     const before = this.#kept.get(key);
     if (before !== undefined) this.#drop(key, before);
     this.#kept.set(key, kept);
@@ -58,7 +63,7 @@ export class KeptStructures {
     }
   }
 
-  #drop(key: Key, { sizeBytes }: Kept): void {
+  #drop(key: Key, { sizeBytes }: CacheEntry): void {
     this.#kept.delete(key);
     this.#sizeBytes -= sizeBytes;
   }

@@ -40,7 +40,7 @@ export class DoubleReply {
 }
 
 /** A verbatim string for human readers. RESP2 encodes it as a bulk string. */
-export class TextReply {
+export class VerbatimReply {
   constructor(readonly text: string) {}
 }
 
@@ -50,7 +50,7 @@ export class PushReply {
 }
 
 /** A reply that another node has already encoded in the client's RESP version. */
-export class WrittenReply {
+export class EncodedReply {
   /** `isNothing` is true if the encoded reply is nil. */
   constructor(readonly text: string, readonly isNothing: boolean) {}
 }
@@ -63,7 +63,7 @@ export class DeferredString {
 /**
  * The null array, as returned by an aborted EXEC. RESP2 distinguishes it from the null bulk string.
  */
-export const NO_LIST = Symbol("no list");
+export const NULL_ARRAY = Symbol("no list");
 
 /** Any reply. Strings hold bytes, numbers are integers, and null is the null bulk string. */
 export type Reply =
@@ -71,7 +71,7 @@ export type Reply =
   | number
   | bigint
   | null
-  | typeof NO_LIST
+  | typeof NULL_ARRAY
   | typeof NOTHING
   | readonly Reply[]
   | Status
@@ -81,10 +81,10 @@ export type Reply =
   | KeyedReply
   | SetReply
   | DoubleReply
-  | TextReply
+  | VerbatimReply
   | PushReply
   | DeferredString
-  | WrittenReply;
+  | EncodedReply;
 
 /**
  * Placeholder that encodes to nothing, for commands that have already sent their reply as a push.

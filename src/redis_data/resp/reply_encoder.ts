@@ -5,19 +5,19 @@ import { writeLatin1 } from "../../base/bytes.ts";
 import {
   DeferredString,
   DoubleReply,
+  EncodedReply,
   ErrorReply,
   KeyedReply,
   MapReply,
-  NO_LIST,
   NOTHING,
+  NULL_ARRAY,
   PairsReply,
   PushReply,
   type Reply,
   type RespVersion,
   SetReply,
   Status,
-  TextReply,
-  WrittenReply,
+  VerbatimReply,
 } from "./reply.ts";
 
 const SHORT_PIECE_SIZE_BYTES = 4 * 1024;
@@ -69,7 +69,7 @@ function open(reply: Reply, resp: RespVersion, sink: Sink): Frame | undefined {
   else if (typeof reply === "bigint") sink.text(`:${reply}\r\n`);
   else if (reply === null) sink.text(resp === 3 ? "_\r\n" : "$-1\r\n");
   else if (reply === NOTHING) return undefined;
-  else if (reply === NO_LIST) sink.text(resp === 3 ? "_\r\n" : "*-1\r\n");
+  else if (reply === NULL_ARRAY) sink.text(resp === 3 ? "_\r\n" : "*-1\r\n");
   else if (reply instanceof Status) sink.text(`+${reply.text}\r\n`);
   else if (reply instanceof ErrorReply) sink.text(`-${oneLine(reply.text)}\r\n`);
   else if (reply instanceof DoubleReply) {
@@ -83,10 +83,10 @@ function open(reply: Reply, resp: RespVersion, sink: Sink): Frame | undefined {
   } else if (reply instanceof SetReply) {
     return openList(resp === 3 ? "~" : "*", reply.members, sink);
   } else if (reply instanceof PushReply) return openList(resp === 3 ? ">" : "*", reply.items, sink);
-  else if (reply instanceof TextReply) {
+  else if (reply instanceof VerbatimReply) {
     if (resp === 3) sink.text(`=${reply.text.length + 4}\r\ntxt:${reply.text}\r\n`);
     else sink.bulk(reply.text);
-  } else if (reply instanceof WrittenReply) sink.text(reply.text);
+  } else if (reply instanceof EncodedReply) sink.text(reply.text);
   else sink.bulk(reply as DeferredString);
   return undefined;
 }

@@ -10,18 +10,18 @@ export class ServerError extends Error {
 
 /** An out-of-band push, such as a Pub/Sub message. */
 export class Push {
-  constructor(readonly items: readonly Received[]) {}
+  constructor(readonly items: readonly ParsedReply[]) {}
 }
 
 /** A parsed reply. Strings are latin1. Integers outside the safe range are bigints. */
-export type Received =
+export type ParsedReply =
   | string
   | number
   | bigint
   | boolean
   | null
-  | readonly Received[]
-  | Map<Received, Received>
+  | readonly ParsedReply[]
+  | Map<ParsedReply, ParsedReply>
   | ServerError
   | Push;
 
@@ -37,7 +37,7 @@ const DEPTH_MAX = 100;
 const LENGTH_MAX = 2 ** 31;
 
 /** Parses an integer. Throws `ReplyFormatError`. */
-function integerOf(text: string): number | bigint {
+function parseInteger(text: string): number | bigint {
   if (!/^[+-]?\d{1,400}$/.test(text)) {
     throw new ReplyFormatError(`Cannot read a number: got ${JSON.stringify(text.slice(0, 40))}`);
   }
@@ -45,8 +45,8 @@ function integerOf(text: string): number | bigint {
   return Number.isSafeInteger(value) ? value : BigInt(text);
 }
 
-function lengthOf(text: string): number {
-  const length = Number(integerOf(text));
+function parseLength(text: string): number {
+  const length = Number(parseInteger(text));
   if (length >= -1 && length <= LENGTH_MAX) return length;
   throw new ReplyFormatError(`Cannot read a reply of length ${length}`);
 }
@@ -58,14 +58,14 @@ export class ReplyParser {
   #depth = 0;
 
   /** Appends bytes and returns all replies that are now complete. Throws `ReplyFormatError`. */
-  take(bytes: Uint8Array): Received[] {
+  take(bytes: Uint8Array): ParsedReply[] {
     const left = this.#held.length - this.#at;
     const held = new Uint8Array(left + bytes.length);
     held.set(this.#held.subarray(this.#at));
     held.set(bytes, left);
     this.#held = held;
     this.#at = 0;
-    const replies: Received[] = [];
+    const replies: ParsedReply[] = [];
     for (;;) {
       this.#depth = 0;
       const start = this.#at;
@@ -88,7 +88,7 @@ export class ReplyParser {
   }
 
   /** Parses the next reply, or returns undefined if it is incomplete. */
-  #reply(): Received | undefined {
+  #reply(): ParsedReply | undefined {
     const line = this.#line();
     if (line === undefined) return undefined;
     const rest = line.slice(1);
@@ -98,7 +98,7 @@ export class ReplyParser {
       case "-":
         return new ServerError(rest);
       case ":":
-        return integerOf(rest);
+        return parseInteger(rest);
       case "_":
         return null;
       case "#":
@@ -106,20 +106,20 @@ export class ReplyParser {
       case ",":
         return Number(rest);
       case "(":
-        return integerOf(rest);
+        return parseInteger(rest);
       case "$":
       case "!":
       case "=":
-        return this.#bulk(lengthOf(rest), line[0]);
+        return this.#bulk(parseLength(rest), line[0]);
       case "*":
       case "~":
-        return rest === "-1" ? null : this.#items(lengthOf(rest));
+        return rest === "-1" ? null : this.#items(parseLength(rest));
       case ">": {
-        const items = this.#items(lengthOf(rest));
+        const items = this.#items(parseLength(rest));
         return items && new Push(items);
       }
       case "%": {
-        const items = this.#items(2 * lengthOf(rest));
+        const items = this.#items(2 * parseLength(rest));
         if (items === undefined) return undefined;
         const pairs = Array.from(
           { length: items.length / 2 },
@@ -134,7 +134,7 @@ export class ReplyParser {
     }
   }
 
-  #bulk(length: number, sign: string): Received | undefined {
+  #bulk(length: number, sign: string): ParsedReply | undefined {
     if (length < 0) return null;
     const end = this.#at + length;
     if (end + 2 > this.#held.length) return undefined;
@@ -144,9 +144,9 @@ export class ReplyParser {
     return sign === "=" ? text.slice("txt:".length) : text;
   }
 
-  #items(count: number): Received[] | undefined {
+  #items(count: number): ParsedReply[] | undefined {
     if (++this.#depth > DEPTH_MAX) throw new ReplyFormatError("Cannot read a reply: too deep");
-    const items: Received[] = [];
+    const items: ParsedReply[] = [];
     for (let i = 0; i < count; i++) {
       const item = this.#reply();
       if (item === undefined) return undefined;

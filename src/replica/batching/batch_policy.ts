@@ -29,8 +29,8 @@ import {
 /** Sentinel delay that means the next event loop iteration. No real duration is this small. */
 export const NEXT_ROUND_MS = Number.MIN_VALUE;
 
-/** Schedules `ask` after a delay returned by {@linkcode BatchFill.holdMs}. */
-export function afterHold(
+/** Schedules `ask` after a delay returned by {@linkcode AdaptiveBatchPolicy.lingerMs}. */
+export function afterLinger(
   clock: Pick<Clock, "defer" | "setTimer">,
   holdMs: number,
   ask: () => void,
@@ -40,11 +40,11 @@ export function afterHold(
   return clock.setTimer(Math.ceil(holdMs), ask);
 }
 
-export class BatchFill {
+export class AdaptiveBatchPolicy {
   /** Estimated number of concurrent clients, based on recent queued and uncommitted proposals. */
   #clients = 0;
   /** Number of expired lingers since a batch last included all clients. */
-  #waitsInVain = 0;
+  #expiredLingers = 0;
   /** Number of remaining batches with a lowered threshold. */
   #lenient = 0;
   /** Time at which the current batch started lingering, or undefined. */
@@ -59,20 +59,20 @@ export class BatchFill {
    * Returns true if a batch of `queued` proposals would gain nothing from a short wait. `waiting`
    * is the number of uncommitted proposals. With many clients, more requests are always imminent.
    */
-  isWhole(queued: number, waiting: number): boolean {
+  isFull(queued: number, waiting: number): boolean {
     this.#clients = Math.max(this.#clients, queued + waiting);
     return queued >= FULL_MAX || this.#clients <= FEW_CLIENTS && queued >= this.#clients;
   }
 
   /**
    * Returns 0 if the `queued` proposals (at least one) should be proposed now, and otherwise a
-   * delay for {@linkcode afterHold}. `waiting` is the number of uncommitted proposals. The caller
+   * delay for {@linkcode afterLinger}. `waiting` is the number of uncommitted proposals. The caller
    * should call again earlier if more proposals arrive or all earlier proposals commit.
    */
-  holdMs(queued: number, waiting: number, nowMs: number): number {
+  lingerMs(queued: number, waiting: number, nowMs: number): number {
     this.#clients = Math.max(this.#clients, queued + waiting);
     if (queued >= Math.min(FULL_MAX, this.#full())) {
-      if (this.#lenient === 0) this.#waitsInVain = 0;
+      if (this.#lenient === 0) this.#expiredLingers = 0;
       return 0;
     }
     this.#sinceMs ??= nowMs;
@@ -88,12 +88,12 @@ export class BatchFill {
     if (idleMs < EXTENDED_LINGER_MS_MAX && this.#roundsLeft-- > 0) return NEXT_ROUND_MS;
     // The linger expired, so some clients have left or slowed down.
     this.#clients = (this.#clients + queued) / 2;
-    this.#waitsInVain++;
+    this.#expiredLingers++;
     // Do not extend a lenient period, so that a batch periodically tests whether the clients are
     // back.
     if (
       this.#lenient === 0 &&
-      (this.#clients <= FEW_CLIENTS || this.#waitsInVain >= EXPIRED_LINGERS_MAX)
+      (this.#clients <= FEW_CLIENTS || this.#expiredLingers >= EXPIRED_LINGERS_MAX)
     ) {
       this.#lenient = LENIENT_BATCHES;
     }
@@ -107,7 +107,8 @@ export class BatchFill {
       return clients <= FEW_CLIENTS ? Math.round(clients) : Math.floor(clients * FULL_FRACTION);
     }
     return Math.floor(
-      clients * (this.#waitsInVain < EXPIRED_LINGERS_MAX ? FULL_FRACTION : OPEN_LOOP_FULL_FRACTION),
+      clients *
+        (this.#expiredLingers < EXPIRED_LINGERS_MAX ? FULL_FRACTION : OPEN_LOOP_FULL_FRACTION),
     );
   }
 

@@ -17,10 +17,10 @@ import {
 } from "./tuning.ts";
 
 /** Schedules the flushing of delayed commit updates for all groups on a node. */
-export class NoticeBoard {
+export class CommitUpdateFlusher {
   readonly #clock: Clock;
   readonly #areEntriesComing: () => boolean;
-  readonly #holders = new Set<CommitNotices>();
+  readonly #holders = new Set<DeferredCommitUpdates>();
   #sinceMs = 0;
   #timer: TimerHandle | undefined;
 
@@ -31,7 +31,7 @@ export class NoticeBoard {
   }
 
   /** Registers a group that has a delayed update. */
-  held(holder: CommitNotices): void {
+  held(holder: DeferredCommitUpdates): void {
     this.#holders.add(holder);
     if (this.#timer !== undefined) return;
     this.#sinceMs = this.#clock.monotonicMs();
@@ -56,7 +56,7 @@ export class NoticeBoard {
    * Flushes delayed updates when `sender` sends entries, because sharing that network write is
    * nearly free.
    */
-  entriesSent(sender: CommitNotices): void {
+  entriesSent(sender: DeferredCommitUpdates): void {
     if (
       this.#timer === undefined || this.#clock.monotonicMs() - this.#sinceMs < PIGGYBACK_AFTER_MS
     ) return;
@@ -65,7 +65,7 @@ export class NoticeBoard {
   }
 
   /** Unregisters a group that has no delayed updates left. */
-  dropped(holder: CommitNotices): void {
+  dropped(holder: DeferredCommitUpdates): void {
     this.#holders.delete(holder);
     if (this.#holders.size > 0) return;
     this.#timer?.cancel();
@@ -81,13 +81,13 @@ export class NoticeBoard {
 }
 
 /** Delayed commit updates of one group. */
-export class CommitNotices {
-  readonly #board: NoticeBoard;
+export class DeferredCommitUpdates {
+  readonly #board: CommitUpdateFlusher;
   readonly #send: (message: Message) => void;
   /** Latest delayed update for each recipient. */
   readonly #held = new Map<ReplicaId, Message>();
 
-  constructor(board: NoticeBoard, send: (message: Message) => void) {
+  constructor(board: CommitUpdateFlusher, send: (message: Message) => void) {
     this.#board = board;
     this.#send = send;
   }

@@ -5,29 +5,29 @@
 import { assert } from "../../base/assert.ts";
 import { NONE, type RawNode, Role } from "../../raft/mod.ts";
 import type { ReplicaOptions } from "../options.ts";
-import type { RoundMember } from "./proposal_batcher.ts";
+import type { BatchMember } from "./proposal_batcher.ts";
 import type { Proposals } from "../proposals.ts";
 import type { Reads } from "../reads.ts";
-import type { WorkTimes } from "../stage_timings.ts";
+import type { StageTimings } from "../stage_timings.ts";
 
-interface GroupRoundsParts<Result> {
+interface GroupBatchingDeps<Result> {
   readonly core: RawNode;
   readonly proposals: Proposals<Result>;
   readonly reads: Reads;
-  readonly times: WorkTimes;
+  readonly times: StageTimings;
 }
 
-export class GroupRounds<Result> {
+export class GroupBatching<Result> {
   readonly #options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log">;
   readonly #core: RawNode;
   readonly #proposals: Proposals<Result>;
   readonly #reads: Reads;
-  readonly #times: WorkTimes;
-  readonly #member: RoundMember;
+  readonly #times: StageTimings;
+  readonly #member: BatchMember;
 
   constructor(
     options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log" | "join">,
-    { core, proposals, reads, times }: GroupRoundsParts<Result>,
+    { core, proposals, reads, times }: GroupBatchingDeps<Result>,
   ) {
     this.#options = options;
     this.#core = core;
@@ -62,14 +62,14 @@ export class GroupRounds<Result> {
     const { proposalRounds, log } = this.#options;
     if (!proposalRounds.opens(this.#member, log)) return;
     const batch = this.#proposals.take();
-    if (this.#core.role !== Role.Leader) return this.#proposals.refuse(batch, "not-leader");
+    if (this.#core.role !== Role.Leader) return this.#proposals.reject(batch, "not-leader");
     const result = this.#core.proposeBatch(batch.map((proposal) => proposal.data));
     if (result.kind === "appended") {
       this.#proposals.appended(batch, result.term, result.index);
       this.#times.appended(result.index + batch.length - 1, nowMs);
     } else {
       assert(result.kind === "dropped", "the core must not forward proposals");
-      this.#proposals.refuse(batch, "overloaded");
+      this.#proposals.reject(batch, "overloaded");
     }
   }
 

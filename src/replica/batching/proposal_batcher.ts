@@ -6,11 +6,11 @@
 // `batch_policy.ts`.
 
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import { afterHold, BatchFill } from "./batch_policy.ts";
+import { AdaptiveBatchPolicy, afterLinger } from "./batch_policy.ts";
 import type { GroupLog } from "../storage_interfaces.ts";
 
 /** A group that takes part in node-wide batching. */
-export interface RoundMember {
+export interface BatchMember {
   /**
    * Schedules the group to retry, within the current turn if one is running, so that its messages
    * are flushed with that turn.
@@ -25,10 +25,10 @@ interface Entry {
   admitted: boolean;
 }
 
-export class ProposalRounds {
+export class ProposalBatcher {
   readonly #clock: Clock;
-  readonly #fill = new BatchFill();
-  readonly #entries = new Map<RoundMember, Entry>();
+  readonly #fill = new AdaptiveBatchPolicy();
+  readonly #entries = new Map<BatchMember, Entry>();
   #queued = 0;
   #waiting = 0;
   #awaitsSync = false;
@@ -51,7 +51,7 @@ export class ProposalRounds {
    * Updates a group's counts of queued proposals and of appended but unapplied proposals. Call this
    * whenever they change.
    */
-  note(member: RoundMember, queued: number, waiting: number): void {
+  note(member: BatchMember, queued: number, waiting: number): void {
     let entry = this.#entries.get(member);
     if (entry === undefined) {
       if (queued === 0 && waiting === 0) return;
@@ -68,11 +68,11 @@ export class ProposalRounds {
     }
     // All earlier proposals have committed, so re-evaluate the linger with the shorter post-commit
     // limit.
-    if (hadWaiting && this.#waiting === 0 && this.#holdTimer !== undefined) this.#rouse();
+    if (hadWaiting && this.#waiting === 0 && this.#holdTimer !== undefined) this.#wakeAll();
   }
 
   /** Removes a stopped group. */
-  leave(member: RoundMember): void {
+  leave(member: BatchMember): void {
     this.note(member, 0, 0);
     if (this.#entries.size === 0) this.#stopWaiting();
   }
@@ -81,7 +81,7 @@ export class ProposalRounds {
    * Returns true if `member` should propose its non-empty queue now. Otherwise `join` is called
    * when it should try again. `log` is the node's shared WAL.
    */
-  opens(member: RoundMember, log: Pick<GroupLog, "isSyncing" | "afterSync">): boolean {
+  opens(member: BatchMember, log: Pick<GroupLog, "isSyncing" | "afterSync">): boolean {
     const entry = this.#entries.get(member);
     if (entry === undefined) return true;
     if (entry.admitted) {
@@ -90,7 +90,7 @@ export class ProposalRounds {
     }
     // Entries appended during a sync wait for the next sync anyway, so use that time to gather
     // more. If the batch is already full, propose now so that the followers can start writing.
-    if (log.isSyncing && !this.#sawSync && !this.#fill.isWhole(this.#queued, this.#waiting)) {
+    if (log.isSyncing && !this.#sawSync && !this.#fill.isFull(this.#queued, this.#waiting)) {
       this.#awaitSync(log);
       return false;
     }
@@ -98,9 +98,9 @@ export class ProposalRounds {
     if (this.#holdTimer !== undefined && this.#queued === this.#held) return false;
     this.#held = this.#queued;
     const nowMs = this.#clock.monotonicMs();
-    const holdMs = this.#fill.holdMs(this.#queued, this.#waiting, nowMs);
+    const holdMs = this.#fill.lingerMs(this.#queued, this.#waiting, nowMs);
     if (holdMs === 0) this.#open(entry);
-    else this.#holdTimer ??= afterHold(this.#clock, holdMs, () => this.#rouse());
+    else this.#holdTimer ??= afterLinger(this.#clock, holdMs, () => this.#wakeAll());
     return holdMs === 0;
   }
 
@@ -121,12 +121,12 @@ export class ProposalRounds {
     log.afterSync(() => {
       this.#awaitsSync = false;
       this.#sawSync = true;
-      this.#rouse();
+      this.#wakeAll();
     });
   }
 
   /** Cancels the linger and schedules every group with queued proposals to retry. */
-  #rouse(): void {
+  #wakeAll(): void {
     this.#stopWaiting();
     for (const [member, { queued }] of this.#entries) if (queued > 0) member.join();
   }

@@ -5,25 +5,25 @@
 // node, but an unresponsive group delays the others by at most `READ_ROUND_TIMEOUT_MS`.
 
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import { afterHold } from "./batch_policy.ts";
-import type { RoundMember } from "./proposal_batcher.ts";
+import { afterLinger } from "./batch_policy.ts";
+import type { BatchMember } from "./proposal_batcher.ts";
 import { READ_ROUND_TIMEOUT_MS, READ_ROUNDS_IN_FLIGHT_MAX } from "./tuning.ts";
 
 /** The ReadIndex rounds that groups started in one turn. */
-interface JointRound {
+interface SharedRound {
   readonly startedMs: number;
   /** Number of groups whose round has not completed. */
   pending: number;
 }
 
-export class ReadRounds {
+export class ReadIndexBatcher {
   readonly #clock: Clock;
   /**
    * Groups that need a round, each with the node-wide round that it was invited to join, if any.
    */
-  readonly #wanting = new Map<RoundMember, JointRound | undefined>();
+  readonly #wanting = new Map<BatchMember, SharedRound | undefined>();
   /** Rounds in flight, oldest first. */
-  #inFlight: JointRound[] = [];
+  #inFlight: SharedRound[] = [];
   #timer: TimerHandle | undefined;
   #timerMs = 0;
 
@@ -32,7 +32,7 @@ export class ReadRounds {
   }
 
   /** Registers a group that has queued reads. */
-  want(member: RoundMember): void {
+  want(member: BatchMember): void {
     if (!this.#wanting.has(member)) this.#wanting.set(member, undefined);
   }
 
@@ -41,7 +41,7 @@ export class ReadRounds {
    * that must be called when the round ends for any reason. Returns undefined if the group must
    * wait, and calls `join` when it should try again.
    */
-  begin(member: RoundMember, holdMs = 0): (() => void) | undefined {
+  begin(member: BatchMember, holdMs = 0): (() => void) | undefined {
     const invited = this.#wanting.get(member);
     if (invited !== undefined && invited.pending > 0) {
       this.#wanting.delete(member);
@@ -73,18 +73,18 @@ export class ReadRounds {
   }
 
   /** Withdraws a group's request for a round. */
-  leave(member: RoundMember): void {
+  leave(member: BatchMember): void {
     this.#wanting.delete(member);
   }
 
-  #enter(joint: JointRound): () => void {
+  #enter(joint: SharedRound): () => void {
     joint.pending++;
     return () => {
       if (--joint.pending > 0) return;
       const at = this.#inFlight.indexOf(joint);
       if (at < 0) return; // the round already timed out
       this.#inFlight.splice(at, 1);
-      this.#rouse();
+      this.#wakeAll();
     };
   }
 
@@ -93,14 +93,14 @@ export class ReadRounds {
     if (this.#timer !== undefined && this.#timerMs <= atMs) return;
     this.#timer?.cancel();
     this.#timerMs = atMs;
-    this.#timer = afterHold(this.#clock, holdMs, () => {
+    this.#timer = afterLinger(this.#clock, holdMs, () => {
       this.#timer = undefined;
-      this.#rouse();
+      this.#wakeAll();
     });
   }
 
   /** Schedules every waiting group to retry. The first to start a round invites the others. */
-  #rouse(): void {
+  #wakeAll(): void {
     for (const member of this.#wanting.keys()) member.join();
     if (this.#wanting.size > 0 || this.#timer === undefined) return;
     this.#timer.cancel();

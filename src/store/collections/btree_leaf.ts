@@ -124,7 +124,7 @@ export function append(leaf: Leaf, page: Uint8Array, from: number, to: number): 
 }
 
 /** Returns the index that splits a leaf's bytes in half, with at least one item on each side. */
-export function halfOf(leaf: Leaf): number {
+export function findSplitIndex(leaf: Leaf): number {
   let bytes = 0;
   let i = 0;
   while (i < leaf.count - 1 && bytes < leaf.liveBytes / 2) {

@@ -5,20 +5,20 @@
 
 import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
 import type { Key } from "../types.ts";
-import type { LongMark } from "../value.ts";
+import type { CollectionMarker } from "../value.ts";
 
 export type ListsChange =
   /** With `isNew`, the edits apply to empty lists, whatever the key held before. */
   | { readonly kind: "edit"; readonly isNew: boolean; readonly edits: Uint8Array }
   | { readonly kind: "move"; readonly from: Key };
 
-export function changeText(change: ListsChange): string {
+export function encodeListsChange(change: ListsChange): string {
   if (change.kind === "move") return `m${change.from}`;
   return (change.isNew ? "n" : "e") + latin1FromBytes(change.edits);
 }
 
 /** Decodes the change in a collection marker. Returns undefined if the items are unchanged. */
-export function listsChangeIn({ long }: LongMark): ListsChange | undefined {
+export function decodeListsChange({ long }: CollectionMarker): ListsChange | undefined {
   if (long === "") return undefined;
   const rest = long.slice(1);
   if (long[0] === "m") return { kind: "move", from: rest };

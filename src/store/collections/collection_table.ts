@@ -7,8 +7,8 @@
 import { assert } from "../../base/assert.ts";
 import { newTree, type Tree } from "../tree.ts";
 import type { Key } from "../types.ts";
-import { type Lists, makeEdits, UndoLog } from "./edits.ts";
-import { ItemList, nextMoment, type OnShared } from "./counted_btree.ts";
+import { applyEdits, type Lists, UndoLog } from "./edits.ts";
+import { CountedBTree, nextGeneration, type OnShared } from "./counted_btree.ts";
 
 /** Estimated memory of a collection apart from its leaves: its objects and its tree entry. */
 const LONG_VALUE_OVERHEAD_BYTES = 512;
@@ -16,7 +16,7 @@ const LONG_VALUE_OVERHEAD_BYTES = 512;
 /** Lists of one collection. They are immutable once they are shared with a clone. */
 interface LongValue {
   readonly moment: number;
-  readonly lists: (ItemList | undefined)[];
+  readonly lists: (CountedBTree | undefined)[];
 }
 
 /** Bookkeeping for a clone that is in use. */
@@ -39,11 +39,11 @@ export interface VersionKeeper {
 
 const undoLog = new UndoLog();
 
-export class LongValues {
+export class CollectionTable {
   /** Observer of edits. Clones do not inherit it. */
   keeper: VersionKeeper | undefined;
   #values: Tree<LongValue> = newTree();
-  #moment = nextMoment();
+  #moment = nextGeneration();
   #sizeBytes = 0;
   readonly #copies = new Set<CopyMark>();
   /** Registration of this clone with its origin. Undefined unless the table is a clone. */
@@ -52,14 +52,14 @@ export class LongValues {
     for (const copy of this.#copies) if (moment <= copy.moment) copy.outlivedBytes += sizeBytes;
   };
 
-  clone(): LongValues {
-    const copy = new LongValues();
-    const mark = { moment: nextMoment(), outlivedBytes: 0 };
+  clone(): CollectionTable {
+    const copy = new CollectionTable();
+    const mark = { moment: nextGeneration(), outlivedBytes: 0 };
     this.#copies.add(mark);
     copy.#origin = { copies: this.#copies, mark };
     copy.#values = this.#values.clone();
     copy.#sizeBytes = this.#sizeBytes;
-    this.#moment = nextMoment();
+    this.#moment = nextGeneration();
     return copy;
   }
 
@@ -106,7 +106,7 @@ export class LongValues {
   #replace(key: Key, { lists }: LongValue, moment: number): LongValue {
     const own: LongValue = {
       moment,
-      lists: lists.map((list) => list && new ItemList(moment, list, this.#onShared)),
+      lists: lists.map((list) => list && new CountedBTree(moment, list, this.#onShared)),
     };
     this.#values.set(key, own);
     return own;
@@ -116,7 +116,7 @@ export class LongValues {
   freeze(key: Key): Lists {
     const value = this.#values.get(key);
     assert(value !== undefined, "a large collection must have lists");
-    this.#replace(key, value, nextMoment());
+    this.#replace(key, value, nextGeneration());
     return value.lists;
   }
 
@@ -133,9 +133,9 @@ export class LongValues {
     const { lists, moment } = this.#own(key);
     this.#count(lists, -1);
     const undo = this.keeper?.tracks(key) ? undoLog : undefined;
-    makeEdits(
+    applyEdits(
       edits,
-      (number) => lists[number] ??= new ItemList(moment, undefined, this.#onShared),
+      (number) => lists[number] ??= new CountedBTree(moment, undefined, this.#onShared),
       undo,
     );
     this.#count(lists, 1);

@@ -10,7 +10,7 @@ import {
   append,
   compareBytes,
   fenceBetween,
-  halfOf,
+  findSplitIndex,
   Item,
   ITEM_OVERHEAD_BYTES,
   keyLengthAt,
@@ -33,7 +33,7 @@ interface Split {
   readonly fences: readonly Uint8Array[];
 }
 
-function splitOf(leaves: readonly Leaf[]): Split {
+function makeSplit(leaves: readonly Leaf[]): Split {
   const fences: Uint8Array[] = [];
   for (let i = 1; i < leaves.length; i++) {
     const before = leaves[i - 1];
@@ -44,7 +44,7 @@ function splitOf(leaves: readonly Leaf[]): Split {
   return { nodes: leaves, fences };
 }
 
-function countOf(node: Node): number {
+function countItems(node: Node): number {
   return node instanceof Leaf ? node.count : node.counts.reduce((sum, count) => sum + count, 0);
 }
 
@@ -52,7 +52,7 @@ function countOf(node: Node): number {
 let moments = 0;
 
 /** Returns a new generation, higher than all earlier generations. */
-export function nextMoment(): number {
+export function nextGeneration(): number {
   return ++moments;
 }
 
@@ -69,7 +69,7 @@ const scratch = new Uint8Array(LEAF_SIZE_BYTES);
 /** Callback for a dropped page that clones may still reference, with its generation and size. */
 export type OnShared = (moment: number, sizeBytes: number) => void;
 
-export class ItemList {
+export class CountedBTree {
   #root: Node;
   /** Generation of the nodes that this list may modify in place. */
   readonly #moment: number;
@@ -89,7 +89,7 @@ export class ItemList {
    * Creates an empty list, or a copy of `from`. `from` must not be modified while the copy is in
    * use.
    */
-  constructor(moment: number = nextMoment(), from?: ItemList, onShared?: OnShared) {
+  constructor(moment: number = nextGeneration(), from?: CountedBTree, onShared?: OnShared) {
     this.#moment = moment;
     this.#onShared = onShared;
     this.#root = from === undefined ? this.#newLeaf(LEAF_SIZE_BYTES_MIN) : from.#root;
@@ -107,8 +107,8 @@ export class ItemList {
   /**
    * Returns a copy for speculative changes. This list must not change until the fork is released.
    */
-  fork(): ItemList {
-    const fork = new ItemList(nextMoment(), this);
+  fork(): CountedBTree {
+    const fork = new CountedBTree(nextGeneration(), this);
     fork.#made = [];
     return fork;
   }
@@ -226,21 +226,21 @@ export class ItemList {
   }
 
   /** Accounts for a leaf that this list no longer references. */
-  #giveUp(leaf: Leaf): void {
+  #dropLeaf(leaf: Leaf): void {
     this.#sizeBytes -= leaf.bytes.length;
     if (leaf.moment !== this.#moment) this.#onShared?.(leaf.moment, leaf.bytes.length);
   }
 
-  #giveUpAll(node: Node): void {
+  #dropSubtree(node: Node): void {
     if (node instanceof Leaf) {
       this.#itemBytes -= node.isWhole ? node.bytes.length : node.liveBytes - 2 * node.count;
-      this.#giveUp(node);
-    } else for (const child of node.children) this.#giveUpAll(child);
+      this.#dropLeaf(node);
+    } else for (const child of node.children) this.#dropSubtree(child);
   }
 
   /** Reports the shared pages of a list that is being deleted. */
   drop(): void {
-    this.#giveUpAll(this.#root);
+    this.#dropSubtree(this.#root);
   }
 
   /** Returns the node if this list may modify it, and a private copy otherwise. */
@@ -260,7 +260,7 @@ export class ItemList {
     copy.count = node.count;
     copy.low = node.low;
     copy.liveBytes = node.liveBytes;
-    this.#giveUp(node);
+    this.#dropLeaf(node);
     return copy;
   }
 
@@ -308,7 +308,7 @@ export class ItemList {
       const { nodes, fences } = split;
       this.#root = nodes.length === 1
         ? nodes[0]
-        : new Inner(this.#moment, [...nodes], nodes.map(countOf), new Fences(fences));
+        : new Inner(this.#moment, [...nodes], nodes.map(countItems), new Fences(fences));
     }
     this.#tail = isLast ? this.#lastLeaf() : undefined;
   }
@@ -353,7 +353,7 @@ export class ItemList {
       return undefined;
     }
     children.splice(i, 1, ...split.nodes);
-    counts.splice(i, 1, ...split.nodes.map(countOf));
+    counts.splice(i, 1, ...split.nodes.map(countItems));
     const all = fences.all().toSpliced(i, 0, ...split.fences);
     if (children.length <= CHILDREN_MAX) {
       node.fences = new Fences(all);
@@ -377,11 +377,11 @@ export class ItemList {
     if (this.#put(leaf, place, from, at, end)) return undefined;
     const isLong = end - at > PACKED_ITEM_SIZE_BYTES_MAX;
     if (!isLong && place > 0 && place < leaf.count) {
-      const half = halfOf(leaf);
+      const half = findSplitIndex(leaf);
       const upper = this.#splitOff(leaf, half);
       if (place <= half) this.#insertIntoLeaf(leaf, place, from, at, end);
       else this.#insertIntoLeaf(upper, place - half, from, at, end);
-      return splitOf([leaf, upper]);
+      return makeSplit([leaf, upper]);
     }
     // The item starts a new leaf, so that sequential inserts leave full leaves behind.
     let own: Leaf;
@@ -395,13 +395,13 @@ export class ItemList {
       this.#put(own, 0, from, at, end);
     }
     if (leaf.count === 0) {
-      this.#giveUp(leaf);
-      return splitOf([own]);
+      this.#dropLeaf(leaf);
+      return makeSplit([own]);
     }
-    if (place === 0) return splitOf([own, leaf]);
-    if (place === leaf.count) return splitOf([leaf, own]);
+    if (place === 0) return makeSplit([own, leaf]);
+    if (place === leaf.count) return makeSplit([leaf, own]);
     const upper = this.#splitOff(leaf, place);
-    return splitOf([leaf, own, upper]);
+    return makeSplit([leaf, own, upper]);
   }
 
   /** Inserts an item into a leaf. Returns false if it does not fit. */
@@ -472,7 +472,7 @@ export class ItemList {
     if (count === 0) return;
     this.#tail = undefined;
     if (count === this.#size) {
-      this.#giveUpAll(this.#root);
+      this.#dropSubtree(this.#root);
       this.#root = this.#newLeaf(LEAF_SIZE_BYTES_MIN);
     } else {
       this.#removeFrom(this.#root = this.#own(this.#root), place, count);
@@ -513,7 +513,7 @@ export class ItemList {
     const whole = i;
     while (count > 0 && count >= counts[i]) {
       count -= counts[i];
-      this.#giveUpAll(children[i++]);
+      this.#dropSubtree(children[i++]);
     }
     if (count > 0) takeFrom(0, count);
     dropChildren(node, whole, i - whole);
@@ -535,7 +535,7 @@ export class ItemList {
       const joined = children[i - 1] = this.#own(a);
       this.#makeRoom(joined, needed);
       append(joined, b.bytes, 0, b.count);
-      this.#giveUp(b);
+      this.#dropLeaf(b);
     } else if (a instanceof Inner && b instanceof Inner) {
       if (a.children.length + b.children.length > CHILDREN_MAX / 2) return;
       const joined = children[i - 1] = this.#own(a);

@@ -2,12 +2,12 @@
 
 import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
 import type { ContentType } from "../types.ts";
-import { type Lists, makeEdits } from "./edits.ts";
-import { ItemList } from "./counted_btree.ts";
-import { documentOf, mayFitDocument, measureDocumentWork } from "./layouts.ts";
+import { applyEdits, type Lists } from "./edits.ts";
+import { CountedBTree } from "./counted_btree.ts";
+import { mayFitDocument, measureDocumentWork, renderCollectionJson } from "./layouts.ts";
 
 /** One version of a large collection: the `base` lists with `edits` applied in order. */
-export interface LongVersion {
+export interface CollectionVersion {
   readonly base: Lists;
   readonly edits: readonly Uint8Array[];
 }
@@ -16,7 +16,7 @@ export interface LongVersion {
  * Renderer with a work budget. The work counted depends only on the items, never on their layout in
  * leaves, so all replicas stop at the same collection.
  */
-export class DocumentRenderer {
+export class CollectionRenderer {
   #workLeftBytes: number;
 
   constructor(workBytesMax: number) {
@@ -31,21 +31,21 @@ export class DocumentRenderer {
   /** Returns the JSON value, or undefined if it exceeds `sizeBytesMax` or the budget is used up. */
   render(
     contentType: ContentType,
-    { base, edits }: LongVersion,
+    { base, edits }: CollectionVersion,
     sizeBytesMax: number,
   ): string | undefined {
     if (this.isExhausted) return undefined;
     const lists = [...base];
-    const forks: ItemList[] = [];
+    const forks: CountedBTree[] = [];
     const forkOf = (number: number) =>
-      forks[number] ??= lists[number] = (base[number] ?? new ItemList()).fork();
+      forks[number] ??= lists[number] = (base[number] ?? new CountedBTree()).fork();
     for (const edit of edits) {
-      makeEdits(edit, forkOf);
+      applyEdits(edit, forkOf);
       this.#workLeftBytes -= edit.length + DOCUMENT_ITEM_WORK_BYTES;
     }
     let document: string | undefined;
     if (mayFitDocument(contentType, lists, sizeBytesMax)) {
-      document = documentOf(contentType, lists, sizeBytesMax);
+      document = renderCollectionJson(contentType, lists, sizeBytesMax);
       this.#workLeftBytes -= Math.max(measureDocumentWork(lists), document?.length ?? 0);
     }
     for (const fork of forks) fork?.release();

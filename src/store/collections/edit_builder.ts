@@ -10,7 +10,7 @@
 //
 // To change them, edit a draft and commit its edits as a transaction operation:
 //
-//   const draft = new LongDraft(lists);   // omit `lists` for a new collection
+//   const draft = new CollectionEditBuilder(lists);   // omit `lists` for a new collection
 //   draft.list(0).find(bytes);            // sees the draft's earlier changes
 //   draft.splice(0, place, 1, newItem);   // replaces one item
 //   const edits = draft.take();
@@ -23,7 +23,7 @@
 import { copyRange, writeLatin1 } from "../../base/bytes.ts";
 import { BytesWriter } from "../../base/codec.ts";
 import { type Lists, writeEdit, writeItem } from "./edits.ts";
-import { ItemList } from "./counted_btree.ts";
+import { CountedBTree } from "./counted_btree.ts";
 import type { Item } from "./btree_leaf.ts";
 
 /** Item builder that reuses one buffer for successive items. Strings are latin1. */
@@ -104,9 +104,9 @@ export function scoreAt(bytes: Uint8Array, at: number): number {
 /**
  * Uncommitted changes to a large collection. The original lists must not change before `release`.
  */
-export class LongDraft {
+export class CollectionEditBuilder {
   readonly #from: Lists;
-  readonly #forks: ItemList[] = [];
+  readonly #forks: CountedBTree[] = [];
   readonly #edits = new BytesWriter();
 
   constructor(from: Lists = []) {
@@ -114,8 +114,8 @@ export class LongDraft {
   }
 
   /** Returns the draft's version of a list. Change it only through the draft. */
-  list(number: number): ItemList {
-    return this.#forks[number] ??= (this.#from[number] ?? new ItemList()).fork();
+  list(number: number): CountedBTree {
+    return this.#forks[number] ??= (this.#from[number] ?? new CountedBTree()).fork();
   }
 
   /** Removes `removed` items starting at index `place`, and inserts `item` there if it is given. */

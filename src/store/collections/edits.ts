@@ -11,11 +11,11 @@
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { BytesWriter } from "../../base/codec.ts";
 import { LONG_LISTS_MAX } from "../../base/limits.ts";
-import { ItemList } from "./counted_btree.ts";
+import { CountedBTree } from "./counted_btree.ts";
 import { compareBytes, type Item } from "./btree_leaf.ts";
 
 /** Insert position that is resolved when the edit is applied. */
-export type SoughtPlace = "by-key" | "end";
+export type ResolvedPosition = "by-key" | "end";
 
 const BY_KEY = -2;
 const END = -1;
@@ -32,7 +32,7 @@ function writeNumber(writer: BytesWriter, value: number): void {
 export function writeEdit(
   writer: BytesWriter,
   list: number,
-  place: number | SoughtPlace,
+  place: number | ResolvedPosition,
   removed: number,
   inserted: number,
 ): void {
@@ -112,7 +112,7 @@ class EditCursor {
 }
 
 /** Item lists of a collection, indexed by list number. A missing list is empty. */
-export type Lists = readonly (ItemList | undefined)[];
+export type Lists = readonly (CountedBTree | undefined)[];
 
 /**
  * Validates edits by tracking list sizes, without changing the lists (invariant:
@@ -155,7 +155,7 @@ export class CountedLists {
   }
 }
 
-/** Collects the edits that undo a call of {@linkcode makeEdits}. */
+/** Collects the edits that undo a call of {@linkcode applyEdits}. */
 export class UndoLog {
   readonly #writer = new BytesWriter();
   #undo = "";
@@ -164,7 +164,7 @@ export class UndoLog {
    * Records the inverse of replacing `removed` items at `place` with `inserted` items. Call it
    * before the change.
    */
-  note(number: number, list: ItemList, place: number, removed: number, inserted: number): void {
+  note(number: number, list: CountedBTree, place: number, removed: number, inserted: number): void {
     const writer = this.#writer;
     writeEdit(writer, number, place, inserted, removed);
     if (removed > 0) {
@@ -186,9 +186,9 @@ export class UndoLog {
 }
 
 /** Applies edits that {@linkcode CountedLists} has validated. `listOf` returns a writable list. */
-export function makeEdits(
+export function applyEdits(
   edits: Uint8Array,
-  listOf: (number: number) => ItemList,
+  listOf: (number: number) => CountedBTree,
   undo?: UndoLog,
 ): void {
   const cursor = new EditCursor(edits);
@@ -214,9 +214,9 @@ export function makeEdits(
 }
 
 /** Builds the lists of a new collection from `edits`. */
-export function listsMadeBy(edits: Uint8Array): Lists {
-  const lists: ItemList[] = [];
-  makeEdits(edits, (number) => lists[number] ??= new ItemList());
+export function buildLists(edits: Uint8Array): Lists {
+  const lists: CountedBTree[] = [];
+  applyEdits(edits, (number) => lists[number] ??= new CountedBTree());
   return lists;
 }
 
@@ -234,7 +234,7 @@ const PIECE_SIZE_BYTES = 32 * 1024;
  * Yields chunks of append edits that recreate `lists`. Chunk boundaries depend only on the items,
  * never on the leaves, which differ between replicas (invariant: canonical-item-chunks).
  */
-export function* piecesOf(lists: Lists): Generator<Uint8Array<ArrayBuffer>> {
+export function* encodeItemChunks(lists: Lists): Generator<Uint8Array<ArrayBuffer>> {
   const items = new BytesWriter();
   const edits = new BytesWriter();
   for (let number = 0; number < lists.length; number++) {

@@ -13,34 +13,34 @@
 
 import { bytesFromLatin1, latin1FromRange } from "../../base/bytes.ts";
 import {
-  listOf,
-  membersOf,
+  expectArray,
+  expectBytes,
+  expectObject,
   parseByteJson,
-  textOf,
   writeByteJson,
 } from "../../base/binary_safe_json.ts";
 import { BytesWriter } from "../../base/codec.ts";
 import type { ContentType, ItemsPosition } from "../types.ts";
 import { NewItem, scoreAt } from "./edit_builder.ts";
 import { type Lists, writeEdit, writeItem } from "./edits.ts";
-import type { ItemList } from "./counted_btree.ts";
+import type { CountedBTree } from "./counted_btree.ts";
 import { type Layout, type Pair, STREAM } from "./stream_layout.ts";
 import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
 
 const scratch = new NewItem();
 
-function bytesOfScore(score: number): string {
+function encodeScore(score: number): string {
   const { keyAt } = scratch.begin(8).score(score);
   return latin1FromRange(scratch.bytes, keyAt, scratch.end);
 }
 
-function scoreIn(bytes: string): number {
+function decodeScore(bytes: string): number {
   scratch.begin(8).text(bytes.slice(0, 8));
   return scoreAt(scratch.bytes, scratch.keyAt);
 }
 
 /** Formats a score as a JSON number. Infinities become ±1e999. */
-export function scoreText(score: number): string {
+export function formatScore(score: number): string {
   if (Number.isFinite(score)) return Object.is(score, -0) ? "-0" : String(score);
   return score > 0 ? "1e999" : "-1e999";
 }
@@ -52,9 +52,9 @@ const HASH: Layout = {
   write: ([fields = []], quote) =>
     `{${fields.map(([field, value]) => `${quote(field)}:${quote(value)}`).join()}}`,
   read: (document, bytesOf) => [
-    Object.entries(membersOf(document)).map(([field, value]) => [
+    Object.entries(expectObject(document)).map(([field, value]) => [
       bytesOf(field),
-      textOf(value, bytesOf),
+      expectBytes(value, bytesOf),
     ]),
   ],
 };
@@ -64,7 +64,10 @@ const SET: Layout = {
   paged: [0],
   hasKeys: true,
   write: ([members = []], quote) => `[${members.map(([member]) => quote(member)).join()}]`,
-  read: (document, bytesOf) => [listOf(document).map((member) => [textOf(member, bytesOf), ""])],
+  read: (
+    document,
+    bytesOf,
+  ) => [expectArray(document).map((member) => [expectBytes(member, bytesOf), ""])],
 };
 
 const LIST: Layout = {
@@ -72,7 +75,10 @@ const LIST: Layout = {
   paged: [0],
   hasKeys: false,
   write: ([values = []], quote) => `[${values.map(([, value]) => quote(value)).join()}]`,
-  read: (document, bytesOf) => [listOf(document).map((value) => ["", textOf(value, bytesOf)])],
+  read: (
+    document,
+    bytesOf,
+  ) => [expectArray(document).map((value) => ["", expectBytes(value, bytesOf)])],
 };
 
 const SORTED_SET: Layout = {
@@ -80,13 +86,15 @@ const SORTED_SET: Layout = {
   paged: [0],
   hasKeys: true,
   write: ([members = []], quote) =>
-    `[${members.map(([key]) => `[${quote(key.slice(8))},${scoreText(scoreIn(key))}]`).join()}]`,
+    `[${
+      members.map(([key]) => `[${quote(key.slice(8))},${formatScore(decodeScore(key))}]`).join()
+    }]`,
   read(document, bytesOf) {
     const scores = new Map(
-      listOf(document).map((pair) => {
-        const [member, score] = listOf(pair);
+      expectArray(document).map((pair) => {
+        const [member, score] = expectArray(pair);
         if (typeof score !== "number") throw new TypeError("expected a numeric score");
-        return [textOf(member, bytesOf), bytesOfScore(score)];
+        return [expectBytes(member, bytesOf), encodeScore(score)];
       }),
     );
     return [Array.from(scores, ([member, score]) => [score + member, ""]), [...scores]];
@@ -123,7 +131,11 @@ export function hasKeyedItems(contentType: ContentType): boolean {
   return LAYOUTS.get(contentType)?.hasKeys ?? false;
 }
 
-function placeAfter(list: ItemList, { hasKeys }: Layout, { key, place }: ItemsPosition): number {
+function placeAfter(
+  list: CountedBTree,
+  { hasKeys }: Layout,
+  { key, place }: ItemsPosition,
+): number {
   if (!hasKeys) return place;
   const found = list.find(bytesFromLatin1(key));
   return list.found ? found + 1 : found;
@@ -197,7 +209,7 @@ export function measureDocumentWork(lists: Lists): number {
 }
 
 /** Renders all items as JSON. Returns undefined if the JSON is too large or the type is unknown. */
-export function documentOf(
+export function renderCollectionJson(
   contentType: ContentType,
   lists: Lists,
   sizeBytesMax: number,
@@ -221,7 +233,7 @@ export interface DocumentEdits {
  * Keyed items are sorted and deduplicated (invariant: items-from-parser). Returns undefined if the
  * JSON is not valid for the content type.
  */
-export function editsOfDocument(
+export function editsFromJson(
   contentType: ContentType,
   document: string,
   isNew: boolean,

@@ -13,11 +13,11 @@ import {
   PAST_VERSIONS_PER_RUN_MAX,
 } from "../../base/limits.ts";
 import type { WatchPosition } from "../watch_history.ts";
-import type { Place } from "../records/record_heap.ts";
+import type { RecordAddress } from "../records/record_heap.ts";
 import type { Records } from "../records/records.ts";
 import type { Key } from "../types.ts";
-import { isLongAt } from "../value.ts";
-import type { LongVersion } from "./documents.ts";
+import { isCollectionMarkerAt } from "../value.ts";
+import type { CollectionVersion } from "./documents.ts";
 import type { Lists } from "./edits.ts";
 import { mayFitDocument } from "./layouts.ts";
 import { listsSizeBytes, type VersionKeeper } from "./collection_table.ts";
@@ -93,16 +93,18 @@ export class PastVersions implements VersionKeeper {
    * Records the change at the address `place` if it leaves a collection whose JSON may fit in
    * `sizeBytesMax`. Call it after every change.
    */
-  record(place: Place, subIndex: number, sizeBytesMax: number): void {
+  record(place: RecordAddress, subIndex: number, sizeBytesMax: number): void {
     if (this.#records.longCount > 0) this.#addStep(place, subIndex, sizeBytesMax);
     if (this.#sizeBytes > PAST_VERSIONS_BYTES_MAX) this.trim(PAST_VERSIONS_BYTES_MAX);
   }
 
-  #addStep(place: Place, subIndex: number, sizeBytesMax: number): void {
+  #addStep(place: RecordAddress, subIndex: number, sizeBytesMax: number): void {
     const records = this.#records;
     const page = records.heap.pageOf(place);
     const at = records.heap.offsetOf(place);
-    if (page.removal(at) !== undefined || !isLongAt(page.bytes, page.valueAt(at))) return;
+    if (page.removal(at) !== undefined || !isCollectionMarkerAt(page.bytes, page.valueAt(at))) {
+      return;
+    }
     const key = page.key(at);
     const mayFit = mayFitDocument(page.contentType(at), records.lists(key) ?? [], sizeBytesMax);
     let run = this.#openRun(key);
@@ -157,7 +159,7 @@ export class PastVersions implements VersionKeeper {
   }
 
   /** Returns the version of `key` after its change at the given position, if it is still cached. */
-  find(key: Key, { revision, subIndex }: WatchPosition): LongVersion | undefined {
+  find(key: Key, { revision, subIndex }: WatchPosition): CollectionVersion | undefined {
     const runs = this.#byKey.get(key) ?? [];
     const run = runs.findLast(({ steps: [first] }) =>
       first.revision < revision || first.revision === revision && first.subIndex <= subIndex

@@ -12,7 +12,7 @@
 // length prefix. List 3 is derived from list 2, so pages omit it.
 
 import { latin1FromRange } from "../../base/bytes.ts";
-import { listOf, membersOf, type Quote } from "../../base/binary_safe_json.ts";
+import { expectArray, expectObject, type Quote } from "../../base/binary_safe_json.ts";
 
 /** Key and value of an item, as latin1 strings. */
 export type Pair = readonly [key: string, value: string];
@@ -45,7 +45,7 @@ const wordBytes = new Uint8Array(words.buffer);
 /**
  * Encodes `MILLISECONDS-SEQUENCE` as bytes that sort in ID order. Throws `TypeError` if invalid.
  */
-export function bytesOfId(id: unknown): string {
+export function encodeStreamId(id: unknown): string {
   if (typeof id !== "string" || !ID.test(id)) throw new TypeError("expected a stream ID");
   id.split("-").forEach((digits, i) => {
     const number = BigInt(digits);
@@ -55,13 +55,13 @@ export function bytesOfId(id: unknown): string {
   return latin1FromRange(wordBytes, 0, ID_SIZE_BYTES);
 }
 
-export function bytesOfNumber(number: number): string {
+export function encodeStreamNumber(number: number): string {
   words.setFloat64(0, number);
   return latin1FromRange(wordBytes, 0, NUMBER_SIZE_BYTES);
 }
 
 /** Prefixes a latin1 string with its length as a varint. */
-export function sizedText(text: string): string {
+export function lengthPrefixed(text: string): string {
   let head = "";
   let length = text.length;
   for (; length >= 128; length >>>= 7) head += String.fromCharCode(length & 127 | 128);
@@ -209,53 +209,65 @@ function write(
 
 // ----------------------------------------------------------------------------------------- reading
 
-function countOf(value: unknown): number {
+function expectCount(value: unknown): number {
   if (Number.isSafeInteger(value) && value as number >= 0) return value as number;
   throw new TypeError("expected a non-negative integer");
 }
 
 function read(document: unknown, bytesOf: Quote): Pair[][] {
-  const { entries = [], fields = [], last, added, deleted, groups = {}, ...others } = membersOf(
+  const { entries = [], fields = [], last, added, deleted, groups = {}, ...others } = expectObject(
     document,
   );
   if (Object.keys(others).length > 0) throw new TypeError("unknown field in a stream");
   const textsOf = (value: unknown) =>
-    listOf(value).map((text) => {
+    expectArray(value).map((text) => {
       if (typeof text !== "string") throw new TypeError("expected a JSON string");
       return bytesOf(text);
     });
-  const fieldLists = listOf(fields).map(textsOf);
-  const rows = listOf(entries).map((row): Pair => {
-    const [id, place, ...rest] = listOf(row);
-    const own = fieldLists[countOf(place)];
+  const fieldLists = expectArray(fields).map(textsOf);
+  const rows = expectArray(entries).map((row): Pair => {
+    const [id, place, ...rest] = expectArray(row);
+    const own = fieldLists[expectCount(place)];
     const values = textsOf(rest);
     if (own === undefined || own.length === 0 || own.length !== values.length) {
       throw new TypeError("malformed stream entry");
     }
-    return [bytesOfId(id), own.map((name, i) => sizedText(name) + sizedText(values[i])).join("")];
+    return [
+      encodeStreamId(id),
+      own.map((name, i) => lengthPrefixed(name) + lengthPrefixed(values[i])).join(""),
+    ];
   });
   const facts: Pair[] = [];
   const pending: Pair[] = [];
   const byConsumer: Pair[] = [];
   if (last !== undefined) {
-    facts.push(["", bytesOfId(last) + bytesOfId(deleted) + bytesOfNumber(countOf(added))]);
+    facts.push([
+      "",
+      encodeStreamId(last) + encodeStreamId(deleted) + encodeStreamNumber(expectCount(added)),
+    ]);
   }
-  for (const [name, value] of Object.entries(membersOf(groups))) {
-    const group = sizedText(bytesOf(name));
-    const { last, read, consumers = {} } = membersOf(value);
+  for (const [name, value] of Object.entries(expectObject(groups))) {
+    const group = lengthPrefixed(bytesOf(name));
+    const { last, read, consumers = {} } = expectObject(value);
     if (last !== undefined) {
-      facts.push([group, bytesOfId(last) + bytesOfNumber(read === null ? -1 : countOf(read))]);
+      facts.push([
+        group,
+        encodeStreamId(last) + encodeStreamNumber(read === null ? -1 : expectCount(read)),
+      ]);
     }
-    for (const [text, held] of Object.entries(membersOf(consumers))) {
+    for (const [text, held] of Object.entries(expectObject(consumers))) {
       const consumer = bytesOf(text);
-      const { seen, pending: own = [] } = membersOf(held);
-      if (seen !== undefined) facts.push([`${group}\0${consumer}`, bytesOfNumber(countOf(seen))]);
-      for (const one of listOf(own)) {
-        const [id, deliveredMs, deliveries] = listOf(one);
-        const key = bytesOfId(id);
-        const numbers = bytesOfNumber(countOf(deliveredMs)) + bytesOfNumber(countOf(deliveries));
+      const { seen, pending: own = [] } = expectObject(held);
+      if (seen !== undefined) {
+        facts.push([`${group}\0${consumer}`, encodeStreamNumber(expectCount(seen))]);
+      }
+      for (const one of expectArray(own)) {
+        const [id, deliveredMs, deliveries] = expectArray(one);
+        const key = encodeStreamId(id);
+        const numbers = encodeStreamNumber(expectCount(deliveredMs)) +
+          encodeStreamNumber(expectCount(deliveries));
         pending.push([group + key, numbers + consumer]);
-        byConsumer.push([group + sizedText(consumer) + key, ""]);
+        byConsumer.push([group + lengthPrefixed(consumer) + key, ""]);
       }
     }
   }

@@ -4,7 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/ids.ts";
-import type { Command, CommandResult, Held, RecordView, TxnOperationResult } from "../types.ts";
+import type { Command, CommandResult, KeyState, RecordView, TxnOperationResult } from "../types.ts";
 import { storedLength } from "../value.ts";
 
 /** Fixed cost of a cached record, in addition to its key, content type and value. */
@@ -24,7 +24,7 @@ function recordIn(result: TxnOperationResult): RecordView | undefined {
  * Decodes a stored or transmitted result that has a revision but no record. Only an absent key has
  * revision 0, so the formats need no marker for omission.
  */
-export function heldWithoutRecord(revision: Revision): Held {
+export function keyStateWithoutRecord(revision: Revision): KeyState {
   return revision === 0 ? { revision } : { revision, omitted: true };
 }
 
@@ -35,7 +35,7 @@ export function recordRead(result: TxnOperationResult): RecordView | undefined {
 }
 
 /** Returns the size of the keys and records in `results`. */
-export function keptSizeBytes(results: readonly TxnOperationResult[]): number {
+export function cachedSizeBytes(results: readonly TxnOperationResult[]): number {
   let sizeBytes = 0;
   for (const result of results) {
     const record = recordIn(result);
@@ -46,7 +46,7 @@ export function keptSizeBytes(results: readonly TxnOperationResult[]): number {
 }
 
 /** Returns the result that a replay will return. A format-1 transaction caches no records. */
-export function keptResult(command: Command, result: CommandResult): CommandResult {
+export function resultForCache(command: Command, result: CommandResult): CommandResult {
   if (result.kind !== "txn" || command.kind !== "txn") return result;
   let leftBytes = command.limits?.keptSizeBytesMax ?? 0;
   const results = result.results.map((one): TxnOperationResult => {
@@ -57,7 +57,7 @@ export function keptResult(command: Command, result: CommandResult): CommandResu
       leftBytes -= sizeBytes;
       return one;
     }
-    const held = heldWithoutRecord(record.revision);
+    const held = keyStateWithoutRecord(record.revision);
     return one.kind === "get" ? { kind: "get", ...held } : { ...one, previous: held } as typeof one;
   });
   return { ...result, results };

@@ -11,21 +11,21 @@ export const UNSIGNED_64_TYPE = "application/vnd.deno.kv.u64";
 const DECIMAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
 /** Parses a canonical decimal signed 64-bit integer. Returns undefined for any other string. */
-export function int64OfDecimal(text: string): bigint | undefined {
+export function parseInt64(text: string): bigint | undefined {
   if (!DECIMAL.test(text)) return undefined;
   const number = BigInt(text);
   return number < INT64_MIN || number > INT64_MAX ? undefined : number;
 }
 
 /** Decodes a latin1 string of exactly 8 little-endian bytes. */
-export function uint64OfBytes(bytes: string): bigint {
+export function decodeUint64(bytes: string): bigint {
   let number = 0n;
   for (let i = 7; i >= 0; i--) number = number << 8n | BigInt(bytes.charCodeAt(i));
   return number;
 }
 
-/** Inverts {@linkcode uint64OfBytes}. */
-export function bytesOfUint64(number: bigint): string {
+/** Inverts {@linkcode decodeUint64}. */
+export function encodeUint64(number: bigint): string {
   let bytes = "";
   for (let i = 0; i < 8; i++) {
     bytes += String.fromCharCode(Number(number & 0xffn));
@@ -35,7 +35,7 @@ export function bytesOfUint64(number: bigint): string {
 }
 
 /** Wraps `number` around into the inclusive range [min, max]. */
-export function wrapped(number: bigint, min: bigint, max: bigint): bigint {
+export function wrapIntoRange(number: bigint, min: bigint, max: bigint): bigint {
   const span = max - min + 1n;
   const rest = (number - min) % span;
   return min + (rest < 0n ? rest + span : rest);

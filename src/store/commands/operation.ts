@@ -3,7 +3,7 @@
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import type { Expiry, Key, TxnOperation } from "../types.ts";
 import { INT64_MAX, INT64_MIN } from "./numbers.ts";
-import type { Answer, Work } from "./txn_context.ts";
+import type { OperationReturn, TxnContext } from "./txn_context.ts";
 
 /** A key, or the range [start, end), that a transaction accesses. */
 export interface Touched {
@@ -38,7 +38,7 @@ export interface OperationRow<Operation extends TxnOperation> {
    * Executes the operation on the overlay. It must not throw on any client input (invariant:
    * apply-never-throws).
    */
-  run(work: Work, operation: Operation): Answer;
+  run(work: TxnContext, operation: Operation): OperationReturn;
 }
 
 // Expiry layout: u8 0 keep, 1 none, 2 after + f64, 3 at + f64, 4 lease + f64 (level `Leases`).

@@ -5,7 +5,7 @@
 import type { Revision } from "../../base/ids.ts";
 import { type Lease, Leases } from "../leases.ts";
 import type { ListsChange } from "../collections/change.ts";
-import type { LongVersion } from "../collections/documents.ts";
+import type { CollectionVersion } from "../collections/documents.ts";
 import { CountedLists, type Lists } from "../collections/edits.ts";
 import { plainRecord } from "../records/record_page.ts";
 import { compareKeys } from "../tree.ts";
@@ -22,7 +22,7 @@ import type {
   RecordView,
   RenewOperation,
 } from "../types.ts";
-import { isLong, LONG_MARK, type StoredValue } from "../value.ts";
+import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../value.ts";
 
 /** A buffered write: a new record or a removal. */
 export type Change =
@@ -51,7 +51,7 @@ export class Overlay {
   /** List sizes of the large collections that this transaction edited or moved. */
   readonly #lists = new Map<Key, CountedLists>();
   /** Versions of those collections after the edits and moves. */
-  readonly #versions = new Map<Key, LongVersion>();
+  readonly #versions = new Map<Key, CollectionVersion>();
   /** Leases after this transaction. The store's table is cloned on the first change. */
   #leases: Leases;
   #ownsLeases = false;
@@ -95,11 +95,11 @@ export class Overlay {
     if (record === undefined || !this.#isLive(record)) return undefined;
     return this.#leases.of(key) === undefined
       ? record
-      : this.#leases.shown(plainRecord(record), this.#stepsMs);
+      : this.#leases.withLeaseExpiry(plainRecord(record), this.#stepsMs);
   }
 
   /** Returns the error that prevents writing a key with this expiry, if any. */
-  refusal(expiry: Expiry): OperationError | undefined {
+  checkExpiry(expiry: Expiry): OperationError | undefined {
     if (expiry.kind !== "lease") return undefined;
     const lease = this.#leases.get(expiry.lease || this.revision);
     if (lease === undefined) return "no-lease";
@@ -114,20 +114,26 @@ export class Overlay {
   }
 
   /** Returns the current version of the large collection at `key`. */
-  versionOf(key: Key): LongVersion {
+  getVersion(key: Key): CollectionVersion {
     return this.#versions.get(key) ?? { base: this.#table.lists?.(key) ?? [], edits: [] };
   }
 
   /** Buffers edits of a large collection. Returns undefined if they do not fit its items. */
   edit(operation: EditOperation, live: RecordView | undefined): Revision | undefined {
     const { key, contentType, isNew, edits, expiry = { kind: "keep" } } = operation;
-    if (!isNew && !(isLong(live?.value) && live.contentType === contentType)) return undefined;
+    if (!isNew && !(isCollectionMarker(live?.value) && live.contentType === contentType)) {
+      return undefined;
+    }
     const lists = isNew ? new CountedLists([]) : this.#listsOf(key);
     if (!lists.take(edits)) return undefined;
     this.#lists.set(key, lists);
-    const before = isNew ? { base: [], edits: [] } : this.versionOf(key);
+    const before = isNew ? { base: [], edits: [] } : this.getVersion(key);
     this.#versions.set(key, { base: before.base, edits: [...before.edits, edits] });
-    return this.set(key, LONG_MARK, contentType, expiry, live, { kind: "edit", isNew, edits });
+    return this.set(key, COLLECTION_MARKER, contentType, expiry, live, {
+      kind: "edit",
+      isNew,
+      edits,
+    });
   }
 
   /** Moves the record `from` to `key`, whose current live record is `live`. */
@@ -140,9 +146,9 @@ export class Overlay {
       ? { kind: "none" }
       : { kind: "at", timeMs: expiresAtMs };
     let lists: ListsChange | undefined;
-    if (isLong(value)) {
+    if (isCollectionMarker(value)) {
       this.#lists.set(key, this.#listsOf(from.key));
-      this.#versions.set(key, this.versionOf(from.key));
+      this.#versions.set(key, this.getVersion(from.key));
       lists = { kind: "move", from: from.key };
     }
     const revision = this.set(key, value, contentType, expiry, live, lists);
@@ -164,7 +170,7 @@ export class Overlay {
     lists?: ListsChange,
   ): Revision {
     const lease = this.#leaseAfter(key, expiry, live);
-    const expiresAtMs = lease === undefined ? this.expiryOf(expiry, live) : undefined;
+    const expiresAtMs = lease === undefined ? this.resolveExpiry(expiry, live) : undefined;
     if (live === undefined) this.#reap(key);
     if (expiresAtMs !== undefined && expiresAtMs <= this.#timeMs) {
       if (live !== undefined) this.remove(live, "expire");
@@ -241,7 +247,7 @@ export class Overlay {
    * Returns the partition time at which a key written with `expiry` expires, or undefined for
    * never.
    */
-  expiryOf(expiry: Expiry, live: RecordView | undefined): PartitionTimeMs | undefined {
+  resolveExpiry(expiry: Expiry, live: RecordView | undefined): PartitionTimeMs | undefined {
     switch (expiry.kind) {
       case "keep":
         return live?.expiresAtMs;

@@ -13,17 +13,17 @@
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import {
   BOOLEAN,
+  type Codec,
   constant,
-  type Form,
+  fields,
   INTEGER,
-  members,
   pick,
   tagged,
   U32,
 } from "../entries/codecs.ts";
-import type { Held, OperationError, TxnOperationResult } from "../types.ts";
+import type { KeyState, OperationError, TxnOperationResult } from "../types.ts";
 import { readStoredValue, writeStoredValue } from "../value.ts";
-import { heldWithoutRecord } from "./cached_result.ts";
+import { keyStateWithoutRecord } from "./cached_result.ts";
 
 const ERRORS: readonly OperationError[] = [
   "not-a-number",
@@ -36,12 +36,12 @@ const ERRORS: readonly OperationError[] = [
   "no-such-items",
 ];
 
-export const ERROR: Form<OperationError> = {
+export const ERROR: Codec<OperationError> = {
   write: (writer, error) => writer.u8(ERRORS.indexOf(error)),
   read: (reader) => pick(ERRORS, reader.u8(), "error"),
 };
 
-const DIGITS: Form<string> = {
+const DIGITS: Codec<string> = {
   write: (writer, digits) => writer.u8(digits.length).latin1(digits),
   read: (reader) => reader.latin1(reader.u8()),
 };
@@ -51,7 +51,7 @@ const PREVIOUS = 2;
 const KEY = 4;
 
 /** Codec for one operation result. It throws `CodecError` on malformed input. */
-export const RESULT: Form<TxnOperationResult> = tagged<TxnOperationResult>({
+export const RESULT: Codec<TxnOperationResult> = tagged<TxnOperationResult>({
   get: {
     write: writeHeld,
     read: (reader) => ({ kind: "get", ...readHeld(reader) }),
@@ -78,22 +78,22 @@ export const RESULT: Form<TxnOperationResult> = tagged<TxnOperationResult>({
       return { kind: "delete", deleted: (flags & DONE) !== 0, ...readPrevious(reader, flags) };
     },
   },
-  deleteRange: members({ kind: constant("deleteRange"), deletedCount: U32 }),
+  deleteRange: fields({ kind: constant("deleteRange"), deletedCount: U32 }),
   skipped: {
     write: (writer, result) => writePrevious(writer, result, false),
     read: (reader) => ({ kind: "skipped", ...readPrevious(reader, readFlags(reader, PREVIOUS)) }),
   },
-  number: members({ kind: constant("number"), value: DIGITS, revision: INTEGER }),
-  length: members({ kind: constant("length"), length: U32, revision: INTEGER }),
-  touch: members({ kind: constant("touch"), touched: BOOLEAN, revision: INTEGER }),
-  failed: members({ kind: constant("failed"), error: ERROR }),
-  lease: members({ kind: constant("lease"), lease: INTEGER, ttlMs: INTEGER }),
-  dropped: members({ kind: constant("dropped"), dropped: BOOLEAN, deletedCount: U32 }),
+  number: fields({ kind: constant("number"), value: DIGITS, revision: INTEGER }),
+  length: fields({ kind: constant("length"), length: U32, revision: INTEGER }),
+  touch: fields({ kind: constant("touch"), touched: BOOLEAN, revision: INTEGER }),
+  failed: fields({ kind: constant("failed"), error: ERROR }),
+  lease: fields({ kind: constant("lease"), lease: INTEGER, ttlMs: INTEGER }),
+  dropped: fields({ kind: constant("dropped"), dropped: BOOLEAN, deletedCount: U32 }),
 });
 
 interface Replaced {
   readonly revision: number;
-  readonly previous?: Held;
+  readonly previous?: KeyState;
 }
 
 function writePrevious(writer: BytesWriter, { revision, previous }: Replaced, done: boolean): void {
@@ -112,7 +112,7 @@ function readFlags(reader: BytesReader, known: number): number {
   return flags;
 }
 
-function writeHeld(writer: BytesWriter, held: Held): void {
+function writeHeld(writer: BytesWriter, held: KeyState): void {
   const record = held.omitted ? undefined : held.record;
   writer.f64(held.revision).u8(record === undefined ? 0 : 1);
   if (record === undefined) return;
@@ -122,9 +122,9 @@ function writeHeld(writer: BytesWriter, held: Held): void {
   writeStoredValue(writer, value);
 }
 
-function readHeld(reader: BytesReader): Held {
+function readHeld(reader: BytesReader): KeyState {
   const revision = reader.integer();
-  if (!reader.boolean()) return heldWithoutRecord(revision);
+  if (!reader.boolean()) return keyStateWithoutRecord(revision);
   const key = reader.latin1(reader.u16());
   const contentType = reader.latin1(reader.u8());
   const createRevision = reader.integer();

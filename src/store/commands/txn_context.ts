@@ -1,27 +1,27 @@
 // Execution context of one extended transaction: its overlay, and the accounting of its work, range
 // keys and response size against its limits.
 
-import type { DocumentRenderer, LongVersion } from "../collections/documents.ts";
+import type { CollectionRenderer, CollectionVersion } from "../collections/documents.ts";
 import { plainRecord } from "../records/record_page.ts";
 import type {
   ContentType,
   Expiry,
-  Held,
   Key,
+  KeyState,
   OperationError,
   RecordView,
   TxnLimits,
   TxnOperationResult,
   TxnUsage,
 } from "../types.ts";
-import { isLong, storedLength, type StoredValue } from "../value.ts";
+import { isCollectionMarker, storedLength, type StoredValue } from "../value.ts";
 import type { Overlay } from "./overlay.ts";
 
 /** Exceeded limit, which fails the entire transaction regardless of `onFailure`. */
-export type Excess = "range-too-large" | "txn-too-large";
+export type LimitError = "range-too-large" | "txn-too-large";
 
 /** Return value of an operation. */
-export type Answer = TxnOperationResult | Excess;
+export type OperationReturn = TxnOperationResult | LimitError;
 
 /**
  * Fixed cost of a record in a response. Its key and content type also count as if fully escaped.
@@ -33,7 +33,7 @@ export function failed(error: OperationError): TxnOperationResult {
   return { kind: "failed", error };
 }
 
-export class Work {
+export class TxnContext {
   readonly overlay: Overlay;
   readonly limits: TxnLimits;
   #rangeKeys = 0;
@@ -41,8 +41,10 @@ export class Work {
   #answerBytes = 0;
   #documentsBytes = 0;
   /** Large collections in the response, with the version at which each was read. */
-  readonly #longRecords: { record: { value: StoredValue } & RecordView; version: LongVersion }[] =
-    [];
+  readonly #longRecords: {
+    record: { value: StoredValue } & RecordView;
+    version: CollectionVersion;
+  }[] = [];
 
   constructor(overlay: Overlay, limits: TxnLimits) {
     this.overlay = overlay;
@@ -67,16 +69,16 @@ export class Work {
   /**
    * Returns a key's state for the response, or "txn-too-large" if the response limit is exceeded.
    */
-  held(live: RecordView | undefined): Held | Excess {
+  addToResponse(live: RecordView | undefined): KeyState | LimitError {
     if (live === undefined) return { revision: 0 };
     const names = live.key.length + live.contentType.length;
     this.#answerBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
       storedLength(live.value);
     if (this.#answerBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
     const record = plainRecord(live);
-    if (!isLong(record.value)) return { revision: live.revision, record };
+    if (!isCollectionMarker(record.value)) return { revision: live.revision, record };
     const own = { ...record };
-    this.#longRecords.push({ record: own, version: this.overlay.versionOf(live.key) });
+    this.#longRecords.push({ record: own, version: this.overlay.getVersion(live.key) });
     return { revision: live.revision, record: own };
   }
 
@@ -84,7 +86,7 @@ export class Work {
    * Replaces the collection markers in the response with JSON values, as far as they fit. Call it
    * after the last operation, so that a rendered value never makes the transaction fail.
    */
-  showDocuments(renderer: DocumentRenderer): void {
+  renderCollections(renderer: CollectionRenderer): void {
     const { valueSizeBytesMax, answerSizeBytesMax } = this.limits;
     for (const { record, version } of this.#longRecords) {
       const roomBytes = Math.min(valueSizeBytesMax, answerSizeBytesMax - this.#answerBytes);

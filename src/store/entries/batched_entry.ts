@@ -5,22 +5,22 @@
 // a condition could not distinguish two writes of one key (invariant: one-write-per-key-per-entry).
 //
 //   offset size  field
-//   0      1     feature level `SharedEntries`
+//   0      1     feature level `BatchedEntries`
 //   1      1     0, where other entries have their command code
-//   2      2     number of writes, 1..SHARED_CHANGES_MAX
+//   2      2     number of writes, 1..BATCHED_WRITES_MAX
 //   4      …     writes: u32 length | envelope (`envelope.ts`) of a put, delete or touch
 
 import { assert } from "../../base/assert.ts";
 import { copyRange, hexFromBytes, latin1FromRange } from "../../base/bytes.ts";
-import { f64At, wholeNumber } from "../../base/codec.ts";
+import { checkSafeInteger, f64At } from "../../base/codec.ts";
 import { Level } from "../../base/levels.ts";
 import { OWNER_SIZE_BYTES } from "../owners.ts";
 import type { Idempotency } from "../types.ts";
 
 /** Maximum number of writes in one entry, which take a few ms to apply. */
-export const SHARED_CHANGES_MAX = 1000;
+export const BATCHED_WRITES_MAX = 1000;
 /** Maximum size of an entry with more than one write. Further writes go into the next entry. */
-export const SHARED_SIZE_BYTES_MAX = 256 * 1024;
+export const BATCHED_SIZE_BYTES_MAX = 256 * 1024;
 
 const HEADER_SIZE_BYTES = 4;
 const LENGTH_SIZE_BYTES = 4;
@@ -44,13 +44,13 @@ const SESSION_SIZE_BYTES = 32;
 const SESSION_ID_SIZE_BYTES = 16;
 
 /** Returns whether an encoded envelope can be batched: it is a put, delete or touch. */
-export function mayShare(envelope: Uint8Array): boolean {
+export function isBatchable(envelope: Uint8Array): boolean {
   return envelope[0] === Level.First && envelope[1] >= KIND_PUT && envelope[1] <= KIND_TOUCH;
 }
 
 /** Returns whether an entry is a batched entry. */
-export function isShared(entry: Uint8Array): boolean {
-  return entry[0] === Level.SharedEntries && entry[1] === 0;
+export function isBatchedEntry(entry: Uint8Array): boolean {
+  return entry[0] === Level.BatchedEntries && entry[1] === 0;
 }
 
 /** Returns the offset of the condition in the batchable envelope at `start`. */
@@ -133,7 +133,7 @@ interface Piece {
  * Builder of one batched entry. Call `admits` for each write in order, and then `add` with the byte
  * ranges of the admitted writes. Only one builder may be in use at a time.
  */
-export class EntryGatherer {
+export class BatchedEntryBuilder {
   #pieces: Piece[] = [];
   #count = 0;
   #sizeBytes = HEADER_SIZE_BYTES;
@@ -147,7 +147,7 @@ export class EntryGatherer {
    */
   admits(bytes: Uint8Array, start: number, end: number): boolean {
     const sizeBytes = this.#sizeBytes + LENGTH_SIZE_BYTES + end - start;
-    const isFull = this.#count === SHARED_CHANGES_MAX || sizeBytes > SHARED_SIZE_BYTES_MAX;
+    const isFull = this.#count === BATCHED_WRITES_MAX || sizeBytes > BATCHED_SIZE_BYTES_MAX;
     // The first write is admitted whatever its size.
     if ((isFull && this.#count > 0) || !seen.add(bytes, start)) return false;
     this.#count++;
@@ -164,7 +164,7 @@ export class EntryGatherer {
 
   take(): Uint8Array<ArrayBuffer> {
     const entry = new Uint8Array(this.#sizeBytes);
-    entry[0] = Level.SharedEntries;
+    entry[0] = Level.BatchedEntries;
     entry[2] = this.#count >>> 8;
     entry[3] = this.#count;
     let at = HEADER_SIZE_BYTES;
@@ -243,8 +243,8 @@ export class ChangeCursor {
       kind: "session",
       fingerprint: bytes.subarray(fingerprintAt, at),
       sessionId: this.#sessionIdAt(at),
-      sequence: wholeNumber(f64At(bytes, sequenceAt)),
-      acknowledgedThrough: wholeNumber(f64At(bytes, sequenceAt + 8)),
+      sequence: checkSafeInteger(f64At(bytes, sequenceAt)),
+      acknowledgedThrough: checkSafeInteger(f64At(bytes, sequenceAt + 8)),
     } as const;
     if (!isOwned) return session;
     const ownerAt = at + SESSION_SIZE_BYTES + 1;
@@ -282,12 +282,12 @@ export class ChangeCursor {
 }
 
 /** Returns the number of writes in a batched entry. */
-export function countOfShared(entry: Uint8Array): number {
+export function countBatchedWrites(entry: Uint8Array): number {
   return entry[2] << 8 | entry[3];
 }
 
 /** Returns a cursor over the writes of a batched entry. */
-export function changesOf(entry: Uint8Array): ChangeCursor {
+export function openBatchCursor(entry: Uint8Array): ChangeCursor {
   return new ChangeCursor(entry, HEADER_SIZE_BYTES);
 }
 

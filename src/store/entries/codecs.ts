@@ -1,10 +1,10 @@
-// Codec combinators: each `Form` describes a binary layout once, for both encoding and decoding.
+// Codec combinators: each `Codec` describes a binary layout once, for both encoding and decoding.
 // Invalid input throws `CodecError`.
 
 import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
 import { checkLength } from "./fields.ts";
 
-export interface Form<T> {
+export interface Codec<T> {
   write(writer: BytesWriter, value: T): void;
   /** Inverts `write`. */
   read(reader: BytesReader): T;
@@ -16,37 +16,37 @@ export function pick<T>(table: readonly T[], place: number, what: string): T {
   return table[place];
 }
 
-export const U8: Form<number> = {
+export const U8: Codec<number> = {
   write: (writer, value) => writer.u8(value),
   read: (reader) => reader.u8(),
 };
-export const U16: Form<number> = {
+export const U16: Codec<number> = {
   write: (writer, value) => writer.u16(value),
   read: (reader) => reader.u16(),
 };
-export const U32: Form<number> = {
+export const U32: Codec<number> = {
   write: (writer, value) => writer.u32(value),
   read: (reader) => reader.u32(),
 };
 /** Codec for an integer in 0..2^53-1, encoded as an f64. */
-export const INTEGER: Form<number> = {
+export const INTEGER: Codec<number> = {
   write: (writer, value) => writer.integer(value),
   read: (reader) => reader.integer(),
 };
-export const BOOLEAN: Form<boolean> = {
+export const BOOLEAN: Codec<boolean> = {
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read: (reader) => reader.boolean(),
 };
 
 /** Returns a codec for a value that is implied by its context and takes no bytes. */
-export function constant<const T>(value: T): Form<T> {
+export function constant<const T>(value: T): Codec<T> {
   return { write: () => {}, read: () => value };
 }
 
 /** Returns a codec for an object, which encodes its fields in the order of `forms`. */
-export function members<T extends object>(
-  forms: { readonly [Name in keyof T]-?: Form<T[Name]> },
-): Form<T> {
+export function fields<T extends object>(
+  forms: { readonly [Name in keyof T]-?: Codec<T[Name]> },
+): Codec<T> {
   const names = Object.keys(forms) as (keyof T)[];
   return {
     write: (writer, value) => {
@@ -64,10 +64,10 @@ export function members<T extends object>(
  * Returns a codec for a tagged union. The tag byte is the position of the value's kind in `forms`.
  */
 export function tagged<T extends { readonly kind: string }>(
-  forms: { readonly [Kind in T["kind"]]?: Form<Extract<T, { readonly kind: Kind }>> },
-): Form<T> {
+  forms: { readonly [Kind in T["kind"]]?: Codec<Extract<T, { readonly kind: Kind }>> },
+): Codec<T> {
   const kinds = Object.keys(forms);
-  const byCode = Object.values(forms) as readonly Form<T>[];
+  const byCode = Object.values(forms) as readonly Codec<T>[];
   return {
     write: (writer, value) => {
       const code = kinds.indexOf(value.kind);
@@ -81,10 +81,10 @@ export function tagged<T extends { readonly kind: string }>(
 /** Returns a codec for up to `max` items, prefixed with their number in the `count` format. */
 export function list<T>(
   what: string,
-  count: Form<number>,
+  count: Codec<number>,
   max: number,
-  item: Form<T>,
-): Form<readonly T[]> {
+  item: Codec<T>,
+): Codec<readonly T[]> {
   return {
     write: (writer, items) => {
       checkLength(what, items.length, max);

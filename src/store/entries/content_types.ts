@@ -13,7 +13,7 @@ let last = 0;
 let lastBytes: Uint8Array = NO_BYTES;
 
 /** Returns the type's ID, and interns the type if necessary. Returns 0 if it cannot be interned. */
-export function numberOfType(type: string): number {
+export function internType(type: string): number {
   if (type === names[last]) return last;
   let number = numbers.get(type);
   if (number === undefined) {
@@ -26,16 +26,16 @@ export function numberOfType(type: string): number {
 }
 
 /** Returns the ID of the type encoded at `at`. The most recently used type allocates no string. */
-export function numberOfTypeAt(bytes: Uint8Array, at: number, length: number): number {
+export function internTypeAt(bytes: Uint8Array, at: number, length: number): number {
   const guess = lastBytes;
   let same = 0;
   if (guess.length === length) {
     while (same < length && bytes[at + same] === guess[same]) same++;
     if (same === length) return last;
   }
-  return numberOfType(latin1FromRange(bytes, at, at + length));
+  return internType(latin1FromRange(bytes, at, at + length));
 }
 
-export function typeOfNumber(number: number): string {
+export function getInternedType(number: number): string {
   return names[number];
 }

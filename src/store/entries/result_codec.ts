@@ -6,16 +6,16 @@
 
 import { assert } from "../../base/assert.ts";
 import type { BytesReader, BytesWriter } from "../../base/codec.ts";
-import { heldWithoutRecord } from "../commands/cached_result.ts";
+import { keyStateWithoutRecord } from "../commands/cached_result.ts";
 import { ERROR, RESULT } from "../commands/result_codec.ts";
 import type { CommandResult, TxnOperationResult } from "../types.ts";
 import {
   BOOLEAN,
+  type Codec,
   constant,
-  type Form,
+  fields,
   INTEGER,
   list,
-  members,
   pick,
   tagged,
   U16,
@@ -29,36 +29,36 @@ const RESULTS_MAX = 255;
 const FIRST = {
   get: {
     write: (writer, { revision }) => INTEGER.write(writer, revision),
-    read: (reader) => ({ kind: "get", ...heldWithoutRecord(INTEGER.read(reader)) }),
-  } satisfies Form<Extract<TxnOperationResult, { kind: "get" }>>,
-  put: members({ kind: constant("put"), created: BOOLEAN, revision: INTEGER }),
-  delete: members({ kind: constant("delete"), deleted: BOOLEAN, revision: INTEGER }),
-  deleteRange: members({ kind: constant("deleteRange"), deletedCount: U32 }),
+    read: (reader) => ({ kind: "get", ...keyStateWithoutRecord(INTEGER.read(reader)) }),
+  } satisfies Codec<Extract<TxnOperationResult, { kind: "get" }>>,
+  put: fields({ kind: constant("put"), created: BOOLEAN, revision: INTEGER }),
+  delete: fields({ kind: constant("delete"), deleted: BOOLEAN, revision: INTEGER }),
+  deleteRange: fields({ kind: constant("deleteRange"), deletedCount: U32 }),
 };
 
-function txn(results: Form<readonly TxnOperationResult[]>) {
-  return members({ kind: constant("txn"), succeeded: BOOLEAN, revision: INTEGER, results });
+function txn(results: Codec<readonly TxnOperationResult[]>) {
+  return fields({ kind: constant("txn"), succeeded: BOOLEAN, revision: INTEGER, results });
 }
 
 /** Results in the order of their stored codes. Only append to this table. */
 const FORMS = {
   put: FIRST.put,
-  deleted: members({ kind: constant("deleted"), revision: INTEGER }),
-  touched: members({ kind: constant("touched"), revision: INTEGER }),
-  "not-found": members({ kind: constant("not-found") }),
-  "condition-failed": members({ kind: constant("condition-failed"), revision: INTEGER }),
+  deleted: fields({ kind: constant("deleted"), revision: INTEGER }),
+  touched: fields({ kind: constant("touched"), revision: INTEGER }),
+  "not-found": fields({ kind: constant("not-found") }),
+  "condition-failed": fields({ kind: constant("condition-failed"), revision: INTEGER }),
   txn: txn(list("results", U8, RESULTS_MAX, tagged<TxnOperationResult>(FIRST))),
-  "range-too-large": members({ kind: constant("range-too-large") }),
-  expired: members({ kind: constant("expired"), count: U32 }),
-  none: members({ kind: constant("none") }),
+  "range-too-large": fields({ kind: constant("range-too-large") }),
+  expired: fields({ kind: constant("expired"), count: U32 }),
+  none: fields({ kind: constant("none") }),
   extended: txn(list("results", U16, 0xffff, RESULT)),
-  "txn-failed": members({ kind: constant("txn-failed"), operation: U16, error: ERROR }),
-  "txn-too-large": members({ kind: constant("txn-too-large") }),
-  clearing: members({ kind: constant("clearing"), id: INTEGER }),
-  "long-value": members({ kind: constant("long-value") }),
+  "txn-failed": fields({ kind: constant("txn-failed"), operation: U16, error: ERROR }),
+  "txn-too-large": fields({ kind: constant("txn-too-large") }),
+  clearing: fields({ kind: constant("clearing"), id: INTEGER }),
+  "long-value": fields({ kind: constant("long-value") }),
 };
 const NAMES = Object.keys(FORMS);
-const BY_CODE = Object.values(FORMS) as readonly Form<CommandResult>[];
+const BY_CODE = Object.values(FORMS) as readonly Codec<CommandResult>[];
 
 /** Encodes `result`, which must be cacheable. Rejections by the idempotency table are not. */
 export function writeResult(writer: BytesWriter, result: CommandResult): void {

@@ -6,28 +6,28 @@
 import { copyRange } from "../../base/bytes.ts";
 import type { RecordHeap } from "./record_heap.ts";
 import type { RecordPage } from "./record_page.ts";
-import type { SharedWords } from "./cow_uint32_array.ts";
+import type { CowUint32Array } from "./cow_uint32_array.ts";
 
 /** Ratio of garbage to live bytes above which compaction starts. */
 const WASTE_RATIO = 0.2;
 /** Amount of garbage that is always tolerated, so that small partitions are not compacted. */
 const WASTE_BYTES_MIN = 256 * 1024;
-/** Garbage ratio for `tidy`, which runs under memory pressure or while the partition is idle. */
+/** Garbage ratio for `compact`, which runs under memory pressure or while the partition is idle. */
 const WASTE_RATIO_SHORT = 0.03;
 /** Bytes scanned per byte written. A page that is being compacted may still be two thirds live. */
 const PACE = 5;
 
-export class Cleaner {
+export class Compactor {
   readonly #heap: RecordHeap;
   /** Record address of each slot. */
-  readonly #places: SharedWords;
+  readonly #places: CowUint32Array;
   /** Page that is being compacted. `#number` is its page number and `#at` the scan offset. */
   #from: RecordPage | undefined;
   #number = 0;
   #at = 0;
   #pagesSeen = 0;
 
-  constructor(heap: RecordHeap, places: SharedWords) {
+  constructor(heap: RecordHeap, places: CowUint32Array) {
     this.#heap = heap;
     this.#places = places;
   }
@@ -45,7 +45,7 @@ export class Cleaner {
    * Compacts with a lower garbage threshold, independently of writes, and scans about `sizeBytes`.
    * Returns false when nothing is left to reclaim.
    */
-  tidy(sizeBytes: number): boolean {
+  compact(sizeBytes: number): boolean {
     let left = sizeBytes;
     while (left > 0) {
       if (this.#from === undefined && !this.#find(WASTE_RATIO_SHORT)) return false;

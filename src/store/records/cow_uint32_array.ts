@@ -6,7 +6,7 @@ const SEGMENT_WORDS = 1 << SEGMENT_BITS;
 const SEGMENT_MASK = SEGMENT_WORDS - 1;
 
 /** Copy-on-write array whose unset words read as 0. */
-export class SharedWords {
+export class CowUint32Array {
   #segments: Uint32Array[] = [];
   /**
    * Whether this array is the sole owner of each segment. Only owned segments are written in place.
@@ -14,8 +14,8 @@ export class SharedWords {
   #owned: boolean[] = [];
 
   /** Returns a copy that is isolated from later changes on either side. */
-  clone(): SharedWords {
-    const copy = new SharedWords();
+  clone(): CowUint32Array {
+    const copy = new CowUint32Array();
     copy.#segments = this.#segments.slice();
     copy.#owned = new Array(this.#segments.length).fill(false);
     this.#owned = copy.#owned.slice();

@@ -46,14 +46,14 @@ function entriesFor(count: number): number {
 /**
  * Returns the home position of a hash. It uses the low bits, as the directory uses the high bits.
  */
-function homeOf(hash: number, entries: number): number {
+function homePosition(hash: number, entries: number): number {
   return ((hash & 0xffff) * entries) >>> 16;
 }
 
 /** Inserts into a segment that has space. An entry is [hash, slot + 1], and 0 marks it as empty. */
-function place(words: Uint32Array, hash: number, slot: number): void {
+function insertIntoSegment(words: Uint32Array, hash: number, slot: number): void {
   const entries = (words.length - HEAD_WORDS) >>> 1;
-  let at = homeOf(hash, entries);
+  let at = homePosition(hash, entries);
   while (words[HEAD_WORDS + 2 * at + 1] !== 0) if (++at === entries) at = 0;
   words[HEAD_WORDS + 2 * at] = hash;
   words[HEAD_WORDS + 2 * at + 1] = slot + 1;
@@ -85,7 +85,7 @@ function sortedPairs(hashes: Uint32Array, first: number, starts: Uint32Array): U
 }
 
 /** Index of slots by the hash of their key. */
-export class KeyTable {
+export class HashIndex {
   readonly #matches: Matches;
   #segments: Uint32Array[] = [newSegment(SEGMENT_ENTRIES_MIN, 0)];
   /**
@@ -101,8 +101,8 @@ export class KeyTable {
   }
 
   /** Returns a copy that is isolated from later changes on either side. */
-  clone(matches: Matches): KeyTable {
-    const copy = new KeyTable(matches);
+  clone(matches: Matches): HashIndex {
+    const copy = new HashIndex(matches);
     copy.#segments = this.#segments.slice();
     copy.#owned = new Array(this.#segments.length).fill(false);
     this.#owned = copy.#owned.slice();
@@ -153,7 +153,7 @@ export class KeyTable {
   find(hash: number): number {
     const words = this.#segments[this.#segmentOf(hash)];
     const entries = (words.length - HEAD_WORDS) >>> 1;
-    let at = homeOf(hash, entries);
+    let at = homePosition(hash, entries);
     for (;;) {
       const slot = words[HEAD_WORDS + 2 * at + 1];
       if (slot === 0) return NO_SLOT;
@@ -173,7 +173,9 @@ export class KeyTable {
       const segment = this.#segmentOf(hash);
       const words = this.#own(segment);
       const entries = (words.length - HEAD_WORDS) >>> 1;
-      if (words[COUNT] < Math.floor(entries * FILL_MAX)) return place(words, hash, slot);
+      if (words[COUNT] < Math.floor(entries * FILL_MAX)) {
+        return insertIntoSegment(words, hash, slot);
+      }
       if (entries < SEGMENT_ENTRIES_MAX) this.#resize(segment, words, entries);
       else if (words[DEPTH] < DEPTH_MAX) this.#split(segment, words);
       else {
@@ -212,7 +214,7 @@ export class KeyTable {
     for (; i < end; i += 2) {
       const hash = pairs[i];
       if (this.#segmentOf(hash) !== segment) break;
-      let at = HEAD_WORDS + 2 * homeOf(hash, entries);
+      let at = HEAD_WORDS + 2 * homePosition(hash, entries);
       while (words[at + 1] !== 0) if ((at += 2) === words.length) at = HEAD_WORDS;
       words[at] = hash;
       words[at + 1] = pairs[i + 1] + 1;
@@ -225,7 +227,7 @@ export class KeyTable {
   remove(hash: number, slot: number): void {
     const words = this.#own(this.#segmentOf(hash));
     const entries = (words.length - HEAD_WORDS) >>> 1;
-    let hole = homeOf(hash, entries);
+    let hole = homePosition(hash, entries);
     while (words[HEAD_WORDS + 2 * hole + 1] !== slot + 1) {
       if (words[HEAD_WORDS + 2 * hole + 1] === 0) return;
       if (++hole === entries) hole = 0;
@@ -236,7 +238,7 @@ export class KeyTable {
       if (++at === entries) at = 0;
       const moved = words[HEAD_WORDS + 2 * at + 1];
       if (moved === 0) break;
-      const home = homeOf(words[HEAD_WORDS + 2 * at], entries);
+      const home = homePosition(words[HEAD_WORDS + 2 * at], entries);
       if (hole <= at ? hole < home && home <= at : hole < home || home <= at) continue;
       words[HEAD_WORDS + 2 * hole] = words[HEAD_WORDS + 2 * at];
       words[HEAD_WORDS + 2 * hole + 1] = moved;
@@ -256,7 +258,7 @@ export class KeyTable {
   #resize(segment: number, words: Uint32Array, entries: number): void {
     const grown = newSegment(Math.min(entries * 2, SEGMENT_ENTRIES_MAX), words[DEPTH]);
     for (let i = HEAD_WORDS; i < words.length; i += 2) {
-      if (words[i + 1] !== 0) place(grown, words[i], words[i + 1] - 1);
+      if (words[i + 1] !== 0) insertIntoSegment(grown, words[i], words[i + 1] - 1);
     }
     this.#segments[segment] = grown;
   }
@@ -282,7 +284,7 @@ export class KeyTable {
     for (let i = HEAD_WORDS; i < words.length; i += 2) {
       if (words[i + 1] === 0) continue;
       hash = words[i];
-      place((hash >>> bit & 1) === 0 ? low : high, hash, words[i + 1] - 1);
+      insertIntoSegment((hash >>> bit & 1) === 0 ? low : high, hash, words[i + 1] - 1);
     }
     this.#segments[segment] = low;
     this.#segments.push(high);

@@ -1,15 +1,15 @@
 // Bulk loader for the hash index during snapshot loading. It buffers hashes and inserts them in
 // batches.
 
-import type { KeyTable } from "./hash_index.ts";
+import type { HashIndex } from "./hash_index.ts";
 
 /** Maximum batch size. It keeps the sort within the CPU cache, and a batch within a few ms. */
 const HASHES_MAX = 1 << 16;
 /** Size of the first batch, which runs before V8 has optimized the code. */
 const HASHES_MIN = 1 << 12;
 
-export class TableFill {
-  readonly #table: KeyTable;
+export class HashIndexLoader {
+  readonly #table: HashIndex;
   readonly #hashes = new Uint32Array(HASHES_MAX);
   #count = 0;
   /** Slot of the first buffered hash. */
@@ -17,7 +17,7 @@ export class TableFill {
   #wanted = HASHES_MIN;
   #segmentsMade = 0;
 
-  constructor(table: KeyTable) {
+  constructor(table: HashIndex) {
     this.#table = table;
   }
 

@@ -6,7 +6,7 @@ import type { RecordPage } from "./record_page.ts";
 import type { Key } from "../types.ts";
 
 /** Mutable key view, which is repointed for each lookup. */
-export class KeyProbe {
+export class KeyView {
   #own = new Uint8Array(64);
   bytes: Uint8Array = this.#own;
   at = 0;
@@ -59,7 +59,7 @@ export class KeyProbe {
   }
 
   /** Returns the length of the common prefix with `other`, up to `most`. */
-  shared(other: KeyProbe, most = Infinity): number {
+  shared(other: KeyView, most = Infinity): number {
     const end = Math.min(this.length, other.length, most);
     const { bytes, at } = this;
     const { bytes: otherBytes, at: otherAt } = other;
@@ -69,7 +69,7 @@ export class KeyProbe {
   }
 
   /** Compares with `other` in byte order. `shared` must be the length of their common prefix. */
-  compare(other: KeyProbe, shared = this.shared(other)): number {
+  compare(other: KeyView, shared = this.shared(other)): number {
     if (shared === this.length || shared === other.length) return this.length - other.length;
     return this.bytes[this.at + shared] - other.bytes[other.at + shared];
   }

@@ -5,7 +5,7 @@
 // prefix. A search compares hints, and reads only one or two keys from the record heap.
 
 import { assert } from "../../base/assert.ts";
-import { KeyProbe } from "./key_view.ts";
+import { KeyView } from "./key_view.ts";
 
 /** Maximum number of slots in a leaf. */
 const LEAF_SLOTS = 512;
@@ -25,16 +25,16 @@ const LEAF_WORDS = HINTS + LEAF_SLOTS;
 const IDLE_HINT_BYTES = 2;
 
 /** Points `into` at the stored sort key of `slot`. */
-export type SortKeyOf = (slot: number, into: KeyProbe) => void;
+export type SortKeyOf = (slot: number, into: KeyView) => void;
 
 /** Scratch views of sort keys. */
-const other = new KeyProbe();
-const third = new KeyProbe();
+const other = new KeyView();
+const third = new KeyView();
 
 /**
  * Ordered set of slots. Sort keys must be unique, and must not change while they are in the set.
  */
-export class SlotOrder {
+export class OrderedIndex {
   readonly #sortKeyOf: SortKeyOf;
   /** Leaves in key order. No leaf is empty. */
   #leaves: Uint32Array[] = [];
@@ -53,8 +53,8 @@ export class SlotOrder {
   }
 
   /** Returns a copy that is isolated from later changes on either side. */
-  clone(sortKeyOf: SortKeyOf): SlotOrder {
-    const copy = new SlotOrder(sortKeyOf);
+  clone(sortKeyOf: SortKeyOf): OrderedIndex {
+    const copy = new OrderedIndex(sortKeyOf);
     copy.#leaves = this.#leaves.slice();
     copy.#fences = this.#fences.slice();
     copy.#owned = new Array(this.#leaves.length).fill(false);
@@ -75,7 +75,7 @@ export class SlotOrder {
   // ------------------------------------------------------------------------------------- searching
 
   /** Returns the index of the leaf whose range contains `key`. */
-  #leafFor(key: KeyProbe): number {
+  #leafFor(key: KeyView): number {
     const fences = this.#fences;
     let low = 0;
     let high = fences.length;
@@ -88,7 +88,7 @@ export class SlotOrder {
   }
 
   /** Returns the number of slots in `leaf` that sort before `key`. */
-  #placeIn(leaf: Uint32Array, key: KeyProbe): number {
+  #placeIn(leaf: Uint32Array, key: KeyView): number {
     this.#found = false;
     const count = leaf[COUNT];
     const shared = leaf[SHARED];
@@ -110,7 +110,7 @@ export class SlotOrder {
   }
 
   /** Finishes `#placeIn` with a binary search over [low, high), whose hints equal that of `key`. */
-  #placeAmong(leaf: Uint32Array, key: KeyProbe, low: number, high: number): number {
+  #placeAmong(leaf: Uint32Array, key: KeyView, low: number, high: number): number {
     while (low < high) {
       const middle = (low + high) >>> 1;
       this.#sortKeyOf(leaf[SLOTS + middle], other);
@@ -126,7 +126,7 @@ export class SlotOrder {
   }
 
   /** Returns the slot with this sort key, or undefined if there is none. */
-  find(key: KeyProbe): number | undefined {
+  find(key: KeyView): number | undefined {
     if (this.#size === 0) return undefined;
     const leaf = this.#leaves[this.#leafFor(key)];
     const place = this.#placeIn(leaf, key);
@@ -140,7 +140,7 @@ export class SlotOrder {
   // -------------------------------------------------------------------------------------- changing
 
   /** Appends a slot. Returns false, and adds nothing, unless its key is greater than all others. */
-  append(key: KeyProbe, slot: number): boolean {
+  append(key: KeyView, slot: number): boolean {
     const last = this.#leaves.length - 1;
     let shared = key.length;
     if (last >= 0) {
@@ -163,7 +163,7 @@ export class SlotOrder {
   }
 
   /** Inserts a slot that is not in the index. */
-  insert(key: KeyProbe, slot: number): void {
+  insert(key: KeyView, slot: number): void {
     const at = this.#leafFor(key);
     // Appending avoids splits, so ascending keys leave full leaves behind.
     if (at >= this.#leaves.length - 1 && this.append(key, slot)) return;
@@ -183,7 +183,7 @@ export class SlotOrder {
   }
 
   /** Removes the slot with this sort key, which must exist. */
-  remove(key: KeyProbe): void {
+  remove(key: KeyView): void {
     const at = this.#leafFor(key);
     const leaf = this.#own(at);
     const place = this.#placeIn(leaf, key);
@@ -273,7 +273,7 @@ export class SlotOrder {
   // --------------------------------------------------------------------------------------- walking
 
   /** Yields the slots at or after `key`. The index must not change during the iteration. */
-  *from(key: KeyProbe): Generator<number> {
+  *from(key: KeyView): Generator<number> {
     if (this.#size === 0) return;
     let at = this.#leafFor(key);
     let place = this.#placeIn(this.#leaves[at], key);
@@ -284,7 +284,7 @@ export class SlotOrder {
   }
 
   /** Yields the slots before `key` in descending order, or all slots if `key` is undefined. */
-  *before(key: KeyProbe | undefined): Generator<number> {
+  *before(key: KeyView | undefined): Generator<number> {
     if (this.#size === 0) return;
     let at = key === undefined ? this.#leaves.length - 1 : this.#leafFor(key);
     let place = key === undefined ? this.#leaves[at][COUNT] : this.#placeIn(this.#leaves[at], key);

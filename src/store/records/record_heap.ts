@@ -6,7 +6,7 @@
 // the allocator and the garbage collector. A page that a clone may still read is not recycled, and
 // is left to the garbage collector.
 //
-// A record address (`Place`) has 32 bits: 15 for the page number, and 17 for the offset in units of
+// A record address (`RecordAddress`) has 32 bits: 15 for the page number, and 17 for the offset in units of
 // 8 bytes. Page 0 is never used, so no address is 0.
 
 import { assert } from "../../base/assert.ts";
@@ -23,7 +23,7 @@ import {
 import type { Key } from "../types.ts";
 
 /** Address of a record or tombstone, or 0 for none. */
-export type Place = number;
+export type RecordAddress = number;
 
 const PLACE_BITS = 17;
 const PAGE_SIZE_BYTES_MAX = RECORD_ALIGNMENT << PLACE_BITS;
@@ -156,16 +156,16 @@ export class RecordHeap {
     return this.#pages.length - 1 - this.#unused.length;
   }
 
-  pageOf(place: Place): RecordPage {
+  pageOf(place: RecordAddress): RecordPage {
     return this.#pages[place >>> PLACE_BITS];
   }
 
-  offsetOf(place: Place): number {
+  offsetOf(place: RecordAddress): number {
     return (place << (32 - PLACE_BITS) >>> (32 - PLACE_BITS)) * RECORD_ALIGNMENT;
   }
 
   /** Returns the record at `place`. Passing its `key` saves decoding the key later. */
-  record(place: Place, key?: Key): StoredRecord {
+  record(place: RecordAddress, key?: Key): StoredRecord {
     return new StoredRecord(this.pageOf(place), this.offsetOf(place), key);
   }
 
@@ -173,7 +173,7 @@ export class RecordHeap {
    * Allocates `sizeBytes` and sets `page` and `at`. The caller must write before any other heap
    * call.
    */
-  reserve(sizeBytes: number, stream: Stream): Place {
+  reserve(sizeBytes: number, stream: Stream): RecordAddress {
     const size = aligned(sizeBytes);
     let number = this.#open[stream];
     let page = this.#pages[number];
@@ -201,7 +201,7 @@ export class RecordHeap {
     length: number,
     expired: boolean,
     revision: Revision,
-  ): Place {
+  ): RecordAddress {
     checkKeyLength(length);
     const place = this.reserve(headSize(false, false) + length, "changes");
     const keyAt = this.page.writeRemovalHead(this.at, length, expired, revision);
@@ -231,24 +231,24 @@ export class RecordHeap {
   }
 
   /** Marks the record at `place` as live, and returns its size. */
-  hold(place: Place): number {
+  hold(place: RecordAddress): number {
     return this.#count(place, 1);
   }
 
   /** Works like `hold`, but is faster for the record of the most recent `reserve`. */
-  holdReserved(place: Place): void {
+  holdReserved(place: RecordAddress): void {
     const size = this.page.used - this.at;
     this.#liveBytes[place >>> PLACE_BITS] += size;
     this.#allLiveBytes += size;
   }
 
   /** Marks the record at `place` as garbage, and frees its page if that is now unused. */
-  drop(place: Place): void {
+  drop(place: RecordAddress): void {
     this.#count(place, -1);
     this.#releaseUnneeded(place >>> PLACE_BITS);
   }
 
-  #count(place: Place, sign: 1 | -1): number {
+  #count(place: RecordAddress, sign: 1 | -1): number {
     const at = this.offsetOf(place);
     const size = this.pageOf(place).end(at) - at;
     this.#liveBytes[place >>> PLACE_BITS] += sign * size;
@@ -257,12 +257,12 @@ export class RecordHeap {
   }
 
   /** Adds a watch history reference to the page of `place`. */
-  pin(place: Place): void {
+  pin(place: RecordAddress): void {
     this.#pins[place >>> PLACE_BITS]++;
   }
 
   /** Removes a watch history reference, and frees the page if it is now unused. */
-  unpin(place: Place): void {
+  unpin(place: RecordAddress): void {
     this.#pins[place >>> PLACE_BITS]--;
     this.#releaseUnneeded(place >>> PLACE_BITS);
   }
@@ -302,7 +302,7 @@ export class RecordHeap {
   }
 
   /** Returns the address of offset `at` in the page `number`. */
-  placeIn(number: number, at: number): Place {
+  placeIn(number: number, at: number): RecordAddress {
     return (number << PLACE_BITS | at / RECORD_ALIGNMENT) >>> 0;
   }
 

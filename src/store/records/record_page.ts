@@ -19,23 +19,23 @@ import { latin1FromRange } from "../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../base/codec.ts";
 import type { Revision } from "../../base/ids.ts";
 import { KEY_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { typeOfNumber } from "../entries/content_types.ts";
+import { getInternedType } from "../entries/content_types.ts";
 import type { Key, PartitionTimeMs, RecordView } from "../types.ts";
 import {
+  COLLECTION_MARKER,
+  type CollectionMarker,
   type CommandValue,
   commandValueLength,
   copiedValue,
-  isLong,
-  isLongAt,
-  LONG_MARK,
-  type LongMark,
+  expectInlineValue,
+  isCollectionMarker,
+  isCollectionMarkerAt,
   plainBytes,
   plainLength,
   plainValue,
   storedLength,
   type StoredValue,
-  storedValueOf,
-  wholeValue,
+  toStoredValue,
   writeCommandValue,
   writeStoredValue,
   ZSTD,
@@ -176,7 +176,7 @@ export class RecordPage {
 
   contentType(at: number): string {
     const type = this.bytes[at + 6];
-    if (type !== 0) return typeOfNumber(type);
+    if (type !== 0) return getInternedType(type);
     const typeAt = this.keyAt(at) + this.keyLength(at);
     return latin1FromRange(this.bytes, typeAt + 1, typeAt + 1 + this.bytes[typeAt]);
   }
@@ -202,12 +202,14 @@ export class RecordPage {
   }
 
   /** Returns the record's value as a view of the page. */
-  commandValue(at: number): CommandValue | LongMark {
+  commandValue(at: number): CommandValue | CollectionMarker {
     const valueAt = this.valueAt(at);
     const from = this.valueBytesAt(valueAt);
-    if (isLongAt(this.bytes, valueAt)) {
+    if (isCollectionMarkerAt(this.bytes, valueAt)) {
       const length = this.storedLength(valueAt);
-      return length === 0 ? LONG_MARK : { long: latin1FromRange(this.bytes, from, from + length) };
+      return length === 0
+        ? COLLECTION_MARKER
+        : { long: latin1FromRange(this.bytes, from, from + length) };
     }
     const bytes = this.bytes.subarray(from, from + this.storedLength(valueAt));
     if (this.bytes[valueAt] === 0) return bytes;
@@ -255,11 +257,11 @@ export class StoredRecord implements RecordView {
   get value(): StoredValue {
     if (this.#value !== undefined) return this.#value;
     const value = this.commandValue;
-    return this.#value = isLong(value) ? value : storedValueOf(value);
+    return this.#value = isCollectionMarker(value) ? value : toStoredValue(value);
   }
 
   /** Value as a view of the page. */
-  get commandValue(): CommandValue | LongMark {
+  get commandValue(): CommandValue | CollectionMarker {
     return this.#page.commandValue(this.#at);
   }
 
@@ -296,20 +298,20 @@ export class StoredRecord implements RecordView {
 
   /** Returns a copy that stays valid indefinitely, and keeps a large value as bytes. */
   copy(): RecordView {
-    return keptRecord(this, this.commandValue);
+    return copyRecord(this, this.commandValue);
   }
 }
 
 /** Record that holds its value as bytes, and converts it to a string only on access. */
 export class ReceivedRecord implements RecordView {
   readonly key: Key;
-  readonly commandValue: CommandValue | LongMark;
+  readonly commandValue: CommandValue | CollectionMarker;
   readonly contentType: string;
   readonly revision: Revision;
   readonly createRevision: Revision;
   readonly expiresAtMs: PartitionTimeMs | undefined;
 
-  constructor(record: Omit<RecordView, "value">, commandValue: CommandValue | LongMark) {
+  constructor(record: Omit<RecordView, "value">, commandValue: CommandValue | CollectionMarker) {
     this.key = record.key;
     this.commandValue = commandValue;
     this.contentType = record.contentType;
@@ -320,7 +322,7 @@ export class ReceivedRecord implements RecordView {
 
   get value(): StoredValue {
     const value = this.commandValue;
-    return isLong(value) ? value : storedValueOf(value);
+    return isCollectionMarker(value) ? value : toStoredValue(value);
   }
 }
 
@@ -328,13 +330,13 @@ export class ReceivedRecord implements RecordView {
 const KEPT_AS_BYTES_MIN = 4096;
 
 /** Returns a copy of a record with `value`, so that the caller may reuse the value's buffer. */
-export function keptRecord(
+export function copyRecord(
   record: Omit<RecordView, "value">,
-  value: CommandValue | LongMark,
+  value: CommandValue | CollectionMarker,
 ): RecordView {
   const { key, contentType, revision, createRevision, expiresAtMs } = record;
-  if (isLong(value) || commandValueLength(value) < KEPT_AS_BYTES_MIN) {
-    const kept = isLong(value) ? value : storedValueOf(value);
+  if (isCollectionMarker(value) || commandValueLength(value) < KEPT_AS_BYTES_MIN) {
+    const kept = isCollectionMarker(value) ? value : toStoredValue(value);
     return { key, value: kept, contentType, revision, createRevision, expiresAtMs };
   }
   return new ReceivedRecord(record, copiedValue(value));
@@ -344,7 +346,7 @@ export function keptRecord(
 function bytesOf(record: RecordView): CommandValue | undefined {
   if (!("commandValue" in record)) return undefined;
   const { commandValue } = record as StoredRecord | ReceivedRecord;
-  return isLong(commandValue) ? undefined : commandValue;
+  return isCollectionMarker(commandValue) ? undefined : commandValue;
 }
 
 /** Returns the stored size of a record's key and value. */
@@ -366,9 +368,9 @@ export function contentLength(record: RecordView): number {
 }
 
 /** Returns the uncompressed value as bytes or as a latin1 string, whichever avoids a conversion. */
-export function contentOf(record: RecordView): Uint8Array | string {
+export function getPlainContent(record: RecordView): Uint8Array | string {
   const bytes = bytesOf(record);
-  if (bytes === undefined) return plainValue(wholeValue(record.value));
+  if (bytes === undefined) return plainValue(expectInlineValue(record.value));
   return bytes instanceof Uint8Array ? bytes : plainBytes(bytes);
 }
 

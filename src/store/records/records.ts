@@ -10,26 +10,30 @@ import { assert } from "../../base/assert.ts";
 import { copyRange, copyWords, latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
 import { VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
-import { Cleaner } from "./compactor.ts";
-import { numberOfType, numberOfTypeAt } from "../entries/content_types.ts";
-import { KeyProbe } from "./key_view.ts";
-import { KeyTable, NO_SLOT } from "./hash_index.ts";
-import { changeText, type ListsChange } from "../collections/change.ts";
+import { Compactor } from "./compactor.ts";
+import { internType, internTypeAt } from "../entries/content_types.ts";
+import { KeyView } from "./key_view.ts";
+import { HashIndex, NO_SLOT } from "./hash_index.ts";
+import { encodeListsChange, type ListsChange } from "../collections/change.ts";
 import { CountedLists, type Lists } from "../collections/edits.ts";
-import { listsSizeBytes, LongValues, type VersionKeeper } from "../collections/collection_table.ts";
-import { PAGES_MAX, type Place, RecordHeap, type Stream } from "./record_heap.ts";
+import {
+  CollectionTable,
+  listsSizeBytes,
+  type VersionKeeper,
+} from "../collections/collection_table.ts";
+import { PAGES_MAX, type RecordAddress, RecordHeap, type Stream } from "./record_heap.ts";
 import { checkKeyLength, EXPIRY_SIZE_BYTES, headSize, type StoredRecord } from "./record_page.ts";
-import { SharedWords } from "./cow_uint32_array.ts";
-import { SlotOrder } from "./ordered_index.ts";
-import { TableFill } from "./hash_index_loader.ts";
+import { CowUint32Array } from "./cow_uint32_array.ts";
+import { OrderedIndex } from "./ordered_index.ts";
+import { HashIndexLoader } from "./hash_index_loader.ts";
 import type { Key, PartitionTimeMs } from "../types.ts";
 import {
+  COLLECTION_MARKER,
   type CommandValue,
   encodedLengthAt,
   encodedValueLength,
-  isLong,
-  isLongAt,
-  LONG_MARK,
+  isCollectionMarker,
+  isCollectionMarkerAt,
   type StoredValue,
   writeEncodedValue,
 } from "../value.ts";
@@ -65,9 +69,9 @@ export interface EncodedPut {
 }
 
 /** Scratch key that all tables share. Each lookup finishes before the next starts. */
-const probe = new KeyProbe();
+const probe = new KeyView();
 /** Scratch key for the expiry index, whose sort key is a record's expiry followed by its key. */
-const dueProbe = new KeyProbe();
+const dueProbe = new KeyView();
 
 /**
  * Records of a partition, including expired records that have not been reaped yet.
@@ -85,18 +89,18 @@ export class Records {
    * marker. Whatever replaces or removes the record calls `#endLists` (invariant:
    * items-end-with-record).
    */
-  readonly #long: LongValues;
+  readonly #long: CollectionTable;
   /** Record address of each slot, or 0 if the slot is free. */
-  readonly #places: SharedWords;
-  readonly #table: KeyTable;
-  readonly #order: SlotOrder;
+  readonly #places: CowUint32Array;
+  readonly #table: HashIndex;
+  readonly #order: OrderedIndex;
   /** Expiry index, with exactly the slots of the records that have an expiry. */
-  readonly #due: SlotOrder;
-  readonly #cleaner: Cleaner;
+  readonly #due: OrderedIndex;
+  readonly #cleaner: Compactor;
   /** Bulk loader of the hash index, set while a snapshot is being loaded. */
-  #fill: TableFill | undefined;
+  #fill: HashIndexLoader | undefined;
   /** Stack of free slots. */
-  readonly #free: SharedWords;
+  readonly #free: CowUint32Array;
   #freeCount = 0;
   #slotCount = 0;
 
@@ -105,18 +109,18 @@ export class Records {
       const place = this.#places.get(slot);
       return probe.matches(this.heap.pageOf(place), this.heap.offsetOf(place));
     };
-    const keyOf = (slot: number, into: KeyProbe) => this.#pointAtKey(this.#places.get(slot), into);
-    const dueOf = (slot: number, into: KeyProbe) => this.#pointAtDue(this.#places.get(slot), into);
+    const keyOf = (slot: number, into: KeyView) => this.#pointAtKey(this.#places.get(slot), into);
+    const dueOf = (slot: number, into: KeyView) => this.#pointAtDue(this.#places.get(slot), into);
     this.heap = from ? from.heap.clone() : new RecordHeap();
-    this.#long = from ? from.#long.clone() : new LongValues();
-    this.#places = from ? from.#places.clone() : new SharedWords();
-    this.#free = from ? from.#free.clone() : new SharedWords();
-    this.#table = from ? from.#table.clone(matches) : new KeyTable(matches);
-    this.#order = from ? from.#order.clone(keyOf) : new SlotOrder(keyOf);
-    this.#due = from ? from.#due.clone(dueOf) : new SlotOrder(dueOf);
+    this.#long = from ? from.#long.clone() : new CollectionTable();
+    this.#places = from ? from.#places.clone() : new CowUint32Array();
+    this.#free = from ? from.#free.clone() : new CowUint32Array();
+    this.#table = from ? from.#table.clone(matches) : new HashIndex(matches);
+    this.#order = from ? from.#order.clone(keyOf) : new OrderedIndex(keyOf);
+    this.#due = from ? from.#due.clone(dueOf) : new OrderedIndex(dueOf);
     this.#freeCount = from ? from.#freeCount : 0;
     this.#slotCount = from ? from.#slotCount : 0;
-    this.#cleaner = new Cleaner(this.heap, this.#places);
+    this.#cleaner = new Compactor(this.heap, this.#places);
   }
 
   /** Returns a copy-on-write copy, in microseconds. */
@@ -135,14 +139,14 @@ export class Records {
     return this.heap.outlivedBytes + this.#long.outlivedBytes;
   }
 
-  #pointAtKey(place: Place, into: KeyProbe): void {
+  #pointAtKey(place: RecordAddress, into: KeyView): void {
     const page = this.heap.pageOf(place);
     const at = this.heap.offsetOf(place);
     into.take(page.bytes, page.keyAt(at), page.keyLength(at));
   }
 
   /** Points `into` at the expiry and key of a record that has an expiry. */
-  #pointAtDue(place: Place, into: KeyProbe): void {
+  #pointAtDue(place: RecordAddress, into: KeyView): void {
     const page = this.heap.pageOf(place);
     const at = this.heap.offsetOf(place);
     into.take(
@@ -174,8 +178,8 @@ export class Records {
    * Runs one compaction step that scans about `sizeBytes`. Returns false when nothing is left to
    * reclaim.
    */
-  tidy(sizeBytes: number): boolean {
-    const hasMore = this.#cleaner.tidy(sizeBytes);
+  compact(sizeBytes: number): boolean {
+    const hasMore = this.#cleaner.compact(sizeBytes);
     if (!hasMore) this.heap.dropSpare();
     return hasMore;
   }
@@ -209,13 +213,13 @@ export class Records {
   }
 
   /** Looks up the key at `bytes[at, at + length)`. Returns its record's address, or 0 if absent. */
-  find(bytes: Uint8Array, at: number, length: number): Place {
+  find(bytes: Uint8Array, at: number, length: number): RecordAddress {
     probe.take(bytes, at, length);
-    this.#look();
+    this.#lookUp();
     return this.#previous;
   }
 
-  #findProbe(hash: number): Place {
+  #findProbe(hash: number): RecordAddress {
     const slot = this.#slotOf(hash);
     return slot === NO_SLOT ? 0 : this.#places.get(slot);
   }
@@ -232,21 +236,21 @@ export class Records {
    * might.
    */
   *range(start: Key, end: Key | undefined, reverse = false): Generator<StoredRecord> {
-    for (const place of this.places(start, end, reverse)) yield this.heap.record(place);
+    for (const place of this.addresses(start, end, reverse)) yield this.heap.record(place);
   }
 
   /** Works like `range`, but yields record addresses. */
-  *places(start: Key, end: Key | undefined, reverse = false): Generator<Place> {
+  *addresses(start: Key, end: Key | undefined, reverse = false): Generator<RecordAddress> {
     const bound = reverse ? start : end;
     // The shared probe cannot hold the bound, because other lookups may run between two steps.
-    const last = new KeyProbe();
+    const last = new KeyView();
     if (bound !== undefined) last.takeKey(bound);
     if (!reverse) probe.takeKey(start);
     else if (end !== undefined) probe.takeKey(end);
     const slots = reverse
       ? this.#order.before(end === undefined ? undefined : probe)
       : this.#order.from(probe);
-    const key = new KeyProbe();
+    const key = new KeyView();
     for (const slot of slots) {
       const place = this.#places.get(slot);
       if (bound !== undefined) {
@@ -277,17 +281,17 @@ export class Records {
     }
   }
 
-  createRevisionAt(place: Place): Revision {
+  createRevisionAt(place: RecordAddress): Revision {
     return this.heap.pageOf(place).createRevision(this.heap.offsetOf(place));
   }
 
   /** Returns the expiry of the record at `place`, or 0 if it has none. */
-  expiryAt(place: Place): PartitionTimeMs {
+  expiryAt(place: RecordAddress): PartitionTimeMs {
     return this.heap.pageOf(place).expiry(this.heap.offsetOf(place));
   }
 
   /** Returns whether the record at `place` is the current record of its key. */
-  isCurrent(place: Place): boolean {
+  isCurrent(place: RecordAddress): boolean {
     const slot = this.heap.pageOf(place).slot(this.heap.offsetOf(place));
     return this.#places.get(slot) === place;
   }
@@ -295,11 +299,11 @@ export class Records {
   // -------------------------------------------------------------------------------------- changing
 
   /** Inserts or replaces a record. Returns its address, for the watch history. */
-  set(record: NewRecord): Place {
+  set(record: NewRecord): RecordAddress {
     probe.takeKey(record.key);
     this.#begin();
     this.#writeNew(record);
-    if (!isLong(record.value)) this.#endLists(this.#previous);
+    if (!isCollectionMarker(record.value)) this.#endLists(this.#previous);
     return this.#finish(record.expiresAtMs);
   }
 
@@ -308,9 +312,9 @@ export class Records {
    * that describes the change, and returns that address, which the watch history must pin
    * immediately.
    */
-  setLists(record: Omit<NewRecord, "value">, change: ListsChange): Place {
+  setLists(record: Omit<NewRecord, "value">, change: ListsChange): RecordAddress {
     const { key } = record;
-    const value = LONG_MARK;
+    const value = COLLECTION_MARKER;
     this.set({ ...record, value });
     if (change.kind === "move") this.#long.move(change.from, key);
     else {
@@ -319,13 +323,13 @@ export class Records {
     }
     probe.takeKey(key);
     this.#slot = NO_SLOT;
-    return this.#writeNew({ ...record, value: { long: changeText(change) } });
+    return this.#writeNew({ ...record, value: { long: encodeListsChange(change) } });
   }
 
   /** Writes a record to the heap. The probe must point at its key. */
-  #writeNew(record: NewRecord): Place {
+  #writeNew(record: NewRecord): RecordAddress {
     const { value, contentType, revision, createRevision, expiresAtMs } = record;
-    const type = numberOfType(contentType);
+    const type = internType(contentType);
     const typeLength = type === 0 ? 1 + contentType.length : 0;
     const length = typeLength + encodedValueLength(value);
     let at = this.#write(length, type, revision, createRevision, expiresAtMs, "changes");
@@ -343,7 +347,7 @@ export class Records {
    * Works like `set` for an encoded put, without decoding it or allocating a string. The most
    * recent `find` must have been for the same key.
    */
-  setFound(put: EncodedPut): Place {
+  setFound(put: EncodedPut): RecordAddress {
     // A read may have repointed the probe since `find`.
     probe.take(put.bytes, put.keyAt, put.keyLength);
     if (this.#slot === NO_SLOT) this.#slot = this.#newSlot();
@@ -360,17 +364,17 @@ export class Records {
   /**
    * Appends a record from a snapshot. Returns 0, and adds nothing, if its key is not the greatest.
    */
-  append(put: EncodedPut): Place {
+  append(put: EncodedPut): RecordAddress {
     probe.take(put.bytes, put.keyAt, put.keyLength);
     const slot = this.#slot = this.#newSlot();
     if (!this.#order.append(probe, slot)) return 0;
     const place = this.#writePut(put, "moved");
-    if (isLongAt(put.bytes, put.valueAt)) {
+    if (isCollectionMarkerAt(put.bytes, put.valueAt)) {
       this.#long.begin(latin1FromRange(put.bytes, put.keyAt, put.keyAt + put.keyLength));
     }
     this.heap.holdReserved(place);
     this.#places.set(slot, place);
-    (this.#fill ??= new TableFill(this.#table)).add(probe.hash(), slot);
+    (this.#fill ??= new HashIndexLoader(this.#table)).add(probe.hash(), slot);
     if (put.expiresAtMs !== undefined) this.#addDue(place, slot);
     return place;
   }
@@ -407,16 +411,16 @@ export class Records {
   }
 
   /** Writes a superseded put from a snapshot, which only the watch history references. */
-  writePast(put: EncodedPut): Place {
+  writePast(put: EncodedPut): RecordAddress {
     probe.take(put.bytes, put.keyAt, put.keyLength);
     this.#slot = NO_SLOT;
     return this.#writePut(put, "changes");
   }
 
   /** Copies an encoded put to the heap. The probe must point at its key. */
-  #writePut(put: EncodedPut, stream: Stream): Place {
+  #writePut(put: EncodedPut, stream: Stream): RecordAddress {
     const { bytes: from, typeAt, typeLength, valueAt, revision, createRevision, expiresAtMs } = put;
-    const type = numberOfTypeAt(from, typeAt, typeLength);
+    const type = internTypeAt(from, typeAt, typeLength);
     const valueLength = encodedLengthAt(from, valueAt);
     const length = valueLength + (type === 0 ? 1 + typeLength : 0);
     let at = this.#write(length, type, revision, createRevision, expiresAtMs, stream);
@@ -434,11 +438,11 @@ export class Records {
   // State of the most recent lookup, and of the put in progress until `#finish`.
   #hash = 0;
   #slot = 0;
-  #place: Place = 0;
-  #previous: Place = 0;
+  #place: RecordAddress = 0;
+  #previous: RecordAddress = 0;
 
   /** Looks up the probe's key. */
-  #look(): void {
+  #lookUp(): void {
     this.#hash = probe.hash();
     this.#slot = this.#slotOf(this.#hash);
     this.#previous = this.#slot === NO_SLOT ? 0 : this.#places.get(this.#slot);
@@ -446,7 +450,7 @@ export class Records {
 
   /** Looks up the probe's key, and allocates a slot if the key is new. */
   #begin(): void {
-    this.#look();
+    this.#lookUp();
     if (this.#slot === NO_SLOT) this.#slot = this.#newSlot();
   }
 
@@ -480,7 +484,7 @@ export class Records {
   }
 
   /** Makes the newly written record current, and updates the indexes. */
-  #finish(expiresAtMs: PartitionTimeMs | undefined): Place {
+  #finish(expiresAtMs: PartitionTimeMs | undefined): RecordAddress {
     const previous = this.#previous;
     const place = this.#place;
     const slot = this.#slot;
@@ -500,13 +504,13 @@ export class Records {
    * Removes an existing key. Returns the address of its tombstone, which the watch history must pin
    * immediately.
    */
-  remove(key: Key, kind: "delete" | "expire", revision: Revision): Place {
+  remove(key: Key, kind: "delete" | "expire", revision: Revision): RecordAddress {
     probe.takeKey(key);
     return this.removeFound(kind, revision);
   }
 
   /** Works like `remove` for the key of the most recent `find`. */
-  removeFound(kind: "delete" | "expire", revision: Revision): Place {
+  removeFound(kind: "delete" | "expire", revision: Revision): RecordAddress {
     const hash = probe.hash();
     const slot = this.#slotOf(hash);
     assert(slot !== NO_SLOT, "a key must exist to be removed");
@@ -525,20 +529,20 @@ export class Records {
   }
 
   /** Deletes the lists of the record at `place`, if it is a large collection. */
-  #endLists(place: Place): void {
+  #endLists(place: RecordAddress): void {
     if (this.#long.size === 0 || place === 0) return;
     const page = this.heap.pageOf(place);
     const at = this.heap.offsetOf(place);
-    if (isLongAt(page.bytes, page.valueAt(at))) this.#long.delete(page.key(at));
+    if (isCollectionMarkerAt(page.bytes, page.valueAt(at))) this.#long.delete(page.key(at));
   }
 
-  #addDue(place: Place, slot: number): void {
+  #addDue(place: RecordAddress, slot: number): void {
     this.#pointAtDue(place, dueProbe);
     this.#due.insert(dueProbe, slot);
   }
 
   /** Removes the record at `place` from the expiry index. */
-  #forgetDue(place: Place): void {
+  #forgetDue(place: RecordAddress): void {
     if (this.expiryAt(place) === 0) return;
     this.#pointAtDue(place, dueProbe);
     this.#due.remove(dueProbe);

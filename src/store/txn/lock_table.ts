@@ -13,11 +13,11 @@ interface Lock {
   readonly writes: boolean;
 }
 
-export class Locks {
+export class LockTable {
   #keys: Tree<Lock> = newTree();
 
-  clone(): Locks {
-    const copy = new Locks();
+  clone(): LockTable {
+    const copy = new LockTable();
     copy.#keys = this.#keys.clone();
     return copy;
   }

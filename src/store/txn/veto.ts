@@ -10,7 +10,7 @@ export function isVeto(result: CommandResult): result is Veto {
 }
 
 /** Returns the veto that results from evaluating a part, if any. */
-export function vetoOf(
+export function findVeto(
   result: CommandResult,
   usage: TxnUsage,
   allowance: TxnUsage | undefined,

@@ -5,7 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
-import { commitNamed, layOut } from "../../support/earlier_version.ts";
+import { checkOutAndBuild, commitNamed } from "../../support/earlier_version.ts";
 
 const RELEASES = ["711650c656", "a7bf8a5f9a"];
 
@@ -77,7 +77,7 @@ for (const name of RELEASES) {
     async fn() {
       const dir = Deno.makeTempDirSync({ prefix: "pontoon-release-" });
       try {
-        layOut(commit!, dir);
+        checkOutAndBuild(commit!, dir);
         await using old = TestCluster.start({ nodes: 1, checkout: dir });
         await using now = TestCluster.start({ nodes: 1 });
         await Promise.all([old.ready(), now.ready()]);

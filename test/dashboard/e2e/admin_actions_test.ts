@@ -5,7 +5,7 @@ import type { Page } from "playwright-core";
 import { until } from "../../../scripts/support/wait.ts";
 import { clusterView, TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
-import { PATIENCE_MS, waitUntilWell, withPage } from "./page_host.ts";
+import { TIMEOUT_MS, waitUntilHealthy, withPage } from "./page_host.ts";
 
 /** Timeout for the drain, whose replica moves are slow on a loaded machine. */
 const DRAIN_PATIENCE_MS = 150_000;
@@ -16,7 +16,7 @@ async function confirmed(page: Page): Promise<boolean> {
   await card.locator(".confirm .actions button").last().click();
   const answered = await until(
     "the dialog closes or shows an error",
-    PATIENCE_MS,
+    TIMEOUT_MS,
     async () =>
       await card.count() === 0 ? "taken" : await card.locator(".failure").count() > 0 && "refused",
   );
@@ -34,10 +34,10 @@ Deno.test({
     await cluster.ready();
     const [asked] = cluster.nodes;
     await withPage(`http://${asked.http}/`, async (page) => {
-      await waitUntilWell(page);
+      await waitUntilHealthy(page);
       const card = page.locator("dialog[open]");
       // Retry, because leader balancing may move the leader first.
-      const successor = await until("a transfer is accepted", PATIENCE_MS, async () => {
+      const successor = await until("a transfer is accepted", TIMEOUT_MS, async () => {
         await page.locator('.map .cell[title^="Partition 2 on "]').first().click();
         const to = await card.locator(".verbs button").first().innerText();
         await card.locator(".verbs button").first().click();
@@ -48,7 +48,7 @@ Deno.test({
       });
       await page.waitForSelector(`.timeline >> text=${successor} was elected leader`);
       const drained = cluster.nodes[3].name;
-      await until("the drain is accepted", PATIENCE_MS, async () => {
+      await until("the drain is accepted", TIMEOUT_MS, async () => {
         await page.click(`.members button.link >> text=${drained}`);
         await card.locator(".verbs button >> text=Drain").click();
         assertStringIncludes(await card.innerText(), "remains a member");

@@ -4,7 +4,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
-import { PATIENCE_MS, shownLeader, waitUntilWell, withPage } from "./page_host.ts";
+import { shownLeader, TIMEOUT_MS, waitUntilHealthy, withPage } from "./page_host.ts";
 
 async function leaderName(node: TestNode, partition: number): Promise<string> {
   const view = await clusterView(node.http);
@@ -20,13 +20,13 @@ Deno.test({
     await cluster.ready();
     const [asked] = cluster.nodes;
     await withPage(`http://${asked.http}/`, async (page) => {
-      await waitUntilWell(page);
+      await waitUntilHealthy(page);
       assertEquals(await page.locator(".map tbody .cell").count(), 15, "meta and 4, on 3 nodes");
       for (const words of ["4 partitions", "3 nodes", "Disk syncs"]) {
         assertStringIncludes(await page.locator("body").innerText(), words);
       }
       // Leader balancing ensures that another node leads some partition.
-      const [partition, victim] = await until("another node leads", PATIENCE_MS, async () => {
+      const [partition, victim] = await until("another node leads", TIMEOUT_MS, async () => {
         for (const one of [1, 2, 3, 4]) {
           const name = await shownLeader(page, one);
           const node = cluster.nodes.find((other) => other.name === name);
@@ -39,13 +39,13 @@ Deno.test({
       await cluster.kill(victim);
       await page.waitForSelector(`.health >> text=${victim.name}`);
       // Poll the node and the page concurrently to measure the display delay.
-      const known = until("the node knows the new leader", PATIENCE_MS, async () => {
+      const known = until("the node knows the new leader", TIMEOUT_MS, async () => {
         const name = await leaderName(asked, partition);
         return name !== "" && name !== victim.name ? performance.now() : undefined;
       });
       const shown = shownLeader(page, partition, victim.name).then(() => performance.now());
       console.log(`shown ${Math.round(await shown - await known)} ms after the node knew`);
-      await until("the page and the node agree", PATIENCE_MS, async () => {
+      await until("the page and the node agree", TIMEOUT_MS, async () => {
         const name = await shownLeader(page, partition);
         return name === await leaderName(asked, partition) && name !== victim.name;
       });
@@ -56,7 +56,7 @@ Deno.test({
       assertStringIncludes(await row.innerText(), "unreachable");
       cluster.spawn(victim);
       // The timeline is not checked, because a quick restart produces no liveness event.
-      await waitUntilWell(page);
+      await waitUntilHealthy(page);
     });
   },
 });

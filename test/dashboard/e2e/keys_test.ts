@@ -5,7 +5,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
-import { waitUntilWell, withPage } from "./page_host.ts";
+import { waitUntilHealthy, withPage } from "./page_host.ts";
 
 const cluster = browserTest.ignore ? undefined : TestCluster.start({ nodes: 3, partitions: 4 });
 await cluster?.ready();
@@ -37,7 +37,7 @@ const JSON_TYPE = "application/json";
 const BIG = '{"id":12345678901234567890,"tags":["a","b"]}';
 
 async function openKeys(page: Page, prefix: string): Promise<void> {
-  await waitUntilWell(page);
+  await waitUntilHealthy(page);
   // Type without waiting for the field, to exercise keystroke buffering.
   await page.keyboard.type(`/${prefix}`);
   await page.waitForSelector("#prefix:focus");

@@ -8,7 +8,7 @@ import { until } from "../../../scripts/support/wait.ts";
 import { withWindow } from "../../support/browser.ts";
 
 /** Timeout for conditions, long enough for a heavily loaded machine. */
-export const PATIENCE_MS = 90_000;
+export const TIMEOUT_MS = 90_000;
 
 /** Opens `url` and runs `body`. Fails on page errors, CSP violations and cross-origin requests. */
 export function withPage(
@@ -17,7 +17,7 @@ export function withPage(
   viewport = { width: 1280, height: 900 },
 ): Promise<void> {
   return withWindow({ viewport }, async (page) => {
-    page.setDefaultTimeout(PATIENCE_MS);
+    page.setDefaultTimeout(TIMEOUT_MS);
     const problems: string[] = [];
     page.on("pageerror", (error) => problems.push(error.message));
     page.on("console", (message) => {
@@ -36,8 +36,8 @@ export function withPage(
 }
 
 /** Waits until the banner is healthy. Ignores disk warnings, which parallel tests can cause. */
-export async function waitUntilWell(page: Page): Promise<void> {
-  await until("the dashboard is healthy", PATIENCE_MS, async () =>
+export async function waitUntilHealthy(page: Page): Promise<void> {
+  await until("the dashboard is healthy", TIMEOUT_MS, async () =>
     await page.evaluate(`(() => {
       const banner = document.querySelector(".health");
       const findings = [...(banner?.querySelectorAll(".sentence, .more b") ?? [])];
@@ -48,7 +48,7 @@ export async function waitUntilWell(page: Page): Promise<void> {
 
 /** Waits until the map shows a leader other than `not` for the partition, and returns its name. */
 export function shownLeader(page: Page, partition: number, not = ""): Promise<string> {
-  return until(`partition ${partition} is shown with another leader`, PATIENCE_MS, async () => {
+  return until(`partition ${partition} is shown with another leader`, TIMEOUT_MS, async () => {
     const name = await page.evaluate(`(() => {
         const at = [...document.querySelectorAll(".map thead th")].findIndex((cell) =>
           cell.textContent === "${partition}");

@@ -3,7 +3,7 @@
 import { until } from "../../../scripts/support/wait.ts";
 import { viewOf } from "../views.ts";
 import { browserTest } from "../../support/browser.ts";
-import { FakeDashboard, PATIENCE_MS, withPage } from "./page_host.ts";
+import { FakeDashboard, TIMEOUT_MS, withPage } from "./page_host.ts";
 
 Deno.test({
   name: "a hidden tab closes its stream and reopens it when visible",
@@ -17,7 +17,7 @@ Deno.test({
           document.dispatchEvent(new Event("visibilitychange"));
         })()`);
       const streams = (count: number) =>
-        until(`${count} streams are open`, PATIENCE_MS, () => server.streams === count);
+        until(`${count} streams are open`, TIMEOUT_MS, () => server.streams === count);
       await streams(1);
       for (let turn = 0; turn < 2; turn++) {
         await hide(true);
@@ -40,9 +40,9 @@ Deno.test({
       const second = await first.context().newPage();
       await second.goto(server.url);
       await second.waitForSelector(".health.well");
-      await until("one stream is open", PATIENCE_MS, () => server.streams === 1);
+      await until("one stream is open", TIMEOUT_MS, () => server.streams === 1);
       await first.close();
-      await until("the second window reads the stream", PATIENCE_MS, () => server.streams === 1);
+      await until("the second window reads the stream", TIMEOUT_MS, () => server.streams === 1);
       server.show({
         ...view,
         members: view.members.map((one, i) => i === 0 ? { ...one, diskLow: true } : one),

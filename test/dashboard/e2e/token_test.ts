@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
-import { waitUntilWell, withPage } from "./page_host.ts";
+import { waitUntilHealthy, withPage } from "./page_host.ts";
 
 Deno.test({
   name: "the dashboard prompts for a token, stores it per tab and is limited by its roles",
@@ -31,10 +31,10 @@ Deno.test({
       await page.waitForSelector("text=The token is not known here");
       await page.fill("#token", reader);
       await page.keyboard.press("Enter");
-      await waitUntilWell(page);
+      await waitUntilHealthy(page);
       assertEquals(await page.evaluate(`sessionStorage.getItem("pontoon-token")`), reader);
       await page.reload();
-      await waitUntilWell(page);
+      await waitUntilHealthy(page);
       await page.click(".members button.link");
       await page.click("dialog[open] >> text=Drain");
       await page.click("dialog[open] button.primary");

@@ -7,7 +7,7 @@ import { Level } from "../../../src/base/levels.ts";
 import { AccessControl, TokenTable } from "../../../src/http/access/mod.ts";
 import { NodeDigest } from "../../../src/platform/deno/mod.ts";
 import { Store } from "../../../src/store/mod.ts";
-import { Api, rawRequest, readAnswer } from "../harness.ts";
+import { Api, rawRequest, readResponse } from "../harness.ts";
 
 const digest = new NodeDigest();
 const SESSION = "0123456789abcdef0123456789abcdef";
@@ -43,7 +43,7 @@ function withTokens() {
       ...extra,
     };
     const body = document === undefined ? undefined : utf8Bytes(JSON.stringify(document));
-    return await readAnswer(await app.fetch(rawRequest(method, target, { headers, body })));
+    return await readResponse(await app.fetch(rawRequest(method, target, { headers, body })));
   };
   return { api, send, rotate: () => load("-rotated") };
 }
@@ -73,7 +73,7 @@ Deno.test("an identical request is a retry only for the same owner, whatever its
       const { api, send, rotate } = withTokens();
       const outcomesAfter = async (secret: string) => {
         await send(secret, route, document, headers);
-        return api.node.store.figures().rememberedOutcomes;
+        return api.node.store.stats().rememberedOutcomes;
       };
       const counts = [
         await outcomesAfter("a"),
@@ -90,7 +90,7 @@ Deno.test("a call in POST /calls has the same owner as a separate request", asyn
   const { api, send } = withTokens();
   const line = { session: SESSION, calls: [["DELETE", "/key/shared%2Fk", 1000, 1, 0]] };
   for (const secret of ["a", "b"]) await send(secret, "POST /calls", line);
-  assertEquals(api.node.store.figures().rememberedOutcomes, 2);
+  assertEquals(api.node.store.stats().rememberedOutcomes, 2);
   const headers = { "pontoon-session": `${SESSION};seq=1;ack=0;quick` };
   const retry = await send("b", "DELETE /key/shared%2Fk", undefined, headers);
   assertEquals([retry.headers.get("pontoon-replayed"), retry.headers.get("pontoon-applied")], [

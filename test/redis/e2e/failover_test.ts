@@ -14,7 +14,7 @@ const CLIENTS = 12;
 const COUNTERS = 4;
 /** Delay between two commands of a client. */
 const PAUSE_MS = 5;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** Outcomes that the clients observed for their increments, per counter. */
 interface Tally {
@@ -113,7 +113,7 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
       const more = (count: number) => {
         const wanted = answered.map((before) => before + count);
         const isThere = () => answered.every((now, i) => now >= wanted[i]);
-        return until("every counter advances", PATIENCE_MS, isThere);
+        return until("every counter advances", TIMEOUT_MS, isThere);
       };
       await more(50);
       await cluster.kill(doomed);
@@ -170,7 +170,7 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
       })();
       const more = (count: number) => {
         const wanted = appended.length + count;
-        return until("the log grows", PATIENCE_MS, () => appended.length >= wanted);
+        return until("the log grows", TIMEOUT_MS, () => appended.length >= wanted);
       };
       await more(500);
       await cluster.kill(doomed);
@@ -211,7 +211,7 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
         await pusher.rpush("{queue}jobs", job);
         await sleep(PAUSE_MS);
       }
-      await until("all jobs are taken", PATIENCE_MS, () => taken.length >= jobs.length);
+      await until("all jobs are taken", TIMEOUT_MS, () => taken.length >= jobs.length);
       assertEquals(taken.toSorted(), jobs.toSorted());
       await pusher.rpush("{queue}jobs", ...workers.map(() => "stop"));
       await Promise.all(workers);

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import type { TestCase } from "../../../scripts/test/junit.ts";
-import { judge } from "../../../scripts/test/run_file.ts";
+import { countResults } from "../../../scripts/test/run_file.ts";
 
 const PASSED: TestCase = { name: "a", path: "x_test.ts", outcome: "passed", durationMs: 1 };
 const IGNORED: TestCase = { name: "b", path: "x_test.ts", outcome: "skipped", durationMs: 0 };
@@ -10,10 +10,10 @@ const FAILED: TestCase = { name: "c", path: "x_test.ts", outcome: "failed", dura
 const ENDED = { code: 0, timedOut: false, output: "", durationMs: 5_000 };
 const LACKING = { ...ENDED, output: "skipped: needs etcd (apt-get install etcd-server)\n" };
 
-type Ended = Parameters<typeof judge>[2];
+type Ended = Parameters<typeof countResults>[2];
 
 function counts(cases: TestCase[], ended: Ended, required: boolean): [number, number, number] {
-  const { passed, failed, skipped } = judge("x_test.ts", cases, ended, required);
+  const { passed, failed, skipped } = countResults("x_test.ts", cases, ended, required);
   return [passed, failed, skipped];
 }
 
@@ -26,7 +26,7 @@ Deno.test("a test that reports a missing program is counted as skipped, once", (
   assertEquals(counts([PASSED, PASSED], LACKING, false), [1, 0, 1]);
   assertEquals(counts([PASSED, IGNORED], LACKING, false), [1, 0, 1]);
   assertEquals(counts([], LACKING, false), [0, 0, 1]);
-  assertEquals(judge("x_test.ts", [PASSED], LACKING, false).needs, [
+  assertEquals(countResults("x_test.ts", [PASSED], LACKING, false).needs, [
     "needs etcd (apt-get install etcd-server)",
   ]);
 });
@@ -42,7 +42,10 @@ Deno.test("a file fails if it declares no test, crashes or times out", () => {
   assertEquals(counts([], { ...ENDED, code: 1 }, false), [0, 1, 0]);
   assertEquals(counts([PASSED], { ...ENDED, code: 1 }, false), [1, 1, 0]);
   assertEquals(counts([], { ...ENDED, code: -1, timedOut: true }, false), [0, 1, 0]);
-  assertEquals(judge("x_test.ts", [], { ...ENDED, code: -1, timedOut: true }, false).failures, [
-    "(killed after 5 s)",
-  ]);
+  assertEquals(
+    countResults("x_test.ts", [], { ...ENDED, code: -1, timedOut: true }, false).failures,
+    [
+      "(killed after 5 s)",
+    ],
+  );
 });

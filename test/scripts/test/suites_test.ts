@@ -1,7 +1,7 @@
 // Tests of how test files are found and assigned to suites.
 
 import { assert, assertEquals } from "@std/assert";
-import { findTestFiles, suiteOf, TEST_ROOTS } from "../../../scripts/test/suites.ts";
+import { findSuite, findTestFiles, TEST_ROOTS } from "../../../scripts/test/suites.ts";
 
 Deno.test("the suite with the longest matching path wins", () => {
   const defaults = { gate: false, alone: false, shares: false, timeoutMs: 1 };
@@ -10,14 +10,14 @@ Deno.test("the suite with the longest matching path wins", () => {
     { path: "test/raft", ...defaults },
     { path: "test/raft/long_test.ts", ...defaults },
   ];
-  const path = (file: string) => suiteOf(file, suites).path;
+  const path = (file: string) => findSuite(file, suites).path;
   assertEquals(path("test/raft/log_test.ts"), "test/raft");
   assertEquals(path("test/raft/long_test.ts"), "test/raft/long_test.ts");
   assertEquals(path("test/rafting/log_test.ts"), "test");
 });
 
 Deno.test("an unlisted file runs alone and outside the gate", () => {
-  const { gate, alone } = suiteOf("elsewhere/x_test.ts");
+  const { gate, alone } = findSuite("elsewhere/x_test.ts");
   assertEquals([gate, alone], [false, true]);
 });
 

@@ -5,12 +5,12 @@
 
 import type { ReplicaId } from "../../../src/base/ids.ts";
 import type { ConfState } from "../../../src/raft/mod.ts";
-import { placeOf, type Watched } from "./facts.ts";
+import { describeReplica, type Watched } from "./facts.ts";
 import { checkLeavers } from "./maps.ts";
 import { Violation } from "./violation.ts";
 
 /** Checks the replica's configuration if it has changed since the last check. */
-export function lookAtConfiguration(watched: Watched): void {
+export function checkConfiguration(watched: Watched): void {
   const { core, configuration, serving, appliedIndex } = watched.replica;
   const active = core.configuration;
   if (
@@ -28,7 +28,9 @@ export function lookAtConfiguration(watched: Watched): void {
   ) {
     throw new Violation(
       "a configuration takes effect when it is applied",
-      `${placeOf(watched)} uses voters ${active.incoming}/${active.outgoing}, but has applied ` +
+      `${
+        describeReplica(watched)
+      } uses voters ${active.incoming}/${active.outgoing}, but has applied ` +
         `${voters}/${votersOutgoing} at ${confIndex}`,
     );
   }
@@ -41,7 +43,7 @@ export function lookAtConfiguration(watched: Watched): void {
   } else if (known !== text) {
     throw new Violation(
       "equal configuration at equal index",
-      `${placeOf(watched)} at ${confIndex}: ${text}, was ${known}`,
+      `${describeReplica(watched)} at ${confIndex}: ${text}, was ${known}`,
     );
   }
 }
@@ -57,7 +59,7 @@ export function tapChanges(watched: Watched): void {
     for (const [index, term] of changes) {
       if (index >= result.index || index <= core.applied || core.termAt(index) !== term) continue;
       const message =
-        `${placeOf(watched)}: partition ${group} appended a change at ${result.index} ` +
+        `${describeReplica(watched)}: partition ${group} appended a change at ${result.index} ` +
         `before applying the change at ${index}`;
       watched.report(new Violation("one membership change at a time", message));
     }
@@ -84,7 +86,7 @@ function checkOverlap(watched: Watched, next: ConfState, confIndex: number): voi
   if (before.every((a) => after.every((b) => a.some((id) => b.includes(id))))) return;
   throw new Violation(
     "configurations overlap",
-    `${placeOf(watched)}: ${next.voters}/${next.votersOutgoing} at ${confIndex} follows ` +
+    `${describeReplica(watched)}: ${next.voters}/${next.votersOutgoing} at ${confIndex} follows ` +
       `${voters}/${votersOutgoing} at ${lastIndex}`,
   );
 }

@@ -6,8 +6,8 @@ import type { LogIndex, ReplicaId } from "../../../src/base/ids.ts";
 import { CONTEXT_TRANSFER, type Message, MessageType, Role } from "../../../src/raft/mod.ts";
 import { ELECTION_TICKS } from "../../../src/replica/create_raw_node.ts";
 import type { SimNode } from "../sim_node.ts";
-import { placeOf, type Watched } from "./facts.ts";
-import { checkAcknowledged, noteStanding, promisesOf } from "./logs.ts";
+import { describeReplica, type Watched } from "./facts.ts";
+import { checkAcknowledged, getCommitments, recordCommittedAck } from "./logs.ts";
 import { Violation } from "./violation.ts";
 
 /** Lower bound on the leader lease. Ticks are 50 ms apart, and clocks drift by up to 10%. */
@@ -59,7 +59,9 @@ function take(watched: Watched, message: Message, ledTerm: number): void {
       ) {
         throw new Violation(
           "followers of a live leader ignore campaigns",
-          `${placeOf(watched)} moved to term ${core.term} on a vote request from ${message.from}`,
+          `${
+            describeReplica(watched)
+          } moved to term ${core.term} on a vote request from ${message.from}`,
         );
       }
   }
@@ -91,7 +93,7 @@ function checkStale(watched: Watched, { from, term, index }: Message, before: Lo
   throw new Violation(
     "an acknowledgement counts in its term only",
     `${
-      placeOf(watched)
+      describeReplica(watched)
     } counted index ${index} of term ${term} from ${from} in term ${watched.replica.core.term}`,
   );
 }
@@ -105,7 +107,7 @@ function takeAcknowledgement(watched: Watched, { from, index }: Message): void {
   }
   if (index <= (watched.acknowledged.get(from) ?? 0)) return;
   watched.acknowledged.set(from, index);
-  const promises = promisesOf(watched.facts, from);
+  const promises = getCommitments(watched.facts, from);
   promises.term = Math.max(promises.term, core.term);
   if (core.term >= promises.acknowledgedTerm) {
     const before = core.term > promises.acknowledgedTerm ? 0 : promises.acknowledgedIndex;
@@ -113,7 +115,7 @@ function takeAcknowledgement(watched: Watched, { from, index }: Message): void {
     promises.acknowledgedIndex = Math.max(before, index);
   }
   checkStable(watched, from, index);
-  noteStanding(watched, from, index);
+  recordCommittedAck(watched, from, index);
 }
 
 /** Checks that the sender of an acknowledgement has synced its log up to `index`. */
@@ -123,14 +125,14 @@ function checkStable(watched: Watched, from: ReplicaId, index: LogIndex): void {
   const { core } = other.replica;
   if (core.term !== watched.replica.core.term || core.stableIndex >= index) return;
   const message = `${
-    placeOf(other)
+    describeReplica(other)
   } acknowledged ${index}, but has synced only ${core.stableIndex}`;
   throw new Violation("acknowledged entries are durable", message);
 }
 
 function takeVote(watched: Watched, { from, term }: Message): void {
   const { id } = watched.replica;
-  const promises = promisesOf(watched.facts, from);
+  const promises = getCommitments(watched.facts, from);
   const voted = promises.votes.get(term);
   if (voted !== undefined && voted !== id) {
     const message = `replica ${from} voted for ${voted} and ${id} in term ${term}`;
@@ -143,7 +145,7 @@ function takeVote(watched: Watched, { from, term }: Message): void {
 /** Checks that a restarted replica retains the term, vote and entries that it reported before. */
 export function checkRestart(watched: Watched): void {
   if (watched.replica.awaitingSnapshot && !watched.node.mayBeDamaged) {
-    throw new Violation("no state is lost without damage", placeOf(watched));
+    throw new Violation("no state is lost without damage", describeReplica(watched));
   }
   const { core, id } = watched.replica;
   const { facts } = watched;
@@ -151,7 +153,7 @@ export function checkRestart(watched: Watched): void {
   if (promises === undefined) return;
   const { term, votes, committedIndex } = promises;
   const say = (what: string) =>
-    new Violation("promises survive a restart", `${placeOf(watched)} ${what}`);
+    new Violation("promises survive a restart", `${describeReplica(watched)} ${what}`);
   if (core.term < term) {
     throw say(`restarted in term ${core.term}, but had sent messages in term ${term}`);
   }
@@ -178,7 +180,7 @@ export function checkVotes(watched: Watched): void {
     if (voters.length === 0 || granted.length * 2 > voters.length && !isMissingOwn) continue;
     throw new Violation(
       "a leader has a quorum's votes",
-      `${placeOf(watched)} leads term ${core.term} with votes from ${granted} of ${voters}`,
+      `${describeReplica(watched)} leads term ${core.term} with votes from ${granted} of ${voters}`,
     );
   }
 }
@@ -189,7 +191,7 @@ export function checkCampaign(watched: Watched, before: { role: number; term: nu
   const { role, term } = core;
   if (role === Role.Follower) return;
   if (!serving && !ended && role !== before.role) {
-    throw new Violation("no campaign without the state", placeOf(watched));
+    throw new Violation("no campaign without the state", describeReplica(watched));
   }
   // A pre-candidate has not incremented its term yet.
   if (role === Role.PreCandidate || term === before.term || watched.transferTerm === term) {
@@ -203,7 +205,9 @@ export function checkCampaign(watched: Watched, before: { role: number; term: nu
     if (voters.length === 0 || count * 2 > voters.length) continue;
     throw new Violation(
       "no campaign without a quorum's pre-votes",
-      `${placeOf(watched)} entered term ${term} with pre-votes from ${granted} of ${voters}`,
+      `${
+        describeReplica(watched)
+      } entered term ${term} with pre-votes from ${granted} of ${voters}`,
     );
   }
 }

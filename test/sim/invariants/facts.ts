@@ -8,7 +8,7 @@ import type { SimNode } from "../sim_node.ts";
 import type { Violation } from "./violation.ts";
 
 /** Votes and acknowledgements that a replica has sent and must honour across restarts. */
-export interface Promises {
+export interface Commitments {
   /** Candidate that the replica voted for, by term. */
   readonly votes: Map<Term, ReplicaId>;
   /** Highest term in which the replica voted or acknowledged entries. */
@@ -56,7 +56,7 @@ export interface GroupFacts {
   /** Replicas that any version of the cluster map has removed as voters. */
   readonly leavers: Set<ReplicaId>;
   readonly held: Map<ReplicaId, HeldLog>;
-  readonly promises: Map<ReplicaId, Promises>;
+  readonly promises: Map<ReplicaId, Commitments>;
   /** Target of the most recently observed leadership transfer. */
   transferee: ReplicaId;
 }
@@ -114,6 +114,6 @@ export interface Watched {
 }
 
 /** Formats the node, incarnation, partition and replica for a violation message. */
-export function placeOf({ node, life, replica }: Watched): string {
+export function describeReplica({ node, life, replica }: Watched): string {
   return `${node.name} incarnation ${life}, partition ${replica.group}, replica ${replica.id}`;
 }

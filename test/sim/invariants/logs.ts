@@ -5,14 +5,20 @@
 
 import type { LogIndex, ReplicaId, Term } from "../../../src/base/ids.ts";
 import { type Config, Role, UNKNOWN_TERM } from "../../../src/raft/mod.ts";
-import { type GroupFacts, type HeldLog, placeOf, type Promises, type Watched } from "./facts.ts";
+import {
+  type Commitments,
+  describeReplica,
+  type GroupFacts,
+  type HeldLog,
+  type Watched,
+} from "./facts.ts";
 import { Violation } from "./violation.ts";
 
 /** Upper bound on terms in a run, used to pack an index and a term into one number. */
 const TERMS_MAX = 2 ** 20;
 
 /** Checks the entries appended, replaced or committed since the last call. Throws a `Violation`. */
-export function lookAtLog(watched: Watched): void {
+export function checkLog(watched: Watched): void {
   const { core, id } = watched.replica;
   const { facts } = watched;
   let held = facts.held.get(id);
@@ -51,7 +57,7 @@ function takeEntries(watched: Watched, held: HeldLog, lastIndex: LogIndex): void
       throw new Violation(
         "log matching",
         `${
-          placeOf(watched)
+          describeReplica(watched)
         }: entry ${index} of term ${term} follows term ${previous}, but ${known} in another log`,
       );
     }
@@ -66,7 +72,7 @@ export function checkAcknowledged(watched: Watched, lastIndex: LogIndex): void {
   throw new Violation(
     "what was acknowledged stays",
     `${
-      placeOf(watched)
+      describeReplica(watched)
     } acknowledged ${promises.acknowledgedIndex} in this term, but its log ends at ${lastIndex}`,
   );
 }
@@ -83,7 +89,9 @@ function takeCommits(watched: Watched, committed: LogIndex): void {
     else if (known !== term) {
       throw new Violation(
         "committed prefix never changes",
-        `${placeOf(watched)} committed ${index} with term ${term}, previously term ${known}`,
+        `${
+          describeReplica(watched)
+        } committed ${index} with term ${term}, previously term ${known}`,
       );
     }
   }
@@ -96,13 +104,15 @@ function takeCommits(watched: Watched, committed: LogIndex): void {
     const term = core.termAt(committed);
     if (term !== core.term) {
       const message = `${
-        placeOf(watched)
+        describeReplica(watched)
       } leads term ${core.term} but committed ${committed} of term ${term}`;
       throw new Violation("a leader counts entries of its own term only", message);
     }
   }
   if (!isOld) checkQuorum(watched, committed);
-  for (const [id, acknowledged] of watched.acknowledged) noteStanding(watched, id, acknowledged);
+  for (const [id, acknowledged] of watched.acknowledged) {
+    recordCommittedAck(watched, id, acknowledged);
+  }
 }
 
 /**
@@ -114,7 +124,7 @@ function checkQuorum(watched: Watched, index: LogIndex): void {
   if (missing !== undefined && missingMajority(watched, core.configuration, index) !== undefined) {
     throw new Violation(
       "a quorum has acknowledged what is committed",
-      `${placeOf(watched)} committed ${index} of term ${core.termAt(index)}; ${missing}`,
+      `${describeReplica(watched)} committed ${index} of term ${core.termAt(index)}; ${missing}`,
     );
   }
 }
@@ -145,14 +155,14 @@ function missingMajority(
 }
 
 /** Records that replica `id` must retain the committed part of the log that it acknowledged. */
-export function noteStanding(watched: Watched, id: ReplicaId, acknowledged: LogIndex): void {
+export function recordCommittedAck(watched: Watched, id: ReplicaId, acknowledged: LogIndex): void {
   if (watched.acknowledgedTerm !== watched.replica.core.term) return;
   const standing = Math.min(acknowledged, watched.replica.core.committed);
-  const promises = promisesOf(watched.facts, id);
+  const promises = getCommitments(watched.facts, id);
   if (standing > promises.committedIndex) promises.committedIndex = standing;
 }
 
-export function promisesOf(facts: GroupFacts, id: ReplicaId): Promises {
+export function getCommitments(facts: GroupFacts, id: ReplicaId): Commitments {
   let promises = facts.promises.get(id);
   if (promises === undefined) {
     promises = {
@@ -181,7 +191,9 @@ export function checkCompleteness(watched: Watched): void {
   if (wanted === undefined || found === wanted) return;
   throw new Violation(
     "leader completeness",
-    `${placeOf(watched)} leads term ${core.term} with term ${found} at committed index ${index}, ` +
+    `${
+      describeReplica(watched)
+    } leads term ${core.term} with term ${found} at committed index ${index}, ` +
       `expected term ${wanted}; its log ends at ${core.lastIndex}`,
   );
 }

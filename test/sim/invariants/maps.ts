@@ -4,8 +4,8 @@
 // - A replica is deleted only if it is not a voter in its group's latest configuration.
 
 import type { PartitionId, ReplicaId } from "../../../src/base/ids.ts";
-import type { Hosted } from "../../../src/node/hosting/hosted_replica.ts";
-import type { Hosting } from "../../../src/node/hosting/replica_manager.ts";
+import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
+import type { ReplicaManager } from "../../../src/node/hosting/replica_manager.ts";
 import { type ClusterMap, decodeCommand, UNKNOWN_MAP } from "../../../src/partition/mod.ts";
 import type { GroupFacts, Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
@@ -13,16 +13,16 @@ import { Violation } from "./violation.ts";
 /** Cluster map and replicas of one node incarnation at the last check. */
 interface Seen {
   map: ClusterMap;
-  readonly held: Map<PartitionId, Hosted>;
+  readonly held: Map<PartitionId, HostedReplica>;
 }
 
 export class Maps {
-  readonly #seen = new WeakMap<Hosting, Seen>();
+  readonly #seen = new WeakMap<ReplicaManager, Seen>();
 
   /** Checks a node that has run since the last check. `factsOf` returns the facts of a group. */
-  look(
+  check(
     name: string,
-    hosting: Hosting,
+    hosting: ReplicaManager,
     map: ClusterMap,
     factsOf: (partition: PartitionId) => GroupFacts,
   ): void {
@@ -52,7 +52,7 @@ function noteLeavers(map: ClusterMap, factsOf: (partition: PartitionId) => Group
   }
 }
 
-function checkDeleted(name: string, hosted: Hosted, facts: GroupFacts): void {
+function checkDeleted(name: string, hosted: HostedReplica, facts: GroupFacts): void {
   const { partition, replicaId } = hosted;
   // A damaged replica may be deleted for its replacement (invariant: damaged-replica-never-votes).
   if (hosted.kind === "damaged") return;

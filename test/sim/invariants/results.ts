@@ -6,10 +6,10 @@
 
 import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { ChangeCursor, isShared } from "../../../src/store/mod.ts";
+import { ChangeCursor, isBatchedEntry } from "../../../src/store/mod.ts";
 import { envelopesOf } from "../../store/batched_entry.ts";
-import type { Hosted } from "../../../src/node/hosting/hosted_replica.ts";
-import { placeOf, type Watched } from "./facts.ts";
+import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
+import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
 const READ = "a read sees what was committed before it";
@@ -21,11 +21,11 @@ interface Tally {
   applied: number;
 }
 
-export class Answers {
+export class ResultChecker {
   readonly #tallies = new Map<string, Tally>();
 
   /** Intercepts the proposals and reads of one replica. */
-  tap(watched: Watched, hosted: Hosted): void {
+  tap(watched: Watched, hosted: HostedReplica): void {
     if (hosted.kind === "damaged") return;
     this.#tapProposals(watched);
     tapRounds(watched);
@@ -40,7 +40,7 @@ export class Answers {
       const content = latin1FromBytes(data);
       const tally = this.#proposed(watched, content);
       propose(data, deadlineMs, (outcome) => {
-        if (outcome.kind === "none") refused(watched, tally, outcome.reason);
+        if (outcome.kind === "none") recordRejection(watched, tally, outcome.reason);
         else if (outcome.kind === "applied") checkEntry(watched, outcome.index, content);
         settle(outcome);
       }, shares);
@@ -65,7 +65,7 @@ export class Answers {
         failed: (first, count, failure) => {
           if (failure.kind === "none") {
             for (let i = first; i < first + count; i++) {
-              refused(watched, tallies[i], failure.reason);
+              recordRejection(watched, tallies[i], failure.reason);
             }
           }
           proposal.failed(first, count, failure);
@@ -86,7 +86,7 @@ export class Answers {
 
   /** Records that `entry` was applied for the first time on any replica. */
   applied(watched: Watched, entry: string): void {
-    for (const content of contentsOf(entry)) {
+    for (const content of splitEntry(entry)) {
       const tally = this.#tallies.get(`${watched.replica.group}/${content}`);
       if (tally === undefined) continue;
       tally.applied++;
@@ -95,28 +95,30 @@ export class Answers {
   }
 }
 
-function refused(watched: Watched, tally: Tally, reason: string): void {
+function recordRejection(watched: Watched, tally: Tally, reason: string): void {
   tally.refused++;
   checkTally(watched, tally, reason);
 }
 
 function checkEntry(watched: Watched, index: LogIndex, content: string): void {
   const applied = watched.facts.entries.get(index);
-  if (applied === undefined || contentsOf(applied).includes(content)) return;
-  const message = `${placeOf(watched)}: the entry at index ${index} does not contain the proposal`;
+  if (applied === undefined || splitEntry(applied).includes(content)) return;
+  const message = `${
+    describeReplica(watched)
+  }: the entry at index ${index} does not contain the proposal`;
   watched.report(new Violation("an answer is about its own entry", message));
 }
 
 /** Returns the proposals contained in `entry`. */
-function contentsOf(entry: string): string[] {
+function splitEntry(entry: string): string[] {
   const data = bytesFromLatin1(entry);
-  return isShared(data) ? Array.from(envelopesOf(data), latin1FromBytes) : [entry];
+  return isBatchedEntry(data) ? Array.from(envelopesOf(data), latin1FromBytes) : [entry];
 }
 
 function checkTally(watched: Watched, { proposed, refused, applied }: Tally, reason: string): void {
   if (applied <= proposed - refused) return;
   const message = `${
-    placeOf(watched)
+    describeReplica(watched)
   }: proposal was rejected (${reason}), but ${applied} of ${proposed} were applied`;
   watched.report(new Violation("what was refused is never applied", message));
 }
@@ -124,7 +126,7 @@ function checkTally(watched: Watched, { proposed, refused, applied }: Tally, rea
 function checkRead(watched: Watched, neededIndex: number, seenIndex: number): void {
   if (seenIndex >= neededIndex) return;
   const message = `${
-    placeOf(watched)
+    describeReplica(watched)
   } read at index ${seenIndex}, but ${neededIndex} was already committed`;
   watched.report(new Violation(READ, message));
 }
@@ -136,7 +138,9 @@ function checkLive(
   timeMs: number,
 ): void {
   if (expiresAtMs === undefined || expiresAtMs > timeMs) return;
-  const message = `${placeOf(watched)} returned ${key} ${timeMs - expiresAtMs} ms after it expired`;
+  const message = `${describeReplica(watched)} returned ${key} ${
+    timeMs - expiresAtMs
+  } ms after it expired`;
   watched.report(new Violation("what has expired is absent", message));
 }
 
@@ -171,7 +175,7 @@ function tapRounds(watched: Watched): void {
     read(deadlineMs, (outcome) => {
       if (outcome === "ready" && answered <= before) {
         const message = `${
-          placeOf(watched)
+          describeReplica(watched)
         } served a read with round ${answered}, but it arrived after round ${before}`;
         watched.report(new Violation("a round vouches for the reads before it", message));
       }
@@ -195,7 +199,7 @@ function tapConfirmed(watched: Watched): void {
 
 function tapReads(
   watched: Watched,
-  data: Extract<Hosted, { readonly kind: "data" }>["data"],
+  data: Extract<HostedReplica, { readonly kind: "data" }>["data"],
 ): void {
   const { facts } = watched;
   const readLocal = data.readLocal.bind(data);

@@ -6,7 +6,7 @@ import { latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { StoreMachine } from "../../../src/store/mod.ts";
 import { checkEntry } from "./entries.ts";
-import { placeOf, type Watched } from "./facts.ts";
+import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
 /** Interval, in entries, between state hash comparisons. Snapshot indexes are also compared. */
@@ -33,7 +33,7 @@ export function tapMachine(
       onEntry(entry, data);
       if (machine instanceof StoreMachine) checkEntry(watched, machine.store, index, data);
     } else if (known !== entry) {
-      const message = `${placeOf(watched)} applied a different entry at ${index}`;
+      const message = `${describeReplica(watched)} applied a different entry at ${index}`;
       watched.report(new Violation("committed prefix never changes", message));
     }
     const result = apply(index, term, data, wanted);
@@ -60,7 +60,7 @@ function checkState(watched: Watched, index: LogIndex): void {
   const known = states.get(index);
   if (known === undefined) states.set(index, state);
   else if (known !== state) {
-    const message = `${placeOf(watched)}, index ${index}: ${state}, was ${known}`;
+    const message = `${describeReplica(watched)}, index ${index}: ${state}, was ${known}`;
     watched.report(new Violation("equal state at equal index", message));
   }
 }

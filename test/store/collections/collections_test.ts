@@ -6,11 +6,11 @@ import { latin1FromRange } from "../../../src/base/bytes.ts";
 import { CodecError } from "../../../src/base/codec.ts";
 import { Level } from "../../../src/base/levels.ts";
 import {
+  CollectionEditBuilder,
   type Command,
   type CommandResult,
   encodeEnvelope,
   type Lists,
-  LongDraft,
   mayGrow,
   NewItem,
   Store,
@@ -59,14 +59,14 @@ function splice(
   removed: number,
   value?: string,
 ): TxnOperation {
-  const draft = new LongDraft(lists);
+  const draft = new CollectionEditBuilder(lists);
   draft.splice(0, place, removed, value === undefined ? undefined : whole(itemOf("", value)));
   return { kind: "edit", key, contentType, isNew: lists === undefined, edits: draft.take() };
 }
 
 Deno.test("large collections match an array model under random operations, on every replica", () => {
   const random = generator(testSeed());
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   const model = new Map<string, string[] | "plain">();
   const replicas: Store[] = [];
   const frozen: { state: ReturnType<Store["freeze"]>; expected: Map<string, string[]> }[] = [];
@@ -184,8 +184,8 @@ Deno.test("a collection's items are freed however its record is removed or repla
     },
   };
   for (const [name, end] of Object.entries(ends)) {
-    const driver = new Driver(Level.LongValues);
-    const draft = new LongDraft();
+    const driver = new Driver(Level.LargeCollections);
+    const draft = new CollectionEditBuilder();
     const item = whole(itemOf("", "an item of some length"));
     draft.append(0, 10_000, Array.from({ length: 10_000 }, () => item));
     const edits = draft.take();
@@ -200,10 +200,10 @@ Deno.test("a collection's items are freed however its record is removed or repla
 });
 
 Deno.test("edits that do not fit the existing items fail and change nothing", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   driver.apply(txnOn(driver.store, splice(undefined, "k", 0, 0, "one")));
   const before = driver.hash();
-  const three = new LongDraft();
+  const three = new CollectionEditBuilder();
   for (const value of ["1", "2", "3"]) three.splice(0, 0, 0, whole(itemOf("", value)));
   three.splice(0, 2, 1);
   const edits = three.take();
@@ -231,7 +231,7 @@ Deno.test("edits that do not fit the existing items fail and change nothing", ()
 });
 
 Deno.test("edits without an index insert by key or append, and reject existing or unsorted keys", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   const add = (isNew: boolean, ...keys: string[]) => {
     const items = keys.map((key) => [key.length + 2, key.length, ...plain(key), 33]);
     const edits = new Uint8Array([1, 0, 0, keys.length, ...items.flat(), 0, 1, 0, 1, 2, 0, 34]);
@@ -257,12 +257,12 @@ Deno.test("encoding rejects an edit without a comparison of its key's revision",
   );
   assertEquals(
     encodeEnvelope({ timeMs: 0, command: { ...command, compares } })[0],
-    Level.LongValues,
+    Level.LargeCollections,
   );
 });
 
 Deno.test("mayGrow() is false for moves and for edits that only remove items", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   const first = splice(undefined, "k", 0, 0, "one");
   assertEquals(mayGrow(txnOn(driver.store, first)), true);
   driver.apply(txnOn(driver.store, first));
@@ -271,7 +271,7 @@ Deno.test("mayGrow() is false for moves and for edits that only remove items", (
 });
 
 Deno.test("computing with a large collection, or comparing it, fails with long-value", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   driver.apply(txnOn(driver.store, splice(undefined, "k", 0, 0, "one")));
   const operations: TxnOperation[] = [
     { kind: "append", key: "k", bytes: plain("x"), contentType },

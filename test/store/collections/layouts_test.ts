@@ -6,8 +6,8 @@ import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
 import { Level } from "../../../src/base/levels.ts";
 import {
   CONTENT_TYPES,
-  decodeStructure,
-  encodeStructure,
+  decodeStoredCollection,
+  encodeCollection,
   type Kind,
   type Structure,
 } from "../../../src/redis_data/codec.ts";
@@ -15,7 +15,7 @@ import { SortedSet } from "../../../src/redis_data/sorted_set.ts";
 import { Stream } from "../../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../../src/redis_data/stream_group.ts";
 import {
-  editsOfDocument,
+  editsFromJson,
   type ItemsPosition,
   type Lists,
   NewItem,
@@ -78,7 +78,7 @@ const MADE: Record<Kind, (count: number) => Structure> = {
 
 /** Decodes a collection into a canonical form, with hashes, sets and consumer groups sorted. */
 function plainly(kind: Kind, document: string): unknown {
-  const value = decodeStructure(kind, document);
+  const value = decodeStoredCollection(kind, document);
   assert(value !== undefined, document.slice(0, 1000));
   if (value instanceof Stream) {
     const { entries, last, added, deleted } = value;
@@ -95,13 +95,13 @@ function plainly(kind: Kind, document: string): unknown {
 }
 
 class Held {
-  readonly driver = new Driver(Level.LongValues);
+  readonly driver = new Driver(Level.LargeCollections);
 
   constructor(readonly contentType: string) {}
 
   add(document: string): string {
     const revision = this.driver.store.get("k")?.revision ?? 0;
-    const { edits } = editsOfDocument(this.contentType, document, revision === 0)!;
+    const { edits } = editsFromJson(this.contentType, document, revision === 0)!;
     const { contentType } = this;
     const { result } = this.driver.apply({
       kind: "txn",
@@ -137,7 +137,7 @@ for (const [kind, make] of Object.entries(MADE)) {
     const name = kind as Kind;
     const contentType = CONTENT_TYPES[name];
     for (const count of [1, 40, 700]) {
-      const document = encodeStructure(make(count));
+      const document = encodeCollection(make(count));
       const held = new Held(contentType);
       assertEquals(held.add(document), "txn");
       const expected = plainly(name, document);
@@ -157,10 +157,10 @@ for (const [kind, make] of Object.entries(MADE)) {
 Deno.test("malformed JSON yields no edits, and duplicate members are merged", () => {
   const wrong = ["", "{", "[]", '{"a":[]}', '{"entries":[["0-0",0,"v"]],"fields":[[]]}'];
   for (const document of wrong) {
-    assertEquals(editsOfDocument(CONTENT_TYPES.stream, document, true), undefined, document);
+    assertEquals(editsFromJson(CONTENT_TYPES.stream, document, true), undefined, document);
   }
-  assertEquals(editsOfDocument(CONTENT_TYPES.zset, '["a"]', true), undefined);
-  assertEquals(editsOfDocument("text/plain", "[]", true), undefined);
+  assertEquals(editsFromJson(CONTENT_TYPES.zset, '["a"]', true), undefined);
+  assertEquals(editsFromJson("text/plain", "[]", true), undefined);
   const held = new Held(CONTENT_TYPES.zset);
   held.add('[["b",2],["a",2],["b",1],["c",-0],["d",0]]');
   assertEquals(held.document, '[["c",0],["d",0],["b",1],["a",2]]');

@@ -10,9 +10,9 @@ import {
 import { WatchHub } from "../../../src/node/hosting/watch_hub.ts";
 import { CONTENT_TYPES } from "../../../src/redis_data/codec.ts";
 import {
-  editsOfDocument,
-  isLong,
-  LongDraft,
+  CollectionEditBuilder,
+  editsFromJson,
+  isCollectionMarker,
   type TxnCommand,
   txnLimits,
   type TxnOperation,
@@ -26,12 +26,12 @@ const MARK = { long: "" };
 const { list, zset } = CONTENT_TYPES;
 
 function create(key: string, items: unknown, contentType: string = list): TxnOperation {
-  const { edits } = editsOfDocument(contentType, JSON.stringify(items), true)!;
+  const { edits } = editsFromJson(contentType, JSON.stringify(items), true)!;
   return { kind: "edit", key, contentType, isNew: true, edits };
 }
 
 function splice(driver: Driver, key: string, place: number, removed: number, value?: string) {
-  const draft = new LongDraft(driver.store.lists(key));
+  const draft = new CollectionEditBuilder(driver.store.lists(key));
   draft.splice(0, place, removed, value === undefined ? undefined : whole(itemOf("", value)));
   return { kind: "edit", key, contentType: list, isNew: false, edits: draft.take() } as const;
 }
@@ -58,7 +58,7 @@ function watched(driver: Driver, documents: "all" | "latest" | undefined, revisi
 }
 
 Deno.test("get and previous return a large collection as of that operation", () => {
-  const driver = new Driver(Level.LongDocuments);
+  const driver = new Driver(Level.CollectionDocuments);
   run(driver, [create("a", ["x", "y"])]);
   assertEquals(run(driver, [{ kind: "get", key: "a" }]).results[0].record.value, '["x","y"]');
   const { results } = run(driver, [
@@ -77,7 +77,7 @@ Deno.test("get and previous return a large collection as of that operation", () 
 });
 
 Deno.test("comparisons use the JSON of a large collection in both entry formats", () => {
-  const driver = new Driver(Level.LongDocuments);
+  const driver = new Driver(Level.CollectionDocuments);
   run(driver, [create("a", ["x"])]);
   for (const then of [[], [{ kind: "delete", key: "b", previous: true }]] as TxnOperation[][]) {
     const holds = (operator: "=" | "!=" | "<" | ">", text: string) =>
@@ -93,7 +93,7 @@ Deno.test("comparisons use the JSON of a large collection in both entry formats"
 });
 
 Deno.test("below level LongDocuments a transaction sees only the marker, as in old logs", () => {
-  const driver = new Driver(Level.LongDocuments - 1);
+  const driver = new Driver(Level.CollectionDocuments - 1);
   run(driver, [create("a", ["x"])]);
   const compares = [{ target: "value", key: "a", operator: "=", value: plain('["x"]') }] as const;
   assertEquals(run(driver, [], { compares }), { kind: "long-value" });
@@ -102,13 +102,13 @@ Deno.test("below level LongDocuments a transaction sees only the marker, as in o
 });
 
 Deno.test("a collection whose JSON exceeds the value or response limit is returned as a marker", () => {
-  const driver = new Driver(Level.LongDocuments);
+  const driver = new Driver(Level.CollectionDocuments);
   run(driver, [create("a", ["x".repeat(1000)])]);
   const get = { kind: "get", key: "a" } as const;
   const marks = (limits: TxnCommand["limits"]) =>
     run(driver, [get, get, { kind: "delete", key: "b", previous: true }], { limits })
       .results.slice(0, 2).map(({ record }: { record: { value: unknown } }) =>
-        isLong(record.value)
+        isCollectionMarker(record.value)
       );
   assertEquals(marks(txnLimits(1004)), [false, false]);
   assertEquals(marks(txnLimits(1003)), [true, true]);
@@ -116,7 +116,7 @@ Deno.test("a collection whose JSON exceeds the value or response limit is return
 });
 
 Deno.test("a sorted set whose items are larger than its JSON is rendered if the JSON fits", () => {
-  const driver = new Driver(Level.LongDocuments);
+  const driver = new Driver(Level.CollectionDocuments);
   const members = Array.from({ length: 2000 }, (_, i) => [String(1000 + i), 1]);
   run(driver, [create("z", members, zset)]);
   driver.store.documentSizeBytesMax = JSON.stringify(members).length;
@@ -127,7 +127,7 @@ Deno.test("a sorted set whose items are larger than its JSON is rendered if the 
 
 Deno.test("each watch event carries the collection's JSON as of its change, if that fits", () => {
   const random = generator(testSeed());
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   const sizeBytesMax = driver.store.documentSizeBytesMax = 30_000;
   const model = new Map<string, string[]>();
   const expected: unknown[] = [];
@@ -179,12 +179,12 @@ Deno.test("each watch event carries the collection's JSON as of its change, if t
 });
 
 Deno.test("past versions of a sorted set survive insertions by key and removals", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   run(driver, [create("z", [["b", 2], ["d", 4]], zset)]);
   const edit = (edits: Uint8Array) =>
     run(driver, [{ kind: "edit", key: "z", contentType: zset, isNew: false, edits }]);
-  edit(editsOfDocument(zset, '[["e",0],["c",3],["a",5]]', false)!.edits);
-  const draft = new LongDraft(driver.store.lists("z"));
+  edit(editsFromJson(zset, '[["e",0],["c",3],["a",5]]', false)!.edits);
+  const draft = new CollectionEditBuilder(driver.store.lists("z"));
   draft.splice(0, 1, 3);
   draft.splice(1, 1, 3);
   edit(draft.take());
@@ -197,7 +197,7 @@ Deno.test("past versions of a sorted set survive insertions by key and removals"
 });
 
 Deno.test("every version stays available over a series of edits that spans several checkpoints", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   run(driver, [create("a", ["0"])]);
   const count = 2 * PAST_VERSIONS_PER_RUN_MAX + 10;
   for (let i = 1; i < count; i++) run(driver, [splice(driver, "a", 0, 1, String(i))]);
@@ -205,18 +205,20 @@ Deno.test("every version stays available over a series of edits that spans sever
 });
 
 Deno.test("a poll, and a replica that loaded a snapshot, render only a key's latest version", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   run(driver, [create("a", ["x"])]);
   run(driver, [splice(driver, "a", 0, 0, "y"), splice(driver, "a", 0, 0, "z")]);
   assertEquals(watched(driver, "latest"), [MARK, MARK, '["z","y","x"]']);
   // Without rendering, the markers carry the edits, which backups read.
-  assert(watched(driver, undefined).every((value) => isLong(value) && value.long !== ""));
+  assert(
+    watched(driver, undefined).every((value) => isCollectionMarker(value) && value.long !== ""),
+  );
   driver.reload();
   assertEquals(watched(driver, "all"), [MARK, MARK, '["z","y","x"]']);
 });
 
 Deno.test("past versions are bounded in memory, and are freed when the history is trimmed", () => {
-  const driver = new Driver(Level.LongValues);
+  const driver = new Driver(Level.LargeCollections);
   const items = ["x".repeat(900_000)];
   run(driver, Array.from({ length: 8 }, (_, i) => create(`k${i}`, items)));
   // Each move ends a run with a checkpoint that retains the entire collection, but adds little to
@@ -226,7 +228,7 @@ Deno.test("past versions are bounded in memory, and are freed when the history i
   }
   const values = watched(driver, "all", 1);
   const keptCount = Math.floor(PAST_VERSIONS_BYTES_MAX / 902_000);
-  assertEquals(values.map(isLong), values.map((_, i) => i < 39 - keptCount));
+  assertEquals(values.map(isCollectionMarker), values.map((_, i) => i < 39 - keptCount));
   assert(driver.store.historicBytes >= keptCount * 900_000);
   driver.apply({ kind: "trimHistory", sizeBytes: 0, limit: HISTORY_EVENTS_MAX });
   assert(driver.store.historicBytes < 900_000);

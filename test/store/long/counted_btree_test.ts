@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
-import { ItemList, nextMoment } from "../../../src/store/collections/counted_btree.ts";
+import { CountedBTree, nextGeneration } from "../../../src/store/collections/counted_btree.ts";
 import type { Item } from "../../../src/store/collections/btree_leaf.ts";
 import { generator } from "../random.ts";
 import { testSeed } from "../support.ts";
@@ -11,7 +11,7 @@ import { itemOf } from "../collections/support.ts";
 
 type Random = (below: number) => number;
 
-function read(list: ItemList): string[] {
+function read(list: CountedBTree): string[] {
   const items: string[] = [];
   list.walk(0, ({ bytes, at, end }) => items.push(latin1FromRange(bytes, at, end)) > 0);
   return items;
@@ -36,9 +36,9 @@ for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
   for (const [places, placeOf] of Object.entries(PLACES)) {
     Deno.test(`ItemList behaves like an array with ${lengths} items inserted ${places}`, () => {
       const random = generator(testSeed());
-      let list = new ItemList();
+      let list = new CountedBTree();
       const model: string[] = [];
-      const copies: { copy: ItemList; expected: string[] }[] = [];
+      const copies: { copy: CountedBTree; expected: string[] }[] = [];
       for (let step = 0; step < 2000; step++) {
         const removes = step % 1000 < 600 ? random(5) === 0 : random(10) > 2;
         if (!removes) {
@@ -64,7 +64,7 @@ for (const [lengths, lengthOf] of Object.entries(LENGTHS)) {
         }
         if (step % 300 === 0) {
           copies.push({ copy: list, expected: [...model] });
-          list = new ItemList(nextMoment(), list);
+          list = new CountedBTree(nextGeneration(), list);
         }
         if (step % 100 === 0) {
           const fork = list.fork();
@@ -101,7 +101,7 @@ const KEYS: Record<string, (random: Random) => string> = {
 for (const [name, keyFrom] of Object.entries(KEYS)) {
   Deno.test(`ItemList finds ${name} keys during random inserts and removals`, () => {
     const random = generator(testSeed());
-    const list = new ItemList();
+    const list = new CountedBTree();
     const known = new Map<string, string>();
     for (let step = 0; step < 6000; step++) {
       const key = keyFrom(random);
@@ -138,12 +138,12 @@ for (const [name, keyFrom] of Object.entries(KEYS)) {
 }
 
 Deno.test("ItemList accounts for its memory, and reports pages that only copies retain", () => {
-  const empty = new ItemList().sizeBytes;
+  const empty = new CountedBTree().sizeBytes;
   let outlivedBytes = 0;
-  const first = new ItemList();
+  const first = new CountedBTree();
   for (let i = 0; i < 100_000; i++) first.insert(i, itemOf("", `member ${i}`));
   assert(first.sizeBytes < 100_000 * 25, `${first.sizeBytes} bytes`);
-  const list = new ItemList(nextMoment(), first, (moment, sizeBytes) => {
+  const list = new CountedBTree(nextGeneration(), first, (moment, sizeBytes) => {
     assert(moment <= first.moment);
     outlivedBytes += sizeBytes;
   });

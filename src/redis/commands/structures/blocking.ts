@@ -2,13 +2,13 @@
 // queues rely on. Inside MULTI/EXEC they do not block.
 
 import type { Key } from "../../../store/types.ts";
-import { NO_LIST, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
-import type { BlockingCall, Call, Command, Edit } from "../command.ts";
+import { NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { BlockingCall, Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { countedKeysIfAny, type FirstOf, TWO_KEYS } from "./command_builders.ts";
-import { type End, endOf, move, popMany, takeFromFirst } from "./lists.ts";
-import { numberOf } from "./scores.ts";
+import { countedKeysIfAny, type FirstNonEmpty, TWO_KEYS } from "./command_builders.ts";
+import { type End, move, parseEnd, popMany, takeFromFirst } from "./lists.ts";
+import { tryParseDouble } from "./scores.ts";
 import { popManyScored, takeScoredFromFirst } from "./sorted_sets.ts";
 
 /** Key positions: all arguments except the last, which is the timeout. */
@@ -17,8 +17,8 @@ const KEYS_BEFORE_TIME = { first: 1, last: -2, step: 1 } as const;
 const TIMEOUT_MS_MAX = Number.MAX_SAFE_INTEGER;
 
 /** Parses a timeout in seconds. Zero becomes `Infinity`. Throws `CommandError`. */
-function timeoutMsOf(text: string): number {
-  const seconds = numberOf(text);
+function parseTimeoutMs(text: string): number {
+  const seconds = tryParseDouble(text);
   if (seconds === undefined) throw new CommandError("ERR timeout is not a float or out of range");
   if (seconds < 0) throw new CommandError("ERR timeout is negative");
   const ms = Math.ceil(seconds * 1000);
@@ -30,19 +30,19 @@ function timeoutMsOf(text: string): number {
  * The two handlers of a blocking command: `edit` inside a transaction, and `blockingCall`
  * otherwise.
  */
-interface Waiting {
-  edit(call: Call): Edit;
+interface BlockingHandlers {
+  edit(call: Call): CollectionAccess;
   blockingCall(call: Call): BlockingCall;
 }
 
 /** Builds the handlers of a command that pops from the first non-empty key. */
-function waiting(
+function blockingHandlers(
   queue: "list" | "zset",
-  firstOf: (words: readonly string[]) => FirstOf,
+  firstOf: (words: readonly string[]) => FirstNonEmpty,
   timeAt: number,
-): Waiting {
+): BlockingHandlers {
   const blockingCall = ({ words }: Call): BlockingCall => {
-    const timeoutMs = timeoutMsOf(words.at(timeAt)!);
+    const timeoutMs = parseTimeoutMs(words.at(timeAt)!);
     const { keys, from } = firstOf(words);
     const edit = (some: readonly Key[]) => ({ keys: some, run: from(some) });
     return { keys, timeoutMs, ignoresOtherTypes: true, queue, edit };
@@ -61,16 +61,16 @@ function waiting(
 function popping<T>(
   queue: "list" | "zset",
   take: (
-    structures: Structures,
+    structures: CollectionAccessor,
     keys: readonly Key[],
-  ) => readonly [Key, readonly T[]] | typeof NO_LIST,
+  ) => readonly [Key, readonly T[]] | typeof NULL_ARRAY,
   reply: (key: Key, taken: T) => Reply,
 ) {
-  return waiting(queue, (words) => ({
+  return blockingHandlers(queue, (words) => ({
     keys: words.slice(1, -1),
     from: (keys) => (structures) => {
       const found = take(structures, keys);
-      return found === NO_LIST ? found : reply(found[0], found[1][0]);
+      return found === NULL_ARRAY ? found : reply(found[0], found[1][0]);
     },
   }), -1);
 }
@@ -97,18 +97,18 @@ function poppingSorted(isHighest: boolean) {
  */
 function poppingMany(
   queue: "list" | "zset",
-  popMany: (call: Pick<Call, "words">) => FirstOf,
+  popMany: (call: Pick<Call, "words">) => FirstNonEmpty,
 ) {
-  return waiting(queue, (words) => popMany({ words: words.toSpliced(1, 1) }), 1);
+  return blockingHandlers(queue, (words) => popMany({ words: words.toSpliced(1, 1) }), 1);
 }
 
 /**
  * Builds the handlers of a blocking move. `ends` returns the source end and the destination end.
  */
-function moving(ends: (words: readonly string[]) => readonly [string, string]): Waiting {
+function moving(ends: (words: readonly string[]) => readonly [string, string]): BlockingHandlers {
   const blockingCall = ({ words }: Call): BlockingCall => {
-    const timeoutMs = timeoutMsOf(words.at(-1)!);
-    const [out, into] = ends(words).map(endOf);
+    const timeoutMs = parseTimeoutMs(words.at(-1)!);
+    const [out, into] = ends(words).map(parseEnd);
     const edit = move(words[1], words[2], out, into);
     const keys = [words[1]];
     return { keys, timeoutMs, ignoresOtherTypes: false, queue: "list", edit: () => edit };

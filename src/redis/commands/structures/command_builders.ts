@@ -4,17 +4,17 @@
 import { REDIS_ITEMS_READ_MAX } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
-import { matcherOf } from "../../glob.ts";
+import { compileMatcher } from "../../glob.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
 import { checkCount } from "../../../redis_data/large_collections.ts";
 import {
   type CollectionKind,
-  isLongStructure,
+  type CollectionKinds,
+  isLargeCollection,
   type Kind,
-  type StructureKinds,
 } from "../../../redis_data/codec.ts";
-import { integerFrom, integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
 
@@ -26,11 +26,11 @@ export const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
  * Builds a handler that reads the collection under the first key. The reply is `none` if the key is
  * absent.
  */
-export function looking<K extends Kind>(
+export function readCommand<K extends Kind>(
   kind: K,
   none: Reply | ((call: Call) => Reply),
-  answer: (structure: StructureKinds[K], call: Call) => Reply,
-): (call: Call) => Edit {
+  answer: (structure: CollectionKinds[K], call: Call) => Reply,
+): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
@@ -49,13 +49,13 @@ export function looking<K extends Kind>(
  * Builds a handler that modifies the collection under the first key, starting empty if the key is
  * absent. `change` reports in `did` whether it modified anything.
  */
-export function changing<K extends CollectionKind>(
+export function writeCommand<K extends CollectionKind>(
   kind: K,
   change: (
-    structure: StructureKinds[K],
+    structure: CollectionKinds[K],
     call: Call,
   ) => { readonly reply: Reply; readonly did: boolean },
-): (call: Call) => Edit {
+): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
@@ -71,19 +71,19 @@ export function changing<K extends CollectionKind>(
 }
 
 /** An operation on the first non-empty key of a list of keys. */
-export interface FirstOf {
+export interface FirstNonEmpty {
   readonly keys: readonly Key[];
   /** Returns the operation for a subset of the keys. */
-  from(keys: readonly Key[]): Edit["run"];
+  from(keys: readonly Key[]): CollectionAccess["run"];
 }
 
-export function editOf({ keys, from }: FirstOf): Edit {
+export function accessAllKeys({ keys, from }: FirstNonEmpty): CollectionAccess {
   return { keys, run: from(keys) };
 }
 
 /** Returns the keys that follow the `numkeys` argument at index `at`. Throws `CommandError`. */
 export function countedKeys(words: readonly string[], at: number): readonly Key[] {
-  const count = integerOf(words[at]);
+  const count = parseInteger(words[at]);
   if (count <= 0) {
     throw new CommandError(`ERR at least 1 input key is needed for '${words[0]}' command`);
   }
@@ -109,33 +109,37 @@ export function countOption(
 ): number | undefined {
   if (options.length === 0) return undefined;
   if (options[0].toUpperCase() !== name || options.length !== 2) throw syntaxError();
-  return integerFrom(options[1], least, fault);
+  return parseIntegerAtLeast(options[1], least, fault);
 }
 
 /**
  * Converts inclusive indexes, counted from the end if negative, to a half-open range within
  * `length`.
  */
-export function placesOf(start: number, end: number, length: number): readonly [number, number] {
+export function resolveIndexRange(
+  start: number,
+  end: number,
+  length: number,
+): readonly [number, number] {
   const from = start < 0 ? Math.max(0, length + start) : start;
   const to = Math.min(length, (end < 0 ? length + end : end) + 1);
   return from < to ? [from, to] : [0, 0];
 }
 
 /** A collection whose members can be accessed by index. */
-export interface Placed<T> {
+export interface Indexed<T> {
   readonly size: number;
   slice(from: number, to: number): readonly T[];
 }
 
-function placed<T>(members: Placed<T> | Iterable<T>): Placed<T> {
+function toIndexed<T>(members: Indexed<T> | Iterable<T>): Indexed<T> {
   if ("slice" in members) return members;
   const all = [...members];
   spend(all.length * Cost.step);
   return { size: all.length, slice: (from, to) => all.slice(from, to) };
 }
 
-type Long<S> = Extract<S, { placeAfter(member: string): number }>;
+type Long<S> = Extract<S, { indexAfter(member: string): number }>;
 
 /** Type-specific parts of HSCAN, SSCAN and ZSCAN. */
 interface Scanning<S, T> {
@@ -157,10 +161,10 @@ const SCAN_COUNT = 10;
  * Builds the handler of a collection scan. A cursor identifies the last member examined (invariant:
  * item-cursors).
  */
-export function scanning<K extends Exclude<CollectionKind, "list">, T>(
+export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
-  { all, page, membersOf, show }: Scanning<StructureKinds[K], T>,
-): (call: Call) => Edit {
+  { all, page, membersOf, show }: Scanning<CollectionKinds[K], T>,
+): (call: Call) => CollectionAccess {
   return (call) => {
     const { context: { cursors }, words: [, , cursor, ...options] } = call;
     if (!/^\d{1,20}$/.test(cursor)) throw new CommandError("ERR invalid cursor");
@@ -171,23 +175,23 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
       const option = options[i].toUpperCase();
       if (value === undefined) throw syntaxError();
       if (option === "MATCH") pattern = value;
-      else if (option !== "COUNT" || integerOf(value) < 1) throw syntaxError();
-      else count = Math.min(integerOf(value), REDIS_ITEMS_READ_MAX - 1);
+      else if (option !== "COUNT" || parseInteger(value) < 1) throw syntaxError();
+      else count = Math.min(parseInteger(value), REDIS_ITEMS_READ_MAX - 1);
     }
-    const matches = matcherOf(pattern);
-    return looking(kind, ["0", []], (structure) => {
+    const matches = compileMatcher(pattern);
+    return readCommand(kind, ["0", []], (structure) => {
       let next = "0";
       let members: Iterable<T>;
-      if (isLongStructure(structure)) {
+      if (isLargeCollection(structure)) {
         const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
-        const from = after === undefined ? 0 : structure.placeAfter(after);
+        const from = after === undefined ? 0 : structure.indexAfter(after);
         // Read one extra member to detect the last page.
-        const found = page(structure as Long<StructureKinds[K]>, from, from + count + 1);
+        const found = page(structure as Long<CollectionKinds[K]>, from, from + count + 1);
         if (found.length > count) {
           next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
         }
         const own = found.slice(0, count);
-        members = membersOf?.(structure as Long<StructureKinds[K]>, own) ?? own;
+        members = membersOf?.(structure as Long<CollectionKinds[K]>, own) ?? own;
       } else members = all(structure);
       const answers: Reply[] = [];
       for (const member of members) {
@@ -205,11 +209,11 @@ export function scanning<K extends Exclude<CollectionKind, "list">, T>(
  * is negative.
  */
 export function sample<T>(
-  from: Placed<T> | Iterable<T>,
+  from: Indexed<T> | Iterable<T>,
   count: number,
   { context: { random } }: Call,
 ): T[] {
-  const members = placed(from);
+  const members = toIndexed(from);
   const { size } = members;
   if (size === 0) return [];
   if ("draft" in members) checkCount(Math.min(size, Math.abs(count)));
@@ -247,21 +251,21 @@ export function sample<T>(
  * Builds the handler of SRANDMEMBER, HRANDFIELD or ZRANDMEMBER. `whole` describes the option that
  * adds values or scores to the reply.
  */
-export function sampling<K extends Exclude<CollectionKind, "list">, T>(
+export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
-  membersOf: (structure: StructureKinds[K]) => Placed<T> | Iterable<T>,
+  membersOf: (structure: CollectionKinds[K]) => Indexed<T> | Iterable<T>,
   textOf: (member: T) => string,
   whole?: { readonly option: string; reply(members: readonly T[]): Reply },
-): (call: Call) => Edit {
+): (call: Call) => CollectionAccess {
   return (call) => {
     const [, , count, ...options] = call.words;
     const isWhole = whole !== undefined && options[0]?.toUpperCase() === whole.option;
     if (count === undefined) {
-      return looking(kind, null, (one) => textOf(sample(membersOf(one), 1, call)[0]))(call);
+      return readCommand(kind, null, (one) => textOf(sample(membersOf(one), 1, call)[0]))(call);
     }
-    const wanted = integerOf(count);
+    const wanted = parseInteger(count);
     if (options.length > (isWhole ? 1 : 0)) throw syntaxError();
-    return looking(kind, [], (structure) => {
+    return readCommand(kind, [], (structure) => {
       const found = sample(membersOf(structure), wanted, call);
       if (isWhole) spend(found.length * 2 * Cost.nestedReply);
       return isWhole ? whole.reply(found) : found.map(textOf);
@@ -274,7 +278,7 @@ const SAMPLE_MAX = 1_000_000;
 
 type Common = Pick<Command, "group" | "keys" | "since">;
 type Entry =
-  & { readonly edit: (call: Call) => Edit }
+  & { readonly edit: (call: Call) => CollectionAccess }
   & Omit<Command, keyof Common>
   & Partial<Common>;
 

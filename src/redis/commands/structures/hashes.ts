@@ -2,14 +2,21 @@
 
 import { NOT_FLOAT, wrongArguments } from "../../errors.ts";
 import { MapReply, OK, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
-import { bigIntegerOf, INT64_MAX, INT64_MIN, int64Of, integerReply } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { INT64_MAX, INT64_MIN, integerReply, parseInt64, tryParseInt64 } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import type { StructureKinds } from "../../../redis_data/codec.ts";
-import { decimalOf, decimalSum } from "../decimal.ts";
-import { changing, family, looking, ONE_KEY, sampling, scanning } from "./command_builders.ts";
+import type { CollectionKinds } from "../../../redis_data/codec.ts";
+import { decimalSum, parseDecimal } from "../decimal.ts";
+import {
+  family,
+  ONE_KEY,
+  readCommand,
+  sampleCommand,
+  scanCommand,
+  writeCommand,
+} from "./command_builders.ts";
 
-type Hash = StructureKinds["hash"];
+type Hash = CollectionKinds["hash"];
 
 function setFields(hash: Hash, { words }: Call): { reply: Reply; did: boolean } {
   const before = hash.size;
@@ -17,14 +24,14 @@ function setFields(hash: Hash, { words }: Call): { reply: Reply; did: boolean } 
   return { reply: words[0] === "hmset" ? OK : hash.size - before, did: true };
 }
 
-function settingFields(call: Call): Edit {
+function settingFields(call: Call): CollectionAccess {
   if (call.words.length % 2 !== 0) throw wrongArguments(call.words[0]);
-  return changing("hash", setFields)(call);
+  return writeCommand("hash", setFields)(call);
 }
 
 function increment(hash: Hash, { words: [, , field, by] }: Call): { reply: Reply; did: boolean } {
-  const amount = bigIntegerOf(by);
-  const before = int64Of(hash.get(field) ?? "0");
+  const amount = parseInt64(by);
+  const before = tryParseInt64(hash.get(field) ?? "0");
   if (before === undefined) throw new CommandError("ERR hash value is not an integer");
   const sum = before + amount;
   if (sum > INT64_MAX || sum < INT64_MIN) {
@@ -34,13 +41,13 @@ function increment(hash: Hash, { words: [, , field, by] }: Call): { reply: Reply
   return { reply: integerReply(String(sum)), did: true };
 }
 
-function incrementFloat(call: Call): Edit {
+function incrementFloat(call: Call): CollectionAccess {
   const [, , field, by] = call.words;
-  const amount = decimalOf(by);
+  const amount = parseDecimal(by);
   if (amount === undefined) throw new CommandError(NOT_FLOAT);
   if (amount === "infinite") throw new CommandError("ERR value is NaN or Infinity");
-  return changing("hash", (hash) => {
-    const before = decimalOf(hash.get(field) ?? "0");
+  return writeCommand("hash", (hash) => {
+    const before = parseDecimal(hash.get(field) ?? "0");
     if (before === undefined) throw new CommandError("ERR hash value is not a float");
     const sum = decimalSum(before, amount);
     if (sum === undefined) throw new CommandError("ERR increment would produce NaN or Infinity");
@@ -49,7 +56,7 @@ function incrementFloat(call: Call): Edit {
   })(call);
 }
 
-const randomField = sampling("hash", (hash) => hash, ([field]) => field, {
+const randomField = sampleCommand("hash", (hash) => hash, ([field]) => field, {
   option: "WITHVALUES",
   reply: (pairs: readonly (readonly [string, string])[]) => new PairsReply(pairs),
 });
@@ -79,7 +86,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: WRITES,
       summary: "Sets a field if it does not exist.",
-      edit: changing("hash", (hash, { words: [, , field, value] }) => {
+      edit: writeCommand("hash", (hash, { words: [, , field, value] }) => {
         const isNew = !hash.has(field);
         if (isNew) hash.set(field, value);
         return { reply: isNew ? 1 : 0, did: isNew };
@@ -90,14 +97,14 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: 3,
       flags: READS,
       summary: "Returns the value of a field.",
-      edit: looking("hash", null, (hash, { words }) => hash.get(words[2]) ?? null),
+      edit: readCommand("hash", null, (hash, { words }) => hash.get(words[2]) ?? null),
     },
     {
       name: "hmget",
       arity: -3,
       flags: READS,
       summary: "Returns the values of several fields.",
-      edit: looking(
+      edit: readCommand(
         "hash",
         ({ words }) => words.slice(2).map(() => null),
         (hash, { words }) => words.slice(2).map((field) => hash.get(field) ?? null),
@@ -108,35 +115,35 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all fields and their values.",
-      edit: looking("hash", new MapReply([]), (hash) => new MapReply([...hash])),
+      edit: readCommand("hash", new MapReply([]), (hash) => new MapReply([...hash])),
     },
     {
       name: "hkeys",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all field names.",
-      edit: looking("hash", [], (hash) => [...hash.keys()]),
+      edit: readCommand("hash", [], (hash) => [...hash.keys()]),
     },
     {
       name: "hvals",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all values.",
-      edit: looking("hash", [], (hash) => [...hash.values()]),
+      edit: readCommand("hash", [], (hash) => [...hash.values()]),
     },
     {
       name: "hlen",
       arity: 2,
       flags: READS,
       summary: "Returns the number of fields.",
-      edit: looking("hash", 0, (hash) => hash.size),
+      edit: readCommand("hash", 0, (hash) => hash.size),
     },
     {
       name: "hexists",
       arity: 3,
       flags: READS,
       summary: "Returns whether a field exists.",
-      edit: looking("hash", 0, (hash, { words }) => hash.has(words[2]) ? 1 : 0),
+      edit: readCommand("hash", 0, (hash, { words }) => hash.has(words[2]) ? 1 : 0),
     },
     {
       name: "hstrlen",
@@ -144,14 +151,14 @@ export const HASH_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "3.2.0",
       summary: "Returns the length of a field's value.",
-      edit: looking("hash", 0, (hash, { words }) => hash.get(words[2])?.length ?? 0),
+      edit: readCommand("hash", 0, (hash, { words }) => hash.get(words[2])?.length ?? 0),
     },
     {
       name: "hdel",
       arity: -3,
       flags: ["write", "fast"],
       summary: "Deletes fields and returns the number deleted.",
-      edit: changing("hash", (hash, { words }) => {
+      edit: writeCommand("hash", (hash, { words }) => {
         const count = words.slice(2).filter((field) => hash.delete(field)).length;
         return { reply: count, did: count > 0 };
       }),
@@ -162,7 +169,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       flags: WRITES,
       reveals: () => true,
       summary: "Increments the integer value of a field.",
-      edit: changing("hash", increment),
+      edit: writeCommand("hash", increment),
     },
     {
       name: "hincrbyfloat",
@@ -187,7 +194,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       since: "2.8.0",
       summary: "Iterates over fields and their values.",
-      edit: scanning("hash", {
+      edit: scanCommand("hash", {
         all: (hash) => hash,
         page: (hash, from, to) => hash.slice(from, to),
         show: (pair: readonly [string, string]) => pair,

@@ -3,24 +3,24 @@
 import { REDIS_ITEMS_COMPARED_MAX } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
-import { NO_LIST, OK, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
-import type { StructureKinds } from "../../../redis_data/codec.ts";
-import { integerFrom, integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { NULL_ARRAY, OK, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionKinds } from "../../../redis_data/codec.ts";
+import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import {
-  changing,
+  accessAllKeys,
   countedKeys,
   countedKeysIfAny,
   countOption,
-  editOf,
   family,
-  type FirstOf,
-  looking,
+  type FirstNonEmpty,
   ONE_KEY,
-  placesOf,
+  readCommand,
+  resolveIndexRange,
   TWO_KEYS,
+  writeCommand,
 } from "./command_builders.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
 
@@ -28,13 +28,13 @@ export type End = "left" | "right";
 
 const PIECE_LENGTH = 1_000;
 
-export function endOf(word: string): End {
+export function parseEnd(word: string): End {
   const end = word.toLowerCase();
   if (end === "left" || end === "right") return end;
   throw syntaxError();
 }
 
-type List = StructureKinds["list"];
+type List = CollectionKinds["list"];
 
 function push(list: List, end: End, members: readonly string[]): void {
   // Push in chunks, because JavaScript limits the number of arguments of a call.
@@ -89,8 +89,8 @@ function* search(list: List, member: string, from: End, most = Infinity): Genera
   }
 }
 
-function pushing(end: End, needsList = false): (call: Call) => Edit {
-  return changing("list", (list, { words }) => {
+function pushing(end: End, needsList = false): (call: Call) => CollectionAccess {
+  return writeCommand("list", (list, { words }) => {
     if (needsList && list.length === 0) return { reply: 0, did: false };
     push(list, end, words.slice(2));
     return { reply: list.length, did: true };
@@ -99,24 +99,24 @@ function pushing(end: End, needsList = false): (call: Call) => Edit {
 
 /** Parses a non-negative count. Throws `CommandError`. */
 function positive(text: string): number {
-  return integerFrom(text, 0, "value is out of range, must be positive");
+  return parseIntegerAtLeast(text, 0, "value is out of range, must be positive");
 }
 
-function popping(end: End): (call: Call) => Edit {
+function popping(end: End): (call: Call) => CollectionAccess {
   return (call) => {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined ? undefined : positive(words[2]);
-    return changing("list", (list) => {
+    return writeCommand("list", (list) => {
       const isMissing = list.length === 0;
       const taken = take(list, end, count ?? 1);
-      const reply = count === undefined ? taken[0] ?? null : isMissing ? NO_LIST : taken;
+      const reply = count === undefined ? taken[0] ?? null : isMissing ? NULL_ARRAY : taken;
       return { reply, did: taken.length > 0 };
     })(call);
   };
 }
 
-export function move(from: Key, to: Key, out: End, into: End): Edit {
+export function move(from: Key, to: Key, out: End, into: End): CollectionAccess {
   return {
     keys: [from, to],
     run: (structures): Reply => {
@@ -133,15 +133,15 @@ export function move(from: Key, to: Key, out: End, into: End): Edit {
 }
 
 /**
- * Pops from the first non-empty list. Returns its key and the elements, or `NO_LIST` if all are
+ * Pops from the first non-empty list. Returns its key and the elements, or `NULL_ARRAY` if all are
  * empty.
  */
 export function takeFromFirst(
-  structures: Structures,
+  structures: CollectionAccessor,
   keys: readonly Key[],
   end: End,
   count: number,
-): readonly [Key, string[]] | typeof NO_LIST {
+): readonly [Key, string[]] | typeof NULL_ARRAY {
   for (const key of keys) {
     const list = structures.find(key, "list");
     if (list === undefined) continue;
@@ -149,24 +149,24 @@ export function takeFromFirst(
     structures.changed(key);
     return [key, taken];
   }
-  return NO_LIST;
+  return NULL_ARRAY;
 }
 
 /** Parses the arguments of LMPOP. */
-export function popMany({ words }: Pick<Call, "words">): FirstOf {
-  integerFrom(words[1], 1, "numkeys should be greater than 0");
+export function popMany({ words }: Pick<Call, "words">): FirstNonEmpty {
+  parseIntegerAtLeast(words[1], 1, "numkeys should be greater than 0");
   const keys = countedKeys(words, 1);
   const [where, ...options] = words.slice(2 + keys.length);
   if (where === undefined) throw syntaxError();
-  const end = endOf(where);
+  const end = parseEnd(where);
   const most = countOption(options, "COUNT", 1, "count should be greater than 0") ?? 1;
   return { keys, from: (some) => (structures) => takeFromFirst(structures, some, end, most) };
 }
 
-function insert(call: Call): Edit {
+function insert(call: Call): CollectionAccess {
   const where = call.words[2].toLowerCase();
   if (where !== "before" && where !== "after") throw syntaxError();
-  return changing("list", (list, { words: [, , , pivot, member] }) => {
+  return writeCommand("list", (list, { words: [, , , pivot, member] }) => {
     if (list.length === 0) return { reply: 0, did: false };
     const { value: at } = search(list, pivot, "left").next();
     if (at === undefined) return { reply: -1, did: false };
@@ -179,7 +179,7 @@ function remove(
   list: List,
   { words: [, , countText, member] }: Call,
 ): { reply: Reply; did: boolean } {
-  const count = integerOf(countText);
+  const count = parseInteger(countText);
   const most = count === 0 ? Infinity : Math.abs(count);
   const found = search(list, member, count < 0 ? "right" : "left").take(most).toArray()
     .sort((a, b) => a - b);
@@ -193,7 +193,7 @@ function remove(
   return { reply: found.length, did: found.length > 0 };
 }
 
-function position(call: Call): Edit {
+function position(call: Call): CollectionAccess {
   const [, , member, ...options] = call.words;
   let rank = 1;
   let count: number | undefined;
@@ -203,7 +203,7 @@ function position(call: Call): Edit {
     if (value === undefined) throw syntaxError();
     switch (options[i].toUpperCase()) {
       case "RANK":
-        rank = integerOf(value);
+        rank = parseInteger(value);
         if (rank === 0) {
           throw new CommandError(
             "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use " +
@@ -212,11 +212,11 @@ function position(call: Call): Edit {
         }
         break;
       case "COUNT":
-        count = integerOf(value);
+        count = parseInteger(value);
         if (count < 0) throw new CommandError("ERR COUNT can't be negative");
         break;
       case "MAXLEN": {
-        const most = integerOf(value);
+        const most = parseInteger(value);
         if (most < 0) throw new CommandError("ERR MAXLEN can't be negative");
         if (most > 0) lookedAt = most;
         break;
@@ -225,7 +225,7 @@ function position(call: Call): Edit {
         throw syntaxError();
     }
   }
-  return looking("list", count === undefined ? null : [], (list) => {
+  return readCommand("list", count === undefined ? null : [], (list) => {
     const found: number[] = [];
     const wanted = count === undefined ? 1 : count === 0 ? Infinity : count;
     let left = Math.abs(rank);
@@ -294,7 +294,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: ["readonly", "fast"],
       summary: "Returns the length of a list.",
-      edit: looking("list", 0, (list) => list.length),
+      edit: readCommand("list", 0, (list) => list.length),
     },
     {
       name: "lrange",
@@ -302,8 +302,12 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       summary: "Returns the elements in a range of indexes.",
       edit: (call) => {
-        const [start, end] = call.words.slice(2).map(integerOf);
-        return looking("list", [], (list) => list.slice(...placesOf(start, end, list.length)))(
+        const [start, end] = call.words.slice(2).map(parseInteger);
+        return readCommand(
+          "list",
+          [],
+          (list) => list.slice(...resolveIndexRange(start, end, list.length)),
+        )(
           call,
         );
       },
@@ -314,8 +318,8 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       summary: "Returns the element at an index.",
       edit: (call) => {
-        const at = integerOf(call.words[2]);
-        return looking("list", null, (list) => list.at(at) ?? null)(call);
+        const at = parseInteger(call.words[2]);
+        return readCommand("list", null, (list) => list.at(at) ?? null)(call);
       },
     },
     {
@@ -323,9 +327,9 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: ["write", "denyoom"],
       summary: "Replaces the element at an index.",
-      edit: changing("list", (list, { words: [, , place, member] }) => {
+      edit: writeCommand("list", (list, { words: [, , place, member] }) => {
         if (list.length === 0) throw new CommandError("ERR no such key");
-        const index = integerOf(place);
+        const index = parseInteger(place);
         const at = index < 0 ? list.length + index : index;
         if (at < 0 || at >= list.length) throw new CommandError("ERR index out of range");
         list.splice(at, 1, member);
@@ -345,7 +349,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: ["write"],
       summary: "Removes elements that equal a value.",
-      edit: changing("list", remove),
+      edit: writeCommand("list", remove),
     },
     {
       name: "ltrim",
@@ -353,10 +357,10 @@ export const LIST_COMMANDS: readonly Command[] = family(
       flags: ["write"],
       summary: "Trims a list to a range of indexes.",
       edit: (call) => {
-        const [start, end] = call.words.slice(2).map(integerOf);
-        return changing("list", (list) => {
+        const [start, end] = call.words.slice(2).map(parseInteger);
+        return writeCommand("list", (list) => {
           const before = list.length;
-          const [from, to] = placesOf(start, end, before);
+          const [from, to] = resolveIndexRange(start, end, before);
           drop(list, to, before - to);
           drop(list, 0, from);
           return { reply: OK, did: list.length < before };
@@ -379,7 +383,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       summary: "Moves an element from one list to another.",
       keys: TWO_KEYS,
       reveals: () => true,
-      edit: ({ words: [, from, to, out, into] }) => move(from, to, endOf(out), endOf(into)),
+      edit: ({ words: [, from, to, out, into] }) => move(from, to, parseEnd(out), parseEnd(into)),
     },
     {
       name: "rpoplpush",
@@ -400,7 +404,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
       reveals: () => true,
-      edit: (call) => editOf(popMany(call)),
+      edit: (call) => accessAllKeys(popMany(call)),
     },
   ],
 );

@@ -3,7 +3,7 @@
 import { NOT_FLOAT } from "../../errors.ts";
 import { DoubleReply } from "../../../redis_data/resp/reply.ts";
 import type { Scored } from "../../../redis_data/sorted_set.ts";
-import type { StructureKinds } from "../../../redis_data/codec.ts";
+import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { withoutHexadecimal } from "../arguments.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
@@ -12,7 +12,7 @@ const NUMBER = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITY = /^([+-]?)inf(?:inity)?$/i;
 
 /** Parses a double. Returns undefined if the string is not one. */
-export function numberOf(text: string): number | undefined {
+export function tryParseDouble(text: string): number | undefined {
   spend(Cost.readMember + text.length * Cost.step);
   const digits = withoutHexadecimal(text);
   if (NUMBER.test(digits)) {
@@ -28,8 +28,8 @@ export function numberOf(text: string): number | undefined {
 }
 
 /** Parses a score. Throws `CommandError`. */
-export function scoreOf(text: string): number {
-  const score = numberOf(text);
+export function parseScore(text: string): number {
+  const score = tryParseDouble(text);
   if (score === undefined) throw new CommandError(NOT_FLOAT);
   return score;
 }
@@ -45,24 +45,24 @@ export function scoreReply(score: number): DoubleReply {
 }
 
 /** Resolves a range to the ranks [from, to) of a sorted set. */
-export type Range = (set: StructureKinds["zset"]) => readonly [from: number, to: number];
+export type Range = (set: CollectionKinds["zset"]) => readonly [from: number, to: number];
 
 interface ScoreBound {
   readonly score: number;
   readonly isOpen: boolean;
 }
 
-function scoreBound(text: string): ScoreBound {
+function parseScoreBound(text: string): ScoreBound {
   const isOpen = text.startsWith("(");
-  const score = numberOf(isOpen ? text.slice(1) : text);
+  const score = tryParseDouble(isOpen ? text.slice(1) : text);
   if (score === undefined) throw new CommandError("ERR min or max is not a float");
   return { score, isOpen };
 }
 
 /** Parses a score range. Throws `CommandError`. */
-export function scoreRange(minText: string, maxText: string): Range {
-  const min = scoreBound(minText);
-  const max = scoreBound(maxText);
+export function parseScoreRange(minText: string, maxText: string): Range {
+  const min = parseScoreBound(minText);
+  const max = parseScoreBound(maxText);
   return (set) => [
     set.countBefore(({ score }) =>
       score < min.score || (min.isOpen && score === min.score) ? -1 : 1
@@ -77,7 +77,7 @@ export function scoreRange(minText: string, maxText: string): Range {
  * Parses a lexicographic bound into a predicate that holds for the members before the cut: those
  * excluded by a lower bound, or included by an upper bound.
  */
-function textBound(text: string, isLower: boolean): (one: Scored) => boolean {
+function parseLexBound(text: string, isLower: boolean): (one: Scored) => boolean {
   if (text === "-") return () => false;
   if (text === "+") return () => true;
   const sign = text[0];
@@ -93,9 +93,9 @@ function textBound(text: string, isLower: boolean): (one: Scored) => boolean {
  * Parses a lexicographic range, which assumes that all members have the same score. Throws
  * `CommandError`.
  */
-export function textRange(minText: string, maxText: string): Range {
-  const isBeforeMin = textBound(minText, true);
-  const isBeforeEnd = textBound(maxText, false);
+export function parseLexRange(minText: string, maxText: string): Range {
+  const isBeforeMin = parseLexBound(minText, true);
+  const isBeforeEnd = parseLexBound(maxText, false);
   return (set) => [
     set.countBefore((one) => isBeforeMin(one) ? -1 : 1),
     set.countBefore((one) => isBeforeEnd(one) ? -1 : 1),

@@ -3,28 +3,28 @@
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { type Reply, SetReply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
-import type { StructureKinds } from "../../../redis_data/codec.ts";
-import { integerFrom } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionKinds } from "../../../redis_data/codec.ts";
+import { parseIntegerAtLeast } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import {
   ALL_KEYS,
-  changing,
   countedKeys,
   countedKeysIfAny,
   countOption,
   family,
-  looking,
   ONE_KEY,
+  readCommand,
   sample,
-  sampling,
-  scanning,
+  sampleCommand,
+  scanCommand,
   TWO_KEYS,
+  writeCommand,
 } from "./command_builders.ts";
 import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 
-type Members = StructureKinds["set"];
+type Members = CollectionKinds["set"];
 
 type Combine = (sets: readonly Members[]) => Set<string>;
 
@@ -55,25 +55,25 @@ const intersection: Combine = (sets) => {
   return collect([...smallest].filter((member) => others.every((set) => contains(set, member))));
 };
 
-function setsOf(structures: Structures, keys: readonly Key[]): Members[] {
+function readSets(structures: CollectionAccessor, keys: readonly Key[]): Members[] {
   spend(keys.length * Cost.hashedMember);
   return keys.map((key) => structures.find(key, "set") ?? new Set<string>());
 }
 
-function combining(combine: Combine): (call: Call) => Edit {
+function combining(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
     const keys = words.slice(1);
-    return { keys, run: (structures) => new SetReply([...combine(setsOf(structures, keys))]) };
+    return { keys, run: (structures) => new SetReply([...combine(readSets(structures, keys))]) };
   };
 }
 
-function storing(combine: Combine): (call: Call) => Edit {
+function storing(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
     const [, into, ...keys] = words;
     return {
       keys: [into, ...keys],
       run: (structures) => {
-        const made = combine(setsOf(structures, keys));
+        const made = combine(readSets(structures, keys));
         structures.replace(into, "set", made);
         return made.size;
       },
@@ -81,24 +81,27 @@ function storing(combine: Combine): (call: Call) => Edit {
   };
 }
 
-function intersectionSize({ words }: Call): Edit {
-  const count = integerFrom(words[1], 1, "numkeys should be greater than 0");
+function intersectionSize({ words }: Call): CollectionAccess {
+  const count = parseIntegerAtLeast(words[1], 1, "numkeys should be greater than 0");
   if (count > words.length - 2) {
     throw new CommandError("ERR Number of keys can't be greater than number of args");
   }
   const keys = countedKeys(words, 1);
   const options = words.slice(2 + keys.length);
   const most = countOption(options, "LIMIT", 0, "LIMIT can't be negative") || Infinity;
-  return { keys, run: (structures) => Math.min(most, intersection(setsOf(structures, keys)).size) };
+  return {
+    keys,
+    run: (structures) => Math.min(most, intersection(readSets(structures, keys)).size),
+  };
 }
 
-function pop(call: Call): Edit {
+function pop(call: Call): CollectionAccess {
   const [, , count, ...rest] = call.words;
   if (rest.length > 0) throw syntaxError();
   const wanted = count === undefined
     ? 1
-    : integerFrom(count, 0, "value is out of range, must be positive");
-  return changing("set", (set) => {
+    : parseIntegerAtLeast(count, 0, "value is out of range, must be positive");
+  return writeCommand("set", (set) => {
     const found = sample(set, wanted, call);
     for (const member of found) set.delete(member);
     const reply = count === undefined ? found[0] ?? null : new SetReply(found);
@@ -106,7 +109,7 @@ function pop(call: Call): Edit {
   })(call);
 }
 
-function move({ words: [, from, to, member] }: Call): Edit {
+function move({ words: [, from, to, member] }: Call): CollectionAccess {
   return {
     keys: [from, to],
     run: (structures): Reply => {
@@ -135,7 +138,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "denyoom", "fast"],
       summary: "Adds members and returns the number added.",
-      edit: changing("set", (set, { words }) => {
+      edit: writeCommand("set", (set, { words }) => {
         const before = set.size;
         for (const member of words.slice(2)) set.add(member);
         return { reply: set.size - before, did: set.size > before };
@@ -146,7 +149,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Removes members and returns the number removed.",
-      edit: changing("set", (set, { words }) => {
+      edit: writeCommand("set", (set, { words }) => {
         const count = words.slice(2).filter((member) => set.delete(member)).length;
         return { reply: count, did: count > 0 };
       }),
@@ -156,14 +159,14 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all members.",
-      edit: looking("set", new SetReply([]), (set) => new SetReply([...set])),
+      edit: readCommand("set", new SetReply([]), (set) => new SetReply([...set])),
     },
     {
       name: "sismember",
       arity: 3,
       flags: READS,
       summary: "Returns whether a value is a member.",
-      edit: looking("set", 0, (set, { words }) => set.has(words[2]) ? 1 : 0),
+      edit: readCommand("set", 0, (set, { words }) => set.has(words[2]) ? 1 : 0),
     },
     {
       name: "smismember",
@@ -171,7 +174,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns whether each of several values is a member.",
-      edit: looking(
+      edit: readCommand(
         "set",
         ({ words }) => words.slice(2).map(() => 0),
         (set, { words }) => words.slice(2).map((member) => set.has(member) ? 1 : 0),
@@ -182,7 +185,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: READS,
       summary: "Returns the number of members.",
-      edit: looking("set", 0, (set) => set.size),
+      edit: readCommand("set", 0, (set) => set.size),
     },
     {
       name: "spop",
@@ -197,7 +200,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -2,
       flags: ["readonly"],
       summary: "Returns random members.",
-      edit: sampling("set", (set) => set, (member) => member),
+      edit: sampleCommand("set", (set) => set, (member) => member),
     },
     {
       name: "smove",
@@ -274,7 +277,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       since: "2.8.0",
       summary: "Iterates over members.",
-      edit: scanning("set", {
+      edit: scanCommand("set", {
         all: (set) => set,
         page: (set, from, to) => set.slice(from, to),
         show: (member: string) => [member],

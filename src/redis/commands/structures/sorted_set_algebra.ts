@@ -4,12 +4,12 @@
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
 import { SortedSet } from "../../../redis_data/sorted_set.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { countedKeys, countedKeysIfAny, countOption, family } from "./command_builders.ts";
-import { numberOf } from "./scores.ts";
+import { tryParseDouble } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
 import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 
@@ -63,7 +63,7 @@ const difference: Combine = ([first, ...others]) =>
 /** A member is hashed when its set is read, when the sets are combined, and in the result. */
 const HASHES_PER_MEMBER = 3;
 
-function scoresOf(structures: Structures, key: Key, weight: number): Scores {
+function readScores(structures: CollectionAccessor, key: Key, weight: number): Scores {
   if (structures.heldBy(key) === "set") {
     const members = [...structures.find(key, "set")!];
     for (const member of members) spend(HASHES_PER_MEMBER * hashCost(member));
@@ -83,7 +83,11 @@ interface CombinationOptions {
 }
 
 /** Parses the keys and options, given the index `at` of the `numkeys` argument. */
-function wishOf(words: readonly string[], at: number, isDifference: boolean): CombinationOptions {
+function parseOptions(
+  words: readonly string[],
+  at: number,
+  isDifference: boolean,
+): CombinationOptions {
   const keys = countedKeys(words, at);
   let weights = keys.map(() => 1);
   let aggregate = sum;
@@ -94,7 +98,7 @@ function wishOf(words: readonly string[], at: number, isDifference: boolean): Co
     if (option === "WITHSCORES" && at === 1) withScores = true;
     else if (option === "WEIGHTS" && !isDifference && i + keys.length < options.length) {
       weights = options.slice(i + 1, i + 1 + keys.length).map((text) => {
-        const weight = numberOf(text);
+        const weight = tryParseDouble(text);
         if (weight === undefined) throw new CommandError("ERR weight value is not a float");
         return weight;
       });
@@ -108,39 +112,39 @@ function wishOf(words: readonly string[], at: number, isDifference: boolean): Co
   return { keys, weights, aggregate, withScores };
 }
 
-function made(
-  structures: Structures,
+function combineSets(
+  structures: CollectionAccessor,
   combine: Combine,
   { keys, weights, aggregate }: CombinationOptions,
 ): SortedSet {
   spend(keys.length * Cost.key);
-  const all = keys.map((key, i) => scoresOf(structures, key, weights[i]));
+  const all = keys.map((key, i) => readScores(structures, key, weights[i]));
   return new SortedSet(
     Array.from(combine(all, aggregate), ([member, score]) => ({ member, score })),
   );
 }
 
-function answering(combine: Combine): (call: Call) => Edit {
+function replying(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
-    const wish = wishOf(words, 1, combine === difference);
+    const wish = parseOptions(words, 1, combine === difference);
     return {
       keys: wish.keys,
       run: (structures): Reply => {
-        const { ranked } = made(structures, combine, wish);
+        const { ranked } = combineSets(structures, combine, wish);
         return wish.withScores ? scoredReply(ranked) : ranked.map(({ member }) => member);
       },
     };
   };
 }
 
-function storing(combine: Combine): (call: Call) => Edit {
+function storing(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
     const into = words[1];
-    const wish = wishOf(words, 2, combine === difference);
+    const wish = parseOptions(words, 2, combine === difference);
     return {
       keys: [into, ...wish.keys],
       run: (structures) => {
-        const { ranked } = made(structures, combine, wish);
+        const { ranked } = combineSets(structures, combine, wish);
         // Weights can produce -0, which appears in replies but is stored as 0.
         const kept = ranked.map(({ member, score }) => ({ member, score: score + 0 }));
         structures.replace(into, "zset", new SortedSet(kept));
@@ -150,12 +154,15 @@ function storing(combine: Combine): (call: Call) => Edit {
   };
 }
 
-function intersectionSize({ words }: Call): Edit {
+function intersectionSize({ words }: Call): CollectionAccess {
   const keys = countedKeys(words, 1);
   const options = words.slice(2 + keys.length);
   const most = countOption(options, "LIMIT", 0, "LIMIT can't be negative") || Infinity;
   const wish = { keys, weights: keys.map(() => 1), aggregate: sum, withScores: false };
-  return { keys, run: (structures) => Math.min(most, made(structures, intersection, wish).size) };
+  return {
+    keys,
+    run: (structures) => Math.min(most, combineSets(structures, intersection, wish).size),
+  };
 }
 
 const READS = ["readonly", "movablekeys"] as const;
@@ -184,19 +191,19 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly Command[] = family(
       ...reads,
       name: "zunion",
       summary: "Returns the union of sorted sets.",
-      edit: answering(union),
+      edit: replying(union),
     },
     {
       ...reads,
       name: "zinter",
       summary: "Returns the intersection of sorted sets.",
-      edit: answering(intersection),
+      edit: replying(intersection),
     },
     {
       ...reads,
       name: "zdiff",
       summary: "Returns the difference of sorted sets.",
-      edit: answering(difference),
+      edit: replying(difference),
     },
     {
       ...reads,

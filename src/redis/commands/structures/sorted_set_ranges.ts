@@ -4,12 +4,19 @@
 import { syntaxError } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
 import { type Scored, SortedSet } from "../../../redis_data/sorted_set.ts";
-import type { StructureKinds } from "../../../redis_data/codec.ts";
-import { integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import type { CollectionKinds } from "../../../redis_data/codec.ts";
+import { parseInteger } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { changing, family, looking, ONE_KEY, placesOf, TWO_KEYS } from "./command_builders.ts";
-import { type Range, scoreRange, textRange } from "./scores.ts";
+import {
+  family,
+  ONE_KEY,
+  readCommand,
+  resolveIndexRange,
+  TWO_KEYS,
+  writeCommand,
+} from "./command_builders.ts";
+import { parseLexRange, parseScoreRange, type Range } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
 
 type By = "rank" | "score" | "text";
@@ -24,9 +31,9 @@ interface RangeOptions {
 }
 
 function rankRange(startText: string, endText: string, isReverse: boolean): Range {
-  const [start, end] = [startText, endText].map(integerOf);
+  const [start, end] = [startText, endText].map(parseInteger);
   return (set) => {
-    const [from, to] = placesOf(start, end, set.size);
+    const [from, to] = resolveIndexRange(start, end, set.size);
     return isReverse ? [set.size - to, set.size - from] : [from, to];
   };
 }
@@ -35,7 +42,7 @@ function rankRange(startText: string, endText: string, isReverse: boolean): Rang
  * Parses a range and its options. `fixed` has the options that the command's name implies, as in
  * ZREVRANGEBYSCORE.
  */
-function wishOf(
+function parseRangeOptions(
   [start, end, ...options]: readonly string[],
   fixed?: { readonly by: By; readonly isReverse: boolean },
   takesScores = true,
@@ -48,7 +55,7 @@ function wishOf(
     const option = options[i].toUpperCase();
     if (option === "WITHSCORES" && takesScores) withScores = true;
     else if (option === "LIMIT" && i + 2 < options.length) {
-      [offset, count] = [integerOf(options[i + 1]), integerOf(options[i + 2])];
+      [offset, count] = [parseInteger(options[i + 1]), parseInteger(options[i + 2])];
       hasLimit = true;
       i += 2;
     } else if (fixed !== undefined) throw syntaxError();
@@ -69,12 +76,12 @@ function wishOf(
   const range = by === "rank"
     ? rankRange(low, high, isReverse)
     : by === "score"
-    ? scoreRange(low, high)
-    : textRange(low, high);
+    ? parseScoreRange(low, high)
+    : parseLexRange(low, high);
   return { range, isReverse, offset, count, withScores };
 }
 
-function select(set: StructureKinds["zset"], wish: RangeOptions): Scored[] {
+function select(set: CollectionKinds["zset"], wish: RangeOptions): Scored[] {
   const { range, isReverse, offset, count } = wish;
   if (offset < 0) return [];
   let [from, to] = range(set);
@@ -90,18 +97,20 @@ function select(set: StructureKinds["zset"], wish: RangeOptions): Scored[] {
   return isReverse ? found.reverse() : found;
 }
 
-function ranging(fixed?: { readonly by: By; readonly isReverse: boolean }): (call: Call) => Edit {
+function ranging(
+  fixed?: { readonly by: By; readonly isReverse: boolean },
+): (call: Call) => CollectionAccess {
   return (call) => {
-    const wish = wishOf(call.words.slice(2), fixed);
-    return looking("zset", [], (set): Reply => {
+    const wish = parseRangeOptions(call.words.slice(2), fixed);
+    return readCommand("zset", [], (set): Reply => {
       const found = select(set, wish);
       return wish.withScores ? scoredReply(found) : found.map(({ member }) => member);
     })(call);
   };
 }
 
-function storing({ words: [, into, from, ...rest] }: Call): Edit {
-  const wish = wishOf(rest, undefined, false);
+function storing({ words: [, into, from, ...rest] }: Call): CollectionAccess {
+  const wish = parseRangeOptions(rest, undefined, false);
   return {
     keys: [into, from],
     run: (structures) => {
@@ -113,22 +122,22 @@ function storing({ words: [, into, from, ...rest] }: Call): Edit {
   };
 }
 
-type RangeOf = (start: string, end: string) => Range;
+type RangeParser = (start: string, end: string) => Range;
 
-function counting(rangeOf: RangeOf): (call: Call) => Edit {
+function counting(rangeOf: RangeParser): (call: Call) => CollectionAccess {
   return (call) => {
     const range = rangeOf(call.words[2], call.words[3]);
-    return looking("zset", 0, (set) => {
+    return readCommand("zset", 0, (set) => {
       const [from, to] = range(set);
       return Math.max(0, to - from);
     })(call);
   };
 }
 
-function removing(rangeOf: RangeOf): (call: Call) => Edit {
+function removing(rangeOf: RangeParser): (call: Call) => CollectionAccess {
   return (call) => {
     const range = rangeOf(call.words[2], call.words[3]);
-    return changing("zset", (set) => {
+    return writeCommand("zset", (set) => {
       const [from, to] = range(set);
       if (from >= to) return { reply: 0, did: false };
       set.deleteRanks(from, to);
@@ -137,7 +146,7 @@ function removing(rangeOf: RangeOf): (call: Call) => Edit {
   };
 }
 
-const byRank: RangeOf = (start, end) => rankRange(start, end, false);
+const byRank: RangeParser = (start, end) => rankRange(start, end, false);
 const READS = ["readonly"] as const;
 
 export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = family(
@@ -205,14 +214,14 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = family(
       flags: ["readonly", "fast"],
       since: "2.0.0",
       summary: "Counts the members in a range of scores.",
-      edit: counting(scoreRange),
+      edit: counting(parseScoreRange),
     },
     {
       name: "zlexcount",
       arity: 4,
       flags: ["readonly", "fast"],
       summary: "Counts the members in a lexicographic range.",
-      edit: counting(textRange),
+      edit: counting(parseLexRange),
     },
     {
       name: "zremrangebyrank",
@@ -228,14 +237,14 @@ export const SORTED_SET_RANGE_COMMANDS: readonly Command[] = family(
       flags: ["write"],
       since: "1.2.0",
       summary: "Removes the members in a range of scores.",
-      edit: removing(scoreRange),
+      edit: removing(parseScoreRange),
     },
     {
       name: "zremrangebylex",
       arity: 4,
       flags: ["write"],
       summary: "Removes the members in a lexicographic range.",
-      edit: removing(textRange),
+      edit: removing(parseLexRange),
     },
   ],
 );

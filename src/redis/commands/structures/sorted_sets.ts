@@ -3,27 +3,27 @@
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
-import { NO_LIST, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
+import { NULL_ARRAY, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
 import type { Scored } from "../../../redis_data/sorted_set.ts";
-import type { StructureKinds } from "../../../redis_data/codec.ts";
-import { integerFrom } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import type { CollectionKinds } from "../../../redis_data/codec.ts";
+import { parseIntegerAtLeast } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import {
-  changing,
+  accessAllKeys,
   countedKeys,
   countedKeysIfAny,
   countOption,
-  editOf,
   family,
-  type FirstOf,
-  looking,
+  type FirstNonEmpty,
   ONE_KEY,
-  sampling,
-  scanning,
+  readCommand,
+  sampleCommand,
+  scanCommand,
+  writeCommand,
 } from "./command_builders.ts";
-import { scoreOf, scoreReply, scoreText } from "./scores.ts";
+import { parseScore, scoreReply, scoreText } from "./scores.ts";
 
 /** Builds the WITHSCORES form of a reply. */
 export function scoredReply(members: readonly Scored[]): PairsReply {
@@ -38,7 +38,7 @@ interface AddOptions {
   readonly members: readonly Scored[];
 }
 
-function addWish(words: readonly string[]): AddOptions {
+function parseAddOptions(words: readonly string[]): AddOptions {
   const options = new Set<string>();
   let at = 2;
   for (; at < words.length; at++) {
@@ -61,7 +61,7 @@ function addWish(words: readonly string[]): AddOptions {
   }
   const members: Scored[] = [];
   for (let i = 0; i < pairs.length; i += 2) {
-    members.push({ score: scoreOf(pairs[i]), member: pairs[i + 1] });
+    members.push({ score: parseScore(pairs[i]), member: pairs[i + 1] });
   }
   return {
     ...(options.has("NX") ? { only: "NX" } : options.has("XX") ? { only: "XX" } : {}),
@@ -73,32 +73,36 @@ function addWish(words: readonly string[]): AddOptions {
 }
 
 /** Returns whether NX and XX allow a write to a member whose old score is `before`. */
-function isOpen({ only }: AddOptions, before: number | undefined): boolean {
+function passesExistenceCheck({ only }: AddOptions, before: number | undefined): boolean {
   return before === undefined ? only !== "XX" : only !== "NX";
 }
 
-function isWanted({ direction }: AddOptions, before: number | undefined, after: number): boolean {
+function passesScoreCheck(
+  { direction }: AddOptions,
+  before: number | undefined,
+  after: number,
+): boolean {
   if (before === undefined || direction === undefined) return true;
   return direction === "GT" ? after > before : after < before;
 }
 
-function sumOf(before: number, amount: number): number {
+function addScores(before: number, amount: number): number {
   const sum = before + amount;
   if (Number.isNaN(sum)) throw new CommandError("ERR resulting score is not a number (NaN)");
   return sum;
 }
 
-function add(call: Call): Edit {
-  const wish = addWish(call.words);
-  return changing("zset", (set) => {
+function add(call: Call): CollectionAccess {
+  const wish = parseAddOptions(call.words);
+  return writeCommand("zset", (set) => {
     let added = 0;
     let changed = 0;
     let last: Reply = null;
     for (const { member, score } of wish.members) {
       const before = set.score(member);
-      if (!isOpen(wish, before)) continue;
-      const after = wish.increments ? sumOf(before ?? 0, score) : score;
-      if (!isWanted(wish, before, after)) continue;
+      if (!passesExistenceCheck(wish, before)) continue;
+      const after = wish.increments ? addScores(before ?? 0, score) : score;
+      if (!passesScoreCheck(wish, before, after)) continue;
       set.set(member, after);
       last = scoreReply(after);
       if (before === undefined) added++;
@@ -109,18 +113,18 @@ function add(call: Call): Edit {
   })(call);
 }
 
-function increment(call: Call): Edit {
+function increment(call: Call): CollectionAccess {
   const [, , by, member] = call.words;
-  const amount = scoreOf(by);
-  return changing("zset", (set) => {
+  const amount = parseScore(by);
+  return writeCommand("zset", (set) => {
     const before = set.score(member);
-    const sum = sumOf(before ?? 0, amount);
+    const sum = addScores(before ?? 0, amount);
     if (sum !== before) set.set(member, sum);
     return { reply: scoreReply(sum), did: sum !== before };
   })(call);
 }
 
-type SortedSet = StructureKinds["zset"];
+type SortedSet = CollectionKinds["zset"];
 
 function take(set: SortedSet, isHighest: boolean, count: number): Scored[] {
   const from = isHighest ? Math.max(0, set.size - count) : 0;
@@ -130,14 +134,14 @@ function take(set: SortedSet, isHighest: boolean, count: number): Scored[] {
   return isHighest ? taken.reverse() : taken;
 }
 
-function popping(isHighest: boolean): (call: Call) => Edit {
+function popping(isHighest: boolean): (call: Call) => CollectionAccess {
   return (call) => {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined
       ? undefined
-      : integerFrom(words[2], 0, "value is out of range, must be positive");
-    return changing("zset", (set) => {
+      : parseIntegerAtLeast(words[2], 0, "value is out of range, must be positive");
+    return writeCommand("zset", (set) => {
       const taken = take(set, isHighest, count ?? 1);
       const flat = taken.flatMap(({ member, score }) => [member, scoreReply(score)]);
       return { reply: count === undefined ? flat : scoredReply(taken), did: taken.length > 0 };
@@ -146,15 +150,15 @@ function popping(isHighest: boolean): (call: Call) => Edit {
 }
 
 /**
- * Pops from the first non-empty sorted set. Returns its key and the members, or `NO_LIST` if all
+ * Pops from the first non-empty sorted set. Returns its key and the members, or `NULL_ARRAY` if all
  * are empty.
  */
 export function takeScoredFromFirst(
-  structures: Structures,
+  structures: CollectionAccessor,
   keys: readonly Key[],
   isHighest: boolean,
   count: number,
-): readonly [Key, readonly [string, Reply][]] | typeof NO_LIST {
+): readonly [Key, readonly [string, Reply][]] | typeof NULL_ARRAY {
   for (const key of keys) {
     const set = structures.find(key, "zset");
     if (set === undefined) continue;
@@ -162,12 +166,12 @@ export function takeScoredFromFirst(
     structures.changed(key);
     return [key, taken.map(({ member, score }) => [member, scoreReply(score)])];
   }
-  return NO_LIST;
+  return NULL_ARRAY;
 }
 
 /** Parses the arguments of ZMPOP. */
-export function popManyScored({ words }: Pick<Call, "words">): FirstOf {
-  integerFrom(words[1], 1, "numkeys should be greater than 0");
+export function popManyScored({ words }: Pick<Call, "words">): FirstNonEmpty {
+  parseIntegerAtLeast(words[1], 1, "numkeys should be greater than 0");
   const keys = countedKeys(words, 1);
   const [where = "", ...options] = words.slice(2 + keys.length);
   const end = where.toUpperCase();
@@ -180,15 +184,15 @@ export function popManyScored({ words }: Pick<Call, "words">): FirstOf {
   };
 }
 
-function rank(isReverse: boolean): (call: Call) => Edit {
-  return looking("zset", null, (set, { words }) => {
+function rank(isReverse: boolean): (call: Call) => CollectionAccess {
+  return readCommand("zset", null, (set, { words }) => {
     const found = set.rank(words[2]);
     if (found === undefined) return null;
     return isReverse ? set.size - 1 - found : found;
   });
 }
 
-const randomMember = sampling("zset", (set) => set, ({ member }) => member, {
+const randomMember = sampleCommand("zset", (set) => set, ({ member }) => member, {
   option: "WITHSCORES",
   reply: scoredReply,
 });
@@ -222,7 +226,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Removes members and returns the number removed.",
-      edit: changing("zset", (set, { words }) => {
+      edit: writeCommand("zset", (set, { words }) => {
         const count = words.slice(2).filter((member) => set.delete(member)).length;
         return { reply: count, did: count > 0 };
       }),
@@ -232,14 +236,14 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: READS,
       summary: "Returns the number of members.",
-      edit: looking("zset", 0, (set) => set.size),
+      edit: readCommand("zset", 0, (set) => set.size),
     },
     {
       name: "zscore",
       arity: 3,
       flags: READS,
       summary: "Returns a member's score.",
-      edit: looking("zset", null, (set, { words }) => {
+      edit: readCommand("zset", null, (set, { words }) => {
         const score = set.score(words[2]);
         return score === undefined ? null : scoreReply(score);
       }),
@@ -250,7 +254,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns the scores of several members.",
-      edit: looking(
+      edit: readCommand(
         "zset",
         ({ words }) => words.slice(2).map(() => null),
         (set, { words }) =>
@@ -303,7 +307,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       keys: undefined,
       keysOf: (words) => countedKeysIfAny(words, 1),
       reveals: () => true,
-      edit: (call) => editOf(popManyScored(call)),
+      edit: (call) => accessAllKeys(popManyScored(call)),
     },
     {
       name: "zrandmember",
@@ -319,7 +323,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       flags: ["readonly"],
       since: "2.8.0",
       summary: "Iterates over members and their scores.",
-      edit: scanning("zset", {
+      edit: scanCommand("zset", {
         all: (set) => set.slice(0, set.size),
         page: (set, from, to) => set.byMember(from, to),
         membersOf: (set, page) => set.membersOf(page),

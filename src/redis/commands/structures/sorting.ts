@@ -7,12 +7,12 @@ import { checkKeys } from "../../authorization.ts";
 import { prefixOfDatabase } from "../../../redis_data/databases.ts";
 import { syntaxError, WRONG_TYPE } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
-import { integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
+import { parseInteger } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { ONE_KEY } from "./command_builders.ts";
-import { numberOf } from "./scores.ts";
+import { tryParseDouble } from "./scores.ts";
 import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 
 /** A parsed BY or GET pattern, which maps each member to a string key or to a hash field. */
@@ -37,7 +37,7 @@ interface SortOptions {
 /**
  * Parses a BY or GET pattern. Returns undefined if it has no `*`, because it then refers to no key.
  */
-function placeOf(pattern: string): KeyPattern | undefined {
+function parseKeyPattern(pattern: string): KeyPattern | undefined {
   const star = pattern.indexOf("*");
   if (star < 0) return undefined;
   const arrow = pattern.indexOf("->", star + 1);
@@ -50,7 +50,7 @@ function placeOf(pattern: string): KeyPattern | undefined {
 }
 
 /** Parses the options of SORT. Throws `CommandError`. */
-function wishOf(words: readonly string[], mayStore: boolean): SortOptions {
+function parseSortOptions(words: readonly string[], mayStore: boolean): SortOptions {
   let by: SortOptions["by"] = "member";
   const get: SortOptions["get"][number][] = [];
   let [offset, count] = [0, -1];
@@ -68,11 +68,11 @@ function wishOf(words: readonly string[], mayStore: boolean): SortOptions {
     if (option === "ASC") isReverse = false;
     else if (option === "DESC") isReverse = true;
     else if (option === "ALPHA") isText = true;
-    else if (option === "LIMIT") [offset, count] = [integerOf(next()), integerOf(next())];
-    else if (option === "BY") by = placeOf(next()) ?? "none";
+    else if (option === "LIMIT") [offset, count] = [parseInteger(next()), parseInteger(next())];
+    else if (option === "BY") by = parseKeyPattern(next()) ?? "none";
     else if (option === "GET") {
       const pattern = next();
-      get.push(pattern === "#" ? "member" : placeOf(pattern) ?? "nothing");
+      get.push(pattern === "#" ? "member" : parseKeyPattern(pattern) ?? "nothing");
     } else if (option === "STORE" && mayStore) into = next();
     else throw syntaxError();
   }
@@ -82,7 +82,10 @@ function wishOf(words: readonly string[], mayStore: boolean): SortOptions {
 /**
  * Returns the members under a key in their natural order. Throws `CommandError` for other types.
  */
-function membersOf(structures: Structures, key: Key): { members: string[]; isSet: boolean } {
+function readMembers(
+  structures: CollectionAccessor,
+  key: Key,
+): { members: string[]; isSet: boolean } {
   const held = structures.heldBy(key);
   switch (held) {
     case undefined:
@@ -102,7 +105,7 @@ function membersOf(structures: Structures, key: Key): { members: string[]; isSet
 }
 
 function lookUp(
-  structures: Structures,
+  structures: CollectionAccessor,
   { keyOf, field }: KeyPattern,
   member: string,
 ): string | undefined {
@@ -113,14 +116,18 @@ function lookUp(
 }
 
 /** Sorts the members as the options specify. Throws `CommandError` if a weight is not a number. */
-function ordered(structures: Structures, members: readonly string[], wish: SortOptions): string[] {
+function ordered(
+  structures: CollectionAccessor,
+  members: readonly string[],
+  wish: SortOptions,
+): string[] {
   const { by, isText, isReverse } = wish;
   if (by === "none") return isReverse ? members.toReversed() : [...members];
   const weighed = members.map((member) => {
     const text = by === "member" ? member : lookUp(structures, by, member);
     // Redis parses a number only up to the first NUL byte.
     const digits = text?.split("\0", 1)[0];
-    const number = isText || !digits ? 0 : numberOf(digits.trimStart());
+    const number = isText || !digits ? 0 : tryParseDouble(digits.trimStart());
     if (number === undefined) {
       throw new CommandError("ERR One or more scores can't be converted into double");
     }
@@ -154,14 +161,14 @@ function* neededKeys({ by, get }: SortOptions, members: readonly string[]): Gene
   }
 }
 
-function sort({ client, words, database = 0 }: Call, mayStore: boolean): Edit {
+function sort({ client, words, database = 0 }: Call, mayStore: boolean): CollectionAccess {
   const prefix = prefixOfDatabase(database);
-  const given = wishOf(words, mayStore);
+  const given = parseSortOptions(words, mayStore);
   const { key, into, offset, count, get } = given;
   return {
     keys: into === undefined ? [key] : [key, into],
     run: (structures): Reply => {
-      const { members, isSet } = membersOf(structures, key);
+      const { members, isSet } = readMembers(structures, key);
       // A set has no natural order, so sort it to make the result deterministic.
       const wish: SortOptions = given.by === "none" && isSet
         ? { ...given, by: "member", isText: true }

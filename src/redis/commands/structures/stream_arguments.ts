@@ -3,7 +3,7 @@
 
 import type { Key } from "../../../store/types.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
 import type { Entry, Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import {
@@ -11,24 +11,24 @@ import {
   GREATEST_SEQUENCE,
   idAfter,
   idBefore,
+  parseStreamId,
   type StreamId,
-  streamIdOf,
   ZERO_ID,
 } from "../../../redis_data/stream_id.ts";
-import type { Call, Edit } from "../command.ts";
+import type { Call, CollectionAccess } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
 
 /** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */
-export function idOf(text: string, sequence?: string): StreamId {
-  const id = streamIdOf(text, sequence);
+export function parseId(text: string, sequence?: string): StreamId {
+  const id = parseStreamId(text, sequence);
   if (id !== undefined) return id;
   throw new CommandError("ERR Invalid stream ID specified as stream command argument");
 }
 
 /** Parses a stream ID, where `-` is the smallest ID and `+` the greatest. */
-export function idOrEndOf(text: string, sequence?: string): StreamId {
-  return text === "-" ? ZERO_ID : text === "+" ? GREATEST_ID : idOf(text, sequence);
+export function parseIdOrBound(text: string, sequence?: string): StreamId {
+  return text === "-" ? ZERO_ID : text === "+" ? GREATEST_ID : parseId(text, sequence);
 }
 
 /**
@@ -36,7 +36,7 @@ export function idOrEndOf(text: string, sequence?: string): StreamId {
  */
 export function rangeStart(text: string): StreamId {
   const excludes = text.length > 1 && text.startsWith("(");
-  const id = excludes ? idAfter(idOf(text.slice(1))) : idOrEndOf(text);
+  const id = excludes ? idAfter(parseId(text.slice(1))) : parseIdOrBound(text);
   if (id === undefined) throw new CommandError("ERR invalid start ID for the interval");
   return id;
 }
@@ -45,8 +45,8 @@ export function rangeStart(text: string): StreamId {
 export function rangeEnd(text: string): StreamId {
   const excludes = text.length > 1 && text.startsWith("(");
   const id = excludes
-    ? idBefore(idOf(text.slice(1), GREATEST_SEQUENCE))
-    : idOrEndOf(text, GREATEST_SEQUENCE);
+    ? idBefore(parseId(text.slice(1), GREATEST_SEQUENCE))
+    : parseIdOrBound(text, GREATEST_SEQUENCE);
   if (id === undefined) throw new CommandError("ERR invalid end ID for the interval");
   return id;
 }
@@ -77,10 +77,10 @@ export interface Change {
  * Builds a handler that modifies the stream under the first key. The reply is `none` if the key is
  * absent.
  */
-export function changingStream(
+export function streamWriteCommand(
   none: Reply | ((call: Call) => Reply),
   change: (stream: Stream, call: Call, timeMs: number) => Change,
-): (call: Call) => Edit {
+): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
@@ -97,8 +97,8 @@ export function changingStream(
 }
 
 /** Returns a consumer group and its stream. Throws NOGROUP if either is missing. */
-export function groupIn(
-  structures: Structures,
+export function requireGroup(
+  structures: CollectionAccessor,
   key: Key,
   name: string,
   where = "",

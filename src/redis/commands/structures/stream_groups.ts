@@ -1,19 +1,19 @@
 // XGROUP, which manages the consumer groups of a stream, and XACK.
 
 import { OK } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
 import { Stream } from "../../../redis_data/stream.ts";
 import { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
-import { integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { parseInteger } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY } from "./command_builders.ts";
 import {
   type Change,
-  changingStream,
-  idOf,
-  idOrEndOf,
+  parseId,
+  parseIdOrBound,
+  streamWriteCommand,
   subcommandError,
 } from "./stream_arguments.ts";
 
@@ -24,14 +24,14 @@ interface Options {
 }
 
 /** Parses the MKSTREAM and ENTRIESREAD options. Throws `CommandError`. */
-function optionsOf({ words }: Call): Options {
+function parseOptions({ words }: Call): Options {
   let makesStream = false;
   let read = -1;
   for (let at = 4; at < words.length; at++) {
     const option = words[at].toUpperCase();
     if (option === "MKSTREAM" && words[0] === "xgroup|create") makesStream = true;
     else if (option === "ENTRIESREAD" && at + 1 < words.length) {
-      read = integerOf(words[++at]);
+      read = parseInteger(words[++at]);
       if (read < -1) {
         throw new CommandError("ERR value for ENTRIESREAD must be positive or -1");
       }
@@ -41,7 +41,7 @@ function optionsOf({ words }: Call): Options {
 }
 
 /** Returns the stream under a key. Throws `CommandError` if there is none. */
-function streamIn(structures: Structures, key: string): Stream {
+function requireStream(structures: CollectionAccessor, key: string): Stream {
   const stream = structures.find(key, "stream");
   if (stream !== undefined) return stream;
   throw new CommandError(
@@ -58,13 +58,13 @@ function changingGroup(
     stream: Stream,
     timeMs: number,
   ) => Change,
-): (call: Call) => Edit {
+): (call: Call) => CollectionAccess {
   return (call) => {
     const [, key, name] = call.words;
     return {
       keys: [key],
       run: (structures, timeMs) => {
-        const stream = streamIn(structures, key);
+        const stream = requireStream(structures, key);
         const group = stream.groups.get(name);
         if (group === undefined) {
           throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
@@ -77,14 +77,14 @@ function changingGroup(
   };
 }
 
-function create(call: Call): Edit {
+function create(call: Call): CollectionAccess {
   const [, key, name, from] = call.words;
-  const { makesStream, read } = optionsOf(call);
+  const { makesStream, read } = parseOptions(call);
   return {
     keys: [key],
     run: (structures) => {
-      const found = makesStream ? structures.find(key, "stream") : streamIn(structures, key);
-      const last: StreamId = from === "$" ? found?.last ?? ZERO_ID : idOf(from);
+      const found = makesStream ? structures.find(key, "stream") : requireStream(structures, key);
+      const last: StreamId = from === "$" ? found?.last ?? ZERO_ID : parseId(from);
       if (found?.groups.has(name)) {
         throw new CommandError("BUSYGROUP Consumer Group name already exists");
       }
@@ -97,20 +97,20 @@ function create(call: Call): Edit {
   };
 }
 
-function setId(call: Call): Edit {
-  const { read } = optionsOf(call);
+function setId(call: Call): CollectionAccess {
+  const { read } = parseOptions(call);
   return changingGroup((group, { words: [, , , from] }, { last }) => {
-    group.last = from === "$" ? last : idOrEndOf(from);
+    group.last = from === "$" ? last : parseIdOrBound(from);
     group.read = read;
     return { reply: OK, did: true };
   })(call);
 }
 
-function destroy({ words: [, key, name] }: Call): Edit {
+function destroy({ words: [, key, name] }: Call): CollectionAccess {
   return {
     keys: [key],
     run: (structures) => {
-      if (!streamIn(structures, key).removeGroup(name)) return 0;
+      if (!requireStream(structures, key).removeGroup(name)) return 0;
       structures.changed(key);
       return 1;
     },
@@ -162,7 +162,7 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       summary: "Removes a consumer and returns the number of its pending entries.",
       edit: changingGroup((group, { words: [, , , consumer] }) => {
         const did = group.seenMs.has(consumer);
-        return { reply: group.dismiss(consumer), did };
+        return { reply: group.removeConsumer(consumer), did };
       }),
     },
     {
@@ -170,10 +170,10 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       arity: -4,
       flags: ["write", "fast"],
       summary: "Acknowledges pending entries and returns the number acknowledged.",
-      edit: changingStream(0, (stream, { words: [, , name, ...texts] }) => {
+      edit: streamWriteCommand(0, (stream, { words: [, , name, ...texts] }) => {
         const group = stream.groups.get(name);
         if (group === undefined) return { reply: 0, did: false };
-        const ids = texts.map((text) => idOf(text));
+        const ids = texts.map((text) => parseId(text));
         const count = ids.filter((id) => group.release(id)).length;
         return { reply: count, did: count > 0 };
       }),

@@ -4,16 +4,16 @@ import { MapReply, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { ZERO_ID } from "../../../redis_data/stream_id.ts";
-import { integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { parseInteger } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { family, looking, ONE_KEY } from "./command_builders.ts";
+import { family, ONE_KEY, readCommand } from "./command_builders.ts";
 import { entryReply, subcommandError } from "./stream_arguments.ts";
 
 type Pairs = readonly (readonly [string, Reply])[];
 
 /** Returns the consumer groups, sorted bytewise by name. */
-function groupsOf({ groups }: Stream): [string, ConsumerGroup][] {
+function sortedGroups({ groups }: Stream): [string, ConsumerGroup][] {
   return [...groups].sort(([a], [b]) => a < b ? -1 : 1);
 }
 
@@ -76,14 +76,14 @@ function missing(): never {
   throw new CommandError("ERR no such key");
 }
 
-function aboutStream(call: Call): Edit {
+function describeStream(call: Call): CollectionAccess {
   const { words: [name, , ...options], context } = call;
   const isFull = options.length > 0;
   const isKnown = options.length === 0 || options[0].toUpperCase() === "FULL" &&
       (options.length === 1 || options.length === 3 && options[1].toUpperCase() === "COUNT");
-  const count = options.length === 3 && isKnown ? integerOf(options[2]) : 10;
+  const count = options.length === 3 && isKnown ? parseInteger(options[2]) : 10;
   const countMax = count === 0 ? Infinity : count < 0 ? 10 : count;
-  return looking("stream", missing, (stream) => {
+  return readCommand("stream", missing, (stream) => {
     if (!isKnown) throw subcommandError(name);
     const { entries, groups } = stream;
     const pairs = sharedPairs(stream, context.encodings.streamPieceLength);
@@ -101,14 +101,14 @@ function aboutStream(call: Call): Edit {
       ["entries", entries.slice(0, countMax).map(entryReply)],
       [
         "groups",
-        groupsOf(stream).map(([name, group]) => fullGroupReply(stream, name, group, countMax)),
+        sortedGroups(stream).map(([name, group]) => fullGroupReply(stream, name, group, countMax)),
       ],
     ]);
   })(call);
 }
 
-function aboutGroups(stream: Stream): Reply {
-  return groupsOf(stream).map(([name, group]) =>
+function describeGroups(stream: Stream): Reply {
+  return sortedGroups(stream).map(([name, group]) =>
     new MapReply([
       ["name", name],
       ["consumers", group.seenMs.size],
@@ -120,7 +120,7 @@ function aboutGroups(stream: Stream): Reply {
   );
 }
 
-function aboutConsumers({ words: [, key, name] }: Call): Edit {
+function describeConsumers({ words: [, key, name] }: Call): CollectionAccess {
   return {
     keys: [key],
     run: (structures, timeMs) => {
@@ -148,21 +148,21 @@ export const STREAM_INFO_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["readonly"],
       summary: "Describes a stream; with FULL, also its entries and groups.",
-      edit: aboutStream,
+      edit: describeStream,
     },
     {
       name: "xinfo|groups",
       arity: 3,
       flags: ["readonly"],
       summary: "Lists the consumer groups of a stream.",
-      edit: looking("stream", missing, aboutGroups),
+      edit: readCommand("stream", missing, describeGroups),
     },
     {
       name: "xinfo|consumers",
       arity: 4,
       flags: ["readonly"],
       summary: "Lists the consumers of a group.",
-      edit: aboutConsumers,
+      edit: describeConsumers,
     },
   ],
 );

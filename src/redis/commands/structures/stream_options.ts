@@ -3,10 +3,10 @@
 import { syntaxError } from "../../errors.ts";
 import type { Stream, Trimming } from "../../../redis_data/stream.ts";
 import { compareIds, millisecondsOf, type StreamId } from "../../../redis_data/stream_id.ts";
-import { integerOf } from "../arguments.ts";
+import { parseInteger } from "../arguments.ts";
 import type { Call } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { idOf } from "./stream_arguments.ts";
+import { parseId } from "./stream_arguments.ts";
 
 /**
  * Default LIMIT of approximate trimming: this many radix-tree nodes, and at most `TRIMMED_MAX`
@@ -28,11 +28,11 @@ export interface StreamOptions {
 }
 
 /** Parses the ID argument of XADD. Throws `CommandError`. */
-function newIdOf(text: string): NewId {
+function parseNewId(text: string): NewId {
   if (text === "*") return text;
   return text.endsWith("-*")
-    ? { milliseconds: millisecondsOf(idOf(`${text.slice(0, -1)}0`)) }
-    : idOf(text);
+    ? { milliseconds: millisecondsOf(parseId(`${text.slice(0, -1)}0`)) }
+    : parseId(text);
 }
 
 /** Returns the ID for a new entry. Throws `CommandError` unless it exceeds the stream's last ID. */
@@ -49,7 +49,7 @@ export function nextId(stream: Stream, newId: NewId, timeMs: number): StreamId {
 }
 
 /** Parses the options, followed by an ID if `isAdding` is set. Throws `CommandError`. */
-export function optionsOf({ words, context }: Call, isAdding: boolean): StreamOptions {
+export function parseStreamOptions({ words, context }: Call, isAdding: boolean): StreamOptions {
   let needsStream = false;
   let keeps: number | StreamId | undefined;
   let isLoose = false;
@@ -68,17 +68,17 @@ export function optionsOf({ words, context }: Call, isAdding: boolean): StreamOp
       const hasSign = at + 2 < words.length && ["~", "="].includes(words[at + 1]);
       if (hasSign) at++;
       isLoose = hasSign && words[at] === "~";
-      keeps = option === "MINID" ? idOf(words[++at]) : integerOf(words[++at]);
+      keeps = option === "MINID" ? parseId(words[++at]) : parseInteger(words[++at]);
       if (typeof keeps === "number" && keeps < 0) {
         throw new CommandError("ERR The MAXLEN argument must be >= 0.");
       }
     } else if (option === "LIMIT" && !isLast) {
-      limit = integerOf(words[++at]);
+      limit = parseInteger(words[++at]);
       if (limit < 0) throw new CommandError("ERR The LIMIT argument must be >= 0.");
     } else if (!isAdding) throw syntaxError();
     else if (option === "NOMKSTREAM") needsStream = true;
     else {
-      newId = newIdOf(words[at]);
+      newId = parseNewId(words[at]);
       break;
     }
   }

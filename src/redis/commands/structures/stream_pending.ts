@@ -2,28 +2,28 @@
 // consumer but not acknowledged.
 
 import { syntaxError } from "../../errors.ts";
-import { NO_LIST, type Reply } from "../../../redis_data/resp/reply.ts";
+import { NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup, Pending } from "../../../redis_data/stream_group.ts";
 import {
   compareIds,
   countBefore,
+  parseStreamId,
   type StreamId,
-  streamIdOf,
   ZERO_ID,
 } from "../../../redis_data/stream_id.ts";
-import { INT64_MAX, integerFrom, integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { INT64_MAX, parseInteger, parseIntegerAtLeast } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY } from "./command_builders.ts";
-import { entryReply, groupIn, idOf, rangeEnd, rangeStart } from "./stream_arguments.ts";
+import { entryReply, parseId, rangeEnd, rangeStart, requireGroup } from "./stream_arguments.ts";
 import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
 
 // --------------------------------------------------------------------------------------------- XPENDING
 
-function summaryOf(group: ConsumerGroup): Reply {
+function summarizePending(group: ConsumerGroup): Reply {
   const { pending, consumers } = group;
-  if (pending.length === 0) return [0, null, null, NO_LIST];
+  if (pending.length === 0) return [0, null, null, NULL_ARRAY];
   const counts = consumers.map((name) => [name, group.countOf(name)] as const)
     .filter(([, count]) => count > 0);
   return [
@@ -53,26 +53,26 @@ function pendingReply({ id, consumer, deliveredMs, deliveries }: Pending, timeMs
   return [id, consumer, Math.max(0, timeMs - deliveredMs), deliveries];
 }
 
-function pending({ words }: Call): Edit {
+function pending({ words }: Call): CollectionAccess {
   const [, key, name] = words;
   const keys = [key];
   if (words.length === 3) {
     return {
       keys,
-      run: (structures) => summaryOf(groupIn(structures, key, name).group),
+      run: (structures) => summarizePending(requireGroup(structures, key, name).group),
     };
   }
   if (words.length < 6 || words.length > 9) throw syntaxError();
   const hasIdle = words[3].toUpperCase() === "IDLE";
-  const idleMs = hasIdle ? integerOf(words[4]) : 0;
+  const idleMs = hasIdle ? parseInteger(words[4]) : 0;
   if (hasIdle && words.length < 8) throw syntaxError();
   const [first, last, countText, consumer] = words.slice(hasIdle ? 5 : 3);
-  const count = Math.max(0, integerOf(countText));
+  const count = Math.max(0, parseInteger(countText));
   const [from, to] = [rangeStart(first), rangeEnd(last)];
   return {
     keys,
     run: (structures, timeMs) => {
-      const { group } = groupIn(structures, key, name);
+      const { group } = requireGroup(structures, key, name);
       return pendingBetween(group, from, to)
         .filter((one) => consumer === undefined || one.consumer === consumer)
         .filter((one) => idleMs === 0 || timeMs - one.deliveredMs >= idleMs)
@@ -95,15 +95,15 @@ interface Claim {
 }
 
 /** Parses the IDs and options of XCLAIM. Throws `CommandError`. */
-function claimOf(words: readonly string[], timeMs: number): Claim {
-  const firstOption = words.findIndex((text, i) => i >= 5 && streamIdOf(text) === undefined);
+function parseClaim(words: readonly string[], timeMs: number): Claim {
+  const firstOption = words.findIndex((text, i) => i >= 5 && parseStreamId(text) === undefined);
   const end = firstOption < 0 ? words.length : firstOption;
   let deliveredMs = -1;
   let deliveries = -1;
   let [isForced, wantsIds] = [false, false];
   let last: StreamId = ZERO_ID;
   const number = (text: string, option: string) =>
-    integerFrom(text, -Infinity, `Invalid ${option} option argument for XCLAIM`);
+    parseIntegerAtLeast(text, -Infinity, `Invalid ${option} option argument for XCLAIM`);
   for (let at = end; at < words.length; at++) {
     const option = words[at].toUpperCase();
     const value = words[at + 1];
@@ -115,12 +115,12 @@ function claimOf(words: readonly string[], timeMs: number): Claim {
       if (option === "IDLE") deliveredMs = timeMs - number(value, option);
       else if (option === "TIME") deliveredMs = number(value, option);
       else if (option === "RETRYCOUNT") deliveries = number(value, option);
-      else if (option === "LASTID") last = idOf(value);
+      else if (option === "LASTID") last = parseId(value);
       else throw unknownOption(words[at - 1]);
     }
   }
   return {
-    ids: words.slice(5, end).map((text) => idOf(text)),
+    ids: words.slice(5, end).map((text) => parseId(text)),
     // A negative or future time becomes the current time, because the client's clock may be ahead.
     deliveredMs: deliveredMs < 0 || deliveredMs > timeMs ? timeMs : deliveredMs,
     deliveries: deliveries < 0 ? undefined : deliveries,
@@ -135,7 +135,7 @@ function unknownOption(text: string): CommandError {
 }
 
 /** Assigns a pending entry to a consumer and returns its reply element. */
-function handOver(
+function transferPending(
   { stream, group }: { readonly stream: Stream; readonly group: ConsumerGroup },
   pending: Pending,
   wantsIds: boolean,
@@ -144,19 +144,19 @@ function handOver(
   return wantsIds ? pending.id : entryReply(stream.find(pending.id)!);
 }
 
-function claim({ words }: Call): Edit {
+function claim({ words }: Call): CollectionAccess {
   const [, key, name, consumer, idleText] = words;
   return {
     keys: [key],
     run: (structures, timeMs) => {
-      const found = groupIn(structures, key, name);
+      const found = requireGroup(structures, key, name);
       const { stream, group } = found;
-      const idleMs = integerFrom(
+      const idleMs = parseIntegerAtLeast(
         idleText,
         -Infinity,
         "Invalid min-idle-time argument for XCLAIM",
       );
-      const { ids, deliveredMs, deliveries, isForced, wantsIds, last } = claimOf(words, timeMs);
+      const { ids, deliveredMs, deliveries, isForced, wantsIds, last } = parseClaim(words, timeMs);
       let did = compareIds(last, group.last) > 0;
       if (did) group.last = last;
       const claimed: Reply[] = [];
@@ -171,7 +171,7 @@ function claim({ words }: Call): Edit {
         group.seenMs.set(consumer, timeMs);
         const count = deliveries ?? (before?.deliveries ?? 1) + (wantsIds ? 0 : 1);
         const now = { id, consumer, deliveredMs, deliveries: count };
-        claimed.push(handOver(found, now, wantsIds));
+        claimed.push(transferPending(found, now, wantsIds));
       }
       if (did || claimed.length > 0) structures.changed(key);
       return claimed;
@@ -180,12 +180,12 @@ function claim({ words }: Call): Edit {
 }
 
 /** Number of pending entries that XAUTOCLAIM examines per unit of COUNT. */
-const LOOKED_AT_FACTOR = 10;
+const EXAMINED_FACTOR = 10;
 const CLAIMED_MAX = Number(INT64_MAX / 16n);
 
-function autoClaim({ words }: Call): Edit {
+function autoClaim({ words }: Call): CollectionAccess {
   const [, key, name, consumer, idleText, first, ...options] = words;
-  const idleMs = integerFrom(
+  const idleMs = parseIntegerAtLeast(
     idleText,
     -Infinity,
     "Invalid min-idle-time argument for XAUTOCLAIM",
@@ -197,7 +197,7 @@ function autoClaim({ words }: Call): Edit {
     const option = options[i].toUpperCase();
     if (option === "JUSTID") wantsIds = true;
     else if (option === "COUNT" && i + 1 < options.length) {
-      countMax = integerFrom(options[++i], 1, "COUNT must be > 0");
+      countMax = parseIntegerAtLeast(options[++i], 1, "COUNT must be > 0");
       if (countMax > CLAIMED_MAX) throw new CommandError("ERR COUNT must be > 0");
       // A claim is twice the work of a first delivery.
       countMax = Math.min(countMax, REDIS_DELIVERIES_MAX / 2);
@@ -206,10 +206,10 @@ function autoClaim({ words }: Call): Edit {
   return {
     keys: [key],
     run: (structures, timeMs) => {
-      const found = groupIn(structures, key, name);
+      const found = requireGroup(structures, key, name);
       const { stream, group } = found;
       const start = countBefore(group.pending, from);
-      const lookedAtMax = Math.min(countMax * LOOKED_AT_FACTOR, REDIS_DELIVERIES_MAX);
+      const lookedAtMax = Math.min(countMax * EXAMINED_FACTOR, REDIS_DELIVERIES_MAX);
       const lookedAt = group.pending.slice(start, start + lookedAtMax);
       const claimed: Reply[] = [];
       const deleted: StreamId[] = [];
@@ -225,7 +225,7 @@ function autoClaim({ words }: Call): Edit {
           group.seenMs.set(consumer, timeMs);
           const count = deliveries + (wantsIds ? 0 : 1);
           const now = { id, consumer, deliveredMs: timeMs, deliveries: count };
-          claimed.push(handOver(found, now, wantsIds));
+          claimed.push(transferPending(found, now, wantsIds));
         }
       }
       const cursor = group.pending.at(next)?.id ?? ZERO_ID;

@@ -2,19 +2,25 @@
 // `xread.ts`; consumer groups are in `stream_groups.ts` and `stream_pending.ts`.
 
 import { syntaxError, wrongArguments } from "../../errors.ts";
-import { NO_LIST, OK } from "../../../redis_data/resp/reply.ts";
+import { NULL_ARRAY, OK } from "../../../redis_data/resp/reply.ts";
 import { Stream } from "../../../redis_data/stream.ts";
 import { compareIds, GREATEST_ID, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
-import { integerOf } from "../arguments.ts";
-import type { Call, Command, Edit } from "../command.ts";
+import { parseInteger } from "../arguments.ts";
+import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { family, looking, ONE_KEY } from "./command_builders.ts";
-import { changingStream, entryReply, idOf, rangeEnd, rangeStart } from "./stream_arguments.ts";
-import { nextId, optionsOf } from "./stream_options.ts";
+import { family, ONE_KEY, readCommand } from "./command_builders.ts";
+import {
+  entryReply,
+  parseId,
+  rangeEnd,
+  rangeStart,
+  streamWriteCommand,
+} from "./stream_arguments.ts";
+import { nextId, parseStreamOptions } from "./stream_options.ts";
 
-function add(call: Call): Edit {
+function add(call: Call): CollectionAccess {
   const { words } = call;
-  const { trimming, needsStream, newId, end } = optionsOf(call, true);
+  const { trimming, needsStream, newId, end } = parseStreamOptions(call, true);
   const pairs = words.slice(end);
   if (pairs.length === 0 || pairs.length % 2 !== 0) throw wrongArguments(words[0]);
   if (newId === ZERO_ID) {
@@ -44,15 +50,15 @@ function add(call: Call): Edit {
   };
 }
 
-function trim(call: Call): Edit {
-  const trimming = optionsOf(call, false).trimming!;
-  return changingStream(0, (stream) => {
+function trim(call: Call): CollectionAccess {
+  const trimming = parseStreamOptions(call, false).trimming!;
+  return streamWriteCommand(0, (stream) => {
     const count = stream.trim(trimming);
     return { reply: count, did: count > 0 };
   })(call);
 }
 
-function range(isDown: boolean): (call: Call) => Edit {
+function range(isDown: boolean): (call: Call) => CollectionAccess {
   return (call) => {
     const [, , first, last, ...options] = call.words;
     const from = rangeStart(isDown ? last : first);
@@ -60,29 +66,29 @@ function range(isDown: boolean): (call: Call) => Edit {
     let count = Infinity;
     for (let i = 0; i < options.length; i += 2) {
       if (options[i].toUpperCase() !== "COUNT" || i + 1 === options.length) throw syntaxError();
-      count = Math.max(0, integerOf(options[i + 1]));
+      count = Math.max(0, parseInteger(options[i + 1]));
     }
-    return looking("stream", [], (stream) => {
-      if (count === 0) return NO_LIST;
+    return readCommand("stream", [], (stream) => {
+      if (count === 0) return NULL_ARRAY;
       const found = isDown ? stream.rangeDown(from, to, count) : stream.range(from, to, count);
       return found.map(entryReply);
     })(call);
   };
 }
 
-function setId(call: Call): Edit {
+function setId(call: Call): CollectionAccess {
   const [, , idText, ...options] = call.words;
-  const id = idOf(idText);
+  const id = parseId(idText);
   let added: number | undefined;
   let deleted: StreamId = ZERO_ID;
   for (let i = 0; i < options.length; i += 2) {
     const option = options[i].toUpperCase();
     const value = options[i + 1];
     if (option === "ENTRIESADDED" && value !== undefined) {
-      added = integerOf(value);
+      added = parseInteger(value);
       if (added < 0) throw new CommandError("ERR entries_added must be positive");
     } else if (option === "MAXDELETEDID" && value !== undefined) {
-      deleted = idOf(value);
+      deleted = parseId(value);
       if (compareIds(id, deleted) < 0) {
         throw new CommandError(
           "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
@@ -93,7 +99,7 @@ function setId(call: Call): Edit {
   const none = () => {
     throw new CommandError("ERR no such key");
   };
-  return changingStream(none, (stream) => {
+  return streamWriteCommand(none, (stream) => {
     const top = stream.entries.at(-1);
     if (top !== undefined && compareIds(id, top.id) < 0) {
       throw new CommandError(
@@ -127,7 +133,7 @@ export const STREAM_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: ["readonly", "fast"],
       summary: "Returns the number of entries in a stream.",
-      edit: looking("stream", 0, ({ entries }) => entries.length),
+      edit: readCommand("stream", 0, ({ entries }) => entries.length),
     },
     {
       name: "xrange",
@@ -148,8 +154,8 @@ export const STREAM_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Deletes entries and returns the number deleted.",
-      edit: changingStream(0, (stream, { words }) => {
-        const ids = words.slice(2).map((text) => idOf(text));
+      edit: streamWriteCommand(0, (stream, { words }) => {
+        const ids = words.slice(2).map((text) => parseId(text));
         const count = ids.filter((id) => stream.delete(id)).length;
         return { reply: count, did: count > 0 };
       }),

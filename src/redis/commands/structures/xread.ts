@@ -2,22 +2,27 @@
 // the consumers of a group divide the entries among themselves (see `xreadgroup.ts`).
 
 import type { Key } from "../../../store/types.ts";
-import { KeyedReply, NO_LIST } from "../../../redis_data/resp/reply.ts";
+import { KeyedReply, NULL_ARRAY } from "../../../redis_data/resp/reply.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import { GREATEST_ID, idAfter, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
-import type { BlockingCall, Call, Command, Edit } from "../command.ts";
+import type { BlockingCall, Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { entryReply, idOf } from "./stream_arguments.ts";
+import { entryReply, parseId } from "./stream_arguments.ts";
 import { readForGroup } from "./xreadgroup.ts";
-import { streamKeysOf, type StreamReadOptions, waits, wishOf } from "./xread_arguments.ts";
+import {
+  extractStreamKeys,
+  hasBlockOption,
+  parseXreadArguments,
+  type StreamReadOptions,
+} from "./xread_arguments.ts";
 
 /** The ID after which each stream is read, by its index in the request. */
 type Starts = Map<number, StreamId>;
 
 /** Resolves the ID after which a stream is read. Throws `CommandError`. */
-function startOf(stream: Stream | undefined, after: string): StreamId {
+function resolveStart(stream: Stream | undefined, after: string): StreamId {
   if (after === "$") return stream?.last ?? ZERO_ID;
-  if (after !== ">") return idOf(after);
+  if (after !== ">") return parseId(after);
   throw new CommandError(
     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
   );
@@ -27,13 +32,17 @@ function startOf(stream: Stream | undefined, after: string): StreamId {
  * Reads the streams in `keys`. Records the start IDs in `starts`, so that `$` keeps its meaning on
  * a retry.
  */
-function read(wish: StreamReadOptions, keys: ReadonlySet<Key>, starts: Starts): Edit["run"] {
+function read(
+  wish: StreamReadOptions,
+  keys: ReadonlySet<Key>,
+  starts: Starts,
+): CollectionAccess["run"] {
   const known = new Map(starts);
   return (structures) => {
     const found = wish.streams.flatMap(({ key, after }, i) => {
       if (!keys.has(key)) return [];
       const stream = structures.find(key, "stream");
-      const start = known.get(i) ?? startOf(stream, after);
+      const start = known.get(i) ?? resolveStart(stream, after);
       starts.set(i, start);
       return stream === undefined ? [] : [{ key, stream, first: idAfter(start) }];
     });
@@ -41,12 +50,12 @@ function read(wish: StreamReadOptions, keys: ReadonlySet<Key>, starts: Starts): 
       const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, wish.countMax);
       return entries.length === 0 ? [] : [[key, entries.map(entryReply)] as const];
     });
-    return replies.length === 0 ? NO_LIST : new KeyedReply(replies);
+    return replies.length === 0 ? NULL_ARRAY : new KeyedReply(replies);
   };
 }
 
-function edit({ words }: Call): Edit {
-  const wish = wishOf(words);
+function edit({ words }: Call): CollectionAccess {
+  const wish = parseXreadArguments(words);
   const keys = new Set(wish.streams.map(({ key }) => key));
   const run = wish.consumer === undefined
     ? read(wish, keys, new Map())
@@ -55,7 +64,7 @@ function edit({ words }: Call): Edit {
 }
 
 function blockingCall({ words }: Call): BlockingCall {
-  const wish = wishOf(words);
+  const wish = parseXreadArguments(words);
   const { consumer } = wish;
   const starts: Starts = new Map();
   const tried = new Set<Key>();
@@ -80,15 +89,17 @@ function blockingCall({ words }: Call): BlockingCall {
 }
 
 /** Adds the blocking variant, which is used if the request has the BLOCK option. */
-function withVariant(command: Command & { readonly edit: (call: Call) => Edit }): Command {
+function withVariant(
+  command: Command & { readonly edit: (call: Call) => CollectionAccess },
+): Command {
   const waiting = { ...command, blockingCall };
   return {
     ...command,
-    variant: (words) => waits(words) ? waiting : undefined,
+    variant: (words) => hasBlockOption(words) ? waiting : undefined,
   };
 }
 
-const BASE = { group: "stream", since: "5.0.0", keysOf: streamKeysOf, edit } as const;
+const BASE = { group: "stream", since: "5.0.0", keysOf: extractStreamKeys, edit } as const;
 
 export const STREAM_READING_COMMANDS: readonly Command[] = [
   withVariant({

@@ -3,14 +3,14 @@
 
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
-import { integerFrom, integerOf } from "../arguments.ts";
+import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 
 /** Options that may precede STREAMS, with the number of arguments that each takes. */
 const OPTIONS: Readonly<Record<string, number>> = { BLOCK: 1, COUNT: 1, GROUP: 2, NOACK: 0 };
 
 /** Returns the index of an option or of STREAMS, or undefined if the request lacks it. */
-function placeOfOption(words: readonly string[], name: string): number | undefined {
+function indexOfOption(words: readonly string[], name: string): number | undefined {
   for (let at = 1; at < words.length; at++) {
     const option = words[at].toUpperCase();
     if (option === name) return at;
@@ -38,14 +38,14 @@ export interface StreamReadOptions {
 }
 
 /** Parses a BLOCK timeout. Zero becomes `Infinity`. Throws `CommandError`. */
-function timeoutMsOf(text: string): number {
-  const ms = integerFrom(text, -Infinity, "timeout is not an integer or out of range");
+function parseTimeoutMs(text: string): number {
+  const ms = parseIntegerAtLeast(text, -Infinity, "timeout is not an integer or out of range");
   if (ms < 0) throw new CommandError("ERR timeout is negative");
   return ms === 0 ? Infinity : ms;
 }
 
 /** Parses an XREAD or XREADGROUP request. Throws `CommandError`. */
-export function wishOf(words: readonly string[]): StreamReadOptions {
+export function parseXreadArguments(words: readonly string[]): StreamReadOptions {
   const isForGroup = words[0] === "xreadgroup";
   const onlyForGroup = (option: string) => {
     if (isForGroup) return;
@@ -62,8 +62,8 @@ export function wishOf(words: readonly string[]): StreamReadOptions {
     const option = words[at].toUpperCase();
     const more = words.length - 1 - at;
     if (option === "STREAMS" && more > 0) break;
-    if (option === "BLOCK" && more > 0) timeoutMs = timeoutMsOf(words[++at]);
-    else if (option === "COUNT" && more > 0) countMax = integerOf(words[++at]);
+    if (option === "BLOCK" && more > 0) timeoutMs = parseTimeoutMs(words[++at]);
+    else if (option === "COUNT" && more > 0) countMax = parseInteger(words[++at]);
     else if (option === "GROUP" && more > 1) {
       onlyForGroup(option);
       consumer = { groupName: words[++at], name: words[++at] };
@@ -94,11 +94,11 @@ export function wishOf(words: readonly string[]): StreamReadOptions {
 }
 
 /** Returns whether the request has the BLOCK option. */
-export function waits(words: readonly string[]): boolean {
-  return placeOfOption(words, "BLOCK") !== undefined;
+export function hasBlockOption(words: readonly string[]): boolean {
+  return indexOfOption(words, "BLOCK") !== undefined;
 }
 
-export function streamKeysOf(words: readonly string[]): readonly Key[] {
-  const at = placeOfOption(words, "STREAMS");
+export function extractStreamKeys(words: readonly string[]): readonly Key[] {
+  const at = indexOfOption(words, "STREAMS");
   return at === undefined ? [] : words.slice(at + 1, at + 1 + (words.length - at - 1) / 2);
 }

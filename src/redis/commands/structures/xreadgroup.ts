@@ -2,14 +2,14 @@
 // can re-read its own pending entries.
 
 import type { Key } from "../../../store/types.ts";
-import { KeyedReply, NO_LIST, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { Structures } from "../../structures/accessor.ts";
+import { KeyedReply, NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
+import type { CollectionAccessor } from "../../structures/accessor.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { GREATEST_ID, idAfter, type StreamId } from "../../../redis_data/stream_id.ts";
-import type { Edit } from "../command.ts";
+import type { CollectionAccess } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { entryReply, groupIn, idOf } from "./stream_arguments.ts";
+import { entryReply, parseId, requireGroup } from "./stream_arguments.ts";
 import type { Consumer, StreamReadOptions } from "./xread_arguments.ts";
 import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
 
@@ -22,8 +22,15 @@ interface Shared {
  * Returns a stream and its group. Throws `CommandError`, with a different text if the client was
  * blocked.
  */
-function sharedIn(structures: Structures, key: Key, groupName: string, hasWaited: boolean): Shared {
-  if (!hasWaited) return groupIn(structures, key, groupName, " in XREADGROUP with GROUP option");
+function sharedIn(
+  structures: CollectionAccessor,
+  key: Key,
+  groupName: string,
+  hasWaited: boolean,
+): Shared {
+  if (!hasWaited) {
+    return requireGroup(structures, key, groupName, " in XREADGROUP with GROUP option");
+  }
   if (structures.heldBy(key) !== "stream") {
     throw new CommandError("UNBLOCKED the stream key no longer exists");
   }
@@ -36,7 +43,7 @@ function sharedIn(structures: Structures, key: Key, groupName: string, hasWaited
 }
 
 /** Delivers entries that no consumer of the group has received yet. */
-function takeNew(
+function deliverNew(
   { stream, group }: Shared,
   wish: StreamReadOptions,
   consumer: string,
@@ -52,7 +59,7 @@ function takeNew(
 }
 
 /** Redelivers the consumer's pending entries. */
-function takeAgain(
+function redeliverPending(
   { stream, group }: Shared,
   after: StreamId,
   { countMax }: StreamReadOptions,
@@ -62,7 +69,7 @@ function takeAgain(
   return group.pendingOf(consumer, after, countMax)
     .map((pending): Reply => {
       const entry = stream.find(pending.id);
-      if (entry === undefined) return [pending.id, NO_LIST];
+      if (entry === undefined) return [pending.id, NULL_ARRAY];
       group.put({ ...pending, deliveredMs: timeMs, deliveries: pending.deliveries + 1 });
       return entryReply(entry);
     });
@@ -77,7 +84,7 @@ function checkGroupStart(after: string): void {
         "an empty result set.",
     );
   }
-  if (after !== ">") idOf(after);
+  if (after !== ">") parseId(after);
 }
 
 /**
@@ -89,7 +96,7 @@ export function readForGroup(
   { groupName, name }: Consumer,
   keys: ReadonlySet<Key>,
   hasWaited: boolean,
-): Edit["run"] {
+): CollectionAccess["run"] {
   return (structures, timeMs) => {
     const found = wish.streams.filter(({ key }) => keys.has(key)).map(({ key, after }) => {
       const shared = sharedIn(structures, key, groupName, hasWaited);
@@ -103,14 +110,14 @@ export function readForGroup(
       // none.
       const own = { ...wish, countMax: Math.min(wish.countMax, Math.max(1, deliveriesLeft)) };
       const entries = after === ">"
-        ? takeNew(shared, own, name, timeMs)
-        : takeAgain(shared, idOf(after), own, name, timeMs);
+        ? deliverNew(shared, own, name, timeMs)
+        : redeliverPending(shared, parseId(after), own, name, timeMs);
       deliveriesLeft -= entries.length;
       if (entries.length === 0 && after === ">") continue;
       shared.group.seenMs.set(name, timeMs);
       structures.changed(key);
       replies.push([key, entries]);
     }
-    return replies.length === 0 ? NO_LIST : new KeyedReply(replies);
+    return replies.length === 0 ? NULL_ARRAY : new KeyedReply(replies);
   };
 }

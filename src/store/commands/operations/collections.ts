@@ -9,7 +9,7 @@ import { failed } from "../txn_context.ts";
 
 /** Layout: new u8 | expiry | key | content type | u32 length, edits (`collections/edits.ts`) */
 export const edit: OperationRow<EditOperation> = {
-  level: Level.LongValues,
+  level: Level.LargeCollections,
   stores: ({ edits }) => insertsItems(edits),
   write(writer, { key, contentType, isNew, edits, expiry = KEEP }) {
     writer.u8(isNew ? 1 : 0);
@@ -35,7 +35,7 @@ export const edit: OperationRow<EditOperation> = {
 
 /** Layout: key | source key */
 export const move: OperationRow<MoveOperation> = {
-  level: Level.LongValues,
+  level: Level.LargeCollections,
   stores: false,
   keys: ({ key, from }) => [key, from],
   isLocal: true,

@@ -11,15 +11,15 @@ import type {
   SpliceOperation,
   Unsigned64Operation,
 } from "../../types.ts";
-import { isLong, plainLength, plainValue } from "../../value.ts";
+import { isCollectionMarker, plainLength, plainValue } from "../../value.ts";
 import {
-  bytesOfUint64,
+  decodeUint64,
+  encodeUint64,
   INT64_MAX,
   INT64_MIN,
-  int64OfDecimal,
+  parseInt64,
   UINT64_MAX,
-  uint64OfBytes,
-  wrapped,
+  wrapIntoRange,
 } from "../numbers.ts";
 import {
   KEEP,
@@ -31,7 +31,7 @@ import {
   writeInt64,
   writeUint64,
 } from "../operation.ts";
-import { type Answer, failed, type Work } from "../txn_context.ts";
+import { failed, type OperationReturn, type TxnContext } from "../txn_context.ts";
 
 const BEYOND: readonly IncrementOperation["beyond"][] = ["fail", "clamp", "wrap"];
 /** Length of the longest signed 64-bit integer in decimal. */
@@ -70,16 +70,16 @@ export const increment: OperationRow<IncrementOperation> = {
     const live = work.overlay.get(key);
     const held = live?.value;
     let number: bigint | undefined = initial;
-    if (isLong(held)) return failed("long-value");
+    if (isCollectionMarker(held)) return failed("long-value");
     if (held !== undefined) {
       // Checking the length first avoids decompressing a large value.
       if (plainLength(held) > INT64_TEXT_LENGTH_MAX) return failed("not-a-number");
-      number = int64OfDecimal(plainValue(held));
+      number = parseInt64(plainValue(held));
       if (number === undefined) return failed("not-a-number");
     }
     number += amount;
     if (number < min || number > max) {
-      if (beyond === "wrap") number = wrapped(number, min, max);
+      if (beyond === "wrap") number = wrapIntoRange(number, min, max);
       else if (beyond === "clamp") number = number < min ? min : max;
       else return failed("out-of-range");
     }
@@ -114,14 +114,14 @@ function unsigned64(
       const live = work.overlay.get(operation.key);
       const value = live?.value;
       let number = operation.operand;
-      if (isLong(value)) return failed("long-value");
+      if (isCollectionMarker(value)) return failed("long-value");
       if (value !== undefined) {
         if (live?.contentType !== operation.contentType || plainLength(value) !== 8) {
           return failed("wrong-type");
         }
-        number = combine(uint64OfBytes(plainValue(value)), number);
+        number = combine(decodeUint64(plainValue(value)), number);
       }
-      const revision = work.change(operation, bytesOfUint64(number), live);
+      const revision = work.change(operation, encodeUint64(number), live);
       return { kind: "number", value: String(number), revision };
     },
   };
@@ -176,7 +176,7 @@ export const splice: OperationRow<SpliceOperation> = {
     if (operation.bytes.length > 0) return lengthen(work, operation, operation.offset);
     const live = work.overlay.get(operation.key);
     const value = live?.value ?? "";
-    if (isLong(value)) return failed("long-value");
+    if (isCollectionMarker(value)) return failed("long-value");
     return { kind: "length", length: plainLength(value), revision: live?.revision ?? 0 };
   },
 };
@@ -185,13 +185,13 @@ export const splice: OperationRow<SpliceOperation> = {
  * Writes the operation's bytes at offset `from` of the value, or at its end if `from` is undefined.
  */
 function lengthen(
-  work: Work,
+  work: TxnContext,
   operation: AppendOperation | SpliceOperation,
   from: number | undefined,
-): Answer {
+): OperationReturn {
   const live = work.overlay.get(operation.key);
   const held = live?.value ?? "";
-  if (isLong(held)) return failed("long-value");
+  if (isCollectionMarker(held)) return failed("long-value");
   const before = plainLength(held);
   const offset = from ?? before;
   const end = offset + operation.bytes.length;

@@ -68,6 +68,7 @@ Deno.test("the built file starts a node with the command lines of the image and 
       const words = command.slice(1).map((word) =>
         word.replace(/(?:\/opt|\/usr\/local\/lib)\/pontoon\/pontoon\.js/, `${dir}/pontoon.js`)
           .replace(/\/data\b|\/var\/lib\/pontoon\b/, data)
+          .replace("/run/systemd/notify", `${dir}/notify`)
       );
       const [http, peer] = freePorts(2).map((port) => `127.0.0.1:${port}`);
       const options = ["--name", "n1", "--http", http, "--peer", peer, "--lifeline", "stdin"];

@@ -1,6 +1,8 @@
 // Describes the environment of a run for its report: Git commit, operating system and CPU count.
 
-const ROOT = decodeURIComponent(new URL("../", import.meta.url).pathname);
+import { fileURLToPath } from "node:url";
+
+const ROOT = fileURLToPath(new URL("../", import.meta.url));
 
 /** Returns `git describe --dirty` for this checkout, or undefined outside a repository. */
 async function commit(): Promise<string | undefined> {

@@ -2,6 +2,7 @@
 // install only the root of a git repository. The working tree and the current branch are not
 // modified.
 
+import { fileURLToPath } from "node:url";
 import { PONTOON_VERSION } from "../src/node/config.ts";
 import { buildClient } from "./build_client.ts";
 import { run } from "./support/run.ts";
@@ -66,7 +67,7 @@ if (import.meta.main) {
     // npm tarballs have a top-level folder named `package`.
     const folder = `${dir}/package`;
     await buildClient(folder);
-    const root = decodeURIComponent(new URL("../", import.meta.url).pathname);
+    const root = fileURLToPath(new URL("../", import.meta.url));
     const commit = await commitFolder(root, folder, BRANCH, `pontoon-client ${PONTOON_VERSION}`);
     const tag = `${BRANCH}-${PONTOON_VERSION}`;
     await git(["-C", root, "tag", "--force", tag, commit]);

@@ -3,6 +3,7 @@
 // has the whole run.
 
 import { parseArgs } from "node:util";
+import { fileURLToPath } from "node:url";
 import { buildArguments, BUILT_VARIABLE, builtFile, NODE_SCRIPTS } from "./support/node_script.ts";
 import { runBounded } from "./test/bounded_process.ts";
 import { exitWithParent } from "./test/lifetime.ts";
@@ -134,7 +135,7 @@ function planFiles(
 
 /** Bundles the node's entry points once for all tests. If that fails, tests start from source. */
 async function buildNodes(root: URL, outDir: URL): Promise<void> {
-  const folder = decodeURIComponent(outDir.pathname);
+  const folder = fileURLToPath(outDir);
   const built = await Promise.all(NODE_SCRIPTS.map((script) =>
     runBounded(Deno.execPath(), {
       args: buildArguments(script, builtFile(folder, script)),

@@ -2,11 +2,12 @@
 // when its stdin closes, so it cannot outlive the runner.
 
 import { TextLineStream } from "@std/streams";
+import { fileURLToPath } from "node:url";
 import type { Link, LinkCounters, LinkEffect, Links } from "../types.ts";
 import type { ProxiedLink, ProxyReady, ProxyRequest, ProxyResponse } from "./messages.ts";
 
-const SCRIPT = decodeURIComponent(new URL("./proxy.ts", import.meta.url).pathname);
-const CONFIG = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
+const SCRIPT = fileURLToPath(new URL("./proxy.ts", import.meta.url));
+const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 /** Timeout for a response from the proxy. No request involves slow work. */
 const RESPONSE_TIMEOUT_MS = 10_000;
 

@@ -1,10 +1,11 @@
 // Builds the command line for a node that is a Deno program.
 
+import { fileURLToPath } from "node:url";
 import type { Command } from "./node_process.ts";
 
 /** Resolves `relative` against the module URL `base` and returns a file system path. */
 export function localPath(relative: string, base: string): string {
-  return decodeURIComponent(new URL(relative, base).pathname);
+  return fileURLToPath(new URL(relative, base));
 }
 
 /** Root directory of this repository, with a trailing slash. */

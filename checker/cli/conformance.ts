@@ -1,6 +1,7 @@
 // Conformance runner. Checks every history listed in a folder's `verdicts.tsv` (columns: file,
 // model, verdict) and compares the result with the expected verdict.
 
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { check } from "../check.ts";
 import { modelNamed, parseModelReference } from "../models/registry.ts";
 import { readHistoryFile } from "./files.ts";
@@ -18,7 +19,7 @@ export function defaultDataFolder(): URL {
   const shared = Deno.env.get("PONTOON_SHARED");
   const base = shared === undefined
     ? new URL("../../../shared/", import.meta.url)
-    : new URL(`file://${shared.replace(/\/*$/, "/")}`);
+    : pathToFileURL(`${shared}/`);
   return new URL("conformance/histories/", base);
 }
 
@@ -35,7 +36,7 @@ export async function runConformance(folder: URL): Promise<ConformanceResult> {
     const [file, model, expected] = line.split("\t");
     let got: string;
     try {
-      const path = decodeURIComponent(new URL(file!, folder).pathname);
+      const path = fileURLToPath(new URL(file!, folder));
       const { operations } = await readHistoryFile(path);
       got = check(operations, modelNamed(parseModelReference(model!)), {
         allowEmpty: true,
@@ -56,7 +57,7 @@ if (import.meta.main) {
   const given = at >= 0 ? Deno.args[at + 1] : undefined;
   const folder = given === undefined
     ? defaultDataFolder()
-    : new URL(`file://${await Deno.realPath(given)}/`);
+    : pathToFileURL(`${await Deno.realPath(given)}/`);
   const { passed, failures } = await runConformance(folder);
   for (const failure of failures) console.log(failure);
   console.log(`${passed} passed, ${failures.length} failed`);

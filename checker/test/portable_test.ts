@@ -2,6 +2,7 @@
 // Node.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 
 const root = new URL("../", import.meta.url);
 
@@ -19,11 +20,11 @@ async function* sources(folder: URL): AsyncGenerator<URL> {
 Deno.test("only the CLI and tests use Deno APIs or import from outside the package", async () => {
   for await (const file of sources(root)) {
     const text = await Deno.readTextFile(file);
-    assert(!/\bDeno\./.test(text), `${file.pathname} uses a Deno API`);
+    assert(!/\bDeno\./.test(text), `${file.href} uses a Deno API`);
     for (const [, path] of text.matchAll(/^(?:import|export)[^;]*? from "([^"]+)"/gm)) {
       const target = new URL(path!, file);
-      assert(path!.startsWith("."), `${file.pathname} imports ${path}`);
-      assert(target.href.startsWith(root.href), `${file.pathname} imports ${path}`);
+      assert(path!.startsWith("."), `${file.href} imports ${path}`);
+      assert(target.href.startsWith(root.href), `${file.href} imports ${path}`);
     }
   }
 });
@@ -34,7 +35,7 @@ Deno.test("the pure core has no clock, no randomness and no await", async () => 
       const text = (await Deno.readTextFile(file)).replace(/\/\/.*|\/\*[\s\S]*?\*\//g, "");
       assert(
         !/\bawait\b|\bDate\b|\bperformance\b|Math\.random|setTimeout/.test(text),
-        file.pathname,
+        file.href,
       );
     }
   }
@@ -70,7 +71,7 @@ Deno.test("the bundle runs in Node", async () => {
       "browser",
       "-o",
       bundle,
-      new URL("mod.ts", root).pathname,
+      fileURLToPath(new URL("mod.ts", root)),
     ]);
     if (!bundled!.success) return skip(`needs deno bundle: ${bundled!.text.slice(0, 200)}`);
     await Deno.writeTextFile(

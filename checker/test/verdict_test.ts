@@ -1,6 +1,7 @@
 // Tests verdicts on recorded histories, counterexamples, resource limits and the command line.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { defaultDataFolder, runConformance } from "../cli/conformance.ts";
 import {
   appendKv,
@@ -354,7 +355,7 @@ Deno.test("parseArguments() parses valid options and rejects invalid ones", () =
 
 Deno.test("exit codes distinguish illegal histories from unknown verdicts and errors", async () => {
   const folder = await Deno.makeTempDir();
-  const main = new URL("../cli/main.ts", import.meta.url).pathname;
+  const main = fileURLToPath(new URL("../cli/main.ts", import.meta.url));
   const run = async (text: string, ...args: string[]) => {
     await Deno.writeTextFile(`${folder}/h.ndjson`, text);
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {

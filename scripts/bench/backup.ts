@@ -8,6 +8,7 @@
 // With `--file` the backup is retained, so that a separate run with `--restore-only` can restore
 // it.
 
+import { fileURLToPath } from "node:url";
 import type { Content } from "../../src/backup/mod.ts";
 import { residentBytes, TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
@@ -24,8 +25,8 @@ const PEAK_SECONDS = 5;
 const LOAD_SHARE = 0.3;
 /** Time for which the load runs before measurement starts. */
 const WARM_UP_MS = 20_000;
-const CLI = decodeURIComponent(new URL("../../src/cli/main.ts", import.meta.url).pathname);
-const CONFIG = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
+const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
+const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 
 function keyOf(i: number): string {
   return `key${String(i).padStart(9, "0")}`;

@@ -4,6 +4,7 @@
 //
 //   deno task bench:follow [--keys 20000] [--seconds 15] [--writers 8]
 
+import { fileURLToPath } from "node:url";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";
@@ -11,7 +12,7 @@ import { fill } from "./support/fill.ts";
 import { readFlags } from "./support/flags.ts";
 import { writeJson } from "./support/report.ts";
 
-const MAIN = decodeURIComponent(new URL("../../src/cli/main.ts", import.meta.url).pathname);
+const MAIN = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 const { keys, seconds, writers } = readFlags({ keys: 20_000, seconds: 15, writers: 8 });
 const flags = ["--log-level", "error"];
 

@@ -12,6 +12,7 @@
 //
 // Usage: `deno task bench:peers [ROUNDS [SECONDS [CONNECTIONS,…]]]`.
 
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { TestCluster } from "../support/cluster.ts";
@@ -127,7 +128,7 @@ async function startEtcd(): Promise<Contender> {
 }
 
 function script(name: string, ...args: string[]): Background {
-  const path = decodeURIComponent(new URL(`./support/${name}`, import.meta.url).pathname);
+  const path = fileURLToPath(new URL(`./support/${name}`, import.meta.url));
   return new Background(Deno.execPath(), ["run", "--quiet", "-A", "--unstable-kv", path, ...args]);
 }
 

@@ -3,6 +3,7 @@
 //
 //   deno task bench:persistence [ROUNDS [SECONDS]]
 
+import { fileURLToPath } from "node:url";
 import { TestCluster } from "../support/cluster.ts";
 import { h2load } from "./support/h2load.ts";
 import { median, ratio } from "./support/measure.ts";
@@ -16,9 +17,7 @@ const [[ROUNDS], [SECONDS]] = readNumbers(
   "3",
 );
 const CONNECTIONS = [1, 64];
-const VARIANTS_SCRIPT = decodeURIComponent(
-  new URL("./support/node_variants.ts", import.meta.url).pathname,
-);
+const VARIANTS_SCRIPT = fileURLToPath(new URL("./support/node_variants.ts", import.meta.url));
 const VARIANTS: readonly { readonly name: string; readonly main?: readonly string[] }[] = [
   { name: "log, synced" },
   { name: "log, not synced", main: [VARIANTS_SCRIPT, "no-sync"] },

@@ -7,6 +7,7 @@
 // the node rejects the request for a limit; rejected attempts count, too.
 
 import { parseArgs } from "node:util";
+import { fileURLToPath } from "node:url";
 import { clusterView, peakResidentBytes, TestCluster } from "../support/cluster.ts";
 import { type HttpInput, httpInputs } from "./stalls/http_inputs.ts";
 import { send } from "./stalls/redis_client.ts";
@@ -62,7 +63,7 @@ await using cluster = TestCluster.start({
   partitions: Number(options.partitions),
   redis: true,
   flags: ["--memory-max", "512M"],
-  main: [decodeURIComponent(new URL("stalls/probed_node.ts", import.meta.url).pathname)],
+  main: [fileURLToPath(new URL("stalls/probed_node.ts", import.meta.url))],
 });
 await cluster.ready();
 const node = await cluster.leader();

@@ -1,9 +1,10 @@
 // Wrapper for `deno bundle`, which combines a program and its imports into one ES module.
 
+import { fileURLToPath } from "node:url";
 import { run } from "./run.ts";
 
 /** Path of the repository root, with a trailing slash. */
-export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
+export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /**
  * Bundles `entry`, a path relative to the repository root. `options` are passed to `deno bundle`.

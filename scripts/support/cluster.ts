@@ -3,6 +3,7 @@
 // standard input closes (`--lifeline`), so that none outlives a crashed test.
 
 import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { NODE_V8_FLAGS } from "./node_flags.ts";
 import { builtFile, nodeScript } from "./node_script.ts";
 import { freePorts } from "./ports.ts";
@@ -17,7 +18,7 @@ const NODE_PERMISSIONS = [
   "--allow-net",
   "--allow-sys=statfs",
 ];
-const ROOT = decodeURIComponent(new URL("../..", import.meta.url).pathname).replace(/\/$/, "");
+const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
 const MAIN = [nodeScript("src/main.ts")];
 const CONFIG = `${ROOT}/deno.json`;
 
@@ -252,8 +253,13 @@ export function cpuMs(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * 10;
 }
 
-/** Returns the resident set size of a process in bytes. Linux only. */
+/** Returns the resident set size of a process in bytes. Without `/proc`, it asks `ps`. */
 export function residentBytes(pid: number): number {
+  if (Deno.build.os !== "linux") {
+    const { stdout } = new Deno.Command("ps", { args: ["-o", "rss=", "-p", `${pid}`] })
+      .outputSync();
+    return parseInt(new TextDecoder().decode(stdout)) * 1024;
+  }
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
   return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? NaN) * 1024;
 }

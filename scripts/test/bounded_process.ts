@@ -20,7 +20,8 @@ const running = new Set<number>();
 
 function killGroup(pid: number): void {
   try {
-    Deno.kill(-pid, "SIGKILL");
+    // Windows has no process groups, so only the command itself is killed there.
+    Deno.kill(Deno.build.os === "windows" ? pid : -pid, "SIGKILL");
   } catch {
     // Every process of the group has already exited.
   }

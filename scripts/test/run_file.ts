@@ -1,6 +1,7 @@
 // Runs test files in a child process and counts their results. A file that fails to load, times
 // out, crashes or declares no test counts as failed, so that silence never looks like success.
 
+import { fileURLToPath } from "node:url";
 import { type ProcessResult, runBounded } from "./bounded_process.ts";
 import { parseJunit, type TestCase } from "./junit.ts";
 
@@ -102,7 +103,7 @@ async function runModule(
       // Tests start processes anyway, and opening files under /dev requires all permissions.
       "--allow-all",
       "--preload=scripts/test/orphan_guard.ts",
-      `--junit-path=${junit.pathname}`,
+      `--junit-path=${fileURLToPath(junit)}`,
       module,
     ],
     cwd: options.root,

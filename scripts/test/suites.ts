@@ -124,6 +124,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/mutants/catalogue_test.ts", ...UNIT },
   { path: "test/boundaries_test.ts", ...UNIT },
   { path: "test/links_test.ts", ...UNIT },
+  { path: "test/file_paths_test.ts", ...UNIT },
   { path: "test/docs/page_steps_test.ts", ...UNIT },
   { path: "checker", ...UNIT },
   { path: "test", ...PROCESSES },

@@ -2,6 +2,7 @@
 // when the runner is killed.
 
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { shardsIn } from "../../chaos/systems/external/redis_cluster.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { lacks, type Need } from "../support/needs.ts";
@@ -55,7 +56,7 @@ for (const [name, need] of Object.entries(SYSTEMS)) {
     async fn() {
       const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
       Deno.writeTextFileSync(`${dir}/bench.ts`, benchOf(name, dir));
-      const config = decodeURIComponent(new URL("deno.json", ROOT).pathname);
+      const config = fileURLToPath(new URL("deno.json", ROOT));
       const bench = new Deno.Command(Deno.execPath(), {
         args: ["run", "--quiet", "--allow-all", "--config", config, `${dir}/bench.ts`],
         stdout: "piped",

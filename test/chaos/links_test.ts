@@ -2,6 +2,7 @@
 // frames and connections, and recovery after healing.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { FRAME_HEADER_BYTES, FrameSplitter } from "../../chaos/links/frames.ts";
 import { ProxyLinks } from "../../chaos/links/proxy_links.ts";
 import type { Link, LinkEffect } from "../../chaos/types.ts";
@@ -291,9 +292,7 @@ Deno.test("only complete Raft frames are duplicated or replayed, and original or
 });
 
 Deno.test("the proxy exits when its stdin closes", async () => {
-  const script = decodeURIComponent(
-    new URL("../../chaos/links/proxy.ts", import.meta.url).pathname,
-  );
+  const script = fileURLToPath(new URL("../../chaos/links/proxy.ts", import.meta.url));
   const child = new Deno.Command(Deno.execPath(), {
     args: ["run", "--quiet", "--allow-net", script, JSON.stringify({ seed: 1, links: [] })],
     stdin: "piped",

@@ -1,6 +1,7 @@
 // Test helpers that run Maelstrom nodes with an in-process chaos runner.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { DEFAULTS, type MaelstromOptions } from "../../chaos/maelstrom/options.ts";
 import type { RunOptions } from "../../chaos/options.ts";
 import type { RunRecord } from "../../chaos/run_record.ts";
@@ -8,7 +9,7 @@ import { lacks } from "../support/needs.ts";
 import { runEnough } from "./run_enough.ts";
 
 /** Directory of the test nodes. */
-export const NODES = decodeURIComponent(new URL("./maelstrom", import.meta.url).pathname);
+export const NODES = fileURLToPath(new URL("./maelstrom", import.meta.url));
 
 export function runNodes(
   command: string,

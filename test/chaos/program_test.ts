@@ -2,6 +2,7 @@
 // correct, buggy and non-conforming Python stores.
 
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import type { RunOptions } from "../../chaos/options.ts";
 import type { RunRecord } from "../../chaos/run_record.ts";
 import { createSystem } from "../../chaos/systems/mod.ts";
@@ -15,7 +16,7 @@ import { pageFile } from "../support/pages.ts";
 import { ChaosProcess, processesWith, until } from "./chaos_process.ts";
 import { runEnough } from "./run_enough.ts";
 
-const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const needsPython = { ignore: lacks("python3") };
 
 function words(text: string): readonly string[] {
@@ -315,7 +316,7 @@ for (const [flag, expected] of [["--read-copies", false], ["", true]] as const) 
     ...needsPython,
     async fn() {
       const program = `${ROOT}chaos/examples/replicated.py`;
-      const system = `cmd:python3 ${program} {port} {peers} {data} ${flag}`;
+      const system = `cmd:python3 '${program}' {port} {peers} {data} ${flag}`;
       // The long time limit is not reached, because the first violation ends the run.
       const time = expected ? {} : { timeLimitMs: 20_000 };
       const { valid, reason } = await judged({ system, ready: "/health", ...time });

@@ -1,6 +1,7 @@
 // Tests of the systems under test: each serves the same key API and leaves no processes behind.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { NEMESES } from "../../chaos/nemeses/mod.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { Cluster } from "../../chaos/systems/cluster.ts";
@@ -186,7 +187,7 @@ Deno.test({
     `;
     const path = `${dir}/bench.ts`;
     Deno.writeTextFileSync(path, script);
-    const config = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
+    const config = fileURLToPath(new URL("../../deno.json", import.meta.url));
     const bench = new Deno.Command(Deno.execPath(), {
       args: ["run", "--quiet", "--allow-all", "--config", config, path],
       stdout: "piped",

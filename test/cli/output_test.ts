@@ -1,13 +1,14 @@
 // Tests the CLI's output on full disks, closed and non-blocking pipes, and terminals.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { run } from "./terminal.ts";
 
 const cluster = TestCluster.start({ nodes: 1 });
 await cluster.ready();
 const env = { PONTOON_ENDPOINTS: cluster.nodes[0].http };
-const MAIN = new URL("../../src/cli/main.ts", import.meta.url).pathname;
+const MAIN = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 
 Deno.test.afterAll(() => cluster[Symbol.asyncDispose]());
 

@@ -2,7 +2,7 @@
 // responses and incomplete peer handshakes must not starve a well-behaved client.
 
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "../../scripts/support/cluster.ts";
+import { residentBytes, TestCluster } from "../../scripts/support/cluster.ts";
 
 const IDLE_CONNECTIONS = 1000;
 const SLOW_CLIENTS = 40;
@@ -35,11 +35,6 @@ class Mob implements Disposable {
   [Symbol.dispose](): void {
     for (const connection of this.#connections) connection.close();
   }
-}
-
-function residentBytes(pid: number): number {
-  const [, kB] = /VmRSS:\s+(\d+) kB/.exec(Deno.readTextFileSync(`/proc/${pid}/status`))!;
-  return Number(kB) * 1024;
 }
 
 /** Writes and reads back keys as a well-behaved client. */

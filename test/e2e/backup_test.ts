@@ -2,14 +2,15 @@
 // eight partitions. Both commands are killed partway and resumed.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { sleep, until } from "../../scripts/support/wait.ts";
 import { TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { run } from "../cli/terminal.ts";
 
 const KEYS = 12_000;
 const BATCH = 500;
-const CLI = decodeURIComponent(new URL("../../src/cli/main.ts", import.meta.url).pathname);
-const CONFIG = decodeURIComponent(new URL("../../deno.json", import.meta.url).pathname);
+const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
+const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 
 async function load(node: TestNode): Promise<void> {
   const value = "v".repeat(1000);

@@ -2,11 +2,12 @@
 // restarts them, and checks every response against the recovered data.
 
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 
 Deno.test("acknowledged writes survive a simultaneous crash of all nodes", async () => {
   const script = new URL("../../scripts/bench/durability.ts", import.meta.url);
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "-A", decodeURIComponent(script.pathname), "3"],
+    args: ["run", "--quiet", "-A", fileURLToPath(script), "3"],
     stdin: "null",
   }).output();
   const decoder = new TextDecoder();

@@ -4,6 +4,7 @@
 // and ETags keep working. Afterwards the old version rejects the data directory.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { pathToFileURL } from "node:url";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
@@ -87,7 +88,7 @@ Deno.test({
       await replace(n3, undefined);
       await replace(n2, dir);
       await replace(n2, undefined);
-      const { connect } = await import(`file://${dir}/src/client/mod.ts`);
+      const { connect } = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
       await using kv = await connect(cluster.nodes.map(({ http }) => `http://${http}`));
       await using watch = kv.watch({ key: "followed" });
       await watch.ready;

@@ -1,12 +1,13 @@
 // Tests that a real node survives when client connections exhaust its file descriptor limit.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { isReady } from "../../scripts/support/cluster.ts";
 
-const MAIN = new URL("../../src/main.ts", import.meta.url).pathname;
-const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
+const MAIN = fileURLToPath(new URL("../../src/main.ts", import.meta.url));
+const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 /** Descriptor limit for the node, which uses about 30 when idle and reserves 32 more. */
 const OPEN_FILES_MAX = 100;
 

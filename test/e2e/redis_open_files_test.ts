@@ -1,14 +1,15 @@
 // Idle Redis connections must leave a node the file descriptors that its storage and probes need.
 
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { DenoNetwork } from "../../src/platform/deno/mod.ts";
 import { TestClient } from "../redis/client.ts";
 import { isReady } from "../../scripts/support/cluster.ts";
 
-const MAIN = new URL("../../src/main.ts", import.meta.url).pathname;
-const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
+const MAIN = fileURLToPath(new URL("../../src/main.ts", import.meta.url));
+const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 const OPEN_FILES_MAX = 128;
 
 Deno.test("a node rejects Redis clients before they take its last file descriptors", async () => {

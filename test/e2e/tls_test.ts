@@ -2,6 +2,7 @@
 // rotation of certificates and tokens.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { findUncoveredHosts, isServerAuthOnly } from "../../src/platform/deno/mod.ts";
@@ -110,7 +111,7 @@ Deno.test({
     // The Docker image's health check must also work with TLS.
     const dockerfile = new URL("../../scripts/deploy/Dockerfile", import.meta.url);
     const check = /^HEALTHCHECK .*? CMD (.*)$/m.exec(Deno.readTextFileSync(dockerfile))![1];
-    const folder = new URL("../../scripts/deploy", import.meta.url).pathname;
+    const folder = fileURLToPath(new URL("../../scripts/deploy", import.meta.url));
     const there = check.replaceAll("127.0.0.1:7001", http).replaceAll("/opt/pontoon", folder);
     const [, ...args] = JSON.parse(there) as string[];
     const healthy = await new Deno.Command(Deno.execPath(), { args }).output();

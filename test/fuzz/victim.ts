@@ -2,7 +2,7 @@
 // memory use and its log.
 
 import { freePorts } from "../../scripts/support/ports.ts";
-import { TestCluster } from "../../scripts/support/cluster.ts";
+import { residentBytes, TestCluster } from "../../scripts/support/cluster.ts";
 
 /** RSS limit for a node that holds almost no data. */
 const RSS_BYTES_MAX = 700 * 2 ** 20;
@@ -61,7 +61,7 @@ export class NodeUnderTest {
     await written.body?.cancel();
     const read = await fetch(url, { signal });
     if ((await read.json()).value !== value) throw new Error("the canary lost a write");
-    const rssBytes = residentBytes(process!.pid);
+    const rssBytes = residentBytes(process!.pid) || 0;
     if (rssBytes > RSS_BYTES_MAX) throw new Error(`the node uses ${rssBytes >> 20} MiB`);
     const bad = Deno.readTextFileSync(logFile).split("\n").find((line) =>
       /TypeError|RangeError|ReferenceError|InvariantError|"level":"error"/.test(line)
@@ -75,9 +75,4 @@ export class NodeUnderTest {
     this.#cluster = undefined;
     await cluster?.[Symbol.asyncDispose]();
   }
-}
-
-function residentBytes(pid: number): number {
-  const line = /VmRSS:\s+(\d+) kB/.exec(Deno.readTextFileSync(`/proc/${pid}/status`));
-  return line === null ? 0 : Number(line[1]) * 1024;
 }

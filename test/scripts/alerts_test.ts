@@ -2,12 +2,11 @@
 // none fires in a healthy cluster. `test/http/metrics_test.ts` checks that their metrics exist.
 
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { findProgram } from "../../scripts/support/find_program.ts";
 import { lacks } from "../support/needs.ts";
 
-const RULES = decodeURIComponent(
-  new URL("../../scripts/grafana/alerts.yaml", import.meta.url).pathname,
-);
+const RULES = fileURLToPath(new URL("../../scripts/grafana/alerts.yaml", import.meta.url));
 /** Scenario length, enough for the slowest rule: one hour of samples plus 30 minutes pending. */
 const MINUTES = 100;
 const SCRAPES = MINUTES;

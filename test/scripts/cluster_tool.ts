@@ -36,8 +36,19 @@ export interface FoundProcess {
   readonly command: string;
 }
 
+/** Lists the non-zombie processes on a system without `/proc`. */
+function listWithPs(): FoundProcess[] {
+  const args = ["-A", "-ww", "-o", "pid=,ppid=,stat=,args="];
+  const table = new TextDecoder().decode(new Deno.Command("ps", { args }).outputSync().stdout);
+  return [...table.matchAll(/^ *(\d+) +(\d+) +[^Z ]\S* +(.*)$/gm)]
+    .map(([, pid, parent, command]) => ({ pid: Number(pid), parentPid: Number(parent), command }));
+}
+
 /** Returns the non-zombie processes whose command line or working directory contains `marker`. */
 export function processesWith(marker: string): FoundProcess[] {
+  if (Deno.build.os !== "linux") {
+    return listWithPs().filter(({ command }) => command.includes(marker));
+  }
   const found: FoundProcess[] = [];
   for (const { name } of Deno.readDirSync("/proc")) {
     if (!/^\d+$/.test(name)) continue;

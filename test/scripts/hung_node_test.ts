@@ -2,13 +2,14 @@
 // the container health check and the systemd watchdog.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { Cluster } from "../../scripts/cluster/cluster.ts";
 import { nodeSpec } from "../../scripts/cluster/options.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { startWatchdog } from "../../src/platform/deno/mod.ts";
 
-const HEALTH = new URL("../../scripts/deploy/health.ts", import.meta.url).pathname;
+const HEALTH = fileURLToPath(new URL("../../scripts/deploy/health.ts", import.meta.url));
 const linux = Deno.build.os === "linux";
 
 Deno.test({

@@ -2,6 +2,7 @@
 // it must provide the `pontoon` command and the SDK without Deno on the PATH.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { pathToFileURL } from "node:url";
 import { BUILT_VARIABLE } from "../../scripts/support/node_script.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { lacks } from "../support/needs.ts";
@@ -44,7 +45,7 @@ Deno.test("the package packed from a git URL provides the pontoon command and th
   let cluster;
   try {
     // To install from a git URL, npm packs a clone into a tarball, so do the same here.
-    const source = `git+file://${ROOT.replace(/\/$/, "")}`;
+    const source = `git+${pathToFileURL(ROOT).href.replace(/\/$/, "")}`;
     const tarball = (await run(parent, "npm", "pack", "--silent", source)).trim().split("\n").at(
       -1,
     );

@@ -2,8 +2,9 @@
 // print the token.
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { fileURLToPath } from "node:url";
 
-const SCRIPT = new URL("../../scripts/token.ts", import.meta.url).pathname;
+const SCRIPT = fileURLToPath(new URL("../../scripts/token.ts", import.meta.url));
 const isRoot = Deno.build.os === "linux" && Deno.uid() === 0;
 
 async function shell(command: string): Promise<{ code: number; err: string }> {

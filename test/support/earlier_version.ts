@@ -1,8 +1,9 @@
 // Checks out and builds an earlier release from the git history, for upgrade tests.
 
+import { fileURLToPath } from "node:url";
 import { buildArguments, builtFile } from "../../scripts/support/node_script.ts";
 
-const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname);
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 /** The latest release. */
 const RELEASE = "02ef80b9";
 

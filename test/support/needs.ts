@@ -2,6 +2,7 @@
 // that the test runner counts as a skip. With PONTOON_TEST_REQUIRE=1 it is a failure.
 
 import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { findProgram } from "../../scripts/support/find_program.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -44,7 +45,7 @@ export const APT_PACKAGES: readonly string[] = [...Object.values(PROGRAMS), REDI
  */
 export function sharedDir(): string {
   return Deno.env.get("PONTOON_SHARED") ??
-    decodeURIComponent(new URL("../shared", ROOT).pathname);
+    fileURLToPath(new URL("../shared", ROOT));
 }
 
 function reasonOf(need: Need): string | undefined {

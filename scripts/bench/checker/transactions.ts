@@ -3,6 +3,7 @@
 //
 //   deno task bench:transactions [--count 1000000] [--format edn]
 
+import { fileURLToPath } from "node:url";
 import { checkTransactions, type TransactionVerdict } from "../../../checker/mod.ts";
 import { readTransactions } from "../../../checker/cli/transactions.ts";
 import { ownCpuMs } from "../support/measure.ts";
@@ -42,7 +43,7 @@ async function measureHere(path: string): Promise<Measured> {
 }
 
 async function measure(path: string): Promise<Measured> {
-  const script = new URL(import.meta.url).pathname;
+  const script = fileURLToPath(import.meta.url);
   const args = ["-c", "0", Deno.execPath(), "run", "--quiet", "-A", script, "--measure", path];
   const { stdout, success } = await new Deno.Command("taskset", { args, stderr: "inherit" })
     .output();

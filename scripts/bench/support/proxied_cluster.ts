@@ -1,6 +1,7 @@
 // A cluster whose peer links run through the TCP proxies of `tcp_proxy.ts`, which can add delay,
 // simulate packet loss or blackhole a node.
 
+import { fileURLToPath } from "node:url";
 import { TestCluster } from "../../support/cluster.ts";
 import { freePorts } from "../../support/ports.ts";
 
@@ -13,7 +14,7 @@ export interface LinkKind {
 }
 
 const NAMES = ["n1", "n2", "n3"];
-const SCRIPT = decodeURIComponent(new URL("./tcp_proxy.ts", import.meta.url).pathname);
+const SCRIPT = fileURLToPath(new URL("./tcp_proxy.ts", import.meta.url));
 
 export class ProxiedCluster implements AsyncDisposable {
   readonly cluster: TestCluster;

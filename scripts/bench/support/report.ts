@@ -1,5 +1,7 @@
 // Prints benchmark results as tables and saves them as JSON in `out/bench`.
 
+import { fileURLToPath } from "node:url";
+
 /** Prints the rows as an aligned table with one column per field. */
 export function printTable(rows: readonly Record<string, unknown>[]): void {
   if (rows.length === 0) return;
@@ -14,7 +16,7 @@ export function printTable(rows: readonly Record<string, unknown>[]): void {
 
 /** Writes the rows to `out/bench/NAME.json`, with the time and a description of the machine. */
 export function writeJson(name: string, rows: unknown): void {
-  const dir = decodeURIComponent(new URL("../../../out/bench", import.meta.url).pathname);
+  const dir = fileURLToPath(new URL("../../../out/bench", import.meta.url));
   Deno.mkdirSync(dir, { recursive: true });
   const machine = { cpus: navigator.hardwareConcurrency, deno: Deno.version.deno };
   const measuredAt = new Date().toISOString();

@@ -1,6 +1,7 @@
 // Runs the SDK's example programs against one cluster, as their header comments describe.
 
 import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { bundleClient } from "../../../scripts/build_client.ts";
 import { freePorts } from "../../../scripts/support/ports.ts";
 import { until } from "../../../scripts/support/wait.ts";
@@ -64,7 +65,7 @@ Deno.test("jobs.ts produces and finishes jobs with two workers", async () => {
   await using kv = await connect(url);
   const workers = Array.from({ length: 2 }, () =>
     new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--allow-net", new URL("jobs.ts", EXAMPLES).pathname, url],
+      args: ["run", "--quiet", "--allow-net", fileURLToPath(new URL("jobs.ts", EXAMPLES)), url],
       stdin: "null",
       stdout: "null",
     }).spawn());
@@ -83,7 +84,14 @@ Deno.test("edge.ts serves a cached setting and counts a vote once", async () => 
   await kv.set("settings/theme", "dark");
   const [port] = freePorts(1);
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--allow-net", new URL("edge.ts", EXAMPLES).pathname, `${port}`, url],
+    args: [
+      "run",
+      "--quiet",
+      "--allow-net",
+      fileURLToPath(new URL("edge.ts", EXAMPLES)),
+      `${port}`,
+      url,
+    ],
     stdin: "null",
     stdout: "null",
   }).spawn();

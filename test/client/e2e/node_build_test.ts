@@ -2,6 +2,7 @@
 // it.
 
 import { assertEquals } from "@std/assert";
+import { pathToFileURL } from "node:url";
 import { buildClient } from "../../../scripts/build_client.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { findProgram } from "../../../scripts/support/find_program.ts";
@@ -67,7 +68,10 @@ Deno.test("the package's type declarations match its runtime exports", async () 
     ...Deno.readTextFileSync(`${module}.d.ts`)
       .matchAll(/^export declare (?:class|function|const) (\w+)/gm),
   ].map(([, name]) => name);
-  assertEquals(declared.toSorted(), Object.keys(await import(`file://${module}.js`)).toSorted());
+  assertEquals(
+    declared.toSorted(),
+    Object.keys(await import(pathToFileURL(`${module}.js`).href)).toSorted(),
+  );
 });
 
 Deno.test({

@@ -2,6 +2,7 @@
 // current SDK against an old cluster.
 
 import { assert, assertEquals } from "@std/assert";
+import { pathToFileURL } from "node:url";
 import { connect, type Kv } from "../../../src/client/mod.ts";
 import { until } from "../../../scripts/support/wait.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
@@ -84,7 +85,7 @@ for (const name of RELEASES) {
         await using kv = await connect(old.nodes[0].http);
         assertEquals(await program(kv), EXPECTED, "this SDK, the release's cluster");
         await passLock(kv, kv);
-        const sdk = await import(`file://${dir}/src/client/mod.ts`);
+        const sdk = await import(pathToFileURL(`${dir}/src/client/mod.ts`).href);
         await using earlier = await sdk.connect(now.nodes[0].http);
         assertEquals(await program(earlier), EXPECTED, "the release's SDK, this cluster");
         if (earlier.lock === undefined) return; // The first release has no locks.

@@ -1,6 +1,7 @@
 // Browser test of the dashboard on a cluster that requires bearer tokens.
 
 import { assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { browserTest } from "../../support/browser.ts";
 import { waitUntilHealthy, withPage } from "./page_host.ts";
@@ -12,9 +13,7 @@ Deno.test({
     const dir = Deno.makeTempDirSync({ prefix: "pontoon-page-" });
     const file = `${dir}/tokens.json`;
     const token = async (name: string, roles: string) => {
-      const script = decodeURIComponent(
-        new URL("../../../scripts/token.ts", import.meta.url).pathname,
-      );
+      const script = fileURLToPath(new URL("../../../scripts/token.ts", import.meta.url));
       const { stdout } = await new Deno.Command(Deno.execPath(), {
         args: ["run", "-A", "--quiet", script, name, "--roles", roles, "--file", file],
         stderr: "null",

@@ -1,6 +1,7 @@
 // Tests of the time limit, output limit and process cleanup of the test runner's child processes.
 
 import { assert, assertEquals } from "@std/assert";
+import process from "node:process";
 import { runBounded } from "../../../scripts/test/bounded_process.ts";
 
 const cwd = new URL(".", import.meta.url);
@@ -11,6 +12,7 @@ function sh(script: string, timeoutMs = 30_000) {
 
 function isAlive(pid: number): boolean {
   try {
+    if (Deno.build.os !== "linux") return process.kill(pid, 0);
     // A killed child that has not been awaited is a zombie, which counts as dead here.
     return !/^State:\s+Z/m.test(Deno.readTextFileSync(`/proc/${pid}/status`));
   } catch {
@@ -52,7 +54,9 @@ Deno.test("runBounded() keeps the beginning and the end of an endless output", a
 Deno.test("runBounded() lowers the priority of a process that yields", async () => {
   const run = async (script: string, yields: boolean) =>
     (await runBounded("sh", { args: ["-c", script], cwd, timeoutMs: 30_000, yields })).output;
-  const niceness = async (yields: boolean) => Number(await run("nice", yields));
+  // Only GNU's `nice` prints the niceness when it has no arguments.
+  const query = Deno.build.os === "linux" ? "nice" : "ps -o nice= -p $$";
+  const niceness = async (yields: boolean) => Number(await run(query, yields));
   assert(await niceness(true) > await niceness(false));
   // With autogrouping, Linux ignores niceness between sessions.
   const session = async (yields: boolean) =>

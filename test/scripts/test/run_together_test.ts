@@ -1,6 +1,7 @@
 // Tests of running several test files in one process.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { runTogether } from "../../../scripts/test/run_file.ts";
 
 const root = new URL("../../../", import.meta.url);
@@ -8,7 +9,7 @@ const root = new URL("../../../", import.meta.url);
 /** Writes the given sources to files and runs them in one process. */
 async function together(sources: Record<string, string>) {
   Deno.mkdirSync(new URL("out", root), { recursive: true });
-  const dir = Deno.makeTempDirSync({ dir: decodeURIComponent(new URL("out", root).pathname) });
+  const dir = Deno.makeTempDirSync({ dir: fileURLToPath(new URL("out", root)) });
   const folder = `out/${dir.split("/").at(-1)}/`;
   try {
     for (const [name, source] of Object.entries(sources)) {

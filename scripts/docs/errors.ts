@@ -33,6 +33,7 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "locked": "Another client holds the lock. Set `wait` to queue for it.",
   "no-lease": "The lease expired or was dropped. Acquire a new lease or lock.",
   "too-many-leases": "The token has used its share of leases or leased keys.",
+  "key-exists": "The key of a `putStamped` exists. Use distinct suffixes in one transaction.",
   "txn-too-large": "The transaction processes or returns too many bytes. Split it.",
   "range-too-large": "The ranges contain over 10,000 keys. Use `DELETE /keys`.",
   "idempotency-stale": "The session has already acknowledged this sequence number.",

@@ -14,7 +14,10 @@ export type LogIndex = Brand<number, "LogIndex">;
 export type ReplicaId = Brand<number, "ReplicaId">;
 /** ID of a partition and of its Raft group. 0 is the meta group. */
 export type PartitionId = Brand<number, "PartitionId">;
-/** Log index at which a key last changed. Revisions are comparable only within one partition. */
+/**
+ * Version of a key: the log index of its last change, plus the partition's revision offset
+ * (invariant: revision-offset). Revisions are comparable only within one partition.
+ */
 export type Revision = Brand<number, "Revision">;
 /**
  * ID of a data directory: 32 random lower-case hex digits, generated at first start, never reused.

@@ -106,4 +106,9 @@ export interface Admin {
    * never one that was acknowledged.
    */
   abandon(partition: number, options?: CallOptions): Promise<number>;
+  /**
+   * Makes all later revisions, fencing tokens and stamped keys greater than `floor`. It needs the
+   * write role for all keys, and is safe to repeat.
+   */
+  raiseRevisions(floor: number, options?: CallOptions): Promise<void>;
 }

@@ -76,6 +76,10 @@ export class HttpAdmin implements Admin {
     return (answer.document as { count: number }).count;
   }
 
+  raiseRevisions(floor: number, options?: CallOptions): Promise<void> {
+    return this.#change("/cluster/revisions", { floor }, options);
+  }
+
   async #change(target: string, document: unknown, options?: CallOptions): Promise<void> {
     await this.#post(target, document, options);
   }

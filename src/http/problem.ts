@@ -36,6 +36,7 @@ export type RequestProblemCode =
   | "locked"
   | "no-lease"
   | "too-many-leases"
+  | "key-exists"
   | "txn-too-large"
   | "watch-too-slow"
   | "unauthorized"
@@ -84,6 +85,7 @@ export const PROBLEMS: Readonly<Record<AnyProblemCode, ProblemKind>> = {
   "locked": { status: 409, title: "Lock is held", retryable: true },
   "no-lease": { status: 409, title: "Lease expired or revoked", retryable: false },
   "too-many-leases": { status: 429, title: "Too many leases", retryable: true, retryAfter: 1 },
+  "key-exists": { status: 409, title: "Stamped key exists", retryable: false },
   "txn-too-large": { status: 413, title: "Transaction too large", retryable: false },
   "range-too-large": { status: 409, title: "Range too large", retryable: false },
   "idempotency-stale": { status: 409, title: "Idempotency sequence is stale", retryable: false },

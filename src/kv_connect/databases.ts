@@ -340,7 +340,7 @@ export class Databases {
           ...compares,
           ...unchanged,
         ],
-        then: mutations.map((mutation) => toOperation(database, mutation, generation)),
+        then: toOperations(database, mutations, generation),
         else: [key, ...unchanged.map((compare) => compare.key)].map((key) => ({
           kind: "get",
           key,
@@ -349,6 +349,9 @@ export class Databases {
       });
       const { result } = answer.applied;
       if (result.kind === "txn-failed") {
+        if (result.error === "key-exists") {
+          throw new KvConnectError(503, "Not applied: the versionstamped key already exists");
+        }
         throw new KvConnectError(
           400,
           `Not applied: the key of mutation ${result.operation + 1} does not hold a KvU64`,
@@ -415,6 +418,26 @@ function toCompares(
 
 function toExpiry({ expiresAtMs }: Mutation): Expiry {
   return expiresAtMs > 0 ? { kind: "at", timeMs: expiresAtMs } : { kind: "none" };
+}
+
+/**
+ * Converts each mutation to one operation. In Deno KV, the last of several writes to a
+ * versionstamped key wins. `putStamped` never replaces a key, so the earlier writes become reads.
+ */
+function toOperations(
+  database: Database,
+  mutations: readonly Mutation[],
+  generation: number,
+): TxnOperation[] {
+  const operations = mutations.map((mutation) => toOperation(database, mutation, generation));
+  const lastByPrefix = new Map<Key, number>();
+  for (const [i, operation] of operations.entries()) {
+    if (operation.kind !== "putStamped") continue;
+    const earlier = lastByPrefix.get(operation.prefix);
+    if (earlier !== undefined) operations[earlier] = { kind: "get", key: database.generationKey };
+    lastByPrefix.set(operation.prefix, i);
+  }
+  return operations;
 }
 
 function toOperation(database: Database, mutation: Mutation, generation: number): TxnOperation {

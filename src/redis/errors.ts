@@ -41,7 +41,8 @@ export const OPERATION_ERRORS: Readonly<Record<OperationError, ErrorReply>> = {
   "value-too-large": new ErrorReply(TOO_LONG),
   "long-value": new ErrorReply(WRONG_TYPE),
   "no-such-items": new ErrorReply(WRONG_TYPE),
-  // These two cannot occur, because no Redis command uses leases.
+  // These cannot occur, because no Redis command uses leases or stamped keys.
+  "key-exists": new ErrorReply("ERR key exists"),
   "no-lease": new ErrorReply("ERR no such lease"),
   "too-many-leases": new ErrorReply("ERR too many leases"),
 };

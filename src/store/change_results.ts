@@ -50,7 +50,7 @@ export class ChangeResults {
 
 /** Expands the code of a write in the entry at `index` into its result. */
 export function expandChangeCode(code: ChangeCode, index: LogIndex): CommandResult {
-  const revision: number = index; // A revision is the log index of the change.
+  const revision: number = index; // (invariant: revision-offset)
   switch (code) {
     case ChangeCode.Deleted:
       return { kind: "deleted", revision };

@@ -52,6 +52,7 @@ export function newOverlay(state: PartitionState, command: TxnCommand): Overlay 
     state.leases,
     state.stepsMs,
     caller,
+    state.level,
   );
 }
 

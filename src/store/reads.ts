@@ -164,7 +164,7 @@ export function validateReadSet(state: PartitionState, { appliedIndex, keys }: R
     if ((getRecord(state, key)?.revision ?? 0) !== revision) return false;
     if (revision === 0) missing.add(key);
   }
-  const seenAt: number = appliedIndex; // A revision is the log index of the change.
+  const seenAt: number = appliedIndex; // (invariant: revision-offset)
   return missing.size === 0 || !state.history.mayHaveChanged(missing, seenAt);
 }
 

@@ -36,6 +36,8 @@
 //   15 collection items  key | u32 length, an edit that appends to one list (`collections/edits.ts`)
 //
 // At level `Owners` and above, items 3 to 6 and 9 have an owner (`owners.ts`) after their type.
+//
+// Level `RevisionFloor` appends the revision offset to the header.
 
 import { assert } from "../base/assert.ts";
 import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
@@ -135,6 +137,7 @@ export function* encodeSnapshot(
   const { floor } = state.history;
   writer.u8(Item.Header).u8(state.level).f64(state.timeMs).f64(floor.revision).f64(floor.subIndex);
   if (state.level >= Level.Leases) writer.f64(state.steps.sumMs).f64(state.steps.term);
+  if (state.level >= Level.RevisionFloor) writer.f64(state.revisionOffset);
   for (const _ of writeItems(writer, state, counts, use === "hashed")) {
     if (writer.length >= CHUNK_BYTES) yield writer.take();
   }
@@ -294,6 +297,7 @@ export class SnapshotDecoder {
   #level: number = Level.First;
   #timeMs = 0;
   #steps: TimeSteps = { sumMs: 0, term: 0 };
+  #revisionOffset = 0;
   /** Position of the last change loaded, initially the history's floor. */
   #lastChange: WatchPosition = { revision: 0, subIndex: 0 };
   #lastItem = 0;
@@ -333,6 +337,7 @@ export class SnapshotDecoder {
       level: this.#level,
       timeMs: this.#timeMs,
       steps: this.#steps,
+      revisionOffset: this.#revisionOffset,
       records: this.#records,
       dedupe: this.#dedupe,
       history: this.#history,
@@ -465,6 +470,7 @@ export class SnapshotDecoder {
     if (this.#level >= Level.Leases) {
       this.#steps = { sumMs: reader.integer(), term: reader.integer() };
     }
+    if (this.#level >= Level.RevisionFloor) this.#revisionOffset = reader.integer();
   }
 
   /**

@@ -149,6 +149,7 @@ await using cluster = TestCluster.start({
 await cluster.ready(120_000);
 const [node] = cluster.nodes;
 await fill(node);
+await post(node, "/cluster/revisions", { floor: 2 ** 40 });
 await fillLater(node, "a");
 const backup = `${folder}/backup.kvb`;
 const made = await run(["backup", backup, "--force", "-o", "json", "-e", node.http]);
@@ -159,6 +160,7 @@ await until("every partition has a snapshot", 30_000, async () => {
   return data.every(({ snapshotBytes }: { snapshotBytes: number }) => snapshotBytes > 0);
 });
 // Write after the snapshots, so that recovery must also replay the logs.
+await post(node, "/cluster/revisions", { floor: 2 ** 41 });
 for (let i = 0; i < 10; i++) await put(node, `late-${i}`, `late ${i}`);
 await fillLater(node, "b");
 const keys = await (await fetch(`http://${node.http}/keys?limit=1000`)).json();

@@ -55,8 +55,9 @@ class Rig {
       const isLed = this.leaders[partition] === node;
       const read = (_: number, settle: (outcome: string) => void) =>
         settle(isLed ? "ready" : "not-leader");
-      const replica = { serving: true, appliedIndex: index, read };
-      return { partition, replica, data: { store, shownTimeMs: timeMs } } as unknown as HostedData;
+      const replica = { serving: true, read };
+      const data = { store, appliedIndex: index, shownTimeMs: timeMs };
+      return { partition, replica, data } as unknown as HostedData;
     };
   }
 

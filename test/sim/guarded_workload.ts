@@ -1,4 +1,6 @@
-// Clients of guarded cross-partition transactions, and a nemesis that drops the watch history.
+// Clients of guarded cross-partition transactions, and nemeses that drop the watch history and
+// raise the revision floor.
+//
 // Each client owns its keys and retries every request under one idempotency key until it is
 // decided, so it knows which results are possible. The clients call the node's service directly,
 // because only the Redis frontend creates `absentSince` comparisons.
@@ -12,6 +14,7 @@ import type { SeededRandom } from "./random.ts";
 const COUNTERS = 3;
 const PAUSE_MS_MAX = 80;
 const TRIM_PAUSE_MS_MAX = 200;
+const RAISE_PAUSE_MS_MAX = 1000;
 const TIMEOUT_MS = 3000;
 const OPTIONS: RequestOptions = { forward: "forward", timeoutMs: 1500 };
 
@@ -34,6 +37,7 @@ export class GuardedWorkload {
     const { guarders = 0 } = this.#host.options;
     for (let id = 0; id < guarders; id++) this.#begin(() => this.#runClient(id));
     if (guarders > 0) this.#begin(() => this.#dropHistories());
+    if (guarders > 0) this.#begin(() => this.#raiseRevisions());
   }
 
   stop(): void {
@@ -123,6 +127,16 @@ export class GuardedWorkload {
       await this.#pause(PAUSE_MS_MAX);
     }
     throw new Stopped();
+  }
+
+  /** Raises the revision floor under all other workloads, as an import into a live cluster does. */
+  async #raiseRevisions(): Promise<void> {
+    for (let floor = 0; !this.#isStopped;) {
+      await this.#pause(RAISE_PAUSE_MS_MAX);
+      floor += this.#random.pick([10, 1000, 2 ** 32]);
+      const { life } = this.#random.pick(this.#host.nodes);
+      life?.incarnation.run(() => void life.running?.node.api.raiseRevisions(floor, OPTIONS));
+    }
   }
 
   /** Makes leaders drop their watch histories, as they do under memory pressure. */

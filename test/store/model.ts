@@ -159,10 +159,11 @@ export class Model {
       }
       case "txn":
         return this.#transact(command);
+      case "raiseRevisions":
       case "trimHistory":
       case "clear":
       case "clearStep":
-        throw new Error("The model supports neither range deletion nor history trimming");
+        throw new Error("The model supports no range deletion, history trimming or revision floor");
     }
     this.#reap(command.key);
     const live = this.live(command.key);

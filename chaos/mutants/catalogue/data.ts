@@ -160,7 +160,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "reads within a session are monotonic",
     seenIn: "Terry et al., Session Guarantees for Weakly Consistent Replicated Data, 1994",
     file: "src/node/routing/stale_reads.ts",
-    target: "replica.appliedIndex < bounds.minApplied",
-    replacement: "replica.appliedIndex < 0",
+    target: "data.appliedIndex < bounds.minApplied",
+    replacement: "data.appliedIndex < 0",
   },
 ];

@@ -33,9 +33,9 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     breaks: "equal state at equal index",
     seenIn: "skipping work when no client is waiting for the result",
     file: "src/store/apply.ts",
-    target: "      const applied = applyOne(state, index, decodeEnvelope(change.envelope));",
+    target: "      const applied = applyOne(state, decodeEnvelope(change.envelope));",
     replacement: `      if (!wanted && change.envelope[2] !== 0) change.envelope[2] = 0;
-      const applied = applyOne(state, index, decodeEnvelope(change.envelope));`,
+      const applied = applyOne(state, decodeEnvelope(change.envelope));`,
   },
   {
     name: "key-twice-in-an-entry",

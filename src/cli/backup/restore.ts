@@ -20,6 +20,7 @@ import { BulkWriter } from "../bulk_writer.ts";
 import { CollectionWriter } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
+import { raiseRevisionsAbove } from "../revision_floor.ts";
 import { readBlocks } from "./file.ts";
 import { type LongValue, replayCollections } from "./collections.ts";
 import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
@@ -72,6 +73,10 @@ export async function restore(
   const start = options.resume
     ? resumed(stateToResume(stateFile), { clusterId, wanted, options })
     : await fresh(context, kv, { clusterId, wanted, options });
+  // Recorded changes after the restore point count too, because clients have seen their revisions.
+  const revision = [...wanted.state.partitions.values()]
+    .reduce((highest, { changesTo }) => Math.max(highest, changesTo.revision), 0);
+  await raiseRevisionsAbove(context, { revision, wallMs: wanted.state.header.createdMs });
   const run = new RestoreRun(context, kv, wanted, stateFile, start);
   await run.run();
   const isExact = start.wasEmpty && options.check;

@@ -20,9 +20,10 @@ import {
 } from "../ndjson_operation.ts";
 import { importDenoKv } from "./deno_kv.ts";
 import { Progress } from "../progress.ts";
+import { raiseRevisionsAbove, REVISION_GAP } from "../revision_floor.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 
-/** Fields allowed in a line. Revisions are ignored, because the cluster assigns its own. */
+/** Fields allowed in a line. The cluster assigns new revisions, above those in the file. */
 const FIELDS = [
   ...["key", "key64", "value", "encoding", "json", "contentType", "ttlMs", "ttl"],
   ...["revision", "createRevision"],
@@ -147,6 +148,10 @@ class Import {
   /** Number of string values that were read as the JSON text of a number, boolean or null. */
   #guesses = 0;
   #firstGuess = "";
+  /** Highest revision in the lines so far, which only an export has. */
+  #revision = 0;
+  /** Highest source revision that the cluster's revisions are safely above. */
+  #coveredRevision = 0;
 
   constructor(context: Context, kv: Kv, options: ImportOptions, state: ImportState | undefined) {
     this.#context = context;
@@ -173,6 +178,10 @@ class Import {
     try {
       const document = parseDocument(text);
       if (this.#isEnd(document)) return false;
+      const { revision } = document.members;
+      if (Number.isSafeInteger(revision)) {
+        this.#revision = Math.max(this.#revision, Number(revision));
+      }
       const place = parsePart(document);
       if (place !== undefined) {
         this.#part = { part: this.#parseItems(document, place), number };
@@ -238,6 +247,10 @@ class Import {
 
   /** Writes the queued lines. Throws `Exit` for the first line that failed. */
   async flush(): Promise<void> {
+    if (this.#revision > this.#coveredRevision) {
+      const floor = await raiseRevisionsAbove(this.#context, { revision: this.#revision });
+      this.#coveredRevision = (floor ?? Infinity) - REVISION_GAP / 2;
+    }
     const next = this.#part;
     this.#part = undefined;
     // Other lines have followed, so an incomplete collection will get no more parts.

@@ -227,7 +227,7 @@ export class LockService {
   async turn(standing: Waiter, waitMs: number): Promise<QueuePosition | Failure> {
     const { token, options: { client } } = standing;
     const untilMs = this.#clock.monotonicMs() + waitMs;
-    const applied: number = token; // a revision is a log index
+    const applied: number = token; // (invariant: revision-offset)
     let wake = () => {};
     let end: Failure | undefined;
     const endWith = (reason: Failure) => () => {
@@ -285,7 +285,7 @@ export class LockService {
     limitMs: number,
     onWait: (resolve: () => void) => void,
   ): Promise<void> {
-    const revision: number = line.appliedIndex; // a revision is a log index
+    const revision: number = line.appliedIndex; // (invariant: revision-offset)
     const position = { revision, subIndex: WHOLE_REVISION };
     const events = this.#service.events(line.partition, position, { kind: "key", key }, true);
     const { promise, resolve } = Promise.withResolvers<void>();

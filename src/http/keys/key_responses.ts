@@ -181,6 +181,7 @@ const OPERATION_FAILURES: Readonly<Record<OperationError, string>> = {
   "no-such-items": "The items do not exist, or the value has the wrong type",
   "no-lease": "The lease does not exist or has expired",
   "too-many-leases": "The partition has reached its limit of leases or leased keys",
+  "key-exists": "The stamped key already exists",
 };
 
 /**

@@ -137,7 +137,7 @@ function rangeAfter(range: KeyRange, lastKey: Key, reverse: boolean): KeyRange {
 /** Converts applied indexes to history positions, in ascending partition order. */
 export function positionsAt(applied: FirstApplied): PartitionPosition[] {
   return [...applied].sort(([a], [b]) => a - b).map(([partition, index]) => {
-    const revision: number = index; // a revision is the log index of the change
+    const revision: number = index; // (invariant: revision-offset)
     return { partition, position: { revision, subIndex: WHOLE_REVISION } };
   });
 }

@@ -66,11 +66,12 @@ async function computeHash(
   deadlineMs: number,
 ): Promise<OneHash | undefined> {
   const { replica, partition } = hosted;
-  while (!replica.serving || replica.appliedIndex < applied) {
+  const source = hosted.kind === "meta" ? replica : hosted.data;
+  while (!replica.serving || source.appliedIndex < applied) {
     if (clock.monotonicMs() >= deadlineMs) return undefined;
     await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
   }
-  const { appliedIndex } = replica;
+  const { appliedIndex } = source;
   if (hosted.kind === "meta") {
     return { partition, applied: appliedIndex, hash: hosted.machine.stateHash() };
   }

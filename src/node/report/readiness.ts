@@ -192,7 +192,7 @@ export class CatchUpTracker {
       const look = this.#looks.get(replica);
       if (look === undefined) {
         if (replica.leader !== NONE && this.#looks.size < LOOKS_MAX) this.#look(partition, replica);
-      } else if (look.index !== undefined && replica.appliedIndex >= look.index) {
+      } else if (look.index !== undefined && hosted.data.appliedIndex >= look.index) {
         this.#looks.delete(replica);
         if (nowMs - look.atMs <= CATCH_UP_MS_MAX) this.#current.add(replica);
       }

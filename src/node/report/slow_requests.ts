@@ -94,7 +94,8 @@ export class SlowRequests {
         ...(readIndexMs === undefined ? {} : { readIndexMs: rounded(readIndexMs) }),
       };
     }
-    const batch = index === undefined ? undefined : replica.times.findBatch(index);
+    const offset = this.#hosting.data(partition)?.data.store.revisionOffset ?? 0;
+    const batch = index === undefined ? undefined : replica.times.findBatch(index - offset);
     if (batch === undefined) return { ledHere: true };
     const { appendedMs, durableMs, committedMs, appliedMs } = batch;
     const parts = {

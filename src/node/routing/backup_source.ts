@@ -42,7 +42,7 @@ export async function freezePartition(
   const index = await presentIndex(deps, partition, options);
   if (typeof index !== "number") return index;
   const { replica, data } = hosted;
-  while (!replica.serving || replica.appliedIndex < index) {
+  while (!replica.serving || data.appliedIndex < index) {
     if (clock.monotonicMs() >= deadlineMs) {
       return failure("unavailable", "none", "the replica did not catch up with the leader in time");
     }
@@ -50,7 +50,7 @@ export async function freezePartition(
   }
   // The index and the state are captured in one synchronous step, so no entry is applied in
   // between.
-  const { appliedIndex } = replica;
+  const { appliedIndex } = data;
   return { ok: true, nodeId, partition, appliedIndex, state: data.store.freeze() };
 }
 
@@ -98,5 +98,6 @@ export function salvagePartition(
     if (type === EntryType.Normal && data.length > 0) salvaged.apply(index, term, data, false);
     appliedIndex = index;
   }
+  appliedIndex += salvaged.store.revisionOffset;
   return { ok: true, nodeId, partition, appliedIndex, state: salvaged.store.freeze() };
 }

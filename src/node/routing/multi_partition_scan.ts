@@ -180,7 +180,7 @@ interface PartitionState extends ReadAt {
 /** Returns the current state of the replicas that are serving. */
 function statesOf(replicas: readonly HostedData[]): PartitionState[] {
   return replicas.filter(({ replica }) => replica.serving).map(
-    ({ partition, replica: { appliedIndex }, data: { store, estimatedTimeMs: timeMs } }) => ({
+    ({ partition, data: { store, appliedIndex, estimatedTimeMs: timeMs } }) => ({
       partition,
       store,
       appliedIndex,

@@ -25,9 +25,9 @@ export class StaleReads {
 
   /** Returns the replica's current staleness, or undefined if it does not satisfy `bounds`. */
   within(hosted: HostedData, bounds: StaleBounds): Staleness | undefined {
-    const { replica } = hosted;
+    const { replica, data } = hosted;
     if (!replica.serving || !replica.admitted) return undefined;
-    if (bounds.minApplied !== undefined && replica.appliedIndex < bounds.minApplied) {
+    if (bounds.minApplied !== undefined && data.appliedIndex < bounds.minApplied) {
       return undefined;
     }
     if (bounds.maxStalenessMs === undefined) {
@@ -40,14 +40,14 @@ export class StaleReads {
     return ageMs !== undefined && ageMs <= bounds.maxStalenessMs ? { ageMs } : undefined;
   }
 
-  #freshnessOf({ partition, replica }: HostedData): StalenessTracker {
+  #freshnessOf({ partition, replica, data }: HostedData): StalenessTracker {
     const known = this.#tracked.get(partition);
     if (known?.replicaId === replica.id) return known.freshness;
     // A new replica needs a new tracker, because it may lack entries that its predecessor had
     // applied.
     const freshness = new StalenessTracker({
       clock: this.#clock,
-      replica,
+      replica: data,
       confirm: () => this.#looks.fetchAppliedIndex(partition),
     });
     this.#tracked.set(partition, { replicaId: replica.id, freshness });

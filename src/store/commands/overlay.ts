@@ -3,6 +3,7 @@
 // succeeded.
 
 import type { Revision } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
 import { type Lease, Leases } from "../leases.ts";
 import type { ListsChange } from "../collections/change.ts";
 import type { CollectionVersion } from "../collections/documents.ts";
@@ -44,6 +45,8 @@ export class Overlay {
   readonly #timeMs: PartitionTimeMs;
   /** Revision of all writes in this transaction. */
   readonly revision: Revision;
+  /** Feature level of the partition. */
+  readonly level: number;
   /** Latest buffered record of each written key, or undefined if the key was removed. */
   readonly #written = new Map<Key, RecordView | undefined>();
   /** Buffered writes, in the order in which watchers will see them. */
@@ -66,7 +69,9 @@ export class Overlay {
     leases = new Leases(),
     stepsMs = 0,
     caller?: LeaseCaller,
+    level: number = Level.First,
   ) {
+    this.level = level;
     this.#caller = caller;
     this.#table = table;
     this.#timeMs = timeMs;

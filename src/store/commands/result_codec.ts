@@ -34,6 +34,7 @@ const ERRORS: readonly OperationError[] = [
   "too-many-leases",
   "long-value",
   "no-such-items",
+  "key-exists",
 ];
 
 export const ERROR: Codec<OperationError> = {

@@ -202,6 +202,8 @@ function tapReads(
   data: Extract<HostedReplica, { readonly kind: "data" }>["data"],
 ): void {
   const { facts } = watched;
+  const toLogIndex = (answer: { readonly appliedIndex: number }) =>
+    answer.appliedIndex - data.store.revisionOffset;
   const readLocal = data.readLocal.bind(data);
   data.readLocal = (key) => {
     const answer = readLocal(key);
@@ -218,7 +220,7 @@ function tapReads(
   data.read = (key, deadlineMs, settle) => {
     const needed = facts.committedIndex;
     read(key, deadlineMs, (answer) => {
-      if (answer.ok) checkRead(watched, needed, answer.appliedIndex);
+      if (answer.ok) checkRead(watched, needed, toLogIndex(answer));
       settle(answer);
     });
   };
@@ -228,7 +230,7 @@ function tapReads(
     page(query, deadlineMs, (answer) => {
       // A pinned view is old by design. `list_append_workload.ts` checks that it was current when it was
       // taken.
-      if (answer.ok && query.moment === undefined) checkRead(watched, needed, answer.appliedIndex);
+      if (answer.ok && query.moment === undefined) checkRead(watched, needed, toLogIndex(answer));
       settle(answer);
     });
   };

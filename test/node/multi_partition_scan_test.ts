@@ -56,7 +56,7 @@ class Rig {
       const read = (_: number, settle: (outcome: string) => void) =>
         settle(isLed ? "ready" : "not-leader");
       const replica = { serving: true, read };
-      const data = { store, appliedIndex: index, shownTimeMs: timeMs };
+      const data = { store, appliedIndex: index, estimatedTimeMs: timeMs };
       return { partition, replica, data } as unknown as HostedData;
     };
   }

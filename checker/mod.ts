@@ -91,6 +91,11 @@ export {
   type WatchPosition,
   type WatchSession,
 } from "./watch/check.ts";
+export {
+  findRegisterAnomalies,
+  REGISTER_ANOMALY_TYPES,
+  type RegisterAnomaly,
+} from "./verdict/register_anomalies.ts";
 export { checkApplied } from "./applied_order.ts";
 export {
   type Anomaly,

@@ -1,0 +1,83 @@
+// Tests of the classification of anomalies in register-like histories.
+
+import { assertEquals } from "@std/assert";
+import { findRegisterAnomalies, type Operation } from "../mod.ts";
+
+type Step = readonly [input: unknown, output: unknown];
+
+const put = (value: number, output = {}, more = {}): Step => [
+  { f: "put", key: "k", value, ...more },
+  output,
+];
+const get = (value?: number, revision?: number): Step => [
+  { f: "get", key: "k" },
+  value === undefined ? { status: 404 } : { status: 200, value, revision },
+];
+
+function sequential(steps: readonly Step[]): Operation[] {
+  return steps.map(([input, output], i) => (
+    { process: 0, call: 2 * i, return: 2 * i + 1, input, output, returnedMs: 1000 * i }
+  ));
+}
+
+function types(...steps: Step[]): string[] {
+  return findRegisterAnomalies(sequential(steps)).map(({ type }) => type);
+}
+
+Deno.test("an acknowledged write that is never seen again is one lost write", () => {
+  const anomalies = findRegisterAnomalies(sequential([put(10), put(121), get(10), get(10)]));
+  assertEquals(anomalies.map(({ type, text }) => `${type}: ${text}`), [
+    "lost write: put k=121 was acknowledged at 1.000 s; get k returned the older value 10 at 2.000 s",
+  ]);
+  assertEquals(types(put(1), get()), ["lost write"]);
+});
+
+Deno.test("an outdated read is a stale read if the newer value is seen again", () => {
+  assertEquals(types(put(1), put(2), get(1), get(2)), ["stale read"]);
+  const history = sequential([put(1), put(2), get(2), get(1)]);
+  history[1] = { ...history[1]!, return: undefined };
+  assertEquals(findRegisterAnomalies(history).map(({ type }) => type), ["stale read"]);
+});
+
+Deno.test("a read of a rejected write is dirty, and any other unknown value was never written", () => {
+  const [rejected, ...rest] = sequential([put(1), get(1), get(7)]);
+  assertEquals(findRegisterAnomalies(rest, [rejected!]).map(({ type }) => type), [
+    "value never written",
+    "dirty read",
+  ]);
+  assertEquals(types(put(1, { status: 412 }, { ifMatch: 5 }), get(1)), ["dirty read"]);
+});
+
+Deno.test("a write that takes effect twice is a duplicated write", () => {
+  assertEquals(types(put(1, { revision: 1 }), get(1, 3)), ["duplicated write"]);
+  assertEquals(
+    types([{ f: "append", key: "k", value: "1 " }, null], [{ f: "get", key: "k" }, "1 1 "]),
+    ["duplicated write"],
+  );
+});
+
+Deno.test("a write under an outdated condition is a lost update or write skew", () => {
+  const cas = (value: number) => put(value, { revision: value }, { f: "cas", ifMatch: 1 });
+  assertEquals(types(put(1, { revision: 1 }), cas(2), cas(3)), ["lost update"]);
+  const txn = {
+    f: "txn",
+    if: [{ target: "exists", key: "k", exists: false }],
+    then: [{ kind: "put", key: "other", value: 2 }],
+  };
+  assertEquals(types(put(1), [txn, { succeeded: true }]), ["write skew"]);
+});
+
+Deno.test("sets and Jepsen's registers are classified like keys", () => {
+  assertEquals(types([{ f: "add", value: 1 }, true], [{ f: "read" }, []]), ["lost write"]);
+  const write = (value: number): Step => [{ f: "write", value }, null];
+  assertEquals(types(write(1), write(2), [{ f: "read" }, 1]), ["lost write"]);
+});
+
+Deno.test("legal histories have no anomalies", () => {
+  assertEquals(types(get(), put(1), put(2), put(1), get(1)), []);
+  assertEquals(types(put(1, {}, { ttl: 5 }), get(1), get()), []);
+  assertEquals(types(put(1), [{ f: "delete", key: "k" }, { status: 200 }], get()), []);
+  const late = sequential([put(1), put(2), get(2), get(1)]);
+  late[0] = { ...late[0]!, return: undefined };
+  assertEquals(findRegisterAnomalies(late), []);
+});

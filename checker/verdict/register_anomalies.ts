@@ -1,0 +1,322 @@
+// Names the anomalies in an illegal history of registers, keys or sets, in O(n log n) time.
+//
+// A read is outdated if every write that could have supplied its value was certainly overwritten
+// before the read began. The classification only explains a verdict and never decides one: it
+// assumes that keys start absent, and some illegal histories contain none of these patterns.
+
+import { isKnown, type Json, type Operation } from "../history/types.ts";
+import { valueKey } from "../models/values.ts";
+import { type Access, formatValue, listAccesses } from "./register_accesses.ts";
+
+/** The anomaly types, with the most specific first. */
+export const REGISTER_ANOMALY_TYPES = [
+  "value never written",
+  "dirty read",
+  "duplicated write",
+  "lost write",
+  "stale read",
+  "lost update",
+  "write skew",
+] as const;
+
+export interface RegisterAnomaly {
+  readonly type: typeof REGISTER_ANOMALY_TYPES[number];
+  /** Description in terms of the history, without the type or a full stop. */
+  readonly text: string;
+  /** The operations involved. The last one observed the anomaly. */
+  readonly operations: readonly Operation[];
+}
+
+/** Proof that a key had the value of `access` at some point between two history positions. */
+interface Sighting {
+  readonly access: Access;
+  readonly value: string;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** An anomaly, and for a lost write whether an overwrite may merely have hidden a stale read. */
+type Finding = RegisterAnomaly & { readonly isAmbiguous?: boolean };
+
+function identify(value: Json | undefined): string {
+  return `${typeof value} ${valueKey(value)}`;
+}
+
+const ABSENT = identify(null);
+
+function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const group = groups.get(keyOf(item));
+    if (group === undefined) groups.set(keyOf(item), [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
+function endOf({ operation, isDeferred }: Access): number {
+  return isDeferred ? Infinity : operation.return ?? Infinity;
+}
+
+/** Formats where and when an operation completed, such as " by n1 at 2.310 s". */
+function formatPlace({ node, returnedMs, line }: Operation, preposition: string): string {
+  // A time since the Unix epoch says less than a line number.
+  const when = returnedMs !== undefined && returnedMs < 1e10
+    ? ` at ${(returnedMs / 1000).toFixed(3)} s`
+    : line === undefined
+    ? ""
+    : ` (line ${line})`;
+  return `${node === undefined ? "" : ` ${preposition} ${node}`}${when}`;
+}
+
+function formatRead({ label, value, operation }: Access, adjective = ""): string {
+  const result = value === null
+    ? "found nothing"
+    : `returned ${adjective === "" ? "" : `the ${adjective} value `}${formatValue(value)}`;
+  return `${label} ${result}${formatPlace(operation, "on")}`;
+}
+
+function formatSighting({ access }: Sighting): string {
+  return access.kind === "write"
+    ? `${access.label} was acknowledged${formatPlace(access.operation, "by")}`
+    : formatRead(access);
+}
+
+/** Returns a lookup of the latest sighting that ended before a position and has another value. */
+function indexSightings(
+  sightings: readonly Sighting[],
+): (before: number, except: string) => Sighting | undefined {
+  const sorted = [...sightings].sort((a, b) => a.to - b.to);
+  // For each prefix, the two latest sightings with distinct values.
+  const latest: Sighting[][] = [];
+  for (const sighting of sorted) {
+    const all = [...latest.at(-1) ?? [], sighting].sort((a, b) => b.from - a.from);
+    const other = all.find(({ value }) => value !== all[0]!.value);
+    latest.push(other === undefined ? [all[0]!] : [all[0]!, other]);
+  }
+  return (before, except) => {
+    let [low, high] = [0, sorted.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (sorted[middle]!.to < before) low = middle + 1;
+      else high = middle;
+    }
+    return latest[low - 1]?.find(({ value }) => value !== except);
+  };
+}
+
+/** Fills in the values of accesses that name only a revision, and drops those that stay unknown. */
+function resolveRevisions(accesses: readonly Access[]): Access[] {
+  const values = new Map<number | undefined, Json>([[0, null]]);
+  for (const { revision, value } of accesses) {
+    if (revision !== undefined && revision > 0 && value !== undefined) values.set(revision, value);
+  }
+  return accesses.flatMap((access) => {
+    const value = access.value === undefined ? values.get(access.revision) : access.value;
+    return value === undefined ? [] : [{ ...access, value }];
+  });
+}
+
+/** Finds values that were written once but appear at two revisions. */
+function findDuplicates(byValue: ReadonlyMap<string, readonly Access[]>): Finding[] {
+  return [...byValue].flatMap(([value, accesses]): Finding[] => {
+    const writes = accesses.filter(({ kind }) => kind === "write");
+    const dated = accesses.filter(({ revision }) => revision !== undefined);
+    const second = dated.find(({ revision }) => revision !== dated[0]!.revision);
+    if (value === ABSENT || writes.length !== 1 || second === undefined) return [];
+    return [{
+      type: "duplicated write",
+      text: `${writes[0]!.label} was called once but took effect at revisions ` +
+        `${dated[0]!.revision} and ${second.revision}: ${formatRead(second)}`,
+      operations: [writes[0]!.operation, second.operation],
+    }];
+  });
+}
+
+/** Finds pairs of conditional writes that both replaced the same revision. */
+function findLostUpdates(accesses: readonly Access[], writers: ReadonlySet<Operation>): Finding[] {
+  const first = new Map<number, Access>();
+  return accesses.flatMap((access): Finding[] => {
+    const { kind, revision, operation, key, label } = access;
+    if (kind !== "condition" || !revision || !writers.has(operation)) return [];
+    const other = first.get(revision) ?? access;
+    first.set(revision, other);
+    return other.operation === operation ? [] : [{
+      type: "lost update",
+      text: `${other.label}${formatPlace(other.operation, "on")} and ${label}` +
+        `${formatPlace(operation, "on")} both replaced revision ${revision} of ${key}`,
+      operations: [other.operation, operation],
+    }];
+  });
+}
+
+/** Explains a read whose value no write can have supplied. */
+function explainUnwritten(read: Access, rejected: Access | undefined): Finding {
+  return rejected === undefined
+    ? {
+      type: "value never written",
+      text: `${formatRead(read)}, a value that no client had written to it`,
+      operations: [read.operation],
+    }
+    : {
+      type: "dirty read",
+      text: `${rejected.label} was rejected${formatPlace(rejected.operation, "by")}, but ` +
+        formatRead(read),
+      operations: [rejected.operation, read.operation],
+    };
+}
+
+/** Maximum number of writes of one value for which its reads are classified. */
+const SOURCES_MAX = 500;
+
+function classifyKey(all: readonly Access[], rejected: readonly Access[]): Finding[] {
+  const accesses = resolveRevisions(all);
+  const byValue = groupBy(accesses, ({ value }) => identify(value));
+  const writes = accesses.filter(({ kind }) => kind === "write");
+  const reads = accesses.filter(({ kind }) => kind === "read");
+  const writesOf = groupBy(writes, ({ value }) => identify(value));
+  const rejectedOf = groupBy(rejected, ({ value }) => identify(value));
+  const firstEnd = new Map<string, number>();
+  const lastEnd = new Map<string, number>();
+  for (const read of reads) {
+    const value = identify(read.value);
+    firstEnd.set(value, Math.min(firstEnd.get(value) ?? Infinity, endOf(read)));
+    lastEnd.set(value, Math.max(lastEnd.get(value) ?? -Infinity, endOf(read)));
+  }
+  const sight = (access: Access): Sighting => (
+    { access, value: identify(access.value), from: access.operation.call, to: endOf(access) }
+  );
+  const findWrite = indexSightings(writes.map(sight));
+  const findRead = indexSightings(reads.map(sight));
+  const writers = new Set(writes.map(({ operation }) => operation));
+  const lastCall = accesses.reduce((last, { operation }) => Math.max(last, operation.call), 0);
+  const findings = [...findDuplicates(byValue), ...findLostUpdates(all, writers)];
+  for (const read of accesses) {
+    if (read.kind === "write") continue;
+    const { operation } = read;
+    const value = identify(read.value);
+    const candidates = writesOf.get(value) ?? [];
+    if (candidates.length > SOURCES_MAX) continue;
+    const sources = candidates.filter((write) =>
+      write.operation !== operation && write.operation.call <= endOf(read)
+    );
+    if (sources.length === 0 && value !== ABSENT) {
+      if (read.kind === "read") findings.push(explainUnwritten(read, rejectedOf.get(value)?.[0]));
+      continue;
+    }
+    // The only write of a value has taken effect by the end of the first read of that value.
+    const seenBy = candidates.length === 1 && value !== ABSENT ? firstEnd.get(value) : undefined;
+    const writtenBy = Math.min(Math.max(...sources.map(endOf)), seenBy ?? Infinity);
+    const newer = [findWrite(operation.call, value), findRead(operation.call, value)]
+      .find((sighting) => sighting !== undefined && sighting.from > writtenBy);
+    if (newer === undefined) continue;
+    const operations = [newer.access.operation, operation];
+    if (read.kind === "condition") {
+      const expected = read.value === null ? "to be absent" : `to be ${formatValue(read.value)}`;
+      findings.push({
+        type: writers.has(operation) ? "lost update" : "write skew",
+        text: `${formatSighting(newer)}; ${read.label} that required ${read.key || "the value"} ` +
+          `${expected} still succeeded${formatPlace(operation, "on")}`,
+        operations,
+      });
+      continue;
+    }
+    const survived = (lastEnd.get(newer.value) ?? -Infinity) > operation.call;
+    findings.push({
+      type: survived || newer.access.kind !== "write" ? "stale read" : "lost write",
+      text: `${formatSighting(newer)}; ${formatRead(read, "older")}`,
+      operations,
+      isAmbiguous: operation.call < lastCall,
+    });
+  }
+  return findings;
+}
+
+/** Classifies reads of strings that are built from space-terminated, unique elements. */
+function classifyAppends(
+  operations: readonly Operation[],
+  failed: readonly Operation[],
+): Finding[] {
+  const inputOf = ({ input }: Operation) => input as { f: string; key: Json; value?: Json };
+  const elementOf = (operation: Operation) => String(inputOf(operation).value).trim();
+  const rejected = new Set(failed.map(elementOf));
+  const keys = groupBy(operations, (operation) => String(inputOf(operation).key));
+  return [...keys].flatMap(([key, own]) => {
+    const appends = own.filter((one) => inputOf(one).f === "append");
+    const sent = new Set(appends.map(elementOf));
+    const isDelimited = appends.every((one) => /^\S+ $/.test(String(inputOf(one).value)));
+    if (!isDelimited || sent.size < appends.length) return [];
+    const reads = own.filter((one) => inputOf(one).f === "get" && isKnown(one))
+      .map((operation) => ({ operation, seen: String(operation.output).match(/\S+/g) ?? [] }));
+    const last = new Set<string>(reads.at(-1)?.seen);
+    return reads.flatMap(({ operation, seen }): Finding[] => {
+      const read = `get ${key}${formatPlace(operation, "on")}`;
+      const present = new Set<string>();
+      for (const element of seen) {
+        const [type, detail] = present.has(element)
+          ? ["duplicated write", " twice"] as const
+          : sent.has(element)
+          ? []
+          : rejected.has(element)
+          ? ["dirty read", ", whose append was rejected"] as const
+          : ["value never written", ", which no client appended"] as const;
+        const text = `${read} returned the element ${element}${detail}`;
+        if (type !== undefined) return [{ type, text, operations: [operation] }];
+        present.add(element);
+      }
+      const missed = appends.find((one) =>
+        isKnown(one) && one.return! < operation.call && !present.has(elementOf(one))
+      );
+      return missed === undefined ? [] : [{
+        type: last.has(elementOf(missed)) ? "stale read" : "lost write",
+        text: `append ${elementOf(missed)} to ${key} was acknowledged` +
+          `${formatPlace(missed, "by")}; ${read} did not return it`,
+        operations: [missed, operation],
+      }];
+    });
+  });
+}
+
+/**
+ * Returns the anomalies of an illegal history, ordered by type and then by time. Returns none for a
+ * history that is not register-like.
+ *
+ * An outdated read is a stale read if the newer value is seen again, and otherwise a lost write.
+ * An overwrite can hide the difference, so in a history with certain stale reads, a write counts as
+ * lost only if the last read of its key misses it.
+ *
+ * @param failed operations that the system rejected, which identify dirty reads
+ */
+export function findRegisterAnomalies(
+  operations: readonly Operation[],
+  failed: readonly Operation[] = [],
+): RegisterAnomaly[] {
+  const appends = operations.some(({ input }) => (input as { f?: Json } | null)?.f === "append");
+  // A rejected operation has no response, so list the writes that it requested.
+  const originals = new Map(failed.map((one) => [{ ...one, return: undefined } as Operation, one]));
+  const refused = operations.filter(({ output }) => (output as { status?: Json })?.status === 412);
+  for (const one of refused) originals.set({ ...one, return: undefined }, one);
+  const rejected = groupBy(
+    listAccesses([...originals.keys()])
+      .map((access) => ({ ...access, operation: originals.get(access.operation)! })),
+    ({ key }) => key,
+  );
+  const findings = appends
+    ? classifyAppends(operations, failed)
+    : [...groupBy(listAccesses(operations), ({ key }) => key)]
+      .flatMap(([key, accesses]) => classifyKey(accesses, rejected.get(key) ?? []));
+  const hasStaleReads = findings.some(({ type }) => type === "stale read");
+  const counted = { "lost write": new Set<Operation>(), "lost update": new Set<Operation>() };
+  const rank = ({ type }: RegisterAnomaly) => REGISTER_ANOMALY_TYPES.indexOf(type);
+  return findings
+    .map(({ isAmbiguous, ...anomaly }): RegisterAnomaly =>
+      isAmbiguous && hasStaleReads ? { ...anomaly, type: "stale read" } : anomaly
+    )
+    .sort((a, b) => rank(a) - rank(b) || a.operations.at(-1)!.call - b.operations.at(-1)!.call)
+    .filter(({ type, operations }) => {
+      // Count each write once, however many operations reveal the anomaly.
+      if (type !== "lost write" && type !== "lost update") return true;
+      const write = operations[type === "lost write" ? 0 : 1]!;
+      return !counted[type].has(write) && counted[type].add(write);
+    });
+}

@@ -187,28 +187,38 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
     { access, value: identify(access.value), from: access.operation.call, to: endOf(access) }
   );
   const findWrite = indexSightings(writes.map(sight));
-  const findRead = indexSightings(reads.map(sight));
+  /** Returns the position by which the value of `read` was written, or undefined if it was not. */
+  const findWrittenBy = (read: Access): number | undefined => {
+    const value = identify(read.value);
+    const candidates = writesOf.get(value) ?? [];
+    if (candidates.length > SOURCES_MAX) return Infinity;
+    const sources = candidates.filter(({ operation }) =>
+      operation !== read.operation && operation.call <= endOf(read)
+    );
+    if (sources.length === 0 && value !== ABSENT) return undefined;
+    // The only write of a value has taken effect by the end of the first read of that value.
+    const seenBy = candidates.length === 1 && value !== ABSENT ? firstEnd.get(value) : undefined;
+    return Math.min(Math.max(...sources.map(endOf)), seenBy ?? Infinity);
+  };
+  const findNewer = (read: Access, find: typeof findWrite) => {
+    const sighting = find(read.operation.call, identify(read.value));
+    return sighting && sighting.from > (findWrittenBy(read) ?? Infinity) ? sighting : undefined;
+  };
+  // An anomalous read is no evidence against the reads that follow it.
+  const findRead = indexSightings(
+    reads.filter((read) => findWrittenBy(read) !== undefined && !findNewer(read, findWrite))
+      .map(sight),
+  );
   const writers = new Set(writes.map(({ operation }) => operation));
   const lastCall = accesses.reduce((last, { operation }) => Math.max(last, operation.call), 0);
   const findings = [...findDuplicates(byValue), ...findLostUpdates(all, writers)];
   for (const read of accesses) {
     if (read.kind === "write") continue;
     const { operation } = read;
-    const value = identify(read.value);
-    const candidates = writesOf.get(value) ?? [];
-    if (candidates.length > SOURCES_MAX) continue;
-    const sources = candidates.filter((write) =>
-      write.operation !== operation && write.operation.call <= endOf(read)
-    );
-    if (sources.length === 0 && value !== ABSENT) {
-      if (read.kind === "read") findings.push(explainUnwritten(read, rejectedOf.get(value)?.[0]));
-      continue;
+    if (read.kind === "read" && findWrittenBy(read) === undefined) {
+      findings.push(explainUnwritten(read, rejectedOf.get(identify(read.value))?.[0]));
     }
-    // The only write of a value has taken effect by the end of the first read of that value.
-    const seenBy = candidates.length === 1 && value !== ABSENT ? firstEnd.get(value) : undefined;
-    const writtenBy = Math.min(Math.max(...sources.map(endOf)), seenBy ?? Infinity);
-    const newer = [findWrite(operation.call, value), findRead(operation.call, value)]
-      .find((sighting) => sighting !== undefined && sighting.from > writtenBy);
+    const newer = findNewer(read, findWrite) ?? findNewer(read, findRead);
     if (newer === undefined) continue;
     const operations = [newer.access.operation, operation];
     if (read.kind === "condition") {

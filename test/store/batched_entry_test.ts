@@ -15,7 +15,7 @@ import {
   isBatchable,
   isBatchedEntry,
 } from "../../src/store/mod.ts";
-import { envelopesOf } from "./batched_entry.ts";
+import { envelopesOf } from "../sim/batched_entry.ts";
 import {
   anyCommand,
   anyIdempotency,

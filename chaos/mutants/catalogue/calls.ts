@@ -94,7 +94,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     recipe: access("batched"),
     file: "src/http/access/access_control.ts",
     target: "{ principal, scope, isFree, countMalformed, address }",
-    replacement: "{ principal, isFree: isFree && (() => true), address }",
+    replacement: "{ principal, isFree: () => Boolean(isFree), countMalformed, address }",
   },
   {
     name: "line-counted-once",

@@ -48,7 +48,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     name: "edits-of-changed-values",
     breaks: "an edit applies to the items that its writer read",
     seenIn: "positions in a list that has since been modified",
-    recipe: longValues("encoded"),
+    recipe: longValues("encoding"),
     file: "src/store/commands/txn_codec.ts",
     target: "edited.some(({ key }) => !compared?.has(key)) ||",
     replacement: "edited.some(() => compared === undefined) ||",

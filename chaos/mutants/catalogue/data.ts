@@ -12,6 +12,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     replacement: `return {
           result: { kind: "txn-failed", operation: i, error: one.error },
           changes: overlay.changes,
+          usage: work.usage,
         };`,
   },
   {

@@ -10,11 +10,11 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     file: "src/node/peer_handlers.ts",
     target:
       "    const hosted = this.localLeader(partition);\n    if (hosted === undefined) return this.notLeader(partition);\n    const query = kind.readQuery(reader);",
-    replacement: `    const hosted = this.deps.hosting.data(partition);
+    replacement: `    const hosted = this.parts.hosting.data(partition);
     if (hosted === undefined) return this.notLeader(partition);
     const query = kind.readQuery(reader);
     if (!hosted.replica.isLeader && typeof query === "string") {
-      return kind.encodeAnswer(hosted.data.readLocal(query) as Answer, this.deps.heldReads);
+      return kind.encodeAnswer(hosted.data.readLocal(query) as Answer, this.parts.heldReads);
     }`,
   },
   {

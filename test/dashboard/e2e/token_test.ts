@@ -28,7 +28,7 @@ Deno.test({
       await page.waitForSelector("text=This cluster requires a token");
       await page.fill("#token", "wrong");
       await page.keyboard.press("Enter");
-      await page.waitForSelector("text=The token is not known here");
+      await page.waitForSelector("text=The bearer token is not valid on this node");
       await page.fill("#token", reader);
       await page.keyboard.press("Enter");
       await waitUntilHealthy(page);

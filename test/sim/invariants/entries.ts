@@ -4,7 +4,7 @@
 import { Level, readEntryLevel } from "../../../src/base/levels.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { decodeEnvelope, isBatchedEntry, type Store } from "../../../src/store/mod.ts";
-import { envelopesOf } from "../../store/batched_entry.ts";
+import { envelopesOf } from "../batched_entry.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 

@@ -7,7 +7,7 @@
 import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { ChangeCursor, isBatchedEntry } from "../../../src/store/mod.ts";
-import { envelopesOf } from "../../store/batched_entry.ts";
+import { envelopesOf } from "../batched_entry.ts";
 import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";

@@ -1,6 +1,6 @@
-// Decodes Deno KV values from V8's serialization format (structured clone), for display in the CLI
-// and the dashboard. The input is untrusted and is never executed. See
-// `v8/src/objects/value-serializer.cc`, format versions 13 to 16.
+// Decodes Deno KV values from V8's serialization format (structured clone). The CLI and the
+// dashboard display them, and the Deno KV frontend computes sums. The input is untrusted and is
+// never executed. See `v8/src/objects/value-serializer.cc`, format versions 13 to 16.
 
 const VERSION_TAG = 0xff;
 const VERSIONS = [13, 16] as const;

@@ -163,7 +163,7 @@ Deno.test("a copy of a data directory starts only after the original node has ex
       copy.copyDisk(original);
       await cluster.until("the copy exits", 5000, () => cluster.failures.length > 0);
     });
-    assertMatch(cluster.failures.pop()!, /another process at \S+ is running as this node n2:1/);
+    assertMatch(cluster.failures.pop()!, /another process at n2:1 is running as this node/);
     assertEquals(copy.life, undefined);
     assertEquals(original.life?.running?.node.api.ready().ready, true);
     original.crash();

@@ -56,7 +56,11 @@ class Rig {
       const read = (_: number, settle: (outcome: string) => void) =>
         settle(isLed ? "ready" : "not-leader");
       const replica = { serving: true, appliedIndex: index, read };
-      return { partition, replica, data: { store, shownTimeMs: timeMs } } as unknown as HostedData;
+      return {
+        partition,
+        replica,
+        data: { store, estimatedTimeMs: timeMs },
+      } as unknown as HostedData;
     };
   }
 

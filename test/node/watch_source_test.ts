@@ -14,7 +14,7 @@ class Replica {
   serving = true;
   readonly hub = new WatchHub(this.store, () => this.index);
   readonly hosted = {
-    data: { hub: this.hub, replica: this.#view(), shownTimeMs: 0 },
+    data: { hub: this.hub, replica: this.#view(), estimatedTimeMs: 0 },
   } as unknown as HostedData;
 
   #view() {

@@ -69,9 +69,9 @@ export class TxnRecovery {
     this.#lookAtMs = nowMs + LOOK_INTERVAL_MS;
     for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "data" || !hosted.replica.isLeader) continue;
-      const { partition, data: { store: { transactions }, estimatedTimeMs: shownTimeMs } } = hosted;
+      const { partition, data: { store: { transactions }, estimatedTimeMs } } = hosted;
       if (transactions.preparedCount + transactions.committedCount === 0) continue;
-      const isOld = (timeMs: number, ageMs: number) => shownTimeMs - timeMs >= ageMs;
+      const isOld = (timeMs: number, ageMs: number) => estimatedTimeMs - timeMs >= ageMs;
       let left = FINISHED_TOGETHER_MAX;
       for (const { envelope: { timeMs, command }, veto } of transactions.prepared()) {
         // After a veto the transaction aborts, even if all other partitions have voted yes.

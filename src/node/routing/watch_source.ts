@@ -83,11 +83,11 @@ export class LocalEvents implements PendingEvents {
   }
 
   #answer({ events, position }: EventBatch): void {
-    const { replica, estimatedTimeMs: shownTimeMs } = this.#hosted.data;
+    const { replica, estimatedTimeMs } = this.#hosted.data;
     this.#settle({
       ok: true,
       partition: replica.group,
-      timeMs: shownTimeMs,
+      timeMs: estimatedTimeMs,
       events,
       position,
     });

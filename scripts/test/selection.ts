@@ -11,13 +11,61 @@ export type Selection = "gate" | "short" | "long" | "all";
 
 /** Files and folders of the long suite. A file that is not under one of them is in the short one. */
 export const LONG_PATHS: readonly string[] = [
+  // These need other programs, the network, the git history or data outside the repository.
+  "test/client/e2e",
+  "test/dashboard/e2e",
+  "test/redis/e2e",
+  "test/conformance/conformance_test.ts",
+  "test/platform/tls_material_test.ts",
+  "test/redis/against_redis_test.ts",
+  "test/docs/tutorials_test.ts",
+  "test/scripts/alerts_test.ts",
+  "test/scripts/npm_package_test.ts",
+  "test/scripts/packaging_test.ts",
+  "test/scripts/release_client_test.ts",
+  "checker/test/page_test.ts",
+  "checker/test/verdict_test.ts",
+  // These start many processes, or depend on their timing.
+  "test/e2e",
+  "test/chaos/campaign_test.ts",
+  "test/chaos/external_systems_test.ts",
+  "test/chaos/maelstrom_test.ts",
+  "test/chaos/maelstrom_python_test.ts",
+  "test/chaos/nemeses_test.ts",
+  "test/chaos/netns_test.ts",
+  "test/chaos/page_test.ts",
+  "test/chaos/program_test.ts",
+  "test/chaos/signals_test.ts",
+  "test/chaos/systems_test.ts",
+  "test/chaos/tmpfs_disks_test.ts",
+  "test/scripts/cluster_run_test.ts",
+  "test/scripts/cluster_signals_test.ts",
+  "test/scripts/hung_node_test.ts",
+  "test/fuzz/node_test.ts",
+  "test/cli/recover_test.ts",
+  // These take many seconds of CPU time.
+  "checker/test/fuzz_test.ts",
+  "test/http/property_test.ts",
+  "test/store/records_test.ts",
+  "test/wal/crash_test.ts",
+  "test/sim/batch_test.ts",
+  "test/sim/full_memory_test.ts",
+  "test/sim/redis_large_collections_test.ts",
+  "test/sim/redis_partition_count_test.ts",
+  "test/sim/seeds_test.ts",
+  "test/mutants/catalogue_types_test.ts",
+  "test/mutants/kills_test.ts",
   "test/mutants/own_tests_test.ts",
 ];
+
+/** Files that are in the short suite although their folder is in the long one. */
+export const SHORT_PATHS: readonly string[] = ["test/e2e/durability_test.ts"];
 
 /** Returns whether `selection` includes the file. */
 export function isSelected({ path, suite }: TestFile, selection: Selection): boolean {
   if (selection === "all") return true;
-  const isLong = LONG_PATHS.some((long) => path === long || path.startsWith(`${long}/`));
+  const isLong = !SHORT_PATHS.includes(path) &&
+    LONG_PATHS.some((long) => path === long || path.startsWith(`${long}/`));
   if (selection === "long") return isLong;
   return !isLong && (selection === "short" || suite.gate);
 }

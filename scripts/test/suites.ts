@@ -50,6 +50,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/chaos/signals_test.ts", ...PROCESSES },
   { path: "test/chaos/systems_test.ts", ...PROCESSES },
   { path: "test/chaos/netns_test.ts", ...PROCESSES },
+  { path: "test/chaos/smoke_test.ts", ...PROCESSES },
   // These files start processes, but tolerate a loaded machine.
   { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 600_000 },
   { path: "test/chaos/maelstrom_python_test.ts", ...LONG },
@@ -124,6 +125,8 @@ export const SUITES: readonly Suite[] = [
   { path: "test/mutants/catalogue_test.ts", ...UNIT },
   { path: "test/boundaries_test.ts", ...UNIT },
   { path: "test/links_test.ts", ...UNIT },
+  { path: "test/invariants_test.ts", ...UNIT },
+  { path: "test/import_cycles_test.ts", ...UNIT },
   { path: "test/docs/page_steps_test.ts", ...UNIT },
   { path: "checker", ...UNIT },
   { path: "test", ...PROCESSES },

@@ -304,3 +304,63 @@ Deno.test("commands reject values above the cluster's size limit", async () => {
   assertEquals([(first as Error).message, second], [error, 1]);
   assertEquals(await client.call("EXISTS", "a", "b"), 0);
 });
+
+for (
+  const request of [
+    ["AUTH", "all"],
+    ["HELLO", "2"],
+    ["PUBSUB", "NUMPAT"],
+    ["SCRIPT", "LOAD", "return 1"],
+    ["CLIENT", "TRACKING", "OFF"],
+  ]
+) {
+  Deno.test(`${request.slice(0, 2).join(" ")} inside MULTI keeps the transaction atomic`, async () => {
+    await using test = await TestRedisServer.open({
+      access: guarded({ all: createPrincipal("ann") }),
+    });
+    const client = await test.client();
+    await client.call("AUTH", "all");
+    const exec = async (...requests: (string | number)[][]) =>
+      (await client.pipeline([["MULTI"], ...requests, ["EXEC"]])).at(-1);
+    const alone = await client.call(...request);
+    assertEquals(await exec(["INCR", "n"], request, ["INCR", "n"], ["ECHO", "e"]), [
+      1,
+      alone,
+      2,
+      "e",
+    ]);
+
+    // The last command exceeds the reply limit, which must also undo the first.
+    await client.call("SADD", "set", "m".repeat(500_000));
+    const failed = await exec(["INCR", "n"], request, ["SRANDMEMBER", "set", -1000]);
+    assert(failed instanceof ServerError, `${failed}`);
+    assertEquals(await client.call("GET", "n"), "2");
+  });
+}
+
+Deno.test("AUTH inside MULTI takes effect after the transaction, and not if it aborts", async () => {
+  const holders = {
+    all: createPrincipal("ann"),
+    reader: createPrincipal("bob", { roles: new Set(["read"]) }),
+  };
+  await using test = await TestRedisServer.open({ access: guarded(holders) });
+  const client = await test.client();
+  const transaction = [["MULTI"], ["AUTH", "reader"], ["INCR", "n"], ["EXEC"]];
+  await client.pipeline([["AUTH", "all"], ["WATCH", "n"], ["SET", "n", 1]]);
+  assertEquals((await client.pipeline(transaction)).at(-1), null);
+  assertEquals((await client.pipeline(transaction)).at(-1), ["OK", 2]);
+  await assertRejects(() => client.call("INCR", "n"), ServerError, "NOPERM");
+});
+
+Deno.test("a transaction can run a script that it has loaded", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const digest = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+  const replies = await client.pipeline([
+    ["MULTI"],
+    ["SCRIPT", "LOAD", "return 1"],
+    ["EVALSHA", digest, 0],
+    ["EXEC"],
+  ]);
+  assertEquals(replies.at(-1), [digest, 1]);
+});

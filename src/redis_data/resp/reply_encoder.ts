@@ -166,6 +166,12 @@ class TextSink implements Sink {
 /** Cached RESP2 sizes of large replies, which are measured several times before they are sent. */
 const knownSizes = new WeakMap<object, number>();
 
+/** Caches the RESP2 size of a list, given the total size of its items. */
+export function rememberListSize(list: readonly Reply[], itemsSizeBytes: number): void {
+  if (itemsSizeBytes <= PIECE_SIZE_BYTES) return;
+  knownSizes.set(list, `*${list.length}\r\n`.length + itemsSizeBytes);
+}
+
 /**
  * Returns the encoded size of a reply in bytes. Stops counting once it exceeds `sizeBytesMax`.
  * `onElements` receives the element counts of an aggregate as counting proceeds, and may throw.

@@ -20,13 +20,13 @@ import {
   type Quote,
   writeByteJson,
 } from "../base/binary_safe_json.ts";
-import { type CollectionEditBuilder, formatScore } from "../store/mod.ts";
+import { type CollectionEditBuilder, editsFromMembers, formatScore } from "../store/mod.ts";
 import { LargeHash, LargeList, LargeSet, LargeSortedSet } from "./large_collections.ts";
 import { LargeStream } from "./large_stream.ts";
 import { type Scored, SortedSet } from "./sorted_set.ts";
 import { Stream } from "./stream.ts";
 import { decodeStream, encodeStream } from "./stream_json.ts";
-import { Cost } from "./budget.ts";
+import { Cost, spend } from "./budget.ts";
 import { REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../base/limits.ts";
 
 /** In-memory type of each kind of collection, either decoded from JSON or large. */
@@ -126,11 +126,13 @@ function encodeJson(structure: ShortCollection, quote: Quote): string {
     );
     return `[${pairs.join()}]`;
   }
+  // One native call is several times faster than one call per member.
+  if (quote === JSON.stringify) return JSON.stringify([...structure]);
   return `[${Array.from(structure, quote).join()}]`;
 }
 
-/** Returns the units of work needed to store a collection. Its members may share strings. */
-export function storageCost(structure: InlineCollection): number {
+/** Counts the items and bytes that a collection stores. Its members may share strings. */
+function measure(structure: InlineCollection): { count: number; sizeBytes: number } {
   let count = 0;
   let sizeBytes = 0;
   const add = (text: string) => {
@@ -152,6 +154,36 @@ export function storageCost(structure: InlineCollection): number {
       sizeBytes += value.length;
     }
   } else for (const member of structure) add(member);
+  return { count, sizeBytes };
+}
+
+/**
+ * Returns the edits that store a collection as a large one, without building its JSON. Returns
+ * undefined for a stream, or if the JSON might fit in `documentSizeBytesMax`.
+ */
+export function encodeLargeCollection(
+  structure: InlineCollection,
+  documentSizeBytesMax: number,
+): Uint8Array | undefined {
+  if (structure instanceof Stream) return undefined;
+  const { count, sizeBytes } = measure(structure);
+  // The JSON has at least two punctuation characters per item.
+  if (sizeBytes + 2 * count <= documentSizeBytesMax) return undefined;
+  spend(count * Cost.newItem + sizeBytes * Cost.documentByte);
+  return editsFromMembers(
+    structure instanceof Map
+      ? { hash: structure }
+      : structure instanceof Set
+      ? { set: structure }
+      : structure instanceof SortedSet
+      ? { zset: structure.ranked }
+      : { list: structure },
+  );
+}
+
+/** Returns the units of work needed to store a collection as JSON. */
+export function storageCost(structure: InlineCollection): number {
+  const { count, sizeBytes } = measure(structure);
   const perMember = sizeBytes + count > REDIS_DOCUMENT_SIZE_BYTES_MAX
     ? Cost.storedMember
     : Cost.element;

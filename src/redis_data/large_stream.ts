@@ -65,7 +65,7 @@ class LargeEntries implements ItemsById<Entry> {
   #entryIn(item: Item): Entry {
     const texts = new StreamItemReader(valueIn(item));
     const [fields, values]: [string[], string[]] = [[], []];
-    spend(Cost.search); // Formatting the id.
+    spend(Cost.streamId);
     while (texts.hasMore) {
       spend(Cost.readMember);
       fields.push(texts.text());
@@ -129,7 +129,7 @@ class LargePending implements PendingItems {
   }
 
   #pendingIn(item: Item): Pending {
-    spend(Cost.search); // Formatting the id.
+    spend(Cost.streamId);
     const held = new StreamItemReader(valueIn(item));
     const [deliveredMs, deliveries] = [held.number(), held.number()];
     const id = idIn(keyIn(item).slice(this.#group.length));

@@ -1,5 +1,6 @@
 // Inline sorted set: an array ordered by score and then bytewise by member, with a map from member
-// to score.
+// to score. New members are merged into the array when the order is next needed, so that adding
+// many takes one sort.
 
 import { Cost, spend } from "./budget.ts";
 
@@ -18,22 +19,52 @@ function compare(a: Scored, b: Scored): number {
   return a.member < b.member ? -1 : a.member > b.member ? 1 : 0;
 }
 
+/** Returns the number of members before index `high` for which `order` is negative. */
+function countBefore(ranked: readonly Scored[], high: number, order: Order): number {
+  let low = 0;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (order(ranked[middle]) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 export class SortedSet {
   readonly #scores: Map<string, number>;
-  /** Members in ascending order. */
-  readonly #ranked: Scored[];
+  /** Members in ascending order, except for those in `#added`. */
+  readonly #sorted: Scored[];
+  readonly #added: Scored[] = [];
 
   /** `members` must be distinct, and may be in any order. */
   constructor(members: Iterable<Scored> = []) {
     const ranked = [...members];
     spend(ranked.length * Cost.hashedMember);
-    this.#ranked = ranked;
+    this.#sorted = ranked;
     for (let i = 1; i < ranked.length; i++) {
       if (compare(ranked[i - 1], ranked[i]) < 0) continue;
       ranked.sort(compare);
       break;
     }
     this.#scores = new Map(ranked.map(({ member, score }) => [member, score]));
+  }
+
+  /** All members in ascending order. */
+  get #ranked(): Scored[] {
+    const sorted = this.#sorted;
+    if (this.#added.length === 0) return sorted;
+    const added = this.#added.splice(0).sort(compare);
+    // Merge in place, from the end.
+    let end = sorted.length;
+    for (const one of added) sorted.push(one);
+    for (let i = added.length - 1; i >= 0; i--) {
+      const one = added[i];
+      const rank = countBefore(sorted, end, (other) => compare(other, one));
+      spend((end - rank) * Cost.step);
+      for (; end > rank; end--) sorted[end + i] = sorted[end - 1];
+      sorted[rank + i] = one;
+    }
+    return sorted;
   }
 
   get size(): number {
@@ -64,24 +95,14 @@ export class SortedSet {
 
   /** Returns the number of members for which `order` is negative, by binary search. */
   countBefore(order: Order): number {
-    let low = 0;
-    let high = this.#ranked.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (order(this.#ranked[middle]) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return countBefore(this.#ranked, this.size, order);
   }
 
   set(member: string, score: number): void {
     const before = this.#scores.get(member);
     if (before === score) return;
     if (before !== undefined) this.delete(member);
-    const one = { member, score };
-    const rank = this.countBefore((other) => compare(other, one));
-    spend((this.size - rank) * Cost.copiedByte);
-    this.#ranked.splice(rank, 0, one);
+    this.#added.push({ member, score });
     this.#scores.set(member, score);
   }
 

@@ -17,14 +17,14 @@ import {
   expectBytes,
   expectObject,
   parseByteJson,
-  writeByteJson,
 } from "../../base/binary_safe_json.ts";
 import { BytesWriter } from "../../base/codec.ts";
 import type { ContentType, ItemsPosition } from "../types.ts";
 import { NewItem, scoreAt } from "./edit_builder.ts";
 import { type Lists, writeEdit, writeItem } from "./edits.ts";
 import type { CountedBTree } from "./counted_btree.ts";
-import { type Layout, type Pair, STREAM } from "./stream_layout.ts";
+import { JsonWriter } from "./json_writer.ts";
+import { type ItemRange, type Layout, type Pair, STREAM, writeEach } from "./stream_layout.ts";
 import { DOCUMENT_ITEM_WORK_BYTES } from "../../base/limits.ts";
 
 const scratch = new NewItem();
@@ -32,11 +32,6 @@ const scratch = new NewItem();
 function encodeScore(score: number): string {
   const { keyAt } = scratch.begin(8).score(score);
   return latin1FromRange(scratch.bytes, keyAt, scratch.end);
-}
-
-function decodeScore(bytes: string): number {
-  scratch.begin(8).text(bytes.slice(0, 8));
-  return scoreAt(scratch.bytes, scratch.keyAt);
 }
 
 /** Formats a score as a JSON number. Infinities become ±1e999. */
@@ -49,8 +44,12 @@ const HASH: Layout = {
   slackBytes: 0,
   paged: [0],
   hasKeys: true,
-  write: ([fields = []], quote) =>
-    `{${fields.map(([field, value]) => `${quote(field)}:${quote(value)}`).join()}}`,
+  write([fields], out) {
+    writeEach(fields, out.raw("{"), ({ bytes, keyAt, valueAt, end }) => {
+      out.string(bytes, keyAt, valueAt).raw(":").string(bytes, valueAt, end);
+    });
+    out.raw("}");
+  },
   read: (document, bytesOf) => [
     Object.entries(expectObject(document)).map(([field, value]) => [
       bytesOf(field),
@@ -63,7 +62,10 @@ const SET: Layout = {
   slackBytes: 2,
   paged: [0],
   hasKeys: true,
-  write: ([members = []], quote) => `[${members.map(([member]) => quote(member)).join()}]`,
+  write([members], out) {
+    writeEach(members, out.raw("["), (item) => out.string(item.bytes, item.keyAt, item.valueAt));
+    out.raw("]");
+  },
   read: (
     document,
     bytesOf,
@@ -74,7 +76,10 @@ const LIST: Layout = {
   slackBytes: 0,
   paged: [0],
   hasKeys: false,
-  write: ([values = []], quote) => `[${values.map(([, value]) => quote(value)).join()}]`,
+  write([values], out) {
+    writeEach(values, out.raw("["), (item) => out.string(item.bytes, item.valueAt, item.end));
+    out.raw("]");
+  },
   read: (
     document,
     bytesOf,
@@ -85,10 +90,13 @@ const SORTED_SET: Layout = {
   slackBytes: 6,
   paged: [0],
   hasKeys: true,
-  write: ([members = []], quote) =>
-    `[${
-      members.map(([key]) => `[${quote(key.slice(8))},${formatScore(decodeScore(key))}]`).join()
-    }]`,
+  write([members], out) {
+    writeEach(members, out.raw("["), ({ bytes, keyAt, valueAt }) => {
+      out.raw("[").string(bytes, keyAt + 8, valueAt).raw(",");
+      out.raw(formatScore(scoreAt(bytes, keyAt))).raw("]");
+    });
+    out.raw("]");
+  },
   read(document, bytesOf) {
     const scores = new Map(
       expectArray(document).map((pair) => {
@@ -152,7 +160,7 @@ export function itemsAfter(
 ): ItemsPage | undefined {
   const layout = LAYOUTS.get(contentType);
   if (layout === undefined) return undefined;
-  const pairs: Pair[][] = [];
+  const ranges: ItemRange[] = [];
   let last = after;
   let count = 0;
   let sizeBytes = 0;
@@ -164,21 +172,22 @@ export function itemsAfter(
     if (list === undefined || from >= list.size) continue;
     isFull = count >= itemsMax || sizeBytes >= sizeBytesMax;
     if (isFull) break;
-    const own: Pair[] = pairs[number] = [];
     let place = from;
-    list.walk(from, ({ bytes, at, keyAt, valueAt, end }) => {
-      own.push([latin1FromRange(bytes, keyAt, valueAt), latin1FromRange(bytes, valueAt, end)]);
+    list.walk(from, ({ at, end }) => {
       place++;
       count++;
       sizeBytes += end - at;
       return count < itemsMax && sizeBytes < sizeBytesMax;
     });
-    last = { list: number, key: own[own.length - 1][0], place };
+    ranges[number] = { list, from, to: place };
+    const { bytes, keyAt, valueAt } = list.at(place - 1);
+    last = { list: number, key: latin1FromRange(bytes, keyAt, valueAt), place };
     isFull = place < list.size;
     if (isFull) break;
   }
-  const document = writeByteJson((quote) => layout.write(pairs, quote));
-  return { document, next: isFull ? last : undefined };
+  const out = new JsonWriter();
+  layout.write(ranges, out);
+  return { document: out.take(), next: isFull ? last : undefined };
 }
 
 /** Minimum size of an item in JSON: two quotes and a comma. */
@@ -215,9 +224,10 @@ export function renderCollectionJson(
   sizeBytesMax: number,
 ): string | undefined {
   if (!mayFitDocument(contentType, lists, sizeBytesMax)) return undefined;
-  const all = { itemsMax: Infinity, sizeBytesMax: Infinity };
-  const { document } = itemsAfter(contentType, lists, undefined, all)!;
-  return document.length > sizeBytesMax ? undefined : document;
+  const out = new JsonWriter(sizeBytesMax);
+  const ranges = lists.map((list) => list && { list, from: 0, to: list.size });
+  LAYOUTS.get(contentType)!.write(ranges, out);
+  return out.fits() ? out.take() : undefined;
 }
 
 // ----------------------------------------------------------------------------------------- writing
@@ -263,5 +273,40 @@ export function editsFromJson(
 
 /** Sorts pairs by key. For duplicate keys the last pair wins, as in `JSON.parse`. */
 function ascending(pairs: readonly Pair[]): Pair[] {
-  return [...new Map(pairs)].sort(([a], [b]) => a < b ? -1 : 1);
+  const sorted = pairs.toSorted((a, b) => a[0] < b[0] ? -1 : a[0] > b[0] ? 1 : 0);
+  return sorted.filter((pair, i) => i + 1 === sorted.length || pair[0] !== sorted[i + 1][0]);
+}
+
+/** The members of a hash, list, set or sorted set, from which a large collection is created. */
+export type Members =
+  | { readonly hash: ReadonlyMap<string, string> }
+  | { readonly list: readonly string[] }
+  | { readonly set: ReadonlySet<string> }
+  /** The members must be distinct and ordered by score, then by name. */
+  | { readonly zset: readonly { readonly member: string; readonly score: number }[] };
+
+/** Returns the edits that create a collection. They equal those that its JSON would give. */
+export function editsFromMembers(members: Members): Uint8Array<ArrayBuffer> {
+  const writer = new BytesWriter();
+  const keyed = (key: string) => scratch.begin(key.length).text(key);
+  const append = <T>(list: number, all: readonly T[], toItem: (one: T) => NewItem) => {
+    writeEdit(writer, list, "end", 0, all.length);
+    for (const one of all) writeItem(writer, toItem(one));
+  };
+  if ("hash" in members) {
+    const { hash } = members;
+    append(0, [...hash.keys()].sort(), (field) => keyed(field).text(hash.get(field)!));
+  } else if ("list" in members) append(0, members.list, (value) => scratch.begin(0).text(value));
+  else if ("set" in members) append(0, [...members.set].sort(), keyed);
+  else {
+    const { zset } = members;
+    append(
+      0,
+      zset,
+      (one) => scratch.begin(8 + one.member.length).score(one.score).text(one.member),
+    );
+    const byName = zset.toSorted((a, b) => a.member < b.member ? -1 : 1);
+    append(1, byName, ({ member, score }) => keyed(member).score(score));
+  }
+  return writer.take();
 }

@@ -11,11 +11,34 @@
 // An ID is two unsigned 64-bit integers. Strings, groups, and the consumers in list 3 have a varint
 // length prefix. List 3 is derived from list 2, so pages omit it.
 
-import { latin1FromRange } from "../../base/bytes.ts";
+import { bytesFromLatin1, latin1FromRange } from "../../base/bytes.ts";
 import { expectArray, expectObject, type Quote } from "../../base/binary_safe_json.ts";
+import { compareBytes, type Item } from "./btree_leaf.ts";
+import type { CountedBTree } from "./counted_btree.ts";
+import { JsonWriter } from "./json_writer.ts";
 
 /** Key and value of an item, as latin1 strings. */
 export type Pair = readonly [key: string, value: string];
+
+/** The items [from, to) of a list. */
+export interface ItemRange {
+  readonly list: CountedBTree;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Writes the items of a range, separated by commas, until `out` exceeds its limit. */
+export function writeEach(
+  range: ItemRange | undefined,
+  out: JsonWriter,
+  write: (item: Item) => void,
+): void {
+  range?.list.walk(range.from, (item, place) => {
+    if (place > range.from) out.raw(",");
+    write(item);
+    return place + 1 < range.to && out.fits();
+  });
+}
 
 /** Conversion between the item lists and the JSON of one content type. */
 export interface Layout {
@@ -27,8 +50,9 @@ export interface Layout {
   readonly slackBytes: number;
   /**
    * Renders items, grouped by list, as JSON. A list is missing if the page has none of its items.
+   * The JSON may be incomplete if it exceeds the limit of `out`.
    */
-  write(pairs: readonly (readonly Pair[] | undefined)[], quote: Quote): string;
+  write(ranges: readonly (ItemRange | undefined)[], out: JsonWriter): void;
   /**
    * Extracts the unsorted items of each list from parsed JSON. Throws `TypeError` if it is invalid.
    */
@@ -68,6 +92,28 @@ export function lengthPrefixed(text: string): string {
   return head + String.fromCharCode(length) + text;
 }
 
+/** Formats the unsigned 64-bit integer at an offset of `words`, without BigInt if it is safe. */
+function formatWord(at: number): string {
+  const high = words.getUint32(at);
+  if (high === 0) return String(words.getUint32(at + 4));
+  return String(high < 2 ** 21 ? high * 2 ** 32 + words.getUint32(at + 4) : words.getBigUint64(at));
+}
+
+/** Copies `count` bytes to `words`. */
+function loadWords(bytes: Uint8Array, at: number, count: number): void {
+  for (let i = 0; i < count; i++) wordBytes[i] = bytes[at + i];
+}
+
+function idAt(bytes: Uint8Array, at: number): string {
+  loadWords(bytes, at, ID_SIZE_BYTES);
+  return `${formatWord(0)}-${formatWord(NUMBER_SIZE_BYTES)}`;
+}
+
+function numberAt(bytes: Uint8Array, at: number): number {
+  loadWords(bytes, at, NUMBER_SIZE_BYTES);
+  return words.getFloat64(0);
+}
+
 /** Sequential reader for the fields of a stream item's key or value. */
 export class StreamItemReader {
   readonly #bytes: string;
@@ -94,9 +140,9 @@ export class StreamItemReader {
 
   id(): string {
     this.#word();
-    const milliseconds = words.getBigUint64(0);
+    const milliseconds = formatWord(0);
     this.#word();
-    return `${milliseconds}-${words.getBigUint64(0)}`;
+    return `${milliseconds}-${formatWord(0)}`;
   }
 
   text(): string {
@@ -117,6 +163,39 @@ export class StreamItemReader {
 
 // ----------------------------------------------------------------------------------------- writing
 
+/** Cursor over the length-prefixed strings of a stored item. */
+class StoredStrings {
+  /** Offsets of the current string. The next length prefix is at `end`. */
+  start = 0;
+  end = 0;
+
+  next(bytes: Uint8Array): void {
+    let length = 0;
+    for (let scale = 1;; scale *= 128) {
+      const byte = bytes[this.end++];
+      length += (byte & 127) * scale;
+      if (!(byte >= 128)) break;
+    }
+    this.start = this.end;
+    this.end += length;
+  }
+}
+
+/** Converts byte ranges to latin1 strings, and reuses the last string if the bytes repeat. */
+class RepeatedName {
+  #bytes: Uint8Array = new Uint8Array();
+  #start = 0;
+  #end = 0;
+  #name = "";
+
+  read(bytes: Uint8Array, start: number, end: number): string {
+    if (compareBytes(this.#bytes, this.#start, this.#end, bytes, start, end) !== 0) {
+      this.#name = latin1FromRange(this.#bytes = bytes, this.#start = start, this.#end = end);
+    }
+    return this.#name;
+  }
+}
+
 /** JSON fragments of one consumer on a page. */
 interface ShownConsumer {
   seen?: string;
@@ -126,6 +205,10 @@ interface ShownConsumer {
 interface ShownGroup {
   facts: string;
   readonly consumers: Map<string, ShownConsumer>;
+}
+
+function writeName(out: JsonWriter, name: string): JsonWriter {
+  return out.string(bytesFromLatin1(name), 0, name.length).raw(":");
 }
 
 class ShownGroups {
@@ -144,67 +227,89 @@ class ShownGroups {
     return consumer;
   }
 
-  document(quote: Quote): string {
-    const groups = Array.from(this.#groups, ([name, { facts, consumers }]) => {
-      const own = Array.from(
-        consumers,
-        ([consumer, { seen, pending }]) =>
-          `${quote(consumer)}:{${
-            seen === undefined ? "" : `"seen":${seen},`
-          }"pending":[${pending.join()}]}`,
-      );
-      return `${quote(name)}:{${facts}"consumers":{${own.join()}}}`;
-    });
-    return `"groups":{${groups.join()}}`;
+  write(out: JsonWriter): void {
+    out.raw('"groups":{');
+    let groupCount = 0;
+    for (const [name, { facts, consumers }] of this.#groups) {
+      writeName(out.raw(groupCount++ > 0 ? "," : ""), name).raw(`{${facts}"consumers":{`);
+      let consumerCount = 0;
+      for (const [consumer, { seen, pending }] of consumers) {
+        writeName(out.raw(consumerCount++ > 0 ? "," : ""), consumer)
+          .raw(seen === undefined ? "{" : `{"seen":${seen},`)
+          .raw('"pending":[').raw(pending.join()).raw("]}");
+      }
+      out.raw("}}");
+    }
+    out.raw("}");
   }
 }
 
-function entriesDocument(entries: readonly Pair[], quote: Quote): string {
+function writeEntries(entries: ItemRange | undefined, out: JsonWriter): void {
+  /** The distinct lists of field names, as JSON without brackets, and their numbers. */
   const fieldLists = new Map<string, number>();
-  const rows = entries.map(([key, value]) => {
-    const texts = new StreamItemReader(value);
-    const [fields, values]: [string[], string[]] = [[], []];
-    while (texts.hasMore) {
-      fields.push(quote(texts.text()));
-      values.push(quote(texts.text()));
+  const fields = new JsonWriter();
+  const strings = new StoredStrings();
+  out.raw('"entries":[');
+  writeEach(entries, out, ({ bytes, keyAt, valueAt, end }) => {
+    for (strings.end = valueAt; strings.end < end; strings.next(bytes)) {
+      if (fields.length > 0) fields.raw(",");
+      strings.next(bytes);
+      fields.string(bytes, strings.start, strings.end);
     }
-    const list = `[${fields.join()}]`;
-    const place = fieldLists.get(list) ?? fieldLists.size;
-    fieldLists.set(list, place);
-    return `[${[`"${new StreamItemReader(key).id()}"`, place, ...values].join()}]`;
+    const list = fields.take();
+    let place = fieldLists.get(list);
+    if (place === undefined) fieldLists.set(list, place = fieldLists.size);
+    out.raw('["').raw(idAt(bytes, keyAt)).raw('",').raw(String(place));
+    for (strings.end = valueAt; strings.end < end;) {
+      strings.next(bytes);
+      strings.next(bytes);
+      out.raw(",").string(bytes, strings.start, strings.end);
+    }
+    out.raw("]");
   });
-  return `"entries":[${rows.join()}],"fields":[${[...fieldLists.keys()].join()}]`;
+  out.raw('],"fields":[');
+  for (const [list, place] of fieldLists) out.raw(place > 0 ? ",[" : "[").raw(list).raw("]");
+  out.raw("]");
 }
 
 function write(
-  [entries = [], facts = [], pending = []]: readonly (readonly Pair[] | undefined)[],
-  quote: Quote,
-): string {
+  [entries, facts, pending]: readonly (ItemRange | undefined)[],
+  out: JsonWriter,
+): void {
   const groups = new ShownGroups();
-  const members = [entriesDocument(entries, quote)];
-  for (const [key, value] of facts) {
-    const place = new StreamItemReader(key);
-    const held = new StreamItemReader(value);
-    if (!place.hasMore) {
+  writeEntries(entries, out.raw("{"));
+  facts?.list.walk(facts.from, ({ bytes, keyAt, valueAt, end }, at) => {
+    const place = new StreamItemReader(latin1FromRange(bytes, keyAt, valueAt));
+    const held = new StreamItemReader(latin1FromRange(bytes, valueAt, end));
+    if (place.hasMore) {
+      const group = place.text();
+      if (place.hasMore) groups.consumer(group, place.rest().slice(1)).seen = String(held.number());
+      else {
+        const [last, read] = [held.id(), held.number()];
+        groups.group(group).facts = `"last":"${last}","read":${read < 0 ? null : read},`;
+      }
+    } else {
       const [last, deleted, added] = [held.id(), held.id(), held.number()];
-      members.push(`"last":"${last}","added":${added},"deleted":"${deleted}"`);
-      continue;
+      out.raw(`,"last":"${last}","added":${added},"deleted":"${deleted}"`);
     }
-    const group = place.text();
-    if (place.hasMore) groups.consumer(group, place.rest().slice(1)).seen = String(held.number());
-    else {
-      const [last, read] = [held.id(), held.number()];
-      groups.group(group).facts = `"last":"${last}","read":${read < 0 ? null : read},`;
-    }
-  }
-  for (const [key, value] of pending) {
-    const place = new StreamItemReader(key);
-    const held = new StreamItemReader(value);
-    const [group, id] = [place.text(), place.id()];
-    const [delivered, deliveries] = [held.number(), held.number()];
-    groups.consumer(group, held.rest()).pending.push(`["${id}",${delivered},${deliveries}]`);
-  }
-  return `{${[...members, groups.document(quote)].join()}}`;
+    return at + 1 < facts.to && out.fits();
+  });
+  const strings = new StoredStrings();
+  const [groupName, consumerName] = [new RepeatedName(), new RepeatedName()];
+  let pendingLength = 0;
+  pending?.list.walk(pending.from, ({ bytes, keyAt, valueAt, end }, at) => {
+    strings.end = keyAt;
+    strings.next(bytes);
+    const group = groupName.read(bytes, strings.start, strings.end);
+    const consumer = consumerName.read(bytes, valueAt + 2 * NUMBER_SIZE_BYTES, end);
+    const deliveredMs = numberAt(bytes, valueAt);
+    const deliveries = numberAt(bytes, valueAt + NUMBER_SIZE_BYTES);
+    const row = `["${idAt(bytes, strings.end)}",${deliveredMs},${deliveries}]`;
+    groups.consumer(group, consumer).pending.push(row);
+    return at + 1 < pending.to && out.fits(pendingLength += row.length);
+  });
+  groups.write(out.raw(","));
+  out.raw("}");
 }
 
 // ----------------------------------------------------------------------------------------- reading

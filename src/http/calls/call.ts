@@ -53,6 +53,13 @@ export interface CallResult {
   readonly retryAfter?: number | undefined;
 }
 
+/** The result of a read whose value is long, so that serializing it has to wait for its turn. */
+export interface DeferredResult {
+  /** Length of the stored value. */
+  readonly length: number;
+  build(): CallResult;
+}
+
 /** Status 0: the response does not fit in a batch, so the client must send a separate request. */
 export const NEEDS_SEPARATE_REQUEST: CallResult = { status: 0, applied: 0, text: "null" };
 

@@ -71,14 +71,18 @@ class Exchange {
   /** Response lines that the client has not read yet, and their total length. */
   readonly #texts: string[] = [];
   #length = 0;
+  /** Reads whose long values have not been serialized yet, and the total length of the values. */
+  readonly #deferred: { readonly length: number; finish(): void }[] = [];
+  #deferredLength = 0;
   /** Unfinished batches, oldest first, and their total length. */
   readonly #open = new Set<{ readonly sinceMs: number }>();
   #openLength = 0;
   /** Whether the request body has ended. */
   #isLast = false;
   #isOver = false;
-  /** Callbacks that wake the request reader and the response writer. */
+  /** Callbacks that wake the request reader, the serializer and the response writer. */
   #wake = () => {};
+  #wakeSerializer = () => {};
   #wakeWriter = () => {};
   /** Cancels reading of the request body. */
   #stop = () => {};
@@ -116,6 +120,7 @@ class Exchange {
       this.#isOver = true;
       this.#stop();
       this.#wake();
+      this.#wakeSerializer();
       this.#wakeWriter();
     });
     return this.#out.stream({ next: () => this.#next() }, undefined, false);
@@ -132,7 +137,35 @@ class Exchange {
     this.#length -= value.length;
     this.#out!.hold(this.#length);
     this.#wake();
+    this.#wakeSerializer();
     return { done: false, value };
+  }
+
+  /** Whether the client has to read results before more calls start. */
+  get #isBackedUp(): boolean {
+    return this.#length + this.#deferredLength >= UNREAD_LENGTH_MAX;
+  }
+
+  readonly #defer = (length: number, finish: () => void): void => {
+    this.#deferredLength += length;
+    if (this.#deferred.push({ length, finish }) === 1) void this.#serializeDeferred();
+  };
+
+  /** Serializes the deferred results in time slices, as fast as the client reads them. */
+  async #serializeDeferred(): Promise<void> {
+    const slices = new TimeSlices(this.#deps.host.clock);
+    // Let the other reads that completed in this turn join the queue, and so share the slice.
+    await slices.rest();
+    while (this.#deferred.length > 0) {
+      if (slices.isOver) await slices.rest();
+      while (!this.#isOver && this.#length >= UNREAD_LENGTH_MAX) {
+        await new Promise<void>((resolve) => this.#wakeSerializer = resolve);
+      }
+      const { length, finish } = this.#deferred.shift()!;
+      this.#deferredLength -= length;
+      finish();
+      this.#wake();
+    }
   }
 
   async #read(reader: ReadableStreamDefaultReader<Uint8Array> | undefined): Promise<void> {
@@ -177,7 +210,7 @@ class Exchange {
   async #waitForCapacity(): Promise<void> {
     while (
       !this.#isOver &&
-      (this.#openLength >= OPEN_LENGTH_MAX || this.#length >= UNREAD_LENGTH_MAX)
+      (this.#openLength >= OPEN_LENGTH_MAX || this.#isBackedUp)
     ) {
       await new Promise<void>((resolve) => this.#wake = resolve);
     }
@@ -208,6 +241,7 @@ class Exchange {
     const line = new CallBatch({
       ...this.#deps,
       isHeldUp: this.#isStalled,
+      defer: this.#defer,
       write: (text, isLast) => {
         if (isLast) {
           this.#open.delete(open);
@@ -221,7 +255,7 @@ class Exchange {
     this.#open.add(open);
     while (!this.#isOver && line.beginSome(slices)) {
       await slices.rest();
-      while (!this.#isOver && this.#length >= UNREAD_LENGTH_MAX) {
+      while (!this.#isOver && this.#isBackedUp) {
         await new Promise<void>((resolve) => this.#wake = resolve);
       }
     }

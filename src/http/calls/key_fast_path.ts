@@ -32,6 +32,7 @@ import {
   type Call,
   type CallDeps,
   type CallResult,
+  type DeferredResult,
   NEEDS_SEPARATE_REQUEST,
   problemResult,
 } from "./call.ts";
@@ -41,6 +42,8 @@ import {
  * fetch it with a separate request.
  */
 const VALUE_SIZE_BYTES_MAX = 64 * 1024;
+/** Largest value that is serialized as soon as it is read. Many reads can complete in one turn. */
+const IMMEDIATE_SIZE_BYTES_MAX = 1024;
 /** Headers that the fast path supports. A call with any other header takes the general path. */
 const READ_HEADERS: ReadonlySet<string> = new Set(["pontoon-min-applied"]);
 const WRITE_HEADERS: ReadonlySet<string> = new Set(["content-type", "if-match", "if-none-match"]);
@@ -53,7 +56,7 @@ export interface KeyCall {
   /** Operation label for the request metrics. */
   readonly operation: Operation;
   /** The call's result. Rejects only on an internal error. */
-  readonly answer: Promise<CallResult>;
+  readonly answer: Promise<CallResult | DeferredResult>;
 }
 
 /**
@@ -129,7 +132,7 @@ function parsePut(
   return { kind: "put", key, value, contentType, condition, ttlMs };
 }
 
-function toReadResult(answer: ReadResponse | Failure): CallResult {
+function toReadResult(answer: ReadResponse | Failure): CallResult | DeferredResult {
   if (!answer.ok) return toFailureResult(answer);
   const { record, appliedIndex, timeMs } = answer;
   if (record === undefined) {
@@ -140,7 +143,8 @@ function toReadResult(answer: ReadResponse | Failure): CallResult {
   if (typeof value !== "string" || value.length > VALUE_SIZE_BYTES_MAX) {
     return NEEDS_SEPARATE_REQUEST;
   }
-  return { status: 200, applied: appliedIndex, text: recordJson(record, timeMs) };
+  const build = () => ({ status: 200, applied: appliedIndex, text: recordJson(record, timeMs) });
+  return value.length > IMMEDIATE_SIZE_BYTES_MAX ? { length: value.length, build } : build();
 }
 
 function toWriteResult(answer: WriteResponse | Failure, key: string): CallResult {

@@ -17,6 +17,13 @@ export class LimitExceeded extends Error {
   }
 }
 
+/**
+ * Part of the time limit that is reserved for the work around a script: reading the request, the
+ * last step before the deadline is checked, and unwinding the interpreter.
+ */
+const RESERVED_MS = 30;
+const RUN_MS_MAX = REDIS_SCRIPT_MS_MAX - RESERVED_MS;
+
 export interface DeadlineOptions {
   readonly clock: Clock;
   /** The CPU time that the process has used, if the platform reports it. */
@@ -38,7 +45,7 @@ export class Deadline {
   constructor(options: DeadlineOptions) {
     this.#options = options;
     this.#startCpuSeconds = options.cpuSeconds?.();
-    this.#dueMs = options.clock.monotonicMs() + REDIS_SCRIPT_MS_MAX;
+    this.#dueMs = options.clock.monotonicMs() + RUN_MS_MAX;
   }
 
   /** Throws {@linkcode LimitExceeded} if the limit is reached. */
@@ -47,7 +54,7 @@ export class Deadline {
     if (nowMs < this.#dueMs) return;
     const leftMs = this.#startCpuSeconds === undefined
       ? 0
-      : REDIS_SCRIPT_MS_MAX - 1000 * (this.#options.cpuSeconds!()! - this.#startCpuSeconds);
+      : RUN_MS_MAX - 1000 * (this.#options.cpuSeconds!()! - this.#startCpuSeconds);
     if (leftMs <= 0) throw new LimitExceeded("time");
     this.#dueMs = nowMs + leftMs;
   }

@@ -1,7 +1,9 @@
 // Sends every Redis command and every HTTP route its most expensive inputs, and lists the longest
 // event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long.
 //
-//   deno task bench:stalls [--nodes 3] [--partitions 1] [--all] [NAME_REGEXP]
+//   deno task bench:stalls [--nodes 3] [--partitions 1] [--all] [REGEXP]
+//
+// REGEXP selects the inputs for which it matches `NAME: INPUT`.
 //
 // An input with a size starts at the largest size that fits a request. The size is lowered while
 // the node rejects the request for a limit; rejected attempts count, too.
@@ -16,8 +18,6 @@ import { printTable, writeJson } from "./support/report.ts";
 import { REDIS_SCRIPT_MS_MAX } from "../../src/base/limits.ts";
 
 const STALL_MS_MAX = 100;
-/** Linux reports a thread's CPU time in ticks, so a difference may be off by this much. */
-const RESOLUTION_MS = 10;
 const SCRIPTING = /^(?:eval|script\|load)/;
 /** The factors by which a size is lowered until it is accepted, and then raised again. */
 const SHRINK_FACTOR = 0.25;
@@ -54,9 +54,13 @@ const { values: options, positionals: [filter = ""] } = parseArgs({
     all: { type: "boolean", default: false },
   },
 });
-const selected = <T>(inputs: Map<string, T>) =>
-  [...inputs].filter(([name]) => new RegExp(filter).test(name));
-const [commands, routes] = [selected(redisInputs()), selected(httpInputs())];
+const selected = <T>(inputs: Map<string, readonly T[]>, labelOf: (input: T) => string) =>
+  Array.from(inputs, ([name, all]) => {
+    const own = all.filter((input) => new RegExp(filter).test(`${name}: ${labelOf(input)}`));
+    return [name, own] as const;
+  }).filter(([, own]) => own.length > 0);
+const commands = selected(redisInputs(), (template) => template);
+const routes = selected(httpInputs(), ({ label }) => label);
 
 await using cluster = TestCluster.start({
   nodes: Number(options.nodes),
@@ -67,10 +71,16 @@ await using cluster = TestCluster.start({
 });
 await cluster.ready();
 const node = await cluster.leader();
-const failures: string[] = [];
+let failureCount = 0;
 const rows: Row[] = [];
 const loaded = new Set<string>();
 let leaders = await currentLeaders();
+
+function fail(message: string): void {
+  console.error(`FAILED ${message}`);
+  failureCount++;
+  Deno.exitCode = 1;
+}
 
 async function currentLeaders(): Promise<string> {
   for (let attempt = 0; attempt < 30; attempt++) {
@@ -89,11 +99,11 @@ async function takeStallMs(): Promise<number> {
   // A round trip to each node, and a pause in which the probes' timers run.
   await Promise.all(cluster.nodes.map(({ redis }) => send(redis.plain, [])));
   await new Promise((resolve) => setTimeout(resolve, 5));
-  return Math.max(...cluster.nodes.flatMap(({ dataDir }) => {
+  return Math.round(Math.max(...cluster.nodes.flatMap(({ dataDir }) => {
     const stalls = Deno.readTextFileSync(`${dataDir}.stalls`).split("\n").map(Number);
     Deno.truncateSync(`${dataDir}.stalls`);
     return stalls;
-  }));
+  })));
 }
 
 function keyOf(fixture: string): string {
@@ -103,7 +113,8 @@ function keyOf(fixture: string): string {
 /** Removes the output of earlier inputs, and loads the fixtures that are missing. */
 async function prepare(fixtures: readonly string[]): Promise<void> {
   await send(node.redis.plain, [["DEL", "out"]]);
-  for (const name of fixtures.filter((name) => !loaded.has(name))) {
+  const missing = fixtures.filter((name) => !loaded.has(name));
+  for (const name of missing) {
     const { load, size, batch, finish } = FIXTURES[name];
     const run = async (template: string, offset = 0) => {
       const requests = expand(template.replaceAll("@", keyOf(name)), batch, offset);
@@ -115,7 +126,7 @@ async function prepare(fixtures: readonly string[]): Promise<void> {
     if (finish !== undefined) await run(finish);
     loaded.add(name);
   }
-  await takeStallMs();
+  if (missing.length > 0) await takeStallMs();
 }
 
 async function withDeadline<T>(work: Promise<T>, what: string): Promise<T> {
@@ -168,16 +179,17 @@ async function measure(
   }
   // A full garbage collection or a snapshot may coincide with any input. An input fails only if its
   // stall repeats, and both figures are reported.
-  const limitMs = SCRIPTING.test(name) ? REDIS_SCRIPT_MS_MAX + 2 * RESOLUTION_MS : STALL_MS_MAX;
+  const limitMs = SCRIPTING.test(name) ? REDIS_SCRIPT_MS_MAX : STALL_MS_MAX;
   if (row.stallMs >= limitMs) {
     const { stallMs: repeatMs } = await run(row.size);
     Object.assign(row, { repeatMs });
-    if (repeatMs >= limitMs) failures.push(`${name} ${row.input}: ${row.stallMs}, ${repeatMs} ms`);
+    if (repeatMs >= limitMs) fail(`${name} ${row.input}: ${row.stallMs}, ${repeatMs} ms`);
   }
   const now = await currentLeaders();
-  if (now !== leaders) failures.push(`${name} ${row.input}: an election took place`);
+  if (now !== leaders) fail(`${name} ${row.input}: an election took place`);
   leaders = now;
-  if (options.all) console.log(Object.values(row).join(" | "));
+  const seconds = (performance.now() / 1000).toFixed(1);
+  if (options.all) console.log([`${seconds} s`, ...Object.values(row)].join(" | "));
 }
 
 async function request(method: string, input: HttpInput, size: number): ReturnType<Attempt> {
@@ -192,7 +204,7 @@ async function request(method: string, input: HttpInput, size: number): ReturnTy
   });
   if (!response.ok) {
     const error = `${response.status} ${(await response.text()).match(/"detail":"(.*)/)?.[1]}`;
-    if (response.status === 500) failures.push(`${method} ${input.label}: ${error}`);
+    if (response.status === 500) fail(`${method} ${input.label}: ${error}`);
     return { error, isLimit: response.status === 400 || response.status === 413 };
   }
   const isEndless = /watch|events|changes/.test(input.target);
@@ -226,8 +238,6 @@ printTable(longest.slice(0, 10).map((row) => ({ ...row })));
 const peakBytes = Math.max(...cluster.nodes.map(({ process }) => peakResidentBytes(process!.pid)));
 console.log(
   `${rows.length} inputs of ${commands.length} commands and ${routes.length} routes; ` +
-    `peak resident memory ${Math.round(peakBytes / 2 ** 20)} MiB`,
+    `peak resident memory ${Math.round(peakBytes / 2 ** 20)} MiB; ${failureCount} failures`,
 );
 writeJson("stalls", longest);
-for (const failure of failures) console.error(`FAILED ${failure}`);
-if (failures.length > 0) Deno.exitCode = 1;

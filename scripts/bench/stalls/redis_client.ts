@@ -28,7 +28,7 @@ export async function send(port: number, requests: readonly Words[]): Promise<Ou
   const written = (async () => {
     for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
   })().catch(() => {});
-  const buffer = Buffer.alloc(1024 * 1024);
+  const buffer = Buffer.allocUnsafe(256 * 1024);
   let head = "";
   let tail = "";
   while (!tail.endsWith(`${END}\r\n`)) {

@@ -178,3 +178,21 @@ Deno.test("a key can be attached only to a lease within the caller's prefixes", 
     undefined,
   ]);
 });
+
+Deno.test("a full quota of leased keys admits a key that it already counts", () => {
+  for (const level of [Level.Owners - 1, Level.Owners]) {
+    const driver = new Driver(level);
+    const foreign = run(driver, { owner: B }, [grant("b")]).revision;
+    const [lease, second] = [1, 2].map(() => run(driver, { owner: A }, [grant("a")]).revision);
+    for (let i = 0; i < LEASED_KEYS_MAX; i += 2000) {
+      run(driver, { owner: A }, Array.from({ length: 2000 }, (_, j) => attach(`a${i + j}`, lease)));
+    }
+    // Entries of earlier levels replay as they always did.
+    const expected = level === Level.Owners ? undefined : "too-many-leases";
+    assertEquals(run(driver, { owner: A }, [attach("a0", lease)]).error, expected);
+    assertEquals(run(driver, { owner: A }, [attach("a0", second)]).error, expected);
+    assertEquals(run(driver, { owner: A }, [attach("new", lease)]).error, "too-many-leases");
+    run(driver, { owner: B }, [attach("b", foreign)]);
+    assertEquals(run(driver, { owner: A }, [attach("b", lease)]).error, "too-many-leases");
+  }
+});

@@ -103,14 +103,17 @@ export class Overlay {
       : this.#leases.withLeaseExpiry(plainRecord(record), this.#stepsMs);
   }
 
-  /** Returns the error that prevents writing a key with this expiry, if any. */
-  checkExpiry(expiry: Expiry): OperationError | undefined {
+  /** Returns the error that prevents writing `key`, or a new key, with this expiry, if any. */
+  checkExpiry(expiry: Expiry, key?: Key): OperationError | undefined {
     if (expiry.kind !== "lease") return undefined;
     const lease = this.#leases.get(expiry.lease || this.revision);
     if (lease === undefined) return "no-lease";
     // A lease outside the caller's prefixes looks like a missing one, so its existence stays
     // hidden.
     if (this.#caller?.prefixes?.every((prefix) => !lease.key.startsWith(prefix))) return "no-lease";
+    // Below level `Owners`, a full quota also rejects a key that it already counts.
+    const isCounted = key !== undefined && this.#leases.countsKey(lease, key);
+    if (isCounted && this.level >= Level.Owners) return undefined;
     return this.#leases.admitsKey(lease) ? undefined : "too-many-leases";
   }
 

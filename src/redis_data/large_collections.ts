@@ -2,7 +2,7 @@
 // (`store/collections/layouts.ts`). They offer commands the same interface as the inline forms, and access
 // an item in logarithmic time.
 
-import { latin1FromRange } from "../base/bytes.ts";
+import { latin1FromBytes, latin1FromRange } from "../base/bytes.ts";
 import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../base/limits.ts";
 import {
   CollectionEditBuilder,
@@ -47,10 +47,16 @@ export function findKey(list: CountedBTree, { bytes, keyAt, end }: NewItem): num
   return list.find(bytes, keyAt, end);
 }
 
+/** Number of items from which decoding whole pages is faster than decoding each item. */
+const BULK_READ_COUNT_MIN = 64;
+/** The page that a bulk read is passing over, and its content as a string. */
+let page: Uint8Array | undefined;
+let pageText = "";
+
 function copyText(bytes: Uint8Array, start: number, end: number): string {
   spend(Cost.readMember);
   spendBytes(end - start);
-  return latin1FromRange(bytes, start, end);
+  return bytes === page ? pageText.slice(start, end) : latin1FromRange(bytes, start, end);
 }
 
 export function keyIn({ bytes, keyAt, valueAt }: Item): string {
@@ -83,10 +89,18 @@ export function readItems<T>(
   if (count <= 0) return [];
   checkCount(count);
   const found: T[] = [];
-  list.walk(from, (item) => {
-    found.push(valueOf(item));
-    return found.length < count;
-  });
+  try {
+    list.walk(from, (item) => {
+      if (count >= BULK_READ_COUNT_MIN && item.bytes !== page) {
+        pageText = latin1FromBytes(page = item.bytes);
+      }
+      found.push(valueOf(item));
+      return found.length < count;
+    });
+  } finally {
+    page = undefined;
+    pageText = "";
+  }
   return found;
 }
 

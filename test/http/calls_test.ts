@@ -355,3 +355,11 @@ Deno.test("calls detect a disconnected client in the same way as separate reques
   await (await api.app.fetch(request)).body!.cancel();
   assertEquals(options, [false, true]); // the first check always returns false
 });
+
+Deno.test("every read of a long value in a batch gets its result", async () => {
+  const api = new Api();
+  const value = "\x01".repeat(4000);
+  await ask(api, [["PUT", "/key/a", 1000, 1, 0, value]]);
+  const answers = await ask(api, Array.from({ length: 600 }, () => ["GET", "/key/a", 1000]));
+  assertEquals(answers.filter((one) => one[1] === 200 && one[3].value === value).length, 600);
+});

@@ -98,13 +98,14 @@ Deno.test("a committed transaction reports its writes when its reads exceed the 
   await client.call("SET", "text", "ab".repeat(2000));
   const replies = await client.pipeline([
     ["MULTI"],
-    ...repeat(3, ["LCS", "text", "text", "LEN"]),
+    ...repeat(30, ["LCS", "text", "text", "LEN"]),
     ["SET", "written", "yes"],
     ["EXEC"],
   ]);
-  const [first, second, , set] = replies.at(-1) as unknown[];
+  const executed = replies.at(-1) as unknown[];
+  const [first, late, set] = [executed[0], executed[20], executed[30]];
   assertEquals([first, set], [4000, "OK"]);
-  assert(second instanceof ServerError && second.message.includes(WORK_LIMIT));
+  assert(late instanceof ServerError && late.message.includes(WORK_LIMIT));
   assertEquals(await client.call("GET", "written"), "yes");
 });
 
@@ -216,4 +217,35 @@ Deno.test("unknown commands and wrong arguments count against a token's rate lim
   await assertRejects(() => client.call("NONSENSE"), ServerError, "unknown command");
   await assertRejects(() => client.call("GET"), ServerError, "wrong number");
   await assertRejects(() => client.call("GET", "key"), ServerError, "TRYAGAIN slow down");
+});
+
+Deno.test("one request creates a collection of tens of thousands of members", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const pairs = (count: number) => numbered(count, "").flatMap((i) => [`-${i}`, i]);
+  assertEquals(await client.call("SADD", "set", ...numbered(35_000, "m")), 35_000);
+  assertEquals(await client.call("HSET", "hash", ...pairs(28_000)), 28_000);
+  assertEquals(await client.call("ZADD", "zset", ...pairs(16_000)), 16_000);
+  assertEquals(await client.call("SISMEMBER", "set", "m34999"), 1);
+  assertEquals(await client.call("HGET", "hash", "-123"), "123");
+  assertEquals(await client.call("ZRANK", "zset", "15990"), 9);
+});
+
+Deno.test("LCS finds a longest subsequence of strings that span several words", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const text = (length: number, step: number) =>
+    Array.from({ length }, (_, i) => "abc"[i * i * step % 101 % 3]).join("");
+  for (const [a, b] of [[text(200, 7), text(97, 3)], [text(33, 5), text(64, 11)], ["a", ""]]) {
+    let row = new Array(b.length + 1).fill(0);
+    for (const character of a) {
+      const next = [0];
+      for (let j = 0; j < b.length; j++) {
+        next.push(character === b[j] ? row[j] + 1 : Math.max(row[j + 1], next[j]));
+      }
+      row = next;
+    }
+    await client.call("MSET", "a", a, "b", b);
+    assertEquals(await client.call("LCS", "a", "b", "LEN"), row[b.length]);
+  }
 });

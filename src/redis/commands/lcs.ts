@@ -1,4 +1,5 @@
-// The LCS command: the longest common subsequence of two strings, by dynamic programming.
+// The LCS command: the longest common subsequence of two strings, by bit-parallel dynamic
+// programming (Hyyrö, 2004).
 
 import { syntaxError } from "../errors.ts";
 import { MapReply, type Reply } from "../../redis_data/resp/reply.ts";
@@ -8,11 +9,8 @@ import type { Call, Command, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { recordOf } from "./read_helpers.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
-import { bytesFromLatin1 } from "../../base/bytes.ts";
 
-/**
- * Maximum table size, which is the product of the lengths. The shorter length then fits in 16 bits.
- */
+/** Maximum table size, which is the product of the lengths. */
 const CELLS_MAX = 16 * 1024 ** 2;
 
 interface MatchOptions {
@@ -39,25 +37,44 @@ function parseOptions(options: readonly string[]): MatchOptions {
   return { wants: length ? "length" : matches ? "matches" : "text", lengthMin, withLengths };
 }
 
-/** Computes the table of LCS lengths for all prefixes of `a` and `b`, in row-major order. */
-function buildLengthTable(a: string, b: string): Uint16Array {
-  const width = b.length + 1;
-  const codes = bytesFromLatin1(b);
-  const lengths = new Uint16Array((a.length + 1) * width);
-  for (let i = 1; i <= a.length; i++) {
-    const code = a.charCodeAt(i - 1);
-    let left = 0;
-    let diagonal = 0;
-    for (let j = 0, at = i * width + 1; j < codes.length; j++, at++) {
-      const above = lengths[at - width];
-      // Without branches, which random input would mispredict: `isEqual` is 1 or 0.
-      const isEqual = ((code ^ codes[j]) - 1) >>> 31;
-      left += ((left - above) >>> 31) | ((left - diagonal - isEqual) >>> 31);
-      lengths[at] = left;
-      diagonal = above;
+/**
+ * The table of LCS lengths for all prefixes of `a` and `b`, as one bit per cell. Bit `j - 1` of row
+ * `i` is clear if the length for the prefixes `i` and `j` exceeds that for `i` and `j - 1`.
+ */
+class LengthTable {
+  readonly #rows: Int32Array;
+  /** Number of words per row. */
+  readonly #width: number;
+
+  constructor(a: string, b: string) {
+    const width = this.#width = Math.ceil(b.length / 32);
+    this.#rows = new Int32Array((a.length + 1) * width).fill(-1, 0, width);
+    /** For each character of `a`, its positions in `b`. */
+    const positions: (Int32Array | undefined)[] = new Array(256).fill(undefined);
+    for (let i = 0; i < a.length; i++) positions[a.charCodeAt(i)] ??= new Int32Array(width);
+    for (let j = 0; j < b.length; j++) {
+      const own = positions[b.charCodeAt(j)];
+      if (own !== undefined) own[j >>> 5] |= 1 << j;
+    }
+    for (let i = 0; i < a.length; i++) this.#fillNextRow(i, positions[a.charCodeAt(i)]!);
+  }
+
+  #fillNextRow(i: number, equal: Int32Array): void {
+    const rows = this.#rows;
+    const width = this.#width;
+    for (let word = 0, at = i * width, carry = 0; word < width; word++, at++) {
+      const above = rows[at];
+      const matched = above & equal[word];
+      const sum = (above + matched + carry) | 0;
+      carry = (matched | (above & ~sum)) >>> 31;
+      rows[at + width] = sum | (above & ~matched);
     }
   }
-  return lengths;
+
+  /** Returns whether the length for the prefixes `i` and `j` exceeds that for `i` and `j - 1`. */
+  growsAt(i: number, j: number): boolean {
+    return (this.#rows[i * this.#width + ((j - 1) >>> 5)] & 1 << (j - 1)) === 0;
+  }
 }
 
 /** A common substring, as inclusive index ranges in both strings. */
@@ -67,8 +84,8 @@ interface Match {
 }
 
 /** Backtracks through the table and returns the matches, last first. */
-function findMatches(a: string, b: string, lengths: Uint16Array): Match[] {
-  const width = b.length + 1;
+function findMatches(a: string, b: string): Match[] {
+  const table = new LengthTable(a, b);
   const matches: Match[] = [];
   let [i, j] = [a.length, b.length];
   while (i > 0 && j > 0) {
@@ -79,7 +96,7 @@ function findMatches(a: string, b: string, lengths: Uint16Array): Match[] {
         j--;
       }
       matches.push({ a: [i, endA], b: [j, endB] });
-    } else if (lengths[(i - 1) * width + j] > lengths[i * width + j - 1]) i--;
+    } else if (table.growsAt(i, j)) i--;
     else j--;
   }
   return matches;
@@ -91,11 +108,10 @@ function buildReply(a: string, b: string, { wants, lengthMin, withLengths }: Mat
       `ERR the strings are too long to be compared: the product of their lengths exceeds the limit of ${CELLS_MAX}`,
     );
   }
-  spend((a.length + 1) * (b.length + 1) * Cost.cell);
-  const lengths = buildLengthTable(a, b);
-  const length = lengths[lengths.length - 1];
+  spend((a.length + 1) * (b.length + 1) * Cost.cell + (a.length + b.length) * Cost.element);
+  const matches = findMatches(a, b);
+  const length = matches.reduce((sum, { a: [from, to] }) => sum + to - from + 1, 0);
   if (wants === "length") return length;
-  const matches = findMatches(a, b, lengths);
   if (wants === "text") {
     return matches.map(({ a: [from, to] }) => a.slice(from, to + 1)).reverse().join("");
   }

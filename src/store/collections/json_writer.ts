@@ -3,6 +3,7 @@
 
 import { isUtf8, latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 
+const ZERO = 0x30;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 /** Length of the longest escape, such as `\u0001`. */
@@ -44,6 +45,40 @@ export class JsonWriter {
     writeLatin1(this.#reserve(json.length), this.length, json);
     this.length += json.length;
     return this;
+  }
+
+  /** Appends one ASCII character. */
+  char(character: string): this {
+    this.#reserve(1)[this.length++] = character.charCodeAt(0);
+    return this;
+  }
+
+  /** Appends a number as `String` formats it. */
+  number(value: number): this {
+    if (!(Number.isSafeInteger(value) && value >= 0)) return this.raw(String(value));
+    const high = Math.floor(value / 1e9);
+    if (high > 0) this.#digits(high, 1);
+    this.#digits(value - high * 1e9, high > 0 ? 9 : 1);
+    return this;
+  }
+
+  /** Appends an integer below 10^9, padded with zeros to `count` digits. */
+  #digits(value: number, count: number): void {
+    let rest = value | 0;
+    if (count === 1) { for (let bound = 10; rest >= bound; bound *= 10) count++; }
+    const bytes = this.#reserve(count);
+    for (let at = this.length + count - 1; at >= this.length; at--) {
+      bytes[at] = ZERO + rest % 10;
+      rest = rest / 10 | 0;
+    }
+    this.length += count;
+  }
+
+  /** Returns whether the JSON equals a latin1 string. */
+  equals(json: string): boolean {
+    if (json.length !== this.length) return false;
+    for (let i = 0; i < json.length; i++) if (json.charCodeAt(i) !== this.#bytes[i]) return false;
+    return true;
   }
 
   /** Appends `from[start, end)` as a JSON string. */

@@ -45,10 +45,10 @@ const HASH: Layout = {
   paged: [0],
   hasKeys: true,
   write([fields], out) {
-    writeEach(fields, out.raw("{"), ({ bytes, keyAt, valueAt, end }) => {
-      out.string(bytes, keyAt, valueAt).raw(":").string(bytes, valueAt, end);
+    writeEach(fields, out.char("{"), ({ bytes, keyAt, valueAt, end }) => {
+      out.string(bytes, keyAt, valueAt).char(":").string(bytes, valueAt, end);
     });
-    out.raw("}");
+    out.char("}");
   },
   read: (document, bytesOf) => [
     Object.entries(expectObject(document)).map(([field, value]) => [
@@ -63,8 +63,8 @@ const SET: Layout = {
   paged: [0],
   hasKeys: true,
   write([members], out) {
-    writeEach(members, out.raw("["), (item) => out.string(item.bytes, item.keyAt, item.valueAt));
-    out.raw("]");
+    writeEach(members, out.char("["), (item) => out.string(item.bytes, item.keyAt, item.valueAt));
+    out.char("]");
   },
   read: (
     document,
@@ -77,8 +77,8 @@ const LIST: Layout = {
   paged: [0],
   hasKeys: false,
   write([values], out) {
-    writeEach(values, out.raw("["), (item) => out.string(item.bytes, item.valueAt, item.end));
-    out.raw("]");
+    writeEach(values, out.char("["), (item) => out.string(item.bytes, item.valueAt, item.end));
+    out.char("]");
   },
   read: (
     document,
@@ -91,11 +91,11 @@ const SORTED_SET: Layout = {
   paged: [0],
   hasKeys: true,
   write([members], out) {
-    writeEach(members, out.raw("["), ({ bytes, keyAt, valueAt }) => {
-      out.raw("[").string(bytes, keyAt + 8, valueAt).raw(",");
-      out.raw(formatScore(scoreAt(bytes, keyAt))).raw("]");
+    writeEach(members, out.char("["), ({ bytes, keyAt, valueAt }) => {
+      out.char("[").string(bytes, keyAt + 8, valueAt).char(",");
+      out.raw(formatScore(scoreAt(bytes, keyAt))).char("]");
     });
-    out.raw("]");
+    out.char("]");
   },
   read(document, bytesOf) {
     const scores = new Map(

@@ -13,7 +13,7 @@
 
 import { bytesFromLatin1, latin1FromRange } from "../../base/bytes.ts";
 import { expectArray, expectObject, type Quote } from "../../base/binary_safe_json.ts";
-import { compareBytes, type Item } from "./btree_leaf.ts";
+import { compareBytes, Item } from "./btree_leaf.ts";
 import type { CountedBTree } from "./counted_btree.ts";
 import { JsonWriter } from "./json_writer.ts";
 
@@ -34,7 +34,7 @@ export function writeEach(
   write: (item: Item) => void,
 ): void {
   range?.list.walk(range.from, (item, place) => {
-    if (place > range.from) out.raw(",");
+    if (place > range.from) out.char(",");
     write(item);
     return place + 1 < range.to && out.fits();
   });
@@ -92,11 +92,10 @@ export function lengthPrefixed(text: string): string {
   return head + String.fromCharCode(length) + text;
 }
 
-/** Formats the unsigned 64-bit integer at an offset of `words`, without BigInt if it is safe. */
-function formatWord(at: number): string {
+/** Reads the unsigned 64-bit integer at an offset of `words`, as a number if that is exact. */
+function readWord(at: number): number | bigint {
   const high = words.getUint32(at);
-  if (high === 0) return String(words.getUint32(at + 4));
-  return String(high < 2 ** 21 ? high * 2 ** 32 + words.getUint32(at + 4) : words.getBigUint64(at));
+  return high < 2 ** 21 ? high * 2 ** 32 + words.getUint32(at + 4) : words.getBigUint64(at);
 }
 
 /** Copies `count` bytes to `words`. */
@@ -104,9 +103,16 @@ function loadWords(bytes: Uint8Array, at: number, count: number): void {
   for (let i = 0; i < count; i++) wordBytes[i] = bytes[at + i];
 }
 
-function idAt(bytes: Uint8Array, at: number): string {
+function writeWord(out: JsonWriter, at: number): JsonWriter {
+  const word = readWord(at);
+  return typeof word === "number" ? out.number(word) : out.raw(String(word));
+}
+
+/** Begins a JSON array whose first element is the ID at `at`. */
+function beginRow(out: JsonWriter, bytes: Uint8Array, at: number): JsonWriter {
   loadWords(bytes, at, ID_SIZE_BYTES);
-  return `${formatWord(0)}-${formatWord(NUMBER_SIZE_BYTES)}`;
+  writeWord(out.char("[").char('"'), 0).char("-");
+  return writeWord(out, NUMBER_SIZE_BYTES).char('"').char(",");
 }
 
 function numberAt(bytes: Uint8Array, at: number): number {
@@ -140,9 +146,9 @@ export class StreamItemReader {
 
   id(): string {
     this.#word();
-    const milliseconds = formatWord(0);
+    const milliseconds = readWord(0);
     this.#word();
-    return `${milliseconds}-${formatWord(0)}`;
+    return `${milliseconds}-${readWord(0)}`;
   }
 
   text(): string {
@@ -162,6 +168,8 @@ export class StreamItemReader {
 }
 
 // ----------------------------------------------------------------------------------------- writing
+
+const PENDING_LENGTH_MIN = '["0-0",0,0]'.length;
 
 /** Cursor over the length-prefixed strings of a stored item. */
 class StoredStrings {
@@ -196,10 +204,11 @@ class RepeatedName {
   }
 }
 
-/** JSON fragments of one consumer on a page. */
+/** One consumer on a page. */
 interface ShownConsumer {
   seen?: string;
-  readonly pending: string[];
+  /** Indexes of its items in the list of pending entries. */
+  readonly pending: number[];
 }
 
 interface ShownGroup {
@@ -208,7 +217,7 @@ interface ShownGroup {
 }
 
 function writeName(out: JsonWriter, name: string): JsonWriter {
-  return out.string(bytesFromLatin1(name), 0, name.length).raw(":");
+  return out.string(bytesFromLatin1(name), 0, name.length).char(":");
 }
 
 class ShownGroups {
@@ -227,7 +236,8 @@ class ShownGroups {
     return consumer;
   }
 
-  write(out: JsonWriter): void {
+  write(out: JsonWriter, pendingList: CountedBTree | undefined): void {
+    const item = new Item();
     out.raw('"groups":{');
     let groupCount = 0;
     for (const [name, { facts, consumers }] of this.#groups) {
@@ -236,11 +246,18 @@ class ShownGroups {
       for (const [consumer, { seen, pending }] of consumers) {
         writeName(out.raw(consumerCount++ > 0 ? "," : ""), consumer)
           .raw(seen === undefined ? "{" : `{"seen":${seen},`)
-          .raw('"pending":[').raw(pending.join()).raw("]}");
+          .raw('"pending":[');
+        for (let i = 0; i < pending.length && out.fits(); i++) {
+          const { bytes, valueAt } = pendingList!.at(pending[i], item);
+          beginRow(i > 0 ? out.char(",") : out, bytes, valueAt - ID_SIZE_BYTES)
+            .number(numberAt(bytes, valueAt)).char(",")
+            .number(numberAt(bytes, valueAt + NUMBER_SIZE_BYTES)).char("]");
+        }
+        out.raw("]}");
       }
       out.raw("}}");
     }
-    out.raw("}");
+    out.char("}");
   }
 }
 
@@ -249,27 +266,32 @@ function writeEntries(entries: ItemRange | undefined, out: JsonWriter): void {
   const fieldLists = new Map<string, number>();
   const fields = new JsonWriter();
   const strings = new StoredStrings();
+  /** The field list of the previous entry, and its number. */
+  let list = "";
+  let place: number | undefined;
   out.raw('"entries":[');
   writeEach(entries, out, ({ bytes, keyAt, valueAt, end }) => {
     for (strings.end = valueAt; strings.end < end; strings.next(bytes)) {
-      if (fields.length > 0) fields.raw(",");
+      if (fields.length > 0) fields.char(",");
       strings.next(bytes);
       fields.string(bytes, strings.start, strings.end);
     }
-    const list = fields.take();
-    let place = fieldLists.get(list);
-    if (place === undefined) fieldLists.set(list, place = fieldLists.size);
-    out.raw('["').raw(idAt(bytes, keyAt)).raw('",').raw(String(place));
+    if (place === undefined || !fields.equals(list)) {
+      place = fieldLists.get(list = fields.take());
+      if (place === undefined) fieldLists.set(list, place = fieldLists.size);
+    }
+    fields.length = 0;
+    beginRow(out, bytes, keyAt).number(place);
     for (strings.end = valueAt; strings.end < end;) {
       strings.next(bytes);
       strings.next(bytes);
-      out.raw(",").string(bytes, strings.start, strings.end);
+      out.char(",").string(bytes, strings.start, strings.end);
     }
-    out.raw("]");
+    out.char("]");
   });
   out.raw('],"fields":[');
-  for (const [list, place] of fieldLists) out.raw(place > 0 ? ",[" : "[").raw(list).raw("]");
-  out.raw("]");
+  for (const [list, place] of fieldLists) out.raw(place > 0 ? ",[" : "[").raw(list).char("]");
+  out.char("]");
 }
 
 function write(
@@ -277,7 +299,7 @@ function write(
   out: JsonWriter,
 ): void {
   const groups = new ShownGroups();
-  writeEntries(entries, out.raw("{"));
+  writeEntries(entries, out.char("{"));
   facts?.list.walk(facts.from, ({ bytes, keyAt, valueAt, end }, at) => {
     const place = new StreamItemReader(latin1FromRange(bytes, keyAt, valueAt));
     const held = new StreamItemReader(latin1FromRange(bytes, valueAt, end));
@@ -296,20 +318,16 @@ function write(
   });
   const strings = new StoredStrings();
   const [groupName, consumerName] = [new RepeatedName(), new RepeatedName()];
-  let pendingLength = 0;
   pending?.list.walk(pending.from, ({ bytes, keyAt, valueAt, end }, at) => {
     strings.end = keyAt;
     strings.next(bytes);
     const group = groupName.read(bytes, strings.start, strings.end);
     const consumer = consumerName.read(bytes, valueAt + 2 * NUMBER_SIZE_BYTES, end);
-    const deliveredMs = numberAt(bytes, valueAt);
-    const deliveries = numberAt(bytes, valueAt + NUMBER_SIZE_BYTES);
-    const row = `["${idAt(bytes, strings.end)}",${deliveredMs},${deliveries}]`;
-    groups.consumer(group, consumer).pending.push(row);
-    return at + 1 < pending.to && out.fits(pendingLength += row.length);
+    groups.consumer(group, consumer).pending.push(at);
+    return at + 1 < pending.to && out.fits((at - pending.from) * PENDING_LENGTH_MIN);
   });
-  groups.write(out.raw(","));
-  out.raw("}");
+  groups.write(out.char(","), pending?.list);
+  out.char("}");
 }
 
 // ----------------------------------------------------------------------------------------- reading

@@ -8,6 +8,7 @@ import {
   CONTENT_TYPES,
   decodeStoredCollection,
   encodeCollection,
+  encodeLargeCollection,
   type Kind,
   type Structure,
 } from "../../../src/redis_data/codec.ts";
@@ -21,6 +22,8 @@ import {
   NewItem,
   scoreAt,
 } from "../../../src/store/mod.ts";
+import { writeByteJson } from "../../../src/base/binary_safe_json.ts";
+import { JsonWriter } from "../../../src/store/collections/json_writer.ts";
 import { generator } from "../random.ts";
 import { Driver, testSeed } from "../support.ts";
 
@@ -192,5 +195,36 @@ Deno.test("NewItem grows its buffer for every kind of field", () => {
       ...[7, 8n, 1],
     ]);
     assertEquals(latin1FromRange(item.bytes, 21 + padding, item.end), long + long);
+  }
+});
+
+Deno.test("the edits built from members equal those built from their JSON", () => {
+  const members = [...new Set(texts(500))];
+  const structures = {
+    hash: new Map(members.map((member) => [member, text()])),
+    list: texts(500),
+    set: new Set(members),
+    zset: new SortedSet(members.map((member) => ({ member, score: random(20) / 4 - 2 }))),
+  };
+  for (const [kind, structure] of Object.entries(structures)) {
+    const expected = editsFromJson(CONTENT_TYPES[kind as Kind], encodeCollection(structure), true);
+    assertEquals(encodeLargeCollection(structure, 1000), expected!.edits, kind);
+    assertEquals(encodeLargeCollection(structure, encodeCollection(structure).length), undefined);
+  }
+});
+
+Deno.test("the JSON writer formats strings and numbers like the inline codec", () => {
+  const out = new JsonWriter();
+  const everyByte = Array.from({ length: 256 }, (_, byte) => `a${String.fromCharCode(byte)}`);
+  for (const one of [...everyByte, everyByte.join("").repeat(9), ...texts(200)]) {
+    const expected = writeByteJson((quote) => quote(one));
+    assertEquals(out.string(bytesFromLatin1(one), 0, one.length).take(), expected);
+  }
+  for (let power = 1; power <= 1e17; power *= 10) {
+    for (
+      const one of [power - 1, power, power + 1, 9 * power - 1, -power, power / 3, 2 ** 53 - 1]
+    ) {
+      assertEquals(out.number(one).take(), String(one));
+    }
   }
 });

@@ -12,6 +12,7 @@ import {
   type CollectionKinds,
   isLargeCollection,
   type Kind,
+  type Structure,
 } from "../../../redis_data/codec.ts";
 import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
@@ -68,6 +69,11 @@ export function writeCommand<K extends CollectionKind>(
       },
     };
   };
+}
+
+/** Charges insertions into an inline collection in advance. A large one charges its own edits. */
+export function spendOnInsertions(structure: Structure, count: number): void {
+  if (!isLargeCollection(structure)) spend(count * Cost.insertedMember);
 }
 
 /** An operation on the first non-empty key of a list of keys. */

@@ -13,12 +13,14 @@ import {
   readCommand,
   sampleCommand,
   scanCommand,
+  spendOnInsertions,
   writeCommand,
 } from "./command_builders.ts";
 
 type Hash = CollectionKinds["hash"];
 
 function setFields(hash: Hash, { words }: Call): { reply: Reply; did: boolean } {
+  spendOnInsertions(hash, words.length / 2 - 1);
   const before = hash.size;
   for (let at = 2; at < words.length; at += 2) hash.set(words[at], words[at + 1]);
   return { reply: words[0] === "hmset" ? OK : hash.size - before, did: true };

@@ -19,6 +19,7 @@ import {
   sample,
   sampleCommand,
   scanCommand,
+  spendOnInsertions,
   TWO_KEYS,
   writeCommand,
 } from "./command_builders.ts";
@@ -36,6 +37,10 @@ function contains(set: Members, member: string): boolean {
   return set.has(member);
 }
 
+function listMembers(set: Members): string[] {
+  return set instanceof Set ? [...set] : set.slice(0, set.size);
+}
+
 function collect(members: Iterable<string>, into = new Set<string>()): Set<string> {
   for (const member of members) {
     spend(hashCost(member));
@@ -48,11 +53,13 @@ const union: Combine = (sets) =>
   sets.reduce<Set<string>>((all, set) => collect(set, all), new Set());
 
 const difference: Combine = ([first, ...others]) =>
-  collect([...first].filter((member) => !others.some((set) => contains(set, member))));
+  collect(listMembers(first).filter((member) => !others.some((set) => contains(set, member))));
 
 const intersection: Combine = (sets) => {
   const [smallest, ...others] = [...sets].sort((a, b) => a.size - b.size);
-  return collect([...smallest].filter((member) => others.every((set) => contains(set, member))));
+  return collect(
+    listMembers(smallest).filter((member) => others.every((set) => contains(set, member))),
+  );
 };
 
 function readSets(structures: CollectionAccessor, keys: readonly Key[]): Members[] {
@@ -140,6 +147,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       summary: "Adds members and returns the number added.",
       edit: writeCommand("set", (set, { words }) => {
         const before = set.size;
+        spendOnInsertions(set, words.length - 2);
         for (const member of words.slice(2)) set.add(member);
         return { reply: set.size - before, did: set.size > before };
       }),
@@ -159,7 +167,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all members.",
-      edit: readCommand("set", new SetReply([]), (set) => new SetReply([...set])),
+      edit: readCommand("set", new SetReply([]), (set) => new SetReply(listMembers(set))),
     },
     {
       name: "sismember",

@@ -21,6 +21,7 @@ import {
   readCommand,
   sampleCommand,
   scanCommand,
+  spendOnInsertions,
   writeCommand,
 } from "./command_builders.ts";
 import { parseScore, scoreReply, scoreText } from "./scores.ts";
@@ -95,6 +96,7 @@ function addScores(before: number, amount: number): number {
 function add(call: Call): CollectionAccess {
   const wish = parseAddOptions(call.words);
   return writeCommand("zset", (set) => {
+    spendOnInsertions(set, wish.members.length);
     let added = 0;
     let changed = 0;
     let last: Reply = null;

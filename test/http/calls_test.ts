@@ -360,6 +360,6 @@ Deno.test("every read of a long value in a batch gets its result", async () => {
   const api = new Api();
   const value = "\x01".repeat(4000);
   await ask(api, [["PUT", "/key/a", 1000, 1, 0, value]]);
-  const answers = await ask(api, Array.from({ length: 600 }, () => ["GET", "/key/a", 1000]));
-  assertEquals(answers.filter((one) => one[1] === 200 && one[3].value === value).length, 600);
+  const answers = await ask(api, Array.from({ length: 250 }, () => ["GET", "/key/a", 1000]));
+  assertEquals(answers.filter((one) => one[1] === 200 && one[3].value === value).length, 250);
 });

@@ -74,6 +74,8 @@ class Exchange {
   /** Reads whose long values have not been serialized yet, and the total length of the values. */
   readonly #deferred: { readonly length: number; finish(): void }[] = [];
   #deferredLength = 0;
+  /** One slice for all deferred results, because the queue can run empty many times in a turn. */
+  readonly #serializerSlices: TimeSlices;
   /** Unfinished batches, oldest first, and their total length. */
   readonly #open = new Set<{ readonly sinceMs: number }>();
   #openLength = 0;
@@ -89,6 +91,7 @@ class Exchange {
 
   constructor(deps: CallDeps) {
     this.#deps = deps;
+    this.#serializerSlices = new TimeSlices(deps.host.clock);
   }
 
   /**
@@ -153,9 +156,7 @@ class Exchange {
 
   /** Serializes the deferred results in time slices, as fast as the client reads them. */
   async #serializeDeferred(): Promise<void> {
-    const slices = new TimeSlices(this.#deps.host.clock);
-    // Let the other reads that completed in this turn join the queue, and so share the slice.
-    await slices.rest();
+    const slices = this.#serializerSlices;
     while (this.#deferred.length > 0) {
       if (slices.isOver) await slices.rest();
       while (!this.#isOver && this.#length >= UNREAD_LENGTH_MAX) {

@@ -179,6 +179,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   "GET /cluster/hash": [get("/cluster/hash", "keys")],
   "POST /cluster/members": document("/cluster/members", { action: "drain", node: "none" }),
   "POST /cluster/level": document("/cluster/level", { action: "raise" }),
+  "POST /cluster/revisions": document("/cluster/revisions", { floor: 1 }),
   "POST /cluster/replicas": document("/cluster/replicas", { copies: 3 }),
   "POST /cluster/transfer": document("/cluster/transfer", { partition: 1, to: "none" }),
   "POST /cluster/partitions/{partition}/move": document(`${PARTITION}/move`, {

@@ -55,11 +55,11 @@ class Rig {
       const isLed = this.leaders[partition] === node;
       const read = (_: number, settle: (outcome: string) => void) =>
         settle(isLed ? "ready" : "not-leader");
-      const replica = { serving: true, appliedIndex: index, read };
+      const replica = { serving: true, read };
       return {
         partition,
         replica,
-        data: { store, estimatedTimeMs: timeMs },
+        data: { store, appliedIndex: index, estimatedTimeMs: timeMs },
       } as unknown as HostedData;
     };
   }

@@ -3,6 +3,7 @@
 
 import { dirname, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { decodeText } from "../src/base/text_encoding.ts";
 import { chdirToInitialCwd } from "../src/cli/initial_cwd.ts";
 import { processIo } from "../src/cli/io.ts";
 import { TokenTable } from "../src/http/access/mod.ts";
@@ -116,7 +117,7 @@ async function makeToken(options: Options): Promise<string> {
 function addTo(file: string, entry: { readonly name: string }): void {
   let tokens: { name: string }[] = [];
   try {
-    tokens = JSON.parse(Deno.readTextFileSync(file)).tokens;
+    tokens = JSON.parse(decodeText(Deno.readFileSync(file))).tokens;
   } catch (cause) {
     if (!(cause instanceof Deno.errors.NotFound)) throw cause;
   }

@@ -12,6 +12,7 @@ import {
   parseDuration,
   printableLines,
 } from "./format.ts";
+import { readTextFile } from "./input.ts";
 import type { Io, Signal } from "./io.ts";
 
 /** The three nodes that `deno task cluster` starts. All are listed because any may be down. */
@@ -89,7 +90,7 @@ export class Context {
   get token(): string | undefined {
     const { tokenFile } = this.options;
     if (tokenFile === undefined) return this.io.env("PONTOON_TOKEN") || undefined;
-    return Deno.readTextFileSync(tokenFile).trim();
+    return readTextFile(tokenFile).trim();
   }
 
   /** Returns the requested output format, or the command's default `suitable`. */

@@ -147,3 +147,12 @@ Deno.test("lines before an invalid line are imported, and --resume continues aft
     Deno.removeSync(dir, { recursive: true });
   }
 });
+
+Deno.test("import detects other formats, and writes nothing from an invalid document", async () => {
+  assertEquals((await kv(["import"], { stdin: "key,value\nf/csv,1\n" })).code, 0);
+  const object = { stdin: '{"value":[2],"f/json":{"a":1}}' };
+  assertMatch((await kv(["import"], object)).err, /pass --format json/);
+  assertEquals((await kv(["import", "--format", "json"], object)).code, 0);
+  assertEquals((await kv(["import"], { stdin: "key,value\nf/csv,2\noops\n" })).code, 1);
+  assertEquals([(await get("f/csv")).value, (await get("f/json")).value], ["1", { a: 1 }]);
+});

@@ -209,7 +209,10 @@ class RestoreRun {
       this.#progress.finish();
     } catch (error) {
       this.#progress.clear();
-      this.#context.note("kv: restore incomplete; continue with --resume");
+      // The full command is given because `kv recover --into` also gets here.
+      const at = this.#state.at === "end" ? "" : ` --at ${this.#state.at}`;
+      const command = `kv restore ${this.#wanted.path}${at} -e ${this.#context.endpoints.join()}`;
+      this.#context.note(`kv: restore incomplete; continue with --resume: ${command} --resume`);
       throw error;
     }
   }

@@ -42,7 +42,10 @@ export function addClusterCommands(program: Command, run: Run): void {
       )
       .description("Moves a member's replicas elsewhere without removing the member.")
       .option("--undo", "cancel a drain or a removal")
-      .option("--check", "only check whether the node can be stopped safely; exit code 5 if not")
+      .option(
+        "--check",
+        "only check whether the node can be stopped safely; exit code 5 if not, 1 if it is too old to say",
+      )
       .action(run(drain));
   }
   program.command("replicas").argument("[copies]", "replicas per partition, 1 to 7", parseCopies)
@@ -152,11 +155,19 @@ async function findEndpoint(context: Context, node: string): Promise<Endpoint> {
 /** Asks a node whether every partition would keep its quorum without it. */
 async function checkStop(context: Context, endpoint: Endpoint): Promise<void> {
   const { name } = endpoint;
-  const { body, error } = await queryNode<{ stoppable: boolean; reason: string }>(
+  const { body, error, status } = await queryNode<{ stoppable: boolean; reason: string }>(
     context,
     endpoint,
     "/health/stoppable",
   );
+  // Waiting does not help here, so this must not have the exit code for "try again".
+  if (status === 404) {
+    throw new Exit(
+      EXIT.error,
+      `${name} is too old to say whether it may be stopped: check with kv endpoint health that ` +
+        "all other members are ready",
+    );
+  }
   if (body === undefined) throw new Exit(EXIT.unavailable, `${name}: ${error}`);
   if (context.form() === "json") context.printJson(body);
   if (!body.stoppable) {

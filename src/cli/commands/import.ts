@@ -1,12 +1,15 @@
-// Implements `kv import` for NDJSON files. Later lines win over earlier ones, and an invalid line
-// stops the import with an error that gives its line number.
+// Implements `kv import` for files. Later records win over earlier ones. NDJSON is streamed, and an
+// invalid line stops the import with its line number. `import/formats.ts` reads the other formats.
 
+import type { TextEncoding } from "../../base/text_encoding.ts";
 import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
 import { BulkWriter, type Change } from "../bulk_writer.ts";
-import { detectEncoding, HEAD_BYTES, type Line, readLines, type TextEncoding } from "../input.ts";
+import { readDocument, sniffNdjson } from "../import/formats.ts";
+import type { DocumentOptions, ParsedDocument } from "../import/records.ts";
+import { detectEncoding, HEAD_BYTES, type Line, readLines } from "../input.ts";
 import { CollectionWriter, type ItemsPart } from "../collection_writer.ts";
 import {
   assertKnown,
@@ -42,7 +45,7 @@ interface ImportState {
   readonly lines?: number;
 }
 
-export interface ImportOptions {
+export interface ImportOptions extends DocumentOptions {
   readonly ifAbsent?: boolean;
   readonly resume?: boolean;
   readonly jsonStrings?: JsonStrings;
@@ -71,9 +74,19 @@ export async function importKeys(
   const stateFile = `${file}.imported`;
   const state = options.resume ? stateToResume<ImportState>(stateFile) : undefined;
   const offset = state?.endBytes ?? 0;
-  const { stream, encoding } = file === "-"
+  const { stream: opened, encoding } = file === "-"
     ? { stream: context.io.stdin(), encoding: undefined }
     : openSource(file, offset);
+  const { format, keyColumn, valueColumn } = options;
+  const hasColumns = (keyColumn ?? valueColumn) !== undefined;
+  if (hasColumns && (format ?? "csv") !== "csv") {
+    throw usage("--key-column and --value-column apply only to CSV");
+  }
+  // Only an NDJSON import leaves a checkpoint.
+  const { isNdjson, stream } = format === undefined && state === undefined && !hasColumns
+    ? await sniffNdjson(opened)
+    : { isNdjson: format === "ndjson" || state !== undefined, stream: opened };
+  if (!isNdjson) return await importDocument(context, await readDocument(stream, options), options);
   const kv = await context.kv();
   const progress = new Progress(context.io.err, "imported", size);
   const run = new Import(context, kv, options, state);
@@ -105,6 +118,34 @@ export async function importKeys(
   if (resumable) removeState(stateFile);
   progress.finish();
   run.report();
+}
+
+/** Writes the records of a parsed input. After an interruption, the import is simply repeated. */
+async function importDocument(
+  context: Context,
+  { records, warnings }: ParsedDocument,
+  { ifAbsent }: ImportOptions,
+): Promise<void> {
+  const writer = new BulkWriter(await context.kv(), context);
+  const progress = new Progress(context.io.err, "imported", records.length);
+  try {
+    for (const [i, { key, value, contentType, ttlMs }] of records.entries()) {
+      const ifRevision = ifAbsent ? 0 : undefined;
+      writer.add(
+        { op: "put", key, value, contentType, ttlMs, ifRevision },
+        key.length + value.length,
+      );
+      if (!writer.isFull && i < records.length - 1) continue;
+      await writer.flush();
+      progress.update(writer.made + writer.skipped, i + 1);
+    }
+  } catch (error) {
+    progress.clear();
+    throw error;
+  }
+  progress.finish();
+  if (writer.skipped > 0) context.note(`${writer.skipped} keys already existed and were skipped`);
+  for (const warning of warnings) context.note(warning);
 }
 
 /** Returns the size of a regular file, or undefined for a pipe or terminal. */
@@ -192,7 +233,9 @@ class Import {
       this.filler.add(this.#parseOperation(document, number), text.length, number);
     } catch (cause) {
       if (!(cause instanceof TypeError)) throw cause;
-      throw new Exit(EXIT.error, `Line ${number}: ${cause.message}`);
+      const mayBeObject = number === 1 && cause.message.startsWith("unknown field");
+      const hint = mayBeObject ? ". For a plain JSON object, pass --format json" : "";
+      throw new Exit(EXIT.error, `Line ${number}: ${cause.message}${hint}`);
     }
     this.#ended = false;
     this.#countOfExport++;

@@ -1,6 +1,8 @@
 // Reloads files when they change, by polling, so that tokens and certificates can be rotated
 // without a restart. Invalid content is reported once, and the last valid content stays in effect.
 
+import { decodeText } from "../../base/text_encoding.ts";
+
 interface WatchedFile<T> {
   /** Most recent valid content. */
   readonly current: T;
@@ -28,7 +30,7 @@ export function watchFiles<T>(
         return "gone";
       }
     }).join("|");
-  const read = () => parse(paths.map((path) => Deno.readTextFileSync(path)));
+  const read = () => parse(paths.map((path) => decodeText(Deno.readFileSync(path))));
   const callbacks: ((value: T) => void)[] = [];
   let seen = stamp();
   let current = read();

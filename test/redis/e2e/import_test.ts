@@ -56,7 +56,7 @@ Deno.test("import copies the keys of a running Redis with their values and TTLs"
   ]);
 
   const all = await run(["import", "--redis", `redis://127.0.0.1:${sourcePort}`], { env });
-  assertEquals(all.code, 0, all.err);
+  assertEquals(all.code, 1, all.err);
   assertMatch(
     all.err,
     /\n2 keys exceed the size limit .* skipped: (long, longer|longer, long)\n/,

@@ -1,0 +1,170 @@
+// Parses the import formats that are one JSON document: a plain object of keys and values, the
+// output of `etcdctl get -w json`, and the output of `consul kv export`.
+
+import { utf8Bytes } from "../../base/bytes.ts";
+import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
+import { fieldSlices } from "../../client/encoding/json_slices.ts";
+import { JSON_TYPE } from "../../client/encoding/value.ts";
+import { errorMessage } from "../exit.ts";
+import { decodeBase64, tryDecodeUtf8 } from "../format.ts";
+import { KeyTally } from "./key_tally.ts";
+import type { ImportFormat, ImportRecord, ParsedDocument } from "./records.ts";
+
+type Members = Readonly<Record<string, unknown>>;
+
+/** Field names that mark an object as a line of NDJSON instead of a map of keys. */
+export const NDJSON_NAME =
+  /^(key|key64|value|json|encoding|contentType|ttl|ttlMs|revision|createRevision|part|more|done|op)$/i;
+
+function isObject(value: unknown): value is Members {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** Parses a JSON document in `format`, or in the format that its shape suggests. */
+export function parseJsonDocument(text: string, format: ImportFormat | undefined): ParsedDocument {
+  let root: unknown;
+  try {
+    root = JSON.parse(text);
+  } catch (cause) {
+    const hint = /\}\s*\{/.test(text)
+      ? '. Several objects must be one per line, each with "key" and "value": see jq -c . FILE'
+      : /[{,]\s*[\u201c\u201e\u00ab]/.test(text)
+      ? '. JSON needs straight quotes: "'
+      : "";
+    throw new TypeError(`The input is not valid JSON: ${errorMessage(cause)}${hint}`);
+  }
+  switch (format ?? detectFormat(root)) {
+    case "ndjson":
+      // This is the end line of an empty export whose fields were reordered.
+      return { records: [], warnings: [] };
+    case "etcd":
+      return parseEtcd(root, format !== undefined);
+    case "consul":
+      return parseConsul(root);
+    default:
+      return parseObject(root, text);
+  }
+}
+
+function detectFormat(root: unknown): ImportFormat {
+  if (Array.isArray(root)) {
+    if (root.every((one) => isObject(one) && ("flags" in one || "Flags" in one))) return "consul";
+    throw new TypeError(
+      "The input is an array, but not from consul kv export: for one object per line, convert " +
+        "it with jq -c '.[]' FILE",
+    );
+  }
+  const members = root as Members;
+  const { header, kvs } = members;
+  if (Array.isArray(kvs) || (isObject(header) && "cluster_id" in header)) return "etcd";
+  const names = Object.keys(members);
+  const has = (pattern: RegExp) => names.some((name) => pattern.test(name));
+  if (members.done === true && has(/^(count|watchCursor)$/) && names.length <= 4) return "ndjson";
+  if (has(/^key(64)?$/i) && has(/^(value|json)$/i)) {
+    throw new TypeError(
+      "The input is one object with a key and a value: put it on one line with jq -c . FILE, " +
+        "or pass --format json to import each of its fields as a key",
+    );
+  }
+  return "json";
+}
+
+/** Imports each field as a key. A string becomes text, and any other value keeps its JSON source. */
+function parseObject(root: unknown, text: string): ParsedDocument {
+  if (!isObject(root)) throw new TypeError("The input is not a JSON object");
+  const records = Array.from(fieldSlices(text, text.indexOf("{")), ([name, { start, end }]) => {
+    const where = `Field ${JSON.stringify(name.slice(0, 100))}`;
+    const key = utf8Bytes(requireText(name, where));
+    const value = root[name];
+    return typeof value === "string"
+      ? { key, value: requireText(value, where), contentType: TEXT_TYPE, where }
+      : { key, value: text.slice(start, end).trim(), contentType: JSON_TYPE, where };
+  });
+  return { records, warnings: [] };
+}
+
+function requireText(value: unknown, where: string): string {
+  if (typeof value !== "string") throw new TypeError(`${where} is missing or not a string`);
+  if (!value.isWellFormed()) throw new TypeError(`${where} has an unpaired surrogate`);
+  return value;
+}
+
+function requireBase64(value: unknown, where: string): Uint8Array<ArrayBuffer> {
+  const text = requireText(value, where);
+  try {
+    return decodeBase64(text);
+  } catch {
+    throw new TypeError(`${where} is not base64`);
+  }
+}
+
+/** Builds a record from a base64 value. Both tools omit an empty value, or write it as null. */
+function toRecord(key: Uint8Array<ArrayBuffer>, base64: unknown, where: string): ImportRecord {
+  const bytes = requireBase64(base64 ?? "", `${where}: the value`);
+  const contentType = tryDecodeUtf8(bytes) === undefined ? BYTES_TYPE : TEXT_TYPE;
+  return { key, value: bytes, contentType, where };
+}
+
+/** Returns an entry's fields with lower-case names. Rejects a field that `known` does not match. */
+function readEntry(entry: unknown, known: RegExp, where: string): Members {
+  if (!isObject(entry)) throw new TypeError(`${where} is not an object`);
+  const unknown = Object.keys(entry).find((name) => !known.test(name));
+  if (unknown !== undefined) throw new TypeError(`${where}: unknown field "${unknown}"`);
+  return Object.fromEntries(Object.entries(entry).map(([name, one]) => [name.toLowerCase(), one]));
+}
+
+const ETCD_FIELD = /^(key|value|create_revision|mod_revision|version|lease)$/;
+
+function parseEtcd(root: unknown, isExplicit: boolean): ParsedDocument {
+  const { header, kvs = [], more, count = 0 } = isObject(root) ? root : {} as Members;
+  if (!isObject(header) || !Array.isArray(kvs)) {
+    throw new TypeError(
+      'The input lacks the "header" or "kvs" of etcdctl get -w json: for a plain object, pass ' +
+        "--format json",
+    );
+  }
+  if (more === true || Number(count) > kvs.length) {
+    throw new TypeError(
+      `The etcd export has only ${kvs.length} of ${count} keys: repeat it without --limit and --count-only`,
+    );
+  }
+  const tally = new KeyTally();
+  const records = kvs.map((entry, i) => {
+    const where = `Entry ${i + 1}`;
+    const { key: key64, value, lease } = readEntry(entry, ETCD_FIELD, where);
+    const key = requireBase64(key64, `${where}: the key`);
+    if (Number(lease ?? 0) !== 0) {
+      tally.add("had an etcd lease, whose TTL is not in the export, and will not expire", key);
+    }
+    return toRecord(key, value, where);
+  });
+  if (!isExplicit && records.length > 0 && records.every(({ value }) => value.length === 0)) {
+    throw new TypeError(
+      "The etcd export has no values: repeat it without --keys-only, or pass --format etcd to " +
+        "import empty values",
+    );
+  }
+  return { records, warnings: tally.lines() };
+}
+
+/** Fields of `consul kv export`, and of the HTTP API's `?recurse` listing. */
+const CONSUL_FIELD = /^(key|value|flags|namespace|partition|session|(lock|create|modify)index)$/i;
+
+function parseConsul(root: unknown): ParsedDocument {
+  if (!Array.isArray(root)) throw new TypeError("The input is not the array of consul kv export");
+  const tally = new KeyTally();
+  let firstScope: string | undefined;
+  const records = root.map((entry, i) => {
+    const where = `Entry ${i + 1}`;
+    const fields = readEntry(entry, CONSUL_FIELD, where);
+    const scope = JSON.stringify([fields.partition, fields.namespace]);
+    if (scope !== (firstScope ??= scope)) {
+      throw new TypeError(`${where} is in another Consul namespace: export each one separately`);
+    }
+    if (!("value" in fields)) throw new TypeError(`${where}: the value is missing`);
+    const key = utf8Bytes(requireText(fields.key, `${where}: the key`));
+    if (Number(fields.flags ?? 0) !== 0) tally.add("had Consul flags, which are not kept", key);
+    return toRecord(key, fields.value, where);
+  });
+  return { records, warnings: tally.lines() };
+}

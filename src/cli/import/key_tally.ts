@@ -1,0 +1,25 @@
+// Counts the keys that an import leaves out or alters, and keeps the first names for its report.
+
+import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
+
+/** Maximum number of keys named per reason. */
+const NAMES_MAX = 100;
+
+export class KeyTally {
+  readonly #byReason = new Map<string, { count: number; readonly names: string[] }>();
+
+  /** Records a key. `reason` is worded to follow "N keys". */
+  add(reason: string, key: Uint8Array<ArrayBuffer>): void {
+    const tally = this.#byReason.get(reason) ?? { count: 0, names: [] };
+    this.#byReason.set(reason, tally);
+    if (tally.count++ < NAMES_MAX) tally.names.push(keyText(tryDecodeUtf8(key) ?? key));
+  }
+
+  /** Returns one sentence per reason. */
+  lines(): string[] {
+    return Array.from(this.#byReason, ([reason, { count, names }]) => {
+      const more = count > names.length ? ` and ${formatCount(count - names.length)} more` : "";
+      return `${formatCount(count)} keys ${reason}: ${names.join(", ")}${more}`;
+    });
+  }
+}

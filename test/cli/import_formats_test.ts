@@ -1,0 +1,128 @@
+// Tests that `kv import` reads CSV, JSON objects, etcd and Consul exports, and that it rejects
+// ambiguous or damaged input with the cause.
+
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { Buffer } from "node:buffer";
+import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
+import { readTextFile } from "../../src/cli/input.ts";
+import { watchFiles } from "../../src/platform/deno/mod.ts";
+
+const streamOf = (input) => new Blob([input]).stream();
+const base64 = (text) => Buffer.from(text, "latin1").toString("base64");
+const etcd = (kvs, rest = {}) =>
+  JSON.stringify({ header: { cluster_id: 1, revision: 9 }, kvs, count: kvs.length, ...rest });
+
+async function read(input, options = {}) {
+  const { isNdjson, stream } = await sniffNdjson(streamOf(input));
+  assertEquals(isNdjson, false);
+  const { records, warnings } = await readDocument(stream, options);
+  const text = (one) => typeof one === "string" ? one : Buffer.from(one).toString("latin1");
+  const pairs = records.map(({ key, value }) => [text(key), text(value)]);
+  return { pairs, records, warnings: warnings.join("\n") };
+}
+
+Deno.test("CSV is read with any common delimiter, line ending, encoding and column order", async () => {
+  const plain = 'key,value\na,007\nb,"x,;\r\n""é"""\nc,\n';
+  const files = [
+    plain,
+    `\ufeff${plain}`,
+    Buffer.from(`\ufeff${plain}`, "utf16le"),
+    'sep=;\r\n"Key";"Value"\r\na;007\r\n;\r\nb;"x,;\r\n""é"""\r\nc;',
+    'Settings\n\nvalue\tkey\t\n007\ta\t\n"x,;\r\n""é"""\tb\t\n\tc\t\n',
+    'key, value\ra, 007\rb, "x,;\r\n""é"""\rc, \r',
+  ];
+  for (const file of files) {
+    assertEquals((await read(file)).pairs, [["a", "007"], ["b", 'x,;\r\n"é"'], ["c", ""]]);
+  }
+});
+
+Deno.test("CSV columns can be chosen by name or number, and ignored columns are named", async () => {
+  const named = await read("id,note,mail,ttl\n7,x,a@b,30\n", {
+    keyColumn: "id",
+    valueColumn: "mail",
+  });
+  assertEquals([named.pairs, named.records[0].ttlMs], [[["7", "a@b"]], 30_000]);
+  assertMatch(named.warnings, /ignored: note$/);
+  const numbered = await read("{t}a;1\n{t}b;2\n", { keyColumn: "1", valueColumn: "2" });
+  assertEquals(numbered.pairs, [["{t}a", "1"], ["{t}b", "2"]]);
+});
+
+Deno.test("a JSON object keeps strings as text and other values as their exact source", async () => {
+  const { pairs, records } = await read(
+    '\n{"s":"1", "n": 12345678901234567890,\n"__proto__":[1.0]}',
+  );
+  assertEquals(pairs, [["s", "1"], ["n", "12345678901234567890"], ["__proto__", "[1.0]"]]);
+  assertEquals(records.map(({ contentType }) => contentType.includes("json")), [false, true, true]);
+});
+
+Deno.test("etcd and Consul exports keep their bytes, and name what is not kept", async () => {
+  const fromEtcd = await read(etcd([
+    { key: base64("\xff\0"), value: base64("\x80"), mod_revision: 2 },
+    { key: base64("leased"), lease: 7587869753155676000 },
+  ]));
+  assertEquals(fromEtcd.pairs, [["\xff\0", "\x80"], ["leased", ""]]);
+  assertMatch(fromEtcd.warnings, /1 keys had an etcd lease.*: leased/);
+  const entries = [{ key: "a/", flags: 0, value: "" }, {
+    key: "a/b",
+    flags: 4,
+    value: base64("x"),
+  }];
+  const fromConsul = await read(JSON.stringify(entries, null, "\t"));
+  assertEquals(fromConsul.pairs, [["a/", ""], ["a/b", "x"]]);
+  assertMatch(fromConsul.warnings, /1 keys had Consul flags.*: a\/b/);
+});
+
+Deno.test("invalid or ambiguous input is rejected with its cause", async () => {
+  const causes = [
+    ["a,1\nb,2\n", /neither JSON nor CSV.*--key-column/],
+    ['key,value\n"a\nb",1\nc,1,5\n', /Line 4: expected 2 columns, but found 3: quote/],
+    ["key,value\na\n", /Line 2: expected 2 columns, but found 1/],
+    ['key,value\na,"1\n', /Line 2: a quoted field is never closed/],
+    ["key,value\n,1\n", /Line 2: the key is empty/],
+    ["key,value\na,1\nkey,value\n", /Line 3 repeats the header/],
+    ["key,value,value\na,1,2\n", /"value" twice/],
+    ["key,value,ttl\na,1,1h\n", /Line 2: ttl must be/],
+    [Buffer.from("key,value\na,é\n", "latin1"), /not valid UTF-8.*iconv/],
+    ['{"a":1,', /not valid JSON/],
+    ['{"a":1}\n{"a":2}\n', /one per line/],
+    ['{\n"key":"a",\n"value":"b"}', /--format json/],
+    ['[{"key":"a","value":"eA=="}]', /jq -c '\.\[\]'/],
+    ['[{"key":"a","flags":0,"value":"@"}]', /Entry 1: the value is not base64/],
+    [etcd([{ key: "YQ==", value: "YQ==" }], { more: true, count: 5 }), /only 1 of 5 keys/],
+    [etcd([{ key: "YQ==" }]), /--keys-only/],
+    [new Uint8Array(4096), /binary file/],
+    [Buffer.from("\x89PNG\r\n\x1a\n\0\0\0\rIHDR", "latin1"), /binary file/],
+    [Buffer.from("\x7fELF\x02\x01\x01\0\0\0", "latin1"), /binary file/],
+  ];
+  for (const [input, cause] of causes) {
+    assertMatch((await assertRejects(() => read(input))).message, cause);
+  }
+});
+
+Deno.test("token files may have a byte order mark or be UTF-16", () => {
+  const file = Deno.makeTempFileSync();
+  const marked = () => Buffer.from("\ufeffsecret", "utf16le");
+  try {
+    for (const bytes of [Buffer.from("\ufeffsecret"), marked(), marked().swap16()]) {
+      Deno.writeFileSync(file, bytes);
+      assertEquals(readTextFile(file), "secret");
+      using _ = stopIntervals();
+      assertEquals(watchFiles([file], ([text]) => text, () => {}).current, "secret");
+    }
+  } finally {
+    Deno.removeSync(file);
+  }
+});
+
+/** Clears the intervals that are started in its scope, because `watchFiles` polls forever. */
+function stopIntervals(): Disposable {
+  const real = globalThis.setInterval;
+  const timers = [];
+  globalThis.setInterval = (...args) => timers[timers.push(real(...args)) - 1];
+  return {
+    [Symbol.dispose]() {
+      globalThis.setInterval = real;
+      timers.forEach(clearInterval);
+    },
+  };
+}

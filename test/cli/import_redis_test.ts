@@ -1,0 +1,134 @@
+// Tests `kv import --redis` against real Redis servers: restricted users, clusters, TLS, and keys that
+// change during the copy.
+
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { Redis } from "ioredis";
+import { TestCluster } from "../../scripts/support/cluster.ts";
+import { freePorts } from "../../scripts/support/ports.ts";
+import { until } from "../../scripts/support/wait.ts";
+import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_connection.ts";
+import { LOSSES, RedisReader } from "../../src/cli/import/redis_reader.ts";
+import { lacks } from "../support/needs.ts";
+import { run } from "./terminal.ts";
+
+const ignore = lacks("redis-server");
+const cluster = TestCluster.start({ nodes: 1, partitions: 2, redis: true });
+await cluster.ready(60_000);
+const target = new Redis(cluster.nodes[0].redis.plain);
+const importFrom = (...args) => run(["import", "-e", cluster.nodes[0].http, "--redis", ...args]);
+
+Deno.test.afterAll(() => {
+  target.disconnect();
+  return cluster[Symbol.asyncDispose]();
+});
+
+async function startRedis(...flags) {
+  const [port] = freePorts(1);
+  const dir = Deno.makeTempDirSync();
+  const args = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", dir, "--save", "", ...flags];
+  const child = new Deno.Command("redis-server", { args, stdout: "null" }).spawn();
+  const client = new Redis(port, "127.0.0.1", { maxRetriesPerRequest: 50 }).on("error", () => {});
+  await client.ping();
+  return {
+    port,
+    client,
+    async [Symbol.asyncDispose]() {
+      client.disconnect();
+      child.kill("SIGKILL");
+      await child.status;
+      Deno.removeSync(dir, { recursive: true });
+    },
+  };
+}
+
+Deno.test(
+  "a restricted user copies all that it may read, and the rest is named",
+  { ignore },
+  async () => {
+    await using source = await startRedis("--databases", "20");
+    const { client, port } = source;
+    await client.pipeline().set("acl:0", 0).expireat("acl:0", 253402300799).set("secret", 1)
+      .select(2).rpush("acl:2", "x").select(17).set("acl:17", 1).exec();
+    await client.acl("SETUSER", "app", "on", ">pä ss", "~acl:*", "+@read", "+select");
+    const { code, err } = await importFrom(`redis://app:pä%20ss@127.0.0.1:${port}`);
+    assertEquals(code, 1);
+    for (const cause of [/Database 17 was skipped/, /NOPERM.*: secret/, /shortened.*: acl:0/]) {
+      assertMatch(err, cause);
+    }
+    assert(await target.ttl("acl:0") > 3e9);
+    const copied = await target.pipeline().select(2).lrange("acl:2", 0, -1).select(0).exec();
+    assertEquals(copied[1], [null, ["x"]]);
+  },
+);
+
+Deno.test("all shards of a cluster are copied", { ignore }, async () => {
+  const buses = freePorts(2);
+  await using a = await startRedis("--cluster-enabled", "yes", "--cluster-port", `${buses[0]}`);
+  await using b = await startRedis("--cluster-enabled", "yes", "--cluster-port", `${buses[1]}`);
+  await a.client.cluster("ADDSLOTSRANGE", 0, 8191);
+  await b.client.cluster("ADDSLOTSRANGE", 8192, 16383);
+  await a.client.cluster("MEET", "127.0.0.1", b.port, buses[1]);
+  for (const { client } of [a, b]) {
+    await until(
+      "the cluster is up",
+      60_000,
+      async () => /state:ok/.test(await client.cluster("INFO")),
+    );
+  }
+  await a.client.set("{b}", "first");
+  await b.client.set("{a}", "second");
+  const { code, err } = await importFrom(`127.0.0.1:${b.port}`);
+  assertEquals(code, 0, err);
+  assertEquals([await target.get("{b}"), await target.get("{a}")], ["first", "second"]);
+});
+
+Deno.test("rediss:// verifies the server", { ignore: ignore || lacks("openssl") }, async () => {
+  const dir = Deno.makeTempDirSync();
+  try {
+    const [cert, key, [port]] = [`${dir}/cert`, `${dir}/key`, freePorts(1)];
+    const request =
+      "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=redis " +
+      "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
+    const args = [...request.split(" "), "-keyout", key, "-out", cert];
+    assert((await new Deno.Command("openssl", { args }).output()).success);
+    const files = ["--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert];
+    await using source = await startRedis("--tls-port", `${port}`, ...files);
+    await source.client.set("tls", "yes");
+    const address = [`rediss://127.0.0.1:${port}`, "--redis-cert", cert, "--redis-key", key];
+    assertMatch((await importFrom(...address)).err, /certificate/);
+    const { code, err } = await importFrom(...address, "--redis-ca", cert);
+    assertEquals([code, await target.get("tls")], [0, "yes"], err);
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("keys that change between the passes keep a consistent state", { ignore }, async () => {
+  await using source = await startRedis();
+  const { client, port } = source;
+  await client.pipeline().rpush("gone", "x").set("retyped", 1).set("renewed", 1).hset("h", "f", 1)
+    .set("large", "x".repeat(3_000_000)).exec();
+  const address = parseRedisAddress({ redis: `127.0.0.1:${port}` });
+  using server = await RedisConnection.open(address, new AbortController().signal);
+  const reader = await RedisReader.open(server);
+  const pipeline = server.pipeline.bind(server);
+  server.pipeline = async (commands) => {
+    // Redis before 7.4 has no field expiry, so its reply is simulated.
+    if (commands[0]?.[0] === "HPTTL") return [[600]];
+    if (commands[0]?.[0] === "MULTI") {
+      await client.pipeline().del("gone", "retyped").sadd("retyped", "m")
+        .set("renewed", 2, "EX", 600).exec();
+    }
+    return await pipeline(commands);
+  };
+  const losses = [];
+  const keys = ["gone", "retyped", "renewed", "h", "large"];
+  const found = await Array.fromAsync(reader.read(keys, (...loss) => losses.push(loss)));
+  assertEquals(found.map(({ key, value, ttlMs }) => [key, value.length, ttlMs > 0]), [
+    ["renewed", 1, true],
+    ["h", '{"f":"1"}'.length, false],
+    ["large", 3_000_000, false],
+    ["retyped", '["m"]'.length, false],
+  ]);
+  assertEquals(losses, [[LOSSES.fieldExpiry, "h"]]);
+});

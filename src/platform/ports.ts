@@ -78,7 +78,10 @@ export interface DiskFile {
   readSync(into: Uint8Array, offset: number): number;
   /** Works like `readSync`, but does not block the event loop. Use it for bulk reads. */
   read(into: Uint8Array, offset: number): Promise<number>;
-  /** Works like `writeSync`, but does not block the event loop. Use it for bulk writes. */
+  /**
+   * Works like `writeSync`, but does not block the event loop. Use it for bulk writes. The caller
+   * must await it before modifying `bytes`, and before any call that depends on the write.
+   */
   write(bytes: Uint8Array, offset: number): Promise<void>;
   /** Makes the content and size durable (`fdatasync`) without blocking the event loop. */
   sync(): Promise<void>;

@@ -187,6 +187,8 @@ export class SnapshotReceiver {
       : acceptFrames(piece.bytes, incoming.chain);
     if (!whole) return this.#reject(incoming, "damaged");
     await incoming.file.write(piece.bytes, piece.offset);
+    // A transfer that was dropped during the write has a closed file, which cannot be synced.
+    if (this.#incoming.get(group) !== incoming) return;
     incoming.state.advance(piece.bytes.length);
     if (piece.last) await this.#install(incoming);
     else incoming.reply(incoming.state.accept());

@@ -122,3 +122,79 @@ Deno.test(
     assertEquals(disk.freeBytes() > 0, true);
   }),
 );
+
+/** Runs `body` while `Deno.FsFile`'s method `name` is replaced by `wrap(original)`. */
+async function withFileMethod(name, wrap, body) {
+  const original = Deno.FsFile.prototype[name];
+  Deno.FsFile.prototype[name] = wrap(original);
+  try {
+    await body();
+  } finally {
+    Deno.FsFile.prototype[name] = original;
+  }
+}
+
+Deno.test(
+  "DenoFile.write() leaves the bytes to the thread pool, and completes short writes",
+  withDisk(async (disk, root) => {
+    const file = disk.open("a", { create: true });
+    const slowDisk = Promise.withResolvers();
+    const slowly = (write) =>
+      async function (bytes) {
+        await slowDisk.promise;
+        return write.call(this, bytes.subarray(0, 2));
+      };
+    await withFileMethod("write", slowly, async () => {
+      const writes = [file.write(Uint8Array.of(1, 2, 3), 0), file.write(Uint8Array.of(5, 6, 7), 4)];
+      assertEquals(file.sizeSync(), 0);
+      file.writeSync(Uint8Array.of(4), 3);
+      file.close();
+      slowDisk.resolve();
+      await Promise.all(writes);
+    });
+    assertEquals([...Deno.readFileSync(`${root}/a`)], [1, 2, 3, 4, 5, 6, 7]);
+    await assertRejects(() => file.write(Uint8Array.of(9), 0), DiskError, "closed");
+  }),
+);
+
+Deno.test(
+  "DenoFile.write() follows a renamed file, and never writes to its successor",
+  withDisk(async (disk, root) => {
+    const file = disk.open("a", { create: true });
+    disk.rename("a", "b");
+    await file.write(Uint8Array.of(1), 0);
+    assertEquals(disk.list(""), ["b"]);
+    disk.open("a", { create: true }).close();
+    await file.write(Uint8Array.of(2), 1);
+    file.close();
+    assertEquals(["a", "b"].map((name) => [...Deno.readFileSync(`${root}/${name}`)]), [[], [1, 2]]);
+  }),
+);
+
+Deno.test(
+  "DenoDisk tolerates a system without directory syncs, but no other sync failure",
+  withDisk(async (disk, root) => {
+    const failingWith = (error, body) => {
+      const failing = () => () => {
+        throw error;
+      };
+      return withFileMethod("sync", failing, () => withFileMethod("syncSync", failing, body));
+    };
+    const events = [];
+    const windows = new DenoDisk(root, undefined, {
+      log: (_, __, { event }) => events.push(event),
+    });
+    disk.syncDirectorySync("");
+    await failingWith(new Deno.errors.PermissionDenied("Access is denied."), async () => {
+      windows.syncDirectorySync("");
+      await windows.syncDirectory("");
+      assertThrows(() => disk.syncDirectorySync(""), DiskError);
+      await assertRejects(() => disk.syncDirectory(""), DiskError);
+    });
+    assertEquals(events, ["disk.directory_sync_unsupported"]);
+    await failingWith(Object.assign(new Error("I/O error"), { code: "EIO" }), async () => {
+      assertThrows(() => new DenoDisk(root).syncDirectorySync(""), DiskError);
+      await assertRejects(() => windows.syncDirectory(""), DiskError);
+    });
+  }),
+);

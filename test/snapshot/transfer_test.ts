@@ -218,3 +218,39 @@ Deno.test("transfer messages round-trip through the codec and malformed input is
   }
   assertEquals(decodeTransferMessage(new Uint8Array(20)), undefined);
 });
+
+Deno.test("a transfer whose link is lost while its last piece is written can be resumed", async () => {
+  const pair = new Pair("lost during a write");
+  const store = await pair.storeWithFile();
+  const { sizeBytes } = store.latest(1)!;
+  const { disk } = pair.receiverStore;
+  const open = disk.open.bind(disk);
+  let isLost = false;
+  let syncsAfterClose = 0;
+  disk.open = (...args) => {
+    const file = open(...args);
+    const [write, sync, close] = [file.write, file.sync, file.close].map((f) => f.bind(file));
+    let isClosed = false;
+    file.close = () => {
+      isClosed = true;
+      close();
+    };
+    file.sync = () => {
+      if (isClosed) syncsAfterClose++;
+      return sync();
+    };
+    file.write = async (bytes, offset) => {
+      await write(bytes, offset);
+      if (isLost || offset + bytes.length < sizeBytes) return;
+      isLost = true;
+      pair.receiver.linkLost("a");
+      pair.sender.cancel("link lost");
+    };
+    return file;
+  };
+  assertEquals((await pair.scheduler.settle(pair.send(store))).reason, "link lost");
+  await pair.scheduler.runFor(100);
+  assertEquals([syncsAfterClose, pair.installed], [0, []]);
+  assert((await pair.scheduler.settle(pair.send(store))).delivered);
+  assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
+});

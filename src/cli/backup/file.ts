@@ -161,7 +161,12 @@ export class BackupWriter implements Disposable {
     const writer = new BackupWriter(path, undefined);
     // Sync the directory so that the new file survives a power failure.
     using folder = Deno.openSync(dirname(path));
-    folder.syncSync();
+    try {
+      folder.syncSync();
+    } catch (cause) {
+      // Windows cannot sync a directory, and denies access instead.
+      if (!(cause instanceof Deno.errors.PermissionDenied)) throw cause;
+    }
     return writer;
   }
 

@@ -4,7 +4,7 @@
 // after `syncDirectory`.
 
 import * as fs from "node:fs";
-import type { Disk, DiskErrorCode, DiskFile, OpenOptions } from "../ports.ts";
+import type { Disk, DiskErrorCode, DiskFile, Log, OpenOptions } from "../ports.ts";
 import { DiskError } from "../ports.ts";
 import type { ReservedFds } from "./reserved_fds.ts";
 
@@ -23,7 +23,18 @@ const CODES: Readonly<Record<string, DiskErrorCode>> = {
 function toDiskErrorCode(cause: unknown): DiskErrorCode {
   if (cause instanceof Deno.errors.NotFound) return "not-found";
   if (cause instanceof Deno.errors.AlreadyExists) return "exists";
+  // `Deno.FsFile` reports EDQUOT without a code.
+  if (cause instanceof Error && /^Dis[ck] quota exceeded/.test(cause.message)) return "no-space";
   return CODES[(cause as { code?: string } | undefined)?.code ?? ""] ?? "other";
+}
+
+/**
+ * Returns whether a failed directory sync means that the system lacks the operation. Windows denies
+ * access to flush a read-only handle, and some file systems return EINVAL or ENOTSUP.
+ */
+function isSyncUnsupported(cause: unknown): boolean {
+  if (cause instanceof Deno.errors.PermissionDenied) return true;
+  return ["EINVAL", "ENOTSUP"].includes((cause as { code?: string } | undefined)?.code ?? "");
 }
 
 function failure(action: string, path: string, cause: unknown): DiskError {
@@ -71,12 +82,14 @@ class DenoFile implements DiskFile {
   }
 
   writeSync(bytes: Uint8Array, offset: number): void {
-    attempt("write", this.path, () => {
-      let done = 0;
-      while (done < bytes.length) {
-        done += fs.writeSync(this.#descriptor, bytes, done, bytes.length - done, offset + done);
-      }
-    });
+    attempt("write", this.path, () => this.#writeAll(bytes, offset));
+  }
+
+  #writeAll(bytes: Uint8Array, offset: number): void {
+    let done = 0;
+    while (done < bytes.length) {
+      done += fs.writeSync(this.#descriptor, bytes, done, bytes.length - done, offset + done);
+    }
   }
 
   readSync(into: Uint8Array, offset: number): number {
@@ -105,15 +118,37 @@ class DenoFile implements DiskFile {
     });
   }
 
+  /**
+   * Writes through a temporary `Deno.FsFile`, because Deno runs `fs.write` on the calling thread.
+   * Each call has its own handle and therefore its own offset. `sync` covers the write, because
+   * `fdatasync` applies to the file and not to one descriptor.
+   */
   write(bytes: Uint8Array, offset: number): Promise<void> {
     return attemptAsync("write", this.path, async () => {
+      if (this.#closed) throw new Error("the file is closed");
+      using handle = this.#reopen();
+      if (handle === undefined) return this.#writeAll(bytes, offset);
+      handle.seekSync(offset, Deno.SeekMode.Start);
       let done = 0;
-      while (done < bytes.length) {
-        done += await awaitTransfer((callback) =>
-          fs.write(this.#descriptor, bytes, done, bytes.length - done, offset + done, callback)
-        );
-      }
+      while (done < bytes.length) done += await handle.write(bytes.subarray(done));
     });
+  }
+
+  /**
+   * Opens a second handle to this file. Returns undefined if the file has been renamed or removed,
+   * or if no descriptor is available. The write then blocks instead of failing.
+   */
+  #reopen(): Deno.FsFile | undefined {
+    let handle: Deno.FsFile | undefined;
+    try {
+      handle = Deno.openSync(this.path, { write: true });
+      const [own, other] = [fs.fstatSync(this.#descriptor), handle.statSync()];
+      if (own.dev === other.dev && own.ino === other.ino) return handle;
+    } catch {
+      // If the cause also affects this file's descriptor, the blocking write reports it.
+    }
+    handle?.close();
+    return undefined;
   }
 
   sync(): Promise<void> {
@@ -158,11 +193,15 @@ export class DenoDisk implements Disk {
   readonly #spare: ReservedFds | undefined;
   /** Lock file, which stays open and locked until the process exits. */
   #lock: Deno.FsFile | undefined;
+  readonly #log: Log | undefined;
+  /** Whether the file system can sync a directory, or undefined before the first attempt. */
+  #syncsDirectories: boolean | undefined;
 
   /** The descriptors reserved by `spare` are released when the process runs out of descriptors. */
-  constructor(root: string, spare?: ReservedFds) {
+  constructor(root: string, spare?: ReservedFds, log?: Log) {
     this.#root = root.replace(/\/+$/, "");
     this.#spare = spare;
+    this.#log = log;
     attempt("create", root, () => Deno.mkdirSync(root, { recursive: true }));
   }
 
@@ -240,7 +279,12 @@ export class DenoDisk implements Disk {
     const resolved = this.#resolve(path);
     await attemptAsync("sync", resolved, async () => {
       using directory = this.#openWithReserve(() => Deno.openSync(resolved, { read: true }));
-      await directory.sync();
+      try {
+        await directory.sync();
+        this.#syncsDirectories = true;
+      } catch (cause) {
+        this.#onDirectorySyncError(cause);
+      }
     });
   }
 
@@ -248,7 +292,26 @@ export class DenoDisk implements Disk {
     const resolved = this.#resolve(path);
     attempt("sync", resolved, () => {
       using directory = this.#openWithReserve(() => Deno.openSync(resolved, { read: true }));
-      directory.syncSync();
+      try {
+        directory.syncSync();
+        this.#syncsDirectories = true;
+      } catch (cause) {
+        this.#onDirectorySyncError(cause);
+      }
+    });
+  }
+
+  /**
+   * Rethrows `cause` unless the system cannot sync directories at all. Once a directory sync has
+   * succeeded, every error is a real failure (invariant: failed-sync-is-fatal).
+   */
+  #onDirectorySyncError(cause: unknown): void {
+    if (this.#syncsDirectories === true || !isSyncUnsupported(cause)) throw cause;
+    if (this.#syncsDirectories === false) return;
+    this.#syncsDirectories = false;
+    this.#log?.log("warn", "file system cannot sync directories; a power loss may lose new files", {
+      event: "disk.directory_sync_unsupported",
+      error: String(cause),
     });
   }
 

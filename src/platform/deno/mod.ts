@@ -60,7 +60,7 @@ export function createDenoPlatform(options: DenoPlatformOptions): Platform {
   return {
     clock: new DenoClock(),
     random: new DenoRandom(),
-    disk: new DenoDisk(dataDir, spare),
+    disk: new DenoDisk(dataDir, spare, log),
     network: tls?.current.ca === undefined
       ? new DenoNetwork(peers)
       : new TlsNetwork(tls, log, "peers", peers),

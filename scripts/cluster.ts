@@ -2,6 +2,7 @@
 // checks the ports, starts the nodes, prints their addresses, restarts nodes that crash, and stops
 // them on exit.
 
+import "../src/require_deno.ts";
 import { relative } from "node:path";
 import { Cluster } from "./cluster/cluster.ts";
 import { serveControl } from "./cluster/control_server.ts";

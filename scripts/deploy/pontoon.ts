@@ -1,6 +1,8 @@
 // Entry point of the single-file build (`deno task build`). The first argument selects the node,
 // the CLI or the token tool, and only the selected module is loaded.
 
+import "../../src/require_deno.ts";
+
 const HELP = `Usage: deno run [permissions] pontoon.js COMMAND [options]
 
   node     run a cluster node (the default if the first argument is an option)

@@ -1,5 +1,6 @@
 // Entry point of the `kv` command-line client (`deno task kv`).
 
+import "../require_deno.ts";
 import { chdirToInitialCwd } from "./initial_cwd.ts";
 import { processIo } from "./io.ts";
 import { runCommandLine } from "./program.ts";

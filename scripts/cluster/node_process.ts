@@ -33,8 +33,8 @@ export interface NodeEnd {
  * own host.
  */
 export function nodeArguments(spec: NodeSpec, cluster: ClusterShape): string[] {
-  // Commas separate paths in a permission list, so a literal comma is doubled.
-  const directory = spec.dataDir.replaceAll(",", ",,");
+  // Deno 2.9.6 cannot escape a comma in a permission list, so such a directory becomes the cwd.
+  const directory = spec.dataDir.includes(",") ? "." : spec.dataDir;
   const host = spec.http.slice(0, spec.http.lastIndexOf(":"));
   return [
     "run",
@@ -112,6 +112,7 @@ export class NodeProcess {
     this.#logStartBytes = sizeBytes(spec.logPath);
     const log = openSync(spec.logPath, "a");
     this.#child = spawn(Deno.execPath(), nodeArguments(spec, cluster), {
+      cwd: spec.dataDir.includes(",") ? spec.dataDir : undefined,
       detached: true,
       env: { ...Deno.env.toObject(), NO_COLOR: "1" },
       stdio: ["pipe", log, log],

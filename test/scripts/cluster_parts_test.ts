@@ -93,10 +93,10 @@ Deno.test("parseOptions() rejects invalid arguments", () => {
   }
 });
 
-Deno.test("nodeArguments() escapes a comma in a permission path", () => {
+Deno.test("nodeArguments() keeps a comma out of the permission lists", () => {
   const cluster = options("--data", "/a,b", "--nodes", "1");
   const args = nodeArguments(cluster.nodes[0], cluster);
-  assert(args.includes("--allow-write=/a,,b/n1"));
+  assert(args.includes("--allow-write=."));
   assert(args.includes("/a,b/n1"));
   assert(!args.includes("-A"));
 });

@@ -192,3 +192,32 @@ Deno.test({
     }], `${intervalSeconds}s`);
   },
 });
+
+Deno.test({
+  name: "every dashboard query returns data when Prometheus scrapes once a minute",
+  ignore: lacks("promtool"),
+  fn: () => {
+    const file = new URL("../../scripts/grafana/dashboard.json", import.meta.url);
+    const { panels, templating } = JSON.parse(Deno.readTextFileSync(file));
+    const variable = templating.list.find(({ name }) => name === "scrape_interval");
+    assertEquals(variable.current.value, "1m");
+    // Grafana's rate interval is at least four times the query's minimum step. Without a minimum
+    // step, it assumes that Prometheus scrapes every 15 s.
+    const queries = panels.flatMap(({ targets }) => targets).map(({ expr, interval }) =>
+      expr.replaceAll("$__rate_interval", interval === "$scrape_interval" ? "4m" : "1m")
+    );
+    const names = new Set(queries.join(" ").match(/pontoon_\w+/g));
+    const series = Object.fromEntries(
+      [...names].flatMap((name) =>
+        (name.endsWith("_bucket") ? [',le="1"', ',le="+Inf"'] : [""])
+          .map((le) => [`${name}{${NODE}${le}}`, "1+1x{n}"])
+      ),
+    );
+    const hasData = (query) => ({
+      expr: `count(${query}) > bool 0`,
+      eval_time: "10m30s",
+      exp_samples: [{ labels: "{}", value: 1 }],
+    });
+    testRules([scenario("dashboard", series, queries.map(hasData))], "5m");
+  },
+});

@@ -3,10 +3,14 @@
 // must agree with each other and with the node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { cpSync } from "node:fs";
+import { basename } from "node:path";
+import { fileURLToPath } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { isReady } from "../../scripts/support/cluster.ts";
-import { buildPontoon } from "../../scripts/build.ts";
+import { run as runProgram } from "../../scripts/support/run.ts";
+import { lacks } from "../support/needs.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const START_TIMEOUT_MS = 60_000;
@@ -39,19 +43,47 @@ const unitCommand = setting("ExecStart")!.split(/\s+/).filter((word) =>
   word !== "$PONTOON_OPTIONS"
 );
 
-/** Returns a temporary folder that contains only the built file. */
+/** Builds the image's files as its build stage does: from only the files that the stage copies. */
+async function buildImageFiles() {
+  const context = Deno.makeTempDirSync({ prefix: "pontoon-context-" });
+  try {
+    const [shipping, ...sources] = instructions("COPY").toReversed();
+    for (const line of sources) {
+      const paths = line.split(" ");
+      const target = `${context}/${paths.pop()}`;
+      for (const path of paths) {
+        const copy = path.endsWith("/") ? target : `${target}${basename(path)}`;
+        cpSync(fileURLToPath(new URL(path, ROOT)), copy, { recursive: true });
+      }
+    }
+    const [, ...args] = instructions("RUN")[0].split(" ");
+    await runProgram(Deno.execPath(), args, { cwd: context });
+    return shipping.split(" ").slice(1, -1).map((path) => ({
+      name: basename(path),
+      bytes: Deno.readFileSync(path.replace("/pontoon", context)),
+    }));
+  } finally {
+    Deno.removeSync(context, { recursive: true });
+  }
+}
+let imageFiles;
+
+/** Returns a temporary folder that contains only the image's files. */
 async function shipped(): Promise<string> {
+  const files = await (imageFiles ??= buildImageFiles());
   const dir = Deno.makeTempDirSync({ prefix: "pontoon-shipped-" });
-  await buildPontoon(`${dir}/pontoon.js`);
+  for (const { name, bytes } of files) Deno.writeFileSync(`${dir}/${name}`, bytes);
   return dir;
 }
 
-function run(dir: string, args: readonly string[]): Deno.ChildProcess {
-  return new Deno.Command(Deno.execPath(), {
-    args: [...args],
+/** Runs Deno in `dir` with an almost empty environment, through `wrapper` if there is one. */
+function run(dir: string, args: readonly string[], { wrapper = [], env = {} } = {}) {
+  const [program, ...first] = [...wrapper, Deno.execPath()];
+  return new Deno.Command(program, {
+    args: [...first, ...args],
     cwd: dir,
     clearEnv: true,
-    env: { PATH: "/usr/bin:/bin", HOME: dir, DENO_DIR: `${dir}/cache` },
+    env: { PATH: "/usr/bin:/bin", HOME: dir, DENO_DIR: `${dir}/cache`, ...env },
     stdin: "piped",
     stdout: "piped",
     stderr: "piped",
@@ -60,36 +92,165 @@ function run(dir: string, args: readonly string[]): Deno.ChildProcess {
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
+/**
+ * Returns the arguments of a deployed `deno` command with every system path moved into `dir`. That
+ * includes systemd's socket, so the node can reach only a socket that the test has created.
+ */
+function relocate(command: readonly string[], dir: string, name: string): string[] {
+  const places = {
+    "/opt/pontoon": dir,
+    "/usr/local/lib/pontoon": dir,
+    "/etc/pontoon": `${dir}/secrets`,
+    "/data": `${dir}/${name}`,
+    "/var/lib/pontoon": `${dir}/${name}`,
+    "/run/systemd/notify": `${dir}/notify`,
+  };
+  return command.slice(1).map((word) =>
+    word.replaceAll(/(?<=^|[=,])\/[^,]*/g, (path) => {
+      const place = Object.keys(places).find((place) => `${path}/`.startsWith(`${place}/`));
+      assert(place !== undefined, `${path} has no replacement in the test's folder`);
+      return places[place] + path.slice(place.length);
+    })
+  );
+}
+
+/** Starts a node that is killed on disposal, unless `stop()` has ended it gracefully. */
+function startNode(dir: string, args: readonly string[], options = {}) {
+  const child = run(dir, [...args, "--lifeline", "stdin"], options);
+  let hasExited = false;
+  const output = child.output().finally(() => hasExited = true);
+  const ending = async () => {
+    const { code, stderr } = await output;
+    return { code, log: text(stderr) };
+  };
+  return {
+    pid: child.pid,
+    ready: (http) =>
+      until(`${http} is ready`, START_TIMEOUT_MS, async () => {
+        if (hasExited) throw new Error(`the node exited: ${JSON.stringify(await ending())}`);
+        return isReady(http);
+      }),
+    async stop() {
+      child.kill("SIGTERM");
+      const { code, log } = await ending();
+      assertEquals(code, 0, log);
+    },
+    async [Symbol.asyncDispose]() {
+      if (!hasExited) child.kill("SIGKILL");
+      await child.stdin.close().catch(() => {});
+      await output;
+    },
+  };
+}
+
+async function assertServes(writeTo: string, readFrom: string, headers = {}) {
+  const put = await fetch(`http://${writeTo}/key/k`, { method: "PUT", body: "v", headers });
+  await put.body?.cancel();
+  assertEquals(put.status, 201);
+  assertEquals(await (await fetch(`http://${readFrom}/key/k?raw`, { headers })).text(), "v");
+}
+
+/** Creates the secrets that the deployment files name, and returns headers with the token. */
+async function createSecrets(dir: string) {
+  Deno.mkdirSync(`${dir}/secrets`);
+  Deno.writeFileSync(`${dir}/secrets/peer`, crypto.getRandomValues(new Uint8Array(32)));
+  const options = ["me", "--roles", "read,write,admin", "--file", `${dir}/secrets/tokens.json`];
+  const child = run(dir, ["run", "--no-config", "-RW", "pontoon.js", "token", ...options]);
+  await child.stdin.close();
+  return { authorization: `Bearer ${text((await child.output()).stdout).trim()}` };
+}
+
 Deno.test("the built file starts a node with the command lines of the image and the systemd unit", async () => {
   const dir = await shipped();
   try {
     for (const [name, command] of Object.entries({ imageCommand, unitCommand })) {
-      const data = `${dir}/${name}`;
-      const words = command.slice(1).map((word) =>
-        word.replace(/(?:\/opt|\/usr\/local\/lib)\/pontoon\/pontoon\.js/, `${dir}/pontoon.js`)
-          .replace(/\/data\b|\/var\/lib\/pontoon\b/, data)
-          .replace("/run/systemd/notify", `${dir}/notify`)
-      );
       const [http, peer] = freePorts(2).map((port) => `127.0.0.1:${port}`);
-      const options = ["--name", "n1", "--http", http, "--peer", peer, "--lifeline", "stdin"];
-      const child = run(dir, [...words, ...options]);
-      const output = Promise.all(
-        [child.stdout, child.stderr].map((out) => new Response(out).text()),
-      );
-      try {
-        await until(`${name} is ready`, START_TIMEOUT_MS, () => isReady(http));
-        const put = await fetch(`http://${http}/key/k`, { method: "PUT", body: "v" });
-        await put.body?.cancel();
-        assertEquals(put.status, 201);
-        assertEquals(await (await fetch(`http://${http}/key/k?raw`)).text(), "v");
-        child.kill("SIGTERM");
-        assertEquals((await child.status).code, 0, (await output)[1]);
-      } finally {
-        await child.stdin.close().catch(() => {});
-        await child.status;
-        await output;
-      }
+      const options = ["--name", "n1", "--http", http, "--peer", peer];
+      await using node = startNode(dir, [...relocate(command, dir, name), ...options]);
+      await node.ready(http);
+      await assertServes(http, http);
+      await node.stop();
     }
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+/** Expands a system call or one of systemd's sets, such as `@pkey`, into system calls. */
+function expandSystemCalls(name: string): string[] {
+  if (!name.startsWith("@")) return [name];
+  const args = ["syscall-filter", name];
+  const { success, stdout } = new Deno.Command("systemd-analyze", { args }).outputSync();
+  assert(success, `systemd does not know ${name}`);
+  return text(stdout).split("\n").slice(1).map((line) => line.trim())
+    .filter((line) => /^[@\w]/.test(line)).flatMap(expandSystemCalls);
+}
+
+Deno.test({
+  name: "the unit's node serves and notifies the watchdog under the unit's system call filter",
+  ignore: Deno.build.os !== "linux" || lacks("systemd-analyze") || lacks("python3"),
+  fn: async () => {
+    const dir = await shipped();
+    const notify = Deno.listenDatagram({ transport: "unixpacket", path: `${dir}/notify` });
+    const timer = setTimeout(() => notify.close(), 2 * START_TIMEOUT_MS);
+    try {
+      const headers = await createSecrets(dir);
+      const [http, peer] = freePorts(2).map((port) => `127.0.0.1:${port}`);
+      // Run the example's first node alone, on loopback.
+      const options = /^PONTOON_OPTIONS=(.*)$/m.exec(read("scripts/deploy/node.env"))![1]
+        .replaceAll(/,n\d=[\d.:]+/g, "").replaceAll("10.0.0.1:7001", http)
+        .replaceAll("10.0.0.1:8001", peer).split(" ");
+      const calls = `@default ${setting("SystemCallFilter")}`.split(" ").flatMap(expandSystemCalls);
+      // The wrapper is stricter than the unit: any other call kills the node.
+      const filter = fileURLToPath(new URL("with_system_calls.py", import.meta.url));
+      const args = relocate([...unitCommand, ...options], dir, "n1");
+      await using node = startNode(dir, args, { wrapper: ["python3", filter, calls.join(",")] });
+      await node.ready(http);
+      await assertServes(http, http, headers);
+      assertMatch(text((await notify.receive())[0]), /^WATCHDOG=1$/m);
+      await node.stop();
+
+      const copy = `${dir}/pontoon.service`;
+      const source = read("scripts/deploy/pontoon.service");
+      Deno.writeTextFileSync(copy, source.replace("=/usr/local/bin/deno", "=/bin/true"));
+      const { code, stderr } = await new Deno.Command("systemd-analyze", { args: ["verify", copy] })
+        .output();
+      assertEquals([code, text(stderr).match(/.*pontoon.*/g)], [0, null]);
+    } finally {
+      clearTimeout(timer);
+      notify.close();
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
+});
+
+Deno.test("the Compose file's nodes form a cluster and pass the health check despite HTTP_PROXY", async () => {
+  const dir = await shipped();
+  try {
+    await using stack = new AsyncDisposableStack();
+    const headers = await createSecrets(dir);
+    const ports = freePorts(6).map((port) => `127.0.0.1:${port}`);
+    const [https, peers] = [ports.slice(0, 3), ports.slice(3)];
+    const nodes = [...compose.matchAll(/^ {4}command:\n((?: {6}- .*\n)+)/gm)].map(([, list], i) => {
+      const options = list.replace("0.0.0.0:7001", https[i]).replace(/localhost:\d+/, https[i])
+        .replace("0.0.0.0:8001", peers[i]).replaceAll(/n(\d):8001/g, (_, n) => peers[n - 1])
+        .match(/--\S+/g)!;
+      return stack.use(startNode(dir, relocate([...imageCommand, ...options], dir, `n${i + 1}`)));
+    });
+    for (const [i, http] of https.entries()) await nodes[i].ready(http);
+    await assertServes(https[0], https[2], headers);
+
+    // The proxy never responds, so a check that used it would kill the node.
+    using proxy = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const url = `http://127.0.0.1:${proxy.addr.port}`;
+    const command = instructions("HEALTHCHECK")[0].replace(/.* CMD /, "");
+    const args = relocate(JSON.parse(command.replace("127.0.0.1:7001", https[0])), dir, "n1");
+    const env = { HTTP_PROXY: url, HTTPS_PROXY: url, ALL_PROXY: url };
+    const check = run(dir, [...args, `${nodes[0].pid}`], { env });
+    await check.stdin.close();
+    const { code, stderr } = await check.output();
+    assertEquals(code, 0, text(stderr));
+    await Promise.all(nodes.map((node) => node.stop()));
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

@@ -10,6 +10,7 @@ export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
  * Bundles `entry`, a path relative to the repository root. `options` are passed to `deno bundle`.
  */
 export async function bundle(entry: string, ...options: string[]): Promise<void> {
-  const args = ["bundle", "--quiet", "--format", "esm", ...options, `${ROOT}${entry}`];
+  const format = options.includes("--format") ? [] : ["--format", "esm"];
+  const args = ["bundle", "--quiet", ...format, ...options, `${ROOT}${entry}`];
   await run(Deno.execPath(), args, { cwd: ROOT });
 }

@@ -20,6 +20,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/redis/against_redis_test.ts",
   "test/docs/tutorials_test.ts",
   "test/scripts/alerts_test.ts",
+  "test/scripts/deno_versions_test.ts",
   "test/scripts/npm_package_test.ts",
   "test/scripts/packaging_test.ts",
   "test/scripts/release_client_test.ts",
@@ -41,6 +42,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/scripts/cluster_run_test.ts",
   "test/scripts/cluster_signals_test.ts",
   "test/scripts/hung_node_test.ts",
+  "test/local",
   "test/fuzz/node_test.ts",
   "test/cli/recover_test.ts",
   // These take many seconds of CPU time.

@@ -1,5 +1,5 @@
-// Tests the repository as an npm package. Packed from a git URL and installed in an empty project,
-// it must provide the `pontoon` command and the SDK without Deno on the PATH.
+// Tests the repository as an npm package. Installed in an empty project from a git URL or a tarball,
+// it must provide the `pontoon` command, the SDK and `openLocal()` without Deno on the PATH.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { pathToFileURL } from "node:url";
@@ -15,6 +15,29 @@ const kv = await connect(process.argv[2]);
 await kv.set("greeting", { text: "hello" });
 console.log((await kv.get("greeting")).value.text);
 await kv.close();
+`;
+const LOCAL_PROGRAM = `
+import { Kv, openLocal } from "pontoon";
+import * as local from "pontoon/local";
+const first = await openLocal("local data");
+await first.set("greeting", "hello");
+await first.close();
+// The program must end although this client stays open.
+const kv = await local.openLocal({ dir: "local data" });
+console.log((await kv.get("greeting")).value, kv instanceof Kv);
+`;
+const COMMON_JS_PROGRAM = `
+require("pontoon").openLocal("local data").then(async (kv) => {
+  console.log((await kv.get("greeting")).value);
+  await kv.close();
+});
+`;
+const TYPED_PROGRAM = `
+import { type LocalKv, openLocal } from "pontoon";
+const kv: LocalKv = await openLocal({ partitions: 1, timeoutMs: 1000 });
+await kv.set(kv.url, kv.dir);
+// @ts-expect-error: the option is misspelled.
+await openLocal({ directory: "data" });
 `;
 
 /** The PATH without any folder that contains Deno. */
@@ -39,23 +62,47 @@ async function run(cwd, command, ...args) {
   return out;
 }
 
-Deno.test("the package packed from a git URL provides the pontoon command and the SDK", async () => {
-  if (lacks("node")) return;
-  const parent = Deno.makeTempDirSync({ prefix: "pontoon-npm-" });
+for (const origin of ["git URL", "tarball"]) {
+  Deno.test({
+    name: `the package installed from a ${origin} provides the command, the SDK and openLocal()`,
+    ignore: lacks("node"),
+    fn: () => testPackage(origin),
+  });
+}
+
+async function testPackage(origin) {
+  const parent = Deno.makeTempDirSync({ prefix: "pontoon npm-" });
   let cluster;
   try {
-    // To install from a git URL, npm packs a clone into a tarball, so do the same here.
-    const source = `git+${pathToFileURL(ROOT).href.replace(/\/$/, "")}`;
-    const tarball = (await run(parent, "npm", "pack", "--silent", source)).trim().split("\n").at(
-      -1,
-    );
+    let source = `git+${pathToFileURL(ROOT).href.replace(/\/$/, "")}`;
+    if (origin === "tarball") {
+      const output = await run(parent, "npm", "pack", "--silent", source);
+      source = `${parent}/${output.trim().split("\n").at(-1)}`;
+    }
     const folder = `${parent}/program`;
     Deno.mkdirSync(folder);
     Deno.writeTextFileSync(`${folder}/package.json`, '{"type":"module"}');
     Deno.writeTextFileSync(`${folder}/program.js`, PROGRAM);
-    await run(folder, "npm", "install", "--no-audit", "--no-fund", `${parent}/${tarball}`);
+    await run(folder, "npm", "install", "--no-audit", "--no-fund", source);
     const help = await run(folder, "npx", "--no-install", "pontoon", "kv", "--help");
     assertStringIncludes(help, "Command-line client for Pontoon");
+
+    Deno.writeTextFileSync(`${folder}/local.js`, LOCAL_PROGRAM);
+    Deno.writeTextFileSync(`${folder}/typed.ts`, TYPED_PROGRAM);
+    for (const runtime of [["node"], [Deno.execPath(), "run", "-A"]]) {
+      assertEquals(await run(folder, ...runtime, "local.js"), "hello true\n");
+      await until("the node has exited", 20_000, () => processesWith(folder).length === 0);
+    }
+    Deno.writeTextFileSync(`${folder}/local.cjs`, COMMON_JS_PROGRAM);
+    // Without `require(esm)`, Node loads the CommonJS build, as Jest does.
+    const noEsm = (await run(folder, "node", "--help")).match(
+      /--no-(experimental-)?require-module/,
+    );
+    assertEquals(await run(folder, "node", ...noEsm?.slice(0, 1) ?? [], "local.cjs"), "hello\n");
+    await run(folder, Deno.execPath(), "check", "typed.ts");
+    const forBrowsers = 'console.log("openLocal" in await import("pontoon"))';
+    const flags = ["--conditions=browser", "--input-type=module", "--eval", forBrowsers];
+    assertEquals(await run(folder, "node", ...flags), "false\n");
 
     const port = freePortRange(1);
     const args = ["--nodes", "1", "--port", `${port}`, "--data", `${parent}/data`, "--no-redis"];
@@ -87,4 +134,4 @@ Deno.test("the package packed from a git URL provides the pontoon command and th
     await cluster?.status;
     Deno.removeSync(parent, { recursive: true });
   }
-});
+}

@@ -1,0 +1,36 @@
+// `deno task build:package`: builds the modules of the `pontoon` npm package. `out/client` is the
+// SDK. `out/local` adds `openLocal()` and the bundled node that it starts.
+
+import { buildClient } from "../build_client.ts";
+import { bundle, ROOT } from "../support/bundle.ts";
+
+const OUT = `${ROOT}out/local`;
+const SDK_SOURCE = "../client/mod.ts";
+const SDK_BUILT = "../client/mod.js";
+
+await buildClient(`${ROOT}out/client`);
+await bundle("src/local/main.ts", "--platform", "deno", "--output", `${OUT}/main.js`);
+
+// The SDK stays an import, so that both entry points share its classes.
+const module = `${OUT}/mod.js`;
+await bundle("src/local/mod.ts", "--external", "*/client/mod.ts", "--output", module);
+const code = Deno.readTextFileSync(module).replaceAll(SDK_SOURCE, SDK_BUILT);
+Deno.writeTextFileSync(module, `// @ts-self-types="./mod.d.ts"\n${code}`);
+
+// The CommonJS copy is for loaders that cannot require an ES module, such as Jest's.
+const commonJs = `${OUT}/mod.cjs`;
+await bundle("src/local/mod.ts", "--format", "cjs", "--output", commonJs);
+Deno.writeTextFileSync(
+  commonJs,
+  Deno.readTextFileSync(commonJs).replaceAll(
+    /\bimport_meta\d*\.url\b/g,
+    'require("node:url").pathToFileURL(__filename).href',
+  ),
+);
+
+// The function's documentation is on its type, which becomes the declaration of the function.
+const types = Deno.readTextFileSync(`${ROOT}src/local/types.ts`).replaceAll(SDK_SOURCE, SDK_BUILT)
+  .replace(/export type OpenLocal = (\(.*\)) =>/, "export declare function openLocal$1:");
+const sdkTypes = Deno.readTextFileSync(`${ROOT}out/client/mod.d.ts`);
+Deno.writeTextFileSync(`${OUT}/mod.d.cts`, sdkTypes + types.replace(/^import .*$/m, ""));
+Deno.writeTextFileSync(`${OUT}/mod.d.ts`, `${types}\nexport * from "${SDK_BUILT}";\n`);

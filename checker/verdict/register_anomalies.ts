@@ -151,7 +151,14 @@ function findLostUpdates(accesses: readonly Access[], writers: ReadonlySet<Opera
 }
 
 /** Explains a read whose value no write can have supplied. */
-function explainUnwritten(read: Access, rejected: Access | undefined): Finding {
+function explainUnwritten(read: Access, later?: Access, rejected?: Access): Finding {
+  if (later !== undefined) {
+    return {
+      type: "dirty read",
+      text: `${formatRead(read)}, before ${later.label} could have taken effect`,
+      operations: [later.operation, read.operation],
+    };
+  }
   return rejected === undefined
     ? {
       type: "value never written",
@@ -160,7 +167,10 @@ function explainUnwritten(read: Access, rejected: Access | undefined): Finding {
     }
     : {
       type: "dirty read",
-      text: `${rejected.label} was rejected${formatPlace(rejected.operation, "by")}, but ` +
+      text:
+        `${rejected.label} was reported as not applied${
+          formatPlace(rejected.operation, "by")
+        }, but ` +
         formatRead(read),
       operations: [rejected.operation, read.operation],
     };
@@ -211,12 +221,17 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
   );
   const writers = new Set(writes.map(({ operation }) => operation));
   const lastCall = accesses.reduce((last, { operation }) => Math.max(last, operation.call), 0);
+  // A run that ends during a partition leaves an isolated replica with the last word.
+  const isLocal = ({ value, operation: { node } }: Access) =>
+    node !== undefined &&
+    !reads.slice(-3).some((read) => read.value === value && read.operation.node !== node);
   const findings = [...findDuplicates(byValue), ...findLostUpdates(all, writers)];
   for (const read of accesses) {
     if (read.kind === "write") continue;
     const { operation } = read;
     if (read.kind === "read" && findWrittenBy(read) === undefined) {
-      findings.push(explainUnwritten(read, rejectedOf.get(identify(read.value))?.[0]));
+      const value = identify(read.value);
+      findings.push(explainUnwritten(read, writesOf.get(value)?.[0], rejectedOf.get(value)?.[0]));
     }
     const newer = findNewer(read, findWrite) ?? findNewer(read, findRead);
     if (newer === undefined) continue;
@@ -236,7 +251,7 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
       type: survived || newer.access.kind !== "write" ? "stale read" : "lost write",
       text: `${formatSighting(newer)}; ${formatRead(read, "older")}`,
       operations,
-      isAmbiguous: operation.call < lastCall,
+      isAmbiguous: operation.call < lastCall || isLocal(read),
     });
   }
   return findings;
@@ -293,7 +308,7 @@ function classifyAppends(
  *
  * An outdated read is a stale read if the newer value is seen again, and otherwise a lost write.
  * An overwrite can hide the difference, so in a history with certain stale reads, a write counts as
- * lost only if the last read of its key misses it.
+ * lost only if the last read of its key misses it, and that is not one node's view alone.
  *
  * @param failed operations that the system rejected, which identify dirty reads
  */
@@ -304,7 +319,11 @@ export function findRegisterAnomalies(
   const appends = operations.some(({ input }) => (input as { f?: Json } | null)?.f === "append");
   // A rejected operation has no response, so list the writes that it requested.
   const originals = new Map(failed.map((one) => [{ ...one, return: undefined } as Operation, one]));
-  const refused = operations.filter(({ output }) => (output as { status?: Json })?.status === 412);
+  // The branch that a transaction did not take was not applied either.
+  const refused = operations.filter(({ output }) => {
+    const { status, succeeded } = (output ?? {}) as { status?: Json; succeeded?: Json };
+    return status === 412 || succeeded !== undefined;
+  });
   for (const one of refused) originals.set({ ...one, return: undefined }, one);
   const rejected = groupBy(
     listAccesses([...originals.keys()])

@@ -37,6 +37,12 @@ const UNDECIDED: readonly number[] = [421, 429, 500, 502, 503, 504];
 /** Time allowed for at least one node to complete the probe. */
 const SERVE_TIMEOUT_MS = 15_000;
 const REQUEST_TIMEOUT_MS = 5000;
+/**
+ * Number of probes that may fail on a feature alone, or the time that they may take, before the
+ * feature counts as unsupported. Many servers drop the connection or return 500 on an unknown route.
+ */
+const FEATURE_ATTEMPTS_MAX = 6;
+const FEATURE_TIMEOUT_MS = 4000;
 const PAUSE_MS = 100;
 /** Maximum length of a response body quoted in an error. */
 const TEXT_CHARACTERS_MAX = 160;
@@ -51,6 +57,9 @@ function formatResponse({ status, text }: ProbeResponse): string {
 }
 
 class Undecided extends Error {}
+
+/** A node served plain reads and writes, but gave no definite response for a feature. */
+class FeatureUndecided extends Undecided {}
 
 /** Probes one node. */
 class NodeProbe {
@@ -130,6 +139,7 @@ class NodeProbe {
       return true;
     } catch (cause) {
       if (cause instanceof ContractError) return false;
+      if (cause instanceof Undecided && cause.message.includes("got no response")) return false;
       throw cause;
     }
   }
@@ -144,6 +154,21 @@ class NodeProbe {
     await this.#read(path, 1, needs.has("conditions"));
     const second = await this.#put(path, 2);
     const tellsNew = first.status === 201 && second.status !== 201;
+    try {
+      return { tellsNew, repeats: await this.#features(needs, leases, path, second, tellsNew) };
+    } catch (cause) {
+      throw cause instanceof Undecided ? new FeatureUndecided(cause.message) : cause;
+    }
+  }
+
+  /** Probes the optional features in `needs`. Returns whether writes are deduplicated. */
+  async #features(
+    needs: ReadonlySet<Feature>,
+    leases: TtlBehaviour,
+    path: string,
+    second: ProbeResponse,
+    tellsNew: boolean,
+  ): Promise<boolean> {
     if (needs.has("conditions")) {
       if (!tellsNew) {
         throw this.#fault(
@@ -158,7 +183,7 @@ class NodeProbe {
     if (needs.has("conditions") || needs.has("txn")) await this.#remove(path);
     for (const need of needs) await this.#extra(need, leases);
     const hasConditions = needs.has("conditions") || needs.has("txn");
-    return { tellsNew, repeats: hasConditions && await this.#repeats(leases) };
+    return hasConditions && await this.#repeats(leases);
   }
 
   async #put(path: string, value: number): Promise<ProbeResponse> {
@@ -246,15 +271,18 @@ function tryParseJson(text: string): Json | undefined {
  * Probes every node for the features in `needs`. Unavailable nodes are skipped, provided that at
  * least one node completes the probe.
  *
+ * @param isOptional if true, a feature that repeatedly gets no definite response is unsupported
  * @throws ContractError if a response does not conform to the API, Error if no node is available
  */
 export async function probeApi(
   system: System,
   needs: readonly Feature[],
   runId: string,
+  isOptional = false,
 ): Promise<ProbeResult> {
   const wanted = new Set(needs);
-  const deadlineMs = performance.now() + SERVE_TIMEOUT_MS;
+  const startMs = performance.now();
+  let refusals = 0;
   for (let round = 0;; round++) {
     let last = "";
     const traits: ProbeResult[] = [];
@@ -265,6 +293,16 @@ export async function probeApi(
       } catch (cause) {
         if (!(cause instanceof Undecided)) throw cause;
         last = `${node.name}, ${cause.message}`;
+        if (!(cause instanceof FeatureUndecided) || traits.length > 0) continue;
+        const tookMs = performance.now() - startMs;
+        const isSettled = isOptional
+          ? ++refusals >= FEATURE_ATTEMPTS_MAX || tookMs > FEATURE_TIMEOUT_MS
+          : tookMs > SERVE_TIMEOUT_MS;
+        if (isSettled) {
+          const feature = needs.filter((need) => need !== "kv").join(", ");
+          const fault = `the system does not support ${feature}`;
+          throw new ContractError(node.name, "a definite response", cause.message, fault);
+        }
       }
     }
     if (traits.length > 0) {
@@ -273,7 +311,9 @@ export async function probeApi(
         repeats: traits.every(({ repeats }) => repeats),
       };
     }
-    if (performance.now() > deadlineMs) throw new Error(`no node is serving requests: ${last}`);
+    if (performance.now() - startMs > SERVE_TIMEOUT_MS) {
+      throw new Error(`no node is serving requests: ${last}`);
+    }
     await sleep(PAUSE_MS);
   }
 }
@@ -285,6 +325,9 @@ const OPTIONAL_FEATURES = [
   ...Object.keys(FEATURE_PROBES),
 ] as readonly Feature[];
 
+/** Features whose workloads rely on the status 201 for a new key. */
+const NEED_CREATED_STATUS: readonly Feature[] = ["txn", "scan", "watch"];
+
 /** Detects the features that the system supports by probing for each. */
 export async function detectCapabilities(
   system: System,
@@ -292,12 +335,14 @@ export async function detectCapabilities(
 ): Promise<readonly Feature[]> {
   const found = await Promise.all(OPTIONAL_FEATURES.map(async (feature) => {
     try {
-      await probeApi(system, [feature], `${runId}-${feature}`);
-      return [feature];
+      const { tellsNew } = await probeApi(system, [feature], `${runId}-${feature}`, true);
+      return tellsNew || !NEED_CREATED_STATUS.includes(feature) ? [feature] : [];
     } catch (cause) {
       if (cause instanceof ContractError) return [];
       throw cause;
     }
   }));
-  return ["kv", ...found.flat()];
+  const offers = found.flat();
+  // Conditions include compare-and-set.
+  return ["kv", ...offers.filter((one) => one !== "cas" || !offers.includes("conditions"))];
 }

@@ -1,5 +1,5 @@
-// Probes for optional features of a store: idempotency keys, increments, TTLs, scans, watches and
-// locks. As in `api_probe.ts`, only the format of responses is checked.
+// Probes for optional features of a store: compare-and-set, idempotency keys, increments, TTLs,
+// scans, watches and locks. As in `api_probe.ts`, only the format of responses is checked.
 
 import type { Json } from "../checker/mod.ts";
 import type { Feature } from "./types.ts";
@@ -31,6 +31,8 @@ export interface Probe {
 }
 
 const PAUSE_MS = 100;
+/** Time within which a write must become visible on the node that acknowledged it. */
+const VISIBLE_TIMEOUT_MS = 2000;
 
 export function asObject(json: Json | undefined): Readonly<Record<string, Json>> {
   return typeof json === "object" && json !== null && !Array.isArray(json)
@@ -54,17 +56,47 @@ async function probeIdempotency({ key, ask, fault }: Probe): Promise<void> {
   }
 }
 
+async function probeCas({ key, ask, fault }: Probe): Promise<void> {
+  const path = `/key/${key}`;
+  const put = await ask("PUT", path, 1);
+  const { revision } = asObject(put.json);
+  if (typeof revision !== "number") {
+    throw fault(`PUT ${path}`, 'a JSON object with "revision": a number', put);
+  }
+  const match = `"${revision + 1_000_000}"`;
+  const answer = await ask("PUT", path, 2, { "If-Match": match });
+  if (answer.status === 412) return;
+  throw fault(
+    `PUT ${path} with If-Match: ${match}`,
+    "412, because the precondition is false",
+    answer,
+  );
+}
+
 async function probeIncrement({ key, ask, fault }: Probe): Promise<void> {
   const path = `/key/${key}`;
   const added = await ask("POST", `${path}/increment`, { by: 2 });
   if (added.status !== 200) throw fault(`POST ${path}/increment with {"by": 2}`, "200", added);
-  const read = await ask("GET", path);
-  if (read.status === 404 || Number(asObject(read.json).value) === 2) return;
-  throw fault(`GET ${path} after an increment by 2`, '200 {"value": 2}', read);
+  // A stale read is the checker's concern, but a sum that never appears was not an increment.
+  const endMs = performance.now() + VISIBLE_TIMEOUT_MS;
+  for (;; await sleep(PAUSE_MS)) {
+    const read = await ask("GET", path);
+    if (Number(asObject(read.json).value) === 2) return;
+    if (read.status === 404 && performance.now() < endMs) continue;
+    throw fault(`GET ${path} after an increment by 2`, '200 {"value": 2}', read);
+  }
 }
 
 async function probeTtl({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void> {
   const path = `/key/${key}`;
+  // A server that takes the query for a part of the key would otherwise seem to expire it.
+  const lasting = `${path}-lasting`;
+  const created = await ask("PUT", `${lasting}?ttl=60`, 1);
+  if (created.status !== 201) throw fault(`PUT ${lasting}?ttl=60`, "201", created);
+  const again = await ask("PUT", lasting, 2, { "If-None-Match": "*" });
+  if (again.status !== 412) {
+    throw fault(`PUT ${lasting} with If-None-Match: *`, "412, because the key exists", again);
+  }
   const query = `?ttl=${ttlMs / 1000}`;
   const put = await ask("PUT", path + query, 1);
   if (put.status >= 300) throw fault(`PUT ${path}${query}`, "200 or 201", put);
@@ -109,6 +141,7 @@ async function probeLocks({ key, ask, fault }: Probe): Promise<void> {
 
 /** The probe for each feature. A probe rejects with `Probe.fault` if the node lacks the feature. */
 export const FEATURE_PROBES: Readonly<Partial<Record<Feature, (probe: Probe) => Promise<void>>>> = {
+  cas: probeCas,
   idempotency: probeIdempotency,
   sums: probeIncrement,
   ttl: probeTtl,

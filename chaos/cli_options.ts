@@ -25,36 +25,19 @@ import {
   externalCapabilities,
   supportedFaults,
 } from "./systems/capabilities.ts";
-import type { Ability } from "./types.ts";
+import { planSeries } from "./series.ts";
+import { isModulePath } from "./systems/module/system.ts";
+import type { Ability, Feature } from "./types.ts";
 import { CLIENT_HABITS, type ClientHabit } from "./workloads/clients.ts";
-import { WORKLOADS } from "./workloads/mod.ts";
+import { missingFeatures, rankWorkloads, WORKLOADS } from "./workloads/mod.ts";
 import { validateConsistencyModel } from "./workloads/weak_consistency.ts";
 
 const WORKLOAD_NAMES = WORKLOADS.map(({ name }) => name);
 const MESSAGE_WORKLOAD_NAMES = MAELSTROM_WORKLOADS.map(({ name }) => name);
 /** The combination that exposes split brain, premature acknowledgement and dirty reads fastest. */
 const NEMESIS_DEFAULT = "kill+partition";
-/** A default sequence of short runs, used when the command line names no nemesis. */
-interface Series {
-  readonly nemeses: readonly string[];
-  readonly timeLimit: string;
-}
-/**
- * Default series for `cmd:` programs. Delays come first because they widen race windows without
- * blocking clients. Kills come next, while every live node is still reachable.
- */
-const SERIES: Series = {
-  nemeses: ["slow", "kill", "partition-leader", NEMESIS_DEFAULT, "kill+slow", "pause+partition"],
-  timeLimit: "7s",
-};
-/**
- * Default series for external systems, and for links that cannot be delayed. It favours isolating
- * the leader, because failovers typically lose the writes that an isolated leader accepted.
- */
-const EXTERNAL_SERIES: Series = {
-  nemeses: ["partition-leader", NEMESIS_DEFAULT, "partition-leader", "pause+partition"],
-  timeLimit: "10s",
-};
+/** Default of `--recovery-time` for a user's system or an external system. */
+const RECOVERY_TIME = "15s";
 const TIME_LIMIT = "10s";
 /** Flag value that selects every workload or nemesis, in one run each. */
 const EACH = "each";
@@ -64,8 +47,8 @@ export const HELP =
 
 Usage: deno task chaos [options]
   --system S         system under test: a built-in name, or your own program as
-                     'cmd:./store --port {port} --peers {peers} --data {data}'
-                     or 'maelstrom:python3 echo.py'                     [pontoon]
+                     'cmd:./store --port {port} --peers {peers} --data {data}',
+                     ./my_system.ts or 'maelstrom:python3 echo.py'      [pontoon]
   --ready PATH       HTTP path that returns 2xx when a node is ready    [any response]
   --leader PATH      HTTP path that reports the leader                  [none]
   --mutant NAME      inject a bug into a copy of pontoon; list the names with
@@ -88,7 +71,14 @@ Usage: deno task chaos [options]
   --net NET          how link faults are injected: proxy, or netns
                      (Linux, as root)                                   [proxy]
   --expect A,B       events that a run must observe: ${EXPECTATIONS.join(", ")}
-  --time-limit 60s   duration of each run                               [${TIME_LIMIT}; ${SERIES.timeLimit} in a series]
+  --time-limit 60s   duration of each run                               [${TIME_LIMIT}; varies in a series]
+  --fault-duration D length of each fault: 2s, or a range such as 1s..4s [by nemesis]
+  --fault-interval D pause before each fault, or a range                [by nemesis]
+  --recovery-time D  longest wait for a successful operation before the next
+                     fault; it extends the run         [${RECOVERY_TIME}; 0 for built-in stores]
+  --schedule S       concurrent, or sequential: one fault at a time, in the
+                     order of --nemesis, until each has had a turn      [concurrent]
+  --negative-balances  let bank transfers overdraw accounts
   --runs N           runs per combination of workload and nemesis       [1]
   --seed N           seed of the first run; later runs increment it     [random]
   --out DIR          report directory                                   [reports]
@@ -123,6 +113,12 @@ export type Command =
     readonly untilFound: boolean;
     /** If true, no workload was named, and workloads are chosen from the detected features. */
     readonly byOffers: boolean;
+    /** Plans the series again for the detected features, or for another link mechanism. */
+    readonly replan?: (offers: readonly Feature[], net?: RunOptions["net"]) => RunOptions[];
+    /** Features of the system, if a series chooses its workloads and needs no probes. */
+    readonly offers?: readonly Feature[];
+    /** If true, a series may switch to network namespaces if the nodes bypass the proxy. */
+    readonly mayUseNetns?: boolean;
     /** Path of the JUnit XML report. */
     readonly junit?: string;
   };
@@ -133,16 +129,36 @@ function parseRate(text: string): number {
   throw new UsageError(`--rate must be a non-negative number: got ${text}`);
 }
 
-function parseDuration(text: string): number {
+function parseDuration(text: string, flag: string, leastMs = 0): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|)$/.exec(text);
   const factor = { ms: 1, s: 1000, m: 60_000, "": 1000 }[match?.[2] ?? ""]!;
-  const durationMs = match === null ? 0 : Number(match[1]) * factor;
-  if (durationMs < 100) {
-    throw new UsageError(
-      `--time-limit must be a duration of at least 100ms, such as 60s or 2m: got ${text}`,
-    );
+  const durationMs = match === null ? -1 : Number(match[1]) * factor;
+  if (durationMs < leastMs) {
+    const least = leastMs === 0 ? "" : ` of at least ${leastMs}ms`;
+    throw new UsageError(`--${flag} must be a duration${least}, such as 60s or 2m: got ${text}`);
   }
   return durationMs;
+}
+
+/** Parses a duration, or a range of durations such as `1s..4s`. */
+function parseRange(text: string, flag: string, leastMs: number): readonly [number, number] {
+  const [low, high = low, ...more] = text.split("..").map((one) =>
+    parseDuration(one, flag, leastMs)
+  );
+  if (more.length === 0 && low! <= high!) return [low!, high!];
+  throw new UsageError(`--${flag} must be a duration or a range such as 1s..4s: got ${text}`);
+}
+
+function parsePacing(
+  flags: ReturnType<typeof parseFlags>,
+): Pick<RunOptions, "faultMs" | "quietMs" | "schedule"> {
+  const { "fault-duration": duration, "fault-interval": interval, schedule } = flags;
+  return {
+    ...(duration !== undefined && { faultMs: parseRange(duration, "fault-duration", 0) }),
+    ...(interval !== undefined && { quietMs: parseRange(interval, "fault-interval", 10) }),
+    ...(schedule !== undefined &&
+      { schedule: parseChoice(schedule, "schedule", ["concurrent", "sequential"] as const) }),
+  };
 }
 
 function parseList<T extends string>(text: string, flag: string, names: readonly T[]): T[] {
@@ -212,6 +228,7 @@ function parseMaelstromFlags(
 
 function lookupCapabilities(system: string): Capabilities {
   if (system.startsWith(MAELSTROM_PREFIX)) return CAPABILITIES.maelstrom;
+  if (isModulePath(system)) return CAPABILITIES.module;
   if (system.startsWith(COMMAND_PREFIX)) return CAPABILITIES.program;
   const foreign = EXTERNAL_SYSTEMS.find(({ name }) => name === system);
   if (foreign !== undefined) return externalCapabilities(foreign);
@@ -224,9 +241,11 @@ function lookupCapabilities(system: string): Capabilities {
 function parseSystem(text: string): string {
   const prefix = [COMMAND_PREFIX, MAELSTROM_PREFIX].find((one) => text.startsWith(one));
   if (prefix === undefined) {
-    if (SYSTEM_NAMES.includes(text)) return text;
+    if (SYSTEM_NAMES.includes(text) || isModulePath(text)) return text;
     throw new UsageError(
-      `--system must be one of ${SYSTEM_NAMES.join(", ")}, ${COMMAND_PREFIX}COMMAND or ` +
+      `--system must be one of ${
+        SYSTEM_NAMES.join(", ")
+      }, ./MODULE.ts, ${COMMAND_PREFIX}COMMAND or ` +
         `${MAELSTROM_PREFIX}COMMAND: got ${text}`,
     );
   }
@@ -280,7 +299,7 @@ function parseWorkloads(
   { features }: Capabilities,
 ): readonly string[] {
   if (text !== EACH || workloads !== WORKLOAD_NAMES) return parseList(text, "workload", workloads);
-  return WORKLOADS.filter(({ needs }) => needs.every((need) => features.includes(need)))
+  return WORKLOADS.filter((workload) => missingFeatures(workload, features).length === 0)
     .map(({ name }) => name);
 }
 
@@ -342,6 +361,11 @@ function parseFlags(args: readonly string[]) {
         net: { type: "string" },
         expect: text(""),
         "time-limit": { type: "string" },
+        "fault-duration": { type: "string" },
+        "fault-interval": { type: "string" },
+        "recovery-time": { type: "string" },
+        schedule: { type: "string" },
+        "negative-balances": { type: "boolean" },
         runs: text("1"),
         "test-count": { type: "string" },
         seed: { type: "string" },
@@ -391,16 +415,14 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   const traits = lookupCapabilities(system);
   const abilities = supportedFaults(traits, net);
   const hasLinks = nodes > 1 && abilities.includes("links");
-  const isProgram = system.startsWith(COMMAND_PREFIX);
+  const isProgram = system.startsWith(COMMAND_PREFIX) || isModulePath(system);
   const isForeign = isProgram || EXTERNAL_SYSTEMS.some(({ name }) => name === system);
   const faults = flags.fault ?? [];
   const faultNames = faults.map(parseFaultName);
   const wanted = flags.nemesis ?? (faults.length > 0 ? faultNames.join("+") : undefined);
-  const series = wanted !== undefined || !hasLinks || !isForeign
-    ? undefined
-    : isProgram && abilities.includes("slow-links")
-    ? SERIES
-    : EXTERNAL_SERIES;
+  const isSeries = wanted === undefined && isForeign;
+  const recoveryTime = flags["recovery-time"] ?? (isForeign ? RECOVERY_TIME : undefined);
+  const pacing = parsePacing(flags);
   const base = {
     system,
     ...path("ready"),
@@ -418,29 +440,55 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
     ),
     net,
     expect: flags.expect === "" ? [] : parseList<Expectation>(flags.expect, "expect", EXPECTATIONS),
-    timeLimitMs: parseDuration(flags["time-limit"] ?? series?.timeLimit ?? TIME_LIMIT),
+    timeLimitMs: parseDuration(flags["time-limit"] ?? TIME_LIMIT, "time-limit", 100),
+    ...pacing,
+    ...(recoveryTime !== undefined && { recoveryMs: parseDuration(recoveryTime, "recovery-time") }),
+    ...(flags["negative-balances"] && { negativeBalances: true }),
     ...parseMaelstromFlags(flags, speaks === MESSAGES),
   };
   const runs: RunOptions[] = [];
   // In Maelstrom, a comma-separated list of nemeses means one run with all of them.
   const nemesis = (isMaelstroms ? wanted?.replaceAll(/, */g, "+") : wanted) ??
-    (series?.nemeses.join() ?? (speaks === HTTP && !hasLinks ? "kill" : speaks.nemesis));
-  for (const workload of parseWorkloads(flags.workload ?? speaks.workload, speaks, traits)) {
+    (speaks === HTTP && !hasLinks ? "kill" : speaks.nemesis);
+  const workloads = parseWorkloads(flags.workload ?? speaks.workload, speaks, traits);
+  const repeats = parseInteger(flags["test-count"] ?? flags.runs, "runs");
+  for (const workload of workloads) {
     for (const nemeses of parseNemeses(nemesis, abilities, faultNames)) {
-      for (let i = 0; i < parseInteger(flags["test-count"] ?? flags.runs, "runs"); i++) {
+      for (let i = 0; i < repeats; i++) {
         const promise = parseConsistency(flags.consistency, workload);
         runs.push({ ...base, workload, ...promise, nemeses, seed: seed + runs.length });
       }
     }
   }
+  const choosesWorkloads = flags.consistency === undefined &&
+    (flags.workload === EACH || (isSeries && flags.workload === undefined));
+  const given = {
+    ...pacing,
+    ...(flags["time-limit"] !== undefined && { timeLimitMs: base.timeLimitMs }),
+    ...(flags.concurrency !== undefined && { concurrency: base.concurrency }),
+  };
+  const replan = (offers: readonly Feature[], used = net) =>
+    planSeries(
+      {
+        base: { ...runs[0]!, net: used },
+        given,
+        abilities: supportedFaults(traits, used),
+        repeats,
+      },
+      choosesWorkloads ? rankWorkloads(offers) : workloads,
+    );
   return {
     kind: "runs",
-    runs,
+    runs: isSeries ? replan(isProgram ? ["kv"] : traits.features) : runs,
+    ...(isSeries && {
+      replan,
+      ...(choosesWorkloads && !isProgram && { offers: traits.features }),
+      mayUseNetns: flags.net === undefined && system.includes("{host}"),
+    }),
     out: flags.out,
     seed,
-    untilFound: series !== undefined,
-    byOffers: isProgram && flags.consistency === undefined &&
-      (flags.workload === EACH || (series !== undefined && flags.workload === undefined)),
+    untilFound: isSeries,
+    byOffers: isProgram && choosesWorkloads,
     ...(flags.junit === undefined ? {} : { junit: flags.junit }),
     canary: flags.canary === undefined
       ? BUGGY_SYSTEMS[seed % BUGGY_SYSTEMS.length]!

@@ -110,6 +110,27 @@ function checkNodeExits(ends: readonly NodeExit[], faults: readonly Fault[]): Co
   };
 }
 
+/** Shortest period without a success that counts as an outage. */
+const OUTAGE_MS_MIN = 500;
+/** At low rates, an outage must also span this many of the expected gaps between calls. */
+const OUTAGE_GAPS_MIN = 5;
+
+/** Returns a warning if no operation succeeded for most of a run at `rate` calls per second. */
+export function describeOutages(
+  calls: readonly RecordedCall[],
+  elapsedMs: number,
+  rate: number,
+): string | undefined {
+  const leastMs = Math.max(OUTAGE_MS_MIN, OUTAGE_GAPS_MIN * 1000 / rate);
+  const ends = calls.flatMap(({ outcome, doneMs }) => outcome?.type === "ok" ? [doneMs!] : []);
+  const times = [0, ...ends.sort((a, b) => a - b), elapsedMs];
+  const outageMs = times.slice(1).map((atMs, i) => atMs - times[i]!)
+    .filter((gapMs) => gapMs >= leastMs).reduce((sum, gapMs) => sum + gapMs, 0);
+  if (calls.length === 0 || 2 * outageMs <= elapsedMs) return undefined;
+  return `No operation succeeded during ${Math.round(100 * outageMs / elapsedMs)} % of the run, ` +
+    "so it tested little. Give the system more time with --fault-interval or --recovery-time.";
+}
+
 /** Evaluates all coverage checks of a run. */
 export function checkCoverage(coverage: Coverage): CoverageCheck[] {
   const gates = [

@@ -62,9 +62,12 @@ export class LeaderObserver {
 
   /** Polls until `stopped` returns true. */
   async watch(stopped: () => boolean): Promise<void> {
-    while (!stopped()) {
+    for (;;) {
+      // Poll once more after the stop, because a violation often follows an election closely.
+      const isLast = stopped();
       // Copy the list, because membership can change. Poll concurrently, because a node can hang.
       await Promise.all([...this.#system.nodes].map((node) => this.#poll(node)));
+      if (isLast) return;
       await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
     }
   }

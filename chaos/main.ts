@@ -18,6 +18,7 @@ import {
 } from "./campaign/campaign.ts";
 import { writeOverview } from "./campaign/overview.ts";
 import { type Command, HELP, parseCommand, UsageError } from "./cli_options.ts";
+import { runSeries } from "./series_runner.ts";
 import { consoleScreen, LiveView } from "./live/live_view.ts";
 import { runName, type RunOptions } from "./options.ts";
 import { junitXml, type ReportedRun, summaryTable } from "./report/ci.ts";
@@ -27,7 +28,7 @@ import type { RunResults } from "./run_record.ts";
 import type { Valid } from "./verdict.ts";
 import { run, type RunHooks } from "./run.ts";
 import type { Feature } from "./types.ts";
-import { findWorkload, rankWorkloads } from "./workloads/mod.ts";
+import { findWorkload, missingFeatures } from "./workloads/mod.ts";
 
 const EXIT_CODES: Readonly<Record<string, number>> = { true: 0, false: 1, unknown: 2 };
 const USAGE = 64;
@@ -41,11 +42,18 @@ function formatVerdictLine(results: RunResults, isCanary: boolean, dir: string):
   const word = isCanary
     ? (results.valid === false ? "caught" : "CANARY MISSED")
     : { true: "held", false: "VIOLATION", unknown: "unknown" }[String(results.valid)];
-  const why = results.valid === true || isCanary ? "" : `; ${results.reason}`;
-  const figures = (results.figures ?? [])
-    .map(({ label, value, note }) => `  ${label}: ${value} (${note})\n`);
-  return `${word}: ${results.name}: ${number(ok)} ok, ${number(fail)} failed, ${number(info)} ` +
-    `unknown, ${faultsText(results)}${why}\n${figures.join("")}  ${dir}/index.html`;
+  const totals = `${number(ok)} ok, ${number(fail)} failed, ${number(info)} unknown, ` +
+    faultsText(results);
+  const lines = results.valid === true || isCanary
+    ? [totals]
+    : results.valid === false
+    ? [results.reason, totals]
+    : [`${totals}; ${results.reason}`];
+  if (results.warning !== undefined) lines.push(results.warning);
+  const figures = (results.figures ?? []).map(({ label, value, note }) =>
+    `${label}: ${value} (${note})`
+  );
+  return `${word}: ${results.name}: ${[...lines, ...figures, `${dir}/index.html`].join("\n  ")}`;
 }
 
 async function runOne(
@@ -93,7 +101,7 @@ async function runCampaign(
   let offers: readonly Feature[] | undefined;
   let leftOut = 0;
   const isOffered = ({ options }: PlannedRun) =>
-    findWorkload(options.workload).needs.every((need) => offers?.includes(need) ?? true);
+    offers === undefined || missingFeatures(findWorkload(options.workload), offers).length === 0;
   for (let i = 0; i < missing.length && !signal.aborted; i++) {
     const planned = missing[i]!;
     if (!planned.isCanary && !isOffered(planned)) {
@@ -122,7 +130,12 @@ async function runCampaign(
   const well = finished.filter(hadExpectedResult).length;
   const planned = plan.runs.length - leftOut;
   if (leftOut > 0) {
-    console.log(`${leftOut} runs were skipped: the system lacks the features that they need`);
+    const names = new Set(
+      plan.runs.filter((one) => !isOffered(one)).map(({ options }) => options.workload),
+    );
+    console.log(
+      `${leftOut} runs were skipped: the system lacks the features for ${[...names].join(", ")}`,
+    );
   }
   console.log(
     `${well} of ${planned} runs had the expected result` +
@@ -134,34 +147,6 @@ async function runCampaign(
   return campaignVerdict(finished, planned);
 }
 
-/**
- * Executes runs in sequence until the first violation. The series passes if no run had an error and
- * at least half passed, so that a few inconclusive runs are tolerated.
- */
-async function runSeries(
-  { runs, out, byOffers }: Command & { kind: "runs" },
-  signal: AbortSignal,
-): Promise<Valid> {
-  let workloads: readonly string[] = [];
-  const learn = (offers: readonly Feature[]) => void (workloads = rankWorkloads(offers));
-  let [held, hadProblem] = [0, false];
-  for (const [i, planned] of runs.entries()) {
-    const options = { ...planned, workload: workloads[i % workloads.length] ?? planned.workload };
-    const { valid, problem, interrupted } = await runOne(
-      options,
-      `${out}/${runName(options)}`,
-      signal,
-      runs.length === 1 ? "" : `[${i + 1}/${runs.length}] `,
-      false,
-      byOffers && i === 0 ? learn : undefined,
-    );
-    if (valid === false || interrupted) return valid;
-    if (valid === true) held++;
-    hadProblem ||= problem !== undefined;
-  }
-  return !hadProblem && 2 * held >= runs.length ? true : "unknown";
-}
-
 async function execute(command: Command, signal: AbortSignal): Promise<Valid> {
   if (command.kind === "help") {
     console.log(HELP);
@@ -171,7 +156,13 @@ async function execute(command: Command, signal: AbortSignal): Promise<Valid> {
     return await runCampaign(loadPlan(command.dir), command.dir, signal);
   }
   const { runs, out, seed, canary } = command;
-  if (runs.length === 1 || command.untilFound) return await runSeries(command, signal);
+  if (runs.length === 1 || command.untilFound) {
+    return await runSeries(command, {
+      run: (options, before, onOffers) =>
+        runOne(options, `${out}/${runName(options)}`, signal, before, false, onOffers),
+      print: console.log,
+    });
+  }
   const dir = `${out}/campaign-${seed}`;
   const plan = planCampaign(runs, seed, canary, command.byOffers);
   savePlan(plan, dir);

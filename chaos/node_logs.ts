@@ -59,6 +59,7 @@ export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Vio
     if (touched.has(node)) continue;
     for (const line of log.split("\n").filter((line) => line.includes(DAMAGED))) {
       flaws.push({
+        anomaly: "lost write",
         message: `${node} lost acknowledged data although no fault corrupted its files: ${
           parseDamageReason(line)
         }`,
@@ -81,6 +82,10 @@ export function brokenInvariants(logs: NodeLogs): Violation[] {
     const found = [...log.matchAll(BROKEN_INVARIANT)].map(([, words]) => words!);
     if (found.length === 0) return [];
     const more = found.length > 1 ? ` (first of ${found.length} occurrences)` : "";
-    return [{ message: `${node} violated an invariant: ${found[0]}${more}`, calls: [] }];
+    return [{
+      anomaly: "broken invariant",
+      message: `${node} violated an invariant: ${found[0]}${more}`,
+      calls: [],
+    }];
   });
 }

@@ -3,10 +3,11 @@
 import type { Expectation } from "./coverage_checks.ts";
 import { formatFlags } from "./maelstrom/flags.ts";
 import type { MaelstromOptions } from "./maelstrom/options.ts";
+import type { Pace } from "./types.ts";
 import type { ClientHabit } from "./workloads/clients.ts";
 
 export interface RunOptions {
-  /** A built-in name, or `cmd:` or `maelstrom:` followed by a command line. */
+  /** A built-in name, a module's path, or `cmd:` or `maelstrom:` followed by a command line. */
   readonly system: string;
   /** HTTP paths of the readiness and leader endpoints of a `cmd:` system. */
   readonly ready?: string;
@@ -29,6 +30,16 @@ export interface RunOptions {
   readonly net: "proxy" | "netns";
   readonly expect: readonly Expectation[];
   readonly timeLimitMs: number;
+  /** Range of a fault's duration. Default: each nemesis's own pace. */
+  readonly faultMs?: Pace["faultMs"];
+  /** Range of the pause before a fault. Default: each nemesis's own pace. */
+  readonly quietMs?: Pace["quietMs"];
+  /** Longest wait for a successful operation between two faults. Default: no wait. */
+  readonly recoveryMs?: number;
+  /** Whether faults overlap, or are injected one at a time in order. Default: "concurrent". */
+  readonly schedule?: "concurrent" | "sequential";
+  /** True if `bank` transfers may overdraw accounts. */
+  readonly negativeBalances?: boolean;
   readonly seed: number;
   /** Additional options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
@@ -42,7 +53,7 @@ const NAME_CHARACTERS_MAX = 40;
  */
 export function shortSystemName(system: string): string {
   const colon = system.indexOf(":");
-  if (colon < 0) return system;
+  if (colon < 0) return system.replace(/^.*\//, "");
   const words = system.slice(colon + 1).trim().split(/\s+/).filter((word) => !/^\w+=/.test(word));
   const end = words.findIndex((word, i) => i > 0 && /^-|[{"'$]/.test(word));
   return words.slice(0, end < 0 ? 2 : Math.min(end, 2))
@@ -66,6 +77,10 @@ export function shellQuote(text: string): string {
   return /^[\w./:=-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
+function formatRange(flag: string, range: Pace["faultMs"] | undefined): [string, string][] {
+  return range === undefined ? [] : [[flag, range.map((ms) => `${ms}ms`).join("..")]];
+}
+
 /** Returns the command line that repeats the run. */
 export function formatCommand(options: RunOptions): string {
   const flags: readonly (readonly [string, string | number])[] = [
@@ -85,8 +100,15 @@ export function formatCommand(options: RunOptions): string {
     ["net", options.net],
     ...(options.maelstrom === undefined ? [] : formatFlags(options.maelstrom)),
     ["time-limit", `${options.timeLimitMs / 1000}s`],
+    ...formatRange("fault-duration", options.faultMs),
+    ...formatRange("fault-interval", options.quietMs),
+    ...(options.recoveryMs === undefined
+      ? []
+      : [["recovery-time", `${options.recoveryMs}ms`] as const]),
+    ...(options.schedule === undefined ? [] : [["schedule", options.schedule] as const]),
     ["seed", options.seed],
     ...(options.expect.length > 0 ? [["expect", options.expect.join(",")] as const] : []),
   ];
-  return `deno task chaos ${flags.map(([name, value]) => `--${name} ${value}`).join(" ")}`;
+  return `deno task chaos ${flags.map(([name, value]) => `--${name} ${value}`).join(" ")}` +
+    (options.negativeBalances ? " --negative-balances" : "");
 }

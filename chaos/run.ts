@@ -8,6 +8,11 @@
 // All processes are stopped on every path. An error in the runner never results in a pass.
 
 import { detectCapabilities, probeApi } from "./api_probe.ts";
+import { formatViolation, summarizeAnomalies } from "./anomalies.ts";
+import { bypassCheck, type CutPeriod, findCrossing } from "./bypass.ts";
+import { RunClock } from "./run_clock.ts";
+import { isModulePath } from "./systems/module/system.ts";
+import { COMMAND_PREFIX } from "./systems/program/command.ts";
 import { runBackgroundLoad } from "./background_load.ts";
 import { checkCoverage } from "./coverage_checks.ts";
 import { HistoryFile } from "./history_file.ts";
@@ -28,7 +33,6 @@ import { unavailability } from "./maelstrom/availability.ts";
 import { sleep } from "./sleep.ts";
 import { bounded } from "./shutdown_timeout.ts";
 import { formatCommand, runName, type RunOptions } from "./options.ts";
-import { buildCounterexampleTable } from "./report/counterexample.ts";
 import { decideVerdict } from "./verdict.ts";
 import { seededRandom } from "./random.ts";
 import type { RunRecord } from "./run_record.ts";
@@ -37,7 +41,7 @@ import { createSystem } from "./systems/mod.ts";
 import type { Fault, Feature, Nemesis, NodeExit, Statistic, System } from "./types.ts";
 import { describeEnvironment } from "./versions.ts";
 import { Clients } from "./workloads/clients.ts";
-import { findWorkload } from "./workloads/mod.ts";
+import { findWorkload, missingFeatures } from "./workloads/mod.ts";
 import { withConsistencyModel } from "./workloads/weak_consistency.ts";
 import { Recorder } from "./workloads/recorder.ts";
 import type { RecordedCall, RecordedRun, WorkloadRun } from "./workloads/types.ts";
@@ -105,6 +109,12 @@ class Run implements RunView {
   /** True if online checking found a violation and ended the run early. */
   #isViolated = false;
   #isComplete = false;
+  /** Periods in which proxied links were cut. */
+  readonly #cuts: CutPeriod[] = [];
+  /** Description of a connection between nodes that avoids the link proxy. */
+  #bypass: string | undefined;
+  /** Number of node exits that feature detection provoked, which do not count against the run. */
+  #probeExits = 0;
 
   constructor(options: RunOptions, hooks: RunHooks) {
     this.options = options;
@@ -159,7 +169,7 @@ class Run implements RunView {
       } finally {
         this.phase = "stopping the system";
         this.#endedMs = this.#now();
-        this.#ends = [...system.ends];
+        this.#ends = system.ends.slice(this.#probeExits);
         this.#figures = system.figures?.(this.#recorder.calls.length) ?? [];
         this.#filesOf = (story) => system.files?.(story) ?? {};
         await system.stop();
@@ -227,7 +237,7 @@ class Run implements RunView {
 
   async #drive(system: System): Promise<void> {
     const { options } = this;
-    const lacking = this.#workload.needs.filter((feature) => !system.features.has(feature));
+    const lacking = missingFeatures(this.#workload, [...system.features]);
     if (lacking.length > 0) {
       throw new Error(
         `${system.name} lacks ${
@@ -248,7 +258,11 @@ class Run implements RunView {
     const { tellsNew, repeats } = speaksHttp
       ? await probeApi(system, this.#workload.needs, String(options.seed))
       : { tellsNew: true, repeats: false };
-    this.#onOffers?.(await detectCapabilities(system, String(options.seed)));
+    if (this.#onOffers !== undefined) {
+      this.#onOffers(await detectCapabilities(system, String(options.seed)));
+      this.#probeExits = system.ends.length;
+      await system.ready(HEAL_TIMEOUT_MS);
+    }
     this.#nodes = system.nodes.map(({ name }) => name);
     this.#promisesApplied = system.features.has("applied");
     const random = seededRandom(options.seed);
@@ -261,6 +275,7 @@ class Run implements RunView {
       hasIdempotency: repeats && system.features.has("idempotency"),
       leases: system.leases,
       tellsNew,
+      negativeBalances: options.negativeBalances,
       maelstrom: options.maelstrom ?? DEFAULTS,
       now: () => this.#now(),
     });
@@ -284,9 +299,9 @@ class Run implements RunView {
   ): Promise<void> {
     const { options } = this;
     let failed = false;
-    let endMs = Infinity;
+    const clock = new RunClock(options, nemeses, this.calls, () => this.#now());
     const stopped = () =>
-      failed || this.#isViolated || this.#signal?.aborted === true || this.#now() >= endMs;
+      failed || this.#isViolated || this.#signal?.aborted === true || clock.isOver;
     const clients = new Clients(
       {
         nodes: () => system.nodes,
@@ -306,7 +321,8 @@ class Run implements RunView {
     this.phase = "preparing";
     await clients.decide(run.before ?? [], "the setup calls succeed", BEFORE_TIMEOUT_MS);
     this.phase = "running";
-    endMs = this.#now() + options.timeLimitMs;
+    clock.start();
+    const meanMs = options.maelstrom?.faultIntervalMs;
     const orStop = <T>(part: Promise<T> | undefined) =>
       part?.catch((cause) => {
         failed = true;
@@ -316,7 +332,16 @@ class Run implements RunView {
       nemeses,
       system,
       random: seededRandom(options.seed + 2),
-      quietMs: options.maelstrom?.faultIntervalMs,
+      pace: {
+        faultMs: options.faultMs,
+        quietMs: options.quietMs ?? (meanMs === undefined ? undefined : [meanMs / 2, meanMs * 1.5]),
+      },
+      isSequential: options.schedule === "sequential",
+      awaitRecovery: (healedAtMs) => clock.awaitRecovery(healedAtMs - this.#originMs, stopped),
+      beforeHeal: (fault, sinceMs) => {
+        clock.faultEnded(fault.kind);
+        return this.#lookForBypass(system, fault, sinceMs);
+      },
       stopped,
       onFault: (fault, place) => {
         this.faults[place] = fault;
@@ -337,14 +362,36 @@ class Run implements RunView {
     if (this.#signal?.aborted || this.#isViolated) return;
     if (options.rate === 0) throw new Error("no operations were run because of --rate 0");
     this.phase = "healing";
-    await system.ready(HEAL_TIMEOUT_MS);
+    const { recoveryMs = 0 } = options;
+    await system.ready(Math.max(HEAL_TIMEOUT_MS, recoveryMs));
     this.phase = "final reads";
     const settleByMs = this.#now() + SETTLE_TIMEOUT_MS;
-    const read = () => clients.decide(run.after(), "the final reads succeed", AFTER_TIMEOUT_MS);
+    const read = () =>
+      clients.decide(
+        run.after(),
+        "the final reads succeed",
+        Math.max(AFTER_TIMEOUT_MS, recoveryMs),
+      );
     await read();
     while (run.settled?.() === false && !await this.#isOver(settleByMs)) await read();
     this.#isComplete = this.#signal?.aborted !== true;
     await run.finish?.();
+  }
+
+  /** Collects evidence that a user's system avoids the proxy, at the end of a link fault. */
+  async #lookForBypass(system: System, fault: Fault, sinceMs: number): Promise<void> {
+    const isProgram = system.name.startsWith(COMMAND_PREFIX);
+    const { layer } = this.#nemeses.find(({ name }) => name === fault.kind)!;
+    if (system.links?.net !== "proxy" || layer !== "links" || fault.kind === "clients") return;
+    // A module's client may choose nodes by itself, so its calls prove nothing about the links.
+    if (isProgram && fault.kind.startsWith("partition")) {
+      this.#cuts.push({
+        links: fault.targets,
+        fromMs: sinceMs - this.#originMs,
+        toMs: this.#now(),
+      });
+    }
+    if (isProgram || isModulePath(system.name)) this.#bypass ??= await system.findBypass?.();
   }
 
   /** Runs online checking, which ends the run at the first violation. */
@@ -380,8 +427,11 @@ class Run implements RunView {
   async #conclude(problem: string | undefined): Promise<RunRecord> {
     const evidence = this.#evidence();
     const { calls } = evidence;
+    const bypass = this.#bypass ?? findCrossing(calls, this.#nodes, this.#cuts);
+    const isBypassed = ({ kind }: Fault) => bypass !== undefined && kind.startsWith("partition");
     const faults = evidence.faults.map((fault) => ({
       ...fault,
+      bit: fault.bit && !isBypassed(fault),
       untilMs: Math.min(fault.untilMs, this.#endedMs),
     }));
     const elections = this.#observer?.elections ?? [];
@@ -429,8 +479,9 @@ class Run implements RunView {
       snapshotsSent: sent,
       expect: this.options.expect,
     });
+    if (bypass !== undefined) gates.unshift(bypassCheck(bypass));
     const outcome = decideVerdict(judgement, gates, interrupted, problem);
-    const told = buildCounterexampleTable(judgement, calls, faults)?.sentence;
+    const anomalies = summarizeAnomalies(judgement, calls, faults);
     const wrongMs = violationTimeMs(judgement, calls);
     return {
       name: this.name,
@@ -460,7 +511,7 @@ class Run implements RunView {
       interrupted,
       ...(problem === undefined ? {} : { problem }),
       ...outcome,
-      ...(told === undefined ? {} : { reason: `${told} ${outcome.reason}` }),
+      ...(anomalies && { reason: formatViolation(anomalies, judgement) }),
     };
   }
 }

@@ -1,5 +1,6 @@
 // Types for the results of a run, in memory and in `results.json`.
 
+import type { AnomalySummary } from "./anomalies.ts";
 import type { CoverageCheck } from "./coverage_checks.ts";
 import type { CheckResult } from "./check.ts";
 import type { Election, LeaderSpan } from "./leader_observer.ts";
@@ -58,6 +59,10 @@ export interface RunResults {
   readonly elections: RunRecord["elections"];
   readonly snapshotsSent: number;
   readonly gates: RunRecord["gates"];
+  /** The named anomalies, if there is a violation. */
+  readonly anomalies?: AnomalySummary;
+  /** Reason why the run shows little even if it passed. */
+  readonly warning?: string;
   readonly flaws: RunRecord["judgement"]["flaws"];
   readonly figures?: RunRecord["figures"];
   readonly checker?: Readonly<Record<string, unknown>>;

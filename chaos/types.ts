@@ -26,6 +26,8 @@ export type Feature =
   | "kv"
   /** If-Match and If-None-Match, with revisions in responses. */
   | "conditions"
+  /** If-Match with a revision. A subset of "conditions". */
+  | "cas"
   /** POST /txn. */
   | "txn"
   /** Idempotency-Key. */
@@ -157,6 +159,8 @@ export interface System {
   /** Returns the versions of the system's components, by name. */
   versions(): Promise<Readonly<Record<string, string>>>;
   stop(): Promise<void>;
+  /** Describes a connection between two nodes that avoids the link proxy, if there is one now. */
+  findBypass?(): Promise<string | undefined>;
   /** Returns the RPC function of a logical client process. Only for Maelstrom systems. */
   askAs?(process: number): SendRpc;
   /** Returns system-specific statistics for a run of `calls` calls. */

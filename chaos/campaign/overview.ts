@@ -18,7 +18,7 @@ import { OVERVIEW_STYLE } from "./overview_style.ts";
 /** Number of matrix columns that fit the page width. */
 const COLUMNS_MAX = 14;
 
-const TONES: Readonly<Record<string, string>> = { caught: "held", missed: "violated" };
+const TONES: Readonly<Record<string, string>> = { caught: "passed", missed: "violated" };
 
 function formatState({ planned, results }: FinishedRun): string {
   if (planned.isCanary) return results.valid === false ? "caught" : "missed";
@@ -128,7 +128,7 @@ function renderGrid(
 
 function renderCell({ href, state, ok, reason, name }: OverviewRun): string {
   if (state === "planned") return `<i class="cell planned" title="not run yet"></i>`;
-  const title = `${name}: ${state}${state === "held" ? "" : `; ${reason}`}`;
+  const title = `${name}: ${state}${state === "passed" ? "" : `; ${reason}`}`;
   return `<a class="cell ${state}" href="${escapeHtml(href)}" title="${escapeHtml(title)}">${
     sign(state)
   }<span>${number(ok)}</span></a>`;
@@ -143,7 +143,7 @@ function renderRow(run: OverviewRun): string {
   return `<tr data-name="${escapeHtml(run.name)}"><td><span class="mark ${tone}">${
     planned ? "" : sign(tone)
   }${run.state}</span></td><td>${name}${
-    run.state === "held" || run.state === "caught" || planned
+    run.state === "passed" || run.state === "caught" || planned
       ? ""
       : `<div class="reason">${escapeHtml(run.reason.slice(0, 300))}</div>`
   }</td><td>${escapeHtml(run.workload)}</td><td>${escapeHtml(run.nemesis)}</td>${

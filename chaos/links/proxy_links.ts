@@ -76,11 +76,13 @@ export class ProxyLinks implements Links {
   }
 
   #indexes(links: readonly Link[]): number[] {
-    return links.map(({ from, to }) => {
-      const place = this.all.findIndex((link) => link.from === from && link.to === to);
-      if (place < 0) throw new Error(`Cannot find the link ${from} to ${to}`);
-      return place;
+    // A link has one entry for each proxied port.
+    const places = links.flatMap(({ from, to }) => {
+      const own = this.all.flatMap((link, i) => link.from === from && link.to === to ? [i] : []);
+      if (own.length === 0) throw new Error(`Cannot find the link ${from} to ${to}`);
+      return own;
     });
+    return [...new Set(places)];
   }
 
   /** Sends a request after the previous one has completed, since responses carry no ID. */

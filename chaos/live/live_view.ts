@@ -24,7 +24,7 @@ const BOLD = "\x1b[1m";
 const PLAIN = "\x1b[0m";
 const GREEN = "\x1b[32m";
 const YELLOW = "\x1b[33m";
-const RED = "\x1b[31m";
+const MAGENTA = "\x1b[35m";
 
 export function consoleScreen(): Screen {
   const encoder = new TextEncoder();
@@ -89,12 +89,12 @@ export function terminalLines(view: RunView, before: string): string[] {
   return [
     `${before}${BOLD}${view.name}${PLAIN}  ${view.phase}`,
     `  ${meter} ${(view.elapsedMs / 1000).toFixed(1)} of ${view.options.timeLimitMs / 1000} s`,
-    `  ${GREEN}${number(ok)} ok${PLAIN}  ${YELLOW}${number(fail)} failed${PLAIN}  ` +
-    `${RED}${number(info)} unknown${PLAIN}  ${number(recentRate(view))}/s`,
+    `  ${GREEN}${number(ok)} ok${PLAIN}  ${DIM}${number(fail)} failed${PLAIN}  ` +
+    `${YELLOW}${number(info)} unknown${PLAIN}  ${number(recentRate(view))}/s`,
     ...(leader === "" ? [] : [`  ${leader}, ${counted(view.elections, "election")} seen`]),
     broken === ""
       ? `  ${DIM}${counted(view.faults.length, "fault")} so far, none active${PLAIN}`
-      : `  ${RED}active faults: ${broken}${PLAIN}`,
+      : `  ${MAGENTA}active faults: ${broken}${PLAIN}`,
   ];
 }
 

@@ -15,6 +15,7 @@ export function unavailability(calls: readonly RecordedCall[], least: number): V
     ? "no response"
     : first.outcome.error;
   return [{
+    anomaly: "unavailability",
     message: `${percent(share)} of the requests succeeded, expected at least ${percent(least)}; ` +
       `first failure: ${first!.kind} on ${first!.node} (${why})`,
     calls: failed.slice(0, PLACES_MAX).map(({ call }) => call),

@@ -58,6 +58,7 @@ class Log {
     const there = this.#byOffset.get(offset);
     if (there !== undefined && there.text !== text) {
       this.flaws.push({
+        anomaly: "conflicting offsets",
         message: `offset ${offset} of log ${this.#key} holds two messages: ${there.text} from ` +
           `${there.call.node}, ${text} from ${call.node}`,
         calls: [there.call.call, call.call],
@@ -94,6 +95,7 @@ function checkPoll(
 ): Violation | undefined {
   const offsets = pairs.map(([offset]) => offset);
   const flaw = (message: string, others: readonly RecordedCall[] = []) => ({
+    anomaly: "inconsistent poll",
     message: `${call.node}, polled for log ${key} from offset ${from}, ${message}`,
     calls: [...others.map((other) => other.call), call.call],
   });
@@ -151,6 +153,7 @@ function lostMessages(
     const text = canonicalJson(inputValue(call));
     if (found.has(text)) return [];
     return [{
+      anomaly: "lost write",
       message: `message ${text} is lost: ${call.node} acknowledged it at offset ` +
         `${call.outcome.output} of log ${keyOf(call)}, but no final read contains it`,
       calls: [call.call],

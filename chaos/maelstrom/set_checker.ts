@@ -41,6 +41,7 @@ function repeated(call: RecordedCall, elements: readonly Json[]): Violation[] {
   }
   if (twice.size === 0) return [];
   return [{
+    anomaly: "duplicated write",
     message: `a read of ${call.node} contains ${listOf([...twice])} twice`,
     calls: [call.call],
   }];
@@ -79,6 +80,7 @@ export function checkElements(
       const element = elements.get(text);
       if (element !== undefined) element.knownMs = Math.min(element.knownMs, call.doneMs!);
       else {flaws.push({
+          anomaly: "value never written",
           message: `${call.node} returned ${text}, which no client sent`,
           calls: [call.call],
         });}
@@ -101,6 +103,7 @@ export function checkElements(
     ),
   })).filter(({ by }) => by.length > 0);
   flaws.push(...lost.map(({ element, by }): Violation => ({
+    anomaly: "lost write",
     message: `the ${noun} ${element.text}, ${
       element.add.outcome?.type === "ok" ? "acknowledged" : "received"
     } by ${element.add.node}, is missing from the final read of ${

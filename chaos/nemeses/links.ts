@@ -2,11 +2,12 @@
 // packet loss and duplicated frames, plus faults between clients and nodes.
 
 import { between, pick } from "../random.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
 import { allLinks, CLIENT } from "../systems/network_layout.ts";
 import type { Link, LinkEffect, Nemesis, NemesisContext, Random } from "../types.ts";
 import { MisbehavingClients, readFrontends } from "./misbehaving_clients.ts";
 import { injectLinkFault } from "./network_partitions.ts";
-import { choose, nodeNames } from "./targets.ts";
+import { choose, inTurn, nodeNames } from "./targets.ts";
 
 /** Returns all links between cluster members. */
 function peerLinks({ system }: NemesisContext): Link[] {
@@ -61,6 +62,53 @@ const SLOW: Nemesis = {
       for (const link of links) await arena.system.links!.set([link], slowness(arena.random));
     }
     return strike;
+  },
+};
+
+/** Time after which `lag` moves to the next node. */
+const LAG_TURN_MS = 450;
+
+/**
+ * Delays the connections that one node opens, so that its writes replicate late while the other
+ * nodes read quickly. This exposes early acknowledgements and reads without a quorum or write-back.
+ */
+export const LAG: Nemesis = {
+  name: "lag",
+  summary: "Delays the outgoing links of each node in turn",
+  needs: ["slow-links"],
+  layer: "links",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
+  async strike(arena) {
+    const { system, random } = arena;
+    const all = peerLinks(arena);
+    const names = nodeNames(inTurn(arena, "links"));
+    const delay = (delayMs: number): LinkEffect => ({ kind: "slow", delayMs, jitterMs: delayMs });
+    const strike = await injectLinkFault(
+      arena,
+      all,
+      delay(0),
+      "each node's outgoing links in turn",
+    );
+    if (strike === undefined) return undefined;
+    let isHealed = false;
+    const rotate = async () => {
+      for (let turn = 0; !isHealed; turn++) {
+        const isSlow = ({ from }: Link) => from === names[turn % names.length];
+        await system.links!.set(all.filter((link) => !isSlow(link)), undefined);
+        await system.links!.set(all.filter(isSlow), delay(Math.round(between(random, [15, 70]))));
+        await sleepUnlessAborted(LAG_TURN_MS, () => isHealed);
+      }
+    };
+    // If the proxy fails, `heal` reports it.
+    const rotating = rotate().catch(() => {});
+    return {
+      ...strike,
+      async heal() {
+        isHealed = true;
+        await rotating;
+        await strike.heal();
+      },
+    };
   },
 };
 

@@ -3,7 +3,7 @@
 import type { Ability, Nemesis } from "../types.ts";
 import { commandNemesis } from "./custom_command.ts";
 import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
-import { LINK_NEMESES } from "./links.ts";
+import { LAG, LINK_NEMESES } from "./links.ts";
 import { MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
 import { PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
@@ -31,6 +31,7 @@ export const NEMESES: readonly Nemesis[] = [
   ...PROCESS_SINGLES,
   ...DAMAGE_SINGLES,
   ...PARTITION_SINGLES,
+  LAG,
 ];
 
 /** Valid values of `--nemesis`. */

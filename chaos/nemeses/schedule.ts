@@ -1,6 +1,6 @@
 // Fault scheduler. Each layer (nodes, links, machines) has at most one active fault, and its
-// nemeses take turns in random order. The layers run concurrently. Every fault is healed before the
-// scheduler returns, even after an error.
+// nemeses take turns in random order. The layers run concurrently, unless the schedule is
+// sequential. Every fault is healed before the scheduler returns, even after an error.
 
 import { between, seededRandom, shuffled } from "../random.ts";
 import type {
@@ -9,6 +9,7 @@ import type {
   Layer,
   Nemesis,
   NemesisContext,
+  Pace,
   Random,
   System,
 } from "../types.ts";
@@ -18,8 +19,14 @@ export interface ScheduleOptions {
   readonly nemeses: readonly Nemesis[];
   readonly system: System;
   readonly random: Random;
-  /** Mean interval between the end of a fault and the next fault. Overrides `Nemesis.pace`. */
-  readonly quietMs?: number | undefined;
+  /** Ranges that override those of `Nemesis.pace`. */
+  readonly pace?: Partial<Pace>;
+  /** If true, the nemeses take turns in the given order, whatever their layers. */
+  readonly isSequential?: boolean;
+  /** Waits until the system has recovered from a fault that was healed at `healedAtMs`. */
+  readonly awaitRecovery?: (healedAtMs: number) => Promise<void>;
+  /** Called before a fault is healed, with the time since which it was fully in place. */
+  readonly beforeHeal?: (fault: Fault, sinceMs: number) => void | Promise<void>;
   /** Returns true when the run has ended. */
   readonly stopped: () => boolean;
   /** Called when a fault starts and again when it ends, with the same index `place`. */
@@ -41,8 +48,9 @@ class Schedule {
   }
 
   async run(): Promise<void> {
-    const { nemeses } = this.#options;
-    const tracks = LAYERS.map((layer) => nemeses.filter((nemesis) => nemesis.layer === layer))
+    const { nemeses, isSequential } = this.#options;
+    const layers = LAYERS.map((layer) => nemeses.filter((nemesis) => nemesis.layer === layer));
+    const tracks = (isSequential ? [nemeses] : layers)
       .filter((track) => track.length > 0);
     const ends = await Promise.allSettled(tracks.map((track) => this.#runTrack(track)));
     const failure = ends.find((end) => end.status === "rejected");
@@ -54,7 +62,8 @@ class Schedule {
   }
 
   async #runTrack(track: readonly Nemesis[]): Promise<void> {
-    const { system } = this.#options;
+    const { system, pace, isSequential, awaitRecovery } = this.#options;
+    let healedAtMs: number | undefined;
     // Each layer has a separate generator, so that its choices do not depend on the timing of
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
@@ -62,14 +71,12 @@ class Schedule {
     const arena: NemesisContext = { system, random, stopped };
     try {
       while (!stopped()) {
-        for (const nemesis of shuffled(random, track)) {
-          const { quietMs } = this.#options;
-          const pace = quietMs === undefined
-            ? nemesis.pace.quietMs
-            : [quietMs / 2, quietMs * 1.5] as const;
-          await sleepUnlessAborted(between(random, pace), stopped);
+        for (const nemesis of isSequential ? track : shuffled(random, track)) {
+          await sleepUnlessAborted(between(random, pace?.quietMs ?? nemesis.pace.quietMs), stopped);
+          if (healedAtMs !== undefined) await awaitRecovery?.(healedAtMs);
           if (stopped()) return;
           await this.#inject(nemesis, arena);
+          healedAtMs = performance.now();
         }
       }
     } catch (cause) {
@@ -88,19 +95,29 @@ class Schedule {
       this.#options.onFault?.(this.faults[place], place);
     };
     tell({ untilMs: Infinity, bit: false, detail: strike.detail });
-    const bite = await this.#holdAndHeal(nemesis, strike, arena);
+    const bite = await this.#holdAndHeal(nemesis, strike, arena, this.faults[place]!);
     const detail = [strike.detail, bite.detail].filter((text) => text !== "").join("; ");
     tell({ untilMs: performance.now(), bit: bite.bit, detail });
   }
 
   /** Keeps a fault active for its duration, checks whether it took effect, and heals it. */
-  async #holdAndHeal(nemesis: Nemesis, strike: ActiveFault, { random, stopped }: NemesisContext) {
+  async #holdAndHeal(
+    nemesis: Nemesis,
+    strike: ActiveFault,
+    { random, stopped }: NemesisContext,
+    fault: Fault,
+  ) {
+    const { pace, beforeHeal } = this.#options;
+    const sinceMs = performance.now();
     try {
-      await sleepUnlessAborted(between(random, nemesis.pace.faultMs), stopped);
+      await sleepUnlessAborted(between(random, pace?.faultMs ?? nemesis.pace.faultMs), stopped);
       const deadlineMs = performance.now() + EXTENSION_MS;
       for (;;) {
         const bite = await strike.verify();
-        if (bite.bit || stopped() || performance.now() > deadlineMs) return bite;
+        if (bite.bit || stopped() || performance.now() > deadlineMs) {
+          await beforeHeal?.(fault, sinceMs);
+          return bite;
+        }
         await sleepUnlessAborted(VERIFY_INTERVAL_MS, stopped);
       }
     } finally {

@@ -19,27 +19,7 @@ export interface CounterexampleRow {
 }
 
 export interface CounterexampleTable {
-  /** One-sentence summary. Absent if no single earlier response contradicts the impossible one. */
-  readonly sentence?: string;
   readonly rows: readonly CounterexampleRow[];
-}
-
-/** Matches the nemeses that restart a node. */
-const RESTARTS = /kill|restart|power-cut/;
-
-/** Describes what a response implies about its key, or returns undefined if that is not simple. */
-function describeResponse({ input, outcome }: RecordedCall): string | undefined {
-  const { f, key, value } = input as { readonly f?: string; key?: unknown; value?: unknown };
-  if (outcome?.type !== "ok" || key === undefined) return undefined;
-  const output = outcome.output as { readonly status?: number; value?: unknown } | null;
-  const shown = (what: unknown) => JSON.stringify(what).slice(0, 60);
-  if (f === "get") {
-    if (output?.status === 404) return `reported that ${key} does not exist`;
-    return output?.value === undefined ? undefined : `returned ${shown(output.value)}`;
-  }
-  if (output?.status === 412) return undefined;
-  if (f === "delete") return `acknowledged the deletion of ${key}`;
-  return f === "put" || f === "cas" ? `acknowledged ${shown(value)}` : undefined;
 }
 
 function duration(ms: number): string {
@@ -52,32 +32,6 @@ function faultsDuring(call: RecordedCall, faults: readonly Fault[]): string {
     faults.filter(({ atMs, untilMs }) => atMs < end && untilMs > call.atMs).map(({ kind }) => kind),
   );
   return kinds.size === 0 ? "" : `; active faults: ${[...kinds].join(", ")}`;
-}
-
-/** Contrasts `wrong`, in one sentence, with the last call that completed before it started. */
-function contradiction(
-  calls: readonly RecordedCall[],
-  wrong: RecordedCall,
-  faults: readonly Fault[],
-): string | undefined {
-  const before =
-    calls.filter((call) =>
-      call !== wrong && call.doneMs !== undefined && call.doneMs <= wrong.atMs &&
-      describeResponse(call) !== undefined
-    ).sort((a, b) => b.doneMs! - a.doneMs!)[0];
-  const answer = describeResponse(wrong);
-  if (before === undefined || answer === undefined) return undefined;
-  const restarted = faults.some(({ kind, targets, untilMs }) =>
-    RESTARTS.test(kind) && targets.includes(wrong.node) && untilMs > before.doneMs! &&
-    untilMs <= wrong.doneMs!
-  );
-  const since = duration(wrong.atMs - before.doneMs!);
-  const who = before.node === wrong.node
-    ? restarted ? "after a restart, it" : "then it"
-    : restarted
-    ? `the restarted ${wrong.node}`
-    : wrong.node;
-  return `${before.node} had ${describeResponse(before)} ${since} earlier; ${who} ${answer}.`;
 }
 
 /** Builds the table. Returns undefined unless every counterexample operation is a recorded call. */
@@ -94,10 +48,7 @@ export function buildCounterexampleTable(
   const told = counterexample.operations.map(callOf).filter((call) => call !== undefined);
   const wrong = callOf(counterexample.blocked);
   if (told.length < counterexample.operations.length || wrong === undefined) return undefined;
-  const { states } = counterexample;
-  const sentence = contradiction(told, wrong, faults);
   return {
-    ...(sentence === undefined ? {} : { sentence }),
     rows: told.toSorted((a, b) => a.atMs - b.atMs).map((call) => ({
       atMs: call.atMs,
       node: call.node,
@@ -105,11 +56,7 @@ export function buildCounterexampleTable(
       did: shortInput(call.input),
       answered: shortOutput(call),
       note: call === wrong
-        ? (states.length === 1
-          ? `impossible: the state was ${states[0]}`
-          : states.length > 1
-          ? `impossible: the state was ${states.join(", or ")}`
-          : "impossible after the other calls") + faultsDuring(call, faults)
+        ? `impossible after the other calls${faultsDuring(call, faults)}`
         : call.outcome?.type !== "ok"
         ? "may or may not have taken effect"
         : call.doneMs! <= wrong.atMs

@@ -165,9 +165,10 @@ function toColumns(record: RunRecord, kinds: readonly string[]): CallColumns {
 }
 
 /** Returns the indexes of the calls in the counterexample and in the workload's violations. */
-function findViolationCalls({ judgement, calls }: RunRecord): number[] {
+function findViolationCalls({ judgement, calls }: RunRecord, { anomalies }: RunResults): number[] {
   const { verdict, operations, flaws } = judgement;
   const places = new Set([
+    ...anomalies?.calls ?? [],
     ...(verdict?.counterexample?.operations ?? []).map((id) => operations[id]!.call),
     ...flaws.slice(0, MARKS_MAX).flatMap((flaw) => flaw.calls),
   ]);
@@ -209,7 +210,7 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
       from: tenth(fromMs),
       to: tenth(toMs),
     })),
-    marks: findViolationCalls(record),
+    marks: findViolationCalls(record, results),
     ...(account === undefined ? {} : { account }),
     files: [
       "history.ndjson",

@@ -23,8 +23,8 @@ export function listed(items: readonly string[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 
-export function verdictWord(valid: Valid): "Held" | "Violated" | "Unknown" {
-  return valid === true ? "Held" : valid === false ? "Violated" : "Unknown";
+export function verdictWord(valid: Valid): "Passed" | "Violated" | "Unknown" {
+  return valid === true ? "Passed" : valid === false ? "Violated" : "Unknown";
 }
 
 const SYSTEM_NAMES: Readonly<Record<string, string>> = {
@@ -79,11 +79,12 @@ export function formatVerdict(record: RunRecord): string {
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
   const what = `${counted(done, "operation")} of ${options.workload} by ` +
     `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
+  const property = CHECKED_PROPERTIES[options.workload] ?? "linearizable";
   if (valid === false) {
     return `${system} violated its guarantees: ${what}, ${
       faultsText(record)
     }, produced a history ` +
-      `that no ${CHECKED_PROPERTIES[options.workload] ?? "linearizable"} system allows.`;
+      `that no ${property} system allows.`;
   }
   const changes = Math.max(0, elections.length - 1);
   const led = options.nodes === 1 || elections.length === 0
@@ -96,8 +97,8 @@ export function formatVerdict(record: RunRecord): string {
     ? `: ${conclusion.holds}`
     : verdict?.verdict === "unknown" && holds !== undefined
     ? ` are ${holds}`
-    : " have an order that explains every response";
-  return `${system} held: ${what}${shown}, ${faultsText(record)}${led}.`;
+    : ` are ${property === "correct" ? "linearizable" : property}`;
+  return `${system} passed: ${what}${shown}, ${faultsText(record)}${led}.`;
 }
 
 export function formatTitle({ options }: Pick<RunRecord, "options">): string {

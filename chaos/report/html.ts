@@ -19,7 +19,7 @@ export const LOGO =
   `4 1.2" opacity=".45"/></svg>`;
 
 const SIGNS: Readonly<Record<string, string>> = {
-  held: "M3.2 8.4l3 3 6.2-6.6",
+  passed: "M3.2 8.4l3 3 6.2-6.6",
   violated: "M4 4l8 8M12 4l-8 8",
   unknown: "M8 3.6v5.2M8 12v.2",
 };

@@ -2,6 +2,7 @@
 // axis, the checker's linearization or counterexample, the faults, and the command to repeat the
 // run.
 
+import { formatAnomalyCounts } from "../anomalies.ts";
 import { counterexampleTitle } from "./counterexample.ts";
 import type { ReportData } from "./data.ts";
 import { escapeHtml, htmlPage, LOGO, scriptJson, sign } from "./html.ts";
@@ -31,18 +32,24 @@ const SCRIPTS = [
 ];
 
 function why(data: ReportData): string {
-  const { valid, reason, flaws } = data.results;
-  if (valid === true) return "";
-  const list = flaws.length < 2
+  const { valid, reason, flaws, anomalies, warning, checker } = data.results;
+  const box = (tone: string, title: string, html: string) =>
+    `<div class="why ${tone}"><b>${title}</b>${html}</div>`;
+  const caveat = warning === undefined
     ? ""
-    : `<ul>${
-      flaws.slice(0, 8).map(({ message }) => `<li>${escapeHtml(message)}</li>`).join("")
-    }</ul>`;
-  // Omit the reason if it only repeats the first item of the list.
-  const isListed = list !== "" && reason.startsWith(flaws[0]!.message);
-  return `<div class="why ${data.word.toLowerCase()}"><b>${
-    valid === false ? "Violation" : "Why this run is inconclusive"
-  }</b>${isListed ? "" : escapeHtml(reason)}${list}</div>`;
+    : box("unknown", "Mostly unavailable", escapeHtml(warning));
+  if (valid === true) return caveat;
+  if (anomalies === undefined) {
+    return box("unknown", "Why this run is inconclusive", escapeHtml(reason)) + caveat;
+  }
+  const items = flaws.slice(0, 8).map(({ message }) => `<li>${escapeHtml(message)}</li>`);
+  const illegal = checker?.verdict === "illegal" ? " The history cannot be linearized." : "";
+  return box(
+    "violated",
+    "Anomalies",
+    escapeHtml(formatAnomalyCounts(anomalies) + illegal) +
+      (items.length === 0 ? "" : `<ul>${items.join("")}</ul>`),
+  );
 }
 
 function charts(data: ReportData): string {
@@ -128,7 +135,7 @@ function faults(data: ReportData): string {
       escapeHtml(kind)
     }</b></td><td>${escapeHtml(targets.join(", "))}</td><td class="num">${
       seconds(to - from)
-    }</td><td><span class="mark ${bit ? "held" : "unknown"}">${sign(bit ? "held" : "unknown")}${
+    }</td><td><span class="mark ${bit ? "passed" : "unknown"}">${sign(bit ? "passed" : "unknown")}${
       bit ? "took effect" : "had no effect"
     }</span></td><td>${escapeHtml(detail)}</td></tr>`
   ).join("\n");
@@ -140,8 +147,8 @@ function faults(data: ReportData): string {
 
 function gates(data: ReportData): string {
   const rows = data.results.gates.map(({ name, passed, detail }) =>
-    `<tr><td><span class="mark ${passed ? "held" : "unknown"}">${
-      sign(passed ? "held" : "unknown")
+    `<tr><td><span class="mark ${passed ? "passed" : "unknown"}">${
+      sign(passed ? "passed" : "unknown")
     }${passed ? "passed" : "failed"}</span></td><td>${escapeHtml(name)}</td><td>${
       escapeHtml(detail)
     }</td></tr>`

@@ -1,18 +1,21 @@
 // Stylesheet of the report pages. Chart colours are CSS variables, which the scripts read.
+//
+// A colour has one meaning in every chart, including the checker's: green is ok, grey had no effect,
+// amber is unknown, red is a violation and purple is a fault. Nodes and quantiles use other hues.
 
 export const STYLE = `
 :root { color-scheme: light dark;
   --text: #14171f; --dim: #5d6675; --faint: #8b93a1; --page: #f6f6f3; --panel: #ffffff; --line: #e3e4e0;
-  --track: #f0f1ee; --ok: #1f7a5c; --ok-soft: #3fa583; --fail: #c27a12; --info: #c2255c;
-  --held: #1f7a5c; --violated: #c81e4a; --unknown: #b26b00; --accent: #3454d1; --shade: #8a2f4f;
-  --node0: #3454d1; --node1: #0f8a8a; --node2: #b4532a; --node3: #7a3fb0; --node4: #5e7d1d; --node5: #a8326e;
-  --node6: #6b6f7b; --p50: #14171f; --p95: #6a5acd; --p99: #c2255c; --shadow: 0 1px 2px #1417, 0 12px 32px #1411; }
+  --track: #f0f1ee; --ok: #1f7a5c; --ok-soft: #3fa583; --fail: #7d8594; --info: #d99a1c;
+  --passed: #1f7a5c; --violated: #c81e4a; --unknown: #b26b00; --accent: #3454d1; --shade: #7a3fb0;
+  --node0: #3454d1; --node1: #0f8a8a; --node2: #7a5a44; --node3: #1673a6; --node4: #2b3a80; --node5: #4f6d7a;
+  --node6: #54473d; --p50: #14171f; --p95: #24508f; --p99: #4f9fe0; --shadow: 0 1px 2px #1417, 0 12px 32px #1411; }
 @media (prefers-color-scheme: dark) { :root {
   --text: #e8eaef; --dim: #9aa3b2; --faint: #717a89; --page: #0e1116; --panel: #161a21; --line: #272d37;
-  --track: #1d222b; --ok: #45c79b; --ok-soft: #2f9b78; --fail: #e5a83f; --info: #ff6b98;
-  --held: #45c79b; --violated: #ff5c82; --unknown: #f0b34a; --accent: #8ea4ff; --shade: #ff9db8;
-  --node0: #8ea4ff; --node1: #48c9c9; --node2: #f0976a; --node3: #c39af0; --node4: #abcf5c; --node5: #f088bd;
-  --node6: #a3a9b5; --p50: #f2f4f8; --p95: #b3a6ff; --p99: #ff6b98; --shadow: 0 1px 2px #0007, 0 12px 32px #0005; } }
+  --track: #1d222b; --ok: #45c79b; --ok-soft: #2f9b78; --fail: #8b94a5; --info: #e0ac3f;
+  --passed: #45c79b; --violated: #ff5c82; --unknown: #f0b34a; --accent: #8ea4ff; --shade: #c39af0;
+  --node0: #8ea4ff; --node1: #48c9c9; --node2: #c9a88f; --node3: #5cb8ec; --node4: #c0caff; --node5: #9cc0cf;
+  --node6: #d6c8bc; --p50: #f2f4f8; --p95: #a9c8f5; --p99: #4f9fe0; --shadow: 0 1px 2px #0007, 0 12px 32px #0005; } }
 * { box-sizing: border-box; }
 html { -webkit-text-size-adjust: 100%; }
 body { margin: 0; font: 15px/1.55 "Inter", system-ui, -apple-system, "Segoe UI", sans-serif; color: var(--text);
@@ -29,7 +32,7 @@ h2 + .lead { color: var(--dim); margin: 0 0 14px; max-width: 88ch; }
 .verdict { display: inline-flex; align-items: center; gap: 8px; font-weight: 640; font-size: 14px; color: #fff;
   background: var(--tone); border-radius: 99px; padding: 4px 14px 4px 9px; margin-top: 26px; }
 @media (prefers-color-scheme: dark) { .verdict { color: #0e1116; } }
-.held { --tone: var(--held); } .violated { --tone: var(--violated); } .unknown { --tone: var(--unknown); }
+.passed { --tone: var(--passed); } .violated { --tone: var(--violated); } .unknown { --tone: var(--unknown); }
 .sub { color: var(--dim); margin: 0; }
 .why { margin: 22px 0 0; padding: 14px 18px; border: 1px solid color-mix(in srgb, var(--tone) 45%, var(--line));
   border-left: 4px solid var(--tone); border-radius: 6px 12px 12px 6px; background: var(--panel); max-width: 100ch;

@@ -2,7 +2,8 @@
 // directories are deleted unless the run found a violation.
 
 import { renderPage } from "../../checker/mod.ts";
-import { okByKind } from "../coverage_checks.ts";
+import { summarizeAnomalies } from "../anomalies.ts";
+import { describeOutages, okByKind } from "../coverage_checks.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
 import { reportData } from "./data.ts";
 import { toEdn } from "./edn.ts";
@@ -11,10 +12,14 @@ import { formatTitle, formatVerdict } from "./format.ts";
 
 export function buildResults(record: RunRecord): RunResults {
   const { verdict, flaws } = record.judgement;
+  const anomalies = summarizeAnomalies(record.judgement, record.calls, record.faults);
+  const warning = record.valid === false
+    ? undefined
+    : describeOutages(record.calls, record.elapsedMs, record.options.rate);
   return {
     name: record.name,
     valid: record.valid,
-    sentence: formatVerdict(record),
+    sentence: anomalies?.headline ?? formatVerdict(record),
     reason: record.reason,
     ...(record.problem === undefined ? {} : { problem: record.problem }),
     interrupted: record.interrupted,
@@ -29,6 +34,8 @@ export function buildResults(record: RunRecord): RunResults {
     elections: record.elections,
     snapshotsSent: record.snapshotsSent,
     gates: record.gates,
+    ...(anomalies && { anomalies }),
+    ...(warning && { warning }),
     flaws,
     figures: record.figures ?? [],
     ...(verdict === undefined ? {} : {

@@ -32,6 +32,7 @@ export const CAPABILITIES = {
     features: [
       "kv",
       "conditions",
+      "cas",
       "txn",
       "idempotency",
       "ttl",
@@ -62,6 +63,8 @@ export const CAPABILITIES = {
     suffers: [...PROCESS, "clocks", "space"],
     isLinked: true,
   },
+  /** Upper bound for a user's module. Its actual features are detected by probing. */
+  module: { features: ["kv", "cas", "sums"], suffers: PROCESS, isLinked: true },
   maelstrom: {
     features: ["messages"],
     suffers: ["pauses", "links", "packet-loss", "slow-links", "frames"],

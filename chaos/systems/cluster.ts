@@ -1,6 +1,7 @@
 // Generic `System` whose nodes are local processes. It starts, signals and supervises them and
 // tracks membership. A `SystemKind` supplies the system-specific commands and status queries.
 
+import { findDirectConnection } from "../bypass.ts";
 import { ProxyLinks } from "../links/proxy_links.ts";
 import type {
   Ability,
@@ -163,7 +164,10 @@ export class Cluster implements System {
       (layout.links.length > 0 ? await ProxyLinks.start(layout.links, seed) : undefined);
     for (const node of this.#members) await this.restart(node);
     await this.#startGateway();
-    await this.ready(START_TIMEOUT_MS);
+    await this.ready(START_TIMEOUT_MS).catch((cause) => {
+      const reason = this.#companion?.lastWords ?? "";
+      throw reason === "" ? cause : new Error(`${cause.message}; the gateway logged ${reason}`);
+    });
     for (const { place } of this.#members) await this.#options.kind.examine?.(place, layout);
   }
 
@@ -175,7 +179,9 @@ export class Cluster implements System {
       `${logFile.slice(0, logFile.lastIndexOf("/"))}/companion.log`,
     );
     this.#companion.start(companion);
-    const urls = this.#members.map(({ http }) => `http://${http}/health/ready`);
+    // If readiness probes go through the gateway anyway, `ready` waits for it.
+    const urls = this.#members.filter(({ http, directHttp }) => http !== directHttp)
+      .map(({ http }) => `http://${http}/health/ready`);
     await until("the gateway is ready", START_TIMEOUT_MS, async () => {
       return (await Promise.all(urls.map(respondsOk))).every(Boolean);
     });
@@ -260,6 +266,12 @@ export class Cluster implements System {
       .filter(({ leader }) => leader !== undefined)
       .sort((a, b) => b.term - a.term);
     return this.#members.find(({ name }) => name === firsts[0]?.leader);
+  }
+
+  findBypass(): Promise<string | undefined> {
+    return findDirectConnection(
+      new Map(this.#members.map(({ name, process }) => [name, process.pids?.() ?? []])),
+    );
   }
 
   versions(): Promise<Readonly<Record<string, string>>> {

@@ -18,6 +18,7 @@ import {
   loopbackLayout,
   networkLayout,
 } from "./network_layout.ts";
+import { isModulePath, moduleKind, modulePorts } from "./module/system.ts";
 import { withMachines } from "./external_faults.ts";
 import { pontoon } from "./pontoon.ts";
 import { viaFrontend } from "./pontoon_frontends.ts";
@@ -110,6 +111,10 @@ function resolveSystem(options: SystemOptions): ResolvedSystem {
       return { ...made, kind: onMachines(made.kind, foreign.suffers) };
     };
     return { kind, names, nodes, shape: foreign.links ?? {} };
+  }
+  if (isModulePath(name)) {
+    const shape = { peersByHttp: true, ports: modulePorts(name) };
+    return { kind: (plain) => moduleKind(name, plain), names, nodes, shape };
   }
   if (name.startsWith(COMMAND_PREFIX)) {
     const given = { ...options.program, command: name.slice(COMMAND_PREFIX.length) };

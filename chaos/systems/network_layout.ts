@@ -19,6 +19,8 @@ export interface NodeLocation {
   readonly peerListen: string;
   /** Address at which clients reach the HTTP API. */
   readonly clientHttp: string;
+  /** Additional listen ports, by the names in `LinkShape.ports`. */
+  readonly ports?: Readonly<Record<string, number>>;
   readonly dataDir: string;
   readonly logFile: string;
 }
@@ -28,8 +30,8 @@ export interface Layout {
   readonly places: readonly NodeLocation[];
   /** Proxied links. Empty if there is no proxy. */
   readonly links: readonly ProxiedLink[];
-  /** Returns the address that `from` must dial to reach `to`. */
-  dialAddress(from: string, to: string): string;
+  /** Returns the address that `from` must dial to reach `to`, or its additional port `port`. */
+  dialAddress(from: string, to: string, port?: string): string;
 }
 
 /** Splits HOST:PORT. */
@@ -54,6 +56,8 @@ export interface LinkShape {
   readonly framed?: boolean;
   /** True if peers connect to the HTTP port. */
   readonly peersByHttp?: boolean;
+  /** Names of additional ports of each node. Peers reach them over the same links. */
+  readonly ports?: readonly string[];
   /** Set if all peers dial one address per node. The HTTP header identifies the dialler. */
   readonly dialler?: { readonly header: string; readonly valueOf: (peer: string) => string };
 }
@@ -70,8 +74,11 @@ export function loopbackLayout(
 ): Layout {
   const wanted = shape.proxied ? allLinks(names) : [];
   const diallers = [CLIENT, ...names];
-  /** Ports per node: three for the node itself, and one for each incoming link. */
-  const each = 3 + (shape.proxied ? diallers.length : 0);
+  const extras = shape.ports ?? [];
+  /** Ports per block: three for the node itself, and one for each incoming link. */
+  const block = 3 + (shape.proxied ? diallers.length : 0);
+  /** Ports per node: one block, and another for each additional port. */
+  const each = block * (1 + extras.length);
   const ports = freePorts(each * names.length);
   const address = (name: string, place: number) =>
     `127.0.0.1:${ports[each * names.indexOf(name) + place]}`;
@@ -88,23 +95,44 @@ export function loopbackLayout(
     const dialler = { header, value: valueOf(peerOf(from)) };
     return { from, to, listen: peerOf(to), target, framed: false, dialler };
   });
-  const dialAddress = (from: string, to: string) =>
-    proxied.find((link) => link.from === from && link.to === to)?.listen ??
-      (from === CLIENT ? httpOf(to) : peerOf(to));
+  const extraAddress = (name: string, port: string, from?: string) =>
+    address(
+      name,
+      block * (1 + extras.indexOf(port)) +
+        (from === undefined || !shape.proxied ? 0 : 3 + diallers.indexOf(from)),
+    );
+  const extraLinks = extras.flatMap((port) =>
+    wanted.filter(({ from }) => from !== CLIENT).map(({ from, to }): ProxiedLink => (
+      {
+        from,
+        to,
+        listen: extraAddress(to, port, from),
+        target: extraAddress(to, port),
+        framed: false,
+      }
+    ))
+  );
+  const dialAddress = (from: string, to: string, port?: string) =>
+    port !== undefined
+      ? extraAddress(to, port, from)
+      : proxied.find((link) => link.from === from && link.to === to)?.listen ??
+        (from === CLIENT ? httpOf(to) : peerOf(to));
   const places = names.map((name) => ({
     name,
     http: httpOf(name),
     peer: peerOf(name),
     peerListen: peerListenOf(name),
     clientHttp: dialAddress(CLIENT, name),
+    ports: Object.fromEntries(extras.map((port) => [port, split(extraAddress(name, port)).port])),
     dataDir: `${dir}/${name}`,
     logFile: `${dir}/${name}.log`,
   }));
-  return { places, links: proxied, dialAddress };
+  return { places, links: [...proxied, ...extraLinks], dialAddress };
 }
 
 const HTTP_PORT = 7001;
 const PEER_PORT = 8001;
+const FIRST_EXTRA_PORT = 9001;
 
 /** Returns a layout in which each node has its own IP address. */
 export function networkLayout(
@@ -122,12 +150,16 @@ export function networkLayout(
       peer,
       peerListen: peer,
       clientHttp: http,
+      ports: Object.fromEntries(
+        (network.ports ?? []).map((port, i) => [port, FIRST_EXTRA_PORT + i]),
+      ),
       dataDir: `${dir}/${name}`,
       logFile: `${dir}/${name}.log`,
     };
   });
-  const dialAddress = (from: string, to: string) => {
+  const dialAddress = (from: string, to: string, port?: string) => {
     const place = places.find(({ name }) => name === to)!;
+    if (port !== undefined) return `${network.addresses.get(to)}:${place.ports[port]}`;
     return from === CLIENT ? place.http : place.peer;
   };
   return { places, links: [], dialAddress };

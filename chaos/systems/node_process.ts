@@ -23,6 +23,8 @@ export interface NodeControl {
   readonly running: boolean;
   /** The last error message in the node's log, or "" if there is none. */
   readonly lastWords: string;
+  /** Returns the IDs of the node's processes, if it is a third-party program. */
+  pids?(): readonly number[];
   /** Starts the process unless it is already running. */
   start(command: Command): void;
   /** Sends SIGKILL and waits for the process to exit. */
@@ -79,6 +81,7 @@ export class NodeProcess implements NodeControl {
     const log = openSync(this.#logFile, "a");
     const child = spawn(program!, args, {
       detached: true,
+      cwd: command.folder,
       env: { ...Deno.env.toObject(), NO_COLOR: "1", ...command.env },
       stdio: ["pipe", log, log],
     });

@@ -19,6 +19,8 @@ import type {
 const ACCOUNTS = 5;
 const BALANCE = 100;
 const TRANSFER_MAX = 20;
+/** Largest transfer if balances may be negative. It makes overdrafts common. */
+const OVERDRAFT_TRANSFER_MAX = 2 * BALANCE;
 
 interface Balance {
   readonly amount: number;
@@ -74,10 +76,12 @@ class BankRun implements WorkloadRun {
   readonly #banks: readonly string[];
   readonly #random: Random;
   readonly #persists: boolean;
+  readonly #mayOverdraw: boolean;
   /** Last observed balances, which may be stale. */
   readonly #balances = new Map<string, Balance>();
 
-  constructor({ keys, random, hasIdempotency }: WorkloadSettings) {
+  constructor({ keys, random, hasIdempotency, negativeBalances = false }: WorkloadSettings) {
+    this.#mayOverdraw = negativeBalances;
     this.#banks = Array.from({ length: keys }, (_, i) => `bank${i}`);
     this.before = this.#banks.map((bank) => open(bank, hasIdempotency));
     this.#persists = hasIdempotency;
@@ -92,12 +96,11 @@ class BankRun implements WorkloadRun {
     const one = draw(random, ACCOUNTS);
     const from = keys[one]!;
     const to = keys[(one + 1 + draw(random, ACCOUNTS - 1)) % ACCOUNTS]!;
-    const amount = 1 + draw(random, TRANSFER_MAX);
+    const amount = 1 + draw(random, this.#mayOverdraw ? OVERDRAFT_TRANSFER_MAX : TRANSFER_MAX);
     const source = this.#balances.get(from);
     const target = this.#balances.get(to);
-    if (source === undefined || target === undefined || source.amount < amount) {
-      return readAll(bank, false);
-    }
+    if (source === undefined || target === undefined) return readAll(bank, false);
+    if (source.amount < amount && !this.#mayOverdraw) return readAll(bank, false);
     return transfer(bank, [from, source], [to, target], amount, this.#persists);
   }
 
@@ -140,6 +143,7 @@ class BankRun implements WorkloadRun {
       if (total === ACCOUNTS * BALANCE) continue;
       const { group } = input as unknown as GroupTxn;
       flaws.push({
+        anomaly: "wrong total",
         message: `the accounts of ${group} sum to ${total} instead of ${ACCOUNTS * BALANCE}`,
         calls: [call],
       });

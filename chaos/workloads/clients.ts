@@ -96,6 +96,7 @@ export class Clients {
   async #client(client: number): Promise<void> {
     const { random, stopped, concurrency, rate } = this.#options;
     const habit = habitOf(this.#options, client);
+    const onlyReads = this.#isReader(client);
     const gapMs = 1000 * concurrency / rate;
     let process = this.#recorder.process();
     await sleep(gapMs * random());
@@ -105,7 +106,8 @@ export class Clients {
       const first = this.#nodeFor(nodes, habit, client);
       const moves = habit === "move" ||
         (habit === "follow" && this.#options.leader() === undefined);
-      let [call, at, calls] = [this.#run.next(client), nodes.indexOf(first), 0];
+      const next = (onlyReads ? this.#run.read?.() : undefined) ?? this.#run.next(client);
+      let [call, at, calls] = [next, nodes.indexOf(first), 0];
       let outcome: Outcome;
       for (;;) {
         // Send each retry to the next node, in case the previous node is faulty.
@@ -123,6 +125,17 @@ export class Clients {
       const leastMs = outcome.type === "ok" ? 1 : AFTER_FAILURE_MS;
       await sleep(Math.max(leastMs, calls * gapMs * (0.75 + 0.5 * random()) - tookMs));
     }
+  }
+
+  /**
+   * Returns whether a client only reads. If each node has two clients that stick to it, the second
+   * does, so that an isolated node is still asked for reads while its writes block.
+   */
+  #isReader(client: number): boolean {
+    const { habit, concurrency, nodes } = this.#options;
+    const round = Math.floor(client / (3 * nodes().length));
+    return habit === "mixed" && concurrency >= 6 * nodes().length && client % 3 === 0 &&
+      round === 1;
   }
 
   #nodeFor(nodes: readonly SystemNode[], habit: ClientHabit, client: number): SystemNode {

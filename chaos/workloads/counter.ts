@@ -133,12 +133,16 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
     if (!(value >= before.surely && value <= perhaps)) {
       const message =
         `${counter}: the value ${value} is outside the possible range ${before.surely} to ${perhaps}`;
-      flaws.push({ message, calls: [call.call] });
+      // A later increment continues from the true value, so only a read can be merely stale.
+      const isLost = by > 0 || call === own.at(-1) || flaws.at(-1)?.anomaly === "lost write";
+      const anomaly = value > perhaps ? "duplicated write" : isLost ? "lost write" : "stale read";
+      flaws.push({ anomaly, message, calls: [call.call] });
     } else if (before.highest !== undefined && value < before.highest.value) {
       const message = `${counter} decreased from ${before.highest.value} to ${value}`;
-      flaws.push({ message, calls: [before.highest.call, call.call] });
+      flaws.push({ anomaly: "stale read", message, calls: [before.highest.call, call.call] });
     } else if (twin !== undefined) {
       flaws.push({
+        anomaly: "lost update",
         message: `${counter}: two additions returned the same sum ${value}`,
         calls: [twin, call.call],
       });

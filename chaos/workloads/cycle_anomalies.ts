@@ -10,6 +10,28 @@ export interface StepExtractor {
   answered(call: RecordedCall, output: Json): Json;
 }
 
+/** Common names of Adya's and Elle's anomalies, by prefix. */
+const NAMES: readonly (readonly [prefix: string, name: string])[] = [
+  ["garbage-read", "value never written"],
+  ["future-read", "value never written"],
+  ["duplicate-elements", "duplicated write"],
+  ["incompatible-order", "lost write"],
+  ["lost-update", "lost update"],
+  ["dirty-update", "dirty read"],
+  ["G0", "dirty write"],
+  ["G1a", "dirty read"],
+  ["G1b", "dirty read"],
+  ["G-single-item-", "stale read"],
+  ["G-single", "read skew"],
+  ["G2", "write skew"],
+  ["internal", "inconsistent read"],
+];
+
+/** Returns the common name of one of the transaction checker's anomaly types. */
+export function nameAnomaly(type: string): string {
+  return NAMES.find(([prefix]) => type.startsWith(prefix))?.[1] ?? "dependency cycle";
+}
+
 /** Runs `check` on the calls and returns its anomalies. */
 export function findCycleAnomalies(
   calls: readonly RecordedCall[],
@@ -32,6 +54,7 @@ export function findCycleAnomalies(
   if (events.length === 0) return [];
   events.sort((a, b) => a.index - b.index);
   return check(events).anomalies.map(({ type, text, transactions, cycle = [] }) => ({
+    anomaly: nameAnomaly(type),
     message: [`${type}: ${text}`, ...cycle.map((step) => `${step.text}.`)].join(" "),
     calls: transactions.map(({ index }) => places.get(index)!.call),
   }));

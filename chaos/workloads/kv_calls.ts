@@ -48,7 +48,7 @@ export function kvRequest(input: KvInput, ttlSeconds?: number): Request {
  * @throws ContractError if a successful read has no value
  */
 function toModelOutput(f: KvInput["f"], { status, body }: Decided, tellsNew: boolean): Json {
-  const output: Record<string, Json> = tellsNew || f === "get" ? { status } : {};
+  const output: Record<string, Json> = tellsNew || f === "get" || status === 412 ? { status } : {};
   if (typeof body.revision === "number") output.revision = body.revision;
   if (f === "get" && status === 200) {
     if (body.value === undefined) {

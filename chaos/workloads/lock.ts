@@ -188,6 +188,7 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Violation[]
     }
     if (newest === undefined || one.token >= newest.token) continue;
     flaws.push({
+      anomaly: "broken mutual exclusion",
       message: `${lock}: a write with token ${one.token} came after one with token ${newest.token}`,
       calls: [newest.call.call, one.call.call],
     });
@@ -213,6 +214,7 @@ function findTwoHolders(
     const { fromMs } = heldBy(call);
     const other = claims.slice(0, i).find((one) => heldBy(one).untilMs - SLACK_MS > fromMs);
     return other === undefined ? [] : [{
+      anomaly: "broken mutual exclusion",
       message: `${lock} had two holders: ${heldBy(other).token} and ${heldBy(call).token}`,
       calls: [other.call, call.call],
     }];

@@ -1,6 +1,6 @@
 // Registry of the workloads.
 
-import type { Feature } from "../types.ts";
+import type { Feature, Workload } from "../types.ts";
 import { MAELSTROM_WORKLOADS } from "../maelstrom/workloads/mod.ts";
 import { appendWorkload } from "./append.ts";
 import { bankWorkload } from "./bank.ts";
@@ -34,12 +34,21 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
   watchWorkload,
 ];
 
-/** Returns the workloads that `offers` supports, with those most likely to find bugs first. */
+/** Returns the features that `workload` needs and that `offers` lacks. */
+export function missingFeatures({ needs }: Workload, offers: readonly Feature[]): Feature[] {
+  return needs.filter((need) =>
+    !offers.includes(need) && !(need === "cas" && offers.includes("conditions"))
+  );
+}
+
+/** Returns the workloads that `offers` supports, starting with one for each feature. */
 export function rankWorkloads(offers: readonly Feature[]): readonly string[] {
-  return [
-    ...[register, txnWorkload, casRegister, bankWorkload, listAppendWorkload, setWorkload],
-    ...[counterWorkload, lockWorkload, appendWorkload, ttlWorkload, watchWorkload, scanWorkload],
-  ].filter(({ needs }) => needs.every((need) => offers.includes(need)))
+  const first = [
+    ...[register, txnWorkload, casRegister, bankWorkload, counterWorkload, lockWorkload],
+    ...[appendWorkload, ttlWorkload, watchWorkload, scanWorkload, listAppendWorkload],
+  ];
+  return [...new Set([...first, ...WORKLOADS])]
+    .filter((workload) => missingFeatures(workload, offers).length === 0)
     .map(({ name }) => name);
 }
 

@@ -110,7 +110,11 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
     const before = givenBy.get(job);
     givenBy.set(job, call);
     if (before === undefined) continue;
-    flaws.push({ message: `${queue}: ${job} was delivered twice`, calls: [before, call] });
+    flaws.push({
+      anomaly: "duplicated delivery",
+      message: `${queue}: ${job} was delivered twice`,
+      calls: [before, call],
+    });
   }
   if (last?.outcome?.type !== "ok") return flaws;
   const { waiting, taken } = last.outcome.output as unknown as {
@@ -119,17 +123,26 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
   };
   const known = new Set([...waiting, ...taken]);
   if (known.size < waiting.length + taken.length) {
-    flaws.push({ message: `${queue} contains a job twice`, calls: [last.call] });
+    flaws.push({
+      anomaly: "duplicated write",
+      message: `${queue} contains a job twice`,
+      calls: [last.call],
+    });
   }
   for (const call of own) {
     const { job } = inputOf(call);
     if (job === undefined || call.outcome?.type !== "ok" || known.has(job)) continue;
-    flaws.push({ message: `${queue}: ${job} is lost`, calls: [call.call, last.call] });
+    flaws.push({
+      anomaly: "lost write",
+      message: `${queue}: ${job} is lost`,
+      calls: [call.call, last.call],
+    });
   }
   for (const job of waiting) {
     const call = givenBy.get(job);
     if (call === undefined) continue;
     flaws.push({
+      anomaly: "duplicated delivery",
       message: `${queue}: ${job} was delivered but is waiting again`,
       calls: [call, last.call],
     });
@@ -142,7 +155,7 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
   if (toNobody.length > unanswered) {
     const message = `${queue}: ${toNobody.length} jobs were taken but never delivered, and only ` +
       `${unanswered} takes were indeterminate`;
-    flaws.push({ message, calls: [last.call] });
+    flaws.push({ anomaly: "lost write", message, calls: [last.call] });
   }
   return flaws;
 }

@@ -2,7 +2,7 @@
 // revision) and `kv` (adds deletes and all conditions). Each operation is one request.
 
 import { kv, type KvInput } from "../../checker/mod.ts";
-import { draw } from "../random.ts";
+import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
@@ -65,6 +65,10 @@ class KeyRun implements WorkloadRun {
     return kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#tellsNew });
   }
 
+  read(): Call {
+    return this.#read(pick(this.#random, this.#keys));
+  }
+
   saw(call: Call, outcome: Outcome): void {
     if (outcome.type !== "ok") return;
     const { key } = call.input as unknown as KvInput;
@@ -107,7 +111,7 @@ export const register: WorkloadDefinition = {
 export const casRegister: WorkloadDefinition = {
   name: "cas-register",
   summary: "reads, writes and compare-and-set by revision, on single keys",
-  needs: ["kv", "conditions"],
+  needs: ["kv", "cas"],
   kinds: ["read", "write", "cas"],
   start: (settings) =>
     new KeyRun(

@@ -152,7 +152,9 @@ class ScanRun implements WorkloadRun {
         call.input as unknown as ScanInput,
         call.outcome.output as unknown as ScanOutput,
       );
-      return message === undefined ? [] : [{ message, calls: [call.call] }];
+      return message === undefined
+        ? []
+        : [{ anomaly: "malformed scan page", message, calls: [call.call] }];
     });
   }
 }

@@ -118,7 +118,11 @@ class TtlRun implements WorkloadRun {
           latestWriteMs(other),
           evidence,
         );
-        if (flaw !== undefined) flaws.push({ message: flaw, calls: [lease.call, other.call] });
+        if (flaw === undefined) continue;
+        const anomaly = (other.outcome.output as KvOutput).status === 200
+          ? "late expiry"
+          : "early expiry";
+        flaws.push({ anomaly, message: flaw, calls: [lease.call, other.call] });
       }
     }
     return flaws;

@@ -65,6 +65,8 @@ export interface WorkloadSettings {
   /** True if a write's status shows whether the key is new. Default: true. */
   readonly tellsNew?: boolean;
   readonly leases?: TtlBehaviour | undefined;
+  /** True if a transfer may overdraw an account. Default: false. */
+  readonly negativeBalances?: boolean | undefined;
   /** Options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
   /** Returns the milliseconds since the start of the run. */
@@ -87,6 +89,8 @@ export interface RecordedRun {
 
 /** A violation found by a workload's own checks. */
 export interface Violation {
+  /** Name of the anomaly in lower case, such as "lost write". */
+  readonly anomaly?: string;
   readonly message: string;
   /** `RecordedCall.call` positions of the calls involved. */
   readonly calls: readonly number[];
@@ -115,6 +119,8 @@ export interface WorkloadRun {
   readonly before?: readonly Call[];
   /** Returns the next call for a client. */
   next(client: number): Call;
+  /** Returns a read, for a client that only reads. Default: such a client calls `next`. */
+  read?(): Call;
   /** Called with the outcome of every call. */
   saw?(call: Call, outcome: Outcome): void;
   /**

@@ -8,6 +8,7 @@ import {
   type KvInput,
   type KvOutput,
   type WatchedWrite,
+  type WatchFlawKind,
 } from "../../checker/mod.ts";
 import { pick, seededRandom } from "../random.ts";
 import type { Random } from "../types.ts";
@@ -27,6 +28,15 @@ import { Watcher } from "./watcher.ts";
 const PREFIX = "watch-";
 const WATCHERS = 4;
 const CATCH_UP_TIMEOUT_MS = 20_000;
+
+const ANOMALIES: Readonly<Record<WatchFlawKind, string>> = {
+  "out-of-order": "reordered event",
+  "repeated": "duplicated event",
+  "gap": "lost event",
+  "invented": "value never written",
+  "different": "value never written",
+  "not-watched": "event for an unwatched key",
+};
 
 class WatchRun implements WorkloadRun {
   readonly model = kv();
@@ -94,6 +104,7 @@ class WatchRun implements WorkloadRun {
         const sessions = watcher.sessions.get(partition) ?? [];
         for (const { kind, message } of checkWatch(sessions, writes)) {
           flaws.push({
+            anomaly: ANOMALIES[kind],
             message: `watcher ${i + 1}, partition ${partition}, ${kind}: ${message}`,
             calls: [],
           });

@@ -143,6 +143,7 @@ class ConvergingRun implements WorkloadRun {
       const { f, key } = input as unknown as KeyCall;
       const value = f === "get" && outcome?.type === "ok" ? valueIn(outcome) : null;
       return value === null || written.get(key)?.has(value) ? [] : [{
+        anomaly: "value never written",
         message: `${key} was read as ${JSON.stringify(value)}, which no client wrote`,
         calls: [call],
       }];
@@ -151,6 +152,7 @@ class ConvergingRun implements WorkloadRun {
       for (const [key, answers] of this.#divided()) {
         const said = [...answers].map(([at, value]) => `n${at + 1} ${JSON.stringify(value)}`);
         flaws.push({
+          anomaly: "divergence",
           message: `nodes never converged on ${key}: ${said.join(", ")}`,
           calls: [],
         });
@@ -160,6 +162,7 @@ class ConvergingRun implements WorkloadRun {
           continue;
         }
         flaws.push({
+          anomaly: "lost write",
           message: `${key} had acknowledged writes, but no node has a value`,
           calls: [],
         });

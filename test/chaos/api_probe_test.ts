@@ -30,7 +30,7 @@ Deno.test("probing detects a program's features, which determine its workloads",
   for (
     const [hasConditions, offers, workloads] of [
       [false, ["kv"], ["register"]],
-      [true, ["kv", "conditions"], ["register", "cas-register"]],
+      [true, ["kv", "conditions"], ["register", "cas-register", "kv"]],
     ] as const
   ) {
     await using server = Deno.serve({ port: 0, onListen() {} }, store(hasConditions));
@@ -39,5 +39,30 @@ Deno.test("probing detects a program's features, which determine its workloads",
     const found = await detectCapabilities(system, "1");
     assertEquals([found, rankWorkloads(found)], [[...offers], [...workloads]]);
   }
-  assertEquals(rankWorkloads(["kv", "conditions", "txn"]).length, 6);
+  assertEquals(rankWorkloads(["kv", "conditions", "txn"]).length, 7);
+});
+
+Deno.test("unknown requests that are dropped, fail or are taken for plain writes offer no feature", async () => {
+  const dropped = () => new Response(new ReadableStream({ pull: (body) => body.error() }));
+  for (
+    const other of [dropped, () => new Response(null, { status: 500 }), () => Response.json({})]
+  ) {
+    const values = new Map();
+    await using server = Deno.serve(
+      { hostname: "127.0.0.1", port: 0, onListen() {} },
+      async (request) => {
+        // Like many small servers, this one takes the query for a part of the key.
+        const { url, method } = request;
+        if (method === "GET") {
+          return Response.json({ value: values.get(url) }, { status: values.has(url) ? 200 : 404 });
+        }
+        if (method !== "PUT") return other();
+        const status = values.has(url) ? 200 : 201;
+        values.set(url, await request.json());
+        return Response.json({}, { status });
+      },
+    );
+    const system = { nodes: [{ name: "n1", http: `127.0.0.1:${server.addr.port}` }] };
+    assertEquals(await detectCapabilities(system as unknown as System, "1"), ["kv"]);
+  }
 });

@@ -30,12 +30,12 @@ Deno.test("a cmd: program defaults to a series of short runs that stops at the f
     & Command
     & { kind: "runs" };
   assert(untilFound && byOffers);
-  assertEquals(
-    runs.map(({ nemeses }) => nemeses.join("+")).join(),
-    "slow,kill,partition-leader,kill+partition,kill+slow,pause+partition",
-  );
-  // With startup and checking, the series takes about a minute.
-  assert(runs.reduce((sum, { timeLimitMs }) => sum + timeLimitMs, 0) <= 45_000);
+  const nemeses = new Set(runs.flatMap((run) => run.nemeses));
+  for (const name of ["lag", "kill-all", "partition-leader", "pause", "flaky"]) {
+    assert(nemeses.has(name), name);
+  }
+  // With startup and checking, the series takes less than two minutes.
+  assert(runs.reduce((sum, { timeLimitMs }) => sum + timeLimitMs, 0) <= 80_000);
   assertEquals(runsOf("--system deno-kv").runs.map(({ nemeses }) => nemeses), [["kill"]]);
   const one = parseCommand(["--system", "cmd:./store {port}", "--nodes", "1"], () => 1);
   assertEquals((one as Command & { kind: "runs" }).runs.map(({ nemeses }) => nemeses), [["kill"]]);
@@ -144,6 +144,9 @@ Deno.test("parseCommand() rejects invalid values and names the flag", () => {
       ["--rate 1e3", "--rate must be a non-negative number"],
       ["--time-limit soon", "--time-limit must be a duration"],
       ["--time-limit 0s", "--time-limit must be a duration"],
+      ["--fault-duration 3s..1s", "--fault-duration must be a duration or a range"],
+      ["--fault-interval 0", "--fault-interval must be a duration of at least"],
+      ["--recovery-time soon", "--recovery-time must be a duration"],
       ["--clients wild", "--clients must be one of mixed"],
       ["--net air", "--net must be one of proxy"],
       ["--system cmd:./store", "it has no {port}"],
@@ -190,7 +193,8 @@ Deno.test("a cmd: run is named after its program, and its command survives shell
 
 Deno.test("commandOf() returns a command that plans the same run", () => {
   const { runs } = runsOf(
-    "--mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s",
+    "--mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s " +
+      "--fault-duration 1s..4s --fault-interval 2s --recovery-time 1m --schedule sequential --negative-balances",
   );
   const again = formatCommand(runs[0]!).replace("deno task chaos ", "");
   assertEquals(runsOf(again).runs, runs);

@@ -10,7 +10,7 @@ testNodes("python3", "node.py", [
   ["g-counter", "", "every node counts "],
   ["pn-counter", "", "every node counts ", { nemeses: ["repeat"] }],
   ["lin-kv", "", "linearizable"],
-  ["lin-kv", "forgetful", "impossible"],
+  ["lin-kv", "forgetful", "cannot be linearized"],
   ["txn-list-append", "", "transactions are strict-serializable"],
   ["txn-list-append", "overwrites", "not strict-serializable, "],
   ["txn-rw-register", "", "transactions are strict-serializable"],

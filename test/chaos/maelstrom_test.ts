@@ -18,7 +18,7 @@ testNodes("node", "node.cjs", [
     timeLimitMs: 4000,
   }],
   ["lin-kv", "", "linearizable"],
-  ["lin-kv", "stale", "impossible"],
+  ["lin-kv", "stale", "cannot be linearized"],
   // State that is stored in a service survives node kills.
   ["lin-kv", "", "linearizable", {
     nemeses: ["kill"],

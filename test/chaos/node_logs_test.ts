@@ -22,6 +22,7 @@ Deno.test("unexplainedDamage() reports corruption only on nodes that no damage n
   const logs = new Map([["n2", STARTED], ["n1", `${STARTED}\n${DAMAGED}\n`]]);
   assertEquals(unexplainedDamage(new Map([["n2", STARTED]]), []), []);
   assertEquals(unexplainedDamage(logs, [fault("power-cut", "n1")]), [{
+    anomaly: "lost write",
     message:
       "n1 lost acknowledged data although no fault corrupted its files: segments are missing",
     calls: [],

@@ -149,8 +149,8 @@ Deno.test({
     const record = await recordOf(false);
     assertEquals([record.valid, record.reason], [true, "linearizable"]);
     await withPage(reportFiles(record)["index.html"]!, async (page) => {
-      assertStringIncludes(await page.textContent(".verdict") ?? "", "Held");
-      assertStringIncludes(await page.textContent("h1") ?? "", "Pontoon held: 400 operations");
+      assertStringIncludes(await page.textContent(".verdict") ?? "", "Passed");
+      assertStringIncludes(await page.textContent("h1") ?? "", "Pontoon passed: 400 operations");
       for (const id of ["faults", "leaders", "throughput", "latency", "calls"]) {
         assert(await painted(page, id) > 500, `${id} is empty`);
       }
@@ -211,7 +211,8 @@ Deno.test({
       // The minimal counterexample omits the write that was overwritten long before.
       const rows = await page.locator("#account tbody tr").allInnerTexts();
       assertEquals(rows.length, 2);
-      assertStringIncludes(rows.at(-1)!, "impossible: the state was");
+      assertStringIncludes(rows.at(-1)!, "impossible after the other calls");
+      assertStringIncludes(await page.textContent("h1") ?? "", "Stale read: put r0=67");
       await page.emulateMedia({ colorScheme: "dark", media: "print" });
       assert(await page.isVisible("#latency"));
       assert((await page.pdf()).length > 1000);
@@ -220,16 +221,23 @@ Deno.test({
 });
 
 Deno.test("a counterexample is described by nodes, times and responses", async () => {
-  const { judgement, calls } = await recordOf(true);
+  const record = await recordOf(true);
+  const { judgement, calls } = record;
   const restart = { ...FAULT, targets: ["n2"], atMs: 7015, untilMs: 7024 };
-  const { sentence, rows } = buildCounterexampleTable(judgement, calls, [FAULT])!;
-  assertEquals(sentence, "n1 had acknowledged 67 23 ms earlier; n2 returned 1.");
+  const { rows } = buildCounterexampleTable(judgement, calls, [FAULT])!;
+  const { sentence, anomalies } = buildResults(record);
+  assertEquals(
+    sentence,
+    "Stale read: put r0=67 was acknowledged by n1 at 7.002 s; get r0 returned the older value 1 " +
+      "on n2 at 7.028 s, after a crash of n2, <b>.",
+  );
+  assertEquals(anomalies?.counts, { "stale read": 1 });
   assertEquals(rows.map(({ node, impossible }) => [node, impossible]), [["n1", false], [
     "n2",
     true,
   ]]);
-  const restarted = buildCounterexampleTable(judgement, calls, [restart])!.sentence!;
-  assertStringIncludes(restarted, "the restarted n2 returned 1");
+  const restarted = buildResults({ ...record, faults: [FAULT, restart] }).sentence;
+  assertStringIncludes(restarted, "after a crash of n2.");
 });
 
 Deno.test("a report omits leader changes if the system reports no leader", async () => {
@@ -251,7 +259,7 @@ Deno.test({
     }));
     await withPage(overviewPage(plan, finished), async (page) => {
       assertEquals(await page.textContent("#shown"), "3 of 3");
-      await page.selectOption("#state", "held");
+      await page.selectOption("#state", "passed");
       assertEquals(await page.textContent("#shown"), "1 of 3");
       await page.selectOption("#state", "");
       await page.fill("#search", "wrong-");

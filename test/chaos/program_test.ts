@@ -310,6 +310,66 @@ Deno.test({
   },
 });
 
+/** Writes a module for a store in files. With `dialsDirectly`, nodes connect to real addresses. */
+function writeModule(dir: string, dialsDirectly: boolean): string {
+  Deno.writeTextFileSync(
+    `${dir}/node.js`,
+    `const [port, dir, dials] = Deno.args;
+    const listener = Deno.listen({ hostname: "127.0.0.1", port: +port });
+    Deno.writeTextFileSync(dir + "/port" + port, "");
+    const kept = [];
+    setInterval(async () => {
+      for (const { name } of dials === "true" && kept.length < 200 ? Deno.readDirSync(dir) : []) {
+        if (!name.startsWith("port")) continue;
+        kept.push(await Deno.connect({ hostname: "127.0.0.1", port: +name.slice(4) }));
+      }
+    }, 500);
+    for await (const connection of listener) kept.push(connection);`,
+  );
+  Deno.writeTextFileSync(
+    `${dir}/system.ts`,
+    `const values = new Map<string, { value: string; revision: number }>();
+    let last = 0;
+    const put = (key: string, value: string) => (values.set(key, { value, revision: ++last }), last);
+    export default {
+      ports: ["peer"],
+      command: ({ ports }) =>
+        [Deno.execPath(), "run", "-A", "node.js", ports.peer, import.meta.dirname, ${dialsDirectly}],
+      connect: () => ({
+        get: async (key) => values.get(key),
+        put: async (key, value) => put(key, value),
+        cas: async (key, value, revision) => values.get(key)?.revision === revision && put(key, value),
+      }),
+    };`,
+  );
+  return `${dir}/system.ts`;
+}
+
+Deno.test("a module outside the repository is a system, and a bypass makes it inconclusive", async () => {
+  for (const dialsDirectly of [false, true]) {
+    const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
+    try {
+      const { valid, reason } = await judged({
+        system: writeModule(dir, dialsDirectly),
+        workload: "cas-register",
+        ...dialsDirectly && { nemeses: ["partition-one"], timeLimitMs: 8000 },
+      });
+      assertEquals(valid, dialsDirectly ? "unknown" : true, reason);
+      assertStringIncludes(reason, dialsDirectly ? "connected directly to port" : "linearizable");
+    } finally {
+      Deno.removeSync(dir, { recursive: true });
+    }
+  }
+});
+
+Deno.test("a missing or incomplete module is reported with the reason", async () => {
+  const system = Deno.makeTempFileSync({ suffix: ".ts" });
+  Deno.writeTextFileSync(system, "export default { command: () => [] };");
+  assertStringIncludes((await judged({ system })).reason, "must have the function connect(node)");
+  Deno.removeSync(system);
+  assertStringIncludes((await judged({ system })).reason, "Cannot find the module");
+});
+
 for (const [flag, expected] of [["--read-copies", false], ["", true]] as const) {
   Deno.test({
     name: `a replicated store in Python ${expected ? "passes" : "with stale reads is caught"}`,

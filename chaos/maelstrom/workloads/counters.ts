@@ -87,6 +87,7 @@ class CounterRun implements WorkloadRun {
       ? []
       : this.#final.flatMap((value, at): Violation[] =>
         value === undefined || this.#sums.has(value) ? [] : [{
+          anomaly: "wrong total",
           message: `the final read of ${names[at]} is ${value}, not ${expected}`,
           calls: [last.get(names[at]!)!.call],
         }]

@@ -1,6 +1,7 @@
 // Maelstrom's `txn-list-append` and `txn-rw-register` workloads. Multi-key transactions are checked
 // for dependency cycles, as in Elle.
 
+import { nameAnomaly } from "../../workloads/cycle_anomalies.ts";
 import {
   checkTransactions,
   type ConsistencyModel,
@@ -137,6 +138,7 @@ function toViolations(
 ): Violation[] {
   return anomalies.filter(({ type }) => anomalyTypes.includes(type)).map(
     ({ type, text, cycle = [], transactions }) => ({
+      anomaly: nameAnomaly(type),
       message: `not ${model}, ${type}: ${[text, ...cycle.map((step) => step.text)].join(" ")}`,
       calls: transactions.map(({ index }) => index),
     }),

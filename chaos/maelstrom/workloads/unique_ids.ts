@@ -30,6 +30,7 @@ export const uniqueIds: WorkloadDefinition = {
             ? `${call.node} generated it twice`
             : `${before.node} and ${call.node} both generated it`;
           flaws.push({
+            anomaly: "duplicated ID",
             message: `the id ${id} is not unique: ${who}`,
             calls: [before.call, call.call],
           });

@@ -180,6 +180,12 @@ async function setUpstream(node: string, upstream: string): Promise<void> {
   await query(node, "select pg_reload_conf()");
 }
 
+/** Replaces the status file atomically. */
+function writeStatus(status: AgentStatus): void {
+  writeFileSync(`${dataDir}.told`, JSON.stringify(status));
+  renameSync(`${dataDir}.told`, `${dataDir}.status`);
+}
+
 async function create(): Promise<void> {
   await run("initdb", "-D", dataDir, "-U", USER, "-A", "trust", "-N", "-E", "UTF8", "--locale=C");
   const anyone = ["all", "replication"].map((what) => `host ${what} all 0.0.0.0/0 trust\n`);
@@ -218,6 +224,8 @@ async function elect(others: readonly ServerState[]): Promise<void> {
   );
   if (first!.name !== name) return;
   await query(name, "select pg_promote(false)");
+  // Report the promotion now, because the next round may wait for unreachable servers.
+  writeStatus({ term: latestTerm + 1, leader: name, isLinked: true, wallMs: Date.now() });
   const term = `set synchronous_commit = local;
     insert into terms values (${latestTerm + 1}, '${name}') on conflict do nothing;
     reset synchronous_commit`;
@@ -244,15 +252,12 @@ async function watch(): Promise<never> {
     if (isMajority) majorityMs = nowMs;
     const primary = others.filter((one) => one.isPrimary).sort((a, b) => b.term - a.term)[0];
     const leader = own.isPrimary ? name : primary?.name;
-    const status: AgentStatus = {
-      term: own.term,
+    writeStatus({
+      term: own.isPrimary ? own.term : primary?.term ?? own.term,
       ...leader === undefined ? {} : { leader },
       isLinked: own.isPrimary || own.isFed,
       wallMs: Date.now(),
-    };
-    // Replace the status file atomically.
-    writeFileSync(`${dataDir}.told`, JSON.stringify(status));
-    renameSync(`${dataDir}.told`, `${dataDir}.status`);
+    });
     if (own.isPrimary) {
       const isReplaced = primary !== undefined && isReplacedBy(own, primary);
       if (isReplaced || nowMs - majorityMs > STEP_DOWN_MS + patienceMs) {

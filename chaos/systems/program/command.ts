@@ -30,28 +30,34 @@ const ANSWER_CHARACTERS_MAX = 200;
 
 /** Placeholders and the functions that expand them. */
 const PLACEHOLDERS = {
-  port: ({ http }: NodeLocation) => portOf(http),
+  port: ({ http, ports }: NodeLocation, _: Layout, port?: string) =>
+    port === undefined ? portOf(http) : String(ports![port]),
   host: ({ http }: NodeLocation) => http.slice(0, http.lastIndexOf(":")),
   "peer-port": ({ peerListen }: NodeLocation) => portOf(peerListen),
   name: ({ name }: NodeLocation) => name,
   id: ({ name }: NodeLocation) => name.slice(1),
   data: ({ dataDir }: NodeLocation) => dataDir,
-  peers: (place: NodeLocation, layout: Layout) =>
-    peersOf(place, layout).map(([, at]) => at).join(","),
-  "named-peers": (place: NodeLocation, layout: Layout) =>
-    peersOf(place, layout).map((pair) => pair.join("=")).join(","),
+  peers: (place: NodeLocation, layout: Layout, port?: string) =>
+    peersOf(place, layout, port).map(([, at]) => at).join(","),
+  "named-peers": (place: NodeLocation, layout: Layout, port?: string) =>
+    peersOf(place, layout, port).map((pair) => pair.join("=")).join(","),
 } as const;
 
-const PLACEHOLDER = /\{([a-z-]+)\}/g;
+/** Matches `{NAME}`, and `{NAME:PORT}` for the placeholders that can name an additional port. */
+const PLACEHOLDER = /\{([a-z-]+)(?:(?<=\{(?:port|peers|named-peers)):([a-z][\w-]*))?\}/g;
 
 function portOf(address: string): string {
   return address.slice(address.lastIndexOf(":") + 1);
 }
 
 /** Returns the other nodes with the addresses by which this node reaches them. */
-function peersOf({ name }: NodeLocation, layout: Layout): [name: string, address: string][] {
+function peersOf(
+  { name }: NodeLocation,
+  layout: Layout,
+  port?: string,
+): [name: string, address: string][] {
   return layout.places.filter((other) => other.name !== name)
-    .map((other) => [other.name, layout.dialAddress(name, other.name)]);
+    .map((other) => [other.name, layout.dialAddress(name, other.name, port)]);
 }
 
 /** Returns the user's working directory, which `deno task` changes to the repository root. */
@@ -73,7 +79,7 @@ export function parseProgramCommand(command: string, wantsPort: boolean): Comman
     const known = Object.keys(PLACEHOLDERS).map((name) => `{${name}}`).join(", ");
     throw new CommandLineError(`unknown placeholder {${unknown}}: use one of ${known}`);
   }
-  if (wantsPort && !used.includes("port")) {
+  if (wantsPort && !texts.some((text) => text.includes("{port}"))) {
     throw new CommandLineError(
       "it has no {port}: each node must listen on the port that the runner assigns",
     );
@@ -107,7 +113,7 @@ export function programCommand(words: CommandWords, place: NodeLocation, layout:
   const fill = (text: string) =>
     text.replace(
       PLACEHOLDER,
-      (_, name) => PLACEHOLDERS[name as keyof typeof PLACEHOLDERS](place, layout),
+      (_, name, port) => PLACEHOLDERS[name as keyof typeof PLACEHOLDERS](place, layout, port),
     );
   const folder = userFolder();
   const [program, ...args] = words.words.map(fill);
@@ -121,7 +127,8 @@ export function programCommand(words: CommandWords, place: NodeLocation, layout:
 
 /** Returns the link shape: peers connect to the HTTP port unless the command uses `{peer-port}`. */
 export function programLinks({ command }: ProgramOptions): LinkShape {
-  return { peersByHttp: !command.includes("{peer-port}") };
+  const ports = [...command.matchAll(PLACEHOLDER)].flatMap(([, , port]) => port ?? []);
+  return { peersByHttp: !command.includes("{peer-port}"), ports: [...new Set(ports)] };
 }
 
 export function program(options: ProgramOptions): SystemKind {
@@ -150,7 +157,7 @@ export function program(options: ProgramOptions): SystemKind {
 /**
  * Tracks the leader that the nodes report. If they report no terms, each new leader starts a term.
  */
-class LeaderTracker {
+export class LeaderTracker {
   readonly #path: string | undefined;
   readonly #said = new Map<string, string | undefined>();
   #term = 0;

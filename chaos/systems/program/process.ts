@@ -55,6 +55,10 @@ export class ProgramProcess implements NodeControl {
     return this.#log.lastLine.slice(0, REASON_CHARACTERS_MAX);
   }
 
+  pids(): readonly number[] {
+    return this.#tree.pids;
+  }
+
   /** The root process. Its standard streams must be claimed before the next event loop turn. */
   protected get child(): ChildProcess | undefined {
     return this.#child;

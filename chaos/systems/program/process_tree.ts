@@ -102,6 +102,11 @@ export class ProcessTree {
     return [...own.values()];
   }
 
+  /** IDs of the processes at the last scan. */
+  get pids(): readonly number[] {
+    return [...this.#known.keys()];
+  }
+
   get alive(): boolean {
     return this.scan().length > 0;
   }

@@ -1,0 +1,74 @@
+// Decides when the clients and nemeses of a run stop. The time limit adapts to slow systems: the
+// next fault waits until the system serves requests again, and that wait does not count.
+
+import type { RunOptions } from "./options.ts";
+import { sleepUnlessAborted } from "./sleep.ts";
+import type { Nemesis } from "./types.ts";
+import type { RecordedCall } from "./workloads/types.ts";
+
+/** Time for which a system that was slow to recover runs undisturbed. */
+const SERVICE_MS = 500;
+/** Bound on the extension of a run, as a multiple of its recovery time or time limit. */
+const EXTENSION_FACTOR = 2;
+
+export class RunClock {
+  readonly #options: Pick<RunOptions, "timeLimitMs" | "recoveryMs" | "schedule">;
+  readonly #calls: readonly RecordedCall[];
+  readonly #now: () => number;
+  /** Nemeses of a sequential schedule that have not had their first turn. */
+  readonly #pending: Set<string>;
+  #endMs = Infinity;
+  #hardEndMs = Infinity;
+  #waits = 0;
+  #waitingSinceMs = 0;
+
+  /** @param calls the growing history, with times on the clock `now` */
+  constructor(
+    options: Pick<RunOptions, "timeLimitMs" | "recoveryMs" | "schedule">,
+    nemeses: readonly Pick<Nemesis, "name">[],
+    calls: readonly RecordedCall[],
+    now: () => number,
+  ) {
+    this.#options = options;
+    this.#calls = calls;
+    this.#now = now;
+    this.#pending = new Set(
+      options.schedule === "sequential" ? nemeses.map(({ name }) => name) : [],
+    );
+  }
+
+  start(): void {
+    const { timeLimitMs, recoveryMs = 0 } = this.#options;
+    this.#endMs = this.#now() + timeLimitMs;
+    this.#hardEndMs = this.#endMs + EXTENSION_FACTOR * Math.max(timeLimitMs, recoveryMs);
+  }
+
+  get isOver(): boolean {
+    const isExtended = this.#waits > 0 || this.#pending.size > 0;
+    return this.#now() >= (isExtended ? this.#hardEndMs : this.#endMs);
+  }
+
+  faultEnded(nemesis: string): void {
+    this.#pending.delete(nemesis);
+  }
+
+  /** Waits, for at most the recovery time, until a call that started after `healedAtMs` succeeds. */
+  async awaitRecovery(healedAtMs: number, stopped: () => boolean): Promise<void> {
+    const { recoveryMs = 0 } = this.#options;
+    const hasRecovered = () => {
+      for (let i = this.#calls.length - 1; i >= 0 && this.#calls[i]!.atMs >= healedAtMs; i--) {
+        if (this.#calls[i]!.outcome?.type === "ok") return true;
+      }
+      return false;
+    };
+    if (recoveryMs === 0 || stopped() || hasRecovered()) return;
+    if (this.#waits++ === 0) this.#waitingSinceMs = this.#now();
+    await sleepUnlessAborted(
+      healedAtMs + recoveryMs - this.#now(),
+      () => stopped() || hasRecovered(),
+    );
+    await sleepUnlessAborted(SERVICE_MS, stopped);
+    if (--this.#waits > 0) return;
+    this.#endMs = Math.min(this.#endMs + this.#now() - this.#waitingSinceMs, this.#hardEndMs);
+  }
+}

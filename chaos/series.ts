@@ -1,0 +1,93 @@
+// Plans the default series: the short runs that test a user's program or an external system when
+// the command line names no nemesis. The series stops at the first violation.
+//
+// It interleaves two kinds of runs, so that neither kind of bug waits for the other:
+//
+// - Every supported workload gets one tour of the basic faults. Bugs in a feature rarely need more
+//   than a race, a restart or a failover.
+// - The single-key workloads get deeper runs with one combination of faults each. Replication bugs
+//   affect every workload, and registers expose them with the fewest operations.
+
+import { findNemeses } from "./nemeses/mod.ts";
+import type { RunOptions } from "./options.ts";
+import type { Ability } from "./types.ts";
+
+type Step =
+  & Pick<RunOptions, "nemeses" | "timeLimitMs">
+  & Partial<Pick<RunOptions, "schedule" | "faultMs" | "quietMs">>;
+
+const BRIEF_PAUSE_MS = [400, 800] as const;
+
+/** Delays widen races, a crash of all nodes tests durability, and a partition forces a failover. */
+const TOUR: Step = {
+  nemeses: ["lag", "kill-all", "partition-leader"],
+  schedule: "sequential",
+  timeLimitMs: 6000,
+  faultMs: [1200, 1800],
+  quietMs: BRIEF_PAUSE_MS,
+};
+
+const DEEP_STEPS: readonly Step[] = [
+  // If the leader is unknown, this is long enough to isolate each of three nodes once.
+  {
+    nemeses: ["partition-leader"],
+    timeLimitMs: 10_000,
+    faultMs: [2400, 2800],
+    quietMs: BRIEF_PAUSE_MS,
+  },
+  { nemeses: ["kill", "lag"], timeLimitMs: 8000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
+  // Resets and stalls provoke retries and late messages.
+  { nemeses: ["flaky", "stall"], timeLimitMs: 7000, faultMs: [1200, 2400], quietMs: [200, 500] },
+  { nemeses: ["kill", "partition"], timeLimitMs: 10_000, quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["pause-leader", "slow"], timeLimitMs: 9000, quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["pause", "partition"], timeLimitMs: 9000, quietMs: BRIEF_PAUSE_MS },
+  // Some systems need several seconds to elect a leader.
+  { nemeses: ["partition-leader"], timeLimitMs: 15_000, faultMs: [6000, 6500] },
+];
+
+const SINGLE_NODE: Step = { nemeses: ["kill"], timeLimitMs: 7000 };
+
+/** Workloads of the deeper runs, if the system supports them. */
+const DEEP_WORKLOADS: readonly string[] = ["register", "cas-register"];
+/** Clients per node in those workloads. At this number, each node has a client that only reads. */
+const CLIENTS_PER_NODE = 6;
+/** Number of tours before each of the deeper runs. */
+const TOURS_PER_STEP = 2;
+
+export interface SeriesSettings {
+  /** Options that all runs share. */
+  readonly base: RunOptions;
+  /** Options from the command line, which override those of the plan. */
+  readonly given: Partial<RunOptions>;
+  readonly abilities: readonly Ability[];
+  /** Number of runs of each step. */
+  readonly repeats: number;
+}
+
+/** Returns the runs for `workloads`. The first run depends only on the first workload. */
+export function planSeries(
+  { base, given, abilities, repeats }: SeriesSettings,
+  workloads: readonly string[],
+): RunOptions[] {
+  const isSupported = (name: string) =>
+    findNemeses([name])[0]!.needs.every((need) => abilities.includes(need));
+  const plan = (step: Step, workload: string): RunOptions => ({
+    ...base,
+    ...step,
+    workload,
+    nemeses: step.nemeses.filter(isSupported),
+    ...(DEEP_WORKLOADS.includes(workload) && { concurrency: CLIENTS_PER_NODE * base.nodes }),
+    ...given,
+  });
+  const tours = workloads.map((workload) => plan(base.nodes > 1 ? TOUR : SINGLE_NODE, workload));
+  const preferred = workloads.filter((workload) => DEEP_WORKLOADS.includes(workload));
+  const deep = preferred.length > 0 ? preferred : workloads;
+  const runs: RunOptions[] = [];
+  for (const [i, step] of (base.nodes > 1 ? DEEP_STEPS : []).entries()) {
+    runs.push(...tours.splice(0, TOURS_PER_STEP), plan(step, deep[i % deep.length]!));
+  }
+  return [...runs, ...tours]
+    .filter(({ nemeses }) => nemeses.length > 0)
+    .flatMap((run) => Array<RunOptions>(repeats).fill(run))
+    .map((run, i) => ({ ...run, seed: base.seed + i }));
+}

@@ -1,0 +1,60 @@
+// Public types for `--system ./my_system.ts`: a module whose default export is a `SystemModule`.
+// This file has no imports, so it can be copied next to such a module.
+
+/** One node of the system under test. */
+export interface NodeInfo {
+  /** `n1`, `n2`, … */
+  readonly name: string;
+  /** Address to listen on. */
+  readonly host: string;
+  /** Port to listen on for clients. */
+  readonly port: number;
+  /** Ports to listen on, by the names in `SystemModule.ports`. */
+  readonly ports: Readonly<Record<string, number>>;
+  /** Directory that survives restarts. */
+  readonly dataDir: string;
+  /** The other nodes. Faults apply only to connections to these addresses. */
+  readonly peers: readonly Peer[];
+}
+
+/** Another node, as one node must dial it. */
+export interface Peer {
+  readonly name: string;
+  /** HOST:PORT that leads to the peer's `port`. */
+  readonly address: string;
+  /** HOST:PORT that leads to each of the peer's `ports`. */
+  readonly addresses: Readonly<Record<string, string>>;
+}
+
+/** A value and the revision of the write that stored it. */
+export interface Versioned {
+  readonly value: string;
+  readonly revision: number;
+}
+
+/**
+ * A client of one node. Its methods are called concurrently. A write that rejects has an unknown
+ * outcome, unless the error has the property `notApplied: true`. Do not retry writes.
+ */
+export interface Client {
+  /** Returns the value, or null or undefined if the key is absent. `cas` needs the revision. */
+  get(key: string): Promise<string | Versioned | null | undefined>;
+  /** Stores the value. `cas` needs the result to be the new revision, a positive number. */
+  put(key: string, value: string): Promise<unknown>;
+  /** Stores the value if the key has `revision`. Returns the new revision, or false. */
+  cas?(key: string, value: string, revision: number): Promise<number | false>;
+  /** Adds to a counter that starts at 0 and that `get` returns in decimal. */
+  increment?(key: string, by: number): Promise<unknown>;
+  /** Returns the name of the current leader, so that faults can target it. */
+  leader?(): Promise<string | undefined>;
+  close?(): unknown;
+}
+
+export interface SystemModule {
+  /** Names of the ports that a node needs in addition to its client port. */
+  readonly ports?: readonly string[];
+  /** Returns the program and arguments that run a node. It may write files into `dataDir`. */
+  command(node: NodeInfo): readonly string[] | Promise<readonly string[]>;
+  /** Connects to a node. It is called until it succeeds, and again after an operation fails. */
+  connect(node: NodeInfo): Client | Promise<Client>;
+}

@@ -1,0 +1,134 @@
+// Tests of the default series, of fault pacing, and of the detection of bypassed partitions.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { bypassCheck, findCrossing } from "../../chaos/bypass.ts";
+import { type Command, parseCommand } from "../../chaos/cli_options.ts";
+import type { RunOptions } from "../../chaos/options.ts";
+import { seededRandom } from "../../chaos/random.ts";
+import { RunClock } from "../../chaos/run_clock.ts";
+import type { RunResults } from "../../chaos/run_record.ts";
+import { runSeries } from "../../chaos/series_runner.ts";
+import { CAPABILITIES } from "../../chaos/systems/capabilities.ts";
+import { loopbackLayout } from "../../chaos/systems/network_layout.ts";
+import {
+  parseProgramCommand,
+  programCommand,
+  programLinks,
+} from "../../chaos/systems/program/command.ts";
+import { bankWorkload } from "../../chaos/workloads/bank.ts";
+import { WORKLOADS } from "../../chaos/workloads/mod.ts";
+import type { RecordedCall } from "../../chaos/workloads/types.ts";
+
+async function series(resultOf: (options: RunOptions) => object, ...flags: string[]) {
+  const command = parseCommand(["--system", "cmd:./store {port}", ...flags], () => 1);
+  const runs: RunOptions[] = [];
+  const lines: string[] = [];
+  const valid = await runSeries(command as Command & { kind: "runs" }, {
+    run(options, _, onOffers) {
+      onOffers?.(CAPABILITIES.program.features);
+      runs.push(options);
+      const results = { options, valid: true, gates: [], counts: { ok: 9 }, ...resultOf(options) };
+      return Promise.resolve(results as unknown as RunResults);
+    },
+    print: (line) => lines.push(line),
+  });
+  return { valid, runs, output: lines.join("\n") };
+}
+
+Deno.test("a series runs every supported workload and lists the others", async () => {
+  for (const flags of [[], ["--nodes", "1"]]) {
+    const { valid, runs, output } = await series(() => ({}), ...flags);
+    assertEquals(valid, true);
+    const missing = WORKLOADS.filter(({ name }) => !runs.some(({ workload }) => workload === name));
+    assertEquals(missing.map(({ name }) => name), ["queue"]);
+    assertStringIncludes(output, "unsupported: queue (needs queues)");
+  }
+});
+
+Deno.test("a series stops at the first violation and lists what it did not reach", async () => {
+  const { valid, runs, output } = await series(({ workload }) => ({ valid: workload !== "txn" }));
+  assertEquals([valid, runs.length], [false, 2]);
+  assertStringIncludes(output, "the series stopped: cas-register, bank");
+});
+
+Deno.test("a series is inconclusive if a workload never passes or the proxy is bypassed", async () => {
+  const { valid, runs } = await series(({ workload }) => ({
+    valid: workload !== "ttl" || "unknown",
+  }));
+  assertEquals([valid, runs.filter(({ workload }) => workload === "ttl").length], ["unknown", 2]);
+  const bypassed = await series(({ seed }) =>
+    seed === 3 ? { valid: "unknown", gates: [bypassCheck("n1 dialled n2")] } : {}
+  );
+  assertEquals([bypassed.valid, bypassed.runs.length], ["unknown", 3]);
+});
+
+Deno.test("pacing flags override the plan of a series", async () => {
+  const { runs } = await series(() => ({}), "--fault-duration", "9s", "--fault-interval", "1s..2s");
+  for (const { faultMs, quietMs } of runs) {
+    assertEquals([faultMs, quietMs], [[9000, 9000], [1000, 2000]]);
+  }
+});
+
+Deno.test("the wait for a slow recovery extends the run", async () => {
+  let nowMs = 0;
+  const calls: RecordedCall[] = [];
+  const clock = new RunClock({ timeLimitMs: 1000, recoveryMs: 60_000 }, [], calls, () => nowMs);
+  clock.start();
+  nowMs = 400;
+  const recovered = clock.awaitRecovery(300, () => false);
+  nowMs = 5400;
+  assert(!clock.isOver);
+  calls.push({ atMs: 5000, outcome: { type: "ok" } } as RecordedCall);
+  await recovered;
+  nowMs = 5999;
+  assert(!clock.isOver);
+  nowMs = 6000;
+  assert(clock.isOver);
+});
+
+Deno.test("a value that crosses a complete partition proves a bypass", () => {
+  const call = (node: string, atMs: number, input: object, output: object) => ({
+    node,
+    atMs,
+    doneMs: atMs + 1,
+    attempts: 1,
+    input,
+    outcome: { type: "ok", output },
+  });
+  const calls = [
+    call("n1", 10, { f: "put", key: "k", value: 1 }, {}),
+    call("n2", 20, { f: "get", key: "k" }, { value: 1 }),
+  ] as unknown as RecordedCall[];
+  const crosses = (links: string[], fromMs = 0, toMs = 30) =>
+    findCrossing(calls, ["n1", "n2", "n3"], [{ links, fromMs, toMs }]) !== undefined;
+  const isolated = ["n1>n2", "n2>n1", "n1>n3", "n3>n1"];
+  assert(crosses(isolated));
+  assert(!crosses(isolated, 15) && !crosses(isolated, 0, 20));
+  assert(!crosses(["n1>n2", "n2>n1"]) && !crosses(["n1>n2", "n1>n3"]));
+});
+
+Deno.test("a program gets any number of named ports, which peers reach through the proxy", () => {
+  const command = "sh {port} {port:raft} {port:gossip} {peers:raft} {named-peers:gossip}";
+  const layout = loopbackLayout(["n1", "n2"], "x", { ...programLinks({ command }), proxied: true });
+  const [n1, n2] = layout.places.map((place) =>
+    programCommand(parseProgramCommand(command, true), place, layout).args
+  );
+  assertEquals(new Set([...n1!, ...n2!]).size, 10);
+  const targets = [n1![3], n1![4]!.replace("n2=", "")].map((address) =>
+    layout.links.find(({ from, listen }) => from === "n1" && listen === address)?.target
+  );
+  assertEquals(targets, [`127.0.0.1:${n2![1]}`, `127.0.0.1:${n2![2]}`]);
+});
+
+Deno.test("bank overdraws accounts only if negative balances are allowed", () => {
+  for (const negativeBalances of [false, true]) {
+    const run = bankWorkload.start({
+      ...{ keys: 1, nodes: () => [], random: seededRandom(1), now: () => 0 },
+      ...{ promisesApplied: false, hasIdempotency: false, negativeBalances },
+    });
+    const results = Array(5).fill({ found: true, value: 3, revision: 1 });
+    run.saw!(run.after()[0]!, { type: "ok", output: { succeeded: true, results } });
+    const inputs = JSON.stringify(Array.from({ length: 50 }, () => run.next(0).input));
+    assertEquals(inputs.includes('"value":-'), negativeBalances);
+  }
+});

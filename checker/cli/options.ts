@@ -203,7 +203,7 @@ function transactionsFrom(named: ReadonlyMap<string, string>): TransactionOption
     consistency,
     versionOrders,
     startsEmpty: init !== undefined,
-    ...(timeout === undefined ? {} : { timeoutMs: durationMs(timeout) }),
+    ...(timeout === undefined ? {} : { timeoutMs: durationMs(timeout), exactStepsMax: Infinity }),
   };
 }
 

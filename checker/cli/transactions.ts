@@ -16,7 +16,7 @@ import {
 import { renderTransactionsPage } from "../transactions/page.ts";
 import { TransactionReader } from "../transactions/reader.ts";
 import type { ColumnarHistory } from "../transactions/columnar_history.ts";
-import { describeTransaction } from "../transactions/format.ts";
+import { describePass, describeTransaction } from "../transactions/format.ts";
 import { openHistory } from "./files.ts";
 import type { CliOptions } from "./options.ts";
 
@@ -105,6 +105,7 @@ export function reportTransactions(file: string, verdict: TransactionVerdict): s
     `${failedCount} failed, ${unknownOutcomeCount} of unknown outcome, ` +
     `${elapsedMs.toFixed(elapsedMs < 10 ? 1 : 0)} ms)`,
   ];
+  if (verdict.verdict === "legal") lines.push(`  ${describePass(verdict)}`);
   const list = (types: readonly (keyof typeof counts)[]) =>
     types.map((type) => `${type} (${counts[type]})`).join(", ");
   if (verdict.anomalyTypes.length > 0) lines.push(`  Found: ${list(verdict.anomalyTypes)}`);

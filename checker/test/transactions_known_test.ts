@@ -234,7 +234,8 @@ const REGISTERS: readonly (readonly [string, History, readonly VersionOrder[], E
     "serializable": "illegal: G-single-item; not consistent-view, repeatable-read",
   }],
   ["a version order applies only to models that imply it", ended("y=1 x:=1 y:=2", "x=1 y=1"), [], {
-    "repeatable-read": "legal: ; not ",
+    "cursor-stability": "legal: ; not ",
+    "repeatable-read": "illegal: no-snapshot-order; not repeatable-read, snapshot-isolation",
     "serializable": "illegal: G-single-item; not snapshot-isolation",
   }],
   [

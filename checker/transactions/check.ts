@@ -1,6 +1,6 @@
 // Elle-style checker for transactional isolation. It finds anomalies that involve no cycle,
 // searches the dependency graph for cycles, and derives the consistency models that these anomalies
-// rule out.
+// rule out. If it finds no forbidden anomaly, an exact search follows (`exact_check.ts`).
 
 import { HistoryError } from "../history/types.ts";
 import type { Analysis } from "./analysis.ts";
@@ -20,6 +20,7 @@ import {
 } from "./consistency.ts";
 import { findCycles, type SearchLimits, sessionTypes } from "./cycles.ts";
 import { buildRecord } from "./events.ts";
+import { checkExactly } from "./exact_check.ts";
 import { Findings } from "./findings.ts";
 import { GraphBuilder } from "./graph.ts";
 import { ListAnalysis } from "./lists.ts";
@@ -29,6 +30,7 @@ import { addTime } from "./realtime_order.ts";
 import type { TransactionInput, TransactionOptions, TransactionVerdict } from "./types.ts";
 
 const EXAMPLES_MAX_DEFAULT = 10;
+const EXACT_STEPS_MAX_DEFAULT = 2_000_000;
 
 /**
  * Checks whether a transactional history satisfies a consistency model, and reports which models it
@@ -65,8 +67,21 @@ export function checkTransactions(
   const judgeBy = (orders: readonly VersionOrder[]) =>
     analyze(record, options, [...given, ...orders], startedAt);
   const all = judgeBy(implied);
+  const conclude = (result: AnalysisResult, impossible: ReadonlySet<ConsistencyModel>) => {
+    const { findings, limits } = result;
+    const known = findings.types;
+    const stepsLeft = options.exactStepsMax ?? EXACT_STEPS_MAX_DEFAULT;
+    const isProven = !known.some((type) => forbids(consistency, type)) &&
+      checkExactly(record, consistency, model === "rw-register" ? given : [], findings, {
+        ...limits,
+        stepsLeft,
+      });
+    const more = ruledOut(findings.types.filter((type) => !known.includes(type)));
+    const all = new Set([...impossible, ...more]);
+    return buildVerdict(record, consistency, result, all, isProven, startedAt);
+  };
   if (implied.length === 0 || all.findings.types.length === 0) {
-    return buildVerdict(record, consistency, all, ruledOut(all.findings.types), startedAt);
+    return conclude(all, ruledOut(all.findings.types));
   }
   // An anomaly that depends on an implied version order rules out only the models that imply that
   // order. Add the orders one at a time to attribute each anomaly correctly.
@@ -81,7 +96,7 @@ export function checkTransactions(
     }
     if (impossible.has(consistency)) telling ??= judged;
   }
-  return buildVerdict(record, consistency, telling ?? all, impossible, startedAt);
+  return conclude(telling ?? all, impossible);
 }
 
 interface AnalysisResult {
@@ -90,6 +105,7 @@ interface AnalysisResult {
   /** Cycle types that exist under process order alone, without real-time order. */
   readonly sessions: readonly AnomalyType[];
   readonly isEmpty: boolean;
+  readonly limits: SearchLimits;
 }
 
 function analyze(
@@ -114,7 +130,7 @@ function analyze(
   const sessions = findings.types.some((type) => type.endsWith("-realtime"))
     ? findSessionCycleTypes(record, analysis, findings, limits)
     : [];
-  return { findings, order, sessions, isEmpty };
+  return { findings, order, sessions, isEmpty, limits };
 }
 
 function findSessionCycleTypes(
@@ -134,11 +150,12 @@ function buildVerdict(
   consistency: ConsistencyModel,
   { findings, order, sessions, isEmpty }: AnalysisResult,
   impossible: ReadonlySet<ConsistencyModel>,
+  isProven: boolean,
   startedAt: number,
 ): TransactionVerdict {
   const isForbidden = (type: AnomalyType) => forbids(consistency, type);
   const forbidden = findings.types.filter(isForbidden);
-  if (isEmpty) {
+  if (isEmpty && forbidden.length === 0) {
     findings.remarks.push({
       type: "empty-transaction-graph",
       text: "No transaction depends on another, so their order cannot be checked.",
@@ -158,12 +175,16 @@ function buildVerdict(
       (sum, each) => sum + (each === outcome ? 1 : 0),
       0,
     );
+  const verdict = forbidden.length > 0
+    ? "illegal"
+    : isEmpty || undecided.has(consistency) && !isProven
+    ? "unknown"
+    : "legal";
   return {
-    verdict: forbidden.length > 0
-      ? "illegal"
-      : isEmpty || undecided.has(consistency)
-      ? "unknown"
-      : "legal",
+    verdict,
+    // A proof that depends on a guessed initial value does not count.
+    proven: verdict === "legal" && isProven &&
+      !findings.remarks.some(({ type }) => type === "unwritten-value"),
     model: record.model,
     consistency,
     anomalyTypes: forbidden,

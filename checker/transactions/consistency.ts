@@ -27,9 +27,14 @@ const DATA_CYCLES = ["G0", "G1c", "G-single-item", "G-nonadjacent-item", "G2-ite
 export type DataCycle = typeof DATA_CYCLES[number];
 export type CycleType = DataCycle | `${DataCycle}-process` | `${DataCycle}-realtime`;
 
+/** Anomalies of the exact check: every version order has a cycle, but not always the same one. */
+const NO_ORDERS = ["no-snapshot-order", "no-serial-order"] as const;
+type NoOrder = typeof NO_ORDERS[number];
+
 /** Anomaly types that the checker detects. */
 export type AnomalyType =
   | CycleType
+  | `${NoOrder}${"" | "-process" | "-realtime"}`
   | "G1a"
   | "G1b"
   | "internal"
@@ -85,6 +90,12 @@ const CASE_OF: Readonly<Record<string, readonly string[]>> = {
   "dirty-update": ["G1a"],
   "future-read": ["G1c"],
   "lost-update": ["G2-item"],
+  "no-snapshot-order": ["G-nonadjacent-item"],
+  "no-snapshot-order-process": ["G-nonadjacent-item-process"],
+  "no-snapshot-order-realtime": ["G-nonadjacent-item-realtime"],
+  "no-serial-order": ["G2-item"],
+  "no-serial-order-process": ["G2-item-process"],
+  "no-serial-order-realtime": ["G2-item-realtime"],
 };
 
 interface ModelFacts {
@@ -231,6 +242,11 @@ function weakerModels(model: ConsistencyModel): ReadonlySet<string> {
   return closure([model], (name) => MODELS[name as ConsistencyModel].implies);
 }
 
+/** Returns whether `model` is at least as strong as `other`. */
+export function implies(model: ConsistencyModel, other: ConsistencyModel): boolean {
+  return weakerModels(model).has(other);
+}
+
 /** Returns the models that these anomalies rule out. */
 export function ruledOut(types: Iterable<string>): ReadonlySet<ConsistencyModel> {
   const present = impliedAnomalies(types);
@@ -303,6 +319,7 @@ export const ANOMALY_TYPES: readonly AnomalyType[] = [
   "G-single-item",
   "G-nonadjacent-item",
   "G2-item",
-  ...DATA_CYCLES.map((type) => `${type}-process` as const),
-  ...DATA_CYCLES.map((type) => `${type}-realtime` as const),
+  ...NO_ORDERS,
+  ...[...DATA_CYCLES, ...NO_ORDERS].map((type) => `${type}-process` as const),
+  ...[...DATA_CYCLES, ...NO_ORDERS].map((type) => `${type}-realtime` as const),
 ];

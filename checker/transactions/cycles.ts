@@ -276,6 +276,7 @@ class CycleReporter {
     const text =
       `The search for ${type} in a component of ${transactions} transactions reached its limit.`;
     this.#findings.remarks.push({ type: "search-cut-short", text });
+    this.#findings.undecided.add(type);
   }
 }
 

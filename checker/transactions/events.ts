@@ -95,7 +95,14 @@ export class RecordBuilder {
     const asked = (input ?? {}) as { readonly f?: string; readonly value?: Json };
     const f = event.f ?? asked.f ?? "txn";
     const value = event.value ?? (type === "invoke" ? asked.value : output) ?? null;
-    if (process === NEMESIS || f !== "txn" && !(NAMED.has(f) && isSteps(value))) return;
+    if (process === NEMESIS) return;
+    if (f !== "txn" && !(NAMED.has(f) && (value === null || isSteps(value)))) {
+      throw new HistoryError(
+        `${this.record.model} checks only transactions: "f" must be txn, or read or write with ` +
+          `a list of steps: got ${short(f)} with the value ${short(value)}`,
+        line,
+      );
+    }
     if (value !== null) this.#pack(value, line);
     this.record.push(
       type,

@@ -1,10 +1,17 @@
 // Formats transactions and values for the text and HTML reports.
 
 import type { Json } from "../history/types.ts";
-import type { Step, ToldTransaction } from "./types.ts";
+import type { Step, ToldTransaction, TransactionVerdict } from "./types.ts";
 
 /** Maximum number of list elements displayed. The middle of a longer list is elided. */
 const ELEMENTS_MAX = 12;
+
+/** Returns a sentence that says how much a `legal` verdict is worth. */
+export function describePass({ proven, consistency }: TransactionVerdict): string {
+  return proven
+    ? `Proven: a ${consistency} execution explains every read.`
+    : "Not proven: no anomaly was found, but the history may still contain one.";
+}
 
 export function describeTransaction(transaction: ToldTransaction): string {
   return `${describeSteps(transaction)}  (${describePlace(transaction)})`;

@@ -146,6 +146,41 @@ export class ListAnalysis implements Analysis {
         };
       });
     }
+    this.#checkOwnOrders(told);
+  }
+
+  /**
+   * Reports `incompatible-order` for a list that contains an append but not, before it, the same
+   * transaction's previous append. Skips the keys in `told`.
+   */
+  #checkOwnOrders(told: Set<number>): void {
+    const { length, outcome, firstStep, stepKind, stepKey, stepValue, keyCount } = this.#record;
+    const lastStep = new Int32Array(keyCount).fill(NONE);
+    for (let t = 0; t < length; t++) {
+      if (outcome.items[t] === FAIL) continue;
+      for (let s = firstStep.items[t]!; s < firstStep.items[t + 1]!; s++) {
+        if (stepKind.items[s] !== WRITE) continue;
+        const key = stepKey.items[s]!;
+        const before = lastStep[key]!;
+        lastStep[key] = s;
+        if (before < firstStep.items[t]! || told.has(key)) continue;
+        const first = this.#writers.find(key, stepValue.items[before]!);
+        const second = this.#writers.find(key, stepValue.items[s]!);
+        const [firstAt, secondAt] = [this.#place[first]!, this.#place[second]!];
+        if (secondAt === 0 || firstAt !== 0 && firstAt < secondAt) continue;
+        told.add(key);
+        this.#findings.add("incompatible-order", () => {
+          const [name, list] = [this.#key(key), this.#record.list(this.#longest[key]!)];
+          return {
+            key: name,
+            values: [list],
+            transactions: [this.#readerOf(this.#longest[key]!), this.#record.tell(t)],
+            text: `T1 read ${show(name)} as ${show(list)}, but T2 appended ` +
+              `${show(this.#value(first))} before ${show(this.#value(second))}.`,
+          };
+        });
+      }
+    }
   }
 
   /**

@@ -6,7 +6,7 @@ import { STYLE } from "../html/style.ts";
 import { type AnomalyType, ruledOut, weakestOf } from "./consistency.ts";
 import { drawCycle, PICTURE_STYLE } from "./cycle_svg.ts";
 import type { Anomaly, TransactionVerdict } from "./types.ts";
-import { describePlace, describeSteps } from "./format.ts";
+import { describePass, describePlace, describeSteps } from "./format.ts";
 
 const PAGE_STYLE = `
 tbody tr { cursor: auto; } h2 { font-size: 17px; margin: 28px 0 4px; }
@@ -23,6 +23,7 @@ export function renderTransactionsPage(verdict: TransactionVerdict, title = "His
   }[verdict.verdict];
   const { transactionCount, failedCount, unknownOutcomeCount, strongest, remarks } = verdict;
   const types = [...verdict.anomalyTypes, ...verdict.allowedTypes];
+  const first = verdict.anomalies.find(({ type }) => verdict.anomalyTypes.includes(type));
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -37,6 +38,8 @@ export function renderTransactionsPage(verdict: TransactionVerdict, title = "His
 <p class="summary">${transactionCount} transactions, ${failedCount} failed, ${unknownOutcomeCount} of unknown outcome, model ${verdict.model}. Strongest models not ruled out: ${
     strongest.join(", ") || "none"
   }.</p>
+${verdict.verdict === "legal" ? `<p>${escapeHtml(describePass(verdict))}</p>` : ""}
+${first === undefined ? "" : `<p class="why"><b>${first.type}:</b> ${escapeHtml(first.text)}</p>`}
 ${remarks.map(({ text }) => `<p class="why">${escapeHtml(text)}</p>`).join("\n")}
 </header>
 ${types.length === 0 ? "" : typesTable(types, verdict)}

@@ -349,7 +349,7 @@ export class RegisterAnalysis implements Analysis {
 
   /**
    * Reports `garbage-read` for values that were never written. Unless `startsEmpty` is set, one
-   * such value per key is accepted as its initial value.
+   * such value per key is accepted as its initial value, provided that no version precedes it.
    */
   #checkUnwritten(startsEmpty: boolean): void {
     const readers = new Map<number, { readonly version: number; readonly reader: number }[]>();
@@ -369,10 +369,16 @@ export class RegisterAnalysis implements Analysis {
       }
     }
     const contradicting = new Set(this.#order.cycles.flatMap(({ versions }) => versions));
+    const preceded = new Set<number>();
+    this.#versionKeys().forEach((key, version) => {
+      const own = readers.get(key);
+      if (own?.length !== 1 || this.#versions.second.items[own[0]!.version] === NIL) return;
+      if (this.#order.isBefore(key, version, own[0]!.version)) preceded.add(key);
+    });
     let silent = 0;
-    for (const own of readers.values()) {
+    for (const [key, own] of readers) {
       const unwritten = own.filter(({ version }) => this.#versions.second.items[version] !== NIL);
-      const isSure = startsEmpty || own.length > 1;
+      const isSure = startsEmpty || own.length > 1 || preceded.has(key);
       for (const { version, reader } of unwritten) {
         if (contradicting.has(version)) continue;
         if (!isSure) {
@@ -386,7 +392,11 @@ export class RegisterAnalysis implements Analysis {
             values: [v],
             transactions: [this.#record.tell(reader)],
             text: `T1 read ${show(k)} as ${show(v)}, which no transaction wrote` +
-              (startsEmpty ? "." : ", and the values read cannot all be the key's initial value."),
+              (startsEmpty
+                ? "."
+                : preceded.has(key)
+                ? ". It cannot be the initial value, because the key had already been written."
+                : ", and the values read cannot all be the key's initial value."),
           };
         });
       }

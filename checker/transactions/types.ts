@@ -36,8 +36,8 @@ export interface TransactionEvent {
    */
   readonly value?: Json;
   /**
-   * Function name. Only `txn` events are used, plus `read` and `write` events that hold a list of
-   * steps.
+   * Function name: `txn`, or `read` or `write` with a list of steps. Any other is an error, except
+   * in events of the process `nemesis`.
    */
   readonly f?: string | null;
   readonly index?: number;
@@ -59,10 +59,16 @@ export interface TransactionOptions {
    */
   readonly startsEmpty?: boolean;
   /**
-   * Time limit for the cycle search. A search that reaches it adds a `search-cut-short` remark.
-   * Default: no limit.
+   * Time limit for the searches. If it interrupts the search for a forbidden cycle, the verdict is
+   * `unknown`. If it interrupts only the exact search, a `legal` verdict is not `proven`. Default:
+   * no limit.
    */
   readonly timeoutMs?: number;
+  /**
+   * Deterministic limit on the exact search over version orders, which 0 disables. Default: 2
+   * million, which suffices for most histories of up to about 90,000 reads and writes.
+   */
+  readonly exactStepsMax?: number;
   /**
    * Maximum number of examples reported per anomaly type. All anomalies are counted. Default: 10.
    */
@@ -138,7 +144,8 @@ export interface Remark {
     | "empty-transaction-graph"
     | "unwritten-value"
     | "repeated-value"
-    | "search-cut-short";
+    | "search-cut-short"
+    | "exact-search-cut-short";
   readonly text: string;
 }
 
@@ -148,6 +155,11 @@ export interface TransactionVerdict {
    * inconclusive, in which case `remarks` gives the reason.
    */
   readonly verdict: "legal" | "illegal" | "unknown";
+  /**
+   * Whether the verdict is `legal` and an execution was found that explains every read. A `legal`
+   * verdict that is not proven means only that no anomaly was found.
+   */
+  readonly proven: boolean;
   readonly model: TransactionModel;
   readonly consistency: ConsistencyModel;
   /** Anomaly types found that the requested model forbids, most severe first. */

@@ -26,6 +26,7 @@ export {
 export {
   type AnyModel,
   type AnyNondeterministicModel,
+  type BrokenInvariant,
   determinize,
   type Model,
   type NondeterministicModel,

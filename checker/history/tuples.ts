@@ -6,7 +6,14 @@ import { HistoryError, isKnown, type Json, type Operation } from "./types.ts";
 type Fields = { readonly [name: string]: Json | undefined };
 
 /** Functions whose invocation carries a value. All others are queries and are invoked with null. */
-const GIVING: ReadonlySet<unknown> = new Set(["write", "add", "remove", "contains", "enqueue"]);
+const GIVING: ReadonlySet<unknown> = new Set([
+  "write",
+  "add",
+  "remove",
+  "contains",
+  "enqueue",
+  "transfer",
+]);
 
 /**
  * Returns whether the history uses `[key, value]` tuples. To distinguish it from a register that

@@ -42,6 +42,13 @@ export type RegisterAccess =
   | { readonly kind: "write"; readonly value: Json }
   | { readonly kind: "read"; readonly value: Json };
 
+/** A violation that one operation shows, whatever the order of the others. */
+export interface BrokenInvariant {
+  /** Name of the anomaly in lower case, such as "wrong total". */
+  readonly type: string;
+  readonly text: string;
+}
+
 interface ModelBase<State, Op extends Operation> {
   readonly name: string;
   /** Returns the initial state. */
@@ -173,6 +180,11 @@ interface ModelBase<State, Op extends Operation> {
    * `resets`.
    */
   beginning?(operation: Op): Op | undefined;
+  /**
+   * Returns the invariant that the operation breaks. Only models that check invariants in `place`
+   * instead of searching for an order define it. Their `describe` must include the violation.
+   */
+  brokenInvariant?(operation: Op): BrokenInvariant | undefined;
   /** Returns an error message if the model does not support the operation, otherwise undefined. */
   validate?(operation: Op): string | undefined;
   /** Returns a human-readable line, such as `put("a", 1) -> 201 @7`. */

@@ -10,7 +10,7 @@ import type { AnyModel, AnyNondeterministicModel } from "./model.ts";
 import { multiRegister } from "./multi_register.ts";
 import { casRegister, register } from "./register.ts";
 import { set } from "./set.ts";
-import { bank, counter, totalQueue } from "./aggregate_checkers.ts";
+import { bankFromInit, counter, totalQueue } from "./aggregate_checkers.ts";
 import { fieldsOf, show } from "./values.ts";
 
 /** Serializable reference to a built-in model and its initial value. */
@@ -35,7 +35,7 @@ const FACTORIES: Readonly<Record<string, Factory>> = {
   "fifo-queue": (init) => fifoQueue(requireList("fifo-queue", init)),
   "total-queue": () => totalQueue(),
   "counter": (init) => counter(requireNumber("counter", init)),
-  "bank": (init) => bank(requireNumber("bank", init)),
+  "bank": bankFromInit,
 };
 
 export const MODEL_NAMES: readonly string[] = Object.keys(FACTORIES);

@@ -88,6 +88,10 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
           ? `a read must return the list of elements: got ${show(operation.output)}`
           : undefined;
       }
+      const answer = isKnown(operation) ? operation.output ?? true : true;
+      if (f === "contains" && typeof answer !== "boolean") {
+        return `contains must return true or false: got ${show(answer)}`;
+      }
       return value === undefined ? `${f} needs a value` : undefined;
     },
     describe,

@@ -131,6 +131,16 @@ function multiInput(random: () => number): Json {
   return { f: "txn", value: accesses };
 }
 
+const APPENDS: Omit<Shape, "model"> = {
+  input: (random) => {
+    const f = pick(random, ["get", "append", "put"]);
+    const key = pick(random, letters);
+    return f === "get" ? { f, key } : { f, key, value: pick(random, ["p", "q"]) };
+  },
+  output: (input, random) =>
+    fields(input).f === "get" ? pick(random, ["", "p", "q", "pq", "qp", "pp"]) : null,
+};
+
 /** Input and output generators for each model under test. */
 export const SHAPES: Readonly<Record<string, Shape>> = {
   "register": {
@@ -168,16 +178,8 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
         [kind, name, value],
       ) => [kind!, name!, kind === "read" ? pick(random, values) : value!]),
   },
-  "append-kv": {
-    model: modelNamed({ name: "append-kv" }),
-    input: (random) => {
-      const f = pick(random, ["get", "append", "put"]);
-      const key = pick(random, letters);
-      return f === "get" ? { f, key } : { f, key, value: pick(random, ["p", "q"]) };
-    },
-    output: (input, random) =>
-      fields(input).f === "get" ? pick(random, ["", "p", "q", "pq", "qp", "pp"]) : null,
-  },
+  "append-kv": { model: modelNamed({ name: "append-kv" }), ...APPENDS },
+  "append-kv-whole": { model: modelNamed({ name: "append-kv-whole" }), ...APPENDS },
   "kv": { model: modelNamed({ name: "kv" }), input: kvInput, output: kvOutput },
   "kv-txn": { model: modelNamed({ name: "kv-txn" }), input: txnInput, output: txnOutput },
   "set": {
@@ -195,6 +197,11 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
   },
   "mutex": {
     model: modelNamed({ name: "mutex" }),
+    input: (random) => ({ f: pick(random, ["acquire", "release"]) }),
+    output: (_input, random) => (random() < 0.25 ? false : null),
+  },
+  "semaphore": {
+    model: modelNamed({ name: "semaphore" }),
     input: (random) => ({ f: pick(random, ["acquire", "release"]) }),
     output: (_input, random) => (random() < 0.25 ? false : null),
   },

@@ -49,6 +49,20 @@ export function explain(
   options: ExplainOptions,
 ): Counterexample {
   const { budget } = options;
+  const broken = whole.operations.findIndex((operation) => model.brokenInvariant?.(operation));
+  if (broken >= 0) {
+    return {
+      partition: options.partition,
+      operations: [whole.ids[broken]!],
+      open: [],
+      blocked: whole.ids[broken]!,
+      minimal: true,
+      verified: true,
+      prefix: [],
+      states: [],
+      explanation: `${describeOperation(model, whole.operations[broken]!)}.`,
+    };
+  }
   const pool = new PagePool();
   if (options.search !== undefined && (options.minimize === false || budget.expired())) {
     return asFound(model, whole, options.partition, options.search);

@@ -2,11 +2,14 @@
 
 import { escapeControls } from "../escape.ts";
 import type { ParsedHistory } from "../history/parse.ts";
+import { isKnown, type Operation } from "../history/types.ts";
 import {
   type AnyModel,
   type AnyNondeterministicModel,
+  deterministic,
   preprocessHistory,
 } from "../models/model.ts";
+import { formatCounts, summarizeAnomalies } from "../verdict/anomalies.ts";
 import { buildRows } from "../verdict/rows.ts";
 import type { Verdict } from "../verdict/types.ts";
 
@@ -27,15 +30,39 @@ export function reportText(
     `${verdict.elapsedMs.toFixed(verdict.elapsedMs < 10 ? 1 : 0)} ms)`;
   const lines = [head];
   if (verdict.reason !== undefined) lines.push(`  ${verdict.reason}`);
-  if (history.nilReadCount > 0) lines.push(`  ${nilNote(history)}`);
   const { counterexample } = verdict;
+  const operations = counterexample === undefined
+    ? []
+    : preprocessHistory(history.operations, model);
   if (counterexample !== undefined) {
-    lines.push(`  ${counterexample.explanation}`);
+    const summary = summarizeAnomalies(
+      deterministic(model),
+      operations,
+      counterexample,
+      history.failed,
+    );
+    const counts = formatCounts(summary);
+    lines.push(`  ${summary.headline}`, ...counts === undefined ? [] : [`  ${counts}`]);
+  }
+  if (history.nilReadCount > 0) lines.push(`  ${nilNote(history)}`);
+  const blank = history.nil === "absent" ? history.operations.filter(isBlankRead) : [];
+  if (blank.length > 0) {
+    lines.push(
+      `  Completed reads without a value match any value: ${blank.length}, ` +
+        `the first in line ${blank[0]!.line}`,
+    );
+  }
+  if (model.brokenInvariant !== undefined) {
+    if (verdict.verdict === "linearizable") {
+      lines.push(
+        `  The invariants of ${model.name} hold. This model does not search for an order.`,
+      );
+    }
+  } else if (counterexample !== undefined) {
     lines.push(
       `  ${counterexample.minimal ? "Minimal illegal" : "Illegal"} sub-history` +
         `${counterexample.verified ? ", verified" : ""}:`,
     );
-    const operations = preprocessHistory(history.operations, model);
     const rows = buildRows(model as AnyModel, operations, counterexample, LISTED_MAX);
     for (const { mark, text, why } of rows) {
       lines.push(`  ${mark} ${text}${why === "" ? "" : `: ${why}`}`);
@@ -44,6 +71,11 @@ export function reportText(
     if (more > 0) lines.push(`    and ${more} more`);
   }
   return lines.map(escapeControls).join("\n");
+}
+
+function isBlankRead(operation: Operation): boolean {
+  return operation.output === undefined && isKnown(operation) &&
+    (operation.input as { readonly f?: unknown } | null)?.f === "read";
 }
 
 /** Describes how reads of null were interpreted and how to select the other interpretation. */

@@ -15,6 +15,7 @@ const CARRIAGE_RETURN = 13;
 export class NdjsonReader {
   readonly #builder: OperationBuilder;
   readonly #operations: Operation[] = [];
+  readonly #failed: Operation[] = [];
   readonly #fail: FailMeaning;
   #rest = "";
   #line = 1;
@@ -51,6 +52,11 @@ export class NdjsonReader {
     if (this.#rest !== "") this.#lines(this.#rest);
     this.#rest = "";
     return this.#kind === "operations" ? this.#operations : this.#builder.end();
+  }
+
+  /** Returns the failed operations that `end` omits. */
+  failed(): Operation[] {
+    return this.#kind === "operations" ? this.#failed : this.#builder.failed();
   }
 
   #lines(text: string): void {
@@ -123,7 +129,10 @@ export class NdjsonReader {
     }
     if (type === "fail") {
       const f = (input as { f?: unknown } | null)?.f;
-      if (this.#fail === "did-not-happen" || f !== "cas") return;
+      if (this.#fail === "did-not-happen" || f !== "cas") {
+        this.#failed.push({ ...fields, line } as unknown as Operation);
+        return;
+      }
       fields.failed = true;
     }
     if (type === "info") fields.return = null;

@@ -116,6 +116,11 @@ export class OperationBuilder {
     return this.#operations.filter((_, index) => !dropped.has(index));
   }
 
+  /** Returns the failed operations that `end` omits. */
+  failed(): Operation[] {
+    return this.#dropped.map((index) => this.#operations[index]!);
+  }
+
   #checkSame(operation: OpenOperation, event: HistoryEvent): void {
     const f = functionOf(operation.input);
     if (event.f !== undefined && f !== undefined && event.f !== f) {

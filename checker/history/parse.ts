@@ -51,6 +51,8 @@ export interface ParsedHistory {
    */
   readonly nilReadCount: number;
   readonly operations: Operation[];
+  /** Failed operations. They had no effect, and serve only to explain a read of their values. */
+  readonly failed?: readonly Operation[];
 }
 
 /**
@@ -128,7 +130,8 @@ export class HistoryReader {
     numberPositions(operations);
     const nil = this.#options.nil ??
       (format === "edn" || format === "jepsen-txt" ? "unknown" : "absent");
-    return { format, fail, nil, nilReadCount: applyNil(operations, nil), operations };
+    const nilReadCount = applyNil(operations, nil);
+    return { format, fail, nil, nilReadCount, operations, failed: reader.failed() };
   }
 
   #fail(): FailMeaning {

@@ -20,13 +20,15 @@ export function startPage(): void {
   const LABEL_WIDTH = 92;
   const TEXT_WIDTH_MIN = 34;
   const POINTS_MAX = 1500;
+  const SPREAD_OPERATIONS_MAX = 40;
+  const CAPTION_HEIGHT = 16;
 
   const counterexample = new Set(data.counterexample);
   /**
    * An operation with its chart coordinates. These are ranks among the displayed events, so hidden
    * events leave no gaps.
    */
-  type Drawn = PageOperation & { from: number; to: number | undefined };
+  type Drawn = PageOperation & { from: number; to: number | undefined; lane: number };
   const hits: Drawn[] = [];
   const hitIds = new Set<number>();
   let hitAt = -1;
@@ -34,9 +36,11 @@ export function startPage(): void {
   /** Event number for each rank on the chart. */
   let events: number[] = [];
   let lanes: { name: string; operations: Drawn[]; ends: number[] }[] = [];
-  let laneOf = new Map<string, number>();
   let chain: Drawn[] = [];
   let span = 1;
+  /** Whether each operation has its own lane and a label above its bar, which is never clipped. */
+  let isSpread = false;
+  let laneHeight = LANE_HEIGHT;
   /** Viewport: the leftmost rank, the pixels per rank, and the vertical offset in pixels. */
   let left = 0;
   let scale = 10;
@@ -73,18 +77,24 @@ export function startPage(): void {
     }
     events = [...numbers].sort((a, b) => a - b);
     const rank = new Map(events.map((event, i) => [event, i]));
-    operations = chosen.map((operation) => ({
+    isSpread = only && chosen.length <= SPREAD_OPERATIONS_MAX;
+    laneHeight = LANE_HEIGHT + (isSpread ? CAPTION_HEIGHT : 0);
+    if (isSpread) chosen.sort((a, b) => a.call - b.call);
+    const processes = chosen.map((operation) => operation.process);
+    const names = isSpread
+      ? processes
+      : [...new Set(processes)].sort((a, b) => Number(a) - Number(b) || (a < b ? -1 : 1));
+    const laneOf = new Map(names.map((name, i) => [name, i]));
+    operations = chosen.map((operation, i) => ({
       ...operation,
+      lane: isSpread ? i : laneOf.get(operation.process)!,
       from: rank.get(operation.call)!,
       to: operation.end === undefined ? undefined : rank.get(operation.end)!,
     }));
-    const names = [...new Set(operations.map((operation) => operation.process))];
-    names.sort((a, b) => Number(a) - Number(b) || (a < b ? -1 : 1));
-    laneOf = new Map(names.map((name, i) => [name, i]));
     lanes = names.map((name) => ({ name, operations: [], ends: [] }));
     span = Math.max(events.length, 1);
     for (const operation of operations) {
-      lanes[laneOf.get(operation.process)!]!.operations.push(operation);
+      lanes[operation.lane]!.operations.push(operation);
     }
     for (const lane of lanes) {
       lane.operations.sort((a, b) => a.from - b.from);
@@ -95,24 +105,26 @@ export function startPage(): void {
       );
     }
     chain = operations.filter((operation) =>
-      operation.place !== undefined && (part >= 0 || data.parts.length === 1)
+      !isSpread && operation.place !== undefined && (part >= 0 || data.parts.length === 1)
     )
       .sort((a, b) => a.place! - b.place!);
-    const room = lanes.length * LANE_HEIGHT + AXIS_HEIGHT + 8;
-    canvas.style.height = `min(60vh, ${Math.min(Math.max(room, 120), 620)}px)`;
+    const room = lanes.length * laneHeight + AXIS_HEIGHT + 8;
+    canvas.style.height = isSpread
+      ? `${room}px`
+      : `min(60vh, ${Math.min(Math.max(room, 120), 620)}px)`;
   }
 
   const xOf = (rank: number) => LABEL_WIDTH + (rank - left) * scale;
-  const yOf = (lane: number) => AXIS_HEIGHT + lane * LANE_HEIGHT - top;
+  const yOf = (lane: number) => AXIS_HEIGHT + lane * laneHeight - top;
   const endOf = (operation: Drawn) => operation.to ?? span + 1;
 
   function clamp(): void {
     const room = Math.max(width - LABEL_WIDTH, 50);
-    scale = Math.min(Math.max(scale, room / (span + 2)), 200);
+    scale = Math.max(Math.min(scale, 200), room / (span + 2));
     left = Math.min(Math.max(left, -1), Math.max(span + 1 - room / scale, -1));
     top = Math.min(
       Math.max(top, 0),
-      Math.max(lanes.length * LANE_HEIGHT + AXIS_HEIGHT + 6 - height, 0),
+      Math.max(lanes.length * laneHeight + AXIS_HEIGHT + 6 - height, 0),
     );
   }
 
@@ -128,7 +140,7 @@ export function startPage(): void {
     const long = Math.min(endOf(operation) - operation.from, 20);
     scale = Math.min(Math.max(scale, 44), Math.max(room / (long * 3), 8));
     left = operation.from + long / 2 - room / scale / 2;
-    top = laneOf.get(operation.process)! * LANE_HEIGHT - height / 2 + AXIS_HEIGHT;
+    top = operation.lane * laneHeight - height / 2 + AXIS_HEIGHT;
     selected = operation;
     clamp();
     draw();
@@ -172,12 +184,12 @@ export function startPage(): void {
     context.font = "12px system-ui, sans-serif";
     context.textBaseline = "middle";
     const right = left + (width - LABEL_WIDTH) / scale;
-    const firstLane = Math.max(0, Math.floor(top / LANE_HEIGHT));
-    const lastLane = Math.min(lanes.length, Math.ceil((top + height) / LANE_HEIGHT));
+    const firstLane = Math.max(0, Math.floor(top / laneHeight));
+    const lastLane = Math.min(lanes.length, Math.ceil((top + height) / laneHeight));
     for (let lane = firstLane; lane < lastLane; lane++) {
       if (lane % 2 === 0) continue;
       context.fillStyle = colours.stripe;
-      context.fillRect(0, yOf(lane), width, LANE_HEIGHT);
+      context.fillRect(0, yOf(lane), width, laneHeight);
     }
     context.save();
     context.beginPath();
@@ -192,7 +204,7 @@ export function startPage(): void {
 
   function paintLane(lane: number, right: number): void {
     const list = lanes[lane]!.operations;
-    const y = yOf(lane) + (LANE_HEIGHT - BAR_HEIGHT) / 2;
+    const y = yOf(lane) + laneHeight - (LANE_HEIGHT + BAR_HEIGHT) / 2;
     let lastPixel = -1;
     for (let i = firstInView(lanes[lane]!); i < list.length; i++) {
       const operation = list[i]!;
@@ -239,7 +251,12 @@ export function startPage(): void {
     // Start the label at the visible part of the bar.
     const textFrom = Math.max(x, LABEL_WIDTH) + 5;
     const room = Math.min(x + long, width) - textFrom - 4;
-    if (room >= TEXT_WIDTH_MIN) {
+    if (isSpread) {
+      const latest = width - context.measureText(operation.text).width - 8;
+      const from = Math.max(Math.min(x, latest), LABEL_WIDTH);
+      context.fillStyle = colours.text;
+      context.fillText(operation.text, from, y - CAPTION_HEIGHT / 2 - 1, width - from - 8);
+    } else if (room >= TEXT_WIDTH_MIN) {
       context.fillStyle = operation.end === undefined ? colours.text : "#fff";
       context.save();
       context.beginPath();
@@ -260,7 +277,7 @@ export function startPage(): void {
       if (moment < left - 5 || moment > right + 5) continue;
       points.push([
         xOf(moment),
-        yOf(laneOf.get(operation.process)!) + (LANE_HEIGHT + BAR_HEIGHT) / 2,
+        yOf(operation.lane) + laneHeight - (LANE_HEIGHT - BAR_HEIGHT) / 2,
       ]);
       if (points.length > POINTS_MAX) return;
     }
@@ -286,7 +303,7 @@ export function startPage(): void {
     context.fillRect(0, 0, LABEL_WIDTH - 6, height);
     context.textAlign = "right";
     for (let lane = firstLane; lane < lastLane; lane++) {
-      const y = yOf(lane) + LANE_HEIGHT / 2;
+      const y = yOf(lane) + laneHeight / 2;
       if (y < AXIS_HEIGHT) continue;
       context.fillStyle = colours.dim;
       context.fillText(shorten(`process ${lanes[lane]!.name}`, 13), LABEL_WIDTH - 12, y);
@@ -320,7 +337,7 @@ export function startPage(): void {
   }
 
   function at(x: number, y: number): Drawn | undefined {
-    const lane = Math.floor((y - AXIS_HEIGHT + top) / LANE_HEIGHT);
+    const lane = Math.floor((y - AXIS_HEIGHT + top) / laneHeight);
     if (x < LABEL_WIDTH || y < AXIS_HEIGHT || lanes[lane] === undefined) return undefined;
     const rank = left + (x - LABEL_WIDTH) / scale;
     const slack = 2 / scale;
@@ -452,7 +469,10 @@ export function startPage(): void {
       fit();
       draw();
     };
-    part.addEventListener("change", again);
+    part.addEventListener("change", () => {
+      only.checked = false;
+      again();
+    });
     only.addEventListener("change", again);
     if (counterexample.size === 0) {
       only.parentElement!.hidden = true;
@@ -546,10 +566,10 @@ export function startPage(): void {
           left += move;
           break;
         case "ArrowUp":
-          top -= LANE_HEIGHT;
+          top -= laneHeight;
           break;
         case "ArrowDown":
-          top += LANE_HEIGHT;
+          top += laneHeight;
           break;
         case "+":
         case "=":
@@ -569,7 +589,8 @@ export function startPage(): void {
   }
 
   readColours();
-  choose(data.shown, false);
+  byId<HTMLInputElement>("only").checked = counterexample.size > 0;
+  choose(data.shown, counterexample.size > 0);
   connect();
   resize();
   fit();
@@ -580,18 +601,18 @@ export function startPage(): void {
         : "Non-linearizable sub-history",
       data.operations.filter(({ id }) => counterexample.has(id)),
     );
-    if (operations.length > 40) goToBlocked();
   }
   paint();
   // Test hooks for locating an operation on the canvas and for measuring the cost of painting.
   page.pontoonPage = {
     paint,
     at: (id: number) => {
+      if (!operations.some((other) => other.id === id)) byId("only").click();
       const operation = operations.find((other) => other.id === id)!;
       reveal(operation);
       return {
         x: xOf(operation.from) + 3,
-        y: yOf(laneOf.get(operation.process)!) + LANE_HEIGHT / 2,
+        y: yOf(operation.lane) + laneHeight / 2,
       };
     },
     visible: () => operations.length,

@@ -7,6 +7,7 @@ import {
   deterministic,
   preprocessHistory,
 } from "../models/model.ts";
+import { formatCounts, summarizeAnomalies } from "../verdict/anomalies.ts";
 import type { PartitionVerdict, Verdict } from "../verdict/types.ts";
 
 /**
@@ -47,7 +48,10 @@ export interface PageData {
   readonly verdict: string;
   readonly summary: string;
   readonly reason?: string;
-  readonly explanation?: string;
+  /** Sentence that names the anomaly. */
+  readonly headline?: string;
+  readonly counts?: string | undefined;
+  readonly explanation?: string | undefined;
   readonly states?: readonly string[];
   readonly minimal?: boolean;
   readonly operations: readonly PageOperation[];
@@ -65,6 +69,7 @@ export function pageData(
   given: AnyModel | AnyNondeterministicModel,
   verdict: Verdict,
   title: string,
+  failed: readonly Operation[] = [],
 ): PageData {
   const model = deterministic(given);
   const history = preprocessHistory(recorded, model);
@@ -74,7 +79,11 @@ export function pageData(
     : verdict.partitions.findIndex((part) => part.key === counterexample.partition);
   const partIndex = new Map(verdict.partitions.map((part, i) => [part.key, i]));
   const partOf = history.map((operation) => partIndex.get(model.partition?.(operation) ?? 0) ?? 0);
-  const ids = selectIds(history, partOf, shown, counterexample?.operations ?? []);
+  const anomalies = counterexample && summarizeAnomalies(model, history, counterexample, failed);
+  const involved = [
+    ...new Set([...counterexample?.operations ?? [], ...anomalies?.operations ?? []]),
+  ];
+  const ids = selectIds(history, partOf, shown, involved);
   const places = replayOrders(history, model, verdict, shown, counterexample?.prefix ?? []);
   const rank = computeRanks(history, ids);
   return {
@@ -84,9 +93,11 @@ export function pageData(
     summary: formatSummary(verdict),
     ...(verdict.reason === undefined ? {} : { reason: verdict.reason }),
     ...(counterexample === undefined ? {} : {
-      explanation: counterexample.explanation,
+      headline: anomalies!.headline,
+      counts: formatCounts(anomalies!),
+      explanation: model.brokenInvariant === undefined ? counterexample.explanation : undefined,
       states: counterexample.states,
-      minimal: counterexample.minimal,
+      minimal: counterexample.minimal && involved.length === counterexample.operations.length,
       blocked: counterexample.blocked,
     }),
     operations: ids.map((id) => {
@@ -111,7 +122,7 @@ export function pageData(
       initial: model.describeState(model.init()),
     })),
     shown,
-    counterexample: counterexample?.operations ?? [],
+    counterexample: involved,
     ...(ids.length === history.length
       ? {}
       : { omitted: `Showing ${ids.length} of ${history.length} operations.` }),

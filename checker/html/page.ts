@@ -10,6 +10,8 @@ import { STYLE } from "./style.ts";
 export interface PageOptions {
   /** Page title. Default: "History". */
   readonly title?: string;
+  /** Operations that the system rejected. They let the page name a dirty read. */
+  readonly failed?: readonly Operation[] | undefined;
 }
 
 /** Returns the HTML report for a history and its verdict. */
@@ -20,7 +22,7 @@ export function renderPage(
   options: PageOptions = {},
 ): string {
   const title = options.title ?? "History";
-  const data = pageData(history, model, verdict, title);
+  const data = pageData(history, model, verdict, title, options.failed);
   // An unescaped "<" could close the script element.
   const json = JSON.stringify(data).replaceAll("<", "\\u003c");
   const verdictText: Readonly<Record<string, string>> = {
@@ -41,10 +43,22 @@ export function renderPage(
 <h1><span class="badge ${data.verdict}">${verdictText[data.verdict]}</span> ${
     escapeHtml(title)
   }</h1>
+${
+    data.headline === undefined
+      ? ""
+      : `<div class="why"><b>${escapeHtml(data.headline)}</b>${
+        data.counts === undefined ? "" : `<br>${escapeHtml(data.counts)}`
+      }${
+        data.explanation === undefined
+          ? ""
+          : `<details><summary>Why no order exists</summary>${
+            escapeHtml(data.explanation)
+          }</details>`
+      }</div>`
+  }
 <p class="summary">${escapeHtml(data.summary)}${
     data.omitted === undefined ? "" : ` ${escapeHtml(data.omitted)}`
   }</p>
-${data.explanation === undefined ? "" : `<p class="why">${escapeHtml(data.explanation)}</p>`}
 ${data.reason === undefined ? "" : `<p class="why">${escapeHtml(data.reason)}</p>`}
 </header>
 <nav>

@@ -17,6 +17,7 @@ h1 { font-size: 20px; margin: 0 0 4px; font-weight: 600; overflow-wrap: anywhere
 .summary { color: var(--dim); margin: 0 0 10px; }
 .why { max-width: 100ch; margin: 0 0 12px; padding: 8px 14px; border-left: 4px solid var(--bad);
   background: var(--stripe); overflow-wrap: anywhere; }
+.why b { font-weight: 600; } .why details { color: var(--dim); } summary { cursor: pointer; }
 nav { display: flex; flex-wrap: wrap; gap: 8px; align-items: center; margin: 12px 0 8px; }
 nav .grow { flex: 1; } label { color: var(--dim); } select, input, button { font: inherit; color: inherit;
   background: var(--page); border: 1px solid var(--line); border-radius: 6px; padding: 3px 9px; }

@@ -410,12 +410,8 @@ function describeOutput(operation: KvOperation): string {
   return parts.join(" ") || "done";
 }
 
+/** Describes the key in terms of the history, without the bounds that the model only assumes. */
 export function describeCell(cell: Cell): string {
-  if (!cell.present) {
-    return cell.lowest > 0
-      ? `absent since @${cell.lowest}${cell.exact ? "" : " or later"}`
-      : "absent";
-  }
-  const revision = cell.exact ? `@${cell.lowest}` : `@${cell.lowest} or later`;
-  return `${show(cell.value)} ${revision}${cell.mayExpire ? ", may expire" : ""}`;
+  if (!cell.present) return cell.exact ? `absent since @${cell.lowest}` : "absent";
+  return cell.exact ? `${show(cell.value)} @${cell.lowest}` : show(cell.value);
 }

@@ -110,7 +110,7 @@ export function kvTxn(init: Json = null): NondeterministicModel<State, KvTxnOper
     describeState: (state) =>
       `{${
         [...state.entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, entry]) =>
-          `${key}: ${show(entry.value)} ${state.revisions.describe(entry.revision)}`
+          `${key}: ${show(entry.value)}${entry.revision >= 0 ? ` @${entry.revision}` : ""}`
         ).join(", ")
       }}`,
   };

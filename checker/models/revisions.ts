@@ -167,12 +167,6 @@ export class Revisions {
       ).join(",")
     }`;
   }
-
-  describe(ref: RevisionRef): string {
-    if (ref >= 0) return `@${ref}`;
-    const { lowest, highest } = this.#symbols[-ref - 1]!;
-    return highest === Infinity ? `@${lowest} or later` : `@${lowest} to ${highest}`;
-  }
 }
 
 /** Returns the minimum difference between the revisions of two consecutive writes. */

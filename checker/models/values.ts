@@ -33,6 +33,7 @@ const SHOWN_LENGTH_MAX = 60;
 
 /** Formats a value as JSON for display, eliding the middle of a long value. */
 export function show(value: Json | undefined): string {
+  if (value === UNSEEN) return "the value of a write of unknown outcome";
   const text = value === undefined ? "nothing" : canonical(value);
   if (text.length <= SHOWN_LENGTH_MAX) return text;
   const half = SHOWN_LENGTH_MAX / 2;

@@ -64,6 +64,7 @@ Deno.test({
         assertStringIncludes(await page.textContent("h1") ?? "", "stale </script> read");
         assertStringIncludes(await page.textContent(".why") ?? "", "cannot be linearized");
         assertStringIncludes(await page.textContent("table") ?? "", 'write("<b>&")');
+        assert(await page.isChecked("#only"), "the timeline does not open on the counterexample");
         const evaluate = page.evaluate.bind(page) as (
           code: string,
         ) => Promise<{ x: number; y: number }>;

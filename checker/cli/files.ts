@@ -2,6 +2,8 @@
 // UTF-16, and strips the line prefixes of container logs. The output is UTF-8 in chunks, so a
 // history may exceed the maximum string length.
 
+import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
+import process from "node:process";
 import { HistoryReader, type ParsedHistory, type ParseOptions } from "../history/parse.ts";
 import { HistoryError } from "../history/types.ts";
 
@@ -23,7 +25,7 @@ const CONTAINER =
 /**
  * Reads and parses a history.
  *
- * @throws HistoryError if the history is malformed, or `Deno.errors.*` if the file cannot be read.
+ * @throws HistoryError if the history is malformed, or a system error if the file cannot be read.
  */
 export async function readHistoryFile(
   path: string,
@@ -47,29 +49,32 @@ export async function readHistoryFile(
  * Yields the bytes of a history as UTF-8. A chunk is valid only until the next one is requested.
  *
  * @param path A file, a folder, or "-" for standard input.
- * @throws HistoryError, Deno.errors.*
+ * @throws HistoryError, or a system error if the file cannot be read.
  */
 export async function* openHistory(path: string): AsyncGenerator<Uint8Array> {
-  const chunks = path === "-" ? Deno.stdin.readable : readChunks(await resolveHistoryFile(path));
+  const chunks = path === "-" ? process.stdin : readChunks(resolveHistoryFile(path));
   yield* withoutContainers(withLineFeeds(inUtf8(unzipped(chunks))));
 }
 
-async function resolveHistoryFile(path: string): Promise<string> {
-  if (!(await Deno.stat(path)).isDirectory) return path;
+function resolveHistoryFile(path: string): string {
+  if (!statSync(path).isDirectory()) return path;
   for (const name of NAMES) {
     const inside = `${path.replace(/\/+$/, "")}/${name}`;
-    const found = await Deno.stat(inside).catch(() => undefined);
-    if (found !== undefined) return found.isDirectory ? await resolveHistoryFile(inside) : inside;
+    if (existsSync(inside)) return resolveHistoryFile(inside);
   }
   throw new HistoryError(`the folder contains no history: expected one of ${NAMES.join(", ")}`);
 }
 
 async function* readChunks(path: string): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-  using file = await Deno.open(path, { read: true });
+  const file = openSync(path, "r");
   const chunk = new Uint8Array(CHUNK_SIZE_BYTES);
   // Reading is cheap compared with parsing, and a synchronous read saves a thread hop per chunk.
-  for (let size = file.readSync(chunk); size !== null; size = file.readSync(chunk)) {
-    yield chunk.subarray(0, size);
+  try {
+    for (let size = readSync(file, chunk); size > 0; size = readSync(file, chunk)) {
+      yield chunk.subarray(0, size);
+    }
+  } finally {
+    closeSync(file);
   }
 }
 
@@ -113,8 +118,10 @@ async function* unzipped(chunks: Chunks): AsyncGenerator<Uint8Array<ArrayBuffer>
     };
     yield* ReadableStream.from(copies()).pipeThrough(new DecompressionStream("gzip"));
   } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    throw new HistoryError(`the gzip file is corrupt or truncated: ${error.message}`);
+    // Node 20 throws zlib's own errors instead of a TypeError.
+    const { code = "", message } = error as Error & { readonly code?: string };
+    if (!(error instanceof TypeError) && !code.startsWith("Z_")) throw error;
+    throw new HistoryError(`the gzip file is corrupt or truncated: ${message}`);
   }
 }
 

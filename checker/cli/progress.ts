@@ -1,5 +1,7 @@
 // Progress bar for long checks. Writes to standard error, and only if that is a terminal.
 
+import { writeSync } from "node:fs";
+import { isatty } from "node:tty";
 import type { Progress } from "../check.ts";
 
 const WIDTH = 30;
@@ -9,7 +11,7 @@ const INTERVAL_MS = 100;
 
 export class ProgressBar {
   readonly #label: string;
-  readonly #enabled = Deno.stderr.isTerminal();
+  readonly #enabled = isatty(2);
   readonly #startedAt = performance.now();
   #shownAt = 0;
 
@@ -36,6 +38,6 @@ export class ProgressBar {
   }
 
   #write(text: string): void {
-    Deno.stderr.writeSync(new TextEncoder().encode(text));
+    writeSync(2, text);
   }
 }

@@ -1,6 +1,7 @@
 // The `check` command for transactional histories: reads a file, checks it and prints the
 // anomalies.
 
+import { writeFileSync } from "node:fs";
 import { escapeControls } from "../escape.ts";
 import { logEvents } from "../history/logs.ts";
 import { detectFormat, type Format } from "../history/parse.ts";
@@ -55,7 +56,7 @@ function isJson(format: Format): boolean {
 /**
  * Reads a transactional history.
  *
- * @throws HistoryError if the history is malformed, `Deno.errors.*` if the file cannot be read, or
+ * @throws HistoryError if the history is malformed, a system error if the file cannot be read, or
  * TypeError if it is not UTF-8.
  */
 export async function readTransactions(
@@ -88,7 +89,7 @@ export async function checkTransactionsFile(
       ? escapeControls(JSON.stringify({ file: path, ...verdict }))
       : reportTransactions(path, verdict),
   );
-  if (html !== undefined) await Deno.writeTextFile(html, renderTransactionsPage(verdict, path));
+  if (html !== undefined) writeFileSync(html, renderTransactionsPage(verdict, path));
   return verdict;
 }
 

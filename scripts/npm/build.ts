@@ -1,6 +1,8 @@
 // `deno task build:package`: builds the modules of the `pontoon` npm package. `out/client` is the
-// SDK. `out/local` adds `openLocal()` and the bundled node that it starts.
+// SDK. `out/local` adds `openLocal()` and the bundled node that it starts. `out/checker` is the
+// checker.
 
+import { buildChecker } from "../build_checker.ts";
 import { buildClient } from "../build_client.ts";
 import { bundle, ROOT } from "../support/bundle.ts";
 
@@ -9,6 +11,7 @@ const SDK_SOURCE = "../client/mod.ts";
 const SDK_BUILT = "../client/mod.js";
 
 await buildClient(`${ROOT}out/client`);
+await buildChecker(`${ROOT}out/checker`);
 await bundle("src/local/main.ts", "--platform", "deno", "--output", `${OUT}/main.js`);
 
 // The SDK stays an import, so that both entry points share its classes.

@@ -14,7 +14,7 @@ const BUILT = "out/local/mod.d.ts";
 function isBuilt() {
   if (!existsSync("out/client/package.json")) return false;
   const builtMs = statSync(BUILT, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  const files = ["src", "scripts"].flatMap((folder) =>
+  const files = ["src", "checker", "scripts"].flatMap((folder) =>
     readdirSync(folder, { recursive: true }).map((file) => join(folder, file))
   );
   return ["deno.json", ...files].every((file) => statSync(file).mtimeMs < builtMs);

@@ -23,6 +23,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/scripts/deno_versions_test.ts",
   "test/scripts/npm_package_test.ts",
   "test/scripts/packaging_test.ts",
+  "test/scripts/release_checker_test.ts",
   "test/scripts/release_client_test.ts",
   "checker/test/page_test.ts",
   "checker/test/verdict_test.ts",

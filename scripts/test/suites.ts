@@ -55,6 +55,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 600_000 },
   { path: "test/scripts/deno_versions_test.ts", ...PROCESSES, timeoutMs: 600_000 },
   { path: "test/local", ...LONG },
+  { path: "test/scripts/release_checker_test.ts", ...LONG, timeoutMs: 600_000 },
   { path: "test/chaos/maelstrom_python_test.ts", ...LONG },
   { path: "test/chaos/maelstrom_test.ts", ...LONG },
   { path: "test/chaos/program_test.ts", ...LONG, urgent: true },

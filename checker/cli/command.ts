@@ -1,0 +1,127 @@
+// The `check` command. Reads histories, prints a verdict for each, and sets the exit code.
+
+import { writeFileSync } from "node:fs";
+import { escapeControls } from "../escape.ts";
+import { HistoryError, isKnown } from "../history/types.ts";
+import { modelNamed } from "../models/registry.ts";
+import type { TransactionVerdict } from "../transactions/mod.ts";
+import type { Verdict } from "../verdict/types.ts";
+import { checkParallel } from "../workers/parallel.ts";
+import { renderPage } from "../html/page.ts";
+import { readHistoryFile } from "./files.ts";
+import { type CliOptions, parseArguments, USAGE, UsageError } from "./options.ts";
+import { ProgressBar } from "./progress.ts";
+import { reportJson, reportText } from "./report.ts";
+import { checkTransactionsFile } from "./transactions.ts";
+
+const EXIT_LINEARIZABLE = 0;
+const EXIT_ILLEGAL = 1;
+const EXIT_UNKNOWN = 2;
+const EXIT_USAGE = 64;
+/** Exit code for an internal error, which implies nothing about the history. */
+const EXIT_FAILED = 70;
+const MEMORY_BYTES_DEFAULT = 2e9;
+
+/** Codes of the system errors that mean that the user named an unusable file. */
+const FILE_ERRORS: ReadonlySet<unknown> = new Set([
+  "ENOENT",
+  "EACCES",
+  "EPERM",
+  "EISDIR",
+  "ENOTDIR",
+]);
+
+/** Runs the command, which the help calls `name`, and returns its exit code. */
+export async function main(args: readonly string[], name = "check"): Promise<number> {
+  const usage = USAGE.replace("check", name);
+  let options: CliOptions | "help";
+  try {
+    options = parseArguments(args);
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    console.error(`${error.message}\n\n${usage}`);
+    return EXIT_USAGE;
+  }
+  if (options === "help") {
+    console.log(usage);
+    return EXIT_LINEARIZABLE;
+  }
+  let worst = EXIT_LINEARIZABLE;
+  for (const file of options.files) worst = worse(worst, await checkFile(file, options));
+  return worst;
+}
+
+/** Returns the more severe exit code: errors outrank `illegal`, which outranks `unknown`. */
+function worse(a: number, b: number): number {
+  const order = [EXIT_LINEARIZABLE, EXIT_UNKNOWN, EXIT_ILLEGAL, EXIT_USAGE, EXIT_FAILED];
+  return order.indexOf(a) >= order.indexOf(b) ? a : b;
+}
+
+async function checkFile(file: string, options: CliOptions): Promise<number> {
+  const bar = new ProgressBar(escapeControls(file));
+  try {
+    if (options.transactions !== undefined) {
+      return exitCode(await checkTransactionsFile(file, options.transactions, options));
+    }
+    const model = modelNamed(options.model);
+    // For a model that checks invariants, a read of null is a result unless the user says not.
+    const isAggregate = model.brokenInvariant !== undefined;
+    const read = await readHistoryFile(file, isAggregate ? { nil: "absent", ...options } : options);
+    const operations = isAggregate && read.nil === "unknown"
+      ? read.operations.filter((one) =>
+        !isKnown(one) || one.output !== undefined || (one.input as { f?: unknown })?.f !== "read"
+      )
+      : read.operations;
+    const history = { ...read, operations };
+    const judged = await checkParallel(operations, options.model, {
+      jobs: options.jobs,
+      ...(options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs }),
+      memoryBytes: options.memoryBytes ?? MEMORY_BYTES_DEFAULT,
+      minimize: options.minimize ? "full" : "bounded",
+      allowEmpty: true,
+      onProgress: (progress) => bar.show(progress),
+    });
+    bar.clear();
+    const verdict: Verdict = operations.length > 0 ? judged : {
+      ...judged,
+      verdict: "unknown",
+      reason: "no operation took effect, so there is nothing to check",
+    };
+    console.log(
+      options.json ? reportJson(file, history, verdict) : reportText(file, history, model, verdict),
+    );
+    if (options.html !== undefined) {
+      writeFileSync(
+        options.html,
+        renderPage(operations, model, verdict, { title: file, failed: history.failed }),
+      );
+    }
+    return exitCode(verdict);
+  } catch (error) {
+    bar.clear();
+    if (
+      error instanceof HistoryError || error instanceof TypeError ||
+      FILE_ERRORS.has((error as { readonly code?: unknown } | null)?.code)
+    ) {
+      console.error(escapeControls(`${file}: ${(error as Error).message}`));
+      return EXIT_USAGE;
+    }
+    console.error(
+      `${escapeControls(file)}: internal error in the checker, so there is no verdict:`,
+      error,
+    );
+    return EXIT_FAILED;
+  }
+}
+
+function exitCode({ verdict }: Pick<Verdict | TransactionVerdict, "verdict">): number {
+  switch (verdict) {
+    case "linearizable":
+    case "legal":
+      return EXIT_LINEARIZABLE;
+    case "illegal":
+      return EXIT_ILLEGAL;
+    case "unknown":
+      return EXIT_UNKNOWN;
+  }
+}

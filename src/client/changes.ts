@@ -1,6 +1,7 @@
 // Polls for changes with `GET /watch?until=now`, a finite event stream. A truncated response is
 // discarded entirely (invariant: apply-complete-polls).
 
+import { checkOptions, OPTIONS } from "./option_names.ts";
 import type { CallExecutor } from "./calls/call_executor.ts";
 import { PontoonError } from "./error.ts";
 import { latin1OfBound, withQuery } from "./encoding/key.ts";
@@ -68,6 +69,7 @@ export async function changes<T>(
   selector: WatchSelector,
   { after, json, ...options }: ChangesOptions,
 ): Promise<Changes<T>> {
+  checkOptions(options, OPTIONS.changes);
   const { events, cursor, applied } = await poll(caller, selector, after, options);
   const given = events.flatMap((event) => {
     const { cursor: _, ...change } = decodeWatchEvent<T>({ ...event, id: cursor }, { json }) ??

@@ -1,6 +1,7 @@
 // Range deletion. The cluster deletes the keys incrementally, and the call waits for completion,
 // using one idempotency key for all attempts.
 
+import { checkOptions, OPTIONS } from "./option_names.ts";
 import type { CallExecutor } from "./calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "./calls/failures.ts";
 import { normalizeSelector } from "./validate_options.ts";
@@ -24,8 +25,10 @@ interface ClearDocument {
 export async function clearRange(
   caller: CallExecutor,
   selector: ListSelector | Key,
-  { signal, timeoutMs = TIMEOUT_MS_MAX }: CallOptions,
+  options: CallOptions,
 ): Promise<ClearResult> {
+  checkOptions(options, OPTIONS.clear);
+  const { signal, timeoutMs = TIMEOUT_MS_MAX } = options;
   const bounds = selectorParameters(normalizeSelector(selector));
   if (bounds.length === 0) {
     throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');

@@ -92,3 +92,38 @@ Deno.test("lock() distinguishes a held lock from an unresponsive cluster", async
   const lost = await kv.lock("job", { timeoutMs: 30 }).catch((error) => error);
   assertEquals(lost.code, "deadline");
 });
+
+Deno.test("every method rejects a misspelled option, and a write rejects one that it cannot honor", async () => {
+  const cluster = new FakeCluster();
+  await using kv = await cluster.connect();
+  const calls: (() => unknown)[] = [
+    () => cluster.connect(wrong({ maxInflight: 1 })),
+    () => kv.set("a", 1, wrong({ ifRevison: 1 })),
+    () => kv.set("a", 1, wrong({ ttl_ms: 1 })),
+    () => kv.set("a", 1, wrong({ expirationTtl: 60 })),
+    () => kv.set("a", 1, wrong({ lease: { id: 1 } })),
+    () => kv.get("a", wrong({ consistancy: "stale" })),
+    () => kv.delete("a", wrong({ ifrevision: 1 })),
+    () => kv.increment("a", 1, wrong({ intial: 1 })),
+    () => kv.atomic().set("a", 1, wrong({ ifRevision: 1 })),
+    () => kv.atomic().increment("a", 1, wrong({ ttl: 1 })),
+    () => kv.atomic().increment("a", 1, wrong({ ifRevision: 1 })),
+    () => wrong(kv.atomic()).delete("a", { ifRevision: 1 }),
+    () => kv.atomic().set("a", 1).commit(wrong({ ttlMs: 1 })),
+    () => kv.batch([{ op: "put", key: "a", value: 1 }], wrong({ ttlMs: 1 })),
+    () => kv.list("a", wrong({ limti: 1 })),
+    () => kv.clear(wrong({ start: "a", prefx: "b" })),
+    () => kv.clear("a", wrong({ limit: 1 })),
+    () => kv.items("a", wrong({ pagesize: 1 })).next(),
+    () => kv.watch({ prefix: "a" }, wrong({ cursor: "c" })),
+    () => kv.changes({ prefix: "a" }, wrong({ timeout: 1 })),
+    () => kv.cache("a", wrong({ interval: 100 })),
+    () => kv.queue("a", wrong({ visibility: 1 })),
+    () => kv.rateLimit("a", wrong({ limit: 1, windowMs: 1, Cost: 2 })),
+    () => kv.admin.view(wrong({ singal: null })),
+  ];
+  for (const call of calls) {
+    await assertRejects(async () => await call(), TypeError, "Unknown option", String(call));
+  }
+  assertEquals(cluster.seen, []);
+});

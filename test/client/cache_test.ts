@@ -230,7 +230,7 @@ Deno.test("a read is not cached if a poll delivered a newer change in the meanti
   let isFirst = true;
   cluster.fate = async ({ target, method }) => {
     if (target.startsWith("/watch")) polls++;
-    if (method !== "GET" || !target.startsWith("/key/") || !isFirst) return undefined;
+    if (method !== "GET" || !/^\/key[/?]/.test(target) || !isFirst) return undefined;
     isFirst = false;
     const { text, headers } = await cluster.api.get(target);
     await writer.set("config/text", "new");

@@ -2,6 +2,7 @@
 // requests.
 
 import { assert, assertEquals } from "@std/assert";
+import { until } from "../../scripts/support/wait.ts";
 import { Level } from "../../src/base/levels.ts";
 import { CallStream } from "../../src/client/calls/call_stream.ts";
 import { connect } from "../../src/client/mod.ts";
@@ -29,6 +30,15 @@ function serve(open: (request: Request, api: Api) => Response | Promise<Response
   return { api, seen, server, url: `http://127.0.0.1:${server.addr.port}` };
 }
 
+/** Repeats `call` until it needs no separate request, as the stream has passed its check. */
+function untilStreaming(seen: { lines: number }, call: () => Promise<unknown>) {
+  return until("a call uses the stream", 30_000, async () => {
+    const before = seen.lines;
+    await call();
+    return seen.lines === before;
+  });
+}
+
 Deno.test("calls use the stream once the node accepts it, and fall back when it is lost", async () => {
   const bodies: ReadableStream[] = [];
   const { api, seen, server, url } = serve(async (request) => {
@@ -40,7 +50,7 @@ Deno.test("calls use the stream once the node accepts it, and fall back when it 
   const call = (i: number) => kv.set(`k${i}`, i).then(() => kv.get(`k${i}`));
   let i = 0;
   while (seen.open === 0) await call(i++);
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await untilStreaming(seen, () => call(i++));
   const before = seen.lines;
   for (const end = i + 20; i < end; i++) assertEquals((await call(i)).value, i);
   assertEquals([seen.lines, seen.open], [before, 1]);
@@ -64,6 +74,40 @@ Deno.test("calls use separate requests if a proxy buffers the stream or responds
     held.resolve(new Response());
     await server.shutdown();
   }
+});
+
+Deno.test("calls avoid a stream that is accepted but then withholds its responses", async () => {
+  const { seen, server, url } = serve((request) => {
+    const greeting = new TextEncoder().encode('{"line":0,"answers":[]}\n');
+    const silence = new TransformStream({ start: (out) => out.enqueue(greeting), transform() {} });
+    return new Response(request.body!.pipeThrough(silence));
+  });
+  const kv = await connect(url);
+  let calls = 0;
+  while (seen.open === 0 || calls < 30) await kv.set("k", calls++);
+  assertEquals(seen.lines, calls);
+  await kv.close();
+  await server.shutdown();
+});
+
+Deno.test("a fetch that is wrapped after the stream has opened sees every later call", async () => {
+  const { seen, server, url } = serve((request, api) => api.app.fetch(request));
+  const kv = await connect(url);
+  await untilStreaming(seen, () => kv.get("k"));
+  const builtIn = fetch;
+  let count = 0;
+  globalThis.fetch = (input, init) => {
+    if (input === `${url}/calls`) count++;
+    return builtIn(input, init);
+  };
+  try {
+    for (let i = 0; i < 10; i++) await kv.get("k");
+  } finally {
+    globalThis.fetch = builtIn;
+  }
+  assertEquals(count, 10);
+  await kv.close();
+  await server.shutdown();
 });
 
 /**

@@ -370,7 +370,7 @@ Deno.test("connect() fails if no node returns a map or its arguments are invalid
   for (let i = 0; i < 3; i++) cluster.down.add(i);
   const error = await assertRejects(() => cluster.connect({ timeoutMs: 50 }), PontoonError);
   assertEquals([error.code, error.outcome], ["connection", "none"]);
-  await assertRejects(() => cluster.connect({}, ["http://n1:1/path"]), TypeError, "nothing else");
+  await assertRejects(() => cluster.connect({}, ["http://n1:1/?a=b"]), TypeError, "nothing else");
   await assertRejects(() => cluster.connect({}, []), TypeError);
   await assertRejects(() => cluster.connect({ timeoutMs: 0 }), RangeError);
 });

@@ -5,6 +5,8 @@
 // cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
 // client has already seen (invariant: cache-reads-own-writes).
 
+import { checkOptions, OPTIONS } from "../option_names.ts";
+import { isRequestScoped } from "../calls/request_scope.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { PontoonError } from "../error.ts";
@@ -37,6 +39,8 @@ const SIZE_BYTES_MAX_DEFAULT = 64 * 1024 * 1024;
 const BACKOFF_MS_MAX = 30_000;
 /** Timeout of one poll. */
 const POLL_TIMEOUT_MS = 10_000;
+/** Maximum time for which a read waits for the refresh that it has started. */
+const REFRESH_WAIT_MS_MAX = 1000;
 
 export interface CacheDeps {
   readonly ages: AgeClock;
@@ -60,7 +64,17 @@ export class PrefixCache implements KvCache {
   readonly #intervalMs: number;
   readonly #sizeBytesMax: number;
   readonly #keepsReads: boolean;
-  readonly #stop = new AbortController();
+  /**
+   * Aborts the polling loop. Undefined where a loop would end with its request (see
+   * `request_scope.ts`): reads then start the refreshes.
+   */
+  readonly #stop = isRequestScoped() ? undefined : new AbortController();
+  #isOver = false;
+  /** Number of consecutive failed refreshes. */
+  #failures = 0;
+  /** Times at which the last refresh began and ended, if reads start the refreshes. */
+  #refreshBeganMs = 0;
+  #refreshEndedMs = 0;
   readonly #onEnd: () => void;
   #contents = new CacheState();
   #polling: Promise<void> = Promise.resolve();
@@ -68,6 +82,7 @@ export class PrefixCache implements KvCache {
 
   private constructor(deps: CacheDeps, prefix: Key, options: CacheOptions, onEnd: () => void) {
     const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = SIZE_BYTES_MAX_DEFAULT } = options;
+    checkOptions(options, OPTIONS.cache);
     if (!(intervalMs >= 10)) {
       throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);
     }
@@ -90,11 +105,9 @@ export class PrefixCache implements KvCache {
     onEnd: () => void,
   ): Promise<PrefixCache> {
     const copy = new PrefixCache(deps, prefix, options, onEnd);
-    const signal = options.signal === undefined
-      ? copy.#stop.signal
-      : AbortSignal.any([copy.#stop.signal, options.signal]);
-    copy.#contents = await copy.#load(signal);
-    copy.#polling = copy.#poll();
+    copy.#contents = await copy.#load(options.signal);
+    copy.#refreshBeganMs = copy.#refreshEndedMs = performance.now();
+    if (copy.#stop !== undefined) copy.#polling = copy.#poll(copy.#stop.signal);
     return copy;
   }
 
@@ -150,6 +163,11 @@ export class PrefixCache implements KvCache {
     const { prefix = "", start = "", end } = selector;
     const within = latin1OfBound(prefix);
     if (this.#isOver || this.#keepsReads || !within.startsWith(this.#prefix)) return undefined;
+    // A list cannot wait for a refresh, so it goes to the cluster if one is due.
+    if (this.#stop === undefined && performance.now() - this.#refreshEndedMs > this.#waitMs) {
+      this.refreshIfDue();
+      return undefined;
+    }
     const only = partitionOfPrefix(this.#deps.caller.routing, within);
     // Use the routing table, as `known` lacks partitions that have had no leader since the cache
     // was loaded.
@@ -188,10 +206,6 @@ export class PrefixCache implements KvCache {
     }
   }
 
-  get #isOver(): boolean {
-    return this.#stop.signal.aborted;
-  }
-
   #isFresh(partition: number, { maxStalenessMs }: ReadOptions): boolean {
     const known = this.#contents.known.get(partition);
     if (known === undefined) return false;
@@ -202,7 +216,7 @@ export class PrefixCache implements KvCache {
 
   // Loading and refreshing
 
-  async #load(signal: AbortSignal): Promise<CacheState> {
+  async #load(signal?: AbortSignal): Promise<CacheState> {
     const contents = new CacheState();
     if (!this.#keepsReads) {
       const since = this.#deps.ages.now();
@@ -231,16 +245,19 @@ export class PrefixCache implements KvCache {
   }
 
   /** Applies one poll to `contents`. Returns false if no partition could be read. */
-  async #update(contents: CacheState, signal: AbortSignal): Promise<boolean> {
+  async #update(contents: CacheState, signal?: AbortSignal): Promise<boolean> {
     const since = this.#deps.ages.now();
     const selector = { prefix: keyOfLatin1(this.#prefix) };
     const options = { keysOnly: this.#keepsReads, timeoutMs: POLL_TIMEOUT_MS, signal };
+    const after = contents.cursor;
     const { events, cursor, applied } = await poll(
       this.#deps.caller,
       selector,
-      contents.cursor,
+      after,
       options,
     );
+    // Refreshes that reads have started can overlap. The slower one must not undo the other.
+    if (contents.cursor !== after) return true;
     for (const event of events) this.#apply(contents, event, since);
     this.#checkSize(contents);
     contents.cursor = cursor;
@@ -258,31 +275,48 @@ export class PrefixCache implements KvCache {
     contents.set(latin1, document.long ? undefined : decodeRawEntry(data), since);
   }
 
-  async #poll(): Promise<void> {
-    const { alarms, hooks } = this.#deps;
-    const { signal } = this.#stop;
-    let failures = 0;
+  /** Interval between refreshes, including the backoff after failures. */
+  get #waitMs(): number {
+    const backoffMs = this.#intervalMs * 2 ** Math.min(this.#failures, 10);
+    return Math.max(this.#intervalMs, Math.min(BACKOFF_MS_MAX, backoffMs));
+  }
+
+  async #poll(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const waitMs = Math.min(BACKOFF_MS_MAX, this.#intervalMs * 2 ** Math.min(failures, 10));
-      await alarms.sleep(Math.max(this.#intervalMs, waitMs), signal).catch(() => {});
-      if (signal.aborted) return;
-      try {
-        await this.#update(this.#contents, signal);
-        failures = 0;
-      } catch (error) {
-        if (signal.aborted) return;
-        failures++;
-        const isGone = error instanceof PontoonError && error.code === "history-gone";
-        hooks.log?.(
-          "info",
-          isGone ? "watch history expired; reloading cache" : "failed to refresh cache",
-          {
-            error: String(error),
-          },
-        );
-        if (isGone) failures = await this.#reload(signal) ? 0 : failures;
-        else if (error instanceof PontoonError && !error.retryable) return this.#end(error);
-      }
+      await this.#deps.alarms.sleep(this.#waitMs, signal).catch(() => {});
+      if (!signal.aborted) await this.#refresh(signal);
+    }
+  }
+
+  /**
+   * Starts a refresh if the cache has no polling loop and the interval has passed. The read should
+   * wait for the returned promise, so that its request outlives the refresh.
+   */
+  refreshIfDue(): Promise<void> | undefined {
+    if (this.#stop !== undefined || this.#isOver) return undefined;
+    const nowMs = performance.now();
+    if (nowMs - this.#refreshBeganMs <= this.#waitMs) return undefined;
+    this.#refreshBeganMs = nowMs;
+    const refresh = this.#refresh().then(() => void (this.#refreshEndedMs = performance.now()));
+    return Promise.race([refresh, this.#deps.alarms.sleep(REFRESH_WAIT_MS_MAX)]);
+  }
+
+  async #refresh(signal?: AbortSignal): Promise<void> {
+    try {
+      await this.#update(this.#contents, signal);
+      this.#failures = 0;
+    } catch (error) {
+      if (this.#isOver) return;
+      this.#failures++;
+      const isGone = error instanceof PontoonError && error.code === "history-gone";
+      this.#deps.hooks.log?.(
+        "info",
+        isGone ? "watch history expired; reloading cache" : "failed to refresh cache",
+        { error: String(error) },
+      );
+      if (isGone) {
+        if (await this.#reload(signal)) this.#failures = 0;
+      } else if (error instanceof PontoonError && !error.retryable) this.#end(error);
     }
   }
 
@@ -290,7 +324,7 @@ export class PrefixCache implements KvCache {
    * Reloads the cache, and returns whether that succeeded. Until then the old contents serve the
    * reads whose staleness bound allows it.
    */
-  async #reload(signal: AbortSignal): Promise<boolean> {
+  async #reload(signal?: AbortSignal): Promise<boolean> {
     try {
       this.#contents = await this.#load(signal);
       return true;
@@ -308,7 +342,8 @@ export class PrefixCache implements KvCache {
         error: String(error),
       });
     }
-    this.#stop.abort();
+    this.#isOver = true;
+    this.#stop?.abort();
     this.#contents = new CacheState();
     this.#onEnd();
   }

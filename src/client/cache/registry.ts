@@ -1,6 +1,7 @@
 // Registry of a client's caches. Routes stale reads to a cache that can serve them, or to the
 // cluster.
 
+import { checkOptions, OPTIONS } from "../option_names.ts";
 import { selectSnapshot } from "../validate_options.ts";
 import { base64UrlOfLatin1, latin1OfBase64Url } from "../encoding/base64.ts";
 import { type Key, keyOfLatin1 } from "../encoding/key.ts";
@@ -39,7 +40,10 @@ export class CacheRegistry {
     ask: () => Promise<CallResponse>,
     entryOf: (answer: CallResponse) => EntryMaybe<T>,
   ): Promise<EntryMaybe<T>> {
+    checkOptions(options, OPTIONS.read);
     for (const copy of this.all) {
+      const refresh = copy.refreshIfDue();
+      if (refresh !== undefined) await refresh;
       const entry = copy.get<T>(key, options);
       if (entry !== undefined) return entry;
     }
@@ -67,6 +71,7 @@ export class CacheRegistry {
     options: ListOptions,
     ask: (selector: ListSelector, options: ListOptions, isCopied: boolean) => KvList<T>,
   ): KvList<T> {
+    checkOptions(options, OPTIONS.list);
     const { cursor, ...fresh } = options;
     const isOwn = cursor?.startsWith(CURSOR_MARK) === true;
     const own = isOwn ? after(selector, cursor, options.reverse === true) : selector;

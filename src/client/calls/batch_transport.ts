@@ -1,10 +1,12 @@
 // Transport for batches of calls. Uses one long-lived duplex request per node if the runtime has
-// sockets and the node has accepted the stream. Otherwise each batch is a separate `POST /calls`.
+// sockets, the connection is direct and the stream is prompt. Otherwise each batch is a separate
+// `POST /calls`, sent with `fetch`.
 
 import { HttpResponse } from "./attempt.ts";
 import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framing.ts";
 import { CallStream } from "./call_stream.ts";
 import { canStream } from "./duplex_post.ts";
+import { isFetchDirect } from "./fetch_route.ts";
 
 export interface BatchTransportDeps {
   readonly fetch: typeof fetch;
@@ -13,14 +15,21 @@ export interface BatchTransportDeps {
    * streams.
    */
   readonly isPlain: boolean;
+  /** Returns whether a member advertises the URL. Any other address may be a reverse proxy. */
+  isMember(url: string): boolean;
   /** Returns the `Authorization` header, if a bearer token is configured. */
   authorization(): string | undefined;
 }
 
 /** Number of batches sent to a node before a stream is opened. Most short scripts send no more. */
 const BATCHES_BEFORE_STREAM = 2;
-/** Delay before opening another stream, after one failed to open or the bearer token changed. */
+/** Delay before opening another stream, after one could not be opened or the token changed. */
 const RETRY_MS = 60_000;
+/**
+ * The same delay after the first slow stream, whose node may only have been busy. It doubles with
+ * each slow stream, up to `RETRY_MS`.
+ */
+const SLOW_RETRY_MS = 2000;
 
 /** Stream state for one node. */
 interface NodeStreamState {
@@ -28,7 +37,12 @@ interface NodeStreamState {
   open: CallStream | undefined;
   /** `Authorization` header with which the stream was opened. */
   authorization: string | undefined;
+  /** Global `fetch` at the time when the stream was opened. */
+  fetch: typeof fetch;
   retryAtMs: number;
+  slowRetryMs: number;
+  /** Shortest time until the response to a separate request began. */
+  fetchMs: number;
 }
 
 export class BatchTransport {
@@ -58,32 +72,46 @@ export class BatchTransport {
     const authorization = this.#deps.authorization();
     let way = this.#streams.get(url);
     if (way === undefined) {
-      way = { lines: 0, open: undefined, authorization, retryAtMs: 0 };
-      this.#streams.set(url, way);
+      const times = { retryAtMs: 0, slowRetryMs: SLOW_RETRY_MS, fetchMs: Infinity };
+      this.#streams.set(url, way = { lines: 0, open: undefined, authorization, fetch, ...times });
     }
     const { open } = way;
-    if (open !== undefined && !(open.isAlive(nowMs) && way.authorization === authorization)) {
-      if (!open.wasReady || way.authorization !== authorization) way.retryAtMs = nowMs + RETRY_MS;
+    const isCurrent = way.authorization === authorization && way.fetch === fetch;
+    if (open !== undefined && !(open.isAlive(nowMs) && isCurrent)) {
+      if (!open.wasAccepted || way.authorization !== authorization) {
+        way.retryAtMs = nowMs + RETRY_MS;
+      } else if (open.wasSlow) {
+        way.retryAtMs = nowMs + way.slowRetryMs;
+        way.slowRetryMs = Math.min(RETRY_MS, 2 * way.slowRetryMs);
+      }
       open.retire();
       way.open = undefined;
     }
     if (way.open === undefined && ++way.lines > BATCHES_BEFORE_STREAM && nowMs >= way.retryAtMs) {
       way.authorization = authorization;
-      try {
-        way.open = new CallStream(`${url}/calls`, authorization, nowMs);
-      } catch {
-        // The token may be an invalid header value, for example. The `fetch` fallback reports the
-        // error.
-        way.retryAtMs = nowMs + RETRY_MS;
-      }
+      way.fetch = fetch;
+      way.open = this.#tryOpen(url, way, nowMs);
+      if (way.open === undefined) way.retryAtMs = nowMs + RETRY_MS;
     }
     return way.open?.isReady ? way.open : undefined;
+  }
+
+  #tryOpen(url: string, way: NodeStreamState, nowMs: number): CallStream | undefined {
+    try {
+      if (!this.#deps.isMember(url) || !isFetchDirect(url)) return undefined;
+      const fetchMs = () => way.fetchMs < Infinity ? way.fetchMs : 0;
+      return new CallStream(`${url}/calls`, way.authorization, nowMs, fetchMs);
+    } catch {
+      // The token may be an invalid header value, for example. The `fetch` fallback reports that.
+      return undefined;
+    }
   }
 
   #request(url: string, line: string, count: number, receiver: BatchReceiver): BatchHandle {
     const controller = new AbortController();
     let left = count;
     const run = async () => {
+      const sentMs = performance.now();
       const response = await this.#deps.fetch(`${url}/calls`, {
         method: "POST",
         headers: { "content-type": "application/json" },
@@ -91,6 +119,8 @@ export class BatchTransport {
         signal: controller.signal,
       });
       if (response.status !== 200) return receiver.refused(await HttpResponse.of(response));
+      const way = this.#streams.get(url);
+      if (way !== undefined) way.fetchMs = Math.min(way.fetchMs, performance.now() - sentMs);
       const lines = new LineReader((text) => {
         const { answers } = JSON.parse(text);
         left -= answers.length;

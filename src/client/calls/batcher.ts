@@ -6,6 +6,7 @@
 // keeps its own deadline, signal, sequence number and response (invariants: sequence-per-call,
 // calls-end-independently). Retries are handled in `call_executor.ts`.
 
+import { isRequestScoped } from "./request_scope.ts";
 import type { Deadline, DeadlineTimer } from "./deadline_timer.ts";
 import { AttemptTimeout } from "./attempt.ts";
 import { type Attempt, isWrite } from "./call.ts";
@@ -239,6 +240,8 @@ class NodeBatchQueue {
   /** Moving average of the time until a batch's first response. */
   #usualMs = 0;
   #isLeaving = false;
+  /** Whether the turn in which the queue was created has ended. */
+  hasFlushed = false;
   /**
    * Timer for the earliest deadline. A timer per call would cost more than the rest of the
    * batching.
@@ -303,6 +306,7 @@ class NodeBatchQueue {
       count = this.#waiting.length;
     }
     this.#isLeaving = false;
+    this.hasFlushed = true;
     const calls: PendingCall[] = [];
     let length = 0;
     let taken = 0;
@@ -352,13 +356,14 @@ class NodeBatchQueue {
 
 export class CallBatcher {
   readonly #deps: BatcherDeps;
-  readonly #sessionId: string;
+  readonly #session: { readonly id: string };
   /** Queues by node URL, indexed by kind of call. */
-  readonly #lanes = new Map<string, NodeBatchQueue[]>();
+  readonly #lanes = new Map<string, (NodeBatchQueue | undefined)[]>();
+  readonly #isScoped = isRequestScoped();
 
-  constructor(deps: BatcherDeps, sessionId: string) {
+  constructor(deps: BatcherDeps, session: { readonly id: string }) {
     this.#deps = deps;
-    this.#sessionId = sessionId;
+    this.#session = session;
   }
 
   /**
@@ -375,7 +380,7 @@ export class CallBatcher {
 
   /** Fails all pending calls and closes the streams. */
   close(reason: PontoonError): Promise<void> {
-    for (const lane of [...this.#lanes.values()].flat()) lane.close(reason);
+    for (const lane of [...this.#lanes.values()].flat()) lane?.close(reason);
     return this.#deps.carrier.close();
   }
 
@@ -388,10 +393,13 @@ export class CallBatcher {
     if (lanes === undefined) this.#lanes.set(url, lanes = []);
     const hasSession = ticket !== undefined;
     const isWait = request.waitMs !== undefined;
-    return lanes[(isWait ? 4 : hasSession ? 2 : 0) + (forward ? 1 : 0)] ??= new NodeBatchQueue(
+    const kind = (isWait ? 4 : hasSession ? 2 : 0) + (forward ? 1 : 0);
+    // Only calls of one turn are known to belong to one request (see `request_scope.ts`).
+    if (this.#isScoped && lanes[kind]?.hasFlushed) lanes[kind] = undefined;
+    return lanes[kind] ??= new NodeBatchQueue(
       this.#deps,
       url,
-      `${hasSession ? `"session":"${this.#sessionId}",` : ""}${
+      `${hasSession ? `"session":"${this.#session.id}",` : ""}${
         forward ? "" : '"forward":"never",'
       }"calls":[`,
       isWait,

@@ -21,6 +21,8 @@ export interface CallRequest {
   readonly body?: string | Uint8Array<ArrayBuffer>;
   /** Partition of the key, or undefined if any node can serve the request equally well. */
   readonly partition: number | undefined;
+  /** Key that determines `partition`, for a request that is built before the first cluster map. */
+  readonly key?: string;
   /** All partitions that the request touches, if there is more than one. */
   readonly partitions?: readonly number[];
   /** Whether the presumed leader may forward the request, which may involve other partitions. */

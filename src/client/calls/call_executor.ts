@@ -11,7 +11,8 @@
 // write is applied at most once. A reported outcome covers all attempts: once one of them may have
 // been applied, the outcome stays `unknown` (invariant: outcome-per-call).
 
-import { rejectMisnamedOptions } from "../validate_options.ts";
+import { isRequestScoped, OrphanReaper } from "./request_scope.ts";
+import { checkOptions, OPTIONS } from "../option_names.ts";
 import { CallOutcome } from "../call_outcome.ts";
 import { type Call, type CallRequest, isBatchable, isWrite } from "./call.ts";
 import { PontoonError } from "../error.ts";
@@ -58,6 +59,9 @@ const FAULTS_MAX = 2;
 /** Maximum concurrency of `callEach`, which is enough for a few batches per node. */
 const CONCURRENCY_MAX = 2048;
 
+/** Time past its deadline after which an unfinished call must have lost its request. */
+const ORPHANED_AFTER_MS = 1000;
+
 const NO_OPTIONS: CallOptions = {};
 const NO_NODES: ReadonlySet<PooledNode> = new Set();
 
@@ -87,6 +91,8 @@ export class CallExecutor {
   /** Number of calls and call groups that `close` waits for. `#idle` runs when it drops to zero. */
   #inFlight = 0;
   #idle = () => {};
+  /** Ends the calls of requests that have ended, whose tickets would block the session. */
+  readonly #orphans = isRequestScoped() ? new OrphanReaper() : undefined;
 
   constructor(parts: CallExecutorDeps) {
     this.routing = parts.routing;
@@ -107,7 +113,7 @@ export class CallExecutor {
 
   /** Returns the deadline of a call with these options. Throws `TypeError` or `RangeError`. */
   computeDeadline(options: CallOptions, startedMs = performance.now()): number {
-    rejectMisnamedOptions(options);
+    checkOptions(options, OPTIONS.call);
     return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#deps.timeoutMs);
   }
 
@@ -184,7 +190,12 @@ export class CallExecutor {
     read: (answer: CallResponse) => T,
     isCounted?: boolean,
   ): Promise<T> {
-    const call = this.#begin(make(), options, isCounted);
+    const startedMs = performance.now();
+    const { hasMap } = this.routing;
+    const request = hasMap ? make() : await this.#makeWithMap(make, options);
+    const call = this.#begin(request, options, startedMs, isCounted);
+    if (!hasMap) call.nowMs = performance.now();
+    const release = this.#orphans && this.#track(this.#orphans, call);
     try {
       if (!this.#enter(call)) await this.#waitToEnter(call);
       for (;;) {
@@ -210,17 +221,32 @@ export class CallExecutor {
       if (error instanceof PontoonError) call.error = error;
       throw error;
     } finally {
-      this.#end(call);
+      if (release === undefined || this.#orphans!.forget(release)) this.#end(call);
     }
+  }
+
+  /** Builds a request after fetching the first map, which `connect` was not allowed to do. */
+  async #makeWithMap(make: () => CallRequest, options: CallOptions): Promise<CallRequest> {
+    await this.#deps.keeper.load(this.computeDeadline(options), options.signal);
+    const request = make();
+    const { key } = request;
+    return key === undefined ? request : { ...request, partition: this.routing.partitionOf(key) };
+  }
+
+  #track(orphans: OrphanReaper, call: Call): () => void {
+    const release = () => this.#end(call);
+    orphans.reap(call.nowMs);
+    orphans.track(release, call.deadlineMs + ORPHANED_AFTER_MS);
+    return release;
   }
 
   #begin(
     request: CallRequest,
     options: CallOptions,
+    startedMs: number,
     isCounted = request.waitMs === undefined,
   ): Call {
     const { keeper, routing } = this.#deps;
-    const startedMs = performance.now();
     const deadlineMs = this.computeDeadline(options, startedMs);
     const isQuick = routing.takesCalls;
     keeper.touch(startedMs);
@@ -404,7 +430,7 @@ export class CallExecutor {
     const { partition } = call.request;
     const { error } = verdict;
     call.lastError = error;
-    if (isWrite(call.request) && this.#deps.mayResend() && !rejectsEveryCopy(error)) {
+    if (isWrite(call.request) && this.#mayBeResent(call, node) && !rejectsEveryCopy(error)) {
       call.outcome.recordEffect();
     }
     if (error.outcome === "unknown") {
@@ -431,8 +457,17 @@ export class CallExecutor {
         if (verdict.where === "same") return verdict.waitMs;
         if (error.code === "stopping") node.failed(performance.now(), 1000);
         this.#avoidNode(call, node);
-        return 0;
+        return verdict.waitMs;
     }
+  }
+
+  /**
+   * Returns whether a response may be that of a second copy of the request. A reverse proxy may resend
+   * a PUT or a DELETE to another node when the first one fails, and nginx does so by default.
+   */
+  #mayBeResent({ request, travels }: Call, node: PooledNode): boolean {
+    return this.#deps.mayResend() ||
+      !travels && request.method !== "POST" && !this.#deps.pool.isMember(node.url);
   }
 
   #markNodeFailed(call: Call, node: PooledNode): void {
@@ -483,6 +518,7 @@ export class CallExecutor {
    * least as new.
    */
   noteApplied(partition: number, applied: number): void {
+    if (partition === UNKNOWN_PARTITION) return;
     if (applied > (this.#applied.get(partition) ?? 0)) this.#applied.set(partition, applied);
   }
 }

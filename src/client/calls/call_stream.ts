@@ -1,9 +1,10 @@
 // Long-lived duplex `POST /calls` stream that multiplexes batches to one node. It carries calls
 // only after the node has responded, because a buffering proxy would hold the request until it
-// ends.
+// ends, and only while it passes the latency check of `stream_probe.ts`.
 
 import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framing.ts";
 import { DuplexPost } from "./duplex_post.ts";
+import { StreamProbe } from "./stream_probe.ts";
 
 /** Time limit for the node's first response. */
 const OPENING_MS_MAX = 5000;
@@ -14,6 +15,10 @@ const OPENING_MS_MAX = 5000;
 const IDLE_MS_MAX = 10_000;
 /** A timeout closes the stream if nothing has been received for this long. */
 const SILENCE_MS_MAX = 2000;
+/** Batch number of a ping. Other batches count from 1, and the node's greeting has number 0. */
+const PING_LINE = -1;
+/** A ping is a call that needs no role and no partition, and that every release can answer. */
+const PING = `{"line":${PING_LINE},"calls":[["GET","/health/live",1000]]}\n`;
 
 interface SentLine {
   readonly receiver: BatchReceiver;
@@ -23,6 +28,7 @@ interface SentLine {
 export class CallStream {
   readonly #post: DuplexPost;
   readonly #url: string;
+  readonly #probe: StreamProbe | undefined;
   readonly #lines = new Map<number, SentLine>();
   /** Batches that wait for the socket to drain, by batch number. */
   readonly #unwritten = new Map<number, string>();
@@ -30,19 +36,33 @@ export class CallStream {
   #isFull = false;
   #isRetired = false;
   #isOver = false;
-  /** Whether the node has responded, so that batches can be sent. */
-  wasReady = false;
+  /** Whether the node has responded. */
+  wasAccepted = false;
+  /** Whether the stream was given up because it delayed or withheld responses. */
+  wasSlow = false;
   /** Time at which data last arrived, or a batch was sent on the idle stream. */
   #aliveMs: number;
 
-  /** Opens the stream. Throws if `authorization` is not a valid header value. */
-  constructor(url: string, authorization: string | undefined, nowMs: number) {
+  /**
+   * Opens the stream. Throws if `authorization` is not a valid header value.
+   *
+   * @param fetchMs Returns the latency of a separate request. Without it, latency is not checked.
+   */
+  constructor(
+    url: string,
+    authorization: string | undefined,
+    nowMs: number,
+    fetchMs?: () => number,
+  ) {
+    this.#probe = fetchMs && new StreamProbe(() => this.#ping(), fetchMs);
     this.#url = url;
     this.#aliveMs = nowMs;
     const lines = new LineReader((text) => this.#read(text));
     this.#post = new DuplexPost(url, authorization, {
       received: (bytes) => {
-        this.#aliveMs = performance.now();
+        const nowMs = performance.now();
+        if (this.#lines.size > 0) this.#probe?.recordWait(nowMs - this.#aliveMs, nowMs);
+        this.#aliveMs = nowMs;
         lines.push(bytes);
       },
       drained: () => this.#writeOn(),
@@ -51,14 +71,16 @@ export class CallStream {
   }
 
   get isReady(): boolean {
-    return this.wasReady && !this.#isOver;
+    return this.wasAccepted && !this.#isOver && (this.#probe?.hasPassed ?? true);
   }
 
   /** Returns whether the stream is usable or may still become usable. */
   isAlive(nowMs: number): boolean {
     const quietMs = nowMs - this.#aliveMs;
-    if (!this.wasReady) return !this.#isOver && quietMs <= OPENING_MS_MAX;
-    return !this.#isOver && (this.#lines.size > 0 || quietMs <= IDLE_MS_MAX);
+    this.wasSlow ||= this.#probe?.hasFailed(nowMs) === true;
+    if (this.#isOver || this.wasSlow) return false;
+    if (!this.wasAccepted) return quietMs <= OPENING_MS_MAX;
+    return this.#lines.size > 0 || quietMs <= IDLE_MS_MAX;
   }
 
   /** Closes the stream once its pending batches have finished. */
@@ -79,6 +101,13 @@ export class CallStream {
     return { abandon: (isLate) => this.#abandon(number, isLate) };
   }
 
+  /** Sends a ping. Unlike a call, it does not keep the process alive. */
+  #ping(): void {
+    if (this.#isOver) return;
+    this.#unwritten.set(PING_LINE, PING);
+    this.#writeOn(this.#isFull);
+  }
+
   /** Writes queued batches until the socket signals backpressure. */
   #writeOn(isFull = false): void {
     this.#isFull = isFull;
@@ -94,7 +123,9 @@ export class CallStream {
     const isSilent = isLate && performance.now() - this.#aliveMs > SILENCE_MS_MAX;
     if (!this.#lines.has(number)) return;
     this.#forget(number);
-    if (isSilent) this.#end(new Error(`${this.#url} stopped responding`));
+    if (!isSilent) return;
+    this.wasSlow = true;
+    this.#end(new Error(`${this.#url} stopped responding`));
   }
 
   #forget(number: number): void {
@@ -106,7 +137,9 @@ export class CallStream {
 
   #read(text: string): void {
     const { line: number, answers } = JSON.parse(text);
-    this.wasReady = true;
+    if (!this.wasAccepted) this.#probe?.start(this.#aliveMs);
+    else if (number === PING_LINE) this.#probe?.answered(this.#aliveMs);
+    this.wasAccepted = true;
     const line = this.#lines.get(number);
     if (line === undefined) return;
     line.left -= answers.length;

@@ -75,7 +75,9 @@ export interface Transport {
 export function createTransport({ fetch: custom, fetchMayResend }: ConnectOptions): Transport {
   let isResending = "document" in globalThis || "importScripts" in globalThis;
   const mayResend = () => fetchMayResend ?? isResending;
-  if (custom === undefined) return { fetch: withoutResends(fetch), mayResend };
+  // Look up the global on each use, because it may be wrapped after the client has connected.
+  const global: typeof fetch = (input, init) => fetch(input, init);
+  if (custom === undefined) return { fetch: withoutResends(global), mayResend };
   const observed: typeof fetch = async (input, init) => {
     const response = await custom(input, init);
     if (response.url && "Deno" in globalThis) isResending = true;

@@ -1,6 +1,7 @@
 // Multiplexes all of a client's deadlines onto one timer, which runs only while a deadline is
 // pending. A timer per request would cost more than the rest of the client's bookkeeping.
 
+import { isRequestScoped } from "./request_scope.ts";
 import { onAbort } from "./on_abort.ts";
 import { IntrusiveList, ListNode } from "./intrusive_list.ts";
 
@@ -13,6 +14,7 @@ const STEP_MS_MAX = 100;
 export class Deadline extends ListNode {
   readonly atMs: number;
   readonly ring: () => void;
+  isCancelled = false;
 
   constructor(atMs: number, ring: () => void) {
     super();
@@ -26,17 +28,32 @@ export class DeadlineTimer {
   readonly #pending = new IntrusiveList<Deadline>();
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerAtMs = Infinity;
+  /** Whether each deadline needs a timer of its own request (see `request_scope.ts`). */
+  readonly #isScoped = isRequestScoped();
 
   set(atMs: number, ring: () => void): Deadline {
     const alarm = new Deadline(atMs, ring);
-    this.#pending.add(alarm);
-    if (atMs < this.#timerAtMs) this.#schedule(atMs);
+    if (this.#isScoped) this.#scheduleAlone(alarm);
+    else {
+      this.#pending.add(alarm);
+      if (atMs < this.#timerAtMs) this.#schedule(atMs);
+    }
     return alarm;
+  }
+
+  /** Polls a deadline's flag, because the request that cancels it may not own its timer. */
+  #scheduleAlone(alarm: Deadline): void {
+    setTimeout(() => {
+      if (alarm.isCancelled) return;
+      if (alarm.atMs > performance.now()) this.#scheduleAlone(alarm);
+      else alarm.ring();
+    }, Math.min(Math.max(1, Math.ceil(alarm.atMs - performance.now())), STEP_MS_MAX));
   }
 
   cancel(alarm: Deadline): void {
     // Leave the timer running, as another call usually follows. It stops at its next step if idle.
     this.#pending.remove(alarm);
+    alarm.isCancelled = true;
   }
 
   /**

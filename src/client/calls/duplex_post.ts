@@ -2,6 +2,7 @@
 // the CPU time, and `fetch` is not full-duplex in every runtime. It accepts only the response that
 // a node sends: status 200 with chunked encoding (RFC 9112 §7.1).
 
+import { isRequestScoped } from "./request_scope.ts";
 import { bytesOfLatin1 } from "../encoding/base64.ts";
 
 /** Subset of the `node:net` and `node:tls` socket API that is used here. */
@@ -32,9 +33,9 @@ function builtin(name: "net" | "tls"): SocketModule | undefined {
   return process?.getBuiltinModule?.(name);
 }
 
-/** Returns whether the runtime provides sockets. */
+/** Returns whether the runtime provides sockets that calls can share. */
 export function canStream(): boolean {
-  return builtin("net") !== undefined;
+  return !isRequestScoped() && builtin("net") !== undefined;
 }
 
 function connectTo({ protocol, hostname, port }: URL): Socket {

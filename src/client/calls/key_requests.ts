@@ -1,6 +1,7 @@
 // Builds the requests for single-key reads and writes. Invalid arguments are rejected here, before
 // anything is sent.
 
+import { checkOptions, OPTIONS } from "../option_names.ts";
 import type { CallRequest } from "./call.ts";
 import { type Key, keyTarget, latin1OfKey, withQuery } from "../encoding/key.ts";
 import { consistencyParameters } from "../list.ts";
@@ -12,12 +13,14 @@ import type { CallResponse } from "./retry_policy.ts";
 
 /** Builds `GET /key`. Throws `TypeError`. */
 export function readRequest(routing: Routing, key: Key, options: ReadOptions): CallRequest {
+  checkOptions(options, OPTIONS.read);
   const latin1 = latin1OfKey(key);
   return {
     method: "GET",
     route: "/key",
     target: withQuery(keyTarget(latin1), consistencyParameters(options)),
     partition: routing.partitionOf(latin1),
+    key: latin1,
     kind: options.consistency === "stale" ? "stale" : "read",
   };
 }
@@ -38,6 +41,7 @@ export function setRequest(
   value: unknown,
   options: SetOptions,
 ): CallRequest {
+  checkOptions(options, OPTIONS.set);
   const latin1 = latin1OfKey(key);
   const { body, contentType } = encodeValue(value, options.contentType);
   const { ttlMs } = options;
@@ -52,12 +56,14 @@ export function setRequest(
       : { "content-type": contentType, ...conditionHeaders(options) },
     body,
     partition: routing.partitionOf(latin1),
+    key: latin1,
     kind: "session",
   };
 }
 
 /** Builds `DELETE /key`. Throws `TypeError` or `RangeError`. */
 export function deleteRequest(routing: Routing, key: Key, options: DeleteOptions): CallRequest {
+  checkOptions(options, OPTIONS.delete);
   const latin1 = latin1OfKey(key);
   return {
     method: "DELETE",
@@ -65,6 +71,7 @@ export function deleteRequest(routing: Routing, key: Key, options: DeleteOptions
     target: keyTarget(latin1),
     headers: conditionHeaders(options, 1),
     partition: routing.partitionOf(latin1),
+    key: latin1,
     kind: "session",
   };
 }
@@ -85,6 +92,7 @@ export function postRequest(
     headers: { "content-type": "application/json", ...conditionHeaders(options, 1) },
     body,
     partition: routing.partitionOf(latin1),
+    key: latin1,
     kind: "session",
   };
 }

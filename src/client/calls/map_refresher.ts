@@ -1,6 +1,7 @@
 // Refreshes the client's cluster map: on connect, when a response suggests that it is stale, and
 // periodically while the client is in use. At most one refresh is in flight.
 
+import { isRequestScoped } from "./request_scope.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
 import { attempt } from "./attempt.ts";
 import { PontoonError } from "../error.ts";
@@ -31,7 +32,11 @@ export class MapRefresher {
   readonly #deps: MapRefresherDeps;
   #inFlight: Promise<void> | undefined;
   readonly #probes = new Map<PooledNode, Promise<void>>();
-  readonly #stop = new AbortController();
+  /**
+   * Aborts the probes. Undefined where requests cannot share I/O (see `request_scope.ts`): refreshes
+   * and probes are then neither joined nor awaited.
+   */
+  readonly #stop = isRequestScoped() ? undefined : new AbortController();
   #askedMs = -Infinity;
   #closed = false;
 
@@ -42,7 +47,31 @@ export class MapRefresher {
   /** Fetches the map, or joins the refresh in flight. Rejects if no node returns a map. */
   refresh(signal?: AbortSignal): Promise<void> {
     this.#askedMs = performance.now();
+    if (this.#stop === undefined) return this.#refresh(signal);
     return this.#inFlight ??= this.#refresh(signal).finally(() => this.#inFlight = undefined);
+  }
+
+  /** Fetches the first map, and retries until the deadline or an abort. Throws `PontoonError`. */
+  async load(deadlineMs: number, signal?: AbortSignal): Promise<void> {
+    for (;;) {
+      try {
+        return await this.refresh(signal);
+      } catch (cause) {
+        if (signal?.aborted) return;
+        // Retrying does not help with a permanent error, such as an invalid token.
+        if (cause instanceof PontoonError && !cause.retryable) throw cause;
+        // A cluster that starts together with its client may not have a map yet.
+        if (performance.now() + 100 < deadlineMs) {
+          await this.#deps.alarms.sleep(100);
+          continue;
+        }
+        const urls = this.#deps.pool.candidates(Infinity).map(({ url }) => url);
+        throw new PontoonError(
+          `Cannot connect: no node of ${urls} returned the cluster map: ${rootCauseMessage(cause)}`,
+          { code: "connection", outcome: "none", retryable: true, cause },
+        );
+      }
+    }
   }
 
   /**
@@ -65,7 +94,7 @@ export class MapRefresher {
   /** Stops refreshing, and resolves when no request is in flight. */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#stop.abort();
+    this.#stop?.abort();
     await this.#inFlight?.catch(() => {});
     await Promise.all(this.#probes.values());
   }
@@ -90,14 +119,14 @@ export class MapRefresher {
   /** Checks whether the member is reachable from this client. */
   #probe(node: PooledNode): void {
     if (this.#closed || this.#probes.has(node)) return;
-    const probe = this.#fetchMap(node, this.#stop.signal).then(() => {}, (error) => {
+    const probe = this.#fetchMap(node, this.#stop?.signal).then(() => {}, (error) => {
       const details = { url: node.url, error: String(error) };
       this.#deps.hooks.log?.("info", "member is unreachable from this client", details);
     }).finally(() => this.#probes.delete(node));
-    this.#probes.set(node, probe);
+    if (this.#stop !== undefined) this.#probes.set(node, probe);
   }
 
-  async #fetchMap(node: PooledNode, signal: AbortSignal): Promise<ClusterDocument> {
+  async #fetchMap(node: PooledNode, signal?: AbortSignal): Promise<ClusterDocument> {
     const startedMs = performance.now();
     try {
       const answer = await attempt(this.#deps.fetch, this.#deps.alarms, `${node.url}/cluster`, {
@@ -124,7 +153,7 @@ export class MapRefresher {
       node.answered(nowMs - startedMs, nowMs);
       return document;
     } catch (error) {
-      if (!signal.aborted) {
+      if (!signal?.aborted) {
         node.failed(performance.now());
         this.#deps.pool.noteCluster(node, undefined);
       }

@@ -76,7 +76,7 @@ export class PooledNode {
   }
 }
 
-/** Normalizes a URL or `host:port` to a base URL. Throws `TypeError`. */
+/** Normalizes a URL or `host:port` to a base URL, which keeps a path prefix. Throws `TypeError`. */
 export function baseUrl(address: string): string {
   let url: URL;
   try {
@@ -84,10 +84,12 @@ export function baseUrl(address: string): string {
   } catch {
     throw new TypeError(`Cannot connect to "${address}": it is neither a URL nor HOST:PORT`);
   }
-  if (url.username !== "" || url.search !== "" || url.hash !== "" || url.pathname !== "/") {
-    throw new TypeError(`Cannot connect to "${address}": give http://HOST:PORT and nothing else`);
+  if (url.username !== "" || url.search !== "" || url.hash !== "") {
+    throw new TypeError(
+      `Cannot connect to "${address}": give http://HOST:PORT, an optional path prefix and nothing else`,
+    );
   }
-  return url.origin;
+  return url.origin + url.pathname.replace(/\/+$/, "");
 }
 
 export class NodePool {
@@ -135,8 +137,15 @@ export class NodePool {
     for (const [url, node] of this.#nodes) if (!kept.has(node)) this.#nodes.delete(url);
   }
 
+  /** Returns whether a member advertises this base URL. */
+  isMember(url: string): boolean {
+    return this.#members.some((member) => member.url === url);
+  }
+
   /** Records the cluster ID that a node reported, or undefined if it did not respond. */
   noteCluster(node: PooledNode, clusterId: string | undefined): void {
+    // A proxy that fails for a moment is still a proxy, and the members are still unverified.
+    if (clusterId === undefined && this.#proxies.includes(node)) return;
     node.clusterId = clusterId;
     this.#findProxies();
   }
@@ -161,8 +170,11 @@ export class NodePool {
    * Returns whether the node is up and, if the client connected through a proxy address, verified.
    */
   isUsable(node: PooledNode, nowMs: number): boolean {
-    return node.isUp(nowMs) &&
-      (this.#proxies.length === 0 || node.clusterId === this.#clusterId);
+    return node.isUp(nowMs) && this.#isTrusted(node);
+  }
+
+  #isTrusted(node: PooledNode): boolean {
+    return this.#proxies.length === 0 || node.clusterId === this.#clusterId;
   }
 
   /**
@@ -194,7 +206,7 @@ export class NodePool {
     if (usable.length === 0) usable = fresh(entrances);
     if (usable.length === 0) usable = up([...all, ...entrances]);
     if (usable.length === 0) {
-      return [...all, ...entrances]
+      return [...all, ...entrances].filter((node) => this.#isTrusted(node))
         .reduce((best, node) => node.downUntilMs < best.downUntilMs ? node : best);
     }
     if (explore && usable.length > 1 && Math.random() * EXPLORE_ONE_IN < 1) {

@@ -54,6 +54,15 @@ const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /**
+ * Returns whether the error is a gateway's report that it has no working node: 502 to 504, or one of
+ * Cloudflare's statuses from 520 to 530. Pontoon's own errors always have an `outcome`.
+ */
+function isGatewayError({ status, problem }: PontoonError): boolean {
+  return problem?.outcome === undefined &&
+    (status >= 502 && status <= 504 || status >= 520 && status <= 530);
+}
+
+/**
  * Returns the problem details of a response, or an empty object if the body is not a JSON object.
  */
 function parseProblem(answer: CallResponse): Record<string, unknown> {
@@ -110,6 +119,9 @@ export function classifyResponse(answer: CallResponse, write: boolean): RetryDec
     return { kind: "elsewhere", leader: problem.leader, epoch, error };
   }
   if (ELSEWHERE_CODES.has(code)) return { kind: "retry", where: "other", waitMs: 0, error };
+  if (isGatewayError(error)) {
+    return { kind: "retry", where: "other", waitMs: answer.retryAfterMs, error };
+  }
   if (status === 429 || status === 503) {
     return { kind: "retry", where: "same", waitMs: answer.retryAfterMs, error };
   }

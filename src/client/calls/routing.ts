@@ -48,6 +48,10 @@ export class Routing {
     return this.#epoch;
   }
 
+  get hasMap(): boolean {
+    return this.#epoch >= 0;
+  }
+
   get members(): readonly Member[] {
     return this.#members;
   }

@@ -36,15 +36,15 @@ export type Ticket = readonly OpenWrite[];
 type Open = IntrusiveList<OpenWrite>;
 
 export class Session {
-  readonly #id: string;
+  #id: string | undefined;
   readonly #alarms: DeadlineTimer;
   readonly #open = new Map<number, Open>();
   #lastSequence = 0;
   /** Callbacks that wait for a partition's window to advance. */
   readonly #waiting = new Map<number, Set<() => void>>();
 
-  /** @param id Unique session ID of 32 lowercase hex digits. */
-  constructor(id: string, alarms: DeadlineTimer) {
+  /** @param id Unique session ID of 32 lowercase hex digits. By default it is chosen on first use. */
+  constructor(id: string | undefined, alarms: DeadlineTimer) {
     this.#id = id;
     this.#alarms = alarms;
   }
@@ -93,7 +93,7 @@ export class Session {
   }
 
   get id(): string {
-    return this.#id;
+    return this.#id ??= randomId();
   }
 
   /**
@@ -113,7 +113,7 @@ export class Session {
   header(ticket: Ticket, isQuick: boolean): string {
     const [sequence, acknowledged] = this.place(ticket);
     const scope = ticket.length > 1 ? ";scope=all" : "";
-    return `${this.#id};seq=${sequence};ack=${acknowledged}${scope}${isQuick ? ";quick" : ""}`;
+    return `${this.id};seq=${sequence};ack=${acknowledged}${scope}${isQuick ? ";quick" : ""}`;
   }
 
   #openOf(partition: number): Open {

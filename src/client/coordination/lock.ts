@@ -2,6 +2,7 @@
 // lock or is the leader. Only the fencing token protects a resource, because a paused holder may
 // not know yet that it has lost the lock.
 
+import { isBlob } from "../encoding/bytes.ts";
 import { CallOutcome } from "../call_outcome.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
@@ -90,6 +91,7 @@ export async function acquire(
   value: unknown,
   options: LockOptions,
 ): Promise<Lease> {
+  if (isBlob(value)) value = await value.arrayBuffer();
   const { signal, timeoutMs = Infinity } = options;
   const patience = new AbortController();
   const outcome = new CallOutcome();

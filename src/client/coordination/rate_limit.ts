@@ -1,5 +1,6 @@
 // Distributed rate limiter with fixed or sliding windows. Each check is one transaction.
 
+import { checkOptions, OPTIONS } from "../option_names.ts";
 import { encodeKeyFields, latin1OfKey } from "../encoding/key.ts";
 import type { Kv } from "../client.ts";
 import { ttlSeconds } from "../encoding/records.ts";
@@ -53,6 +54,7 @@ export async function rateLimit(
   name: string,
   options: RateLimitOptions,
 ): Promise<RateLimitResult> {
+  checkOptions(options, OPTIONS.rateLimit);
   const { limit, windowMs, window = "fixed", cost = 1 } = options;
   for (const [option, value] of Object.entries({ limit, cost, windowMs })) {
     if (!(Number.isSafeInteger(value) && value >= 1)) {

@@ -1,6 +1,9 @@
 // Paginated reads of, and additions to, Redis collections of any size. Each page is itself a
 // collection of the same type.
 
+import { viewBytes } from "./bytes.ts";
+import { strictJson } from "./strict_json.ts";
+import { checkOptions, OPTIONS } from "../option_names.ts";
 import { selectSnapshot } from "../validate_options.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { PontoonError } from "../error.ts";
@@ -46,6 +49,7 @@ export async function* readItemPages<T>(
   options: ItemsOptions,
 ): AsyncGenerator<ItemsPage<T>, void, void> {
   const latin1 = latin1OfKey(key);
+  checkOptions(options, OPTIONS.items);
   const { pageSize = 10_000, after } = options;
   const moment = selectSnapshot(options);
   for (let next: string | null = after ?? ""; next !== null;) {
@@ -58,6 +62,7 @@ export async function* readItemPages<T>(
         ["moment", moment],
       ]),
       partition: caller.routing.partitionOf(latin1),
+      key: latin1,
       kind: "read",
     }, options);
     if (answer.status === 404) return;
@@ -85,16 +90,16 @@ export async function addItems(
   items: unknown,
   options: AddItemsOptions,
 ): Promise<SetResult | Conflict> {
+  checkOptions(options, OPTIONS.set);
   const latin1 = latin1OfKey(key);
   const answer = await caller.call({
     method: "POST",
     route: "/key/items",
     target: withQuery(keyTarget(latin1, "/items"), [["ttl", ttlText(options.ttlMs)]]),
     headers: { "content-type": options.contentType, ...conditionHeaders(options) },
-    body: typeof items === "string" || items instanceof Uint8Array
-      ? items as Uint8Array<ArrayBuffer>
-      : JSON.stringify(items),
+    body: typeof items === "string" ? items : viewBytes(items) ?? strictJson(items),
     partition: caller.routing.partitionOf(latin1),
+    key: latin1,
     kind: "session",
   }, options);
   return decodeSetResult(answer);

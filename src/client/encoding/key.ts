@@ -2,6 +2,7 @@
 // sequence, and a string denotes its UTF-8 encoding. Internally a key is a Latin-1 string, with one
 // character per byte.
 
+import { isUint8Array } from "./bytes.ts";
 import { base64UrlOfLatin1, bytesOfLatin1, latin1OfBase64Url, latin1OfBytes } from "./base64.ts";
 
 /** A key of 1 to 4096 bytes: raw bytes, or a string without lone surrogates, encoded as UTF-8. */
@@ -45,7 +46,7 @@ export function latin1OfKey(key: Key): string {
 }
 
 function checkedBytes(key: Uint8Array): Uint8Array {
-  if (key instanceof Uint8Array) return key;
+  if (isUint8Array(key)) return key;
   throw new TypeError(`Cannot use a key that is neither string nor Uint8Array: got ${typeof key}`);
 }
 
@@ -76,6 +77,18 @@ export function keyTarget(latin1: string, suffix = ""): string {
   return text === undefined
     ? `/key${suffix}?key64=${base64UrlOfLatin1(latin1)}`
     : `/key/${encodeURIComponent(text)}${suffix}`;
+}
+
+/**
+ * Moves a key that has percent escapes from the path of `target` to its query, for use in a request
+ * line. A proxy may decode and normalize a path, which would turn the key `a//b/../c` into `a/c`.
+ */
+export function proxySafeTarget(target: string): string {
+  const [, segment, suffix, query] = /^\/key\/([^/?]*%[^/?]*)([^?]*)(?:\?(.*))?$/.exec(target) ??
+    [];
+  if (segment === undefined) return target;
+  const key64 = base64UrlOfLatin1(latin1OfText(decodeURIComponent(segment)));
+  return `/key${suffix}?key64=${key64}${query === undefined ? "" : `&${query}`}`;
 }
 
 /** JSON fields of a key. Exactly one is set. */

@@ -1,6 +1,8 @@
 // Converts between JavaScript values and stored values, which are bytes with a content type. The
 // content type lets a string, a byte array or a JSON value be read back as the same type.
 
+import { viewBytes } from "./bytes.ts";
+import { strictJson } from "./strict_json.ts";
 import { base64OfBytes, bytesOfBase64 } from "./base64.ts";
 
 /** A JSON-serializable value. */
@@ -13,7 +15,8 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 /**
- * A value that can be stored. A string is stored as `text/plain`, a `Uint8Array` as
+ * A value that can be stored. A string is stored as `text/plain`, binary data (a typed
+ * array, `DataView`, `ArrayBuffer` or `Blob`) as
  * `application/octet-stream`, and anything else as `application/json`.
  */
 export type Value = string | Uint8Array | Json | object;
@@ -38,7 +41,7 @@ export interface EncodedValue {
 
 /**
  * Encodes a value, using `contentType` instead of the default if it is given. Throws `TypeError`
- * for a value that cannot be encoded.
+ * for a value that cannot be encoded without loss. A `Blob` must be read first.
  */
 export function encodeValue(value: unknown, contentType?: string): EncodedValue {
   if (typeof value === "string") {
@@ -47,13 +50,9 @@ export function encodeValue(value: unknown, contentType?: string): EncodedValue 
     }
     return { body: value, contentType: contentType ?? TEXT_TYPE };
   }
-  if (value instanceof Uint8Array) {
-    return { body: value as Uint8Array<ArrayBuffer>, contentType: contentType ?? BYTES_TYPE };
-  }
-  const json = JSON.stringify(value);
-  if (json === undefined) {
-    throw new TypeError(`Cannot store a value that is not JSON-serializable: got ${typeof value}`);
-  }
+  const bytes = viewBytes(value);
+  if (bytes !== undefined) return { body: bytes, contentType: contentType ?? BYTES_TYPE };
+  const json = strictJson(value);
   if (contentType !== undefined && !isJsonType(contentType)) {
     throw new TypeError(`Cannot store an object as ${contentType}: pass a string or bytes`);
   }

@@ -1,6 +1,8 @@
 // Multiplexes a client's watches over one event stream per node, because browsers allow only six
-// connections per host. Falls back to one connection per watch if a node cannot multiplex.
+// connections per host. Falls back to one connection per watch if a node cannot multiplex, or if
+// requests cannot share a connection (see `request_scope.ts`).
 
+import { isRequestScoped } from "../calls/request_scope.ts";
 import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
 import { HttpResponse } from "../calls/attempt.ts";
 import { PontoonError } from "../error.ts";
@@ -77,7 +79,8 @@ export class WatchStreams {
     for (;;) {
       const shared = this.#streams.get(node);
       if (shared === undefined) {
-        const isAlone = performance.now() < (this.#aloneUntilMs.get(node) ?? 0);
+        const isAlone = isRequestScoped() ||
+          performance.now() < (this.#aloneUntilMs.get(node) ?? 0);
         const stream = new Stream(node, this.#fetch, this.#alarms, () => {
           if (this.#streams.get(node) === stream) this.#streams.delete(node);
         });

@@ -1,0 +1,31 @@
+// Recognizes binary data without `instanceof`, which fails for objects of another realm. Jest and
+// Vitest run tests in such a realm.
+
+/** Returns the built-in type of a value, such as `Map` or `Uint8Array`. */
+export function typeTag(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
+export function isUint8Array(value: unknown): value is Uint8Array {
+  return ArrayBuffer.isView(value) && typeTag(value) === "Uint8Array";
+}
+
+/** Returns the bytes of a buffer or of any view of one, and undefined for other values. */
+export function viewBytes(value: unknown): Uint8Array<ArrayBuffer> | undefined {
+  if (typeof value !== "object") return undefined;
+  if (ArrayBuffer.isView(value)) {
+    const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+    // `fetch` rejects a view of shared memory.
+    return typeTag(value.buffer) === "ArrayBuffer"
+      ? bytes as Uint8Array<ArrayBuffer>
+      : bytes.slice();
+  }
+  const isBuffer = /^(?:Shared)?ArrayBuffer$/.test(typeTag(value));
+  return isBuffer ? viewBytes(new Uint8Array(value as ArrayBuffer)) : undefined;
+}
+
+/** Returns whether the value is a `Blob` or a `File`, whose bytes must be read asynchronously. */
+export function isBlob(value: unknown): value is Blob {
+  return typeof (value as Blob | undefined)?.arrayBuffer === "function" &&
+    /^(?:Blob|File)$/.test(typeTag(value));
+}

@@ -1,0 +1,75 @@
+// `JSON.stringify` that throws instead of losing content, as it does for a Map, a Promise or NaN.
+// An object with `toJSON`, such as a date, defines its own JSON form. Members that are undefined or
+// methods are omitted as usual.
+
+import { typeTag } from "./bytes.ts";
+
+/** Built-in types other than arrays and plain objects that JSON represents completely. */
+const BOXED: ReadonlySet<string> = new Set(["Number", "String", "Boolean"]);
+
+/** A part of a value that JSON cannot represent. */
+interface Loss {
+  readonly what: string;
+  /** Member names from the part up to the root. */
+  readonly path: (string | number)[];
+}
+
+/** Serializes a value. Throws `TypeError` if any of its content would be lost. */
+export function strictJson(value: unknown): string {
+  // Serialize first, which rejects cycles. A replacer function would be slower than a second pass.
+  const json = JSON.stringify(value);
+  if (json === undefined) {
+    throw new TypeError(`Cannot store a value that is not JSON-serializable: got ${typeof value}`);
+  }
+  const loss = findLoss(value);
+  if (loss === undefined) return json;
+  const place = loss.path.length === 0 ? "" : ` at "${loss.path.reverse().join(".")}"`;
+  throw new TypeError(
+    `Cannot store ${loss.what}${place}: JSON would lose its content. Convert it to an array, a plain object or a string`,
+  );
+}
+
+function findLoss(value: unknown): Loss | undefined {
+  if (typeof value !== "object") {
+    const isLost = typeof value === "number" ? !Number.isFinite(value) : typeof value === "symbol";
+    return isLost ? { what: String(value), path: [] } : undefined;
+  }
+  if (value === null || typeof (value as Date).toJSON === "function") return undefined;
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) {
+      const loss = typeof value[i] === "function"
+        ? { what: "a function", path: [] }
+        : findLoss(value[i]);
+      if (loss !== undefined) return within(i, loss);
+    }
+    return undefined;
+  }
+  const names = Object.keys(value);
+  if (Object.getPrototypeOf(value) !== Object.prototype && hasHiddenContent(value, names.length)) {
+    return { what: `an instance of ${value.constructor?.name || typeTag(value)}`, path: [] };
+  }
+  for (const name of names) {
+    const loss = findLoss((value as Record<string, unknown>)[name]);
+    if (loss !== undefined) return within(name, loss);
+  }
+  return undefined;
+}
+
+function within(name: string | number, loss: Loss): Loss {
+  loss.path.push(name);
+  return loss;
+}
+
+/** Returns whether an instance has content that its enumerable members do not represent. */
+function hasHiddenContent(value: object, memberCount: number): boolean {
+  const tag = typeTag(value);
+  if (BOXED.has(tag)) return false;
+  if (tag !== "Object") {
+    return memberCount === 0 || Symbol.iterator in value || tag === "Error" || tag === "Promise";
+  }
+  if (memberCount > 0) return false;
+  // An instance without members keeps its state in private fields if it has getters or elements.
+  const inherited = Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value) ?? {});
+  return Symbol.iterator in value ||
+    Object.entries(inherited).some(([name, { get }]) => get !== undefined && name !== "__proto__");
+}

@@ -1,5 +1,6 @@
-// `deno task build:client`: builds the SDK as an npm package with one ES module and its type
-// declarations. It uses Deno's built-in bundler and compiler, so it works offline.
+// `deno task build:client`: builds the SDK as an npm package with one ES module, a CommonJS copy
+// and their type declarations.
+// It uses Deno's built-in bundler and compiler, so it works offline.
 
 import { PONTOON_VERSION } from "../src/node/config.ts";
 import { bundle, ROOT } from "./support/bundle.ts";
@@ -15,7 +16,7 @@ const EXIT_USAGE = 64;
 const README = `# pontoon-client
 
 Client for Pontoon, a partitioned, linearizable key-value store. It has no dependencies and runs on
-Node 20 and later, Deno and browsers.
+Node 20 and later, Deno, browsers and Cloudflare Workers. Both \`import\` and \`require()\` work.
 
 \`\`\`js
 import { connect } from "pontoon-client"; // without npm: from "./pontoon-client/mod.js"
@@ -39,8 +40,16 @@ const PACKAGE = {
   type: "module",
   main: "./mod.js",
   types: "./mod.d.ts",
-  exports: { ".": { types: "./mod.d.ts", default: "./mod.js" } },
-  files: ["mod.js", "mod.d.ts", "LICENSE", "README.md"],
+  exports: {
+    ".": {
+      // Where `require` can load ES modules, a program gets one copy of the SDK's classes.
+      "module-sync": { types: "./mod.d.ts", default: "./mod.js" },
+      require: { types: "./mod.d.cts", default: "./mod.cjs" },
+      types: "./mod.d.ts",
+      default: "./mod.js",
+    },
+  },
+  files: ["mod.js", "mod.d.ts", "mod.cjs", "mod.d.cts", "LICENSE", "README.md"],
   engines: { node: ">=20" },
   sideEffects: false,
 };
@@ -79,9 +88,19 @@ export async function buildClient(dir: string): Promise<void> {
   // Deno finds the types through this directive. Other tools use `package.json`.
   const module = Deno.readTextFileSync(`${dir}/mod.js`);
   Deno.writeTextFileSync(`${dir}/mod.js`, `// @ts-self-types="./mod.d.ts"\n${module}`);
+  Deno.writeTextFileSync(`${dir}/mod.cjs`, toCommonJs(module));
+  Deno.copyFileSync(`${dir}/mod.d.ts`, `${dir}/mod.d.cts`);
   Deno.writeTextFileSync(`${dir}/package.json`, JSON.stringify(PACKAGE, null, 2) + "\n");
   Deno.writeTextFileSync(`${dir}/README.md`, README);
   Deno.copyFileSync(`${ROOT}LICENSE`, `${dir}/LICENSE`);
+}
+
+/** Matches the bundle's only module syntax: the list of exports at its end. */
+const EXPORT_LIST = /export \{([^}]*)\};\s*$/;
+
+/** Converts the bundle to CommonJS. */
+function toCommonJs(module: string): string {
+  return `"use strict";\n${module.replace(EXPORT_LIST, "module.exports = {$1};\n")}`;
 }
 
 /**
@@ -101,7 +120,7 @@ type Fetch = typeof globalThis extends { fetch: infer Type } ? Type
  * remain exported as types.
  */
 function declareExportsOnly(dir: string): void {
-  const [, list] = /export \{([^}]*)\};\s*$/.exec(Deno.readTextFileSync(`${dir}/mod.js`))!;
+  const [, list] = EXPORT_LIST.exec(Deno.readTextFileSync(`${dir}/mod.js`))!;
   const values = new Set(list.split(",").map((name) => name.trim()));
   const file = `${dir}/mod.d.ts`;
   const types: string[] = [];

@@ -6,6 +6,7 @@ import { pathToFileURL } from "node:url";
 import { buildClient } from "../../../scripts/build_client.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { findProgram } from "../../../scripts/support/find_program.ts";
+import { run } from "../../../scripts/support/run.ts";
 import { lacks } from "../../support/needs.ts";
 
 const PROGRAM = `
@@ -100,6 +101,23 @@ Deno.test({
       code: "not-a-number",
       key: 2,
     });
+  },
+});
+
+Deno.test({
+  name: "require() loads the package, also where it cannot load ES modules",
+  ignore: lacks("node"),
+  fn: async () => {
+    const names = Object.keys(await import(`file://${dir}/node_modules/pontoon-client/mod.js`));
+    const script = 'Object.keys(require("pontoon-client")).sort().join()';
+    const flag = "--no-experimental-require-module";
+    const hasFlag = (await run("node", ["--help"])).includes("require-module");
+    for (const flags of hasFlag ? [[], [flag]] : [[]]) {
+      const output = await run("node", [...flags, "--input-type=commonjs", "-p", script], {
+        cwd: dir,
+      });
+      assertEquals(output.trim(), names.sort().join());
+    }
   },
 });
 

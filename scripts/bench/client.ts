@@ -6,6 +6,7 @@
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { clusterView, residentBytes, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
+import { compareBehindProxies } from "./sdk_behind_proxies.ts";
 import { compareWithIoredis } from "./sdk_vs_ioredis.ts";
 import {
   alternateRounds,
@@ -28,6 +29,7 @@ const HELP = `Usage: deno task bench:client [PART…] [options]
   scan       keys per second, with 128-byte values
   watch      a watcher under full load, and its lag at 30% of that load
   redis      gets and sets compared with ioredis, from Node and Deno
+  proxies    sequential calls through nginx and HAProxy, compared with a plain fetch
 By default, all parts run.
 
   --seconds N      duration of one measurement [4]
@@ -41,7 +43,15 @@ const KEYS = 1000;
 const VALUE = "v".repeat(128);
 const OPEN_LOOP_SHARE = 0.3;
 
-const flags = partsAndFlags(HELP, ["overhead", "steady", "txn", "scan", "watch", "redis"], {
+const flags = partsAndFlags(HELP, [
+  "overhead",
+  "steady",
+  "txn",
+  "scan",
+  "watch",
+  "redis",
+  "proxies",
+], {
   ...{ seconds: 4, rounds: 5, keys: 200_000, against: "", "in-flight": [1, 16, 64, 256] },
 });
 const { parts, seconds, rounds, keys: scanKeys } = flags;
@@ -353,6 +363,13 @@ async function redis(): Promise<void> {
   }
 }
 
+async function proxies(): Promise<void> {
+  for await (const { proxy, operation, sdkMs, fetchMs } of compareBehindProxies()) {
+    const more = `${(sdkMs / fetchMs).toFixed(2)} of fetch (${fetchMs.toFixed(2)} ms); target 2`;
+    row("proxies", `${operation} through ${proxy}`, `${sdkMs.toFixed(2)} ms`, more);
+  }
+}
+
 async function onOneCluster(names: readonly string[]): Promise<void> {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "1"] });
   await cluster.ready();
@@ -372,9 +389,10 @@ async function onOneCluster(names: readonly string[]): Promise<void> {
   }
 }
 
-const others = parts.filter((part) => part !== "redis");
+const others = parts.filter((part) => part !== "redis" && part !== "proxies");
 if (others.length > 0) await onOneCluster(others);
 if (parts.includes("redis")) await redis();
+if (parts.includes("proxies")) await proxies();
 console.log();
 printTable(rows);
 writeJson("client", rows);

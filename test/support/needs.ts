@@ -14,6 +14,8 @@ const PROGRAMS = {
   etcd: { program: "etcd", apt: "etcd-server" },
   faketime: { program: "faketime", apt: "faketime" },
   h2load: { program: "h2load", apt: "nghttp2-client" },
+  haproxy: { program: "haproxy", apt: "haproxy" },
+  nginx: { program: "nginx", apt: "nginx" },
   node: { program: "node", apt: "nodejs" },
   nft: { program: "nft", apt: "nftables" },
   openssl: { program: "openssl", apt: "openssl" },

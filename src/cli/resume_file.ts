@@ -1,5 +1,6 @@
 // JSON checkpoint files that let long-running commands resume after an interruption.
 
+import { dirname } from "node:path";
 import { EXIT, Exit } from "./exit.ts";
 
 export function readState<T>(file: string): T | undefined {
@@ -18,15 +19,28 @@ export function stateToResume<T>(file: string): T {
   throw new Exit(EXIT.error, `Cannot resume: ${file} does not exist`);
 }
 
-/** Replaces the checkpoint by renaming, so a process crash leaves the old or the new state. */
+/** Replaces the checkpoint durably. A crash or power loss leaves the old or the new state. */
 export function writeState(file: string, state: unknown): void {
   Deno.writeTextFileSync(`${file}.tmp`, JSON.stringify(state));
+  {
+    using written = Deno.openSync(`${file}.tmp`, { write: true });
+    written.syncSync();
+  }
   Deno.renameSync(`${file}.tmp`, file);
+  syncDirectoryOf(file);
+}
+
+/** Makes a rename or removal of `file` durable. Windows cannot sync a directory. */
+function syncDirectoryOf(file: string): void {
+  if (Deno.build.os === "windows") return;
+  using directory = Deno.openSync(dirname(file));
+  directory.syncSync();
 }
 
 export function removeState(file: string): void {
   try {
     Deno.removeSync(file);
+    syncDirectoryOf(file);
   } catch (cause) {
     if (!(cause instanceof Deno.errors.NotFound)) throw cause;
   }

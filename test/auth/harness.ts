@@ -98,6 +98,8 @@ export class GuardedNode implements AsyncDisposable {
       authorization: `Bearer ${token}`,
       ...(bytes && { "content-type": "application/json", "content-length": `${bytes.length}` }),
       ...(stream && { "content-type": "application/json" }),
+      ...(target.startsWith("/cluster/edits") &&
+        { "content-type": "application/vnd.pontoon.edits" }),
       ...(target.endsWith("/items") &&
         { "if-none-match": "*", "content-type": CONTENT_TYPES.list }),
     };

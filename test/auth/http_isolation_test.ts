@@ -97,6 +97,7 @@ const WITH_KEYS: readonly Case[] = [
   ["GET", `/cluster/partitions/${PARTITION}/copy`],
   ["GET", `/cluster/partitions/${PARTITION}/changes?after=0`],
   ["GET", "/cluster/moment"],
+  ["POST", "/cluster/revisions", { floor: 1000 }],
 ];
 
 /** Requests that name no key. Their responses may describe the cluster, but not its data. */
@@ -110,6 +111,7 @@ const WITHOUT_KEYS: readonly Case[] = [
 const FOR_ADMINS: readonly Case[] = [
   ["POST", "/cluster/members", { action: "drain", node: "n2" }],
   ["POST", "/cluster/level", { action: "raise" }],
+  ["POST", "/cluster/edits?key64=YQ&type=a%2Fb&since=1", {}],
   ["POST", "/cluster/replicas", { copies: 5 }],
   ["POST", "/cluster/transfer", { partition: PARTITION, to: "n2" }],
   ["POST", `/cluster/partitions/${PARTITION}/move`, { from: "n1", to: "n2" }],

@@ -44,6 +44,14 @@ function backupCalls(): Call[] {
     get(`${base}/changes`, 400, `${own}/changes?after=x`),
     get("/cluster/moment", 200),
     get("/cluster/moment", 400, "/cluster/moment?x=1"),
+    {
+      method: "POST",
+      path: "/cluster/edits",
+      target: "/cluster/edits?key64=YQ&type=a%2Fb&since=1",
+      init: { body: "", headers: { "content-type": "application/vnd.pontoon.edits" } },
+      status: 200,
+    },
+    post("/cluster/edits", {}, 400),
   ];
 }
 
@@ -187,6 +195,7 @@ const CALLS: readonly Call[] = [
   post("/cluster/members", { action: "add" }, 400),
   post("/cluster/level", { action: "raise" }),
   post("/cluster/replicas", { copies: 5 }),
+  post("/cluster/revisions", { floor: 1000 }),
   post("/cluster/transfer", { partition: 1, to: "n1" }),
 ];
 

@@ -195,6 +195,17 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   "POST /cluster/partitions/{partition}/abandon": document(`${PARTITION}/abandon`, {}),
   "GET /cluster/partitions/{partition}/copy": [get(`${PARTITION}/copy`, "keys")],
   "GET /cluster/partitions/{partition}/changes": [get(`${PARTITION}/changes?after=1`, "keys")],
+  "POST /cluster/edits": [
+    post(
+      "/cluster/edits?key64=YQ&type=a%2Fb&since=1",
+      "an absent key",
+      8 * MiB,
+      (size) => new Uint8Array(size),
+      {
+        headers: { "content-type": "application/vnd.pontoon.edits" },
+      },
+    ),
+  ],
   "GET /metrics": [get("/metrics?partitions=true")],
   ...Object.fromEntries(
     "/cluster /cluster/moment /health/live /health/ready /health/stoppable /dashboard/events / /docs /openapi.json"

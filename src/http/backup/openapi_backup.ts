@@ -1,6 +1,7 @@
 // OpenAPI descriptions of the backup routes. `backup_routes.ts` validates the requests.
 
 import { z } from "@hono/zod-openapi";
+import { EDITS_TYPE } from "../../backup/mod.ts";
 import type { RouteDescription } from "../openapi/schema_route.ts";
 import { BLOCKS_TYPE } from "./backup_routes.ts";
 import { problemResponse, RoutingHeaders } from "../keys/openapi_keys.ts";
@@ -68,6 +69,31 @@ export const backupDescriptions = {
       200: blocks("One block with the available changes, up to about 1 MiB."),
       ...problems,
       410: problemResponse("history-gone: some of the changes are no longer retained."),
+    },
+  },
+  edits: {
+    description:
+      "Applies edits from another cluster's changes to a large collection. Used by `kv follow`. " +
+      "Only the framing of the items is validated, so it requires an admin token for all keys.",
+    request: {
+      query: z.object({
+        key64: z.string().openapi({ description: "The collection's key, in base64url." }),
+        type: z.string().openapi({ description: "The collection's content type." }),
+        since: z.int().openapi({ description: "Highest revision that the collection may have." }),
+        ttl: z.number().optional().openapi({ description: "New TTL in seconds. Default: none." }),
+      }),
+      headers,
+      body: { content: { [EDITS_TYPE]: { schema: z.string().openapi({ format: "binary" }) } } },
+    },
+    responses: {
+      200: {
+        description:
+          "The new revision, or null if the collection has changed or the edits do not fit it.",
+        content: { "application/json": { schema: z.object({ revision: z.int().nullable() }) } },
+      },
+      400: problems[400],
+      503: problemResponse("The partition has no leader. Nothing was applied."),
+      504: problemResponse("The outcome is unknown."),
     },
   },
   moment: {

@@ -227,6 +227,16 @@ export function insertsItems(edits: Uint8Array): boolean {
   return false;
 }
 
+/** Returns whether `edits` inserts by key, which no other edit of the same list may precede. */
+export function insertsByKey(edits: Uint8Array): boolean {
+  const cursor = new EditCursor(edits);
+  while (cursor.next()) {
+    if (cursor.place === BY_KEY) return true;
+    for (let i = 0; i < cursor.inserted; i++) if (!cursor.nextItem()) return false;
+  }
+  return false;
+}
+
 /** Size at which a chunk of items ends. This value is part of the snapshot and backup formats. */
 const PIECE_SIZE_BYTES = 32 * 1024;
 

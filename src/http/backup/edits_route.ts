@@ -1,0 +1,65 @@
+// Handles `POST /cluster/edits`, which replays another cluster's edits of a large collection.
+//
+// Edits are not idempotent, so each request names the highest revision that the collection may
+// have. Their items bypass the JSON parser (invariant: items-from-parser), which is why the route
+// requires the admin role.
+
+import { EDITS_TYPE } from "../../backup/mod.ts";
+import { CONTENT_TYPE_SIZE_BYTES_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import type { Failure } from "../../node/service.ts";
+import type { TxnCommand } from "../../store/types.ts";
+import type { RouteDeps } from "../context.ts";
+import { renderWrite } from "../keys/key_responses.ts";
+import { parseTtlMs } from "../keys/ttl.ts";
+import { failureResponse, RequestError } from "../problem.ts";
+import { parseRequestOptions, RequestHeaders, requireUncoded } from "../request_headers.ts";
+import { keyFromBase64Url, parseQuery } from "../request_key.ts";
+
+/** Applies the edits in the request's body. Rejects with `RequestError`. */
+export async function replayEdits(
+  request: Request,
+  { service, bodies, requestTimeoutMs }: RouteDeps,
+  query: string,
+): Promise<Response> {
+  const parameters = parseQuery(query, ["key64", "type", "since", "ttl"]);
+  const key = keyFromBase64Url(parameters.get("key64") ?? "");
+  const contentType = parameters.get("type") ?? "";
+  if (!/^[!-~]+$/.test(contentType) || contentType.length > CONTENT_TYPE_SIZE_BYTES_MAX) {
+    throw new RequestError("invalid-parameter", "type must be the collection's content type");
+  }
+  const since = parameters.get("since") ?? "";
+  if (!/^\d+$/.test(since) || !Number.isSafeInteger(Number(since))) {
+    throw new RequestError("invalid-parameter", "since must be a revision");
+  }
+  const ttlMs = parseTtlMs(parameters.get("ttl"));
+  const headers = new RequestHeaders(request.headers);
+  requireUncoded(headers);
+  if (headers.contentType !== EDITS_TYPE) {
+    throw new RequestError("invalid-header", `Content-Type must be ${EDITS_TYPE}`);
+  }
+  const options = parseRequestOptions(headers, requestTimeoutMs);
+  const edits = await bodies.read(request, headers.contentLength, TXN_SIZE_BYTES_MAX);
+  const fail = (failure: Failure) =>
+    failureResponse(failure, `/cluster/edits?${query}`, options.forward === "redirect");
+  const found = await service.readItems({ key, itemsMax: 1 }, options);
+  if (!found.ok) return fail(found);
+  const revision = found.record?.revision;
+  if (revision === undefined || revision > Number(since)) return Response.json({ revision: null });
+  const expiry = ttlMs === undefined
+    ? { kind: "none" } as const
+    : { kind: "after", ttlMs } as const;
+  const command: TxnCommand = {
+    kind: "txn",
+    compares: [{ target: "revision", operator: "=", key, revision }],
+    then: [{ kind: "edit", key, contentType, isNew: false, edits, expiry }],
+    else: [],
+  };
+  const answer = await service.write(command, undefined, options);
+  if (!answer.ok) return fail(answer);
+  const { result } = answer.applied;
+  if (result.kind === "txn") {
+    return Response.json({ revision: result.succeeded ? result.revision : null });
+  }
+  const isMisfit = result.kind === "txn-failed" && result.error === "no-such-items";
+  return isMisfit ? Response.json({ revision: null }) : renderWrite(answer, key);
+}

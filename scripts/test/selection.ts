@@ -45,6 +45,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/scripts/hung_node_test.ts",
   "test/local",
   "test/fuzz/node_test.ts",
+  "test/cli/migration",
   "test/cli/recover_test.ts",
   // These take many seconds of CPU time.
   "checker/test/fuzz_test.ts",

@@ -64,21 +64,6 @@ export async function* linesOfParts(
   }
 }
 
-/** Copies a large collection to another cluster. */
-export async function copyParts(
-  source: Kv,
-  target: Kv,
-  key: Key,
-  context: Pick<Context, "interrupted" | "timeoutMs">,
-): Promise<void> {
-  const writer = new CollectionWriter(target, context);
-  for await (const { page, ...place } of readParts(source, key, { signal: context.interrupted })) {
-    const { value: items, contentType, ttlMs } = page;
-    await writer.add({ key, items, contentType, ttlMs, ...place }, false);
-  }
-  await writer.end();
-}
-
 /** Writes large collections part by part, one collection at a time. */
 export class CollectionWriter {
   readonly #kv: Kv;

@@ -77,7 +77,7 @@ Deno.test("follow --finish fails while a partition of the old cluster has no lea
   });
   assertEquals(followed.code, 0, followed.err);
   old.cut = (path) => {
-    if (path.startsWith("/watch")) old.node.nextFailure = failureOf("no-leader");
+    if (path.startsWith("/cluster/moment")) old.node.nextFailure = failureOf("no-leader");
     return undefined;
   };
   const refused = await follow(undefined, "--finish");

@@ -10,6 +10,8 @@ export interface RunInit {
   readonly terminal?: boolean;
   /** Callback for each write to standard output. Returning true sends SIGINT. */
   readonly onOutput?: (text: string) => boolean;
+  /** Callback for each write to standard error. */
+  readonly onNote?: (text: string) => void;
   /** Callback that receives a function for sending signals to the command. */
   readonly onStart?: (send: (signal: Signal) => void) => void;
 }
@@ -51,7 +53,7 @@ export async function run(args: readonly string[], init: RunInit = {}): Promise<
     out: recorded(terminal, out, (text) => {
       if (onOutput?.(text)) send("SIGINT");
     }),
-    err: recorded(terminal, err),
+    err: recorded(terminal, err, init.onNote),
     stdin: () => new Blob([stdin]).stream(),
     stdinIsTerminal: false,
     env: (name) => env[name],

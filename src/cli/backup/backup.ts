@@ -22,7 +22,7 @@ import { errorMessage, EXIT, Exit } from "../exit.ts";
 import { formatCount, sizeText } from "../format.ts";
 import { Progress } from "../progress.ts";
 import { BackupWriter, fileSize, scanBackup } from "./file.ts";
-import { BackupSource, GoneError, type SourceMap } from "./source.ts";
+import { BackupSource, GoneError, isTransient, type SourceMap } from "./source.ts";
 import type { PartitionState } from "./state.ts";
 
 export interface BackupOptions {
@@ -396,12 +396,6 @@ class BackupRun {
         "complete, but later changes are missing",
     );
   }
-}
-
-/** Reports whether an error is transient: a network error, a timeout or an unavailable node. */
-function isTransient(error: unknown): boolean {
-  return error instanceof TypeError || error instanceof DOMException ||
-    error instanceof Exit && error.code === EXIT.unavailable;
 }
 
 function checkContinued(old: PartitionState, begin: CopyBegin): void {

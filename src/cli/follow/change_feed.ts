@@ -1,0 +1,106 @@
+// Buffered reader of one partition's changes. It hands out whole revisions only, so that a position
+// is a single number and no transaction is split.
+
+import { setTimeout } from "node:timers/promises";
+import type { WatchEvent } from "../../store/types.ts";
+import { storedLength } from "../../store/value.ts";
+import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
+import { type BackupSource, GoneError } from "../backup/source.ts";
+import { EXIT, Exit } from "../exit.ts";
+
+/** Wait before asking again when a replica has not yet applied the wanted revision. */
+const REPLICA_PAUSE_MS = 20;
+const REPLICA_PAUSES_MAX = 250;
+/** Estimated memory of a buffered change, in addition to its key and value. */
+const CHANGE_OVERHEAD_BYTES = 200;
+
+/** A record or change whose expiry has been converted from partition time. */
+export interface Timed {
+  /** Expiry on the `performance.now()` clock, or undefined if the key has no TTL. */
+  readonly deadlineMs: number | undefined;
+}
+
+export type TimedEvent = WatchEvent & Timed;
+
+/** Returns a function that adds deadlines, given that the partition's time is `timeMs` now. */
+export function timedAt(timeMs: number): <T extends { expiresAtMs?: number }>(of: T) => T & Timed {
+  const offsetMs = performance.now() - timeMs;
+  return (of) => ({ ...of, deadlineMs: of.expiresAtMs && of.expiresAtMs + offsetMs });
+}
+
+export function sizeOfChange({ key, value = "" }: Pick<WatchEvent, "key" | "value">): number {
+  return CHANGE_OVERHEAD_BYTES + key.length + storedLength(value);
+}
+
+export class ChangeFeed {
+  readonly #api: BackupSource;
+  readonly #partition: number;
+  #events: TimedEvent[] = [];
+  #sizeBytes = 0;
+  #readTo: WatchPosition;
+  #isGone = false;
+  /** The last call of `fill`. Calls run one after the other. */
+  #filling: Promise<void> = Promise.resolve();
+
+  /** Starts after the revision `position`. */
+  constructor(api: BackupSource, partition: number, position: number) {
+    this.#api = api;
+    this.#partition = partition;
+    this.#readTo = { revision: position, subIndex: WHOLE_REVISION };
+  }
+
+  /** Whether the partition's history has dropped changes that were not read yet. */
+  get isGone(): boolean {
+    return this.#isGone;
+  }
+
+  /** Revision up to which all changes have been read. */
+  get revision(): number {
+    const { revision, subIndex } = this.#readTo;
+    return subIndex === WHOLE_REVISION ? revision : revision - 1;
+  }
+
+  /** Reads up to `revision`, or until the buffer has `sizeBytesMax` and a whole revision. */
+  fill(revision: number, sizeBytesMax: number): Promise<void> {
+    const fill = () => this.#fill(revision, sizeBytesMax);
+    return this.#filling = this.#filling.then(fill, fill);
+  }
+
+  async #fill(revision: number, sizeBytesMax: number): Promise<void> {
+    for (let pauses = 0; !this.#isGone && this.revision < revision;) {
+      if (this.#sizeBytes >= sizeBytesMax && this.#events[0].revision <= this.revision) return;
+      try {
+        const { events, to, timeMs } = await this.#api.changes(this.#partition, this.#readTo);
+        const timed = timedAt(timeMs);
+        for (const event of events) {
+          this.#events.push(timed(event));
+          this.#sizeBytes += sizeOfChange(event);
+        }
+        this.#readTo = to;
+        if (events.length > 0 || this.revision >= revision) continue;
+      } catch (error) {
+        if (!(error instanceof GoneError)) throw error;
+        this.#isGone = true;
+        return;
+      }
+      if (++pauses > REPLICA_PAUSES_MAX) {
+        throw new Exit(
+          EXIT.unavailable,
+          `Cannot read the latest changes of partition ${this.#partition}: its replicas are lagging`,
+        );
+      }
+      await setTimeout(REPLICA_PAUSE_MS);
+    }
+  }
+
+  /** Returns the buffered changes up to `revision`. */
+  peek(revision: number): TimedEvent[] {
+    return this.#events.filter((event) => event.revision <= revision);
+  }
+
+  /** Discards the buffered changes up to `revision`. */
+  drop(revision: number): void {
+    this.#events = this.#events.filter((event) => event.revision > revision);
+    this.#sizeBytes = this.#events.reduce((sum, event) => sum + sizeOfChange(event), 0);
+  }
+}

@@ -1,0 +1,109 @@
+// The checkpoint of `kv follow`. Its property names are a stored format.
+//
+// The checkpoint is in FILE.copying until the first copy is complete, and in FILE afterwards. A
+// script can therefore wait for FILE to appear.
+
+import { EXIT, Exit } from "../exit.ts";
+import { readState, removeState, writeState } from "../resume_file.ts";
+
+const VERSION = 2;
+
+/** Progress of one partition of the source. */
+export interface PartitionProgress {
+  /** Revision up to which changes have been applied. Absent until a dump has begun. */
+  position?: number;
+  /** Last key of the first copy that has been written, one character per byte. */
+  copiedTo?: string;
+  isCopied: boolean;
+  /** Whether checksums have matched, and every later write to the target has been read back. */
+  isVerified: boolean;
+}
+
+export interface Checkpoint {
+  readonly version: typeof VERSION;
+  /** The addresses as typed, for messages. */
+  readonly from: string;
+  readonly to: string;
+  readonly sourceId: string;
+  readonly targetId: string;
+  readonly partitions: Record<number, PartitionProgress>;
+  /** By partition of the target, the revision up to which its writes have been read back. */
+  audited: Record<number, number>;
+  /** Hash slots whose contents may differ between the clusters. */
+  damaged: number[];
+  /** Recovery point: the target has every write acknowledged before this Unix time. */
+  completeMs?: number;
+  /** Whether `--finish` has failed with a recovery point, so that clients may have switched. */
+  mayBeInUse?: boolean;
+}
+
+/** The checkpoint of versions that followed a watch cursor and knew the clusters only by address. */
+export interface CursorCheckpoint {
+  readonly version?: undefined;
+  readonly from: string;
+  readonly to: string;
+}
+
+export function newCheckpoint(
+  identity: Pick<Checkpoint, "from" | "to" | "sourceId" | "targetId">,
+  partitions: readonly number[],
+  isCopied: boolean,
+): Checkpoint {
+  const progress = partitions.map((partition) => [partition, { isCopied, isVerified: false }]);
+  return {
+    version: VERSION,
+    ...identity,
+    partitions: Object.fromEntries(progress),
+    audited: {},
+    damaged: [],
+  };
+}
+
+export function isCopyComplete({ partitions }: Checkpoint): boolean {
+  return Object.values(partitions).every(({ isCopied }) => isCopied);
+}
+
+/** Describes what the target holds if the source is lost. */
+export function describeRecoveryPoint(state: Checkpoint | CursorCheckpoint): string {
+  return state.version === undefined || state.completeMs === undefined
+    ? "The new one has no recovery point: its copy or a repair was not verified, so any write may be missing."
+    : `The new one has everything that was acknowledged before ${
+      new Date(state.completeMs).toISOString()
+    }. Later writes may be missing.`;
+}
+
+function copyingFile(file: string): string {
+  return `${file}.copying`;
+}
+
+/** Reads the checkpoint, if there is one. Throws `Exit` if the file holds anything else. */
+export function readCheckpoint(file: string): Checkpoint | CursorCheckpoint | undefined {
+  for (const path of [file, copyingFile(file)]) {
+    let state: Checkpoint | CursorCheckpoint | null | undefined;
+    try {
+      state = readState(path);
+    } catch (error) {
+      if (!(error instanceof SyntaxError)) throw error;
+      state = null;
+    }
+    if (state === undefined) continue;
+    if (typeof state?.from === "string" && (state.version ?? VERSION) === VERSION) return state;
+    throw new Exit(
+      EXIT.error,
+      `Cannot read ${path}: it is not a checkpoint of this or an earlier version of kv follow`,
+    );
+  }
+  return undefined;
+}
+
+export function writeCheckpoint(file: string, state: Checkpoint): void {
+  const files = [file, copyingFile(file)];
+  const [current, other] = isCopyComplete(state) ? files : files.toReversed();
+  writeState(current, state);
+  removeState(other);
+}
+
+export function removeCheckpoint(file: string): void {
+  removeState(copyingFile(file));
+  removeState(file);
+}

@@ -1,0 +1,389 @@
+// Implements `kv follow`: a live migration to an empty cluster. This module connects to both
+// clusters and sequences the phases of `replicator.ts`: copy, verify, follow and cut over.
+
+import { bytesFromLatin1 } from "../../base/bytes.ts";
+import { type Kv, type Lease, PontoonError } from "../../client/mod.ts";
+import { BackupSource, isTransient } from "../backup/source.ts";
+import { Context } from "../context.ts";
+import { errorMessage, EXIT, Exit } from "../exit.ts";
+import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
+import { Progress } from "../progress.ts";
+import { raiseRevisionsAbove } from "../revision_floor.ts";
+import {
+  type Checkpoint,
+  type CursorCheckpoint,
+  describeRecoveryPoint,
+  isCopyComplete,
+  readCheckpoint,
+  removeCheckpoint,
+  writeCheckpoint,
+} from "./checkpoint.ts";
+import { LagDisplay } from "./lag_display.ts";
+import { Replicator, type Side } from "./replicator.ts";
+import { chooseStart, otherMigrationError } from "./start.ts";
+import { TargetWriter } from "./target_writer.ts";
+
+export interface FollowOptions {
+  readonly finish?: boolean;
+  readonly force?: boolean;
+  readonly state: string;
+  readonly toTokenFile?: string;
+}
+
+/** Interval between cuts of the source. Each cut pauses its writes for a few milliseconds. */
+const INTERVAL_MS = 500;
+const RETRY_MS_MAX = 5000;
+/** Time allowed after Ctrl-C for the writes in flight, so that the next run needs no repair. */
+const STOP_GRACE_MS = 5000;
+/** Maximum number of rounds in which `--finish` waits for the source to become idle. */
+const FINAL_ROUNDS_MAX = 10;
+/** Time for which the source must be idle, so that a slow writer is noticed too. */
+const IDLE_MS = 100;
+/** Maximum number of consecutive verifications that may find a difference. */
+const VERIFICATIONS_MAX = 4;
+const KEYS_SHOWN_MAX = 5;
+/** Lock held in the target. Two concurrent runs could overwrite newer values with older ones. */
+const LOCK = "kv follow";
+const LOCK_TTL_MS = 10_000;
+
+interface Cluster extends Side {
+  readonly context: Context;
+}
+
+export async function follow(
+  context: Context,
+  from: string,
+  to: string,
+  { finish = false, force = false, state: file, toTokenFile }: FollowOptions,
+): Promise<void> {
+  const stored = readCheckpoint(file);
+  if (finish && stored === undefined) {
+    throw new Exit(EXIT.error, `Cannot finish: ${file} does not exist`);
+  }
+  if (finish && stored?.version !== undefined && !isCopyComplete(stored)) {
+    throw new Exit(EXIT.error, "Cannot finish: the first copy is incomplete. Run without --finish");
+  }
+  const { io, options } = context;
+  const sourceContext = new Context(io, { ...options, endpoints: from });
+  const tokenFile = toTokenFile ?? options.tokenFile;
+  const targetContext = new Context(io, { ...options, endpoints: to, tokenFile });
+  try {
+    const [source, target] = await Promise.all([
+      openCluster(sourceContext).catch((cause) => {
+        if (stored === undefined || !isTransient(cause)) throw cause;
+        if (stored.from !== from || stored.to !== to) throw otherMigrationError(file, stored);
+        if (finish && stored.version !== undefined) {
+          writeCheckpoint(file, { ...stored, mayBeInUse: true });
+        }
+        throw unreachableError(stored, cause);
+      }),
+      openCluster(targetContext),
+    ]);
+    const state = await chooseStart(stored, { file, from, to, finish, source, target });
+    {
+      await using migration = await Migration.open(context, { source, target, state, file });
+      if (state.mayBeInUse && !force) await migration.checkUnused();
+      state.mayBeInUse = undefined;
+      if (!finish) return await migration.follow();
+      await migration.finish();
+    }
+    removeCheckpoint(file);
+    // Print this first: writers wait for it, and counting takes time proportional to the data.
+    context.print(
+      "The new cluster has every write that the old one acknowledged: writers can switch to it",
+    );
+    const count = await (await targetContext.kv()).count().catch(() => undefined);
+    if (count !== undefined) context.note(`It holds ${count} keys, verified by checksums`);
+  } finally {
+    await Promise.all([sourceContext.close(), targetContext.close()]);
+  }
+}
+
+async function openCluster(context: Context): Promise<Cluster> {
+  const api = new BackupSource(context);
+  return { context, api, map: await api.map() };
+}
+
+function unreachableError(state: Checkpoint | CursorCheckpoint, cause: unknown): Exit {
+  return new Exit(
+    EXIT.error,
+    `Cannot reach the old cluster: ${errorMessage(cause)}\n${describeRecoveryPoint(state)}`,
+  );
+}
+
+function mayPass(error: unknown): boolean {
+  if (!(error instanceof PontoonError)) return isTransient(error);
+  return error.retryable || error.outcome === "unknown";
+}
+
+/** Formats the first few keys, which have one character per byte. */
+function listKeys(keys: readonly string[]): string {
+  const texts = keys.slice(0, KEYS_SHOWN_MAX).map(bytesFromLatin1)
+    .map((bytes) => keyText(tryDecodeUtf8(bytes) ?? bytes));
+  return texts.join(", ") + (keys.length > KEYS_SHOWN_MAX ? " and others" : "");
+}
+
+interface MigrationDeps {
+  readonly source: Cluster;
+  readonly target: Cluster;
+  readonly state: Checkpoint;
+  readonly file: string;
+}
+
+class Migration implements AsyncDisposable {
+  readonly #context: Context;
+  readonly #deps: MigrationDeps;
+  readonly #writer: TargetWriter;
+  readonly #replicator: Replicator;
+  readonly #display: LagDisplay;
+  /** Controller that stops the loops and the reads of the source. */
+  readonly #stopping = new AbortController();
+  #graceTimer: ReturnType<typeof setTimeout> | undefined;
+  #lease: Lease | undefined;
+  #changes = 0;
+  /** Number of consecutive verifications that have found a difference. */
+  #mismatches = 0;
+
+  static async open(context: Context, deps: MigrationDeps): Promise<Migration> {
+    return new Migration(context, deps, await deps.target.context.kv());
+  }
+
+  private constructor(context: Context, deps: MigrationDeps, kv: Kv) {
+    const { source, target, state, file } = deps;
+    this.#context = context;
+    this.#deps = deps;
+    const display = this.#display = new LagDisplay(context);
+    const aborting = new AbortController();
+    const { signal } = this.#stopping;
+    signal.addEventListener("abort", () => {
+      this.#graceTimer = setTimeout(() => aborting.abort(), STOP_GRACE_MS);
+    });
+    if (context.interrupted.aborted) this.#stopping.abort();
+    context.interrupted.addEventListener("abort", () => this.#stopping.abort());
+    source.api.signal = signal;
+    target.api.signal = aborting.signal;
+    const { timeoutMs } = context;
+    const note = (line: string) => display.note(line);
+    const calls = { interrupted: aborting.signal, timeoutMs, note };
+    const writer = this.#writer = new TargetWriter(calls, kv, target.api, state);
+    this.#replicator = new Replicator({
+      source,
+      target,
+      writer,
+      state,
+      save: () => writeCheckpoint(file, state),
+      ensureLock: () => this.#ensureLock(),
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stopping.abort();
+    clearTimeout(this.#graceTimer);
+    this.#display.clear();
+    await this.#lease?.release().catch(() => {});
+  }
+
+  /** Takes the target's lock. It waits long enough for the lock of a killed run to expire. */
+  async #ensureLock(): Promise<void> {
+    if (this.#lease?.signal.aborted === false) return;
+    const kv = await this.#deps.target.context.kv();
+    const { signal } = this.#stopping;
+    const options = { signal, ttlMs: LOCK_TTL_MS, timeoutMs: 1.2 * LOCK_TTL_MS };
+    this.#lease = await kv.lock(LOCK, options).catch((error) => {
+      if (error?.code !== "locked") throw error;
+      throw new Exit(
+        EXIT.conflict,
+        "Another kv follow is writing to the new cluster: stop it first",
+      );
+    });
+  }
+
+  /** Throws `Exit` if the target has been written since the checkpoint. A repair would undo that. */
+  async checkUnused(): Promise<void> {
+    const unread = await this.#writer.audit(true);
+    const key = this.#writer.lastDamagedKey;
+    if (unread.length === 0 && key === undefined) return;
+    const example = key === undefined ? "" : `, such as to ${listKeys([key])}`;
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot resume: the new cluster has received writes since --finish failed${example}. ` +
+        "If clients have switched to it, delete the state file. To undo their writes, add --force",
+    );
+  }
+
+  async #raiseRevisions(): Promise<void> {
+    const { source, target } = this.#deps;
+    const heads = await source.api.heads();
+    await raiseRevisionsAbove(target.context, { revision: Math.max(...heads.values()) });
+  }
+
+  /** Copies, verifies and follows until the user interrupts. */
+  async follow(): Promise<void> {
+    const { state } = this.#deps;
+    // The floor is raised now, because a lost source allows no cutover.
+    await this.#retry(() => this.#raiseRevisions());
+    // Changes that a killed run had applied must be replayed before any other step audits them.
+    await this.#retry(() => this.#catchUp());
+    const loops = [this.#followChanges(), this.#maintain()];
+    const results = await Promise.allSettled(
+      loops.map((loop) => loop.finally(() => this.#stopping.abort())),
+    );
+    for (const result of results) if (result.status === "rejected") throw result.reason;
+    if (isCopyComplete(state)) {
+      return this.#display.note(`Stopped. ${describeRecoveryPoint(state)}`);
+    }
+    throw new Exit(EXIT.error, "The first copy is incomplete; run the same command to continue");
+  }
+
+  /** Repeats `work` until it succeeds, fails permanently or the command stops. */
+  async #retry(work: () => Promise<void>): Promise<void> {
+    const { signal } = this.#stopping;
+    for (
+      let pauseMs = INTERVAL_MS;
+      !signal.aborted;
+      pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)
+    ) {
+      try {
+        return await work();
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!mayPass(error)) throw error;
+        this.#display.note(`kv: ${errorMessage(error)}; retrying`);
+      }
+      await this.#context.pause(pauseMs, signal);
+      if (!signal.aborted) await this.#refreshMaps();
+    }
+  }
+
+  /** Learns of moved replicas. Throws `Exit` if another cluster has taken over an address. */
+  async #refreshMaps(): Promise<void> {
+    await Promise.all([this.#deps.source, this.#deps.target].map(async ({ api, map, context }) => {
+      const { clusterId } = await api.map().catch(() => map);
+      if (clusterId === map.clusterId) return;
+      throw new Exit(
+        EXIT.conflict,
+        `Cannot continue: ${context.endpoints} is now cluster ${clusterId}, not ${map.clusterId}`,
+      );
+    }));
+  }
+
+  #catchUp(): Promise<void> {
+    return this.#replicator.catchUp(() => this.#changes++);
+  }
+
+  async #followChanges(): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      const dueMs = performance.now() + INTERVAL_MS;
+      await this.#retry(() => this.#catchUp());
+      await this.#context.pause(Math.max(0, dueMs - performance.now()), signal);
+    }
+  }
+
+  /** Makes the first copy, and then verifies the target whenever it may differ. */
+  async #maintain(): Promise<void> {
+    const { signal } = this.#stopping;
+    const { source, state } = this.#deps;
+    if (!isCopyComplete(state)) {
+      const progress = new Progress(this.#context.io.err, "copied", source.map.keys);
+      let count = 0;
+      await this.#retry(() => this.#replicator.copy((keys) => progress.update(count += keys)));
+      if (signal.aborted) return;
+      progress.finish();
+    }
+    for (let i = 0; i < VERIFICATIONS_MAX && !this.#replicator.isVerified; i++) {
+      await this.#retry(() => this.#verify());
+    }
+    // The loop of changes sets the recovery point in its next round.
+    const verifiedMs = Date.now();
+    while (!signal.aborted && this.#replicator.isVerified && !(state.completeMs! >= verifiedMs)) {
+      await this.#context.pause(INTERVAL_MS / 10, signal);
+    }
+    if (signal.aborted) return;
+    this.#display.note(
+      "Following. Press Ctrl-C to stop; run the same command to resume, or add --finish to cut over",
+    );
+    const showLag = () =>
+      this.#display.update(Date.now() - this.#replicator.caughtUpMs, this.#changes);
+    const timer = setInterval(showLag, INTERVAL_MS);
+    try {
+      while (!signal.aborted) {
+        if (!this.#replicator.isVerified) await this.#retry(() => this.#verify());
+        await this.#context.pause(INTERVAL_MS, signal);
+      }
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  /** Verifies and repairs once. Throws `Exit` if differences keep coming back. */
+  async #verify(): Promise<void> {
+    const cause = this.#writer.lastDamagedKey;
+    this.#writer.lastDamagedKey = undefined;
+    this.#display.note(
+      `kv: comparing checksums${
+        cause === undefined ? "" : `, because ${listKeys([cause])} may differ`
+      }`,
+    );
+    const differences = await this.#replicator.verify();
+    this.#mismatches = differences.length === 0 ? 0 : this.#mismatches + 1;
+    if (differences.length === 0) return;
+    const where = `${formatCount(differences.length)} hash slots, those of ${
+      listKeys(differences.map(({ key }) => key))
+    }`;
+    if (this.#mismatches < VERIFICATIONS_MAX) return this.#display.note(`kv: repaired ${where}`);
+    throw new Exit(EXIT.error, `The new cluster still differs from the old one in ${where}`);
+  }
+
+  /** Applies the remaining changes. Throws `Exit` unless the source is idle and equals the target. */
+  async finish(): Promise<void> {
+    try {
+      await this.#finish();
+    } catch (error) {
+      if (this.#context.interrupted.aborted || !mayPass(error)) throw error;
+      const { file } = this.#deps;
+      const saved = readCheckpoint(file);
+      if (saved?.version !== undefined) writeCheckpoint(file, { ...saved, mayBeInUse: true });
+      throw new Exit(
+        EXIT.error,
+        "Cannot finish: a node is unreachable or a partition has no leader, so its latest changes " +
+          `may be missing: ${errorMessage(error)}\n${describeRecoveryPoint(this.#deps.state)}`,
+      );
+    }
+  }
+
+  async #finish(): Promise<void> {
+    await this.#raiseRevisions();
+    await this.#replicator.catchUp();
+    let verifications = 0;
+    for (let rounds = 1;; rounds++) {
+      while (!this.#replicator.isVerified) {
+        if (verifications++ === 2 * VERIFICATIONS_MAX) throw this.#unrepairedError();
+        await this.#verify();
+      }
+      await this.#context.pause(IDLE_MS);
+      const changed = new Set<string>();
+      await this.#replicator.catchUp((key) => {
+        if (changed.size <= KEYS_SHOWN_MAX) changed.add(key);
+      });
+      if (changed.size === 0 && this.#replicator.isVerified) return;
+      if (changed.size === 0 || rounds < FINAL_ROUNDS_MAX) continue;
+      throw new Exit(
+        EXIT.conflict,
+        `The old cluster is still receiving writes: ${
+          listKeys([...changed])
+        }. Stop its writers and try again`,
+      );
+    }
+  }
+
+  #unrepairedError(): Exit {
+    const key = this.#writer.lastDamagedKey;
+    return new Exit(
+      EXIT.error,
+      `Cannot finish: the new cluster still differs from the old one${
+        key === undefined ? "" : ` at ${listKeys([key])}`
+      }. Stop all writers of both clusters and try again`,
+    );
+  }
+}

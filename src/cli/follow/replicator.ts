@@ -1,0 +1,398 @@
+// Asynchronous logical replication with anti-entropy, built on the dumps and changes of backups.
+//
+// - `catchUp` takes a consistent cut of the source and applies all changes up to it.
+// - `copy` writes a partition's dump. The partition's changes continue from the dump's index.
+// - `verify` compares checksums per hash slot, and rewrites the slots that differ.
+//
+// `catchUp` runs concurrently with the other two, which pin their partitions: a pinned partition's
+// changes are buffered, and applied exactly up to the index of its dump. The target then equals
+// that dump while the source keeps changing.
+//
+// Every fault has the same remedy. A gap in the history, a resumed copy, an edit with an unknown
+// outcome and another client's write all mark slots as damaged, and `verify` repairs them.
+
+import { isWaiterKey } from "../../base/lock_keys.ts";
+import { hashSlot } from "../../base/slot.ts";
+import { plainLength } from "../../store/value.ts";
+import { type BackupSource, hasSlot, type SlotRanges, type SourceMap } from "../backup/source.ts";
+import { EXIT, Exit } from "../exit.ts";
+import { ChangeFeed } from "./change_feed.ts";
+import { type Checkpoint, isCopyComplete, type PartitionProgress } from "./checkpoint.ts";
+import { forEachLimited } from "./concurrency.ts";
+import { type DumpedRecord, readDump, SlotChecksums } from "./dump.ts";
+import type { TargetWriter } from "./target_writer.ts";
+
+const POLL_CONCURRENCY = 8;
+/** Concurrent dumps of the target, which leaves a node room for a backup. */
+const DUMP_CONCURRENCY = 3;
+/** Size of the changes that are applied in one step, over all partitions. */
+const STEP_SIZE_BYTES = 8 * 1024 * 1024;
+/** Size of the buffered changes of all pinned partitions. Further changes wait in the history. */
+const PINNED_SIZE_BYTES_MAX = 256 * 1024 * 1024;
+/** Limits of one batch of records, which fits in the target's history until it is audited. */
+const BATCH_COUNT_MAX = 8000;
+const BATCH_SIZE_BYTES_MAX = 4 * 1024 * 1024;
+
+/** One of the two clusters. */
+export interface Side {
+  readonly api: BackupSource;
+  readonly map: SourceMap;
+}
+
+export interface ReplicatorDeps {
+  readonly source: Side;
+  readonly target: Side;
+  readonly writer: TargetWriter;
+  readonly state: Checkpoint;
+  /** Stores `state` durably. */
+  save(): void;
+  /** Resolves once this process holds the target's lock. */
+  ensureLock(): Promise<void>;
+}
+
+interface Partition {
+  readonly id: number;
+  readonly slots: SlotRanges;
+  /** The target's partitions that share a slot with this partition. */
+  readonly targets: readonly number[];
+  readonly progress: PartitionProgress;
+  feed: ChangeFeed | undefined;
+  isPinned: boolean;
+  /** Number of audits that could not read all writes to `targets`. */
+  auditGaps: number;
+}
+
+/** Slots of one partition that must be rewritten. */
+interface Repair {
+  readonly partition: Partition;
+  readonly slots: ReadonlySet<number>;
+}
+
+/** A slot whose keys without a TTL differed, and one of its keys. */
+export interface Difference {
+  readonly slot: number;
+  readonly key: string;
+}
+
+function* slotsIn(ranges: SlotRanges): Generator<number> {
+  for (const [start, end] of ranges) for (let slot = start; slot < end; slot++) yield slot;
+}
+
+function overlap(a: SlotRanges, b: SlotRanges): boolean {
+  return a.some(([start, end]) => b.some((other) => start < other[1] && other[0] < end));
+}
+
+function lostWritesError({ id }: Partition): Exit {
+  return new Exit(
+    EXIT.conflict,
+    `Cannot continue: partition ${id} of the old cluster no longer has writes that were already copied`,
+  );
+}
+
+export class Replicator {
+  /** Start time of the last call of `catchUp` that left no partition behind, in Unix ms. */
+  caughtUpMs = Date.now();
+  readonly #deps: ReplicatorDeps;
+  readonly #partitions: readonly Partition[];
+  /** The last step that writes to the target. Steps run one after the other. */
+  #writing: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: ReplicatorDeps) {
+    this.#deps = deps;
+    const { source, target, state } = deps;
+    this.#partitions = source.map.partitions.map(({ partition: id, slots }) => {
+      const progress = state.partitions[id];
+      const { position } = progress;
+      return {
+        id,
+        slots,
+        targets: target.map.partitions.filter((other) => overlap(slots, other.slots))
+          .map(({ partition }) => partition),
+        progress,
+        feed: position === undefined ? undefined : new ChangeFeed(source.api, id, position),
+        isPinned: false,
+        auditGaps: 0,
+      };
+    });
+  }
+
+  /** Whether the target is known to equal the source at the applied positions. */
+  get isVerified(): boolean {
+    return this.#partitions.every((partition) => !this.#needsVerifying(partition));
+  }
+
+  #needsVerifying({ progress, slots, feed }: Partition): boolean {
+    return !progress.isVerified || feed === undefined ||
+      this.#deps.writer.damaged.values().some((slot) => hasSlot(slots, slot));
+  }
+
+  /** Runs `write` with exclusive access to the target, audits the target and saves the state. */
+  #step(write: () => Promise<void> | void, afterAudit?: () => void): Promise<void> {
+    const { writer, state, save, ensureLock } = this.#deps;
+    const step = async () => {
+      await ensureLock();
+      await write();
+      // Until the first copy is complete, a verification of everything is still to come.
+      const unread = await writer.audit(isCopyComplete(state));
+      for (const partition of this.#partitions) {
+        if (!partition.targets.some((target) => unread.includes(target))) continue;
+        partition.progress.isVerified = false;
+        partition.auditGaps++;
+      }
+      afterAudit?.();
+      state.audited = writer.audited;
+      state.damaged = [...writer.damaged];
+      save();
+    };
+    return this.#writing = this.#writing.then(step, step);
+  }
+
+  /** Continues a partition from a dump at `applied`, without the changes before it. */
+  #restartAt(partition: Partition, applied: number): void {
+    partition.progress.position = applied;
+    partition.feed = new ChangeFeed(this.#deps.source.api, partition.id, applied);
+  }
+
+  #damageAll({ slots }: Partition): void {
+    for (const slot of slotsIn(slots)) this.#deps.writer.damaged.add(slot);
+  }
+
+  // Changes.
+
+  /**
+   * Applies the changes that were acknowledged before the call, except in pinned partitions.
+   * `onWrite` receives the key of each put and delete.
+   */
+  async catchUp(onWrite?: (key: string) => void): Promise<void> {
+    const { source, state, writer } = this.#deps;
+    const startedMs = Date.now();
+    const positions = this.#partitions.map(({ progress }) => progress.position ?? 0);
+    const heads = await source.api.heads();
+    const lost = this.#partitions.find(({ id }, i) => !(heads.get(id)! >= positions[i]));
+    if (lost !== undefined) throw lostWritesError(lost);
+    const isBehind = ({ id, progress }: Partition) => (progress.position ?? -1) < heads.get(id)!;
+    const isOpen = ({ isPinned, feed, progress }: Partition) =>
+      !isPinned && feed !== undefined && progress.isCopied;
+    do {
+      const behind = this.#partitions.filter(isBehind);
+      const pinnedCount = behind.filter(({ isPinned }) => isPinned).length;
+      await forEachLimited(behind, POLL_CONCURRENCY, async ({ id, feed, isPinned }) => {
+        const share = isPinned
+          ? PINNED_SIZE_BYTES_MAX / Math.max(1, pinnedCount)
+          : STEP_SIZE_BYTES / behind.length;
+        await feed?.fill(heads.get(id)!, share);
+      });
+      await this.#step(
+        () => this.#applyBuffered(this.#partitions.filter(isOpen), heads, onWrite),
+        () => {
+          if (this.#partitions.some(isBehind) || writer.damaged.size > 0) return;
+          this.caughtUpMs = startedMs;
+          // An unverified target has a recovery point only if it has had one since its last repair.
+          if (state.completeMs !== undefined || this.isVerified) state.completeMs = startedMs;
+        },
+      );
+    } while (this.#partitions.some((partition) => isOpen(partition) && isBehind(partition)));
+  }
+
+  /** Applies the buffered changes of `partitions`, up to at most `limits`. */
+  async #applyBuffered(
+    partitions: readonly Partition[],
+    limits: ReadonlyMap<number, number>,
+    onWrite?: (key: string) => void,
+  ): Promise<void> {
+    const ends = partitions.map(({ id, feed }) => Math.min(feed!.revision, limits.get(id)!));
+    const events = partitions.flatMap(({ feed }, i) => feed!.peek(ends[i]))
+      .filter(({ key }) => !isWaiterKey(key));
+    await this.#deps.writer.apply(events);
+    for (const { kind, key } of events) if (kind !== "expire") onWrite?.(key);
+    partitions.forEach((partition, i) => {
+      const { feed, progress } = partition;
+      feed!.drop(ends[i]);
+      progress.position = Math.max(progress.position!, ends[i]);
+      if (!feed!.isGone) return;
+      partition.feed = progress.position = undefined;
+      this.#damageAll(partition);
+    });
+  }
+
+  /** Brings a pinned partition exactly to the index of its dump. */
+  async #advance(partition: Partition, applied: number): Promise<void> {
+    const limits = new Map([[partition.id, applied]]);
+    while (partition.feed !== undefined && partition.progress.position! < applied) {
+      await partition.feed.fill(applied, STEP_SIZE_BYTES);
+      await this.#step(() => this.#applyBuffered([partition], limits));
+    }
+    if (partition.feed === undefined) {
+      this.#damageAll(partition);
+      this.#restartAt(partition, applied);
+    } else if (partition.progress.position! > applied) throw lostWritesError(partition);
+  }
+
+  /** Runs `work` while `partitions` are pinned. */
+  async #pinned<T>(partitions: readonly Partition[], work: () => Promise<T>): Promise<T> {
+    for (const partition of partitions) partition.isPinned = true;
+    try {
+      // A step in flight may still be applying their changes.
+      await this.#writing.catch(() => {});
+      return await work();
+    } finally {
+      for (const partition of partitions) partition.isPinned = false;
+    }
+  }
+
+  // The first copy.
+
+  /** Copies the partitions that have no complete copy. `onKeys` receives each batch's key count. */
+  async copy(onKeys: (count: number) => void): Promise<void> {
+    for (const partition of this.#partitions) {
+      const { id, progress } = partition;
+      if (progress.isCopied) continue;
+      const { copiedTo = "" } = progress;
+      const dump = readDump(this.#deps.source.api, id, (applied) => {
+        // What an earlier dump wrote is kept, and `verify` repairs whatever has changed since.
+        if (progress.position !== undefined) this.#damageAll(partition);
+        this.#restartAt(partition, applied);
+      });
+      await this.#pinned([partition], async () => {
+        for await (const batch of inBatches(dump, ({ key }) => key > copiedTo)) {
+          await this.#step(async () => {
+            await this.#deps.writer.put(batch);
+            progress.copiedTo = batch.at(-1)!.key;
+          });
+          onKeys(batch.length);
+        }
+        await this.#step(() => {}, () => {
+          progress.isCopied = true;
+          progress.copiedTo = undefined;
+        });
+      });
+    }
+  }
+
+  // Verification.
+
+  /**
+   * Compares the unverified partitions with the target and repairs them. Returns the differences
+   * that nothing explains. A repaired partition stays unverified until the next call.
+   */
+  async verify(): Promise<Difference[]> {
+    const unverified = this.#partitions.filter((partition) => this.#needsVerifying(partition));
+    const differences: Difference[] = [];
+    // Partitions that share a partition of the target are compared with one dump of it.
+    for (const group of Map.groupBy(unverified, ({ targets }) => targets[0]).values()) {
+      const repairs = await this.#pinned(group, () => this.#compare(group, differences));
+      for (const repair of repairs) {
+        await this.#pinned([repair.partition], () => this.#repair(repair));
+      }
+    }
+    return differences;
+  }
+
+  /** Streams a pinned partition's dump. `index.applied` is set before the first record. */
+  #dumpSource(partition: Partition, index: { applied: number }): AsyncGenerator<DumpedRecord[]> {
+    return readDump(this.#deps.source.api, partition.id, (applied) => {
+      index.applied = applied;
+      if (partition.feed !== undefined) return;
+      this.#damageAll(partition);
+      this.#restartAt(partition, applied);
+    });
+  }
+
+  /** Compares a group with the target, and returns what must be rewritten. */
+  async #compare(group: readonly Partition[], differences: Difference[]): Promise<Repair[]> {
+    const { target, writer } = this.#deps;
+    const [wanted, found] = [new SlotChecksums(), new SlotChecksums()];
+    for (const partition of group) {
+      const index = { applied: 0 };
+      for await (const records of this.#dumpSource(partition, index)) {
+        for (const record of records) wanted.add(record);
+      }
+      await this.#advance(partition, index.applied);
+    }
+    await this.#step(() => {});
+    // The target's dumps may lack the writes that the audit reports from here on.
+    const damagedSince = writer.trackDamage();
+    const gapsBefore = group.map(({ auditGaps }) => auditGaps);
+    const targets = new Set(group.flatMap(({ targets }) => targets));
+    await forEachLimited(targets, DUMP_CONCURRENCY, async (id) => {
+      for await (const records of readDump(target.api, id)) {
+        for (const record of records) found.add(record);
+      }
+    });
+    const repairs: Repair[] = [];
+    await this.#step(() => {}, () => {
+      for (const [i, partition] of group.entries()) {
+        const slots = new Set<number>();
+        let isEqual = true;
+        for (const slot of slotsIn(partition.slots)) {
+          const difference = wanted.compare(found, slot);
+          if (difference === undefined) {
+            if (!damagedSince.has(slot)) writer.damaged.delete(slot);
+            continue;
+          }
+          if (difference === "lasting") {
+            isEqual = false;
+            const key = wanted.examples.get(slot) ?? found.examples.get(slot)!;
+            if (!writer.damaged.has(slot)) differences.push({ slot, key });
+          }
+          slots.add(slot);
+          writer.damaged.add(slot);
+        }
+        // Keys with a TTL expire between any two dumps, so the audit alone verifies their repair.
+        partition.progress.isVerified = isEqual && partition.auditGaps === gapsBefore[i];
+        if (slots.size > 0) repairs.push({ partition, slots });
+      }
+    });
+    return repairs;
+  }
+
+  /** Rewrites the slots from a new dump, and then deletes the keys that were not rewritten. */
+  async #repair({ partition, slots }: Repair): Promise<void> {
+    const { target, writer, state } = this.#deps;
+    const isWanted = ({ key }: DumpedRecord) => slots.has(hashSlot(key));
+    const index = { applied: 0 };
+    const begin = async () => {
+      // Older changes must not overwrite the dump's records.
+      await this.#advance(partition, index.applied);
+      await this.#step(() => {}, () => state.completeMs = undefined);
+      return { before: writer.audited, damagedSince: writer.trackDamage() };
+    };
+    let begun: Awaited<ReturnType<typeof begin>> | undefined;
+    for await (const batch of inBatches(this.#dumpSource(partition, index), isWanted)) {
+      begun ??= await begin();
+      await this.#step(() => writer.put(batch));
+    }
+    const { before, damagedSince } = begun ?? await begin();
+    for (const { partition: id, slots: ranges } of target.map.partitions) {
+      if (!slots.values().some((slot) => hasSlot(ranges, slot))) continue;
+      const isStale = (record: DumpedRecord) => isWanted(record) && record.revision <= before[id];
+      for await (const batch of inBatches(readDump(target.api, id), isStale)) {
+        await this.#step(() => writer.delete(batch.map(({ key }) => key)));
+      }
+    }
+    await this.#step(() => {}, () => {
+      for (const slot of slots.difference(damagedSince)) writer.damaged.delete(slot);
+    });
+  }
+}
+
+/** Regroups the records that `isWanted` selects into non-empty batches. */
+async function* inBatches(
+  dump: AsyncIterable<DumpedRecord[]>,
+  isWanted: (record: DumpedRecord) => boolean,
+): AsyncGenerator<DumpedRecord[], void> {
+  let batch: DumpedRecord[] = [];
+  let sizeBytes = 0;
+  for await (const records of dump) {
+    for (const record of records.filter(isWanted)) {
+      batch.push(record);
+      sizeBytes += record.key.length + plainLength(record.value);
+      for (const chunk of record.chunks) sizeBytes += chunk.length;
+      if (batch.length < BATCH_COUNT_MAX && sizeBytes < BATCH_SIZE_BYTES_MAX) continue;
+      yield batch;
+      batch = [];
+      sizeBytes = 0;
+    }
+  }
+  if (batch.length > 0) yield batch;
+}

@@ -1,0 +1,96 @@
+// Decides where a run of `kv follow` starts: from its checkpoint, or with a new copy. A migration
+// deletes keys from its target, so it continues only between the same two clusters.
+
+import type { Kv } from "../../client/mod.ts";
+import { latin1OfKey } from "../../client/encoding/key.ts";
+import { isWaiterKey } from "../../base/lock_keys.ts";
+import type { SourceMap } from "../backup/source.ts";
+import type { Context } from "../context.ts";
+import { EXIT, Exit, usage } from "../exit.ts";
+import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
+
+/** Number of the target's keys that are looked up in the source to recognize an earlier copy. */
+const SAMPLE_SIZE = 1000;
+
+interface Cluster {
+  readonly context: Context;
+  readonly map: SourceMap;
+}
+
+export interface StartInput {
+  readonly file: string;
+  readonly from: string;
+  readonly to: string;
+  readonly finish: boolean;
+  readonly source: Cluster;
+  readonly target: Cluster;
+}
+
+export function otherMigrationError(
+  file: string,
+  { from, to }: Pick<Checkpoint, "from" | "to">,
+): Exit {
+  return usage(
+    `${file} belongs to a migration from ${from} to ${to}: choose another file with --state`,
+  );
+}
+
+/** Returns the checkpoint to start from. Throws `Exit` if the target must not be written. */
+export async function chooseStart(
+  stored: Checkpoint | CursorCheckpoint | undefined,
+  { file, from, to, finish, source, target }: StartInput,
+): Promise<Checkpoint> {
+  const [sourceId, targetId] = [source.map.clusterId, target.map.clusterId];
+  if (sourceId === targetId) throw usage(`${from} and ${to} are the same cluster`);
+  if (
+    stored?.version !== undefined && stored.sourceId === sourceId && stored.targetId === targetId
+  ) {
+    return { ...stored, from, to };
+  }
+  if (stored !== undefined && (stored.from !== from || stored.to !== to)) {
+    throw otherMigrationError(file, stored);
+  }
+  const partitions = source.map.partitions.map(({ partition }) => partition);
+  const begin = (isCopied: boolean) =>
+    newCheckpoint({ from, to, sourceId, targetId }, partitions, isCopied);
+  const sample = await sampleKeys(await target.context.kv());
+  if (stored === undefined) {
+    if (sample.length === 0) return begin(false);
+    throw new Exit(EXIT.conflict, "Cannot start: the new cluster is not empty");
+  }
+  const advice = `To start again, empty the new cluster and delete ${file}`;
+  if (stored.version === undefined) {
+    // The old checkpoint identifies neither cluster. Verification rewrites whatever differs.
+    if (sample.length === 0) return begin(finish);
+    const found = await (await source.context.kv()).getMany(sample);
+    if (2 * found.filter(({ revision }) => revision > 0).length >= sample.length) {
+      return begin(true);
+    }
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot resume: ${file} is from an earlier version, and most keys of the new cluster are not in the old one. ${advice}`,
+    );
+  }
+  if (stored.sourceId !== sourceId) {
+    throw new Exit(
+      EXIT.conflict,
+      `Cannot resume: ${from} is now cluster ${sourceId}, not ${stored.sourceId}. ${advice}`,
+    );
+  }
+  const replaced = `${to} is now cluster ${targetId}, not ${stored.targetId}`;
+  if (sample.length > 0) throw new Exit(EXIT.conflict, `Cannot resume: ${replaced}. ${advice}`);
+  if (finish) {
+    throw new Exit(EXIT.conflict, `Cannot finish: ${replaced}. Run without --finish to copy again`);
+  }
+  source.context.note(`kv: ${replaced}; copying again`);
+  return begin(false);
+}
+
+/** Returns the first keys of a cluster, other than the waiters of locks and elections. */
+async function sampleKeys(kv: Kv): Promise<(string | Uint8Array)[]> {
+  const keys: (string | Uint8Array)[] = [];
+  for await (const { key } of kv.list({}, { keysOnly: true })) {
+    if (!isWaiterKey(latin1OfKey(key)) && keys.push(key) === SAMPLE_SIZE) break;
+  }
+  return keys;
+}

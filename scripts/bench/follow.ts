@@ -1,23 +1,32 @@
 // Benchmarks a live migration with `kv follow` from a cluster of 8 partitions to one of 64.
-// Measures the write pause at cutover and verifies that the new cluster has every acknowledged
-// write.
+// Measures the lag of a busy list and sorted set, and the write pause at cutover. Verifies that the
+// new cluster has every acknowledged write.
 //
-//   deno task bench:follow [--keys 20000] [--seconds 15] [--writers 8]
+//   deno task bench:follow [--keys 20000] [--seconds 15] [--writers 8] [--members 100000]
+//                          [--rate 500] [--nodes 3]
 
 import { fileURLToPath } from "node:url";
 import { connect, type Kv } from "../../src/client/mod.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { sleep, until } from "../support/wait.ts";
+import { BusyCollections } from "./support/busy_collections.ts";
 import { fill } from "./support/fill.ts";
 import { readFlags } from "./support/flags.ts";
 import { writeJson } from "./support/report.ts";
 
 const MAIN = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
-const { keys, seconds, writers } = readFlags({ keys: 20_000, seconds: 15, writers: 8 });
+const { keys, seconds, writers, members, rate, nodes } = readFlags({
+  keys: 20_000,
+  seconds: 15,
+  writers: 8,
+  members: 100_000,
+  rate: 500,
+  nodes: 3,
+});
 const flags = ["--log-level", "error"];
 
-await using old = TestCluster.start({ nodes: 3, partitions: 8, flags });
-await using fresh = TestCluster.start({ nodes: 3, partitions: 64, flags });
+await using old = TestCluster.start({ nodes, partitions: 8, flags, redis: true });
+await using fresh = TestCluster.start({ nodes, partitions: 64, flags, redis: true });
 await Promise.all([old.ready(120_000), fresh.ready(120_000)]);
 const [from, to] = [old, fresh].map(({ nodes }) => nodes.map(({ http }) => http).join(","));
 await using source = await connect(from.split(","));
@@ -59,22 +68,28 @@ async function write(writer: number): Promise<void> {
 }
 
 await fill(old.nodes[0].http, keys, (i) => ({ key: `k${i}`, value: "0" }));
+const collections = await BusyCollections.fill(old, fresh, members);
 const working = Array.from({ length: writers }, (_, i) => write(i));
+const changing = collections.change(rate);
 const following = follow();
-await until("the old cluster is copied", 120_000, () => {
-  try {
-    return Deno.statSync(state).isFile;
-  } catch {
-    return false;
-  }
-});
-await sleep(seconds * 1000);
+let log = "";
+const logging = (async () => {
+  for await (const text of following.stderr.pipeThrough(new TextDecoderStream())) log += text;
+})();
+await until("the old cluster is copied and verified", 240_000, () => log.includes("Following"));
+const [writesAtStart, changesAtStart] = [writes, collections.changes];
+const lagsMs: number[] = [];
+for (const endMs = performance.now() + seconds * 1000; performance.now() < endMs; await sleep(50)) {
+  lagsMs.push(await collections.measureLagMs());
+}
+const [written, changed] = [writes - writesAtStart, collections.changes - changesAtStart];
 following.kill("SIGINT");
-await following.output();
+await Promise.all([following.status, logging]);
 
-const before = writes;
 const pausedAt = performance.now();
 current = undefined;
+collections.stop();
+await changing;
 await until("the writers have stopped", 10_000, () => underWay === 0);
 const finishing = follow("--finish");
 let said = "";
@@ -98,11 +113,15 @@ for await (const { key, value } of target.list<number | string>({ prefix: "k" })
 const row = {
   keys: count,
   writes,
-  "writes a second": Math.round(before / seconds),
+  "writes a second": Math.round(written / seconds),
+  "changes a second per collection": Math.round(changed / seconds),
+  "lag p50 ms": Math.round(lagsMs.toSorted((a, b) => a - b)[lagsMs.length >> 1]),
+  "lag max ms": Math.round(Math.max(...lagsMs)),
   "pause ms": Math.round(pauseMs),
-  "missing or old": missing + keys - count,
+  "missing or old": missing + keys - count + await collections.countDiffering(),
 };
-console.log(said.trim());
+collections.close();
+console.log(log + said.trim());
 console.log(row);
 writeJson("follow", [row]);
 if (row["missing or old"] > 0) Deno.exit(1);

@@ -363,3 +363,22 @@ Deno.test("every read of a long value in a batch gets its result", async () => {
   const answers = await ask(api, Array.from({ length: 250 }, () => ["GET", "/key/a", 1000]));
   assertEquals(answers.filter((one) => one[1] === 200 && one[3].value === value).length, 250);
 });
+
+Deno.test("a large batch has a bounded number of calls in flight", async () => {
+  const api = new Api();
+  const read = api.node.read.bind(api.node);
+  const gate = Promise.withResolvers<void>();
+  let started = 0;
+  api.node.read = async (...args) => {
+    started++;
+    await gate.promise;
+    return await read(...args);
+  };
+  let answers: Parts[] | undefined;
+  ask(api, Array(5000).fill(["GET", "/key/a", 60_000])).then((all) => answers = all);
+  await api.scheduler.runFor(1000);
+  assertEquals(started, 1024);
+  gate.resolve();
+  for (let i = 0; i < 100 && answers === undefined; i++) await api.scheduler.runFor(1000);
+  assertEquals(answers?.filter(([, status]) => status === 404).length, 5000);
+});

@@ -247,8 +247,8 @@ class Exchange {
         if (isLast) {
           this.#open.delete(open);
           this.#openLength -= length;
-          this.#wake();
         }
+        this.#wake();
         write(text, isLast);
       },
     }, document);
@@ -256,7 +256,7 @@ class Exchange {
     this.#open.add(open);
     while (!this.#isOver && line.beginSome(slices)) {
       await slices.rest();
-      while (!this.#isOver && this.#isBackedUp) {
+      while (!this.#isOver && (this.#isBackedUp || line.isSaturated)) {
         await new Promise<void>((resolve) => this.#wake = resolve);
       }
     }

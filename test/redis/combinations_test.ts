@@ -5,7 +5,7 @@ import { REDIS_ITEMS_READ_MAX } from "../../src/base/limits.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
-Deno.test("combining a sorted set that is too large reports the limit, not a wrong type", async () => {
+Deno.test("combining a sorted set that is too large reports the limit only if it must be listed", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
   for (let from = 0; from <= REDIS_ITEMS_READ_MAX; from += 5000) {
@@ -18,6 +18,13 @@ Deno.test("combining a sorted set that is too large reports the limit, not a wro
     const command of ["ZINTER", "ZUNION", "ZDIFF", "ZINTERCARD"]
       .concat("ZINTERSTORE into", "ZUNIONSTORE into", "ZDIFFSTORE into")
   ) assertEquals(await replies(client, `${command} 2 large large`), [limit], command);
+
+  // A small set can be intersected with the large one, or have it subtracted.
+  await client.call("ZADD", "small", 1, "m7", 2, "other");
+  assertEquals(
+    await replies(client, "ZINTER 2 large small WITHSCORES", "ZDIFF 2 small large"),
+    [["m7", "8"], ["other"]],
+  );
 });
 
 Deno.test("SMOVE does not touch a destination that already has the member", async () => {

@@ -13,7 +13,16 @@ import { tryParseDouble } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
 import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
 
-type Scores = ReadonlyMap<string, number>;
+/**
+ * An input with its weight applied. Intersections and differences list only one input and look its
+ * members up in the others, so those may be too large to list.
+ */
+interface Scores {
+  readonly size: number;
+  list(): (readonly [member: string, score: number])[];
+  get(member: string): number | undefined;
+}
+
 type Aggregate = (a: number, b: number) => number;
 type Combine = (all: readonly Scores[], aggregate: Aggregate) => Map<string, number>;
 
@@ -33,7 +42,7 @@ const AGGREGATES: Readonly<Record<string, Aggregate>> = {
 const union: Combine = (all, aggregate) => {
   const made = new Map<string, number>();
   for (const scores of all) {
-    for (const [member, score] of scores) {
+    for (const [member, score] of scores.list()) {
       const before = made.get(member);
       const own = orZero(score);
       made.set(member, before === undefined ? own : aggregate(before, own));
@@ -45,34 +54,41 @@ const union: Combine = (all, aggregate) => {
 const intersection: Combine = (all, aggregate) => {
   // With infinite scores the order of aggregation matters, and Redis starts with the smallest set.
   const [smallest, ...others] = [...all].sort((a, b) => a.size - b.size);
-  return new Map(
-    [...smallest].filter(([member]) => others.every((one) => one.has(member)))
-      .map(([member, score]) => [
-        member,
-        others.reduce((made, one) => aggregate(made, one.get(member)!), orZero(score)),
-      ]),
-  );
+  const made = new Map(smallest.list().map(([member, score]) => [member, orZero(score)]));
+  for (const other of others) {
+    for (const [member, score] of made) {
+      const found = other.get(member);
+      if (found === undefined) made.delete(member);
+      else made.set(member, aggregate(score, found));
+    }
+  }
+  return made;
 };
 
 const difference: Combine = ([first, ...others]) =>
-  new Map([...first].filter(([member]) => {
-    spend(others.length * Cost.element);
-    return !others.some((one) => one.has(member));
-  }));
+  new Map(first.list().filter(([member]) => others.every((one) => one.get(member) === undefined)));
 
 /** A member is hashed when its set is read, when the sets are combined, and in the result. */
 const HASHES_PER_MEMBER = 3;
 
 function readScores(structures: CollectionAccessor, key: Key, weight: number): Scores {
-  if (structures.heldBy(key) === "set") {
-    const members = [...structures.find(key, "set")!];
-    for (const member of members) spend(HASHES_PER_MEMBER * hashCost(member));
-    return new Map(members.map((member) => [member, weight]));
-  }
-  const sorted = structures.find(key, "zset");
-  const members = sorted?.slice(0, sorted.size) ?? [];
-  for (const { member } of members) spend(HASHES_PER_MEMBER * hashCost(member));
-  return new Map(members.map(({ member, score }) => [member, score * weight]));
+  const set = structures.heldBy(key) === "set" ? structures.find(key, "set") : undefined;
+  const sorted = set === undefined ? structures.find(key, "zset") : undefined;
+  return {
+    size: (set ?? sorted)?.size ?? 0,
+    list() {
+      const members = set === undefined
+        ? sorted?.slice(0, sorted.size) ?? []
+        : Array.from(set, (member) => ({ member, score: 1 }));
+      for (const { member } of members) spend(HASHES_PER_MEMBER * hashCost(member));
+      return members.map(({ member, score }) => [member, score * weight]);
+    },
+    get(member) {
+      spend(hashCost(member));
+      const score = set?.has(member) ? 1 : sorted?.score(member);
+      return score === undefined ? undefined : score * weight;
+    },
+  };
 }
 
 interface CombinationOptions {

@@ -6,6 +6,7 @@ import type { TestCluster } from "../../support/cluster.ts";
 import { sleep } from "../../support/wait.ts";
 
 const FILL_COUNT = 2000;
+const PAGE_COUNT = 20_000;
 const TICK_MS = 10;
 
 function dial({ nodes }: TestCluster): Redis {
@@ -80,23 +81,17 @@ export class BusyCollections {
     return performance.now() - (this.#acknowledgedMs[missing] ?? performance.now());
   }
 
-  /** Returns how many of the two collections differ between the clusters. */
+  /** Returns how many pages of the two collections differ between the clusters. */
   async countDiffering(): Promise<number> {
     let count = 0;
-    for (
-      const [name, ...words] of [["LRANGE", "list", "0", "-1"], [
-        "ZRANGE",
-        "zset",
-        "0",
-        "-1",
-        "WITHSCORES",
-      ]]
-    ) {
-      const both = await Promise.all([
-        this.#source.call(name, words),
-        this.#target.call(name, words),
-      ]);
-      if (JSON.stringify(both[0]) !== JSON.stringify(both[1])) count++;
+    for (let first = 0; first <= this.#members; first += PAGE_COUNT) {
+      const last = first + PAGE_COUNT - 1;
+      const read = async (redis: Redis) =>
+        JSON.stringify([
+          await redis.call("LRANGE", "list", first, last),
+          await redis.call("ZRANGE", "zset", first, last, "WITHSCORES"),
+        ]);
+      if (await read(this.#source) !== await read(this.#target)) count++;
     }
     return count;
   }

@@ -94,3 +94,31 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
     }
   });
 });
+
+Deno.test("lowering the replication factor right after two nodes die drops their replicas", async () => {
+  await withIdleCluster({ nodes: 5, partitions: 8 }, async (cluster) => {
+    const [first] = cluster.nodes;
+    await cluster.until("the feature level is raised", 10_000, () => {
+      const { level, newest } = cluster.view(first).featureLevel;
+      return level === newest;
+    });
+    const reach = (node: SimNode, copies: number) =>
+      cluster.until(`all partitions have ${copies} replicas`, 60_000, () => {
+        const { moves, routing } = cluster.view(node);
+        return moves.length === 0 && routing.every(({ replicas }) => replicas.length === copies);
+      });
+    await cluster.post(first, "/cluster/replicas", { copies: 5 });
+    await reach(first, 5);
+    // The meta group's leader survives, so it accepts the change before it notices the failures.
+    const leader = cluster.nodes.find(({ life }) =>
+      life!.running!.node.hosting.meta()?.replica.isLeader
+    )!;
+    const dead = cluster.nodes.filter((node) => node !== leader).slice(0, 2);
+    const deadIds = dead.map((node) => cluster.view(node).nodeId);
+    for (const node of dead) node.crash();
+    assertEquals((await cluster.post(leader, "/cluster/replicas", { copies: 3 })).status, 200);
+    await reach(leader, 3);
+    const holders = cluster.view(leader).routing.flatMap(({ replicas }) => replicas);
+    assertEquals(holders.filter((nodeId) => deadIds.includes(nodeId)), []);
+  });
+});

@@ -5,6 +5,7 @@
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import {
   admitSteps,
+  type ClusterStatus,
   isLowPriority,
   type MetaCommand,
   planLeaders,
@@ -16,6 +17,7 @@ import type { PlanView } from "../api_types.ts";
 import type { ClusterHealth } from "./cluster_health.ts";
 import type { LeaderTransfers } from "./leader_transfers.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import { timeoutMultiplier } from "../timeout_multiplier.ts";
 
 /** Interval between planning passes. */
 const PLAN_INTERVAL_MS = 500;
@@ -36,6 +38,11 @@ const CALM_MOVE_INTERVAL_MS = 2000;
  * progress.
  */
 const LEADER_BALANCE_INTERVAL_MS = 5000;
+/**
+ * Delay between lowering the replication factor and dropping the first replica. By then, a node
+ * that had failed before the change has lost its connection, so its replicas are the ones dropped.
+ */
+const SHRINK_DELAY_MS = 2500;
 
 interface MoveStarterDeps extends NodeDeps {
   readonly health: ClusterHealth;
@@ -52,6 +59,9 @@ export class Rebalancer {
   /** For each node, the time at which this node last started a non-urgent move to it. */
   readonly #calmMovesMs = new Map<NodeId, number>();
   #ledMeta = false;
+  /** The replication factor at the last pass. */
+  #replication = 0;
+  #shrinkFromMs = 0;
   #lastPlan: PlanView | undefined;
 
   constructor(deps: MoveStarterDeps) {
@@ -73,6 +83,11 @@ export class Rebalancer {
     const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#nextPlanMs) return;
     this.#nextPlanMs = nowMs + PLAN_INTERVAL_MS;
+    const { map } = this.#deps.topology;
+    if (map.replication < this.#replication) {
+      this.#shrinkFromMs = nowMs + SHRINK_DELAY_MS * timeoutMultiplier(map);
+    }
+    this.#replication = map.replication;
     const leads = this.#deps.hosting.meta()?.replica.isLeader ?? false;
     if (leads && !this.#ledMeta) this.#deps.health.resetDowntimes();
     this.#ledMeta = leads;
@@ -83,11 +98,12 @@ export class Rebalancer {
   #plan(nowMs: number): void {
     const { topology: { map }, health, log, leaders, metaProposals } = this.#deps;
     const status = health.status();
-    const { steps, blocked } = planMoves(map, status);
+    const { steps, blocked } = this.#planMoves(status);
     for (const { partition, reason } of blocked) {
       log.log("debug", "a required move is blocked", { event: "move.blocked", partition, reason });
     }
-    const admitted = admitSteps(map, steps, MOVE_LIMITS, this.#resting(nowMs));
+    const due = steps.filter(({ reason }) => reason !== "shrink" || nowMs >= this.#shrinkFromMs);
+    const admitted = admitSteps(map, due, MOVE_LIMITS, this.#resting(nowMs));
     const commands: MetaCommand[] = admitted.map((step) => {
       const { command, reason } = step;
       log.log("info", "move", { event: "move.started", partition: command.partition, reason });
@@ -115,6 +131,22 @@ export class Rebalancer {
       this.#nextLeadersMs = nowMs + LEADER_BALANCE_INTERVAL_MS;
       this.#transferLeaders(planLeaders(map, leaders.known(), status));
     }
+  }
+
+  /**
+   * Plans the moves. If replicas must be dropped, a disconnected member counts as down even before
+   * gossip confirms it, because keeping its replica could cost a partition its quorum.
+   */
+  #planMoves(status: ClusterStatus): ReturnType<typeof planMoves> {
+    const { topology: { map }, transport, nodeId: own } = this.#deps;
+    const plan = planMoves(map, status);
+    if (!plan.steps.some(({ reason }) => reason === "shrink")) return plan;
+    const silent = map.members.map(({ nodeId }) => nodeId)
+      .filter((nodeId) =>
+        nodeId !== own && !status.down.has(nodeId) && !transport.isConnected(nodeId)
+      );
+    if (silent.length === 0) return plan;
+    return planMoves(map, { ...status, down: new Set([...status.down, ...silent]) });
   }
 
   /** Returns the nodes that were the target of a non-urgent move within `CALM_MOVE_INTERVAL_MS`. */

@@ -30,8 +30,11 @@ export function parseJsonDocument(text: string, format: ImportFormat | undefined
       ? '. Several objects must be one per line, each with "key" and "value": see jq -c . FILE'
       : /[{,]\s*[\u201c\u201e\u00ab]/.test(text)
       ? '. JSON needs straight quotes: "'
+      : /,\s*[\]}]\s*[\]}]?\s*$/.test(text.slice(-200))
+      ? ". Remove the comma after the last item"
       : "";
-    throw new TypeError(`The input is not valid JSON: ${errorMessage(cause)}${hint}`);
+    const reason = errorMessage(cause).replace(/\s+/g, " ");
+    throw new TypeError(`The input is not valid JSON: ${reason}${hint}`);
   }
   switch (format ?? detectFormat(root)) {
     case "ndjson":

@@ -9,7 +9,7 @@ import { until } from "../../scripts/support/wait.ts";
 import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_connection.ts";
 import { LOSSES, RedisReader } from "../../src/cli/import/redis_reader.ts";
 import { lacks } from "../support/needs.ts";
-import { run } from "./terminal.ts";
+import { run } from "../cli/terminal.ts";
 
 const ignore = lacks("redis-server");
 const cluster = TestCluster.start({ nodes: 1, partitions: 2, redis: true });

@@ -2,6 +2,7 @@
 // its type declarations, its worker script and the `knossos` command.
 
 import { cpSync } from "node:fs";
+import { posix } from "node:path";
 import { bundle, ROOT } from "./support/bundle.ts";
 import { run } from "./support/run.ts";
 
@@ -78,7 +79,7 @@ async function declare(dir: string): Promise<void> {
     for (const path of paths) {
       const text = Deno.readTextFileSync(`${temporary}/out${path}.d.ts`)
         .replace(/"(\.\.?\/[^"]+)\.ts"/g, (_, target: string) => {
-          paths.add(new URL(target, `file://${path}`).pathname);
+          paths.add(posix.join(posix.dirname(path), target));
           return `"${target}.d.ts"`;
         });
       Deno.mkdirSync(dir + path.slice(0, path.lastIndexOf("/")), { recursive: true });

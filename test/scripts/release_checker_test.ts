@@ -2,6 +2,7 @@
 // tarball and from a git URL, runs the README's first example, and provides the `knossos` command.
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
 import { CHECKER_RELEASE } from "../../scripts/release_checker.ts";
 import { releasePackage } from "../../scripts/support/release.ts";
@@ -33,7 +34,7 @@ Deno.test("knossos-ts installs from a tarball and a git URL, and runs on Node an
     await run("git", ["-C", repository, "config", "user.email", "a@b.example"]);
     await releasePackage(CHECKER_RELEASE, repository);
     const sources = {
-      git: `git+file://${repository}/out/knossos-ts.git#checker`,
+      git: `git+${pathToFileURL(repository)}/out/knossos-ts.git#checker`,
       tarball: `${repository}/out/knossos-ts.tgz`,
     };
     for (const [name, source] of Object.entries(sources)) {

@@ -108,7 +108,9 @@ Deno.test({
   name: "require() loads the package, also where it cannot load ES modules",
   ignore: lacks("node"),
   fn: async () => {
-    const names = Object.keys(await import(`file://${dir}/node_modules/pontoon-client/mod.js`));
+    const names = Object.keys(
+      await import(pathToFileURL(`${dir}/node_modules/pontoon-client/mod.js`).href),
+    );
     const script = 'Object.keys(require("pontoon-client")).sort().join()';
     const flag = "--no-experimental-require-module";
     const hasFlag = (await run("node", ["--help"])).includes("require-module");

@@ -113,6 +113,7 @@ class Run implements RunView {
   readonly #cuts: CutPeriod[] = [];
   /** Description of a connection between nodes that avoids the link proxy. */
   #bypass: string | undefined;
+  #bypassSearch: Promise<void> | undefined;
   /** Number of node exits that feature detection provoked, which do not count against the run. */
   #probeExits = 0;
 
@@ -288,6 +289,7 @@ class Run implements RunView {
     } finally {
       watching = false;
       await watched;
+      await this.#bypassSearch;
     }
   }
 
@@ -340,7 +342,7 @@ class Run implements RunView {
       awaitRecovery: (healedAtMs) => clock.awaitRecovery(healedAtMs - this.#originMs, stopped),
       beforeHeal: (fault, sinceMs) => {
         clock.faultEnded(fault.kind);
-        return this.#lookForBypass(system, fault, sinceMs);
+        this.#lookForBypass(system, fault, sinceMs);
       },
       stopped,
       onFault: (fault, place) => {
@@ -379,7 +381,7 @@ class Run implements RunView {
   }
 
   /** Collects evidence that a user's system avoids the proxy, at the end of a link fault. */
-  async #lookForBypass(system: System, fault: Fault, sinceMs: number): Promise<void> {
+  #lookForBypass(system: System, fault: Fault, sinceMs: number): void {
     const isProgram = system.name.startsWith(COMMAND_PREFIX);
     const { layer } = this.#nemeses.find(({ name }) => name === fault.kind)!;
     if (system.links?.net !== "proxy" || layer !== "links" || fault.kind === "clients") return;
@@ -391,7 +393,12 @@ class Run implements RunView {
         toMs: this.#now(),
       });
     }
-    if (isProgram || isModulePath(system.name)) this.#bypass ??= await system.findBypass?.();
+    if (!isProgram && !isModulePath(system.name)) return;
+    // Reading the socket table can take seconds, so it must not delay the heal.
+    this.#bypassSearch ??= system.findBypass?.().then((found) => {
+      this.#bypass ??= found;
+      this.#bypassSearch = undefined;
+    });
   }
 
   /** Runs online checking, which ends the run at the first violation. */

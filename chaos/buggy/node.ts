@@ -97,8 +97,11 @@ if (kind === "wrong-unsynced" && http === leader) {
   } catch (cause) {
     if (!(cause instanceof Deno.errors.NotFound)) throw cause;
   }
+  // Write the previous interval's state, so that a kill loses writes whenever it comes.
+  let state = JSON.stringify([...entries]);
   setInterval(() => {
-    Deno.writeTextFileSync(`${file}.part`, JSON.stringify([...entries]));
+    Deno.writeTextFileSync(`${file}.part`, state);
+    state = JSON.stringify([...entries]);
     Deno.renameSync(`${file}.part`, `${file}.json`);
   }, LAG_MS);
 }

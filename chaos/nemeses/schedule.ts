@@ -26,7 +26,7 @@ export interface ScheduleOptions {
   /** Waits until the system has recovered from a fault that was healed at `healedAtMs`. */
   readonly awaitRecovery?: (healedAtMs: number) => Promise<void>;
   /** Called before a fault is healed, with the time since which it was fully in place. */
-  readonly beforeHeal?: (fault: Fault, sinceMs: number) => void | Promise<void>;
+  readonly beforeHeal?: (fault: Fault, sinceMs: number) => void;
   /** Returns true when the run has ended. */
   readonly stopped: () => boolean;
   /** Called when a fault starts and again when it ends, with the same index `place`. */
@@ -115,7 +115,7 @@ class Schedule {
       for (;;) {
         const bite = await strike.verify();
         if (bite.bit || stopped() || performance.now() > deadlineMs) {
-          await beforeHeal?.(fault, sinceMs);
+          beforeHeal?.(fault, sinceMs);
           return bite;
         }
         await sleepUnlessAborted(VERIFY_INTERVAL_MS, stopped);

@@ -1,5 +1,5 @@
-// Runs the README's first command, the CLI and `openLocal()` on older Deno versions from npm, and
-// checks that an unsupported version stops at start.
+// Runs the README's first command, the CLI, `openLocal()` and the SDK tour on older Deno
+// versions from npm, and checks that an unsupported version stops at start.
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { BUILT_VARIABLE } from "../../scripts/support/node_script.ts";
@@ -42,39 +42,52 @@ async function install(version) {
 }
 
 for (const version of SUPPORTED) {
-  Deno.test(`a cluster, the CLI and openLocal() work on Deno ${version}`, { ignore }, async () => {
-    using deno = await install(version);
-    const port = freePortRange(3);
-    const options = ["--port", `${port}`, "--data", deno.data, "--no-redis"];
-    const cluster = deno.command("task", "cluster", ...options).spawn();
-    let output = "";
-    const streams = [cluster.stdout, cluster.stderr].map(async (stream) => {
-      for await (const text of stream.pipeThrough(new TextDecoderStream())) output += text;
-    });
-    let hasEnded = false;
-    const ended = Promise.all([cluster.status, ...streams]).finally(() => hasEnded = true);
-    try {
-      await until("the cluster is ready", 120_000, () => hasEnded || /cluster ready/.test(output));
-      assertMatch(output, /cluster ready/);
-      // The value is long enough to be compressed.
-      const body = "hello ".repeat(5000);
-      const put = await fetch(`http://127.0.0.1:${port}/key/greeting`, { method: "PUT", body });
-      assertEquals(put.status, 201, await put.text());
-      const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 2}`);
-      assertEquals(read.trim(), body.trim());
-    } finally {
-      if (!hasEnded) cluster.kill("SIGTERM");
-      await ended;
-    }
-    assertMatch(output, /^stopped$/m);
+  Deno.test(
+    `a cluster, the CLI, openLocal() and the tour work on Deno ${version}`,
+    { ignore },
+    async () => {
+      using deno = await install(version);
+      const port = freePortRange(3);
+      const options = ["--port", `${port}`, "--data", deno.data, "--no-redis"];
+      const cluster = deno.command("task", "cluster", ...options).spawn();
+      let output = "";
+      const streams = [cluster.stdout, cluster.stderr].map(async (stream) => {
+        for await (const text of stream.pipeThrough(new TextDecoderStream())) output += text;
+      });
+      let hasEnded = false;
+      const ended = Promise.all([cluster.status, ...streams]).finally(() => hasEnded = true);
+      try {
+        await until(
+          "the cluster is ready",
+          120_000,
+          () => hasEnded || /cluster ready/.test(output),
+        );
+        assertMatch(output, /cluster ready/);
+        // The value is long enough to be compressed.
+        const body = "hello ".repeat(5000);
+        const put = await fetch(`http://127.0.0.1:${port}/key/greeting`, { method: "PUT", body });
+        assertEquals(put.status, 201, await put.text());
+        const read = await deno.run("task", "kv", "get", "greeting", "-e", `127.0.0.1:${port + 2}`);
+        assertEquals(read.trim(), body.trim());
+      } finally {
+        if (!hasEnded) {
+          cluster.kill("SIGTERM");
+        }
+        await ended;
+      }
+      assertMatch(output, /^stopped$/m);
 
-    const program = `
+      const program = `
       import { openLocal } from "pontoon/local";
       await using kv = await openLocal();
       await kv.set("version", Deno.version.deno);
       console.log((await kv.get("version")).value);`;
-    assertEquals(await deno.run("eval", program), `${version}\n`);
-  });
+      assertEquals(await deno.run("eval", program), `${version}\n`);
+
+      const tour = await deno.run("run", "--quiet", "-A", "test/client/e2e/tour_main.ts");
+      assertEquals(tour, "lost attempts: 0\n");
+    },
+  );
 }
 
 Deno.test(

@@ -52,6 +52,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/http/property_test.ts",
   "test/store/records_test.ts",
   "test/wal/crash_test.ts",
+  "test/sim/api/against_redis_test.ts",
   "test/sim/batch_test.ts",
   "test/sim/full_memory_test.ts",
   "test/sim/redis_large_collections_test.ts",

@@ -3,6 +3,7 @@
 
 import type { LogIndex, PartitionId } from "../../src/base/ids.ts";
 import type { HostedReplica } from "../../src/node/hosting/hosted_replica.ts";
+import type { Store } from "../../src/store/mod.ts";
 import type { SimNode } from "./sim_node.ts";
 
 /** A hosted replica that is not damaged. */
@@ -84,6 +85,11 @@ export function lockedKeys(nodes: readonly SimNode[]): string | undefined {
     if (locks.size > 0) return `partition ${hosted.partition}: ${[...locks.within("", undefined)]}`;
   }
   return undefined;
+}
+
+/** Returns the store of every data replica on the running nodes. */
+export function listStores(nodes: readonly SimNode[]): Store[] {
+  return [...replicasOf(nodes)].flatMap((one) => one.kind === "data" ? [one.data.store] : []);
 }
 
 /** Formats the role, term, commit index and applied index of each replica on a node. */

@@ -74,6 +74,8 @@ export class SimNode {
   lastSuspicionMs = -Infinity;
   /** Whether the node has left the cluster or stays down for the rest of the run. */
   retired = false;
+  /** Callback for each time that the node starts to listen for HTTP requests. */
+  onListen: (() => void) | undefined;
 
   constructor(host: SimHost, config: NodeConfig) {
     this.#host = host;
@@ -177,6 +179,7 @@ export class SimNode {
       http: {
         listen: (address, handler) => {
           life.handler = this.#host.tokens ? withDefaultToken(handler) : handler;
+          this.onListen?.();
           return Promise.resolve({
             address,
             shutdown: () => {

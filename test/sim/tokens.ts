@@ -9,6 +9,7 @@ const TOKENS = [
   { name: "root", roles: ["read", "write", "admin"] },
   { name: "a", roles: ["read", "write"], prefixes: ["{t}a/", "{t}shared/"] },
   { name: "b", roles: ["read", "write"], prefixes: ["{t}b/", "{t}shared/"] },
+  { name: "tenant", roles: ["read", "write"], prefixes: ["in-", "{in-", "{deno/in-"] },
 ];
 
 export function simPolicy(): AccessPolicy {

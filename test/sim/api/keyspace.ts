@@ -1,0 +1,31 @@
+// Checks the Redis commands that act on an entire database. They would involve every group of keys,
+// so they run once, at the end of a run.
+
+import { assertEquals } from "@std/assert";
+import type { RedisUser } from "./redis_user.ts";
+
+/** Requests and their replies. The key `foo` is in slot 12182. */
+export const KEYSPACE_STEPS: readonly (readonly [request: string, reply: unknown])[] = [
+  ["SELECT 1", "OK"],
+  ["SET a 1", "OK"],
+  ["RANDOMKEY", "a"],
+  ["MSET b 2 c 3", "OK"],
+  ["DBSIZE", 3],
+  ["FLUSHDB", "OK"],
+  ["DBSIZE", 0],
+  ["SELECT 0", "OK"],
+  ["FLUSHALL", "OK"],
+  ["RANDOMKEY", null],
+  ["SET foo 1", "OK"],
+  ["CLUSTER COUNTKEYSINSLOT 12182", 1],
+  ["CLUSTER GETKEYSINSLOT 12182 5", ["foo"]],
+];
+
+/** Runs the steps, which delete all keys, until a limit causes a rejection. */
+export async function checkKeyspace(user: RedisUser): Promise<void> {
+  for (const [request, expected] of KEYSPACE_STEPS) {
+    const [reply] = await user.send([request.split(" ")]);
+    if (reply instanceof Error) return user.env.onError(reply.message);
+    assertEquals(reply, expected, request);
+  }
+}

@@ -1,0 +1,74 @@
+// Options of the whole-API workload. Each seed enables a random subset of its features (swarm
+// testing), so that the enabled ones interact often.
+
+import type { SeededRandom } from "../random.ts";
+import { FAMILIES, type Family } from "./model/redis.ts";
+
+/** Ways of sending requests on a group of keys, by frontend. */
+export const STYLES = {
+  redis: ["single", "pipeline", "multi", "watch", "eval", "blocking", "keyspace"],
+  sdk: ["key", "txn", "atomic", "batch", "list", "snapshot", "clear", "stale"],
+  http: ["http-key", "http-txn", "http-batch", "deno-kv"],
+} as const;
+export type Style = typeof STYLES[keyof typeof STYLES][number];
+export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
+
+/** Programs that run next to the groups and have their own checks. */
+export const SCENARIOS = ["lock", "election", "lease", "queue", "rate-limit", "log"] as const;
+export type ScenarioName = typeof SCENARIOS[number];
+
+export interface ApiOptions {
+  /** Number of groups of keys that are in use at the same time. */
+  readonly groups: number;
+  /** Number of clients of each group. */
+  readonly clients: number;
+  /** Mean pause of a client between requests. */
+  readonly pauseMs: number;
+  readonly styles: readonly Style[];
+  /** Command families from which each group draws. Defaults to all. */
+  readonly families?: readonly Family[];
+  /** Fraction of a family's commands that one group uses. Defaults to 1. */
+  readonly commandShare?: number;
+  readonly scenarios?: readonly ScenarioName[];
+  /** Probability that an HTTP connection breaks, for each chunk of its response. */
+  readonly lossChance: number;
+  /** Whether `fetch` silently resends a request whose connection broke before the response. */
+  readonly resends?: boolean;
+  /** Probability that an SDK call is aborted, gets a short deadline, or has its client closed. */
+  readonly interruptChance: number;
+  /** Probability that a replica reports the outcome of an applied proposal as unknown. */
+  readonly lostOutcomeChance?: number;
+  /** Maximum duration of the pauses of the SDK's process. There are none by default. */
+  readonly clientPauseMsMax?: number;
+  /** Whether clients send requests to each node as soon as it listens. */
+  readonly probesStartups?: boolean;
+  /** Whether the run ends by idling until all sessions and pinned views must have expired. */
+  readonly outlastsRetention?: boolean;
+}
+
+export const ALL_FAMILIES = Object.keys(FAMILIES) as Family[];
+
+export function drawApiOptions(random: SeededRandom): ApiOptions {
+  const share = random.pick([0.25, 0.5]);
+  const atomic = random.pick<Style>(["multi", "watch", "eval", "txn"]);
+  return {
+    groups: 2 + random.int(2),
+    clients: 2 + random.int(2),
+    pauseMs: random.pick([10, 40]),
+    styles: ALL_STYLES.filter((style) => random.chance(share) || style === atomic),
+    families: random.pick<readonly Family[]>([
+      ["string", ...ALL_FAMILIES],
+      ["string"],
+      [random.pick(ALL_FAMILIES), random.pick(ALL_FAMILIES)],
+    ]),
+    commandShare: random.pick([1, 0.4, 0.2]),
+    scenarios: SCENARIOS.filter(() => random.chance(0.2)),
+    lossChance: random.pick([0, 0.02, 0.1]),
+    resends: random.chance(0.3),
+    interruptChance: random.pick([0, 0, 0.05]),
+    lostOutcomeChance: random.pick([0, 0.05, 0.2]),
+    clientPauseMsMax: random.pick([0, 0, 0, 1200]),
+    probesStartups: random.chance(0.5),
+    outlastsRetention: random.chance(0.02),
+  };
+}

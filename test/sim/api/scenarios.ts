@@ -1,0 +1,184 @@
+// Programs that use the SDK's coordination features, each with the checks of its guarantees.
+// Several clients run the steps of one scenario concurrently. A step may throw a `PontoonError`.
+
+import { type Kv, type Lease, PontoonError } from "../../../src/client/mod.ts";
+import { assert, assertEquals } from "@std/assert";
+import { type Environment, TIMEOUT_MS } from "./environment.ts";
+import type { ScenarioName } from "./options.ts";
+
+export interface Scenario {
+  step(kv: Kv): Promise<void>;
+  /** Checks the final state, after all steps have ended. */
+  conclude(kv: Kv): Promise<void>;
+}
+
+/** TTL of locks and leases, short enough that faults make holders lose them. */
+export const LEASE_TTL_MS = 600;
+
+async function listValues<T>(kv: Kv, prefix: string): Promise<T[]> {
+  return (await Array.fromAsync(kv.list<T>({ prefix }))).map(({ value }) => value);
+}
+
+/** Tracks which of a series of numbered writes must have been applied, and which may have been. */
+class Ledger {
+  readonly outcomes: ("applied" | "none" | "unknown")[] = [];
+
+  async record(write: (number: number) => Promise<unknown>): Promise<void> {
+    const number = this.outcomes.push("unknown") - 1;
+    try {
+      await write(number);
+      this.outcomes[number] = "applied";
+    } catch (error) {
+      if (error instanceof PontoonError) this.outcomes[number] = error.outcome;
+      throw error;
+    }
+  }
+
+  check(found: readonly number[]): void {
+    this.outcomes.forEach((outcome, number) => {
+      const isFound = found.includes(number);
+      assert(
+        outcome !== (isFound ? "none" : "applied"),
+        `write ${number} (${outcome}): found is ${isFound}`,
+      );
+    });
+  }
+}
+
+/** Holders exclude each other, and guarded writes arrive in the order of their fencing tokens. */
+function mutex(env: Environment, kind: "lock" | "election"): Scenario {
+  const holders = new Set<Lease>();
+  const key = `{${kind}/m}tokens`;
+  let lastToken = 0;
+  return {
+    async step(kv) {
+      const options = { ttlMs: LEASE_TTL_MS, timeoutMs: TIMEOUT_MS };
+      const tokenBefore = lastToken;
+      const acquire = kind === "lock" ? env.random.pick(["lock", "tryLock"] as const) : undefined;
+      await using lock = await (acquire ? kv[acquire]("m", options) : kv.elect("m", 1, options));
+      if (lock === undefined) return;
+      assert(lock.token > tokenBefore, `token ${lock.token} follows ${tokenBefore}`);
+      lastToken = Math.max(lastToken, lock.token);
+      // After a pause, the timers that abort the signals need a turn.
+      await env.sleep(1);
+      const live = [...holders.add(lock)].filter(({ signal }) => !signal.aborted);
+      assert(live.length <= 1 || env.hasClockFaults, `holders ${live.map(({ token }) => token)}`);
+      try {
+        await env.sleep(env.random.pick([5, 50, 400]));
+        await kv.txn({ if: [lock.guard], then: [{ op: "append", key, value: `${lock.token} ` }] });
+      } finally {
+        holders.delete(lock);
+      }
+    },
+    async conclude(kv) {
+      const tokens = ((await kv.get<string>(key)).value ?? "").split(" ").slice(0, -1).map(Number);
+      assertEquals(tokens, [...new Set(tokens)].sort((a, b) => a - b));
+      assertEquals(await listValues(kv, `{${kind}/m}/`), [], "waiters are left over");
+    },
+  };
+}
+
+/** The keys of a lease exist while the SDK keeps it alive, and end together with it. */
+function lease(env: Environment): Scenario {
+  let count = 0;
+  return {
+    async step(kv) {
+      const prefix = `{lease}${++count}/`;
+      await using lease = await kv.lease("{lease}", { ttlMs: LEASE_TTL_MS });
+      const keys = [`${prefix}a`, `${prefix}b`];
+      await kv.atomic().set(keys[0], 1, { lease }).set(keys[1], 1, { lease }).commit();
+      await env.sleep(env.random.pick([10, 2 * LEASE_TTL_MS]));
+      const { results } = await kv.txn({ then: keys.map((key) => ({ op: "get", key })) });
+      const { length } = results.filter((result) => result.op === "get" && result.entry);
+      await env.sleep(1);
+      const mayBeLost = lease.signal.aborted || env.hasClockFaults;
+      assert(length === 2 || length === 0 && mayBeLost, `${length} keys of ${prefix} exist`);
+    },
+    conclude: async (kv) => assertEquals(await listValues(kv, "{lease}"), []),
+  };
+}
+
+/** No message is lost, no attempt is delivered twice, and a completed message does not return. */
+function queue(env: Environment): Scenario {
+  const sent = new Ledger();
+  const deliveries = new Set<string>();
+  const completed = new Set<number>();
+  const mayBeCompleted = new Set<number>();
+  const open = (kv: Kv) => kv.queue<number>("q", { visibilityMs: 200, maxAttempts: 3 });
+  return {
+    async step(kv) {
+      if (env.random.chance(0.4)) return await sent.record((number) => open(kv).send(number));
+      const completedBefore = [...completed];
+      const message = await open(kv).tryReceive();
+      if (message === undefined) return;
+      const { value, attempt } = message;
+      assert(!completedBefore.includes(value), `completed message ${value} was delivered`);
+      assert(!deliveries.has(`${value}/${attempt}`), `attempt ${attempt} of ${value} was repeated`);
+      deliveries.add(`${value}/${attempt}`);
+      await env.sleep(env.random.pick([1, 1, 250]));
+      const action = env.random.pick(["done", "done", "extend", "giveBack"] as const);
+      if (action === "done") mayBeCompleted.add(value);
+      if (!await message[action]() || action !== "done") return;
+      assert(!completed.has(value), `message ${value} was completed twice`);
+      completed.add(value);
+    },
+    async conclude(kv) {
+      const waiting = await listValues<{ value: number }>(kv, "{queue/q}/m/");
+      const left = [...waiting, ...await open(kv).deadLetters()].map(({ value }) => value);
+      assertEquals(left.filter((value) => completed.has(value)), []);
+      sent.check([...left, ...mayBeCompleted]);
+    },
+  };
+}
+
+/** Every allowed hit is counted exactly once. */
+function rateLimit(): Scenario {
+  const options = { limit: 15, windowMs: 100_000_000 };
+  const remainders = new Set<number>();
+  let mayBeCounted = 0;
+  return {
+    async step(kv) {
+      mayBeCounted++;
+      const { allowed, remaining } = await kv.rateLimit("r", options);
+      if (!allowed) {
+        return assert(mayBeCounted > options.limit, "a hit within the limit was denied");
+      }
+      assert(remaining >= 0 && !remainders.has(remaining), `${remaining} hits remained twice`);
+      remainders.add(remaining);
+    },
+    async conclude(kv) {
+      const count = Number((await listValues(kv, "{rate/r}/"))[0] ?? 0);
+      assert(remainders.size <= count && count <= mayBeCounted, `${count} hits were counted`);
+    },
+  };
+}
+
+/** `putStamped` appends each record once, after all records that were acknowledged before. */
+function log(): Scenario {
+  const appended = new Ledger();
+  let lastKey = "";
+  return {
+    step: (kv) =>
+      appended.record(async (json) => {
+        const before = lastKey;
+        const { results } = await kv.txn({ then: [{ op: "putStamped", prefix: "{log}", json }] });
+        const { key } = results[0] as { key: string };
+        assert(key > before, `${key} follows ${before}`);
+        if (key > lastKey) lastKey = key;
+      }),
+    async conclude(kv) {
+      const numbers = await listValues<number>(kv, "{log}");
+      assertEquals(numbers, [...new Set(numbers)]);
+      appended.check(numbers);
+    },
+  };
+}
+
+export const SCENARIO_FACTORIES: Readonly<Record<ScenarioName, (env: Environment) => Scenario>> = {
+  lock: (env) => mutex(env, "lock"),
+  election: (env) => mutex(env, "election"),
+  lease,
+  queue,
+  "rate-limit": rateLimit,
+  log,
+};

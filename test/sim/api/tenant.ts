@@ -1,0 +1,106 @@
+// Checks the isolation of a token with prefixes. The tenant sends reads and writes with bounds and
+// cursors that it edits at random. No response may contain a foreign key's name or value, and the
+// foreign keys must be unchanged at the end.
+
+import { decodeBase64Url, encodeBase64Url } from "../../../src/http/base64url.ts";
+import { connectSdk, type Environment } from "./environment.ts";
+import { HttpUser } from "./http_user.ts";
+import { RedisUser } from "./redis_user.ts";
+
+/** Token of `../tokens.ts` that may access the groups whose names start with `in-`. */
+export const TENANT = "tenant";
+/** Text in the names of the foreign keys that the tenant never sends, and in all their values. */
+const SECRET = "secret";
+const NAMED = ["ex-named", "out-named"];
+const FOREIGN_KEYS = [...NAMED, ...["ex-", "in+", "in.", "out-", "{a}"].map((one) => one + SECRET)];
+const OWN_KEYS = ["in-own/1", "in-own/2", "in-own/3"];
+const BOUNDS = ["", "ex-", "in", "in-", "in-own/", "in.", "out-", "~"];
+/** Redis requests, in which `K` stands for a foreign key. */
+const COMMANDS = ("GET K|MGET in-own/1 K|DEL K|SET K x|RENAME in-own/1 K|COPY K in-copy|KEYS *|" +
+  "SCAN 0 COUNT 1000|RANDOMKEY|FLUSHDB|FLUSHALL|SORT in-list BY nosort GET *|" +
+  "SORT in-list ALPHA STORE K|EVAL return(redis.call('getdel',ARGV[1])) 0 K").split("|");
+
+export class Tenant {
+  readonly #env: Environment;
+  readonly #http: HttpUser;
+  readonly #redis: RedisUser;
+  #hasForeignKeys = false;
+
+  constructor(env: Environment) {
+    this.#env = env;
+    this.#http = new HttpUser(env, TENANT, TENANT);
+    this.#redis = new RedisUser(env, TENANT, TENANT);
+  }
+
+  /** Creates the keys, or else makes one round of requests. */
+  async step(): Promise<void> {
+    if (!this.#hasForeignKeys) return await this.#createKeys();
+    const { random } = this.#env;
+    const key = random.pick(NAMED);
+    if (await this.#redis.connect()) {
+      const words = random.pick(COMMANDS).split(" ").map((word) => word === "K" ? key : word);
+      this.#inspect(words.join(" "), JSON.stringify(await this.#redis.send([words])));
+    }
+    const bounds = `start=${random.pick(BOUNDS)}&end=${random.pick(BOUNDS.slice(1))}`;
+    await this.#send(random.pick(["GET", "PUT", "DELETE"]), `/key/${key}`);
+    await this.#send("GET", `/keys?${bounds}`);
+    await this.#send("DELETE", `/keys?prefix=${random.pick(["", "in", "ex-", "out-"])}`);
+    for (const query of ["/keys?prefix=in-own/&limit=1", "/keys?prefix=in-own/&limit=1&reverse"]) {
+      const { cursor, watchCursor } = JSON.parse(await this.#send("GET", query));
+      for (let i = 0; cursor && i < 4; i++) {
+        await this.#send("GET", `${query}&cursor=${this.#edit(cursor)}`);
+      }
+      const prefix = random.pick(BOUNDS);
+      if (watchCursor) {
+        await this.#send(
+          "GET",
+          `/watch?until=now&prefix=${prefix}&after=${this.#edit(watchCursor)}`,
+        );
+      }
+    }
+  }
+
+  async #createKeys(): Promise<void> {
+    const admin = new RedisUser(this.#env, TENANT, "root");
+    const values = [
+      ...FOREIGN_KEYS.map((key) => [key, SECRET]),
+      ...OWN_KEYS.map((key) => [key, "own"]),
+    ];
+    const requests = [...values.map((pair) => ["SET", ...pair]), ["RPUSH", "in-list", ...NAMED]];
+    const replies = await admin.connect() ? await admin.send(requests) : [];
+    this.#hasForeignKeys = replies.filter((reply) => reply === "OK").length === values.length;
+    admin.close();
+  }
+
+  /** Replaces one byte of a cursor. */
+  #edit(cursor: string): string {
+    const { random } = this.#env;
+    const [body, ...suffix] = cursor.split(".");
+    const bytes = [...decodeBase64Url(body)!];
+    bytes[random.int(bytes.length)] = String.fromCharCode(random.int(256));
+    return [encodeBase64Url(bytes.join("")), ...suffix].join(".");
+  }
+
+  async #send(method: string, path: string): Promise<string> {
+    const response = await this.#http.send({ method, path });
+    if (response?.status === 500) throw new Error(`${method} ${path} failed: ${response.text}`);
+    this.#inspect(`${method} ${path}`, response?.text ?? "");
+    return response?.text ?? "{}";
+  }
+
+  #inspect(request: string, response: string): void {
+    if (response.includes(SECRET)) {
+      throw new Error(`${request} revealed a foreign key: ${response}`);
+    }
+  }
+
+  async conclude(): Promise<void> {
+    this.#redis.close();
+    if (!this.#hasForeignKeys) return;
+    await using kv = (await connectSdk(this.#env))!;
+    for (const key of FOREIGN_KEYS) {
+      const { value } = await kv.get(key);
+      if (value !== SECRET) throw new Error(`The tenant changed ${key} to ${value}`);
+    }
+  }
+}

@@ -7,6 +7,7 @@ import { check, type CheckOptions } from "../check.ts";
 import type { Operation } from "../history/types.ts";
 import { deterministic, preprocessHistory } from "../models/model.ts";
 import { register } from "../models/register.ts";
+import { findIndependent } from "../search/independence.ts";
 import { findFlaw } from "../search/verify.ts";
 import { isLinearizable } from "./brute_force.ts";
 import { randomFrom, randomHistory, type Shape, SHAPES, toText } from "./random_history.ts";
@@ -27,10 +28,11 @@ function verifyProof(shape: Shape, given: readonly Operation[], way: CheckOption
   const model = deterministic(shape.model);
   const history = preprocessHistory(given, shape.model);
   if (verdict.verdict === "linearizable") {
+    const partition = model.partition ?? findIndependent(model, history);
     for (const part of verdict.partitions) {
       const members = new Set<number>();
       history.forEach((operation, i) => {
-        if ((model.partition?.(operation) ?? 0) === part.key) members.add(i);
+        if ((partition?.(operation) ?? 0) === part.key) members.add(i);
       });
       const ids = [...members];
       const order = [...part.order].map((id) => ids.indexOf(id));

@@ -28,6 +28,7 @@ const TOUR: Step = {
 };
 
 const DEEP_STEPS: readonly Step[] = [
+  { nemeses: ["lag"], timeLimitMs: 6000, faultMs: [6000, 6000], quietMs: [100, 200] },
   // If the leader is unknown, this is long enough to isolate each of three nodes once.
   {
     nemeses: ["partition-leader"],

@@ -65,8 +65,10 @@ const SLOW: Nemesis = {
   },
 };
 
-/** Time after which `lag` moves to the next node. */
-const LAG_TURN_MS = 450;
+/** Range of `lag`'s delays. Short ones cost few operations, but a slow node needs long ones. */
+const LAG_MS = [20, 160] as const;
+/** Time after which `lag` moves to the next node, in addition to four delays. */
+const LAG_TURN_MS = 300;
 
 /**
  * Delays the connections that one node opens, so that its writes replicate late while the other
@@ -95,8 +97,9 @@ export const LAG: Nemesis = {
       for (let turn = 0; !isHealed; turn++) {
         const isSlow = ({ from }: Link) => from === names[turn % names.length];
         await system.links!.set(all.filter((link) => !isSlow(link)), undefined);
-        await system.links!.set(all.filter(isSlow), delay(Math.round(between(random, [15, 70]))));
-        await sleepUnlessAborted(LAG_TURN_MS, () => isHealed);
+        const delayMs = Math.round(LAG_MS[0] * (LAG_MS[1] / LAG_MS[0]) ** random());
+        await system.links!.set(all.filter(isSlow), delay(delayMs));
+        await sleepUnlessAborted(LAG_TURN_MS + 4 * delayMs, () => isHealed);
       }
     };
     // If the proxy fails, `heal` reports it.

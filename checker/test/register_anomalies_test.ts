@@ -65,6 +65,8 @@ Deno.test("a write under an outdated condition is a lost update or write skew", 
     then: [{ kind: "put", key: "other", value: 2 }],
   };
   assertEquals(types(put(1), [txn, { succeeded: true }]), ["write skew"]);
+  const never = { ...txn, if: [{ target: "value", key: "k", operator: "=", value: 0 }] };
+  assertEquals(types(put(1), [never, { succeeded: true }]), ["write skew"]);
 });
 
 Deno.test("sets and Jepsen's registers are classified like keys", () => {

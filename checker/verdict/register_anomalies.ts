@@ -233,6 +233,16 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
       const value = identify(read.value);
       findings.push(explainUnwritten(read, writesOf.get(value)?.[0], rejectedOf.get(value)?.[0]));
     }
+    if (read.kind === "condition" && findWrittenBy(read) === undefined) {
+      findings.push({
+        type: writers.has(operation) ? "lost update" : "write skew",
+        text: `${read.label} that required ${read.key || "the value"} to be ` +
+          `${formatValue(read.value)}, which it never was, succeeded${
+            formatPlace(operation, "on")
+          }`,
+        operations: [operation],
+      });
+    }
     const newer = findNewer(read, findWrite) ?? findNewer(read, findRead);
     if (newer === undefined) continue;
     const operations = [newer.access.operation, operation];
@@ -345,7 +355,7 @@ export function findRegisterAnomalies(
     .filter(({ type, operations }) => {
       // Count each write once, however many operations reveal the anomaly.
       if (type !== "lost write" && type !== "lost update") return true;
-      const write = operations[type === "lost write" ? 0 : 1]!;
+      const write = operations.at(type === "lost write" ? 0 : -1)!;
       return !counted[type].has(write) && counted[type].add(write);
     });
 }

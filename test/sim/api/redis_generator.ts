@@ -70,9 +70,13 @@ export class RedisGenerator {
     return Array.from({ length: 1 + this.#random.int(4) }, () => this.command());
   }
 
+  get hasBlockingCommands(): boolean {
+    return this.#blocking.length > 0;
+  }
+
   /** Returns a blocking command, or another command if the group's families have none. */
   blockingCommand(): Words {
-    return this.command(this.#blocking.length > 0 ? this.#random.pick(this.#blocking) : undefined);
+    return this.command(this.hasBlockingCommands ? this.#random.pick(this.#blocking) : undefined);
   }
 
   /** Returns commands that read every key completely, whichever of the group's types it has. */

@@ -44,6 +44,7 @@ export {
 export { decodeListsChange } from "./collections/change.ts";
 export { CollectionEditBuilder, NewItem, scoreAt } from "./collections/edit_builder.ts";
 export { buildLists, encodeItemChunks, type Lists } from "./collections/edits.ts";
+export { areEditsSafe } from "./collections/foreign_edits.ts";
 export { CollectionRenderer } from "./collections/documents.ts";
 export { plainRecord } from "./records/record_page.ts";
 export { CollectionTable } from "./collections/collection_table.ts";

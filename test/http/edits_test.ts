@@ -45,3 +45,54 @@ Deno.test("edits that do not fit, and malformed requests, change nothing", async
   assertEquals((await edit(query, APPEND, "text/plain")).status, 400);
   assertEquals((await read()).value, ["a", "b"]);
 });
+
+Deno.test("only well-formed items in key order are stored", async () => {
+  const append = (list: number, ...item: number[]) =>
+    Uint8Array.of(list, 1, 0, 1, item.length, ...item);
+  const id = Array(16).fill(9);
+  const stream = (n: number) =>
+    JSON.stringify({
+      entries: [[`${n}-1`, 0, "v"]],
+      fields: [["f"]],
+      ...n === 1 && { last: "1-1", deleted: "0-0", added: 1 },
+      groups: {
+        [`g${n}`]: {
+          last: "1-1",
+          read: null,
+          consumers: { c: { seen: 1, pending: [["1-1", 1, 1]] } },
+        },
+      },
+    });
+  const many = editsFromJson(LIST, JSON.stringify(Array(70_000).fill("")), false)!.edits;
+  const cases: [string, string, string, Uint8Array<ArrayBuffer>[]][] = [
+    ["list", '["a"]', '["b"]', [many, append(0, 1, 97), append(1, 0), Uint8Array.of(0, 2, 1, 0)]],
+    ["set", '["b"]', '["a"]', [append(0, 1, 97), append(0, 1, 98), append(0, 1, 99, 0)]],
+    ["hash", '{"b":"1"}', '{"a":"2"}', [append(0, 1, 97), Uint8Array.of(0, 2, 0, 1, 2, 1, 99)]],
+    ["zset", '[["a",1]]', '[["b",-1e999]]', [append(0, 1, 255), append(1, 1, 122, 0)]],
+    ["stream", stream(1), stream(2), [
+      append(1, 1, 128), // a truncated length prefix
+      append(0, 16, ...id, 255, 255, 255, 255, 127), // a string that exceeds its item
+      append(0, 16, ...id, 1, 102), // a field without a value
+      append(2, 1, 9),
+      append(3, 1, 9),
+    ]],
+  ];
+  for (const [kind, initial, added, malformed] of cases) {
+    const api = new Api();
+    const type = `application/x-redis-${kind}+json`;
+    const headers = { "content-type": type, "if-none-match": "*" };
+    const created = await api.app.fetch(
+      rawRequest("POST", "/key/a/items", { body: initial, headers }),
+    );
+    const { revision } = await created.json();
+    const target = `/cluster/edits?key64=YQ&type=${encodeURIComponent(type)}&since=${revision}`;
+    const edit = async (body: Uint8Array<ArrayBuffer>) => {
+      const init = { body, headers: { "content-type": EDITS_TYPE } };
+      return (await (await api.app.fetch(rawRequest("POST", target, init))).json()).revision;
+    };
+    for (const [i, body] of malformed.entries()) {
+      assertEquals(await edit(body), null, `${kind} ${i}`);
+    }
+    assertEquals(typeof await edit(editsFromJson(type, added, false)!.edits), "number", kind);
+  }
+});

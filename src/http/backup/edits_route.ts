@@ -1,12 +1,13 @@
 // Handles `POST /cluster/edits`, which replays another cluster's edits of a large collection.
 //
 // Edits are not idempotent, so each request names the highest revision that the collection may
-// have. Their items bypass the JSON parser (invariant: items-from-parser), which is why the route
-// requires the admin role.
+// have. Their items bypass the JSON parser (invariant: items-from-parser), so the route validates
+// them against the local replica and requires the admin role.
 
 import { EDITS_TYPE } from "../../backup/mod.ts";
 import { CONTENT_TYPE_SIZE_BYTES_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Failure } from "../../node/service.ts";
+import { areEditsSafe } from "../../store/mod.ts";
 import type { TxnCommand } from "../../store/types.ts";
 import type { RouteDeps } from "../context.ts";
 import { renderWrite } from "../keys/key_responses.ts";
@@ -45,6 +46,12 @@ export async function replayEdits(
   if (!found.ok) return fail(found);
   const revision = found.record?.revision;
   if (revision === undefined || revision > Number(since)) return Response.json({ revision: null });
+  // The transaction compares the revision, so it edits exactly the lists that were validated.
+  const local = service.applied(service.partitionOf(key));
+  const lists = local?.get(key)?.revision === revision ? local.lists(key) : undefined;
+  if (lists === undefined || !areEditsSafe(contentType, lists, edits)) {
+    return Response.json({ revision: null });
+  }
   const expiry = ttlMs === undefined
     ? { kind: "none" } as const
     : { kind: "after", ttlMs } as const;

@@ -51,7 +51,7 @@ export function writeItem(
 }
 
 /** Allocation-free cursor over encoded edits and their items. */
-class EditCursor {
+export class EditCursor {
   readonly #bytes: Uint8Array;
   list = 0;
   place = 0;
@@ -65,6 +65,10 @@ class EditCursor {
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
+  }
+
+  get isByKey(): boolean {
+    return this.place === BY_KEY;
   }
 
   /** Advances to the next edit, after all items of the current edit. Returns false at the end. */

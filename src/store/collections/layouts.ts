@@ -44,6 +44,7 @@ const HASH: Layout = {
   slackBytes: 0,
   paged: [0],
   hasKeys: true,
+  isItem: (list) => list === 0,
   write([fields], out) {
     writeEach(fields, out.char("{"), ({ bytes, keyAt, valueAt, end }) => {
       out.string(bytes, keyAt, valueAt).char(":").string(bytes, valueAt, end);
@@ -59,6 +60,7 @@ const HASH: Layout = {
 };
 
 const SET: Layout = {
+  isItem: (list, { valueAt, end }) => list === 0 && valueAt === end,
   slackBytes: 2,
   paged: [0],
   hasKeys: true,
@@ -73,6 +75,7 @@ const SET: Layout = {
 };
 
 const LIST: Layout = {
+  isItem: (list, { keyAt, valueAt }) => list === 0 && keyAt === valueAt,
   slackBytes: 0,
   paged: [0],
   hasKeys: false,
@@ -87,6 +90,10 @@ const LIST: Layout = {
 };
 
 const SORTED_SET: Layout = {
+  isItem: (list, { bytes, keyAt, valueAt, end }) =>
+    list === 0
+      ? valueAt === end && valueAt - keyAt >= 8 && !Number.isNaN(scoreAt(bytes, keyAt))
+      : list === 1 && end - valueAt === 8 && !Number.isNaN(scoreAt(bytes, valueAt)),
   slackBytes: 6,
   paged: [0],
   hasKeys: true,
@@ -116,6 +123,10 @@ const LAYOUTS: ReadonlyMap<ContentType, Layout> = new Map([
   ["application/x-redis-zset+json", SORTED_SET],
   ["application/x-redis-stream+json", STREAM],
 ]);
+
+export function findLayout(contentType: ContentType): Layout | undefined {
+  return LAYOUTS.get(contentType);
+}
 
 // ----------------------------------------------------------------------------------------- reading
 

@@ -48,6 +48,8 @@ export interface Layout {
   readonly hasKeys: boolean;
   /** Maximum amount by which an item of list 0 can exceed its size in JSON. */
   readonly slackBytes: number;
+  /** Returns whether an item has the layout of the list with this number. */
+  isItem(list: number, item: Item): boolean;
   /**
    * Renders items, grouped by list, as JSON. A list is missing if the page has none of its items.
    * The JSON may be incomplete if it exceeds the limit of `out`.
@@ -156,7 +158,7 @@ export class StreamItemReader {
     for (let scale = 1;; scale *= 128) {
       const byte = this.#bytes.charCodeAt(this.#at++);
       length += (byte & 127) * scale;
-      if (byte < 128) break;
+      if (!(byte >= 128)) break;
     }
     this.#at += length;
     return this.#bytes.slice(this.#at - length, this.#at);
@@ -397,4 +399,49 @@ function read(document: unknown, bytesOf: Quote): Pair[][] {
   return [rows, facts, pending, byConsumer];
 }
 
-export const STREAM: Layout = { paged: [1, 0, 2], hasKeys: true, slackBytes: 16, write, read };
+/** Returns the end of the length-prefixed string at `at`, or NaN if it does not end by `end`. */
+function skipString(bytes: Uint8Array, at: number, end: number): number {
+  let length = 0;
+  for (let scale = 1; at < end && scale < 2 ** 35; scale *= 128) {
+    const byte = bytes[at++];
+    length += (byte & 127) * scale;
+    if (byte < 128) return at + length <= end ? at + length : NaN;
+  }
+  return NaN;
+}
+
+function isItem(list: number, { bytes, keyAt, valueAt, end }: Item): boolean {
+  const hasNumberAt = (offset: number) =>
+    valueAt + offset + NUMBER_SIZE_BYTES <= end &&
+    Number.isFinite(numberAt(bytes, valueAt + offset));
+  const endsInNumberAt = (offset: number) =>
+    valueAt + offset + NUMBER_SIZE_BYTES === end && hasNumberAt(offset);
+  const groupEnd = skipString(bytes, keyAt, valueAt);
+  switch (list) {
+    case 0: {
+      let at = valueAt;
+      do at = skipString(bytes, skipString(bytes, at, end), end); while (at < end);
+      return at === end && valueAt - keyAt === ID_SIZE_BYTES;
+    }
+    case 1:
+      if (keyAt === valueAt) return endsInNumberAt(2 * ID_SIZE_BYTES);
+      if (groupEnd === valueAt) return endsInNumberAt(ID_SIZE_BYTES);
+      return bytes[groupEnd] === 0 && endsInNumberAt(0);
+    case 2:
+      return groupEnd + ID_SIZE_BYTES === valueAt && hasNumberAt(0) &&
+        hasNumberAt(NUMBER_SIZE_BYTES);
+    case 3:
+      return skipString(bytes, groupEnd, valueAt) + ID_SIZE_BYTES === valueAt && valueAt === end;
+    default:
+      return false;
+  }
+}
+
+export const STREAM: Layout = {
+  paged: [1, 0, 2],
+  hasKeys: true,
+  slackBytes: 16,
+  isItem,
+  write,
+  read,
+};

@@ -1,0 +1,72 @@
+// Validates edits that a client has encoded, with a dry run on copy-on-write forks of the lists.
+//
+// Apply checks only the framing of items. Readers also rely on each item's layout and on ascending
+// keys. Without them, a result could depend on the leaves, which differ between replicas
+// (invariant: items-from-parser).
+
+import { FOREIGN_EDIT_STEPS_MAX } from "../../base/limits.ts";
+import type { ContentType } from "../types.ts";
+import { compareBytes, Item } from "./btree_leaf.ts";
+import { CountedBTree } from "./counted_btree.ts";
+import { applyEdits, CountedLists, EditCursor, type Lists } from "./edits.ts";
+import { findLayout } from "./layouts.ts";
+import type { Layout } from "./stream_layout.ts";
+
+/** Returns whether `edits` fit `lists`, and leave a well-formed collection that is not empty. */
+export function areEditsSafe(contentType: ContentType, lists: Lists, edits: Uint8Array): boolean {
+  const layout = findLayout(contentType);
+  if (layout === undefined) return false;
+  const parts = splitEdits(layout, edits);
+  if (parts === undefined || !new CountedLists(lists).take(edits)) return false;
+  const forks: CountedBTree[] = [];
+  const forkOf = (number: number) => forks[number] ??= (lists[number] ?? new CountedBTree()).fork();
+  try {
+    for (const part of parts) {
+      const cursor = new EditCursor(part);
+      cursor.next();
+      const list = forkOf(cursor.list);
+      const from = cursor.place < 0 ? list.size : cursor.place;
+      applyEdits(part, forkOf);
+      if (cursor.isByKey) {
+        if (!layout.hasKeys) return false;
+      } else if (layout.hasKeys && !isAscending(list, from - 1, from + cursor.inserted)) {
+        return false;
+      }
+    }
+    return layout.paged.some((number) => forkOf(number).size > 0);
+  } finally {
+    for (const fork of forks) fork?.release();
+  }
+}
+
+/** Returns the single edits, or undefined if an item is malformed or there are too many. */
+function splitEdits(layout: Layout, edits: Uint8Array): Uint8Array[] | undefined {
+  const parts: Uint8Array[] = [];
+  const cursor = new EditCursor(edits);
+  const item = new Item();
+  item.bytes = edits;
+  let steps = 0;
+  for (let start = 0; cursor.next(); start = cursor.end) {
+    steps += 1 + cursor.inserted;
+    if (!(steps <= FOREIGN_EDIT_STEPS_MAX)) return undefined;
+    for (let i = 0; i < cursor.inserted; i++) {
+      if (!cursor.nextItem()) return undefined;
+      item.at = cursor.at;
+      item.end = cursor.end;
+      if (!layout.isItem(cursor.list, item)) return undefined;
+    }
+    parts.push(edits.subarray(start, cursor.end));
+  }
+  return parts;
+}
+
+/** Returns whether the keys strictly ascend from index `first` through index `last`. */
+function isAscending(list: CountedBTree, first: number, last: number): boolean {
+  const [a, b] = [new Item(), new Item()];
+  for (let place = Math.max(0, first); place < Math.min(last, list.size - 1); place++) {
+    list.at(place, a);
+    list.at(place + 1, b);
+    if (compareBytes(a.bytes, a.keyAt, a.valueAt, b.bytes, b.keyAt, b.valueAt) >= 0) return false;
+  }
+  return true;
+}

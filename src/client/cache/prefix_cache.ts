@@ -106,8 +106,8 @@ export class PrefixCache implements KvCache {
   ): Promise<PrefixCache> {
     const copy = new PrefixCache(deps, prefix, options, onEnd);
     copy.#contents = await copy.#load(options.signal);
-    copy.#refreshBeganMs = copy.#refreshEndedMs = performance.now();
     if (copy.#stop !== undefined) copy.#polling = copy.#poll(copy.#stop.signal);
+    else copy.#refreshBeganMs = copy.#refreshEndedMs = performance.now();
     return copy;
   }
 

@@ -74,11 +74,11 @@ function describeContext(calls: readonly RecordedCall[], faults: readonly Fault[
   if (calls.length === 0) return "";
   const fromMs = Math.min(...calls.map(({ atMs }) => atMs));
   const toMs = Math.max(...calls.map(({ atMs, doneMs }) => doneMs ?? atMs));
-  const begun = faults.filter(({ atMs }) => atMs < toMs);
+  const started = faults.filter(({ atMs }) => atMs < toMs);
   const list = (some: readonly Fault[]) =>
     [...new Set(some.slice(-2).map(describeFault))].join(" and ");
-  const active = begun.filter(({ untilMs }) => untilMs >= toMs);
-  const ended = begun.filter(({ untilMs }) => untilMs < toMs);
+  const active = started.filter(({ untilMs }) => untilMs >= toMs);
+  const ended = started.filter(({ untilMs }) => untilMs < toMs);
   const between = ended.filter(({ untilMs }) => untilMs > fromMs);
   const after = between.length > 0 || active.length > 0 ? between : ended.slice(-1);
   return (after.length === 0 ? "" : `, after ${list(after)}`) +
@@ -97,8 +97,8 @@ export function summarizeAnomalies(
   // The classifier assumes linearizability, which a workload without a model does not require.
   const classified = judgement.model === undefined ? [] : classify(judgement, calls, byPlace);
   const named = new Set(classified.map(({ anomaly }) => anomaly));
-  const flaws = judgement.flaws.filter(({ anomaly }) => !named.has(anomaly));
-  const all = [...classified, ...flaws];
+  const violations = judgement.flaws.filter(({ anomaly }) => !named.has(anomaly));
+  const all = [...classified, ...violations];
   if (all.length === 0) all.push(describeCounterexample(judgement, counterexample!, byPlace));
   const counts: Record<string, number> = {};
   for (const { anomaly = UNNAMED } of all) counts[anomaly] = (counts[anomaly] ?? 0) + 1;

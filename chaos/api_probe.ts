@@ -103,8 +103,8 @@ class NodeProbe {
     return answer;
   }
 
-  #fault(request: string, expected: string, answer: ProbeResponse): ContractError {
-    return new ContractError(`${this.#node.name}, ${request}`, expected, formatResponse(answer));
+  #fault(request: string, expected: string, response: ProbeResponse): ContractError {
+    return new ContractError(`${this.#node.name}, ${request}`, expected, formatResponse(response));
   }
 
   /** Probes an optional feature, using a separate key. */
@@ -153,9 +153,12 @@ class NodeProbe {
     const first = await this.#put(path, 1);
     await this.#read(path, 1, needs.has("conditions"));
     const second = await this.#put(path, 2);
-    const tellsNew = first.status === 201 && second.status !== 201;
+    const reportsNew = first.status === 201 && second.status !== 201;
     try {
-      return { tellsNew, repeats: await this.#features(needs, leases, path, second, tellsNew) };
+      return {
+        tellsNew: reportsNew,
+        repeats: await this.#features(needs, leases, path, second, reportsNew),
+      };
     } catch (cause) {
       throw cause instanceof Undecided ? new FeatureUndecided(cause.message) : cause;
     }
@@ -167,10 +170,10 @@ class NodeProbe {
     leases: TtlBehaviour,
     path: string,
     second: ProbeResponse,
-    tellsNew: boolean,
+    reportsNew: boolean,
   ): Promise<boolean> {
     if (needs.has("conditions")) {
-      if (!tellsNew) {
+      if (!reportsNew) {
         throw this.#fault(
           `PUT ${path} again`,
           "201 for the first PUT and 200 for the second",
@@ -187,23 +190,23 @@ class NodeProbe {
   }
 
   async #put(path: string, value: number): Promise<ProbeResponse> {
-    const answer = await this.#request("PUT", path, value);
-    if (answer.status >= 200 && answer.status < 300) return answer;
-    throw this.#fault(`PUT ${path} with the body ${value}`, "200 or 201", answer);
+    const response = await this.#request("PUT", path, value);
+    if (response.status >= 200 && response.status < 300) return response;
+    throw this.#fault(`PUT ${path} with the body ${value}`, "200 or 201", response);
   }
 
   async #read(path: string, value: number, isDated: boolean): Promise<void> {
-    const answer = await this.#request("GET", path);
+    const response = await this.#request("GET", path);
     // A stale read or a lost write is the checker's concern.
-    if (answer.status === 404) return;
-    const fields = asObject(answer.json);
+    if (response.status === 404) return;
+    const fields = asObject(response.json);
     const date = isDated ? ', "revision": a number' : "";
     const expected = `200 and a JSON object with "value": ${value}${date}, after a PUT of ${value}`;
-    if (answer.status !== 200 || fields.value !== value) {
-      throw this.#fault(`GET ${path}`, expected, answer);
+    if (response.status !== 200 || fields.value !== value) {
+      throw this.#fault(`GET ${path}`, expected, response);
     }
     if (isDated && typeof fields.revision !== "number") {
-      throw this.#fault(`GET ${path}`, expected, answer);
+      throw this.#fault(`GET ${path}`, expected, response);
     }
   }
 
@@ -215,18 +218,18 @@ class NodeProbe {
     for (
       const headers of [{ "If-Match": `"${revision + 1_000_000}"` }, { "If-None-Match": "*" }]
     ) {
-      const answer = await this.#request(
+      const response = await this.#request(
         "PUT",
         path,
         3,
         headers as unknown as Record<string, string>,
       );
-      if (answer.status === 412) continue;
+      if (response.status === 412) continue;
       const [[name, text]] = Object.entries(headers) as [[string, string]];
       throw this.#fault(
         `PUT ${path} with ${name}: ${text}`,
         "412, because the precondition is false",
-        answer,
+        response,
       );
     }
   }
@@ -235,25 +238,25 @@ class NodeProbe {
     const key = `${this.#key}{t}`;
     const then: Json = [{ op: "put", key, json: 1 }, { op: "get", key }];
     const document = { then };
-    const answer = await this.#request("POST", "/txn", document);
-    const { succeeded, results } = asObject(answer.json);
+    const response = await this.#request("POST", "/txn", document);
+    const { succeeded, results } = asObject(response.json);
     const [put, get] = Array.isArray(results) ? results.map(asObject) : [];
-    const isRight = answer.status === 200 && succeeded === true &&
+    const isRight = response.status === 200 && succeeded === true &&
       typeof put?.created === "boolean" && typeof get?.revision === "number" &&
       asObject(get.record).value === 1;
     if (isRight) return;
     throw this.#fault(
       `POST /txn with ${JSON.stringify(document)}`,
       '200 {"succeeded": true, "results": [{"created": true}, {"revision": …, "record": {"value": 1}}]}',
-      answer,
+      response,
     );
   }
 
   async #remove(path: string): Promise<void> {
     for (const [status, what] of [[200, "the key exists"], [404, "the key was deleted"]] as const) {
-      const answer = await this.#request("DELETE", path);
-      if (answer.status !== status) {
-        throw this.#fault(`DELETE ${path}`, `${status}, because ${what}`, answer);
+      const response = await this.#request("DELETE", path);
+      if (response.status !== status) {
+        throw this.#fault(`DELETE ${path}`, `${status}, because ${what}`, response);
       }
     }
   }
@@ -282,7 +285,7 @@ export async function probeApi(
 ): Promise<ProbeResult> {
   const wanted = new Set(needs);
   const startMs = performance.now();
-  let refusals = 0;
+  let rejections = 0;
   for (let round = 0;; round++) {
     let last = "";
     const traits: ProbeResult[] = [];
@@ -296,7 +299,7 @@ export async function probeApi(
         if (!(cause instanceof FeatureUndecided) || traits.length > 0) continue;
         const tookMs = performance.now() - startMs;
         const isSettled = isOptional
-          ? ++refusals >= FEATURE_ATTEMPTS_MAX || tookMs > FEATURE_TIMEOUT_MS
+          ? ++rejections >= FEATURE_ATTEMPTS_MAX || tookMs > FEATURE_TIMEOUT_MS
           : tookMs > SERVE_TIMEOUT_MS;
         if (isSettled) {
           const feature = needs.filter((need) => need !== "kv").join(", ");

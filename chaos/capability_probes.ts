@@ -46,12 +46,12 @@ async function probeIdempotency({ key, ask, fault }: Probe): Promise<void> {
   const create = (id: string) =>
     ask("PUT", path, 1, { "If-None-Match": "*", "Idempotency-Key": `${key}-${id}` });
   for (const [id, status] of [["a", 201], ["a", 201], ["b", 412]] as const) {
-    const answer = await create(id);
-    if (answer.status === status) continue;
+    const response = await create(id);
+    if (response.status === status) continue;
     throw fault(
       `PUT ${path} with If-None-Match: * and Idempotency-Key: ${id}, sent as a, a, b`,
       "201, the same 201, and 412",
-      answer,
+      response,
     );
   }
 }
@@ -64,12 +64,12 @@ async function probeCas({ key, ask, fault }: Probe): Promise<void> {
     throw fault(`PUT ${path}`, 'a JSON object with "revision": a number', put);
   }
   const match = `"${revision + 1_000_000}"`;
-  const answer = await ask("PUT", path, 2, { "If-Match": match });
-  if (answer.status === 412) return;
+  const response = await ask("PUT", path, 2, { "If-Match": match });
+  if (response.status === 412) return;
   throw fault(
     `PUT ${path} with If-Match: ${match}`,
     "412, because the precondition is false",
-    answer,
+    response,
   );
 }
 
@@ -111,29 +111,29 @@ async function probeTtl({ key, ttlMs, lateMs, ask, fault }: Probe): Promise<void
 async function probeScan({ key, ask, fault }: Probe): Promise<void> {
   await ask("PUT", `/key/${key}`, 1);
   const path = `/keys?prefix=${key}&limit=2`;
-  const answer = await ask("GET", path);
-  const { keys, cursor } = asObject(answer.json);
-  const isPage = answer.status === 200 && Array.isArray(keys) && cursor !== undefined &&
+  const response = await ask("GET", path);
+  const { keys, cursor } = asObject(response.json);
+  const isPage = response.status === 200 && Array.isArray(keys) && cursor !== undefined &&
     keys.every((one) => typeof asObject(one).key === "string" && "value" in asObject(one));
   if (isPage) return;
   const expected = '200 {"keys": [{"key": …, "value": …, "revision": …}], "cursor": null}';
-  throw fault(`GET ${path}`, expected, answer);
+  throw fault(`GET ${path}`, expected, response);
 }
 
 async function probeWatch({ key, open, fault }: Probe): Promise<void> {
   const path = `/watch?prefix=${key}`;
-  const answer = await open(path);
-  if (answer.status === 200 && answer.text.startsWith("text/event-stream")) return;
-  throw fault(`GET ${path}`, "200 and server-sent events", answer);
+  const response = await open(path);
+  if (response.status === 200 && response.text.startsWith("text/event-stream")) return;
+  throw fault(`GET ${path}`, "200 and server-sent events", response);
 }
 
 async function probeLocks({ key, ask, fault }: Probe): Promise<void> {
-  const wish = { name: key, ttl: 1, wait: 0 };
-  const taken = await ask("POST", "/lock", wish);
+  const options = { name: key, ttl: 1, wait: 0 };
+  const taken = await ask("POST", "/lock", options);
   const { token, guard } = asObject(taken.json);
   if (taken.status !== 200 || typeof token !== "number" || guard === undefined) {
     const expected = '200 {"token": a number, "guard": a condition for POST /txn}';
-    throw fault(`POST /lock with ${JSON.stringify(wish)}`, expected, taken);
+    throw fault(`POST /lock with ${JSON.stringify(options)}`, expected, taken);
   }
   const released = await ask("POST", "/lock/release", { name: key, token });
   if (released.status !== 200) throw fault("POST /lock/release", "200", released);

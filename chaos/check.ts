@@ -114,10 +114,10 @@ async function checkRunWith(
   const { model } = run;
   const operations = (run.operations?.(evidence.calls) ?? toOperations(evidence.calls))
     .sort((a, b) => a.call - b.call);
-  let flaws: readonly Violation[] = [];
+  let violations: readonly Violation[] = [];
   const none = (problem: string): CheckResult => ({
     verdict: undefined,
-    flaws,
+    flaws: violations,
     operations,
     ...(model === undefined ? {} : { model }),
     problem,
@@ -125,13 +125,13 @@ async function checkRunWith(
   let conclusion: Conclusion | undefined;
   try {
     conclusion = operations.length > 0 ? run.conclude?.(evidence) : undefined;
-    flaws = [...run.flaws?.(evidence) ?? [], ...conclusion?.flaws ?? []];
+    violations = [...run.flaws?.(evidence) ?? [], ...conclusion?.flaws ?? []];
   } catch (cause) {
     return none(`the workload's checker failed: ${errorMessage(cause)}`);
   }
   if (operations.length === 0) return none("no operations were recorded");
   if (model === undefined) {
-    return { verdict: undefined, flaws, operations, ...(conclusion && { conclusion }) };
+    return { verdict: undefined, flaws: violations, operations, ...(conclusion && { conclusion }) };
   }
   const beside = run.decidedBeside;
   const { verdict, problem } = await checker({
@@ -141,7 +141,7 @@ async function checkRunWith(
   });
   return verdict === undefined
     ? none(problem ?? "the checker returned no verdict")
-    : { verdict, flaws, operations, model, ...(beside && { holds: beside.holds }) };
+    : { verdict, flaws: violations, operations, model, ...(beside && { holds: beside.holds }) };
 }
 
 /** Checks a run on the calling thread. */

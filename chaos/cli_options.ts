@@ -285,10 +285,10 @@ function parseConsistency(
   workload: string,
 ): Pick<RunOptions, "consistency"> {
   if (text === undefined) return {};
-  const obstacle = validateConsistencyModel(workload, text);
-  if (obstacle === undefined) return { consistency: text };
+  const blocker = validateConsistencyModel(workload, text);
+  if (blocker === undefined) return { consistency: text };
   throw new UsageError(
-    `--consistency ${text} cannot be used with the workload ${workload}: ${obstacle}`,
+    `--consistency ${text} cannot be used with the workload ${workload}: ${blocker}`,
   );
 }
 

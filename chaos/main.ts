@@ -50,10 +50,10 @@ function formatVerdictLine(results: RunResults, isCanary: boolean, dir: string):
     ? [results.reason, totals]
     : [`${totals}; ${results.reason}`];
   if (results.warning !== undefined) lines.push(results.warning);
-  const figures = (results.figures ?? []).map(({ label, value, note }) =>
+  const stats = (results.figures ?? []).map(({ label, value, note }) =>
     `${label}: ${value} (${note})`
   );
-  return `${word}: ${results.name}: ${[...lines, ...figures, `${dir}/index.html`].join("\n  ")}`;
+  return `${word}: ${results.name}: ${[...lines, ...stats, `${dir}/index.html`].join("\n  ")}`;
 }
 
 async function runOne(
@@ -97,7 +97,7 @@ async function runCampaign(
   if (finished.length > 0) {
     console.log(`${finished.length} of ${plan.runs.length} runs are already complete`);
   }
-  const tell = () => writeOverview(dir, plan, finished);
+  const report = () => writeOverview(dir, plan, finished);
   let offers: readonly Feature[] | undefined;
   let leftOut = 0;
   const isOffered = ({ options }: PlannedRun) =>
@@ -119,14 +119,14 @@ async function runCampaign(
       before,
       planned.isCanary,
       plan.byOffers && offers === undefined && !planned.isCanary
-        ? (told) => void (offers = told)
+        ? (reported) => void (offers = reported)
         : undefined,
     );
     done.push({ timeLimitMs: options.timeLimitMs, tookMs: performance.now() - startMs });
     if (!results.interrupted) finished.push({ planned, results });
-    tell();
+    report();
   }
-  tell();
+  report();
   const well = finished.filter(hadExpectedResult).length;
   const planned = plan.runs.length - leftOut;
   if (leftOut > 0) {

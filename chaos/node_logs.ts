@@ -54,11 +54,11 @@ export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Vio
   const touched = new Set(
     faults.filter(({ kind }) => damagesFiles(kind)).flatMap(({ targets }) => targets),
   );
-  const flaws: Violation[] = [];
+  const violations: Violation[] = [];
   for (const [node, log] of [...logs].sort(([a], [b]) => a < b ? -1 : 1)) {
     if (touched.has(node)) continue;
     for (const line of log.split("\n").filter((line) => line.includes(DAMAGED))) {
-      flaws.push({
+      violations.push({
         anomaly: "lost write",
         message: `${node} lost acknowledged data although no fault corrupted its files: ${
           parseDamageReason(line)
@@ -67,7 +67,7 @@ export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Vio
       });
     }
   }
-  return flaws;
+  return violations;
 }
 
 /** Matches a failed assertion in a node's log. */

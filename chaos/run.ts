@@ -102,7 +102,7 @@ class Run implements RunView {
   #versions: Readonly<Record<string, string>> = {};
   #nodes: readonly string[] = [];
   #ends: readonly NodeExit[] = [];
-  #figures: readonly Statistic[] = [];
+  #stats: readonly Statistic[] = [];
   #filesOf: NonNullable<System["files"]> = () => ({});
   #promisesApplied = false;
   #endedMs = 0;
@@ -171,7 +171,7 @@ class Run implements RunView {
         this.phase = "stopping the system";
         this.#endedMs = this.#now();
         this.#ends = system.ends.slice(this.#probeExits);
-        this.#figures = system.figures?.(this.#recorder.calls.length) ?? [];
+        this.#stats = system.figures?.(this.#recorder.calls.length) ?? [];
         this.#filesOf = (story) => system.files?.(story) ?? {};
         await system.stop();
       }
@@ -452,7 +452,7 @@ class Run implements RunView {
       hasIdempotency: false,
       now: () => 0,
     });
-    const judged = await checkRunInWorker(
+    const checked = await checkRunInWorker(
       run,
       { ...evidence, faults },
       this.#promisesApplied,
@@ -466,13 +466,13 @@ class Run implements RunView {
       ? []
       : unexplainedDamage(logs, faults);
     const { availability } = this.options.maelstrom ?? DEFAULTS;
-    const flaws = [
-      ...judged.flaws,
+    const violations = [
+      ...checked.flaws,
       ...damage,
       ...brokenInvariants(logs),
       ...(availability === undefined ? [] : unavailability(calls, availability)),
     ];
-    const judgement = { ...judged, flaws };
+    const judgement = { ...checked, flaws: violations };
     if (this.#isViolated && !isViolation(judgement)) {
       problem ??= "online checking reported a violation that the complete history does not show";
     }
@@ -506,7 +506,7 @@ class Run implements RunView {
       snapshotsSent: sent,
       gates,
       judgement,
-      figures: [...judgement.conclusion?.figures ?? [], ...this.#figures],
+      figures: [...judgement.conclusion?.figures ?? [], ...this.#stats],
       files: {
         ...run.files?.(),
         ...this.#filesOf({

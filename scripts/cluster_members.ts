@@ -25,7 +25,7 @@ const ADMISSION_TIMEOUT_MS = 60_000;
 const QUIET_POLLS = 4;
 
 async function fetchViews(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
-  const answers = await Promise.all(nodes.map(async ({ http }) => {
+  const responses = await Promise.all(nodes.map(async ({ http }) => {
     try {
       const { status, body } = await requestLocal(http, "/cluster");
       return status === 200 ? [JSON.parse(body) as ClusterView] : [];
@@ -33,7 +33,7 @@ async function fetchViews(nodes: readonly NodeSpec[]): Promise<ClusterView[]> {
       return [];
     }
   }));
-  return answers.flat();
+  return responses.flat();
 }
 
 /** Prints move progress until `isDone` holds, and returns the number of finished moves. */

@@ -166,8 +166,8 @@ async function runAll(
   const computing = jobs.filter(({ alone }) => !alone);
   const running = new Map<string, number>();
   const watch = setInterval(() => {
-    for (const [name, beganMs] of running) {
-      const ranMs = performance.now() - beganMs;
+    for (const [name, startedMs] of running) {
+      const ranMs = performance.now() - startedMs;
       if (ranMs > STILL_RUNNING_MS) console.log(`…      ${(ranMs / 1000).toFixed(0)} s  ${name}`);
     }
   }, STILL_RUNNING_MS);
@@ -215,9 +215,9 @@ async function main(args: string[]): Promise<number> {
   }
   await Deno.mkdir(outDir, { recursive: true });
   exitWithParent();
-  const beganMs = performance.now();
+  const startedMs = performance.now();
   if (files.some(({ suite }) => suite.alone)) await buildNodes(root, outDir);
-  const endsAtMs = beganMs + RUN_TIMEOUT_MS;
+  const endsAtMs = startedMs + RUN_TIMEOUT_MS;
   const places = { root, outDir, jobs: options.jobs };
   const jobs = planFiles(files, places, true);
   let results = await runAll(jobs, options.jobs, endsAtMs);
@@ -230,7 +230,7 @@ async function main(args: string[]): Promise<number> {
     const again = planFiles(files.filter(({ path }) => paths.includes(path)), places, false);
     results = mergeRetries(results, await runAll(again, 1, endsAtMs));
   }
-  const times = { wallMs: performance.now() - beganMs, processorMs: await childrenMs() };
+  const times = { wallMs: performance.now() - startedMs, processorMs: await childrenMs() };
   for (const line of summarize(results, times)) console.log(line);
   return results.some((result) => result.failed > 0) ? 1 : 0;
 }

@@ -53,7 +53,7 @@ export class Machine {
   delayedSyncs = 0;
   failedSyncs = 0;
   #generation = -1;
-  #told = "";
+  #reported = "";
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
@@ -95,8 +95,8 @@ export class Machine {
       wallErrorMs: 10 * Math.round(this.wallErrorMs() / 10),
     };
     const text = JSON.stringify(status);
-    if (text === this.#told) return;
-    this.#told = text;
+    if (text === this.#reported) return;
+    this.#reported = text;
     writeJson(machineFiles(this.#dataDir).status, status);
   }
 }

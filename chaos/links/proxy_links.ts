@@ -87,14 +87,14 @@ export class ProxyLinks implements Links {
 
   /** Sends a request after the previous one has completed, since responses carry no ID. */
   #request(request: ProxyRequest): Promise<ProxyResponse & { ok: true }> {
-    const asked = this.#turn.then(async () => {
+    const requested = this.#turn.then(async () => {
       await this.#writer.write(new TextEncoder().encode(`${JSON.stringify(request)}\n`));
-      const answer = await this.#next<ProxyResponse>();
-      if (!answer.ok) throw new Error(`Cannot ${request.do} links: ${answer.reason}`);
-      return answer;
+      const response = await this.#next<ProxyResponse>();
+      if (!response.ok) throw new Error(`Cannot ${request.do} links: ${response.reason}`);
+      return response;
     });
-    this.#turn = asked.catch(() => {});
-    return asked;
+    this.#turn = requested.catch(() => {});
+    return requested;
   }
 
   async #next<T>(): Promise<T> {

@@ -31,29 +31,29 @@ export interface Rpc {
 }
 
 /** Builds the error for a response that violates the protocol. */
-function malformed(node: string, body: Fields, expected: string | undefined, answer: Fields) {
+function malformed(node: string, body: Fields, expected: string | undefined, response: Fields) {
   const fields = expected === undefined ? "" : `, ${expected}`;
   return new ContractError(
     `${node}, ${JSON.stringify(body)}`,
     `{"type": "${body.type}_ok"${fields}}`,
-    JSON.stringify(answer),
+    JSON.stringify(response),
     "the node does not conform to the Maelstrom protocol",
   );
 }
 
 /** Classifies a response. Throws `ContractError` if it is not a valid response to `rpc`. */
-export function classifyResponse(rpc: Rpc, node: string, answer: Fields | undefined): Outcome {
+export function classifyResponse(rpc: Rpc, node: string, response: Fields | undefined): Outcome {
   const { body, reads = false, read = () => null, readError } = rpc;
-  if (answer === undefined) return { type: reads ? "fail" : "info", error: "request timed out" };
-  if (answer.type === "error") {
-    const code = Number(answer.code);
-    if (!Number.isInteger(code)) throw malformed(node, body, "or an error with a code", answer);
-    const told = readError?.(code);
-    if (told !== undefined) return { type: "ok", output: told };
-    return { type: reads || isDefinite(code) ? "fail" : "info", error: errorText(answer) };
+  if (response === undefined) return { type: reads ? "fail" : "info", error: "request timed out" };
+  if (response.type === "error") {
+    const code = Number(response.code);
+    if (!Number.isInteger(code)) throw malformed(node, body, "or an error with a code", response);
+    const reported = readError?.(code);
+    if (reported !== undefined) return { type: "ok", output: reported };
+    return { type: reads || isDefinite(code) ? "fail" : "info", error: errorText(response) };
   }
-  const output = answer.type === `${body.type}_ok` ? read(answer) : undefined;
-  if (output === undefined) throw malformed(node, body, rpc.expected, answer);
+  const output = response.type === `${body.type}_ok` ? read(response) : undefined;
+  if (output === undefined) throw malformed(node, body, rpc.expected, response);
   return { type: "ok", output };
 }
 

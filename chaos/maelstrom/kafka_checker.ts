@@ -94,23 +94,23 @@ function checkPoll(
   call: RecordedCall,
 ): Violation | undefined {
   const offsets = pairs.map(([offset]) => offset);
-  const flaw = (message: string, others: readonly RecordedCall[] = []) => ({
+  const violation = (message: string, others: readonly RecordedCall[] = []) => ({
     anomaly: "inconsistent poll",
     message: `${call.node}, polled for log ${key} from offset ${from}, ${message}`,
     calls: [...others.map((other) => other.call), call.call],
   });
   if (offsets.some((offset) => offset < from)) {
-    return flaw(`returned offset ${Math.min(...offsets)}`);
+    return violation(`returned offset ${Math.min(...offsets)}`);
   }
   if (offsets.some((offset, i) => i > 0 && offset <= offsets[i - 1]!)) {
-    return flaw(`returned offsets that do not increase: ${offsets.join(", ")}`);
+    return violation(`returned offsets that do not increase: ${offsets.join(", ")}`);
   }
   const got = new Set(offsets);
   const missing = log.between(from, offsets.at(-1) ?? -1).filter(({ offset }) => !got.has(offset));
   if (missing.length === 0) return undefined;
   const [first] = missing;
   const more = missing.length > 1 ? ` and ${missing.length - 1} more` : "";
-  return flaw(
+  return violation(
     `skipped offset ${first!.offset} (message ${first!.text})${more} but returned offset ` +
       `${offsets.at(-1)}`,
     [first!.call],

@@ -83,7 +83,7 @@ export class Clients {
         end();
       };
       this.#waiting.set(place, {
-        resolve: (answer) => settle(() => resolve(answer)),
+        resolve: (response) => settle(() => resolve(response)),
         reject: (cause) => settle(() => reject(cause)),
       });
       const message = { src: client, dest: node, body: { ...body, msg_id: id } };

@@ -61,7 +61,7 @@ export function checkElements(
   isComplete: boolean,
 ): Conclusion {
   const reads: Read[] = [];
-  const flaws: Violation[] = [];
+  const violations: Violation[] = [];
   const elements = new Map<string, Element>();
   for (const call of calls) {
     const { outcome, doneMs = Infinity } = call;
@@ -71,7 +71,7 @@ export function checkElements(
       elements.set(text, { text, add: call, knownMs, lastMissedMs: -Infinity });
     } else if (outcome?.type === "ok" && Array.isArray(outcome.output)) {
       const list = outcome.output as readonly Json[];
-      flaws.push(...repeated(call, list));
+      violations.push(...repeated(call, list));
       reads.push({ call, elements: new Set(list.map(canonicalJson)) });
     }
   }
@@ -79,7 +79,7 @@ export function checkElements(
     for (const text of seen) {
       const element = elements.get(text);
       if (element !== undefined) element.knownMs = Math.min(element.knownMs, call.doneMs!);
-      else {flaws.push({
+      else {violations.push({
           anomaly: "value never written",
           message: `${call.node} returned ${text}, which no client sent`,
           calls: [call.call],
@@ -102,7 +102,7 @@ export function checkElements(
       call.atMs > element.knownMs && !seen.has(element.text)
     ),
   })).filter(({ by }) => by.length > 0);
-  flaws.push(...lost.map(({ element, by }): Violation => ({
+  violations.push(...lost.map(({ element, by }): Violation => ({
     anomaly: "lost write",
     message: `the ${noun} ${element.text}, ${
       element.add.outcome?.type === "ok" ? "acknowledged" : "received"
@@ -113,7 +113,7 @@ export function checkElements(
   })));
   const holds = `all ${known.length.toLocaleString("en")} ${noun}s are on every node`;
   return {
-    flaws,
+    flaws: violations,
     holds,
     ...(isComplete ? {} : { undecided: "there were no final reads" }),
     figures: [latencyFigure(known, noun)],

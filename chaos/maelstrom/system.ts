@@ -135,8 +135,8 @@ export class MaelstromSystem implements System {
     for (const [id, service] of allServices(random)) {
       this.links.attach(id, ({ src, text }) => {
         const request = asObject(asObject(parseJson(text))?.body) ?? {};
-        const answer = service(src, request);
-        this.#send(id, src, { ...answer, in_reply_to: request.msg_id ?? null });
+        const response = service(src, request);
+        this.#send(id, src, { ...response, in_reply_to: request.msg_id ?? null });
       });
     }
     this.links.onSend = (letter) => this.#journal.sent(letter);
@@ -251,17 +251,17 @@ export class MaelstromSystem implements System {
     const ids = this.nodes.map(({ name }) => name);
     const body = { type: "init", node_id: name, node_ids: ids };
     let isAnswered = false;
-    const asked = this.clients.ask(this.#initClient, name, body, INIT_TIMEOUT_MS)
+    const requested = this.clients.ask(this.#initClient, name, body, INIT_TIMEOUT_MS)
       .finally(() => isAnswered = true);
     const isOver = () => isAnswered || node.life !== life;
-    const answer = await Promise.race([
-      asked,
-      watchForPartialLine(name, process, isOver).then(() => asked),
+    const response = await Promise.race([
+      requested,
+      watchForPartialLine(name, process, isOver).then(() => requested),
     ]);
-    if (answer?.type === "init_ok" || node.life !== life) return;
-    const got = answer === undefined
+    if (response?.type === "init_ok" || node.life !== life) return;
+    const got = response === undefined
       ? `nothing within ${INIT_TIMEOUT_MS / 1000} s`
-      : JSON.stringify(answer);
+      : JSON.stringify(response);
     throw protocolError(`${name}, init`, '{"type": "init_ok", "in_reply_to": …}', got);
   }
 

@@ -75,18 +75,18 @@ export function commandNemesis(text: string): Nemesis {
     pace: { quietMs: [800, 2000], faultMs: [1200, 4000] },
     async strike(arena): Promise<ActiveFault> {
       const [node] = await choose(arena, arena.random() < 0.5 ? "leader" : "one");
-      const begun = await run(begin, node!);
+      const started = await run(begin, node!);
       return {
         targets: isOfNode ? [node!.name] : arena.system.nodes.map((one) => one.name),
         detail: beginning!,
         verify: () => ({
-          bit: begun.succeeded,
-          detail: begun.succeeded ? begun.text : `the command failed: ${begun.text}`,
+          bit: started.succeeded,
+          detail: started.succeeded ? started.text : `the command failed: ${started.text}`,
         }),
         async heal() {
           const { succeeded, text } = await run(end, node!);
           // If the injection failed, there may be nothing to heal.
-          if (!succeeded && begun.succeeded) {
+          if (!succeeded && started.succeeded) {
             throw new Error(`Cannot heal the fault ${name}: ${ending} failed: ${text}`);
           }
         },

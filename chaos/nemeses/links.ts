@@ -194,8 +194,8 @@ const CLIENTS: Nemesis = {
     const { effect, detail } = pick(arena.random, CLIENT_EFFECTS);
     const strike = await injectLinkFault(arena, links, effect, detail);
     if (strike === undefined) return undefined;
-    const crowds = targets.map(readFrontends).filter((doors) => doors !== undefined)
-      .map((doors) => new MisbehavingClients(doors, arena.random, CROWD_COUNT));
+    const crowds = targets.map(readFrontends).filter((frontends) => frontends !== undefined)
+      .map((frontends) => new MisbehavingClients(frontends, arena.random, CROWD_COUNT));
     return {
       ...strike,
       async verify() {

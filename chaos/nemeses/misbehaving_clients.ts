@@ -100,7 +100,7 @@ export async function writeLargeValues(
     const timer = AbortSignal.timeout(2000);
     const signal = given === undefined ? timer : AbortSignal.any([given, timer]);
     await fetch(`http://${http}${path}`, { method: "PUT", body, signal })
-      .then((answer) => answer.body?.cancel()).catch(() => {});
+      .then((response) => response.body?.cancel()).catch(() => {});
   }
 }
 
@@ -111,14 +111,14 @@ const BEHAVIOURS = ["disconnects immediately", "aborts mid-read", "stops reading
 export class MisbehavingClients {
   /** Number of abandoned responses, by kind. */
   readonly left = new Map<string, number>();
-  readonly #doors: Frontends;
+  readonly #frontends: Frontends;
   readonly #random: Random;
   readonly #open = new Set<Deno.Conn>();
   readonly #over = new AbortController();
   readonly #running: Promise<unknown>;
 
-  constructor(doors: Frontends, random: Random, count: number) {
-    this.#doors = doors;
+  constructor(frontends: Frontends, random: Random, count: number) {
+    this.#frontends = frontends;
     this.#random = random;
     const clients = Array.from({ length: count }, () => this.#client());
     this.#running = Promise.all([this.#write(), ...clients]);
@@ -133,14 +133,14 @@ export class MisbehavingClients {
 
   async #write(): Promise<void> {
     for (let i = 0; !this.#over.signal.aborted; i++) {
-      await writeLargeValues(this.#doors.http, i, this.#over.signal);
+      await writeLargeValues(this.#frontends.http, i, this.#over.signal);
       await this.#pause(i < VALUES ? 0 : 200);
     }
   }
 
   async #client(): Promise<void> {
     while (!this.#over.signal.aborted) {
-      const { http, redis } = this.#doors;
+      const { http, redis } = this.#frontends;
       const isRedis = redis !== undefined && this.#random() < 0.25;
       const requests = isRedis ? REDIS_REQUESTS : HTTP_REQUESTS;
       const kind = pick(this.#random, Object.keys(requests));

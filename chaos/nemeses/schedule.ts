@@ -90,14 +90,14 @@ class Schedule {
     const strike = await nemesis.strike(arena);
     if (strike === undefined) return;
     const place = this.faults.length;
-    const tell = (fault: Omit<Fault, "kind" | "targets" | "atMs">) => {
+    const report = (fault: Omit<Fault, "kind" | "targets" | "atMs">) => {
       this.faults[place] = { kind: nemesis.name, targets: strike.targets, atMs, ...fault };
       this.#options.onFault?.(this.faults[place], place);
     };
-    tell({ untilMs: Infinity, bit: false, detail: strike.detail });
+    report({ untilMs: Infinity, bit: false, detail: strike.detail });
     const bite = await this.#holdAndHeal(nemesis, strike, arena, this.faults[place]!);
     const detail = [strike.detail, bite.detail].filter((text) => text !== "").join("; ");
-    tell({ untilMs: performance.now(), bit: bite.bit, detail });
+    report({ untilMs: performance.now(), bit: bite.bit, detail });
   }
 
   /** Keeps a fault active for its duration, checks whether it took effect, and heals it. */

@@ -45,11 +45,11 @@ export function buildCounterexampleTable(
   if (counterexample === undefined) return undefined;
   const byPlace = new Map(calls.map((recorded) => [recorded.call, recorded]));
   const callOf = (id: number) => byPlace.get(operations[id]?.call ?? NaN);
-  const told = counterexample.operations.map(callOf).filter((call) => call !== undefined);
+  const reported = counterexample.operations.map(callOf).filter((call) => call !== undefined);
   const wrong = callOf(counterexample.blocked);
-  if (told.length < counterexample.operations.length || wrong === undefined) return undefined;
+  if (reported.length < counterexample.operations.length || wrong === undefined) return undefined;
   return {
-    rows: told.toSorted((a, b) => a.atMs - b.atMs).map((call) => ({
+    rows: reported.toSorted((a, b) => a.atMs - b.atMs).map((call) => ({
       atMs: call.atMs,
       node: call.node,
       client: call.client,

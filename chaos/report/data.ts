@@ -170,7 +170,7 @@ function findViolationCalls({ judgement, calls }: RunRecord, { anomalies }: RunR
   const places = new Set([
     ...anomalies?.calls ?? [],
     ...(verdict?.counterexample?.operations ?? []).map((id) => operations[id]!.call),
-    ...flaws.slice(0, MARKS_MAX).flatMap((flaw) => flaw.calls),
+    ...flaws.slice(0, MARKS_MAX).flatMap((violation) => violation.calls),
   ]);
   return calls.flatMap(({ call }, i) => places.has(call) ? [i] : []).slice(0, MARKS_MAX);
 }

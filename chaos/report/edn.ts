@@ -61,10 +61,10 @@ export function toEdn(lines: Iterable<string>): string {
       fields.push(`:input ${edn(event.input)}`);
       fields.push(`:node ${edn(event.node)}`);
     } else {
-      const answer = (event.output as { value?: unknown } | null | undefined)?.value;
+      const response = (event.output as { value?: unknown } | null | undefined)?.value;
       const value = event.type !== "ok" || invoked?.input?.value !== undefined
         ? invoked?.input?.value
-        : answer ??
+        : response ??
           (typeof event.output === "object" && !Array.isArray(event.output)
             ? undefined
             : event.output);

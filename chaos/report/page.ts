@@ -163,13 +163,15 @@ function again(data: ReportData): string {
   const files = data.files.map((file) =>
     `<a href="${escapeHtml(file)}">${escapeHtml(file.replace("nodes/", ""))}</a>`
   ).join("");
-  const told = Object.entries(versions).map(([name, version]) => `${name} ${version}`).join(" · ");
+  const reported = Object.entries(versions).map(([name, version]) => `${name} ${version}`).join(
+    " · ",
+  );
   return `<h2>Repeat this run</h2>
 <p class="lead">The seed determines the random choices of clients and nemeses, but not the operating system’s scheduling.</p>
 <div class="card"><div class="again"><code>${escapeHtml(command)}</code>
 <button class="chip" id="copy">Copy</button></div>
 <div class="files">${files}</div></div>
-<footer>${escapeHtml(told)}${told === "" ? "" : " · "}${
+<footer>${escapeHtml(reported)}${reported === "" ? "" : " · "}${
     escapeHtml(data.results.startedAt)
   }</footer>`;
 }
@@ -177,7 +179,7 @@ function again(data: ReportData): string {
 /** Returns the report's HTML. `checkerPage` is the checker's own page, embedded in an iframe. */
 export function reportPage(data: ReportData, checkerPage: string | undefined): string {
   const tone = data.word.toLowerCase();
-  const figures = data.figures.map(({ label, value, note }) =>
+  const stats = data.figures.map(({ label, value, note }) =>
     `<div class="figure"><div class="label">${escapeHtml(label)}</div><div class="value">${
       escapeHtml(value)
     }</div><div class="note">${escapeHtml(note)}</div></div>`
@@ -194,7 +196,7 @@ export function reportPage(data: ReportData, checkerPage: string | undefined): s
 <p class="sub">${escapeHtml(data.subtitle)}</p>
 ${why(data)}
 </header>
-<div class="figures">${figures}</div>
+<div class="figures">${stats}</div>
 ${account(data)}
 ${charts(data)}
 ${proof(data, checkerPage)}

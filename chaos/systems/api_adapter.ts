@@ -194,14 +194,14 @@ async function handleTransaction(store: Store, request: Request): Promise<Respon
 /** Partition ID that is reported to watchers. */
 const PARTITION = "1";
 
-function eventText(told: WatchEvent): string {
-  if (told.event === "gone") return `event: error\ndata: {"code":"history-gone"}\n\n`;
-  const { event, revision } = told;
+function eventText(reported: WatchEvent): string {
+  if (reported.event === "gone") return `event: error\ndata: {"code":"history-gone"}\n\n`;
+  const { event, revision } = reported;
   const data = event === "progress" ? { applied: { [PARTITION]: revision } } : {
     partition: PARTITION,
-    key: told.key,
+    key: reported.key,
     revision,
-    ...event === "put" && { value: JSON.parse(told.text) },
+    ...event === "put" && { value: JSON.parse(reported.text) },
   };
   return `event: ${event}\nid: ${revision}\ndata: ${JSON.stringify(data)}\n\n`;
 }
@@ -274,9 +274,9 @@ export function keyApi(store: Store): (request: Request) => Promise<Response> {
       if (cause instanceof RequestError || cause instanceof SyntaxError) {
         return Response.json({ code: "invalid-body", detail: cause.message }, { status: 400 });
       }
-      const refused = cause instanceof StoreError;
-      const status = refused || request.method === "GET" ? 503 : 504;
-      const outcome = refused ? "none" : "unknown";
+      const rejected = cause instanceof StoreError;
+      const status = rejected || request.method === "GET" ? 503 : 504;
+      const outcome = rejected ? "none" : "unknown";
       return Response.json({ code: "unavailable", outcome, detail: String(cause) }, { status });
     }
   };

@@ -45,8 +45,8 @@ async function clockAt(url: string): Promise<number> {
   } catch {
     // Fall back to the header.
   }
-  const told = Date.parse(response.headers.get("Date") ?? "");
-  return Math.abs(told - nowMs) >= DATE_ERROR_MS_MIN ? told : nowMs;
+  const reported = Date.parse(response.headers.get("Date") ?? "");
+  return Math.abs(reported - nowMs) >= DATE_ERROR_MS_MIN ? reported : nowMs;
 }
 
 /** Adds to `kind` those clock and disk faults in `suffers` that this machine can inject. */
@@ -129,9 +129,9 @@ class OutsideMachines implements Machines {
 
   async counters(node: SystemNode): Promise<MachineCounters> {
     const isFull = this.#disks?.isFull(this.#cluster.own(node).dataDir) === true;
-    const noSpaceAnswers = (this.#full.get(node.name) ?? 0) + (isFull ? 1 : 0);
-    this.#full.set(node.name, noSpaceAnswers);
-    const none = { noSpaceAnswers, delayedSyncs: 0, failedSyncs: 0 };
+    const noSpaceResponses = (this.#full.get(node.name) ?? 0) + (isFull ? 1 : 0);
+    this.#full.set(node.name, noSpaceResponses);
+    const none = { noSpaceAnswers: noSpaceResponses, delayedSyncs: 0, failedSyncs: 0 };
     try {
       return {
         ...none,

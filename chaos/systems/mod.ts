@@ -104,8 +104,8 @@ function resolveSystem(options: SystemOptions): ResolvedSystem {
   }
   const foreign = EXTERNAL_SYSTEMS.find((one) => one.name === name);
   if (foreign !== undefined) {
-    const obstacle = foreign.obstacle();
-    if (obstacle !== undefined) throw new Error(`Cannot use the system ${name}: ${obstacle}`);
+    const blocker = foreign.obstacle();
+    if (blocker !== undefined) throw new Error(`Cannot use the system ${name}: ${blocker}`);
     const kind = (plain: Layout) => {
       const made = externalKind(foreign, plain);
       return { ...made, kind: onMachines(made.kind, foreign.suffers) };
@@ -165,8 +165,8 @@ export async function createSystem(options: SystemOptions): Promise<System> {
     const layout = loopbackLayout(names, dir, { ...shape, proxied: net === "proxy" });
     return new Cluster({ ...kind(layout), nodes, seed });
   }
-  const obstacle = netnsUnavailableReason();
-  if (obstacle !== undefined) throw new Error(`Cannot use --net netns: ${obstacle}`);
+  const blocker = netnsUnavailableReason();
+  if (blocker !== undefined) throw new Error(`Cannot use --net netns: ${blocker}`);
   const { addresses, hostAddress, tag } = await createNetwork(names);
   return new Cluster({
     ...kind(networkLayout(names, dir, { ...shape, addresses })),

@@ -50,7 +50,7 @@ const LOG_TAIL_BYTES = 16 * 1024;
 export class NodeProcess implements NodeControl {
   readonly #logFile: string;
   readonly #onOwnEnd: (code: number) => void;
-  #asked = false;
+  #requested = false;
   #child: ChildProcess | undefined;
   #ended: Promise<number> = Promise.resolve(0);
 
@@ -89,13 +89,13 @@ export class NodeProcess implements NodeControl {
     // Closing the stdin of an exited process may report a broken pipe.
     child.stdin?.on("error", () => {});
     this.#child = child;
-    this.#asked = false;
+    this.#requested = false;
     this.#ended = new Promise((resolve) => {
       const settle = (code: number) => {
         if (this.#child !== child) return;
         this.#child = undefined;
         resolve(code);
-        if (!this.#asked) this.#onOwnEnd(code);
+        if (!this.#requested) this.#onOwnEnd(code);
       };
       child.on("exit", (code) => settle(code ?? -1));
       child.on("error", () => settle(-1));
@@ -103,13 +103,13 @@ export class NodeProcess implements NodeControl {
   }
 
   async kill(): Promise<void> {
-    this.#asked = true;
+    this.#requested = true;
     this.#signal("SIGKILL");
     await this.#ended;
   }
 
   async terminate(timeoutMs: number): Promise<number> {
-    this.#asked = true;
+    this.#requested = true;
     this.#signal("SIGTERM");
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<undefined>((resolve) => {

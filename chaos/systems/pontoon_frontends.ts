@@ -15,10 +15,10 @@ export function viaFrontend(
 ): { kind: SystemKind; layout: Layout } {
   const { layout, fronts } = withGateways(plain);
   const ports = name === "pontoon-redis" ? freePorts(2 * plain.places.length) : [];
-  const doors = Array.from(ports, (port) => `127.0.0.1:${port}`);
+  const frontends = Array.from(ports, (port) => `127.0.0.1:${port}`);
   const gateways = fronts.map(({ listen, target }, i) => ({
     listen,
-    target: doors[2 * i] ?? target,
+    target: frontends[2 * i] ?? target,
   }));
   const kind: SystemKind = {
     ...nodes,
@@ -28,8 +28,8 @@ export function viaFrontend(
     command: (place, _, joining) => {
       const i = plain.places.findIndex((one) => one.name === place.name);
       const { args, ...rest } = nodes.command(plain.places[i]!, plain, joining);
-      const flags = ["--redis", doors[2 * i]!, "--redis-cluster", doors[2 * i + 1]!];
-      return { ...rest, args: doors.length === 0 ? args : [...args, ...flags] };
+      const flags = ["--redis", frontends[2 * i]!, "--redis-cluster", frontends[2 * i + 1]!];
+      return { ...rest, args: frontends.length === 0 ? args : [...args, ...flags] };
     },
   };
   return { kind, layout };

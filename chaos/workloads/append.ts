@@ -38,7 +38,7 @@ function append(key: string, element: string): Call {
         if (before.kind !== "decided") return { type: "fail", error: before.error };
         const found = before.status === 200;
         const value = `${found ? before.body.value : ""}${element}`;
-        const answer = await session.persist(
+        const response = await session.persist(
           kvRequest(
             found
               ? { f: "cas", key, value, ifMatch: before.body.revision as number }
@@ -47,9 +47,11 @@ function append(key: string, element: string): Call {
           `${session.id}.${round}`,
           ATTEMPTS_MAX,
         );
-        if (answer.kind !== "decided") return undecided(answer);
+        if (response.kind !== "decided") return undecided(response);
         // Under an idempotency key, 412 is as definite as 200: this round had no effect.
-        if (answer.status !== 412) return { type: "ok", output: null, ...appliedPosition(answer) };
+        if (response.status !== 412) {
+          return { type: "ok", output: null, ...appliedPosition(response) };
+        }
       }
       return { type: "fail", error: "conflict in every round" };
     },

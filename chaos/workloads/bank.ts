@@ -133,7 +133,7 @@ class BankRun implements WorkloadRun {
   }
 
   flaws({ calls }: RecordedRun): readonly Violation[] {
-    const flaws: Violation[] = [];
+    const violations: Violation[] = [];
     for (const { kind, outcome, input, call } of calls) {
       if (kind !== "read" || outcome?.type !== "ok") continue;
       const { results = [] } = outcome.output as unknown as TxnOutput;
@@ -142,13 +142,13 @@ class BankRun implements WorkloadRun {
       const total = results.reduce((sum, { value }) => sum + Number(value ?? 0), 0);
       if (total === ACCOUNTS * BALANCE) continue;
       const { group } = input as unknown as GroupTxn;
-      flaws.push({
+      violations.push({
         anomaly: "wrong total",
         message: `the accounts of ${group} sum to ${total} instead of ${ACCOUNTS * BALANCE}`,
         calls: [call],
       });
     }
-    return flaws;
+    return violations;
   }
 }
 

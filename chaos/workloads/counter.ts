@@ -110,7 +110,7 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
     { at: call.call, call, isEnd: false },
     ...(call.return === undefined ? [] : [{ at: call.return, call, isEnd: true }]),
   ]).sort((a, b) => a.at - b.at);
-  const flaws: Violation[] = [];
+  const violations: Violation[] = [];
   const beginnings = new Map<RecordedCall, Beginning>();
   const sums = new Map<number, number>();
   let surely = 0;
@@ -134,14 +134,14 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
       const message =
         `${counter}: the value ${value} is outside the possible range ${before.surely} to ${perhaps}`;
       // A later increment continues from the true value, so only a read can be merely stale.
-      const isLost = by > 0 || call === own.at(-1) || flaws.at(-1)?.anomaly === "lost write";
+      const isLost = by > 0 || call === own.at(-1) || violations.at(-1)?.anomaly === "lost write";
       const anomaly = value > perhaps ? "duplicated write" : isLost ? "lost write" : "stale read";
-      flaws.push({ anomaly, message, calls: [call.call] });
+      violations.push({ anomaly, message, calls: [call.call] });
     } else if (before.highest !== undefined && value < before.highest.value) {
       const message = `${counter} decreased from ${before.highest.value} to ${value}`;
-      flaws.push({ anomaly: "stale read", message, calls: [before.highest.call, call.call] });
+      violations.push({ anomaly: "stale read", message, calls: [before.highest.call, call.call] });
     } else if (twin !== undefined) {
-      flaws.push({
+      violations.push({
         anomaly: "lost update",
         message: `${counter}: two additions returned the same sum ${value}`,
         calls: [twin, call.call],
@@ -149,7 +149,7 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
     }
     if (highest === undefined || value > highest.value) highest = { value, call: call.call };
   }
-  return flaws;
+  return violations;
 }
 
 export const counterWorkload: WorkloadDefinition = {

@@ -44,12 +44,14 @@ export function findCycleAnomalies(
     const { process, call, outcome, return: returned } = recorded;
     places.set(call, recorded);
     // For a successful call, only the response shows which branch ran.
-    const asked = outcome?.type === "ok" ? {} : { value: steps.asked(recorded) };
-    events.push({ process, type: "invoke", index: call, ...asked });
+    const requested = outcome?.type === "ok" ? {} : { value: steps.asked(recorded) };
+    events.push({ process, type: "invoke", index: call, ...requested });
     if (outcome === undefined || returned === undefined) continue;
     places.set(returned, recorded);
-    const told = outcome.type === "ok" ? { value: steps.answered(recorded, outcome.output) } : {};
-    events.push({ process, type: outcome.type, index: returned, ...told });
+    const reported = outcome.type === "ok"
+      ? { value: steps.answered(recorded, outcome.output) }
+      : {};
+    events.push({ process, type: outcome.type, index: returned, ...reported });
   }
   if (events.length === 0) return [];
   events.sort((a, b) => a.index - b.index);

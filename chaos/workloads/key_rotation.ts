@@ -15,7 +15,7 @@ export class Rotation {
   readonly #places: Slot[];
   readonly #usesMax: number;
   readonly #random: Random;
-  #begun = 0;
+  #started = 0;
 
   constructor(places: number, usesMax: number, random: Random) {
     this.#usesMax = usesMax;
@@ -24,12 +24,12 @@ export class Rotation {
   }
 
   #begin(): Slot {
-    return { number: this.#begun++, uses: 0 };
+    return { number: this.#started++, uses: 0 };
   }
 
   /** Number of entries created so far. All entry numbers are below it. */
   get begun(): number {
-    return this.#begun;
+    return this.#started;
   }
 
   /** The active entries. */

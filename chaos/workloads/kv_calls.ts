@@ -47,8 +47,10 @@ export function kvRequest(input: KvInput, ttlSeconds?: number): Request {
  *
  * @throws ContractError if a successful read has no value
  */
-function toModelOutput(f: KvInput["f"], { status, body }: Decided, tellsNew: boolean): Json {
-  const output: Record<string, Json> = tellsNew || f === "get" || status === 412 ? { status } : {};
+function toModelOutput(f: KvInput["f"], { status, body }: Decided, reportsNew: boolean): Json {
+  const output: Record<string, Json> = reportsNew || f === "get" || status === 412
+    ? { status }
+    : {};
   if (typeof body.revision === "number") output.revision = body.revision;
   if (f === "get" && status === 200) {
     if (body.value === undefined) {
@@ -59,8 +61,8 @@ function toModelOutput(f: KvInput["f"], { status, body }: Decided, tellsNew: boo
   return output;
 }
 
-export function undecided(answer: RequestResult & { kind: "refused" | "unknown" }): Outcome {
-  return { type: answer.kind === "refused" ? "fail" : "info", error: answer.error };
+export function undecided(response: RequestResult & { kind: "refused" | "unknown" }): Outcome {
+  return { type: response.kind === "refused" ? "fail" : "info", error: response.error };
 }
 
 /** Returns the applied index and partition of a response, if it has them. */
@@ -88,21 +90,21 @@ export function postRequest(
   return { method: "POST", path, headers, body: JSON.stringify(document), reads: false, decided };
 }
 
-/** Builds a call from one request, sent at most `attemptsMax` times. `tell` extracts the output. */
+/** Builds a call from one request, sent at most `attemptsMax` times. `report` extracts the output. */
 export function requestCall(
   kind: string,
   input: Json,
   request: Request,
-  tell: (answer: Decided) => Json,
+  report: (answer: Decided) => Json,
   attemptsMax?: number,
 ): Call {
   return {
     kind,
     input,
     async perform(session) {
-      const answer = await session.send(request, attemptsMax);
-      if (answer.kind !== "decided") return undecided(answer);
-      return { type: "ok", output: tell(answer), ...appliedPosition(answer) };
+      const response = await session.send(request, attemptsMax);
+      if (response.kind !== "decided") return undecided(response);
+      return { type: "ok", output: report(response), ...appliedPosition(response) };
     },
   };
 }
@@ -113,7 +115,7 @@ export function kvCall(input: KvInput, options: KvCallOptions = {}): Call {
     kind,
     input as unknown as Json,
     kvRequest(input, ttlSeconds),
-    (answer) => toModelOutput(input.f, answer, tellsNew),
+    (response) => toModelOutput(input.f, response, tellsNew),
     attemptsMax,
   );
 }

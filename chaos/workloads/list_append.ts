@@ -75,12 +75,12 @@ function transact(
           ),
           then: changed.map((key) => ({ kind: "put", key, value: lists.get(key)! }) as const),
         } as const;
-        const answer = persists
+        const response = persists
           ? await session.persist(txnRequest(input), `${session.id}.${round}`, ATTEMPTS_MAX)
           : await session.attempt(txnRequest(input));
-        if (answer.kind !== "decided") return undecided(answer);
-        const { succeeded } = txnOutput(input, answer) as TxnOutput;
-        if (succeeded) return { type: "ok", output, ...places(answer) };
+        if (response.kind !== "decided") return undecided(response);
+        const { succeeded } = txnOutput(input, response) as TxnOutput;
+        if (succeeded) return { type: "ok", output, ...places(response) };
       }
       return { type: "fail", error: "conflict in every round" };
     },

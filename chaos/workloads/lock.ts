@@ -80,8 +80,8 @@ class LockRun implements WorkloadRun {
   ): Call {
     const perform = async (session: Session): Promise<Outcome> => {
       const sentMs = this.#now();
-      const wish = { name: lock, ttl: ttlMs / 1000, wait: waitMs / 1000 };
-      const take = postRequest("/lock", wish, [200, 409]);
+      const options = { name: lock, ttl: ttlMs / 1000, wait: waitMs / 1000 };
+      const take = postRequest("/lock", options, [200, 409]);
       const taken = await session.persist(take, `${session.id}/take`, ATTEMPTS_MAX);
       if (taken.kind !== "decided") return undecided(taken);
       if (taken.status !== 200) return { type: "fail", error: String(taken.body.code) };
@@ -121,13 +121,13 @@ class LockRun implements WorkloadRun {
     const counted = evidence.calls.filter(({ kind, outcome }) =>
       kind === "add" && outcome?.type === "ok"
     );
-    const flaws = this.#locks.flatMap((lock) => [
+    const violations = this.#locks.flatMap((lock) => [
       ...findOldTokens(held, lock),
       ...findTwoHolders(held, lock, evidence),
       ...findMiscounts(evidence.calls, counterOf(lock)),
     ]);
     return {
-      flaws,
+      flaws: violations,
       holds: "one holder at a time, no write with a stale token, and every increment counted once",
       figures: [
         {
@@ -169,17 +169,17 @@ function lockOf({ input }: RecordedCall): string {
  */
 function findOldTokens(held: readonly RecordedCall[], lock: string): Violation[] {
   const own = held.filter((call) => lockOf(call) === lock);
-  const isTold = own.every((call) => heldBy(call).writes.every(([applied]) => applied > 0));
+  const isReported = own.every((call) => heldBy(call).writes.every(([applied]) => applied > 0));
   const writes = own.flatMap((call) =>
     heldBy(call).writes.map(([applied, token, sentMs = 0, answeredMs = Infinity]) => ({
-      begin: isTold ? applied : sentMs,
-      end: isTold ? applied : answeredMs,
+      begin: isReported ? applied : sentMs,
+      end: isReported ? applied : answeredMs,
       token,
       call,
     }))
   );
   const byEnd = writes.toSorted((a, b) => a.end - b.end);
-  const flaws: Violation[] = [];
+  const violations: Violation[] = [];
   let next = 0;
   let newest: (typeof writes)[number] | undefined;
   for (const one of writes.toSorted((a, b) => a.begin - b.begin)) {
@@ -187,13 +187,13 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Violation[]
       if (newest === undefined || byEnd[next]!.token > newest.token) newest = byEnd[next]!;
     }
     if (newest === undefined || one.token >= newest.token) continue;
-    flaws.push({
+    violations.push({
       anomaly: "broken mutual exclusion",
       message: `${lock}: a write with token ${one.token} came after one with token ${newest.token}`,
       calls: [newest.call.call, one.call.call],
     });
   }
-  return flaws;
+  return violations;
 }
 
 /**

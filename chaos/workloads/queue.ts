@@ -102,7 +102,7 @@ class QueueRun implements WorkloadRun {
 export function checkQueue(calls: readonly RecordedCall[], queue: string): Violation[] {
   const own = calls.filter((call) => inputOf(call).queue === queue);
   const last = own.findLast(({ kind, outcome }) => kind === "look" && outcome?.type === "ok");
-  const flaws: Violation[] = [];
+  const violations: Violation[] = [];
   const givenBy = new Map<string, number>();
   for (const { kind, outcome, call } of own) {
     if (kind !== "take" || outcome?.type !== "ok" || typeof outcome.output !== "string") continue;
@@ -110,20 +110,20 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
     const before = givenBy.get(job);
     givenBy.set(job, call);
     if (before === undefined) continue;
-    flaws.push({
+    violations.push({
       anomaly: "duplicated delivery",
       message: `${queue}: ${job} was delivered twice`,
       calls: [before, call],
     });
   }
-  if (last?.outcome?.type !== "ok") return flaws;
+  if (last?.outcome?.type !== "ok") return violations;
   const { waiting, taken } = last.outcome.output as unknown as {
     readonly waiting: readonly string[];
     readonly taken: readonly string[];
   };
   const known = new Set([...waiting, ...taken]);
   if (known.size < waiting.length + taken.length) {
-    flaws.push({
+    violations.push({
       anomaly: "duplicated write",
       message: `${queue} contains a job twice`,
       calls: [last.call],
@@ -132,7 +132,7 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
   for (const call of own) {
     const { job } = inputOf(call);
     if (job === undefined || call.outcome?.type !== "ok" || known.has(job)) continue;
-    flaws.push({
+    violations.push({
       anomaly: "lost write",
       message: `${queue}: ${job} is lost`,
       calls: [call.call, last.call],
@@ -141,7 +141,7 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
   for (const job of waiting) {
     const call = givenBy.get(job);
     if (call === undefined) continue;
-    flaws.push({
+    violations.push({
       anomaly: "duplicated delivery",
       message: `${queue}: ${job} was delivered but is waiting again`,
       calls: [call, last.call],
@@ -155,9 +155,9 @@ export function checkQueue(calls: readonly RecordedCall[], queue: string): Viola
   if (toNobody.length > unanswered) {
     const message = `${queue}: ${toNobody.length} jobs were taken but never delivered, and only ` +
       `${unanswered} takes were indeterminate`;
-    flaws.push({ anomaly: "lost write", message, calls: [last.call] });
+    violations.push({ anomaly: "lost write", message, calls: [last.call] });
   }
-  return flaws;
+  return violations;
 }
 
 export const queueWorkload: WorkloadDefinition = {

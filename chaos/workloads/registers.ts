@@ -34,7 +34,7 @@ class KeyRun implements WorkloadRun {
   readonly #random: Random;
   readonly #choose: Choose;
   readonly #kindOf: (input: KvInput) => string;
-  readonly #tellsNew: boolean;
+  readonly #reportsNew: boolean;
   readonly #revisions = new Map<string, number>();
   #lastValue = 0;
 
@@ -49,7 +49,7 @@ class KeyRun implements WorkloadRun {
     this.#random = settings.random;
     this.#choose = choose;
     this.#kindOf = kindOf;
-    this.#tellsNew = settings.tellsNew ?? true;
+    this.#reportsNew = settings.tellsNew ?? true;
   }
 
   next(): Call {
@@ -62,7 +62,7 @@ class KeyRun implements WorkloadRun {
       ++this.#lastValue,
       this.#revisions.get(key),
     );
-    return kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#tellsNew });
+    return kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#reportsNew });
   }
 
   read(): Call {

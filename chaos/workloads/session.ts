@@ -162,9 +162,9 @@ export class Session {
       : { ...request, headers: { ...request.headers, "Idempotency-Key": key } };
     let worst: RequestResult | undefined;
     for (let i = 0, pauseMs = PAUSE_MS;; i++, pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      const answer = await this.attempt(keyed);
-      if (answer.kind === "decided") return answer;
-      if (worst?.kind !== "unknown") worst = answer;
+      const response = await this.attempt(keyed);
+      if (response.kind === "decided") return response;
+      if (worst?.kind !== "unknown") worst = response;
       if (i + 1 >= attemptsMax || this.#options.stopped()) return worst;
       await sleep(pauseMs);
     }

@@ -95,7 +95,7 @@ class TtlRun implements WorkloadRun {
   }
 
   flaws(evidence: RecordedRun): readonly Violation[] {
-    const flaws: Violation[] = [];
+    const violations: Violation[] = [];
     const latestWriteMs = latestWrites(evidence.calls);
     for (const calls of byKey(evidence.calls).values()) {
       const lease = calls.find(({ kind }) => kind === "lease");
@@ -110,7 +110,7 @@ class TtlRun implements WorkloadRun {
           one.kind === "take" && one !== other && one.call < other.return!
         );
         if (isTaken && !saw(other, lease)) continue;
-        const flaw = checkExpiry(
+        const violation = checkExpiry(
           lease,
           other,
           ttlMs,
@@ -118,14 +118,14 @@ class TtlRun implements WorkloadRun {
           latestWriteMs(other),
           evidence,
         );
-        if (flaw === undefined) continue;
+        if (violation === undefined) continue;
         const anomaly = (other.outcome.output as KvOutput).status === 200
           ? "late expiry"
           : "early expiry";
-        flaws.push({ anomaly, message: flaw, calls: [lease.call, other.call] });
+        violations.push({ anomaly, message: violation, calls: [lease.call, other.call] });
       }
     }
-    return flaws;
+    return violations;
   }
 }
 

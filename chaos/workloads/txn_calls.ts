@@ -103,8 +103,8 @@ function resultOf(result: Readonly<Record<string, Json>>): TxnStepResult {
   }
 }
 
-export function txnOutput(input: TxnInput, answer: Decided): TxnOutput {
-  const { body } = answer;
+export function txnOutput(input: TxnInput, response: Decided): TxnOutput {
+  const { body } = response;
   const succeeded = body.succeeded as boolean;
   const branch = (succeeded ? input.then : input.else) ?? [];
   const readsOnly = branch.every(({ kind }) => kind === "get");
@@ -126,7 +126,7 @@ export function txnCall(kind: string, input: GroupTxn, persists: boolean): Call 
       kind,
       input as unknown as Json,
       txnRequest(input),
-      (answer) => txnOutput(input, answer) as unknown as Json,
+      (response) => txnOutput(input, response) as unknown as Json,
       persists ? ATTEMPTS_MAX : 1,
     ),
   );

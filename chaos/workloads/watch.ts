@@ -97,13 +97,13 @@ class WatchRun implements WorkloadRun {
   flaws({ calls }: RecordedRun): readonly Violation[] {
     const partitions = new Set(this.#watchers.flatMap(({ sessions }) => [...sessions.keys()]));
     if (partitions.size === 0) throw new Error("no watcher received any event");
-    const flaws: Violation[] = [];
+    const violations: Violation[] = [];
     for (const partition of partitions) {
       const writes = writesOf(calls, partition);
       this.#watchers.forEach((watcher, i) => {
         const sessions = watcher.sessions.get(partition) ?? [];
         for (const { kind, message } of checkWatch(sessions, writes)) {
-          flaws.push({
+          violations.push({
             anomaly: ANOMALIES[kind],
             message: `watcher ${i + 1}, partition ${partition}, ${kind}: ${message}`,
             calls: [],
@@ -111,7 +111,7 @@ class WatchRun implements WorkloadRun {
         }
       });
     }
-    return flaws;
+    return violations;
   }
 }
 

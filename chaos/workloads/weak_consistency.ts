@@ -113,8 +113,8 @@ class ConvergingRun implements WorkloadRun {
     this.#run.saw?.(call, outcome);
     if (call.at === undefined || outcome.type !== "ok") return;
     const key = keyOf(call);
-    const answers = this.#last.get(key) ?? new Map<number, Json>();
-    this.#last.set(key, answers.set(call.at, valueIn(outcome)));
+    const responses = this.#last.get(key) ?? new Map<number, Json>();
+    this.#last.set(key, responses.set(call.at, valueIn(outcome)));
   }
 
   after(): readonly Call[] {
@@ -127,7 +127,7 @@ class ConvergingRun implements WorkloadRun {
   }
 
   #divided(): [key: string, answers: ReadonlyMap<number, Json>][] {
-    return [...this.#last].filter(([, answers]) => new Set(answers.values()).size > 1);
+    return [...this.#last].filter(([, responses]) => new Set(responses.values()).size > 1);
   }
 
   conclude({ calls, isComplete = false }: RecordedRun): Conclusion {
@@ -139,7 +139,7 @@ class ConvergingRun implements WorkloadRun {
       written.set(key, (written.get(key) ?? new Set()).add(value));
       if (outcome?.type === "ok") acknowledged.add(key);
     }
-    const flaws: Violation[] = calls.flatMap(({ input, outcome, call }) => {
+    const violations: Violation[] = calls.flatMap(({ input, outcome, call }) => {
       const { f, key } = input as unknown as KeyCall;
       const value = f === "get" && outcome?.type === "ok" ? valueIn(outcome) : null;
       return value === null || written.get(key)?.has(value) ? [] : [{
@@ -149,19 +149,19 @@ class ConvergingRun implements WorkloadRun {
       }];
     });
     if (isComplete) {
-      for (const [key, answers] of this.#divided()) {
-        const said = [...answers].map(([at, value]) => `n${at + 1} ${JSON.stringify(value)}`);
-        flaws.push({
+      for (const [key, responses] of this.#divided()) {
+        const said = [...responses].map(([at, value]) => `n${at + 1} ${JSON.stringify(value)}`);
+        violations.push({
           anomaly: "divergence",
           message: `nodes never converged on ${key}: ${said.join(", ")}`,
           calls: [],
         });
       }
-      for (const [key, answers] of this.#last) {
-        if (!acknowledged.has(key) || [...answers.values()].some((value) => value !== null)) {
+      for (const [key, responses] of this.#last) {
+        if (!acknowledged.has(key) || [...responses.values()].some((value) => value !== null)) {
           continue;
         }
-        flaws.push({
+        violations.push({
           anomaly: "lost write",
           message: `${key} had acknowledged writes, but no node has a value`,
           calls: [],
@@ -169,7 +169,7 @@ class ConvergingRun implements WorkloadRun {
       }
     }
     return {
-      flaws,
+      flaws: violations,
       holds: "all nodes converged on values that were written",
       ...(isComplete ? {} : { undecided: "the final reads did not complete" }),
       figures: [],

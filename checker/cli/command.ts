@@ -73,7 +73,7 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
       )
       : read.operations;
     const history = { ...read, operations };
-    const judged = await checkParallel(operations, options.model, {
+    const checked = await checkParallel(operations, options.model, {
       jobs: options.jobs,
       ...(options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs }),
       memoryBytes: options.memoryBytes ?? MEMORY_BYTES_DEFAULT,
@@ -82,8 +82,8 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
       onProgress: (progress) => bar.show(progress),
     });
     bar.clear();
-    const verdict: Verdict = operations.length > 0 ? judged : {
-      ...judged,
+    const verdict: Verdict = operations.length > 0 ? checked : {
+      ...checked,
       verdict: "unknown",
       reason: "no operation took effect, so there is nothing to check",
     };

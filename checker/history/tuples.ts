@@ -69,11 +69,11 @@ export function unwrapTuples<Op extends Operation>(operations: readonly Op[]): r
     const input = operation.input as Fields;
     const [key, value] = input.value as readonly Json[];
     const { output, ...rest } = operation;
-    const answer = Array.isArray(output) ? output[1] : output;
+    const response = Array.isArray(output) ? output[1] : output;
     return {
       ...rest,
       input: { ...input, key, value },
-      ...(answer === undefined ? {} : { output: answer }),
+      ...(response === undefined ? {} : { output: response }),
     } as unknown as Op;
   });
 }

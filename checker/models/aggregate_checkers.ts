@@ -64,11 +64,11 @@ function aggregateModel(totals: Totals): Model<null, TotalOperation> {
     describe(operation) {
       const { f, key, value, broken } = operation.input;
       const { output } = operation;
-      const asked = value === undefined || value === null ? "" : `(${show(value)})`;
+      const requested = value === undefined || value === null ? "" : `(${show(value)})`;
       const isEcho = f !== "read" &&
         ((output ?? null) === null || canonical(output) === canonical(value));
-      const answer = !isKnown(operation) ? " -> ?" : isEcho ? "" : ` -> ${show(output)}`;
-      return `${key === undefined ? "" : `${canonical(key)}: `}${f}${asked}${answer}` +
+      const response = !isKnown(operation) ? " -> ?" : isEcho ? "" : ` -> ${show(output)}`;
+      return `${key === undefined ? "" : `${canonical(key)}: `}${f}${requested}${response}` +
         (broken === undefined ? "" : `, but ${broken.text}`);
     },
     describeState: () => "",

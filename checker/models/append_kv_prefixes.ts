@@ -153,11 +153,13 @@ export function readParts(init: string, operations: readonly AppendKvOperation[]
 }
 
 function collectGetResults(operations: readonly AppendKvOperation[]): ReadonlySet<string> {
-  const answers = new Set<string>();
+  const responses = new Set<string>();
   for (const operation of operations) {
-    if (isKnown(operation) && operation.input.f === "get") answers.add(operation.output as string);
+    if (isKnown(operation) && operation.input.f === "get") {
+      responses.add(operation.output as string);
+    }
   }
-  return answers;
+  return responses;
 }
 
 function lengthsOf(texts: ReadonlySet<string>): readonly number[] {

@@ -35,11 +35,11 @@ export function mutex(
     hash: (state) => (typeof state === "number" ? state : state === null ? "free" : `"${state}`),
     step(state, operation) {
       // A response of `false`, or a failure, shows that the operation was not possible.
-      const refused = booleanResponse(operation) === false || operation.failed === true;
+      const rejected = booleanResponse(operation) === false || operation.failed === true;
       const possible = operation.input.f === "acquire"
         ? state === null
         : state !== null && (options.anyone === true || state === operation.process);
-      if (refused) return possible ? undefined : state;
+      if (rejected) return possible ? undefined : state;
       if (!possible) return undefined;
       return operation.input.f === "acquire" ? operation.process : null;
     },
@@ -47,10 +47,10 @@ export function mutex(
       isKnown(operation) && (booleanResponse(operation) === false || operation.failed === true),
     validate: (operation) => badFunction(operation.input, ["acquire", "release"]),
     describe(operation) {
-      const answer = isKnown(operation)
+      const response = isKnown(operation)
         ? (booleanResponse(operation) === false ? " -> refused" : "")
         : " -> ?";
-      return `${operation.input.f} by ${operation.process}${answer}`;
+      return `${operation.input.f} by ${operation.process}${response}`;
     },
     describeState: (state) => (state === null ? "free" : `held by ${state}`),
   });

@@ -161,7 +161,7 @@ function blur(operations: readonly KvOperation[]): ReadonlyMap<number, KvOperati
 function irrelevant(operations: readonly KvOperation[]): readonly number[] {
   if (operations.every(isKnown)) return [];
   const read = new Set<string | number>();
-  const told = new Set<number>();
+  const reported = new Set<number>();
   const expected = new Set<number>();
   // The key certainly exists after this position. Earlier, a put may be needed to explain a
   // response or condition that shows an existing key.
@@ -180,12 +180,12 @@ function irrelevant(operations: readonly KvOperation[]): readonly number[] {
       if (operation.output?.value === undefined) return [];
       read.add(valueKey(operation.output.value));
     } else {
-      if (operation.output?.revision !== undefined) told.add(operation.output.revision);
+      if (operation.output?.revision !== undefined) reported.add(operation.output.revision);
       if (status === 200) replaced = true;
     }
     presentFrom = Math.min(presentFrom, operation.return!);
   }
-  for (const revision of expected) if (!told.has(revision)) return [];
+  for (const revision of expected) if (!reported.has(revision)) return [];
   return operations.flatMap((operation, position) =>
     !isKnown(operation) && operation.input.f !== "get" &&
       (operation.call > presentFrom || !replaced) &&

@@ -176,12 +176,12 @@ function irrelevant(init: Json, operations: readonly RegisterOperation[]): reado
   if (unknown.length === 0) return [];
   const made = new Set<string | number>([valueKey(init)]);
   const needed = new Set<string | number>();
-  let refusals = false;
+  let rejections = false;
   for (const operation of operations) {
     const { f, value } = operation.input;
     if (f === "write") made.add(valueKey(value));
     if (!isKnown(operation)) continue;
-    if (isFailedCas(operation)) refusals = true;
+    if (isFailedCas(operation)) rejections = true;
     else if (f === "read" && !hasNoResult(operation)) needed.add(valueKey(operation.output));
     else if (f === "cas") {
       const [from, to] = casPair(operation);
@@ -198,9 +198,9 @@ function irrelevant(init: Json, operations: readonly RegisterOperation[]): reado
   return unknown.filter((i) => {
     const { f, value } = operations[i]!.input;
     if (f === "read") return true;
-    if (f === "write") return !refusals && !needed.has(valueKey(value));
+    if (f === "write") return !rejections && !needed.has(valueKey(value));
     const [from, to] = casPair(operations[i]!).map(valueKey);
-    return !made.has(from!) || (!refusals && !needed.has(to!));
+    return !made.has(from!) || (!rejections && !needed.has(to!));
   });
 }
 

@@ -56,10 +56,12 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
       }
       const element = canonical(value);
       const present = state.has(element);
-      const answer = booleanResponse(operation);
-      if (f === "contains") return answer === undefined || answer === present ? state : undefined;
+      const response = booleanResponse(operation);
+      if (f === "contains") {
+        return response === undefined || response === present ? state : undefined;
+      }
       const changes = f === "add" ? !present : present;
-      if (answer !== undefined && answer !== changes) return undefined;
+      if (response !== undefined && response !== changes) return undefined;
       if (!changes) return state;
       return f === "add" ? state.with(element) : state.without(element);
     },
@@ -88,9 +90,9 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
           ? `a read must return the list of elements: got ${show(operation.output)}`
           : undefined;
       }
-      const answer = isKnown(operation) ? operation.output ?? true : true;
-      if (f === "contains" && typeof answer !== "boolean") {
-        return `contains must return true or false: got ${show(answer)}`;
+      const response = isKnown(operation) ? operation.output ?? true : true;
+      if (f === "contains" && typeof response !== "boolean") {
+        return `contains must return true or false: got ${show(response)}`;
       }
       return value === undefined ? `${f} needs a value` : undefined;
     },

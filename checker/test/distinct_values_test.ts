@@ -40,10 +40,12 @@ function randomTimes(random: () => number, adding: string, asking: string): Oper
 function answered(
   operations: readonly Operation[],
   asking: string,
-  answer: () => Json,
+  response: () => Json,
 ): Operation[] {
   return operations.map((operation) =>
-    (operation.input as { f: string }).f === asking ? { ...operation, output: answer() } : operation
+    (operation.input as { f: string }).f === asking
+      ? { ...operation, output: response() }
+      : operation
   );
 }
 
@@ -204,8 +206,8 @@ Deno.test("unwritten and stale register reads are found without search, with a m
       : { input: { f: "cas", value: [from, value] }, output: true };
   });
   const nobodys = calls.with(2_000, { ...calls[2_000]!, input: { f: "read" }, output: 9 });
-  const answer = check(nobodys, casRegister(0), { stepsMax: 1 });
-  assertEquals([answer.verdict, answer.counterexample!.operations], ["illegal", [2_000]]);
+  const response = check(nobodys, casRegister(0), { stepsMax: 1 });
+  assertEquals([response.verdict, response.counterexample!.operations], ["illegal", [2_000]]);
   const stale = inTurn(
     [{ f: "write", value: 1 }, null],
     [{ f: "write", value: 2 }, null],

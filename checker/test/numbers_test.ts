@@ -69,7 +69,7 @@ Deno.test("a revision above 2^53 is rejected with an error that names the field"
 });
 
 Deno.test("large values and times stay distinct in transactional histories", () => {
-  const judge = (text: string) => {
+  const check = (text: string) => {
     const reader = new TransactionReader("rw-register");
     reader.push(new TextEncoder().encode(text));
     return checkTransactions(reader.end(), { model: "rw-register", startsEmpty: true });
@@ -79,14 +79,14 @@ Deno.test("large values and times stay distinct in transactional histories", () 
 {"process":0,"type":"ok","f":"txn","value":[["w","x",9007199254740992]]}
 {"process":0,"type":"invoke","f":"txn","value":[["r","x",null]]}
 {"process":0,"type":"ok","f":"txn","value":[["r","x",${value}]]}`;
-  assertEquals(judge(read("9007199254740992")).verdict, "legal");
+  assertEquals(check(read("9007199254740992")).verdict, "legal");
   // This value was never written.
-  assertEquals(judge(read("9007199254740993")).verdict, "illegal");
+  assertEquals(check(read("9007199254740993")).verdict, "illegal");
   const timed = (call: string) =>
     `{"process":0,"call":1700000000000000001,"return":1700000000000000002,"input":{"f":"txn","value":[["w","x",1]]},"output":[["w","x",1]]}
 {"process":1,"call":${call},"return":1700000000000000009,"input":{"f":"txn","value":[["r","x",null]]},"output":[["r","x",null]]}`;
-  assertEquals(judge(timed("1700000000000000003")).verdict, "illegal");
-  assertEquals(judge(timed("1700000000000000002")).verdict, "legal");
+  assertEquals(check(timed("1700000000000000003")).verdict, "illegal");
+  assertEquals(check(timed("1700000000000000002")).verdict, "legal");
 });
 
 Deno.test("exactNumber() returns the same result for every spelling of a number", () => {

@@ -71,7 +71,7 @@ function randomTransactions(model: TransactionModel, random: () => number): Tran
   const busyUntil: number[] = [];
   let value = 0;
   return Array.from({ length: 2 + draw(7) }, (_, i) => {
-    const asked = Array.from(
+    const requested = Array.from(
       { length: 1 + draw(4) },
       (): Step =>
         random() < 0.5
@@ -84,9 +84,9 @@ function randomTransactions(model: TransactionModel, random: () => number): Tran
       : stores.at(-1)!;
     const outcome = random() < 0.85 ? "ok" : random() < 0.6 ? "info" : "fail";
     if (outcome === "ok" || random() < (outcome === "info" ? 0.6 : 0.1)) {
-      stores.push({ ...stores.at(-1), ...execute(asked, stores.at(-1)!).written });
+      stores.push({ ...stores.at(-1), ...execute(requested, stores.at(-1)!).written });
     }
-    const steps = execute(asked, snapshot).results.map(([f, key, result]): Step => {
+    const steps = execute(requested, snapshot).results.map(([f, key, result]): Step => {
       if (!Array.isArray(result) || result.length < 2 || random() > 0.04) return [f, key, result!];
       return [f, key, random() < 0.5 ? result.toReversed() : result.slice(1)];
     });
@@ -100,10 +100,10 @@ function randomTransactions(model: TransactionModel, random: () => number): Tran
 
 function toEvents(history: readonly Transaction[]): TransactionEvent[] {
   return history.flatMap(({ process, outcome, call, end, steps }) => {
-    const asked = steps.map(([f, key, value]): Step => [f, key, f === "r" ? null : value!]);
+    const requested = steps.map(([f, key, value]): Step => [f, key, f === "r" ? null : value!]);
     return [
-      { at: call, process, type: "invoke" as const, value: asked },
-      { at: end, process, type: outcome, value: outcome === "ok" ? steps : asked },
+      { at: call, process, type: "invoke" as const, value: requested },
+      { at: end, process, type: outcome, value: outcome === "ok" ? steps : requested },
     ];
   }).sort((a, b) => a.at - b.at);
 }

@@ -118,10 +118,10 @@ function drawKeys(random: () => number, keyCount: number): number[] {
 
 function events(transactions: readonly Transaction[]): TransactionEvent[] {
   return transactions.flatMap(({ process, outcome, call, end, steps }) => {
-    const asked = steps.map(([f, key, value]): Step => [f, key, f === "r" ? null : value!]);
+    const requested = steps.map(([f, key, value]): Step => [f, key, f === "r" ? null : value!]);
     return [
-      { at: call, event: { process, type: "invoke", value: asked } as const },
-      { at: end, event: { process, type: outcome, value: outcome === "ok" ? steps : asked } },
+      { at: call, event: { process, type: "invoke", value: requested } as const },
+      { at: end, event: { process, type: outcome, value: outcome === "ok" ? steps : requested } },
     ];
   }).sort((a, b) => a.at - b.at).map(({ event }) => event);
 }
@@ -161,9 +161,9 @@ function compare(
   if (!found.includes("internal") && !found.includes("future-read")) {
     const implied = impliedAnomalies(found);
     // A cycle of inferred write-write edges may be reported as G1c, using write-read edges instead.
-    const isTold = (type: string) =>
+    const isReported = (type: string) =>
       implied.has(type) || type === "G0" && verdict.model === "rw-register" && implied.has("G1c");
-    assertEquals(ofData.filter((type) => !isTold(type)), [], name);
+    assertEquals(ofData.filter((type) => !isReported(type)), [], name);
   }
   for (const { type, cycle } of verdict.anomalies) {
     if (cycle === undefined) continue;

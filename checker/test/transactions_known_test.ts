@@ -67,8 +67,8 @@ function callAndEnd(
   model: TransactionModel,
 ): [TransactionEvent, TransactionEvent] {
   const { outcome, steps } = parse(text, model);
-  const asked = steps.map(([f, key, value]): Step => [f, key, f === "r" ? null : value!]);
-  return [{ process, type: "invoke", value: asked }, { process, type: outcome, value: steps }];
+  const requested = steps.map(([f, key, value]): Step => [f, key, f === "r" ? null : value!]);
+  return [{ process, type: "invoke", value: requested }, { process, type: outcome, value: steps }];
 }
 
 /** Builds a history in which all transactions are concurrent. */
@@ -286,26 +286,26 @@ function answer(history: TransactionEvent[], options: TransactionOptions): strin
 
 for (const [name, history, expected] of LISTS) {
   Deno.test(`list-append: ${name}`, () => {
-    const answers = (Object.keys(expected) as ConsistencyModel[]).map((consistency) => {
+    const responses = (Object.keys(expected) as ConsistencyModel[]).map((consistency) => {
       const model = "list-append" as const;
       return [consistency, answer(history(model), { model, consistency })];
     });
-    assertEquals(Object.fromEntries(answers), expected);
+    assertEquals(Object.fromEntries(responses), expected);
   });
 }
 
 for (const [name, history, versionOrders, expected] of REGISTERS) {
   Deno.test(`rw-register: ${name}`, () => {
-    const answers = (Object.keys(expected) as ConsistencyModel[]).map((consistency) => {
+    const responses = (Object.keys(expected) as ConsistencyModel[]).map((consistency) => {
       const model = "rw-register" as const;
       return [consistency, answer(history(model), { model, consistency, versionOrders })];
     });
-    assertEquals(Object.fromEntries(answers), expected);
+    assertEquals(Object.fromEntries(responses), expected);
   });
 }
 
 Deno.test("a completion whose steps differ from its invocation is an error that reports its line", () => {
-  const told = (model: "list-append" | "rw-register", called: Step[], ended: Step[]) => {
+  const reported = (model: "list-append" | "rw-register", called: Step[], ended: Step[]) => {
     const events: TransactionEvent[] = [
       { process: 0, type: "invoke", value: called, line: 1 },
       { process: 0, type: "ok", value: ended, line: 2 },
@@ -321,8 +321,13 @@ Deno.test("a completion whose steps differ from its invocation is an error that 
       [["w", "x", 1], ["w", "x", 2]],
       [["w", "x", 2], ["r", "x", 1]],
     ] as Step[][]
-  ) assertMatch(told("rw-register", called, ended), /^line 2: .* in line 1: .* for .*"w","x",2/);
-  assertMatch(told("list-append", [["append", "x", 1]], [["r", "x", [1]]]), /^line 2: /);
+  ) {
+    assertMatch(
+      reported("rw-register", called, ended),
+      /^line 2: .* in line 1: .* for .*"w","x",2/,
+    );
+  }
+  assertMatch(reported("list-append", [["append", "x", 1]], [["r", "x", [1]]]), /^line 2: /);
 });
 
 Deno.test("list-append: a single long G-single cycle is found among many write skews", () => {

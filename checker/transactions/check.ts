@@ -64,9 +64,9 @@ export function checkTransactions(
   const implied = model === "rw-register"
     ? versionOrdersOf(consistency).filter((order) => !given.includes(order))
     : [];
-  const judgeBy = (orders: readonly VersionOrder[]) =>
+  const checkBy = (orders: readonly VersionOrder[]) =>
     analyze(record, options, [...given, ...orders], startedAt);
-  const all = judgeBy(implied);
+  const all = checkBy(implied);
   const conclude = (result: AnalysisResult, impossible: ReadonlySet<ConsistencyModel>) => {
     const { findings, limits } = result;
     const known = findings.types;
@@ -89,12 +89,12 @@ export function checkTransactions(
   let telling: AnalysisResult | undefined;
   for (let count = 0; count <= implied.length; count++) {
     const orders = implied.slice(0, count);
-    const judged = count === implied.length ? all : judgeBy(orders);
-    for (const model of ruledOut(judged.findings.types)) {
+    const checked = count === implied.length ? all : checkBy(orders);
+    for (const model of ruledOut(checked.findings.types)) {
       const own = versionOrdersOf(model);
       if (orders.every((order) => own.includes(order))) impossible.add(model);
     }
-    if (impossible.has(consistency)) telling ??= judged;
+    if (impossible.has(consistency)) telling ??= checked;
   }
   return conclude(telling ?? all, impossible);
 }
@@ -202,7 +202,7 @@ function buildVerdict(
   };
 }
 
-function isWithin(order: TimeOrder, judged: TimeOrder): boolean {
+function isWithin(order: TimeOrder, checked: TimeOrder): boolean {
   const orders = ["none", "process", "realtime"];
-  return orders.indexOf(order) <= orders.indexOf(judged);
+  return orders.indexOf(order) <= orders.indexOf(checked);
 }

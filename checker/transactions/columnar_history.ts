@@ -160,11 +160,11 @@ export class ColumnarHistory {
     steps: PackedSteps | undefined,
   ): void {
     const position = this.#position++;
-    const told = index < 0 ? position : index;
+    const reported = index < 0 ? position : index;
     if (type === "invoke") {
       const call = {
         position,
-        index: told,
+        index: reported,
         line,
         steps: steps === undefined ? NO_STEPS : listOf(steps),
       };
@@ -176,7 +176,7 @@ export class ColumnarHistory {
     }
     const call = this.#takeCall(process, steps, line);
     const outcome = type === "ok" ? OK : type === "info" ? INFO : FAIL;
-    this.#add(process, outcome, call?.position ?? BEFORE_ALL, position, told, line);
+    this.#add(process, outcome, call?.position ?? BEFORE_ALL, position, reported, line);
     if (steps !== undefined) this.#addSteps(steps.items, steps.length, outcome);
     // A completion without a value reveals no read results, even if it is `ok`.
     else this.#addSteps(call?.steps ?? NO_STEPS, call?.steps.length ?? 0, INFO);

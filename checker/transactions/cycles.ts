@@ -118,17 +118,17 @@ function searchForNewTypes(
   findings: Findings,
   teller: CycleReporter,
 ): void {
-  let news = new Set<CycleType>();
+  let updates = new Set<CycleType>();
   let typeCount = -1;
   for (const component of components) {
     if (typeCount !== findings.types.length) {
       typeCount = findings.types.length;
       const out = ruledOut([...known, ...findings.types]);
-      const isNews = (type: CycleType) => [...ruledOut([type])].some((model) => !out.has(model));
-      news = new Set(CLASSES.map((name) => `${name}-${order}` as const).filter(isNews));
+      const isUpdates = (type: CycleType) => [...ruledOut([type])].some((model) => !out.has(model));
+      updates = new Set(CLASSES.map((name) => `${name}-${order}` as const).filter(isUpdates));
     }
-    if (news.size === 0) return;
-    searchComponent(search, level, component, (type) => news.has(type), teller);
+    if (updates.size === 0) return;
+    searchComponent(search, level, component, (type) => updates.has(type), teller);
   }
 }
 

@@ -92,9 +92,9 @@ export class RecordBuilder {
         line,
       );
     }
-    const asked = (input ?? {}) as { readonly f?: string; readonly value?: Json };
-    const f = event.f ?? asked.f ?? "txn";
-    const value = event.value ?? (type === "invoke" ? asked.value : output) ?? null;
+    const requested = (input ?? {}) as { readonly f?: string; readonly value?: Json };
+    const f = event.f ?? requested.f ?? "txn";
+    const value = event.value ?? (type === "invoke" ? requested.value : output) ?? null;
     if (process === NEMESIS) return;
     if (f !== "txn" && !(NAMED.has(f) && (value === null || isSteps(value)))) {
       throw new HistoryError(

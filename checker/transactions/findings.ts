@@ -16,14 +16,14 @@ export class Findings {
   }
 
   /**
-   * Counts an anomaly. Calls `tell` to build an example only while the type has fewer than the
+   * Counts an anomaly. Calls `report` to build an example only while the type has fewer than the
    * maximum.
    */
-  add(type: AnomalyType, tell: () => Omit<Anomaly, "type">, count = 1): void {
+  add(type: AnomalyType, report: () => Omit<Anomaly, "type">, count = 1): void {
     this.#counts.set(type, (this.#counts.get(type) ?? 0) + count);
     let examples = this.#examples.get(type);
     if (examples === undefined) this.#examples.set(type, examples = []);
-    if (examples.length < this.#examplesMax) examples.push({ type, ...tell() });
+    if (examples.length < this.#examplesMax) examples.push({ type, ...report() });
   }
 
   /** Types that were found, most severe first. */

@@ -126,12 +126,12 @@ export class ListAnalysis implements Analysis {
    */
   #checkOrders(): void {
     const { versions } = this.#record;
-    const told = new Set<number>();
+    const reported = new Set<number>();
     for (let node = 0; node < versions.length; node++) {
       if (versions.read.items[node] !== 1 || this.#isOnLongest[node] === 1) continue;
       const key = versions.key.items[node]!;
-      if (told.has(key)) continue;
-      told.add(key);
+      if (reported.has(key)) continue;
+      reported.add(key);
       this.#findings.add("incompatible-order", () => {
         const other = this.#shortestWith(key, versions.depthOf(node));
         const [one, two] = [this.#record.list(node), this.#record.list(other)];
@@ -146,14 +146,14 @@ export class ListAnalysis implements Analysis {
         };
       });
     }
-    this.#checkOwnOrders(told);
+    this.#checkOwnOrders(reported);
   }
 
   /**
    * Reports `incompatible-order` for a list that contains an append but not, before it, the same
-   * transaction's previous append. Skips the keys in `told`.
+   * transaction's previous append. Skips the keys in `reported`.
    */
-  #checkOwnOrders(told: Set<number>): void {
+  #checkOwnOrders(reported: Set<number>): void {
     const { length, outcome, firstStep, stepKind, stepKey, stepValue, keyCount } = this.#record;
     const lastStep = new Int32Array(keyCount).fill(NONE);
     for (let t = 0; t < length; t++) {
@@ -163,12 +163,12 @@ export class ListAnalysis implements Analysis {
         const key = stepKey.items[s]!;
         const before = lastStep[key]!;
         lastStep[key] = s;
-        if (before < firstStep.items[t]! || told.has(key)) continue;
+        if (before < firstStep.items[t]! || reported.has(key)) continue;
         const first = this.#writers.find(key, stepValue.items[before]!);
         const second = this.#writers.find(key, stepValue.items[s]!);
         const [firstAt, secondAt] = [this.#place[first]!, this.#place[second]!];
         if (secondAt === 0 || firstAt !== 0 && firstAt < secondAt) continue;
-        told.add(key);
+        reported.add(key);
         this.#findings.add("incompatible-order", () => {
           const [name, list] = [this.#key(key), this.#record.list(this.#longest[key]!)];
           return {
@@ -253,14 +253,14 @@ export class ListAnalysis implements Analysis {
       const isOk = outcome.items[t] === OK;
       const from = firstStep.items[t]!;
       const to = firstStep.items[t + 1]!;
-      let isInternalTold = false;
-      let isFutureTold = false;
+      let isInternalReported = false;
+      let isFutureReported = false;
       for (let s = from; s < to; s++) {
         const key = stepKey.items[s]!;
         const value = stepValue.items[s]!;
         if (stepKind.items[s] === WRITE) {
           if (!isOk || readKey[key] !== t + 1) continue;
-          if (!isFutureTold) isFutureTold = this.#checkFuture(t, from, s);
+          if (!isFutureReported) isFutureReported = this.#checkFuture(t, from, s);
           if (wroteKey[key] === t + 1) continue;
           wroteKey[key] = t + 1;
           const version = firstRead[key]!;
@@ -276,7 +276,7 @@ export class ListAnalysis implements Analysis {
         if (value === UNSEEN) continue;
         if (repeats.size > 0 && repeats.has(value)) this.#reportDuplicates(t, s);
         if (!isOk) continue;
-        if (!isInternalTold) isInternalTold = this.#checkInternal(t, from, s);
+        if (!isInternalReported) isInternalReported = this.#checkInternal(t, from, s);
         if (readKey[key] !== t + 1) {
           readKey[key] = t + 1;
           firstRead[key] = value;

@@ -113,15 +113,15 @@ export class RegisterAnalysis implements Analysis {
     for (let t = 0; t < length; t++) {
       if (outcome.items[t] !== OK) continue;
       state.clear();
-      let isTold = false;
+      let isReported = false;
       for (let s = firstStep.items[t]!; s < firstStep.items[t + 1]!; s++) {
         const key = stepKey.items[s]!;
         const value = stepValue.items[s]!;
         if (value === UNSEEN) continue;
         if (stepKind.items[s] !== WRITE) {
           const expected = state.get(key);
-          if (expected !== undefined && expected !== value && !isTold) {
-            isTold = true;
+          if (expected !== undefined && expected !== value && !isReported) {
+            isReported = true;
             this.#reportInternal(t, key, expected, value);
           }
           if (value !== NIL) this.#checkRead(t, key, value, expected === undefined);
@@ -151,7 +151,7 @@ export class RegisterAnalysis implements Analysis {
     if (pair === NONE) return;
     if (this.#writers.repeated.has(pair)) this.#writers.throwRepeated(pair);
     const writer = this.#writers.transaction.items[pair]!;
-    const tell = (text: (key: string, value: string) => string) => () => {
+    const report = (text: (key: string, value: string) => string) => () => {
       const [k, v] = [this.#record.keyOf(key), this.#record.names.valueOf(value)];
       return {
         key: k,
@@ -164,17 +164,17 @@ export class RegisterAnalysis implements Analysis {
       if (!isExternal) return;
       this.#findings.add(
         "future-read",
-        tell((k, v) => `T1 read ${k} as ${v} before it wrote that value.`),
+        report((k, v) => `T1 read ${k} as ${v} before it wrote that value.`),
       );
     } else if (!this.#writers.mayHaveCommitted(pair)) {
       this.#findings.add(
         "G1a",
-        tell((k, v) => `T1 read ${k} as ${v}, which was written by the failed transaction T2.`),
+        report((k, v) => `T1 read ${k} as ${v}, which was written by the failed transaction T2.`),
       );
     } else if (this.#writers.isFinal.items[pair] === 0) {
       this.#findings.add(
         "G1b",
-        tell((k, v) =>
+        report((k, v) =>
           `T1 read ${k} as ${v}, which T2 itself overwrote: T1 saw an intermediate state of T2.`
         ),
       );

@@ -95,8 +95,8 @@ class WatchCheck {
   readonly #decided: WatchedWrite[];
   readonly #byRevision = new Map<number, WatchedWrite[]>();
   readonly #unknown: (WatchedWrite | undefined)[];
-  readonly #told = new Set<WatchedWrite>();
-  readonly #flaws: WatchFlaw[] = [];
+  readonly #reported = new Set<WatchedWrite>();
+  readonly #violations: WatchFlaw[] = [];
   /**
    * Events without a sub-index seen at the latest revision. Their array index serves as the
    * sub-index.
@@ -127,8 +127,8 @@ class WatchCheck {
       // A session without a start position continues where the previous one ended.
       const after = session.after ?? last;
       let previous = after;
-      session.events.forEach((told, i) => {
-        const event = this.#numbered(told);
+      session.events.forEach((reported, i) => {
+        const event = this.#numbered(reported);
         this.#order(previous, event, at, i);
         if (!this.#isWatched(event.key)) {
           this.#reportViolation(
@@ -152,7 +152,7 @@ class WatchCheck {
       }
       last = previous;
     });
-    return this.#flaws;
+    return this.#violations;
   }
 
   /**
@@ -174,7 +174,7 @@ class WatchCheck {
   }
 
   #reportViolation(kind: WatchFlawKind, session: number, event: number, message: string): void {
-    this.#flaws.push({ kind, session, event, message });
+    this.#violations.push({ kind, session, event, message });
   }
 
   #order(previous: WatchPosition | undefined, event: WatchedEvent, at: number, i: number): void {
@@ -195,9 +195,9 @@ class WatchCheck {
   /** Matches the event to the write that caused it, or reports a violation. */
   #cause(event: WatchedEvent, at: number, i: number): void {
     const same = this.#byRevision.get(event.revision) ?? [];
-    const cause = same.find((write) => matchesWrite(event, write) && !this.#told.has(write));
+    const cause = same.find((write) => matchesWrite(event, write) && !this.#reported.has(write));
     if (cause !== undefined) {
-      this.#told.add(cause);
+      this.#reported.add(cause);
       return;
     }
     if (same.some((write) => matchesWrite(event, write))) return;
@@ -223,7 +223,7 @@ class WatchCheck {
       const write = { ...this.#unknown[unknown]!, revision: event.revision };
       this.#unknown[unknown] = undefined;
       this.#byRevision.set(event.revision, [...same, write]);
-      this.#told.add(write);
+      this.#reported.add(write);
       return;
     }
     this.#reportViolation("invented", at, i, `${text(event)} has no matching write`);
@@ -235,10 +235,10 @@ class WatchCheck {
     for (let k = this.#firstFrom(from.revision + 1); k < this.#decided.length; k++) {
       const write = this.#decided[k]!;
       if (write.revision! >= to.revision) break;
-      if (!this.#told.has(write)) missing.push(write);
+      if (!this.#reported.has(write)) missing.push(write);
     }
     for (const write of missing) {
-      this.#told.add(write);
+      this.#reported.add(write);
       this.#reportViolation(
         "gap",
         at,
@@ -256,7 +256,7 @@ class WatchCheck {
   #restOf({ revision, subIndex }: WatchPosition): WatchedWrite[] {
     if (subIndex === undefined) return [];
     const all = this.#byRevision.get(revision) ?? [];
-    const untold = all.filter((write) => !this.#told.has(write));
+    const untold = all.filter((write) => !this.#reported.has(write));
     const missing = all.length - Math.max(all.length - untold.length, subIndex + 1);
     return missing > 0 ? untold.slice(-missing) : [];
   }

@@ -161,11 +161,13 @@ async function overhead(kv: Kv, cluster: TestCluster): Promise<void> {
 // -------------------------------------------------------------------------------------------- steady
 
 async function steady(cluster: TestCluster): Promise<void> {
-  const refusals = new Map<number, number>();
+  const rejections = new Map<number, number>();
   await using kv = await connect(cluster.nodes.map(({ http }) => http), {
     hooks: {
       onAttempt: ({ status }) => {
-        if (status === 0 || status >= 400) refusals.set(status, (refusals.get(status) ?? 0) + 1);
+        if (status === 0 || status >= 400) {
+          rejections.set(status, (rejections.get(status) ?? 0) + 1);
+        }
       },
     },
   });
@@ -189,7 +191,7 @@ async function steady(cluster: TestCluster): Promise<void> {
   }
   sample();
   const elapsedMs = performance.now() - startedMs;
-  const said = [...refusals].map(([status, times]) => `${times} x ${status}`).join(", ");
+  const said = [...rejections].map(([status, times]) => `${times} x ${status}`).join(", ");
   row(
     "steady",
     `puts for ${Math.round(elapsedMs / 1000)} s`,
@@ -197,8 +199,8 @@ async function steady(cluster: TestCluster): Promise<void> {
     `rejected or lost: ${said || "none"}`,
   );
   const curve = (who: "client" | "nodes") => {
-    const figures = samples.map((one) => one[who]);
-    return `${figures[0]} -> ${figures.at(-1)} MB`;
+    const stats = samples.map((one) => one[who]);
+    return `${stats[0]} -> ${stats.at(-1)} MB`;
   };
   row(
     "steady",
@@ -355,11 +357,16 @@ async function watch(kv: Kv): Promise<void> {
  */
 async function redis(): Promise<void> {
   for await (
-    const figures of compareWithIoredis(rounds, seconds, flags.against, flags["in-flight"])
+    const stats of compareWithIoredis(rounds, seconds, flags.against, flags["in-flight"])
   ) {
-    const { runtime, operation, inFlight, perSecond: rate, ...ratios } = figures;
-    const told = Object.entries(ratios).map(([name, ratio]) => `${name} ${ratio}`).join(", ");
-    row("redis", `${operation}, ${inFlight} in flight, ${runtime}`, perSecond(Number(rate)), told);
+    const { runtime, operation, inFlight, perSecond: rate, ...ratios } = stats;
+    const reported = Object.entries(ratios).map(([name, ratio]) => `${name} ${ratio}`).join(", ");
+    row(
+      "redis",
+      `${operation}, ${inFlight} in flight, ${runtime}`,
+      perSecond(Number(rate)),
+      reported,
+    );
   }
 }
 

@@ -40,8 +40,8 @@ const LOOK_MS = 3000;
  */
 async function longestWaitMs(cluster: TestCluster): Promise<number> {
   const leader = await cluster.leader();
-  const asked = cluster.nodes.find((node) => node !== leader)!;
-  using kv = await Deno.openKv(`http://${asked.http}/kv/wait`);
+  const requested = cluster.nodes.find((node) => node !== leader)!;
+  using kv = await Deno.openKv(`http://${requested.http}/kv/wait`);
   let longestMs = 0;
   let isOver = false;
   const client = (async () => {

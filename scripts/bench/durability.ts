@@ -31,7 +31,7 @@ async function writer(cluster: TestCluster, id: number, round: number, signal: A
     const history = histories.get(key) ?? { writes: [] };
     histories.set(key, history);
     const node = cluster.nodes[(id + i) % cluster.nodes.length];
-    let fate: "acknowledged" | "refused" | "unknown" = "unknown";
+    let outcome: "acknowledged" | "refused" | "unknown" = "unknown";
     try {
       const response = await fetch(`http://${node.http}/key/${key}`, {
         method: "PUT",
@@ -39,12 +39,12 @@ async function writer(cluster: TestCluster, id: number, round: number, signal: A
         signal: AbortSignal.timeout(6000),
       });
       await response.body?.cancel();
-      if (response.ok) fate = "acknowledged";
-      else if (response.status < 500 || response.status === 503) fate = "refused";
+      if (response.ok) outcome = "acknowledged";
+      else if (response.status < 500 || response.status === 503) outcome = "refused";
     } catch {
       // The node was killed: the outcome is unknown.
     }
-    history.writes.push({ value, fate });
+    history.writes.push({ value, fate: outcome });
   }
 }
 

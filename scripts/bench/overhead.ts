@@ -70,9 +70,9 @@ function leaderOf(cluster: TestCluster, key: string): Promise<TestNode> {
     for (const node of cluster.nodes) {
       const headers = { ...AUTHORIZATION, "pontoon-forward": "never" };
       const url = `http://${node.http}/key/${key}`;
-      const answer = await fetch(url, { method: "PUT", body: "x", headers, redirect: "manual" });
-      await answer.body?.cancel();
-      if (answer.ok) return node;
+      const response = await fetch(url, { method: "PUT", body: "x", headers, redirect: "manual" });
+      await response.body?.cancel();
+      if (response.ok) return node;
     }
     return undefined;
   });
@@ -80,8 +80,8 @@ function leaderOf(cluster: TestCluster, key: string): Promise<TestNode> {
 
 async function scrapeAll(cluster: TestCluster): Promise<void> {
   await Promise.all(cluster.nodes.map(async ({ http }) => {
-    const answer = await fetch(`http://${http}/metrics`, { headers: AUTHORIZATION });
-    await answer.text();
+    const response = await fetch(`http://${http}/metrics`, { headers: AUTHORIZATION });
+    await response.text();
   }));
 }
 

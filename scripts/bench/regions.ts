@@ -24,9 +24,9 @@ function farFetch(near: string, lossChance: number): typeof fetch {
     const isNear = new URL(String(input)).host === near;
     const passage = new LinkDelayModel(isNear ? 0 : awayMs / 2, isNear ? 0 : lossChance);
     await passage.next();
-    const answer = await fetch(input, init);
+    const response = await fetch(input, init);
     await passage.next();
-    return answer;
+    return response;
   };
 }
 
@@ -100,9 +100,9 @@ for (const lossChance of [0, 0.01]) {
       programs.map((kv, i) => measure(kv, `r${i + 1}`, isCopied ? 20_000 : calls)),
     );
     const seen = await changeSeen(programs[0], programs[1], "config/7");
-    for (const [i, figures] of measured.entries()) {
+    for (const [i, stats] of measured.entries()) {
       const change = i === 1 ? seen : "";
-      rows.push({ loss: `${100 * lossChance} %`, region: `${i + 1}`, copy, ...figures, change });
+      rows.push({ loss: `${100 * lossChance} %`, region: `${i + 1}`, copy, ...stats, change });
     }
   }
   await Promise.all(programs.map((kv) => kv.close()));

@@ -29,13 +29,16 @@ class Load {
 
   async #write(key: string, nodes: () => readonly TestNode[]): Promise<void> {
     for (let number = 1; !this.#abort.signal.aborted; number++) {
-      const asked = nodes();
+      const requested = nodes();
       try {
-        const response = await fetch(`http://${asked[number % asked.length].http}/key/${key}`, {
-          method: "PUT",
-          body: String(number),
-          signal: AbortSignal.timeout(5000),
-        });
+        const response = await fetch(
+          `http://${requested[number % requested.length].http}/key/${key}`,
+          {
+            method: "PUT",
+            body: String(number),
+            signal: AbortSignal.timeout(5000),
+          },
+        );
         await response.body?.cancel();
         if (!response.ok) continue;
         this.acknowledged.set(key, number);

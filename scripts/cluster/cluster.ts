@@ -20,15 +20,15 @@ export class Cluster {
   readonly #answered = new Set<string>();
   /** Time at which each unresponsive node first failed to respond. */
   readonly #silentSinceMs = new Map<NodeProcess, number>();
-  readonly #standstillMs: number;
+  readonly #barrierMs: number;
 
   /** Starts every node. Calls `onEnd` whenever a node exits, for any reason. */
   constructor(
     shape: ClusterShape,
     onEnd: (node: NodeProcess) => void,
-    standstillMs = HUNG_AFTER_MS,
+    barrierMs = HUNG_AFTER_MS,
   ) {
-    this.#standstillMs = standstillMs;
+    this.#barrierMs = barrierMs;
     this.#partitions = shape.partitions;
     this.#nodeOptions = shape.nodeOptions ?? [];
     this.#onEnd = onEnd;
@@ -126,7 +126,7 @@ export class Cluster {
     const nowMs = performance.now();
     const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
     this.#silentSinceMs.set(node, sinceMs);
-    if (nowMs - sinceMs >= this.#standstillMs) node.kill("it stopped responding");
+    if (nowMs - sinceMs >= this.#barrierMs) node.kill("it stopped responding");
     return "unresponsive";
   }
 }

@@ -143,13 +143,13 @@ export async function watchLauncher(
 ): Promise<void> {
   const chain = await findLauncherChain(parentPid);
   if (chain.length === 0) return;
-  const judge = new LauncherMonitor(chain);
+  const check = new LauncherMonitor(chain);
   const pauses = new PauseDetector();
   const pids = chain.map(({ pid }) => pid);
   const poll = async () => {
     const table = await readProcesses(pids);
     const undisturbed = !pauses.paused() && infers;
-    const cause = table && judge.check(table, undisturbed);
+    const cause = table && check.check(table, undisturbed);
     if (cause !== undefined) return onGone(cause);
     Deno.unrefTimer(setTimeout(poll, POLL_INTERVAL_MS));
   };

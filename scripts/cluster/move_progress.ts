@@ -64,9 +64,9 @@ function stateOf(
 ) {
   if (cancelled) return "rolling back";
   if (phase === "promoted") return "changing voters";
-  const told = views.flatMap(({ moves }) => moves)
+  const reported = views.flatMap(({ moves }) => moves)
     .find((one) => one.partition === partition && one.beganEpoch === beganEpoch && one.progress);
-  const lag = Math.max(0, ...told?.progress?.map((one) => one.lag) ?? []);
+  const lag = Math.max(0, ...reported?.progress?.map((one) => one.lag) ?? []);
   return lag > 0 ? "copying" : "learning";
 }
 

@@ -33,17 +33,17 @@ function whyUnusable(address: string): string | undefined {
 }
 
 /**
- * Disables Redis on each node that has an unavailable Redis port, and reports that through `tell`.
+ * Disables Redis on each node that has an unavailable Redis port, and reports that through `report`.
  */
 export function withFreeRedisPorts(
   nodes: readonly NodeSpec[],
-  tell: (text: string) => void,
+  report: (text: string) => void,
 ): NodeSpec[] {
   return nodes.map((node) => {
     const { redis, ...rest } = node;
     const taken = Object.values(redis ?? {}).find((address) => whyUnusable(address) !== undefined);
     if (taken === undefined) return node;
-    tell(`port ${portOf(taken)} ${whyUnusable(taken)}: Redis is disabled on ${node.name}`);
+    report(`port ${portOf(taken)} ${whyUnusable(taken)}: Redis is disabled on ${node.name}`);
     return rest;
   });
 }

@@ -16,11 +16,11 @@ export async function until<T>(
   timeoutMs: number,
   probe: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  const beganMs = performance.now();
+  const startedMs = performance.now();
   for (;;) {
     const found = await probe();
     if (found !== undefined && found !== false) return found;
-    const waitedMs = performance.now() - beganMs;
+    const waitedMs = performance.now() - startedMs;
     if (waitedMs > timeoutMs) {
       throw new Error(`timed out after ${timeoutMs / 1000} s waiting until ${what}`);
     }

@@ -114,7 +114,7 @@ export async function runBounded(
     yields?: boolean;
   },
 ): Promise<ProcessResult> {
-  const began = performance.now();
+  const started = performance.now();
   const niceness = options.yields ? NICENESS : 0;
   const shell = Deno.build.os !== "windows";
   const child = new Deno.Command(shell ? "sh" : command, {
@@ -134,7 +134,7 @@ export async function runBounded(
     const ended = await within(child.status, options.timeoutMs);
     killGroup(child.pid);
     const { code } = await child.status;
-    const durationMs = performance.now() - began;
+    const durationMs = performance.now() - started;
     if (!await within(drained, DRAIN_MS)) {
       await Promise.all(readers.map((reader) => reader.cancel()));
     }

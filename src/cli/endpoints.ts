@@ -99,21 +99,21 @@ export function queryAllNodes<T>(
 
 /** Returns the cluster view with the highest epoch. */
 export function newestView<View extends ClusterView>(
-  answers: readonly Pick<NodeResponse<View>, "body">[],
+  responses: readonly Pick<NodeResponse<View>, "body">[],
 ): View | undefined {
-  return answers.flatMap(({ body }) => body ?? []).toSorted((a, b) => b.epoch - a.epoch)[0];
+  return responses.flatMap(({ body }) => body ?? []).toSorted((a, b) => b.epoch - a.epoch)[0];
 }
 
 /** Returns all members in the newest cluster map, plus any other nodes in `--endpoints`. */
 export async function discoverEndpoints(context: Context): Promise<Endpoint[]> {
   const given = context.endpoints.map((address) => ({ url: toBaseUrl(address), name: address }));
   const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, 2000) };
-  const answers = await queryAllNodes<ClusterView>(asking, given, "/cluster");
-  const newest = newestView(answers);
+  const responses = await queryAllNodes<ClusterView>(asking, given, "/cluster");
+  const newest = newestView(responses);
   const scheme = new URL(given[0].url).protocol;
   if (newest === undefined) return given;
   const reached = new Map(
-    answers.flatMap(({ endpoint, body }) =>
+    responses.flatMap(({ endpoint, body }) =>
       body?.clusterId === newest.clusterId ? [[body.nodeId, endpoint.url]] : []
     ),
   );

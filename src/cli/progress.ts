@@ -9,7 +9,7 @@ const BAR_COLUMNS = 24;
 
 export class Progress {
   readonly #output: Output;
-  readonly #verb: string;
+  readonly #operation: string;
   readonly #total: number | undefined;
   readonly #startedMs = performance.now();
   #drawnMs = -Infinity;
@@ -17,9 +17,9 @@ export class Progress {
   #done = 0;
 
   /** `total` is the final value of `done` in `update`, or undefined if it is unknown. */
-  constructor(output: Output, verb: string, total: number | undefined) {
+  constructor(output: Output, operation: string, total: number | undefined) {
     this.#output = output;
-    this.#verb = verb;
+    this.#operation = operation;
     this.#total = total;
   }
 
@@ -44,7 +44,7 @@ export class Progress {
     const elapsedMs = performance.now() - this.#startedMs;
     const rate = this.#count / Math.max(elapsedMs, 1) * 1000;
     this.#output.write(
-      `${this.#verb} ${formatCount(this.#count)} keys in ${durationText(elapsedMs)} (${
+      `${this.#operation} ${formatCount(this.#count)} keys in ${durationText(elapsedMs)} (${
         formatCount(rate)
       }/s)\n`,
     );
@@ -55,12 +55,12 @@ export class Progress {
     const rate = `${formatCount(this.#count / elapsedMs * 1000)} keys/s`;
     const count = `${formatCount(this.#count)} keys`;
     const total = this.#total;
-    if (total === undefined || total === 0) return `${this.#verb}  ${count}  ${rate}`;
+    if (total === undefined || total === 0) return `${this.#operation}  ${count}  ${rate}`;
     const share = Math.min(1, this.#done / total);
     const filled = Math.round(share * BAR_COLUMNS);
     const bar = "█".repeat(filled) + "░".repeat(BAR_COLUMNS - filled);
     const left = share > 0 ? durationText(elapsedMs / share - elapsedMs) : "…";
     const percent = `${Math.floor(share * 100)}%`.padStart(4);
-    return `${this.#verb} ${bar} ${percent}  ${count}  ${rate}  ${left} left`;
+    return `${this.#operation} ${bar} ${percent}  ${count}  ${rate}  ${left} left`;
   }
 }

@@ -199,9 +199,9 @@ export function screenLines(history: readonly Stats[], options: ScreenOptions): 
 
 type Paint = (code: string, text: string) => string;
 
-function nodeLines(figures: Stats, columns: number, paint: Paint): string[] {
+function nodeLines(stats: Stats, columns: number, paint: Paint): string[] {
   const [title, ...rows] = tableLines(
-    figures.nodes.map((node) => ({
+    stats.nodes.map((node) => ({
       node: node.name,
       url: node.url,
       state: node.up ? node.state : "down",
@@ -215,13 +215,13 @@ function nodeLines(figures: Stats, columns: number, paint: Paint): string[] {
   );
   return [
     paint(DIM, title),
-    ...rows.map((row, i) => figures.nodes[i].up ? row : paint(RED, row)),
+    ...rows.map((row, i) => stats.nodes[i].up ? row : paint(RED, row)),
   ];
 }
 
 /** Renders the partition table, sorted with unhealthy partitions first and then by throughput. */
-function partitionLines(figures: Stats, columns: number, paint: Paint): string[] {
-  const sorted = figures.partitions.toSorted((a, b) =>
+function partitionLines(stats: Stats, columns: number, paint: Paint): string[] {
+  const sorted = stats.partitions.toSorted((a, b) =>
     Number(a.health === "ok") - Number(b.health === "ok") ||
     b.entriesPerSecond - a.entriesPerSecond || a.partition - b.partition
   );
@@ -247,13 +247,13 @@ function partitionLines(figures: Stats, columns: number, paint: Paint): string[]
 }
 
 /** Formats a sample as one line, for output that is not a terminal. */
-export function plainLine(figures: Stats): string {
-  const down = figures.nodes.filter(({ up }) => !up).map(({ name }) => name);
-  const leads = figures.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");
-  const lag = Math.max(0, ...figures.partitions.map((one) => one.lag));
-  const read = figures.readMs === undefined ? "failed" : `${figures.readMs.toFixed(1)} ms`;
+export function plainLine(stats: Stats): string {
+  const down = stats.nodes.filter(({ up }) => !up).map(({ name }) => name);
+  const leads = stats.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");
+  const lag = Math.max(0, ...stats.partitions.map((one) => one.lag));
+  const read = stats.readMs === undefined ? "failed" : `${stats.readMs.toFixed(1)} ms`;
   return `${
-    formatCount(figures.entriesPerSecond)
+    formatCount(stats.entriesPerSecond)
   } entries/s  read ${read}  leads ${leads}  lag ${lag}` +
     (down.length === 0 ? "" : `  down ${down.join(" ")}`);
 }

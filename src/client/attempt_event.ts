@@ -14,12 +14,12 @@ export function buildAttemptEvent(
   result: unknown,
 ): AttemptEvent {
   const { method, route, partition } = call.request;
-  const answer = result instanceof Error ? undefined : result as CallResponse;
-  const status = answer?.status ?? 0;
+  const response = result instanceof Error ? undefined : result as CallResponse;
+  const status = response?.status ?? 0;
   let code: string | undefined;
-  if (answer === undefined) code = result instanceof Error ? result.name : String(result);
+  if (response === undefined) code = result instanceof Error ? result.name : String(result);
   else {
-    const verdict = classifyResponse(answer, false);
+    const verdict = classifyResponse(response, false);
     if (verdict.kind !== "decided") code = verdict.error.code;
   }
   return {

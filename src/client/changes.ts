@@ -32,7 +32,7 @@ export async function poll(
 ): Promise<Poll> {
   const keys = watchParameter(selector);
   const prefix = "prefix" in selector ? latin1OfBound(selector.prefix) : undefined;
-  const answer = await caller.call({
+  const response = await caller.call({
     method: "GET",
     route: "/watch",
     target: withQuery("/watch", [
@@ -45,7 +45,7 @@ export async function poll(
     forward: true,
     kind: "read",
   }, { timeoutMs, signal });
-  const events = new EventParser().push(answer.text);
+  const events = new EventParser().push(response.text);
   const end = events.pop();
   if (end?.event !== "end" || end.id === undefined) throw cutShort(end);
   const { applied } = JSON.parse(end.data) as Pick<Poll, "applied">;
@@ -76,9 +76,9 @@ export async function changes<T>(
       { cursor, type: "progress" };
     return change.type === "progress" ? [] : [change as Change<T>];
   });
-  const asked =
+  const requested =
     "key" in selector || partitionOfPrefix(caller.routing, latin1OfBound(selector.prefix))
       ? 1
       : caller.routing.partitions.length;
-  return { changes: given, cursor, complete: Object.keys(applied).length >= asked };
+  return { changes: given, cursor, complete: Object.keys(applied).length >= requested };
 }

@@ -33,7 +33,7 @@ export async function clearRange(
   if (bounds.length === 0) {
     throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');
   }
-  const answer = await caller.call({
+  const response = await caller.call({
     method: "DELETE",
     route: "/keys",
     target: withQuery("/keys", bounds),
@@ -41,7 +41,7 @@ export async function clearRange(
     partition: undefined,
     kind: "keyed",
   }, { signal, timeoutMs });
-  const { deletedCount, applied = {} } = answer.document as ClearDocument;
+  const { deletedCount, applied = {} } = response.document as ClearDocument;
   caller.noteAllApplied(applied);
   return { deletedCount };
 }

@@ -14,7 +14,7 @@ export class HttpAdmin implements Admin {
   }
 
   async view(options?: CallOptions): Promise<ClusterView> {
-    const answer = await this.#caller.call({
+    const response = await this.#caller.call({
       method: "GET",
       route: "/cluster",
       target: "/cluster",
@@ -22,7 +22,7 @@ export class HttpAdmin implements Admin {
       kind: "read",
       judge: classifyViewResponse,
     }, options);
-    return answer.document as ClusterView;
+    return response.document as ClusterView;
   }
 
   add(peer: string, options?: CallOptions): Promise<void> {
@@ -72,8 +72,8 @@ export class HttpAdmin implements Admin {
 
   async abandon(partition: number, options?: CallOptions): Promise<number> {
     const target = `/cluster/partitions/${partition}/abandon`;
-    const answer = await this.#post(target, {}, options);
-    return (answer.document as { count: number }).count;
+    const response = await this.#post(target, {}, options);
+    return (response.document as { count: number }).count;
   }
 
   raiseRevisions(floor: number, options?: CallOptions): Promise<void> {
@@ -101,10 +101,10 @@ export class HttpAdmin implements Admin {
  * Classifies a response to `GET /cluster`. A node that has just started has no map, so retry
  * elsewhere.
  */
-function classifyViewResponse(answer: CallResponse): RetryDecision {
-  const verdict = classifyResponse(answer, false);
+function classifyViewResponse(response: CallResponse): RetryDecision {
+  const verdict = classifyResponse(response, false);
   if (verdict.kind !== "decided") return verdict;
-  const { members } = answer.document as ClusterView;
+  const { members } = response.document as ClusterView;
   if (members.length > 0) return verdict;
   const error = new PontoonError("The node has no cluster map yet", {
     code: "no-map",

@@ -23,10 +23,10 @@ export function leavingMembers(view: DashboardView): Finding[] {
         members: [name],
       };
     }
-    const verb = state === "leaving" ? "being removed" : "being drained";
+    const operation = state === "leaving" ? "being removed" : "being drained";
     return {
       tone: "busy",
-      what: `${name} is ${verb}: ${counted(replicas, "replica")} remaining.`,
+      what: `${name} is ${operation}: ${counted(replicas, "replica")} remaining.`,
       forMs: sinceLast(view, state, [name]),
       doing: `They are moving to other nodes while all requests are served.${blockedText(view)}`,
       members: [name],

@@ -16,7 +16,7 @@ export class V8ValueError extends Error {}
 /** Deserializes a value. Throws `V8ValueError`. */
 export function deserializeV8(bytes: Uint8Array): unknown {
   const reader = new Reader(bytes);
-  return reader.whole();
+  return reader.readRoot();
 }
 
 class Reader {
@@ -33,7 +33,7 @@ class Reader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  whole(): unknown {
+  readRoot(): unknown {
     if (this.#byte() !== VERSION_TAG) throw new V8ValueError("missing V8 version tag");
     this.#version = this.#varint();
     if (this.#version < VERSIONS[0] || this.#version > VERSIONS[1]) {
@@ -87,18 +87,18 @@ class Reader {
 
   #value(tag = this.#tag()): unknown {
     if (++this.#depth > DEPTH_MAX) throw new V8ValueError("value is nested too deeply");
-    const value = this.#one(tag);
+    const value = this.#readTagged(tag);
     this.#depth--;
     return value;
   }
 
   /** Registers an object before its contents are read, since they may refer back to it. */
-  #begin<T>(object: T): T {
+  #register<T>(object: T): T {
     this.#objects.push(object);
     return object;
   }
 
-  #one(tag: string): unknown {
+  #readTagged(tag: string): unknown {
     const text = this.#text(tag);
     if (text !== undefined) return text;
     switch (tag) {
@@ -122,25 +122,25 @@ class Reader {
       case "Z":
         return this.#bigint();
       case "D":
-        return this.#begin(new Date(this.#double()));
+        return this.#register(new Date(this.#double()));
       case "R":
         return this.#regexp();
       case "^":
         return this.#objects[this.#varint()];
       case "o":
-        return this.#members(this.#begin({}), "{", 1);
+        return this.#members(this.#register({}), "{", 1);
       case "A": {
         const length = this.#varint();
         if (length > this.#bytes.length) {
           throw new V8ValueError("array length exceeds the input size");
         }
-        const array: unknown[] = this.#begin([]);
+        const array: unknown[] = this.#register([]);
         for (let i = 0; i < length; i++) array.push(this.#value());
         return this.#members(array, "$", 2);
       }
       case "a":
         this.#varint();
-        return this.#members(this.#begin([]), "@", 2);
+        return this.#members(this.#register([]), "@", 2);
       case ";":
         return this.#map();
       case "'":
@@ -174,11 +174,11 @@ class Reader {
     const source = this.#text(this.#tag()) ?? "";
     const bits = this.#varint();
     const flags = [...REGEXP_FLAGS].filter((_, i) => bits >> i & 1).join("");
-    return this.#begin(new RegExp(source, flags));
+    return this.#register(new RegExp(source, flags));
   }
 
   #map(): Map<unknown, unknown> {
-    const map = this.#begin(new Map());
+    const map = this.#register(new Map());
     for (let tag = this.#tag(); tag !== ":"; tag = this.#tag()) {
       const key = this.#value(tag);
       map.set(key, this.#value());
@@ -188,7 +188,7 @@ class Reader {
   }
 
   #set(): Set<unknown> {
-    const set = this.#begin(new Set());
+    const set = this.#register(new Set());
     for (let tag = this.#tag(); tag !== ","; tag = this.#tag()) set.add(this.#value(tag));
     this.#varint();
     return set;
@@ -196,14 +196,14 @@ class Reader {
 
   /** Reads an `ArrayBuffer`. If a view follows, returns only the view's bytes. */
   #buffer(): Uint8Array {
-    const bytes = this.#begin(this.#take(this.#varint()));
+    const bytes = this.#register(this.#take(this.#varint()));
     if (this.#bytes[this.#at] !== "V".charCodeAt(0)) return bytes;
     this.#at++;
     this.#byte();
     const offset = this.#varint();
     const length = this.#varint();
     if (this.#version >= VERSION_OF_VIEW_FLAGS) this.#varint();
-    return this.#begin(bytes.subarray(offset, offset + length));
+    return this.#register(bytes.subarray(offset, offset + length));
   }
 }
 

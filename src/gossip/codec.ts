@@ -37,13 +37,13 @@ export function encodeEnvelope({ message, news }: Envelope): Uint8Array<ArrayBuf
   return writer.take();
 }
 
-function writeUpdate(writer: BytesWriter, news: Update): void {
-  writeNodeId(writer, news.nodeId);
-  writer.u8(STATUSES.indexOf(news.status));
-  writeNodeId(writer, news.by);
-  writer.integer(news.incarnation).u32(news.version);
-  writer.integer(news.epoch);
-  const { requestsPerSecond, leaderCount, replicaCount, logBytes, diskFreeBytes } = news.load;
+function writeUpdate(writer: BytesWriter, updates: Update): void {
+  writeNodeId(writer, updates.nodeId);
+  writer.u8(STATUSES.indexOf(updates.status));
+  writeNodeId(writer, updates.by);
+  writer.integer(updates.incarnation).u32(updates.version);
+  writer.integer(updates.epoch);
+  const { requestsPerSecond, leaderCount, replicaCount, logBytes, diskFreeBytes } = updates.load;
   writer.u32(requestsPerSecond).u16(leaderCount).u16(replicaCount);
   writer.integer(logBytes).integer(diskFreeBytes);
 }
@@ -57,9 +57,9 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   if (count > UPDATES_PER_MESSAGE_MAX + 1) {
     throw new CodecError(`too many updates in one datagram: ${count}`);
   }
-  const news = Array.from({ length: count }, () => readUpdate(reader));
+  const updates = Array.from({ length: count }, () => readUpdate(reader));
   reader.end();
-  return { message, news };
+  return { message, news: updates };
 }
 
 function readMessage(reader: BytesReader): GossipMessage {

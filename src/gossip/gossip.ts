@@ -168,13 +168,13 @@ export class Gossip {
   #startRound(nowMs: number): void {
     const target = this.#nextTarget();
     const distanceMs = target === undefined ? 0 : this.#options.distanceMs(target);
-    const patience = 1 + this.#healthMultiplier;
+    const timeout = 1 + this.#healthMultiplier;
     // Allow one round trip for the direct ping and two for an indirect ping through an equally
     // distant member.
-    this.#nextRoundMs = nowMs + (PROBE_INTERVAL_MS + 3 * distanceMs) * patience;
+    this.#nextRoundMs = nowMs + (PROBE_INTERVAL_MS + 3 * distanceMs) * timeout;
     if (target === undefined) return;
     const ping = this.#message("ping");
-    const indirectAtMs = nowMs + (PROBE_TIMEOUT_MS + distanceMs) * patience;
+    const indirectAtMs = nowMs + (PROBE_TIMEOUT_MS + distanceMs) * timeout;
     this.#probe = new Probe(target, ping.sequence, indirectAtMs, this.#nextRoundMs);
     this.#send(target, ping);
   }
@@ -272,21 +272,21 @@ export class Gossip {
     this.#healthMultiplier = Math.max(0, this.#healthMultiplier - 1);
   }
 
-  #applyUpdate(news: Update, from: NodeId, nowMs: number): void {
-    if (news.nodeId === this.#options.nodeId) return this.#refuteSuspicion(news, nowMs);
-    if (news.epoch > this.#newestEpoch) {
-      this.#newestEpoch = news.epoch;
-      this.#options.onEpoch(news.epoch, from);
+  #applyUpdate(updates: Update, from: NodeId, nowMs: number): void {
+    if (updates.nodeId === this.#options.nodeId) return this.#refuteSuspicion(updates, nowMs);
+    if (updates.epoch > this.#newestEpoch) {
+      this.#newestEpoch = updates.epoch;
+      this.#options.onEpoch(updates.epoch, from);
     }
-    const before = this.#table.merge(news, nowMs);
-    const now = this.#table.get(news.nodeId);
+    const before = this.#table.merge(updates, nowMs);
+    const now = this.#table.get(updates.nodeId);
     if (now === undefined) return;
     if (now.status === "suspect") {
-      if (news.status === "suspect" && news.incarnation === now.incarnation) {
+      if (updates.status === "suspect" && updates.incarnation === now.incarnation) {
         const { nodeId, incarnation } = now;
         const confirmed = this.#suspicions
-          .raise(nodeId, incarnation, news.by, this.#table.size, nowMs);
-        if (confirmed) this.#table.requeue(nodeId, news.by);
+          .raise(nodeId, incarnation, updates.by, this.#table.size, nowMs);
+        if (confirmed) this.#table.requeue(nodeId, updates.by);
       }
     } else {
       this.#suspicions.clear(now.nodeId);
@@ -295,9 +295,9 @@ export class Gossip {
   }
 
   /** Refutes a report that this node is suspect or dead by raising its incarnation number. */
-  #refuteSuspicion(news: Update, nowMs: number): void {
-    if (news.status === "alive" || news.incarnation < this.#own.incarnation) return;
-    this.#own = { ...this.#own, incarnation: news.incarnation + 1, version: 1 };
+  #refuteSuspicion(updates: Update, nowMs: number): void {
+    if (updates.status === "alive" || updates.incarnation < this.#own.incarnation) return;
+    this.#own = { ...this.#own, incarnation: updates.incarnation + 1, version: 1 };
     this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
     this.#table.merge(this.#own, nowMs);
   }
@@ -309,12 +309,14 @@ export class Gossip {
 
   /** Sends a message with piggybacked updates, always including this node's own alive record. */
   #send(to: NodeId, message: GossipMessage): boolean {
-    const news = this.#table.pick().filter(({ nodeId }) => nodeId !== this.#options.nodeId);
+    const updates = this.#table.pick().filter(({ nodeId }) => nodeId !== this.#options.nodeId);
     // Tell a suspect about the suspicion so that it can refute it (Lifeguard's buddy system).
     const target = this.#table.get(to);
-    if (target !== undefined && target.status !== "alive" && !news.some((n) => n.nodeId === to)) {
-      news.push(target);
+    if (
+      target !== undefined && target.status !== "alive" && !updates.some((n) => n.nodeId === to)
+    ) {
+      updates.push(target);
     }
-    return this.#options.send(to, { message, news: [this.#own, ...news] });
+    return this.#options.send(to, { message, news: [this.#own, ...updates] });
   }
 }

@@ -76,27 +76,27 @@ export class MemberTable {
    * Merges an update if it is newer. Returns the previous status if the status changed. Updates
    * about unknown nodes are ignored, because the cluster map defines the membership.
    */
-  merge(news: Update, nowMs: number): Status | undefined {
-    const known = this.#members.get(news.nodeId);
+  merge(updates: Update, nowMs: number): Status | undefined {
+    const known = this.#members.get(updates.nodeId);
     if (known === undefined) return undefined;
-    const newer = overrides(news, known);
-    const fresher = isFresher(news, known);
+    const newer = overrides(updates, known);
+    const fresher = isFresher(updates, known);
     if (!newer && !fresher) return undefined;
-    const { status, by, incarnation } = newer ? news : known;
-    const figures = fresher ? news : known;
+    const { status, by, incarnation } = newer ? updates : known;
+    const stats = fresher ? updates : known;
     const changed = status !== known.status;
     const turned = (status === "alive") !== (known.status === "alive");
-    this.#members.set(news.nodeId, {
-      nodeId: news.nodeId,
+    this.#members.set(updates.nodeId, {
+      nodeId: updates.nodeId,
       status,
       by,
       incarnation,
-      version: figures.version,
-      epoch: figures.epoch,
-      load: figures.load,
+      version: stats.version,
+      epoch: stats.epoch,
+      load: stats.load,
       sinceMs: turned ? nowMs : known.sinceMs,
     });
-    this.#sendCounts.set(news.nodeId, 0);
+    this.#sendCounts.set(updates.nodeId, 0);
     return changed ? known.status : undefined;
   }
 

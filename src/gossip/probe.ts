@@ -8,7 +8,7 @@ export class Probe {
   readonly sequence: number;
   readonly #indirectAtMs: number;
   readonly #endAtMs: number;
-  #asked = false;
+  #requested = false;
   #helperCount = 0;
   #nackCount = 0;
 
@@ -30,11 +30,11 @@ export class Probe {
   }
 
   isIndirectDue(nowMs: number): boolean {
-    return !this.#asked && nowMs >= this.#indirectAtMs;
+    return !this.#requested && nowMs >= this.#indirectAtMs;
   }
 
   recordIndirectPings(count: number): void {
-    this.#asked = true;
+    this.#requested = true;
     this.#helperCount = count;
   }
 

@@ -93,8 +93,8 @@ export class JsonRoutes implements ApiDescription {
     const { bodySizeBytesMax = ADMIN_BODY_SIZE_BYTES_MAX } = route;
     const body = await bodies.read(request, headers.contentLength, bodySizeBytesMax);
     const document = await parseDocument(body, service.valueSizeBytesMax, new TimeSlices(clock));
-    const refused = principal && authorizeBody(route, document, principal);
-    if (refused !== undefined) return refused;
+    const rejected = principal && authorizeBody(route, document, principal);
+    if (rejected !== undefined) return rejected;
     const checked = (await this.#load()).get(route);
     assert(checked !== undefined, `${path} has no schema`);
     const response = await checked.handle(document, {

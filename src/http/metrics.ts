@@ -93,7 +93,7 @@ class Families {
 function addAll(families: Families, service: NodeService, isDetailed: boolean | undefined): void {
   const { meters } = service;
   const view = service.cluster();
-  const figures = service.stats();
+  const stats = service.stats();
   families.add(
     "histogram",
     "request_duration_seconds",
@@ -108,9 +108,9 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     "answers_total",
     "Responses by operation and HTTP status.",
     (name) =>
-      [...meters.answers].flatMap(([operation, answers]) =>
+      [...meters.answers].flatMap(([operation, responses]) =>
         Array.from(
-          answers,
+          responses,
           ([status, count]) => sample(name, count, { operation, status: String(status) }),
         )
       ),
@@ -159,53 +159,53 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     meters.transactionsFinished,
   );
   const gauge = families.gauge.bind(families);
-  gauge("requests_in_flight", "Requests in flight.", figures.requestsInFlight);
+  gauge("requests_in_flight", "Requests in flight.", stats.requestsInFlight);
   gauge("watchers", "Open watch streams.", meters.watchers);
-  gauge("log_bytes", "Size of the write-ahead log.", figures.logBytes);
+  gauge("log_bytes", "Size of the write-ahead log.", stats.logBytes);
   gauge(
     "disk_free_bytes",
     "Free disk space available to the data directory.",
-    figures.diskFreeBytes,
+    stats.diskFreeBytes,
   );
-  gauge("disk_low", "1 while writes are rejected because disk space is low.", figures.diskLow);
-  gauge("memory_bytes", "Resident memory of the process.", figures.memoryBytes);
+  gauge("disk_low", "1 while writes are rejected because disk space is low.", stats.diskLow);
+  gauge("memory_bytes", "Resident memory of the process.", stats.memoryBytes);
   gauge(
     "memory_max_bytes",
     "Memory limit at which writes that store values are rejected.",
-    figures.memory.maxBytes,
+    stats.memory.maxBytes,
   );
   gauge(
     "memory_fill_ratio",
     "Fraction in use of the memory limit or of one partition's capacity, whichever is higher.",
-    figures.memory.fill,
+    stats.memory.fill,
   );
   gauge(
     "memory_full",
     "1 while writes that store values are rejected because memory is full.",
-    figures.memory.isFull,
+    stats.memory.isFull,
   );
   gauge(
     "heap_bytes",
     "JavaScript heap in use, including garbage that has not been collected yet.",
-    figures.heapBytes,
+    stats.heapBytes,
   );
-  families.counter("cpu_seconds_total", "CPU time used by the process.", figures.cpuSeconds);
+  families.counter("cpu_seconds_total", "CPU time used by the process.", stats.cpuSeconds);
   gauge(
     "certificate_end_seconds",
     "Expiry of the TLS certificate presented to clients, as Unix time.",
-    figures.certificateEndsMs && figures.certificateEndsMs / 1000,
+    stats.certificateEndsMs && stats.certificateEndsMs / 1000,
   );
   gauge(
     "damaged_replicas",
     "Local replicas that lost acknowledged data and are waiting to be replaced.",
-    figures.damagedReplicas,
+    stats.damagedReplicas,
   );
   families.add(
     "gauge",
     "info",
     "Always 1. The version label is the node's Pontoon version.",
     (name) => [
-      sample(name, 1, { version: figures.version }),
+      sample(name, 1, { version: stats.version }),
     ],
   );
   gauge("map_epoch", "Epoch of the cluster map that this node has applied.", view.epoch);
@@ -216,11 +216,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     view.members.filter(({ reachable }) => !reachable).length,
   );
   gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
-  addLinks(families, figures.links);
-  addSums(gauge, view, figures.partitions);
+  addLinks(families, stats.links);
+  addSums(gauge, view, stats.partitions);
   if (!(isDetailed ?? view.partitions.length <= DETAILED_MAX)) return;
   addPartitions(families, view);
-  addReplicas(families, figures.partitions);
+  addReplicas(families, stats.partitions);
 }
 
 /**

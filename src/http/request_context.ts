@@ -14,7 +14,7 @@ export class RequestContext implements RouteContext, RequestClient {
   readonly gate: CallGate | undefined;
   readonly #request: Request;
   readonly #environment: RequestEnvironment | undefined;
-  #wasAsked = false;
+  #wasRequested = false;
 
   constructor(
     request: Request,
@@ -50,8 +50,8 @@ export class RequestContext implements RouteContext, RequestClient {
    * creating the abort signal for the many requests that finish before a second check.
    */
   get hasGone(): boolean {
-    if (this.#wasAsked) return this.signal.aborted;
-    this.#wasAsked = true;
+    if (this.#wasRequested) return this.signal.aborted;
+    this.#wasRequested = true;
     return false;
   }
 }

@@ -17,11 +17,11 @@ const DOCS_POLICY = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'no
 
 /** Creates a handler for a route that takes no query parameters. */
 function bare(
-  answer: (host: RouteHost, request: Request) => Response | Promise<Response>,
+  response: (host: RouteHost, request: Request) => Response | Promise<Response>,
 ): Handler {
   return (request, host, { query }) => {
     parseQuery(query, []);
-    return answer(host, request);
+    return response(host, request);
   };
 }
 
@@ -54,23 +54,23 @@ export const ready: Handler = bare(({ service }) => {
 });
 
 export const stoppable: Handler = bare(async ({ service }) => {
-  const answer = await service.stoppable();
-  return Response.json(answer, { status: answer.stoppable ? 200 : 503 });
+  const response = await service.stoppable();
+  return Response.json(response, { status: response.stoppable ? 200 : 503 });
 });
 
 export const cluster: Handler = bare(({ service }) => Response.json(service.cluster()));
 
 /** Handles `GET /metrics`. `partitions=true` or `false` forces per-partition metrics on or off. */
 export const metrics: Handler = async (_request, { service, watches }, { query }) => {
-  const wish = parseQuery(query, ["partitions"]).get("partitions");
-  if (wish !== undefined && wish !== "true" && wish !== "false") {
-    throw new RequestError("invalid-parameter", `partitions=${wish}: must be true or false`);
+  const options = parseQuery(query, ["partitions"]).get("partitions");
+  if (options !== undefined && options !== "true" && options !== "false") {
+    throw new RequestError("invalid-parameter", `partitions=${options}: must be true or false`);
   }
   service.meters.watchers = watches.count;
   const { renderPrometheusText: metricsDocument } = await import("./metrics.ts");
   const { contentType, text } = await metricsDocument(
     service,
-    wish === undefined ? undefined : wish === "true",
+    options === undefined ? undefined : options === "true",
   );
   return new Response(text, { headers: { "content-type": contentType } });
 };
@@ -101,9 +101,9 @@ export const hashes: Handler = async (request, { service }, { path, query }) => 
     throw new RequestError("invalid-parameter", "applied requires the partition parameter");
   }
   const wanted = partition === undefined ? undefined : { partition, applied: applied ?? 0 };
-  const answer = await service.stateHashes(wanted, { forward: "never", timeoutMs });
-  if (!answer.ok) return failureResponse(answer, path, false);
-  return Response.json({ node: answer.nodeId, partitions: answer.partitions });
+  const response = await service.stateHashes(wanted, { forward: "never", timeoutMs });
+  if (!response.ok) return failureResponse(response, path, false);
+  return Response.json({ node: response.nodeId, partitions: response.partitions });
 };
 
 function parseIntegerParameter(

@@ -177,13 +177,13 @@ export class Databases {
     }
     const next = nextGeneration(found, clusterId);
     const key = database.generationKey;
-    const answer = await this.through(this.#shared.service).#commit(database, {
+    const response = await this.through(this.#shared.service).#commit(database, {
       kind: "txn",
       compares: [{ target: "revision", key, operator: "=", revision: record?.revision ?? 0 }],
       then: [{ kind: "put", key, value: encodeGeneration(next), contentType: "text/plain" }],
       else: [{ kind: "get", key }],
     });
-    const { result } = answer.applied;
+    const { result } = response.applied;
     if (result.kind === "txn" && result.succeeded) {
       this.#shared.generations.set(database.name, next);
       return next;
@@ -206,7 +206,7 @@ export class Databases {
     { client, inPlace }: ReadOptions = {},
   ): Promise<ReadManyResponse> {
     const { service } = this.#options;
-    const answer = await service.readMany(service.partitionOf(database.generationKey), {
+    const response = await service.readMany(service.partitionOf(database.generationKey), {
       keys,
       ranges: ranges.map(({ start, end, limit, reverse }) => ({
         start: database.key(start),
@@ -216,8 +216,8 @@ export class Databases {
       })),
       inPlace,
     }, this.#request(client));
-    if (!answer.ok) throw toKvConnectError({ ...answer, outcome: "none" });
-    return answer;
+    if (!response.ok) throw toKvConnectError({ ...response, outcome: "none" });
+    return response;
   }
 
   /** Reads all ranges at one applied index. Throws `KvConnectError`. */
@@ -240,18 +240,18 @@ export class Databases {
     const single = ranges.filter(isKey);
     const keys = [database.generationKey, ...single.map(({ start }) => database.key(start))];
     const wide = ranges.filter((range) => !isKey(range) && range.start < range.end);
-    const answer = await this.#read(database, keys, wide, options);
-    const [generationRecord, ...records] = answer.records;
+    const response = await this.#read(database, keys, wide, options);
+    const [generationRecord, ...records] = response.records;
     const { generation } = await this.#current(database, generationRecord);
     let key = 0;
     let range = 0;
     return {
-      partition: answer.partition,
-      appliedIndex: answer.appliedIndex,
-      release: answer.release,
-      ranges: ranges.map((asked) => {
-        if (!isKey(asked)) {
-          const found = asked.start < asked.end ? answer.ranges[range++] : [];
+      partition: response.partition,
+      appliedIndex: response.appliedIndex,
+      release: response.release,
+      ranges: ranges.map((requested) => {
+        if (!isKey(requested)) {
+          const found = requested.start < requested.end ? response.ranges[range++] : [];
           return found.map((record) => database.entry(record, generation));
         }
         const record = records[key++];
@@ -293,11 +293,11 @@ export class Databases {
     if (session === undefined) {
       this.#shared.sessions.set(partition, session = new WriteSession(random));
     }
-    const answer: WriteResponse | Failure = await session.run((idempotency) =>
+    const response: WriteResponse | Failure = await session.run((idempotency) =>
       service.write(command, idempotency, this.#request())
     );
-    if (!answer.ok) throw toKvConnectError(answer);
-    return answer;
+    if (!response.ok) throw toKvConnectError(response);
+    return response;
   }
 
   /**
@@ -333,7 +333,7 @@ export class Databases {
         operator: "=",
         revision: record?.revision ?? 0,
       }));
-      const answer = await this.#commit(database, {
+      const response = await this.#commit(database, {
         kind: "txn",
         compares: [
           { target: "value", key, operator: "=", value: encodeGeneration(owned) },
@@ -347,7 +347,7 @@ export class Databases {
         })),
         onFailure: "undo",
       });
-      const { result } = answer.applied;
+      const { result } = response.applied;
       if (result.kind === "txn-failed") {
         if (result.error === "key-exists") {
           throw new KvConnectError(503, "Not applied: the versionstamped key already exists");

@@ -193,23 +193,23 @@ export class KvConnectRoutes {
       const found = await databases.read(database, ranges);
       return messageResponse(snapshotReadOutput(found.ranges).next().value);
     }
-    const answer = await this.#begin(client, sizeBytes);
+    const response = await this.#begin(client, sizeBytes);
     try {
       const found = await databases.read(database, ranges, { client, inPlace: true });
-      answer.signal.addEventListener("abort", () => found.release?.());
+      response.signal.addEventListener("abort", () => found.release?.());
       const entries = found.ranges.flat();
-      answer.shrink(entries.reduce((sum, { valueLength }) => sum + valueLength, 0));
-      return messageResponse(await answer.body(snapshotReadOutput(found.ranges)));
+      response.shrink(entries.reduce((sum, { valueLength }) => sum + valueLength, 0));
+      return messageResponse(await response.body(snapshotReadOutput(found.ranges)));
     } catch (error) {
-      answer.end();
+      response.end();
       throw error;
     }
   }
 
   async #begin(client: RequestClient, sizeBytes: number): Promise<StreamedResponse> {
     const { answers, requestTimeoutMs } = this.#options;
-    const answer = await answers.begin(client, sizeBytes, requestTimeoutMs);
-    if (answer !== undefined) return answer;
+    const response = await answers.begin(client, sizeBytes, requestTimeoutMs);
+    if (response !== undefined) return response;
     throw new KvConnectError(
       503,
       "Not applied: too many large responses are waiting for clients to read them",
@@ -226,21 +226,21 @@ export class KvConnectRoutes {
     if (this.#watchCount >= KV_CONNECT_WATCHES_MAX) {
       throw new KvConnectError(503, "Not applied: this node has too many watches");
     }
-    const answer = await this.#begin(client, readSizeMax([{ limit: keys.length }]));
+    const response = await this.#begin(client, readSizeMax([{ limit: keys.length }]));
     this.#watchCount++;
-    answer.signal.addEventListener("abort", () => this.#watchCount--);
+    response.signal.addEventListener("abort", () => this.#watchCount--);
     try {
       const databases = this.#databases.through(service);
       const first = await databases.readKeys(database, keys, { client });
       const host = { databases, service, clock: this.#options.clock };
-      const frames = watchFrames(host, database, keys, first, answer);
-      const forget = service.onStopping(() => answer.finish());
-      answer.signal.addEventListener("abort", forget);
-      return new Response(answer.stream(frames), {
+      const frames = watchFrames(host, database, keys, first, response);
+      const forget = service.onStopping(() => response.finish());
+      response.signal.addEventListener("abort", forget);
+      return new Response(response.stream(frames), {
         headers: { "content-type": "application/octet-stream", "cache-control": "no-store" },
       });
     } catch (error) {
-      answer.end();
+      response.end();
       throw error;
     }
   }

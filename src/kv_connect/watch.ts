@@ -25,7 +25,7 @@ export interface WatchHost {
 }
 
 /**
- * Yields a watch's frames until the response ends, and reports the buffered bytes to `answer`.
+ * Yields a watch's frames until the response ends, and reports the buffered bytes to `response`.
  * `now` is the initial state of the keys.
  */
 export async function* watchFrames(
@@ -33,10 +33,10 @@ export async function* watchFrames(
   database: Database,
   keys: readonly string[],
   now: Snapshot | undefined,
-  answer: Pick<StreamedResponse, "signal" | "hold">,
+  response: Pick<StreamedResponse, "signal" | "hold">,
 ): AsyncGenerator<Uint8Array<ArrayBuffer>, void> {
   const { clock } = host;
-  const { signal } = answer;
+  const { signal } = response;
   const bell = new WakeupEvent(clock);
   signal.addEventListener("abort", () => bell.notify());
   let sent: string | undefined;
@@ -54,9 +54,9 @@ export async function* watchFrames(
       if (state === sent) continue;
       sent = state;
       sentMs = clock.monotonicMs();
-      answer.hold(entries.reduce((sum, entry) => sum + (entry?.valueLength ?? 0), 0));
+      response.hold(entries.reduce((sum, entry) => sum + (entry?.valueLength ?? 0), 0));
       yield watchFrame(entries);
-      answer.hold(0);
+      response.hold(0);
     } else if (hasChanged) {
       hasChanged = false;
       readAgain(host, database, keys, signal).then((snapshot) => {

@@ -57,8 +57,8 @@ export class NodeMetrics {
 
   answered(operation: Operation, status: number, durationMs: number): void {
     this.requests[operation].observeMs(durationMs);
-    const answers = this.answers.get(operation)!;
-    answers.set(status, (answers.get(status) ?? 0) + 1);
+    const responses = this.answers.get(operation)!;
+    responses.set(status, (responses.get(status) ?? 0) + 1);
   }
 
   refused(reason: string): void {

@@ -88,11 +88,11 @@ export function readPageRequest(reader: BytesReader): PageQuery {
   };
 }
 
-export function encodePageResponse(answer: PageResponse | Failure): Uint8Array<ArrayBuffer> {
-  if (!answer.ok) return encodeResponse(answer, (writer) => writer);
-  const { records } = answer;
+export function encodePageResponse(response: PageResponse | Failure): Uint8Array<ArrayBuffer> {
+  if (!response.ok) return encodeResponse(response, (writer) => writer);
+  const { records } = response;
   const types = indexContentTypes(records);
-  return encodeResponse({ ...answer, ...describeRecords(records, types) }, (writer) => {
+  return encodeResponse({ ...response, ...describeRecords(records, types) }, (writer) => {
     for (const record of records) writeRecord(writer, record, types);
     return writer;
   });

@@ -1,5 +1,5 @@
 // Wire format of multi-key reads and read validation between nodes. A response is split into
-// pieces, each ending with the record that reaches `TOGETHER_PIECE_BYTES`. Numbers are big-endian.
+// pieces, each ending with the record that reaches `READ_MANY_PIECE_BYTES`. Numbers are big-endian.
 //
 //   request:   kind u8 = 11 | partition u32 | keys: u16 count, keys | ranges: u8 count, then per range
 //              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
@@ -13,7 +13,7 @@
 
 import { type BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
-import { TOGETHER_PIECE_BYTES } from "../base/limits.ts";
+import { READ_MANY_PIECE_BYTES } from "../base/limits.ts";
 import {
   copiedValue,
   readStoredBytes,
@@ -123,7 +123,7 @@ export function readUnchangedRequest(reader: BytesReader): ReadSet {
 export function pieceLength(items: Items, from: number): number {
   let sizeBytes = 0;
   let at = from;
-  for (; at < items.length && sizeBytes < TOGETHER_PIECE_BYTES; at++) {
+  for (; at < items.length && sizeBytes < READ_MANY_PIECE_BYTES; at++) {
     const item = items[at];
     if (item === undefined) sizeBytes++;
     else sizeBytes += recordSizeBytes(item) + RECORD_OVERHEAD_BYTES;

@@ -91,11 +91,11 @@ export class ResponseBudget {
     if (this.#waiting.size >= ANSWERS_WAITING_MAX) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(timeoutMs, () => settle(undefined));
-      const settle = (answer: StreamedResponse | undefined) => {
+      const settle = (response: StreamedResponse | undefined) => {
         this.#waiting.delete(waiting);
         timer.cancel();
         client.signal.removeEventListener("abort", leave);
-        resolve(answer);
+        resolve(response);
       };
       const leave = () => settle(undefined);
       client.signal.addEventListener("abort", leave);
@@ -120,9 +120,9 @@ export class ResponseBudget {
    * whether they fit.
    */
   #evictUnread(client: RequestClient, sizeBytes: number): boolean {
-    for (const answer of this.#unread) {
-      if (this.#clock.monotonicMs() - answer.unreadSinceMs < ANSWER_YIELDS_MS) return false;
-      answer.abort();
+    for (const response of this.#unread) {
+      if (this.#clock.monotonicMs() - response.unreadSinceMs < ANSWER_YIELDS_MS) return false;
+      response.abort();
       if (this.#hasCapacity(client, sizeBytes)) return true;
     }
     return false;
@@ -131,16 +131,16 @@ export class ResponseBudget {
   #admit(client: RequestClient, sizeBytes: number): StreamedResponse {
     this.#count(client.name, sizeBytes);
     return new StreamedResponse(client.name, sizeBytes, {
-      turn: (answer) => this.#turn(answer),
+      turn: (response) => this.#turn(response),
       count: (name, change) => this.#count(name, change),
-      read: (answer) => void this.#unread.delete(answer),
-      over: (answer) => {
-        this.#unread.delete(answer);
-        if (this.#turnOf === answer) this.#turnOf = undefined;
+      read: (response) => void this.#unread.delete(response),
+      over: (response) => {
+        this.#unread.delete(response);
+        if (this.#turnOf === response) this.#turnOf = undefined;
       },
-      unread: (answer) => {
-        answer.unreadSinceMs = this.#clock.monotonicMs();
-        this.#unread.add(answer);
+      unread: (response) => {
+        response.unreadSinceMs = this.#clock.monotonicMs();
+        this.#unread.add(response);
         this.#sweep ??= this.#clock.setTimer(SWEEP_MS, () => this.#endStalled());
       },
     });
@@ -161,12 +161,12 @@ export class ResponseBudget {
    * Waits until `answer` may produce a chunk. Only one response does so per turn of the event loop;
    * otherwise all other work would wait for one chunk from every response.
    */
-  #turn(answer: StreamedResponse): Promise<void> | undefined {
-    if (this.#turnOf === answer) return undefined;
+  #turn(response: StreamedResponse): Promise<void> | undefined {
+    if (this.#turnOf === response) return undefined;
     if (this.#turnOf !== undefined) {
-      return new Promise((go) => this.#turns.push({ answer, go }));
+      return new Promise((go) => this.#turns.push({ answer: response, go }));
     }
-    this.#turnOf = answer;
+    this.#turnOf = response;
     this.#endTurnLater();
     return undefined;
   }
@@ -185,10 +185,10 @@ export class ResponseBudget {
   #endStalled(): void {
     this.#sweep = undefined;
     const nowMs = this.#clock.monotonicMs();
-    for (const answer of this.#unread) {
+    for (const response of this.#unread) {
       const limitMs = this.#waiting.size > 0 ? ANSWER_YIELDS_MS : ANSWER_STALLED_MS_MAX;
-      if (nowMs - answer.unreadSinceMs < limitMs) break;
-      answer.abort();
+      if (nowMs - response.unreadSinceMs < limitMs) break;
+      response.abort();
     }
     if (this.#unread.size > 0) {
       this.#sweep = this.#clock.setTimer(SWEEP_MS, () => this.#endStalled());

@@ -52,10 +52,10 @@ export function readEventsRequest(reader: BytesReader): EventsRequest {
   return { position, waitMs, filter: { ...filter, documents } };
 }
 
-export function encodeEventsResponse(answer: EventsResponse | Failure): Uint8Array<ArrayBuffer> {
-  if (!answer.ok) return encodeResponse(answer, (writer) => writer);
-  const { events } = answer;
-  return encodeResponse({ ...answer, events: undefined, eventCount: events.length }, (writer) => {
+export function encodeEventsResponse(response: EventsResponse | Failure): Uint8Array<ArrayBuffer> {
+  if (!response.ok) return encodeResponse(response, (writer) => writer);
+  const { events } = response;
+  return encodeResponse({ ...response, events: undefined, eventCount: events.length }, (writer) => {
     for (const event of events) writeEvent(writer, event);
     return writer;
   });

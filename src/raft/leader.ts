@@ -6,7 +6,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/ids.ts";
-import { confChangeRefusal } from "./membership.ts";
+import { validateConfChange } from "./membership.ts";
 import { type Progress, ProgressState } from "./progress.ts";
 import type { Raft } from "./raft.ts";
 import { acknowledgeReads, leaderRead } from "./read_only.ts";
@@ -86,7 +86,7 @@ export function propose(raft: Raft, proposals: readonly Proposal[]): StepError |
   const pendingConfIndex = raft.pendingConfIndex;
   for (let i = 0; i < proposals.length; i++) {
     if (proposals[i].type === EntryType.Normal) continue;
-    if (confChangeRefusal(raft, proposals[i]) === null) {
+    if (validateConfChange(raft, proposals[i]) === null) {
       raft.pendingConfIndex = raft.log.lastIndex() + 1 + i;
     } else {
       if (taken === proposals) taken = proposals.slice();

@@ -22,7 +22,7 @@ import { toConfState } from "./tracker.ts";
 import { type ConfState, EntryType, NONE, Role, type SnapshotMetadata } from "./types.ts";
 
 /** Returns the reason that the leader must reject this change, or null if it is acceptable. */
-export function confChangeRefusal(
+export function validateConfChange(
   raft: Raft,
   proposal: { readonly type: EntryType; readonly data: Uint8Array },
 ): string | null {

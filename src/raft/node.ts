@@ -8,7 +8,7 @@ import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import { type AnyConfChange, encodeConfChange } from "./conf_change.ts";
 import type { RaftConfig, ResolvedConfig } from "./config.ts";
 import { type Proposal, propose } from "./leader.ts";
-import { applyConfChange, confChangeRefusal } from "./membership.ts";
+import { applyConfChange, validateConfChange } from "./membership.ts";
 import { greetLeader, quiesce, wake } from "./quiescence.ts";
 import { Raft } from "./raft.ts";
 import { leaderRead } from "./read_only.ts";
@@ -58,11 +58,11 @@ export class RawNode {
   readonly #async: boolean;
   readonly #appliesUnstable: boolean;
   // State as of the previous `Ready`, used to report only changes.
-  #toldLeader: ReplicaId;
-  #toldRole: Role;
-  #toldTerm: Term;
-  #toldVote: ReplicaId;
-  #toldCommit: LogIndex;
+  #prevLeader: ReplicaId;
+  #prevRole: Role;
+  #prevTerm: Term;
+  #prevVote: ReplicaId;
+  #prevCommit: LogIndex;
   /**
    * Messages to step in `advance()`, or null if no `Ready` is outstanding. Used only in synchronous
    * mode.
@@ -75,11 +75,11 @@ export class RawNode {
     this.#raft = raft;
     this.#async = raft.config.asyncStorageWrites;
     this.#appliesUnstable = raft.config.appliesUnstable;
-    this.#toldLeader = raft.leader;
-    this.#toldRole = raft.role;
-    this.#toldTerm = raft.term;
-    this.#toldVote = raft.vote;
-    this.#toldCommit = raft.log.committed;
+    this.#prevLeader = raft.leader;
+    this.#prevRole = raft.role;
+    this.#prevTerm = raft.term;
+    this.#prevVote = raft.vote;
+    this.#prevCommit = raft.log.committed;
   }
 
   get id(): ReplicaId {
@@ -214,12 +214,12 @@ export class RawNode {
   proposeConfChange(change: AnyConfChange): ProposeResult {
     const type = change.kind === "v1" ? EntryType.ConfChange : EntryType.ConfChangeV2;
     const proposal = { type, data: encodeConfChange(change) };
-    const refusal = this.#raft.role === Role.Leader
-      ? confChangeRefusal(this.#raft, proposal)
+    const rejection = this.#raft.role === Role.Leader
+      ? validateConfChange(this.#raft, proposal)
       : null;
     const result = this.#propose([proposal]);
-    return refusal !== null && result.kind === "appended"
-      ? { kind: "refused", reason: refusal }
+    return rejection !== null && result.kind === "appended"
+      ? { kind: "refused", reason: rejection }
       : result;
   }
 
@@ -328,13 +328,13 @@ export class RawNode {
   }
 
   #softStateChanged(): boolean {
-    return this.#raft.leader !== this.#toldLeader || this.#raft.role !== this.#toldRole;
+    return this.#raft.leader !== this.#prevLeader || this.#raft.role !== this.#prevRole;
   }
 
   #hardStateChanged(): boolean {
     const raft = this.#raft;
-    return raft.log.committed !== this.#toldCommit || raft.term !== this.#toldTerm ||
-      raft.vote !== this.#toldVote;
+    return raft.log.committed !== this.#prevCommit || raft.term !== this.#prevTerm ||
+      raft.vote !== this.#prevVote;
   }
 
   /** Returns all pending work. The caller must process it as described in {@linkcode Ready}. */
@@ -351,8 +351,8 @@ export class RawNode {
     const entries = unstable.nextEntries();
     const snapshot = unstable.nextSnapshot();
     const committedEntries = log.nextCommitted(this.#appliesUnstable);
-    const mustSync = entries.length > 0 || raft.term !== this.#toldTerm ||
-      raft.vote !== this.#toldVote;
+    const mustSync = entries.length > 0 || raft.term !== this.#prevTerm ||
+      raft.vote !== this.#prevVote;
     const readStates = raft.readStates.length > 0 ? raft.readStates : NO_READ_STATES;
     const messages = raft.messages;
 
@@ -388,11 +388,11 @@ export class RawNode {
   /** Records that all pending work has been returned to the caller. */
   #accept(committedEntries: readonly Entry[]): void {
     const raft = this.#raft;
-    this.#toldLeader = raft.leader;
-    this.#toldRole = raft.role;
-    this.#toldTerm = raft.term;
-    this.#toldVote = raft.vote;
-    this.#toldCommit = raft.log.committed;
+    this.#prevLeader = raft.leader;
+    this.#prevRole = raft.role;
+    this.#prevTerm = raft.term;
+    this.#prevVote = raft.vote;
+    this.#prevCommit = raft.log.committed;
     raft.messages = [];
     raft.messagesAfterAppend = [];
     if (raft.readStates.length > 0) raft.readStates = [];

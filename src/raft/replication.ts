@@ -112,11 +112,11 @@ function handleRejection(raft: Raft, progress: Progress, message: Message): void
 }
 
 function handleAcknowledgement(raft: Raft, progress: Progress, message: Message): void {
-  const news = progress.maybeUpdate(message.index);
+  const updates = progress.maybeUpdate(message.index);
   // In the Probe state, an acknowledgement of `match` is still useful: it shows that the logs
   // match.
   const met = progress.match === message.index && progress.state === ProgressState.Probe;
-  if (!news && !met) return;
+  if (!updates && !met) return;
 
   switch (progress.state) {
     case ProgressState.Probe:

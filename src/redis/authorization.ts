@@ -108,8 +108,8 @@ export function admit(
   const { principal } = client;
   if (!isProvenNow || principal === undefined) throw new CommandError(NO_AUTH);
   checkRights(principal, command, words);
-  const refusal = access.begin(principal);
-  if (refusal !== undefined) throw new CommandError(`TRYAGAIN ${refusal}`);
+  const rejection = access.begin(principal);
+  if (rejection !== undefined) throw new CommandError(`TRYAGAIN ${rejection}`);
   return principal;
 }
 
@@ -120,8 +120,8 @@ export function admit(
 export function countMalformed(client: Client, server: Server): void {
   const { access } = server;
   if (!isAuthenticated(client, server) || client.principal === undefined) return;
-  const refusal = access.begin(client.principal);
-  if (refusal !== undefined) throw new CommandError(`TRYAGAIN ${refusal}`);
+  const rejection = access.begin(client.principal);
+  if (rejection !== undefined) throw new CommandError(`TRYAGAIN ${rejection}`);
   access.end(client.principal);
 }
 

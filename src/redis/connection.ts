@@ -237,9 +237,9 @@ export class ClientConnection implements ConnectionHandle {
       while (this.#replies.length > 0) {
         this.#stalledSinceMs = this.#context.clock.monotonicMs();
         this.#countHeld();
-        const answers = this.#replies.take();
-        await this.#connection.write(answers);
-        this.#context.tally.counts.writtenBytes += answers.length;
+        const results = this.#replies.take();
+        await this.#connection.write(results);
+        this.#context.tally.counts.writtenBytes += results.length;
         // Write one piece per event-loop turn, so that a large reply does not block other clients.
         if (this.#replies.length > 0) {
           await new Promise<void>((go) => this.#context.clock.defer(go));

@@ -30,10 +30,10 @@ export async function flushPartition(
     if (page.records.length > 0) {
       const then = page.records.map(({ key }) => ({ kind: "delete", key }) as const);
       const command = { kind: "txn", compares: [], then, else: [] } as const;
-      const answer = await service.write(command, undefined, options);
-      if (!answer.ok) {
-        outcome.recordFailure(answer);
-        return answer;
+      const result = await service.write(command, undefined, options);
+      if (!result.ok) {
+        outcome.recordFailure(result);
+        return result;
       }
       outcome.recordEffect();
     }

@@ -18,7 +18,7 @@ export const ELECTION_TICKS = 10;
 const HEARTBEAT_TICKS = 2;
 
 /**
- * Creates a Raft core. `applied` is the state machine's applied index, and `patience` multiplies
+ * Creates a Raft core. `applied` is the state machine's applied index, and `timeout` multiplies
  * the election timeout.
  */
 export function createRawNode(
@@ -26,11 +26,11 @@ export function createRawNode(
   storage: Storage,
   applied: LogIndex,
   random: Random,
-  patience = 1,
+  timeout = 1,
 ): RawNode {
   const core = new RawNode({
     id,
-    electionTicks: ELECTION_TICKS * patience,
+    electionTicks: ELECTION_TICKS * timeout,
     heartbeatTicks: HEARTBEAT_TICKS,
     storage,
     applied,

@@ -44,15 +44,15 @@ export interface ProposedEntry<P> {
 /** Packs a queue of proposals into entries, preserving their order. */
 export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEntry<P>[] {
   const entries: ProposedEntry<P>[] = [];
-  let gatherer = new BatchedEntryBuilder();
+  let batcher = new BatchedEntryBuilder();
   let parts: Part<P>[] = [];
   const close = () => {
     if (parts.length === 0) return;
     const [{ proposal: { envelopes }, first, count }] = parts;
     // A single command needs no batch wrapper.
     const alone = parts.length === 1 && count === 1 ? envelopes?.[first] : undefined;
-    entries.push({ data: alone ?? gatherer.take(), isShared: alone === undefined, parts });
-    gatherer = new BatchedEntryBuilder();
+    entries.push({ data: alone ?? batcher.take(), isShared: alone === undefined, parts });
+    batcher = new BatchedEntryBuilder();
     parts = [];
   };
   for (const proposal of queue) {
@@ -65,13 +65,13 @@ export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEn
       const { envelopes } = proposal;
       for (let place = 0; place < count; place++) {
         const envelope = envelopes[place];
-        if (!gatherer.admits(envelope, 0, envelope.length)) {
+        if (!batcher.admits(envelope, 0, envelope.length)) {
           if (place > first) parts.push({ proposal, first, count: place - first });
           close();
-          gatherer.admits(envelope, 0, envelope.length);
+          batcher.admits(envelope, 0, envelope.length);
           first = place;
         }
-        gatherer.add(envelope, 0, envelope.length, true);
+        batcher.add(envelope, 0, envelope.length, true);
       }
       parts.push({ proposal, first, count: count - first });
     } else {
@@ -81,17 +81,17 @@ export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEn
       for (let place = 0; place < count; place++) {
         const before = change.end;
         change.next();
-        if (gatherer.admits(data, change.start, change.end)) continue;
+        if (batcher.admits(data, change.start, change.end)) continue;
         if (place > first) {
-          gatherer.add(data, start, before, false);
+          batcher.add(data, start, before, false);
           parts.push({ proposal, first, count: place - first });
         }
         close();
-        gatherer.admits(data, change.start, change.end);
+        batcher.admits(data, change.start, change.end);
         first = place;
         start = before;
       }
-      gatherer.add(data, start, change.end, false);
+      batcher.add(data, start, change.end, false);
       parts.push({ proposal, first, count: count - first });
     }
   }

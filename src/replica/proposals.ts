@@ -403,8 +403,8 @@ export class Proposals<Result> {
   }
 
   /** Fails all proposals: queued proposals as not applied, and appended proposals as unknown. */
-  stop(refusal: ProposalRejection): void {
-    this.reject(this.take(), refusal);
+  stop(rejection: ProposalRejection): void {
+    this.reject(this.take(), rejection);
     this.#failAsUnknown(() => true, "the replica stopped before the entry committed");
   }
 }

@@ -136,11 +136,11 @@ export class Reads {
   /** Rejects all unconfirmed reads after a loss of leadership. Confirmed reads remain valid. */
   lostLeadership(): void {
     const rounds = this.#rounds;
-    const refused = rounds.flatMap(({ reads }) => reads).concat(this.#queue);
+    const rejected = rounds.flatMap(({ reads }) => reads).concat(this.#queue);
     this.#rounds = [];
     this.#queue = [];
     for (const { over } of rounds) over();
-    settleAll(refused, "not-leader");
+    settleAll(rejected, "not-leader");
   }
 
   /** Fails the reads whose deadline has passed. */

@@ -474,11 +474,11 @@ export class Replica<Result = unknown> {
   #handle(ready: Ready): void {
     if (ready.softState !== null || ready.hardState !== null) this.#noteLeadership(ready);
     for (const { context, index } of ready.readStates) {
-      const beganMs = this.#reads.confirmed(context, index, this.#appliedIndex);
-      if (beganMs === undefined) continue;
+      const startedMs = this.#reads.confirmed(context, index, this.#appliedIndex);
+      if (startedMs === undefined) continue;
       const nowMs = this.#options.clock.monotonicMs();
-      this.times.confirmed(beganMs, nowMs);
-      this.#options.observer.onReadIndex?.(nowMs - beganMs);
+      this.times.confirmed(startedMs, nowMs);
+      this.#options.observer.onReadIndex?.(nowMs - startedMs);
     }
     for (const message of ready.messages) {
       if (message.to === LOCAL_APPEND_THREAD) this.#append(message);

@@ -61,8 +61,8 @@ export class StageTimings {
   }
 
   /** Records a confirmed ReadIndex round. */
-  confirmed(beganMs: number, nowMs: number): void {
-    this.#rounds[this.#roundCount++ % ROUNDS_KEPT] = { beganMs, confirmedMs: nowMs };
+  confirmed(startedMs: number, nowMs: number): void {
+    this.#rounds[this.#roundCount++ % ROUNDS_KEPT] = { beganMs: startedMs, confirmedMs: nowMs };
   }
 
   /** Returns the batch that contains `index`, if it is still retained. */

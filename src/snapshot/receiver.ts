@@ -105,7 +105,7 @@ export class SnapshotReceiver {
   async #onOffer(from: string, offer: Offer, reply: Incoming["reply"]): Promise<void> {
     const { store, clock, isWanted } = this.#options;
     const { metadata, transfer } = offer;
-    const refuse = (reason: Reject["reason"]) => reply({ kind: "refuse", transfer, reason });
+    const reject = (reason: Reject["reason"]) => reply({ kind: "refuse", transfer, reason });
     const earlier = this.#incoming.get(metadata.group);
     if (earlier !== undefined) {
       this.#drop(earlier);
@@ -115,11 +115,11 @@ export class SnapshotReceiver {
         earlier.reply({ kind: "refuse", transfer: earlier.offer.transfer, reason: "busy" });
       }
     }
-    if (!isWanted(metadata)) return refuse("not-wanted");
-    if (!this.#hasCapacity()) return refuse("busy");
+    if (!isWanted(metadata)) return reject("not-wanted");
+    if (!this.#hasCapacity()) return reject("busy");
     const path = store.partPath(metadata);
     store.removeParts(metadata.group, path);
-    if (store.disk.freeBytes() < offer.sizeBytes) return refuse("no-space");
+    if (store.disk.freeBytes() < offer.sizeBytes) return reject("no-space");
     const { offset, chain } = await this.#resume(path, metadata);
     const incoming: Incoming = {
       from,

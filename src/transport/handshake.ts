@@ -210,13 +210,13 @@ class HandshakeChannel {
     await this.#connection.write(singleFrame(type, payload));
   }
 
-  /** Sends a frame and returns the payload of the response, which must have type `answerType`. */
-  async exchange(type: number, payload: Uint8Array, answerType: number): Promise<Uint8Array> {
+  /** Sends a frame and returns the payload of the response, which must have type `responseType`. */
+  async exchange(type: number, payload: Uint8Array, responseType: number): Promise<Uint8Array> {
     const sentMs = this.#clock.monotonicMs();
     await this.send(type, payload);
-    const answer = await this.receive(answerType);
+    const response = await this.receive(responseType);
     this.roundTripMs = this.#clock.monotonicMs() - sentMs;
-    return answer;
+    return response;
   }
 
   /**

@@ -129,7 +129,7 @@ export class InboundLink {
         const sentMs = readTime(reader);
         const wallMs = readTime(reader);
         reader.end();
-        return this.#answerPing(sentMs, wallMs);
+        return this.#responsePing(sentMs, wallMs);
       }
       case FrameType.Void:
         return;
@@ -138,7 +138,7 @@ export class InboundLink {
     }
   }
 
-  #answerPing(sentMs: number, wallMs: number): void {
+  #responsePing(sentMs: number, wallMs: number): void {
     this.#transit.latenessMs(sentMs, this.#heardMs);
     this.#wallOffsetMs = wallMs - this.#environment.clock.wallMs();
     if (this.#ponging) return; // a pong is still being written, so skip this ping

@@ -202,14 +202,14 @@ export class OutboundLink {
     repeatable: boolean,
     settle: (result: CallResult) => void,
   ): void {
-    const refuse = (reason: string) => settle({ kind: "not-sent", reason });
+    const reject = (reason: string) => settle({ kind: "not-sent", reason });
     const standing = this.#established;
-    if (standing === null) return refuse("no link to the peer");
-    if (!(budgetMs > 0)) return refuse("the deadline has passed");
+    if (standing === null) return reject("no link to the peer");
+    if (!(budgetMs > 0)) return reject("the deadline has passed");
     const payloadBytes = REQUEST_FIXED_BYTES + body.length;
-    if (payloadBytes > PEER_FRAME_SIZE_BYTES_MAX) return refuse("too large for a peer link");
+    if (payloadBytes > PEER_FRAME_SIZE_BYTES_MAX) return reject("too large for a peer link");
     const batch = standing.queue.batchFor(payloadBytes);
-    if (batch === undefined) return refuse("the send queue to the peer is full");
+    if (batch === undefined) return reject("the send queue to the peer is full");
     const nowMs = this.#environment.clock.monotonicMs();
     const frame = { sequence, budgetMs, sentMonotonicMs: nowMs, body };
     const frameOffset = writeRequest(batch.frames, frame);
@@ -382,12 +382,12 @@ export class OutboundLink {
     this.#version = older ?? supportedVersions(this.#environment).newest;
     if (older !== undefined) return this.#dial(address);
     const reason = errorMessage(cause);
-    const refused = cause instanceof HandshakeError;
-    const level = this.#lastFailure === reason ? "debug" : refused ? "warn" : "info";
+    const rejected = cause instanceof HandshakeError;
+    const level = this.#lastFailure === reason ? "debug" : rejected ? "warn" : "info";
     this.#lastFailure = reason;
     this.#log(level, "cannot link to peer", { event: "peer.link_failed", address, reason });
     this.#exitIfSuperseded(cause);
-    this.#scheduleRetry(refused ? REJECTED_BACKOFF_MS : 0);
+    this.#scheduleRetry(rejected ? REJECTED_BACKOFF_MS : 0);
   }
 
   /**

@@ -29,9 +29,9 @@ export class RejectionLog {
     const nowMs = this.#clock.monotonicMs();
     // The key excludes the reason text, because the remote side can control it.
     const same = `${remote.replace(/:\d+$/, "")} ${code}`;
-    const told = this.#warnings.get(same);
-    if (told !== undefined && nowMs - told.atMs < REPEATED_AFTER_MS) {
-      told.count++;
+    const reported = this.#warnings.get(same);
+    if (reported !== undefined && nowMs - reported.atMs < REPEATED_AFTER_MS) {
+      reported.count++;
       this.#log.log("debug", "peer connection refused", {
         event: "peer.connection_rejected",
         remote,
@@ -45,7 +45,7 @@ export class RejectionLog {
       this.#warnings.delete(this.#warnings.keys().next().value!);
     }
     this.#warnings.set(same, { atMs: nowMs, count: 0 });
-    const repeated = told?.count ?? 0;
+    const repeated = reported?.count ?? 0;
     const fields = { remote, code, reason, ...(repeated === 0 ? {} : { repeated }) };
     this.#log.log("warn", "peer connection refused", {
       event: "peer.connection_rejected",

@@ -85,50 +85,50 @@ export class RequestServer {
       return;
     }
     const deadlineMs = this.#environment.clock.monotonicMs() + budgetMs;
-    const answer = (status: number, body: Uint8Array) => {
+    const response = (status: number, body: Uint8Array) => {
       const send = () => this.#respond(nodeId, bootNonce, sequence, status, body);
       if (send()) return true;
       if (body.length > BUFFERED_RESPONSE_BYTES_MAX) return false;
       this.#hold({ nodeId, deadlineMs, send });
       return true;
     };
-    const refuse = (reason: string) => answer(ResponseStatus.Refused, reasonBytes(reason));
+    const reject = (reason: string) => response(ResponseStatus.Refused, reasonBytes(reason));
     if (budgetMs <= 0) {
-      refuse("the request expired in transit");
+      reject("the request expired in transit");
       return;
     }
     if (gate.runningCount >= INBOUND_REQUESTS_MAX) {
-      refuse("the peer is overloaded");
+      reject("the peer is overloaded");
       return;
     }
     gate.runningCount += 1;
     this.#handlers.onRequest(nodeId, request.body, budgetMs).then((body) => {
       gate.runningCount -= 1;
-      if (answer(ResponseStatus.Ok, body)) return;
-      answer(ResponseStatus.Failed, reasonBytes("the response could not be sent"));
+      if (response(ResponseStatus.Ok, body)) return;
+      response(ResponseStatus.Failed, reasonBytes("the response could not be sent"));
     }, (cause) => {
       gate.runningCount -= 1;
       if (cause instanceof InvariantError) {
         this.#environment.process.fatal("a forwarded request failed", cause);
       }
-      answer(ResponseStatus.Failed, reasonBytes(errorMessage(cause)));
+      response(ResponseStatus.Failed, reasonBytes(errorMessage(cause)));
     });
   }
 
-  #hold(answer: BufferedResponse): void {
+  #hold(response: BufferedResponse): void {
     if (this.#held.length >= BUFFERED_RESPONSES_MAX) {
       const nowMs = this.#environment.clock.monotonicMs();
       this.#held = this.#held.filter(({ deadlineMs }) => deadlineMs > nowMs);
     }
-    if (this.#held.length < BUFFERED_RESPONSES_MAX) this.#held.push(answer);
+    if (this.#held.length < BUFFERED_RESPONSES_MAX) this.#held.push(response);
   }
 
   /** Sends the buffered responses for a peer whose link is up again. */
   linkUp(nodeId: NodeId): void {
     if (this.#held.length === 0) return;
     const held = this.#held;
-    this.#held = held.filter((answer) => answer.nodeId !== nodeId);
-    for (const answer of held) if (answer.nodeId === nodeId) answer.send();
+    this.#held = held.filter((response) => response.nodeId !== nodeId);
+    for (const response of held) if (response.nodeId === nodeId) response.send();
   }
 
   /**

@@ -71,7 +71,7 @@ export class Transport {
   readonly #inbound = new Map<NodeId, InboundLink>();
   readonly #bootNonces = new Map<NodeId, number>();
   readonly #requestServer: RequestServer;
-  readonly #refusals: RejectionLog;
+  readonly #rejections: RejectionLog;
   readonly #handshaking = new Set<Connection>();
   readonly #calls = new Set<Connection>();
   #dirty: OutboundLink[] = [];
@@ -88,7 +88,7 @@ export class Transport {
     assert(nodeId !== "" && isName(nodeId), `not a node id: ${nodeId}`);
     assert(Number.isSafeInteger(bootNonce) && bootNonce >= 0, `not a boot nonce: ${bootNonce}`);
     this.#environment = environment;
-    this.#refusals = new RejectionLog(environment.clock, environment.log);
+    this.#rejections = new RejectionLog(environment.clock, environment.log);
     this.#handlers = handlers;
     this.#requestServer = new RequestServer(environment, handlers, (to, ...response) => {
       return this.#outbound.get(to)?.respond(...response) ?? false;
@@ -289,7 +289,7 @@ export class Transport {
     } catch (cause) {
       if (this.#stopped) return;
       const code = cause instanceof HandshakeError ? cause.code : "malformed";
-      this.#refusals.record(connection.remote, code, errorMessage(cause));
+      this.#rejections.record(connection.remote, code, errorMessage(cause));
       return;
     } finally {
       this.#handshaking.delete(connection);

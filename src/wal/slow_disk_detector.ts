@@ -11,19 +11,19 @@ const STALL_MS = 2_000;
 const QUIET_MS = 60_000;
 
 export class SlowDiskDetector {
-  #beganMs: number | undefined;
+  #startedMs: number | undefined;
   #lastSlowMs = -Infinity;
   #slowUntilMs = -Infinity;
 
   /** Records the start of a sync. All times are monotonic. */
   began(nowMs: number): void {
-    this.#beganMs = nowMs;
+    this.#startedMs = nowMs;
   }
 
   /** Records the end of the sync and returns its duration. */
   ended(nowMs: number): number {
-    const durationMs = nowMs - (this.#beganMs ?? nowMs);
-    this.#beganMs = undefined;
+    const durationMs = nowMs - (this.#startedMs ?? nowMs);
+    this.#startedMs = undefined;
     if (durationMs < SLOW_SYNC_MS) return durationMs;
     const isSlow = durationMs >= STALL_MS || nowMs - this.#lastSlowMs < PAIR_MS ||
       nowMs < this.#slowUntilMs;
@@ -33,7 +33,7 @@ export class SlowDiskDetector {
   }
 
   isSlow(nowMs: number): boolean {
-    const isStalled = this.#beganMs !== undefined && nowMs - this.#beganMs >= STALL_MS;
+    const isStalled = this.#startedMs !== undefined && nowMs - this.#startedMs >= STALL_MS;
     return isStalled || nowMs < this.#slowUntilMs;
   }
 }

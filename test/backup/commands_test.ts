@@ -114,9 +114,9 @@ Deno.test("restore needs --merge for a non-empty target, and backup needs --forc
   await put(target, "b", "stays");
   const file = folder.file("a.kvb");
   await good(source, "backup", file);
-  const refused = await kv(target, "restore", file);
-  assertEquals([refused.code, seen(target).size], [4, 2]);
-  assertStringIncludes(refused.err, "holds 2 keys; use --merge");
+  const rejected = await kv(target, "restore", file);
+  assertEquals([rejected.code, seen(target).size], [4, 2]);
+  assertStringIncludes(rejected.err, "holds 2 keys; use --merge");
   await good(target, "restore", file, "--merge");
   await good(target, "restore", file, "--merge");
   const values = [...seen(target).values()].map((one) => (one as { value: string }).value);
@@ -310,7 +310,7 @@ Deno.test("--at restores to the end, the copy, an index or a time", async () => 
     }
   }
   await using target = new LoopbackCluster("target");
-  const refused: [string, number, string][] = [
+  const rejected: [string, number, string][] = [
     [`${PARTITION}:4`, 1, "can be restored at indexes 5 to 10"],
     [`${PARTITION}:11`, 1, "can be restored at indexes 5 to 10"],
     ["3:4", 2, "no partition 3"],
@@ -319,7 +319,7 @@ Deno.test("--at restores to the end, the copy, an index or a time", async () => 
     ["yesterday", 2, "expected end, copy"],
     ["7:1,7:2", 2, "expected end, copy"],
   ];
-  for (const [at, code, words] of refused) {
+  for (const [at, code, words] of rejected) {
     const end = await kv(target, "restore", file, "--at", at);
     assertEquals(end.code, code, at);
     assertStringIncludes(end.err, words);
@@ -426,11 +426,11 @@ Deno.test("large collections are restored with their item edits at each restore 
       return [{ target: "revision", operator: "=", key, revision: store.get(key)?.revision ?? 0 }];
     });
     const command = { kind: "txn", compares, then, else: [] } as const;
-    const answer = await source.node.write(command, undefined, {
+    const response = await source.node.write(command, undefined, {
       forward: "forward",
       timeoutMs: 1,
     });
-    assertEquals(answer.ok && answer.applied.result.kind, "txn");
+    assertEquals(response.ok && response.applied.result.kind, "txn");
   };
   const contentType = "application/x-redis-list+json";
   const code = await followed(source, file, async () => {
@@ -515,7 +515,7 @@ Deno.test("verify reports the same content and state hashes as the cluster", asy
   const { json: verified } = await good(source, "verify", file, "--at", "copy");
   assertEquals(verified.content satisfies Content, json.content);
   const [first] = verified.partitions;
-  const answer = await fetch(`http://${source.url}/cluster/hash?partition=${first.partition}`);
-  const { partitions } = await answer.json();
+  const response = await fetch(`http://${source.url}/cluster/hash?partition=${first.partition}`);
+  const { partitions } = await response.json();
   assertEquals(first.stateHash, partitions[0].hash);
 });

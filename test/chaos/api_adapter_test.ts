@@ -12,8 +12,8 @@ import { readEvents } from "../../chaos/workloads/event_stream.ts";
 const none: Store = { transact: () => Promise.reject(new Error("unexpected call")) };
 
 Deno.test("keyApi() streams a watch's start position, its writes and history-gone errors", async () => {
-  const asked: unknown[] = [];
-  const told: WatchEvent[] = [
+  const requested: unknown[] = [];
+  const reported: WatchEvent[] = [
     { event: "progress", revision: 4 },
     { event: "put", key: "a", text: '{"x":1}', revision: 5 },
     { event: "delete", key: "a", revision: 6 },
@@ -22,8 +22,8 @@ Deno.test("keyApi() streams a watch's start position, its writes and history-gon
   const api = keyApi({
     ...none,
     async *watch(prefix, after) {
-      asked.push([prefix, after]);
-      yield* await Promise.resolve(told);
+      requested.push([prefix, after]);
+      yield* await Promise.resolve(reported);
     },
   });
   const ask = (headers: Record<string, string>) =>
@@ -37,14 +37,14 @@ Deno.test("keyApi() streams a watch's start position, its writes and history-gon
     ["error", undefined, { code: "history-gone" }],
   ]);
   await (await ask({ "Last-Event-ID": "5" })).text();
-  assertEquals(asked, [["a b", undefined], ["a b", 5]]);
+  assertEquals(requested, [["a b", undefined], ["a b", 5]]);
 });
 
 Deno.test("keyApi() passes TTLs to the store and reports a failed condition without a revision", async () => {
-  const asked: Operation[] = [];
+  const requested: Operation[] = [];
   const api = keyApi({
     transact(compares, then) {
-      asked.push(...then);
+      requested.push(...then);
       const succeeded = compares.length === 0;
       return Promise.resolve({
         succeeded,
@@ -55,7 +55,7 @@ Deno.test("keyApi() passes TTLs to the store and reports a failed condition with
   const put = (headers: Record<string, string>) =>
     api(new Request("http://x/key/k?ttl=1.5", { method: "PUT", body: "v", headers }));
   assertEquals((await put({})).status, 201);
-  assertEquals(asked, [{ op: "put", key: "k", text: '"v"', ttlMs: 1500 }]);
+  assertEquals(requested, [{ op: "put", key: "k", text: '"v"', ttlMs: 1500 }]);
   const failed = await put({ "If-None-Match": "*" });
   assertEquals([failed.status, await failed.json()], [412, { code: "condition-failed" }]);
 });

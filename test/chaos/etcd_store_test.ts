@@ -4,11 +4,11 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { etcdStore } from "../../chaos/systems/external/etcd_store.ts";
 import { type Operation, StoreError } from "../../chaos/systems/api_adapter.ts";
 
-/** Runs a transaction of `operations` against a stub that responds with `answer`. */
-async function transactWith(answer: unknown, operations: readonly Operation[]) {
+/** Runs a transaction of `operations` against a stub that responds with `response`. */
+async function transactWith(response: unknown, operations: readonly Operation[]) {
   await using server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen: () => {} },
-    () => Response.json(answer),
+    () => Response.json(response),
   );
   return await etcdStore(`127.0.0.1:${server.addr.port}`).transact([], operations, []);
 }

@@ -35,8 +35,8 @@ function recorded(): string[] {
   recorder.fault(fault, "heal");
   const get = recorder.invoke(first, 0, kvCall({ f: "get", key: "a" }), "n1");
   recorder.complete(get, { type: "ok", output: { status: 200, value: 1, revision: 4 } }, 1);
-  const refused = recorder.invoke(first, 0, kvCall({ f: "delete", key: "a" }), "n1");
-  recorder.complete(refused, { type: "fail", error: "503 no-leader" }, 1);
+  const rejected = recorder.invoke(first, 0, kvCall({ f: "delete", key: "a" }), "n1");
+  recorder.complete(rejected, { type: "fail", error: "503 no-leader" }, 1);
   return lines;
 }
 

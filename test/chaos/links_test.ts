@@ -154,13 +154,13 @@ Deno.test("FrameSplitter finds frames at any chunk boundary and rejects an inval
   }
   const damaged = stream.slice();
   damaged[0]! ^= 1;
-  let refused = false;
+  let rejected = false;
   try {
     new FrameSplitter().push(damaged);
   } catch {
-    refused = true;
+    rejected = true;
   }
-  assert(refused);
+  assert(rejected);
 });
 
 Deno.test("a link forwards data and end of stream; a blackhole drops silently and resets on heal", async () => {

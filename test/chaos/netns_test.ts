@@ -16,9 +16,9 @@ const READY_TIMEOUT_MS = 30_000;
 const BITE_TIMEOUT_MS = 10_000;
 
 function isNoRoot(): boolean {
-  const obstacle = netnsUnavailableReason();
-  if (obstacle !== undefined) console.log(`skipped: ${obstacle}`);
-  return obstacle !== undefined;
+  const blocker = netnsUnavailableReason();
+  if (blocker !== undefined) console.log(`skipped: ${blocker}`);
+  return blocker !== undefined;
 }
 
 /** Lists the namespaces, interfaces and nftables tables that any runner has created. */

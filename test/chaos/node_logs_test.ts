@@ -33,8 +33,8 @@ Deno.test("unexplainedDamage() reports corruption only on nodes that no damage n
 });
 
 Deno.test("unexplainedDamage() handles a truncated log line", () => {
-  const [flaw] = unexplainedDamage(new Map([["n1", DAMAGED.slice(0, -20)]]), []);
-  assertEquals(flaw?.message.endsWith("the log line is truncated"), true);
+  const [violation] = unexplainedDamage(new Map([["n1", DAMAGED.slice(0, -20)]]), []);
+  assertEquals(violation?.message.endsWith("the log line is truncated"), true);
 });
 
 Deno.test('damagesFiles() is true for the damage nemeses and for "all"', () => {

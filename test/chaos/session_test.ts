@@ -38,6 +38,6 @@ Deno.test("an attempt whose connection is reset is not silently resent", async (
   }
   for (const socket of sockets) socket.destroy();
   await new Promise((resolve) => server.close(resolve));
-  const refused = { kind: "refused", error: "connection refused" } as const;
-  assertEquals(await session.attempt({ ...put, method: "PUT" }), refused, "the server is closed");
+  const rejected = { kind: "refused", error: "connection refused" } as const;
+  assertEquals(await session.attempt({ ...put, method: "PUT" }), rejected, "the server is closed");
 });

@@ -142,8 +142,8 @@ Deno.test("bank: a read with the wrong total is reported", () => {
   const calls = callsOf([
     ["read", { f: "txn", group: "bank0", then: [] }, ok({ succeeded: true, results })],
   ]);
-  const flaws = runOf("bank").flaws!({ calls, faults: [], elections: [] });
-  assertEquals(flaws.map(({ message }) => message), [
+  const violations = runOf("bank").flaws!({ calls, faults: [], elections: [] });
+  assertEquals(violations.map(({ message }) => message), [
     "the accounts of bank0 sum to 510 instead of 500",
   ]);
 });
@@ -156,7 +156,7 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
   ] as const;
   const gone = ["read", { f: "get", key: "t" }, ok({ status: 404 })] as const;
   const there = ["read", { f: "get", key: "t" }, ok({ status: 200, value: 1 })] as const;
-  const flaws = (
+  const violations = (
     step: typeof gone | typeof there,
     atMs: number,
     faults: readonly Fault[] = [],
@@ -167,8 +167,8 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
       faults,
       elections: electedMs.map((atMs, i) => ({ atMs, partition: `${i}`, term: 2, leader: "n1" })),
     }).length;
-  assertEquals(flaws(gone, 1000), 1);
-  assertEquals(flaws(gone, 1200), 0);
+  assertEquals(violations(gone, 1000), 1);
+  assertEquals(violations(gone, 1200), 0);
   const clock = (kind: string, ...targets: string[]): Fault => ({
     ...KILL,
     kind,
@@ -176,18 +176,18 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
     atMs: 20,
     untilMs: 80,
   });
-  assertEquals(flaws(gone, 1000, [clock("clock-jump", "n1")]), 1);
-  assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")]), 0);
-  assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [60]), 0);
+  assertEquals(violations(gone, 1000, [clock("clock-jump", "n1")]), 1);
+  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")]), 0);
+  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [60]), 0);
   // The election may have happened during the drift, or happened in only one of two partitions.
-  assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [90]), 0);
-  assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [1500, 60]), 0);
-  assertEquals(flaws(gone, 1000, [clock("clock-drift", "n1")], [1500, 1600]), 1);
-  assertEquals(flaws(gone, 500, [clock("clock-jump", "n1"), clock("clock-strobe", "n2")]), 0);
+  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [90]), 0);
+  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [1500, 60]), 0);
+  assertEquals(violations(gone, 1000, [clock("clock-drift", "n1")], [1500, 1600]), 1);
+  assertEquals(violations(gone, 500, [clock("clock-jump", "n1"), clock("clock-strobe", "n2")]), 0);
   // Time lost by a leader that was elected with delayed votes is recovered at the next election.
   const stall: Fault = { ...KILL, kind: "stall", atMs: 20, untilMs: 80 };
-  assertEquals(flaws(gone, 1000, [stall], [60]), 1);
-  assertEquals(flaws(gone, 1000, [stall], [60, 2600]), 1);
+  assertEquals(violations(gone, 1000, [stall], [60]), 1);
+  assertEquals(violations(gone, 1000, [stall], [60, 2600]), 1);
   const twice = (beforeMs: number) =>
     runOf("ttl").flaws!({
       calls: callsOf([lease, gone], [[2100, 2110], [3000, 3005]]),
@@ -200,14 +200,14 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
       })),
     }).length;
   assertEquals([twice(10), twice(60), twice(2090)], [1, 0, 0]);
-  assertEquals(flaws(there, 1050), 0);
-  assertEquals(flaws(there, 2500), 1);
-  assertEquals(flaws(there, 2500, [{ ...KILL, atMs: 2500, untilMs: 2900 }]), 0);
+  assertEquals(violations(there, 1050), 0);
+  assertEquals(violations(there, 2500), 1);
+  assertEquals(violations(there, 2500, [{ ...KILL, atMs: 2500, untilMs: 2900 }]), 0);
 });
 
 Deno.test("ttl: under faults, expiry is late once an acknowledged write shows that time has advanced", () => {
   const put = (key: string, more: object = {}) => ({ f: "put", key, value: 1, ...more });
-  const flaws = (writtenMs: number, kind = "kill") =>
+  const violations = (writtenMs: number, kind = "kill") =>
     runOf("ttl").flaws!({
       calls: callsOf([
         ["lease", put("t1", { ttl: 1000 }), ok({ status: 201 })],
@@ -217,12 +217,12 @@ Deno.test("ttl: under faults, expiry is late once an acknowledged write shows th
       faults: [{ ...KILL, kind, atMs: 500, untilMs: 3500 }],
       elections: [],
     }).map(({ message }) => message);
-  assertEquals(flaws(4010), [
+  assertEquals(violations(4010), [
     "t1 had a TTL of 1000 ms but still existed 3090 ms after its deadline, " +
     "although a write sent 3000 ms after the deadline had been acknowledged",
   ]);
-  assertEquals(flaws(900), []);
-  assertEquals(flaws(4010, "clock-jump"), []);
+  assertEquals(violations(900), []);
+  assertEquals(violations(4010, "clock-jump"), []);
 });
 
 Deno.test("ttl: a read of a later writer's value is not checked against the original TTL", () => {
@@ -236,10 +236,10 @@ Deno.test("ttl: a read of a later writer's value is not checked against the orig
     // The last two calls overlap.
     return [calls[0]!, calls[1]!, { ...calls[2]!, call: calls[1]!.call - 0.5 }];
   };
-  const flawsOf = (value: number) =>
+  const violationsOf = (value: number) =>
     runOf("ttl").flaws!({ calls: read(value), faults: [], elections: [] });
-  assertEquals(flawsOf(2), []);
-  assertEquals(flawsOf(1).length, 1);
+  assertEquals(violationsOf(2), []);
+  assertEquals(violationsOf(1).length, 1);
 });
 
 Deno.test("lock: without applied indexes, guarded writes are ordered by real time", () => {
@@ -253,11 +253,11 @@ Deno.test("lock: without applied indexes, guarded writes are ordered by real tim
     };
     return ["hold", { f: "hold", lock: "lock0", ttlMs: 1000 }, ok(output)] as const;
   };
-  const flawsOf = (...steps: ReturnType<typeof hold>[]) =>
+  const violationsOf = (...steps: ReturnType<typeof hold>[]) =>
     runOf("lock").conclude!({ calls: callsOf(steps), faults: [], elections: [] }).flaws;
   // The client that called first acquired the lock last.
-  assertEquals(flawsOf(hold(9, 200), hold(5, 20)), []);
-  assertEquals(flawsOf(hold(9, 20), hold(5, 200)).length, 1);
+  assertEquals(violationsOf(hold(9, 200), hold(5, 20)), []);
+  assertEquals(violationsOf(hold(9, 20), hold(5, 200)).length, 1);
 });
 
 Deno.test("scan: a page is expanded into a read of every key in its range", async () => {
@@ -334,7 +334,7 @@ Deno.test("list-append: a read that misses a completed append is a violation", a
   const read = [["r", "{list0}l0", null]];
   const saw = (list: number[]) => ok([["r", "{list0}l0", list]]);
   const input = (value: unknown) => ({ f: "txn", group: "list0", value });
-  const judged = (last: number[]) => {
+  const checked = (last: number[]) => {
     const calls = callsOf([
       ["append", input(append), ok(append)],
       ["read", input(read), saw([1])],
@@ -343,8 +343,8 @@ Deno.test("list-append: a read that misses a completed append is a violation", a
     ]);
     return checkRun(runOf("list-append"), { calls, faults: [], elections: [] }, false);
   };
-  assertEquals((await judged([1])).flaws, []);
-  const { flaws, verdict } = await judged([]);
+  assertEquals((await checked([1])).flaws, []);
+  const { flaws, verdict } = await checked([]);
   assertEquals(verdict?.verdict, "linearizable");
   assertEquals(flaws.length, 1);
   assertStringIncludes(flaws[0]!.message, "G-single-item-realtime: ");
@@ -434,23 +434,23 @@ Deno.test("counter: lost and double-counted increments are violations, indetermi
     input: { f: "read", counter: "c" },
     outcome: { type: "ok", output },
   });
-  const flaws = (...calls: unknown[]) =>
+  const violations = (...calls: unknown[]) =>
     findMiscounts(calls as never, "c").map(({ message }) => message);
   const added = [add(1, 2, 3), add(3, 4, 2, "info"), add(5, 6, 1, "fail")];
-  assertEquals(flaws(...added, read(7, 8, 3)), []);
-  assertEquals(flaws(...added, read(7, 8, 5)), []);
-  assertEquals(flaws(...added, read(7, 8, 2)), [
+  assertEquals(violations(...added, read(7, 8, 3)), []);
+  assertEquals(violations(...added, read(7, 8, 5)), []);
+  assertEquals(violations(...added, read(7, 8, 2)), [
     "c: the value 2 is outside the possible range 3 to 5",
   ]);
-  assertEquals(flaws(...added, read(7, 8, 6)), [
+  assertEquals(violations(...added, read(7, 8, 6)), [
     "c: the value 6 is outside the possible range 3 to 5",
   ]);
-  assertEquals(flaws(...added, read(7, 8, 5), read(9, 10, 3)), ["c decreased from 5 to 3"]);
-  const told = (one: object, output: number) => ({ ...one, outcome: { type: "ok", output } });
-  const twins = [told(add(1, 3, 1), 2), told(add(2, 4, 1), 2)];
-  assertEquals(flaws(...twins), ["c: two additions returned the same sum 2"]);
+  assertEquals(violations(...added, read(7, 8, 5), read(9, 10, 3)), ["c decreased from 5 to 3"]);
+  const reported = (one: object, output: number) => ({ ...one, outcome: { type: "ok", output } });
+  const twins = [reported(add(1, 3, 1), 2), reported(add(2, 4, 1), 2)];
+  assertEquals(violations(...twins), ["c: two additions returned the same sum 2"]);
   // Concurrent reads may be linearized in either order.
-  assertEquals(flaws(...added, read(7, 10, 5), read(8, 9, 3)), []);
+  assertEquals(violations(...added, read(7, 10, 5), read(8, 9, 3)), []);
 });
 
 Deno.test("queue: duplicated, lost and undelivered jobs are violations, unless a take was indeterminate", () => {
@@ -459,21 +459,21 @@ Deno.test("queue: duplicated, lost and undelivered jobs are violations, unless a
   const silent = ["take", { queue: "q" }, { type: "info", error: "no answer in time" }] as const;
   const look = (waiting: string[], taken: string[]) =>
     ["look", { queue: "q" }, ok({ waiting, taken })] as const;
-  const flaws = (...steps: Parameters<typeof callsOf>[0]) =>
+  const violations = (...steps: Parameters<typeof callsOf>[0]) =>
     checkQueue(callsOf(steps), "q").map(({ message }) => message);
   const pushes = [push("a"), push("b"), push("c")];
-  assertEquals(flaws(...pushes, take("a"), silent, take(null), look(["c"], ["a", "b"])), []);
-  assertEquals(flaws(...pushes, take("a"), look(["c"], ["a", "b"])), [
+  assertEquals(violations(...pushes, take("a"), silent, take(null), look(["c"], ["a", "b"])), []);
+  assertEquals(violations(...pushes, take("a"), look(["c"], ["a", "b"])), [
     "q: 1 jobs were taken but never delivered, and only 0 takes were indeterminate",
   ]);
-  assertEquals(flaws(...pushes, take("a"), take("a"), look(["b"], ["a"])), [
+  assertEquals(violations(...pushes, take("a"), take("a"), look(["b"], ["a"])), [
     "q: a was delivered twice",
     "q: c is lost",
   ]);
-  assertEquals(flaws(push("a"), take("a"), look(["a"], [])), [
+  assertEquals(violations(push("a"), take("a"), look(["a"], [])), [
     "q: a was delivered but is waiting again",
   ]);
-  assertEquals(flaws(push("a"), take("a"), look(["a"], ["a"])), [
+  assertEquals(violations(push("a"), take("a"), look(["a"], ["a"])), [
     "q contains a job twice",
     "q: a was delivered but is waiting again",
   ]);

@@ -50,15 +50,15 @@ function calls(...all: readonly (readonly [number, string, Json, Json?])[]): Rec
 }
 
 Deno.test("sequential: other clients may read a stale value, but the writer may not", () => {
-  const flaws = (...all: Parameters<typeof calls>) =>
+  const violations = (...all: Parameters<typeof calls>) =>
     runOf("sequential").conclude!({ calls: calls(...all), faults: [], elections: [] }).flaws;
-  assertEquals(flaws([1, "r0", 1], [2, "r0", "read", null]), []);
-  assertEquals(flaws([1, "r0", 1], [1, "r0", "read", null]).length, 1);
-  assertEquals(flaws([1, "r0", 1], [2, "r0", "read", 1], [2, "r0", "read", null]).length, 1);
+  assertEquals(violations([1, "r0", 1], [2, "r0", "read", null]), []);
+  assertEquals(violations([1, "r0", 1], [1, "r0", "read", null]).length, 1);
+  assertEquals(violations([1, "r0", 1], [2, "r0", "read", 1], [2, "r0", "read", null]).length, 1);
 });
 
 Deno.test("eventual: nodes must converge on a value that was written", () => {
-  const judge = (first: Json, second: Json, ...more: Parameters<typeof calls>) => {
+  const check = (first: Json, second: Json, ...more: Parameters<typeof calls>) => {
     const run = runOf("eventual");
     const finals = run.after();
     assertEquals(finals.map(({ at }) => at), [0, 1]);
@@ -77,10 +77,10 @@ Deno.test("eventual: nodes must converge on a value that was written", () => {
     });
     return [run.settled!(), ...flaws.map(({ message }) => message)];
   };
-  assertEquals(judge(1, 1, [3, "r0", "read", 2]), [true]);
-  assertEquals(judge(1, 2), [false, "nodes never converged on r0: n1 1, n2 2"]);
-  assertEquals(judge(null, null), [true, "r0 had acknowledged writes, but no node has a value"]);
-  assertEquals(judge(2, 2, [3, "r0", "read", 7]), [
+  assertEquals(check(1, 1, [3, "r0", "read", 2]), [true]);
+  assertEquals(check(1, 2), [false, "nodes never converged on r0: n1 1, n2 2"]);
+  assertEquals(check(null, null), [true, "r0 had acknowledged writes, but no node has a value"]);
+  assertEquals(check(2, 2, [3, "r0", "read", 7]), [
     true,
     "r0 was read as 7, which no client wrote",
   ]);

@@ -80,9 +80,9 @@ Deno.test("follow --finish fails while a partition of the old cluster has no lea
     if (path.startsWith("/cluster/moment")) old.node.nextFailure = failureOf("no-leader");
     return undefined;
   };
-  const refused = await follow(undefined, "--finish");
-  assertEquals(refused.code, 1);
-  assertMatch(refused.err, /has no leader, so its latest changes may be missing/);
+  const rejected = await follow(undefined, "--finish");
+  assertEquals(rejected.code, 1);
+  assertMatch(rejected.err, /has no leader, so its latest changes may be missing/);
   old.cut = () => undefined;
   const done = await follow(undefined, "--finish");
   assertEquals(done.code, 0, done.err);

@@ -18,12 +18,12 @@ interface Held {
 
 /** Starts a fake node with the given replicas. Each holds one key, the node's name. */
 function survivor(name: string, held: Readonly<Record<number, Held>>, addresses: string[]) {
-  const asked: string[] = [];
+  const requested: string[] = [];
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, (request) => {
     const { pathname, search } = new URL(request.url);
     const partition = Number(/partitions\/(\d+)\/copy/.exec(pathname)?.[1]);
     if (held[partition] === undefined) return Response.json(viewOf(name, held, addresses));
-    asked.push(`${partition}${search.includes("leaderless=true") ? " leaderless" : ""}`);
+    requested.push(`${partition}${search.includes("leaderless=true") ? " leaderless" : ""}`);
     const store = new Store();
     const put = { kind: "put", key: name, value: new Uint8Array(1), contentType: "a/b" } as const;
     store.apply(1, encodeEnvelope({ timeMs: 5, command: put }));
@@ -31,7 +31,7 @@ function survivor(name: string, held: Readonly<Record<number, Held>>, addresses:
     const blocks = [...dumpBlocks(source, { want: "records" })].flatMap((one) => one ?? []);
     return new Response(new Blob(blocks.map(encodeBlock)).stream());
   });
-  return { server, asked, address: `127.0.0.1:${server.addr.port}` };
+  return { server, asked: requested, address: `127.0.0.1:${server.addr.port}` };
 }
 
 function viewOf(name: string, held: Readonly<Record<number, Held>>, addresses: string[]) {

@@ -51,7 +51,7 @@ Deno.test("a string selector is a prefix, and a selector with only unknown field
 Deno.test("arguments of the wrong type throw a TypeError that names the problem", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  const refused: [() => Promise<unknown>, string][] = [
+  const rejected: [() => Promise<unknown>, string][] = [
     [() => kv.lock(wrong(undefined)), "name"],
     [() => kv.tryLock(wrong(null)), "name"],
     [() => kv.rateLimit(wrong(undefined), { limit: 1, windowMs: 1 }), "name"],
@@ -60,7 +60,7 @@ Deno.test("arguments of the wrong type throw a TypeError that names the problem"
     [() => kv.changes(wrong("a")), "{prefix:"],
     [() => connect(wrong(undefined)), "no address"],
   ];
-  for (const [call, words] of refused) await assertRejects(call, TypeError, words);
+  for (const [call, words] of rejected) await assertRejects(call, TypeError, words);
   assertEquals(cluster.seen, []);
   await using copy = await kv.copy("a");
   assertEquals(copy.size, 0);
@@ -82,10 +82,10 @@ Deno.test("lock() distinguishes a held lock from an unresponsive cluster", async
   await using kv = await cluster.connect();
   const first = await kv.tryLock("job");
   assertEquals(await kv.tryLock("job"), undefined);
-  const told = await kv.lock("job", { timeoutMs: 30 }).catch((error) => error);
-  assertEquals([told.code, told.outcome, told.retryable], ["locked", "none", true]);
+  const reported = await kv.lock("job", { timeoutMs: 30 }).catch((error) => error);
+  assertEquals([reported.code, reported.outcome, reported.retryable], ["locked", "none", true]);
   // Existing callers depend on this error type and name.
-  assertEquals([told instanceof DOMException, told.name], [true, "TimeoutError"]);
+  assertEquals([reported instanceof DOMException, reported.name], [true, "TimeoutError"]);
   await first!.release();
   await (await kv.tryLock("job"))!.release();
   cluster.fate = () => "before";

@@ -8,13 +8,13 @@ import { DeadlineTimer } from "../../src/client/calls/deadline_timer.ts";
 import { Session } from "../../src/client/calls/session.ts";
 import type { TxnDocument, TxnResult } from "../../src/client/txn.ts";
 
-function atomic(answer: TxnResult | Error) {
-  const asked: TxnDocument[] = [];
+function atomic(response: TxnResult | Error) {
+  const requested: TxnDocument[] = [];
   const operation = new AtomicOperation((document) => {
-    asked.push(document);
-    return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
+    requested.push(document);
+    return response instanceof Error ? Promise.reject(response) : Promise.resolve(response);
   });
-  return { asked, operation };
+  return { asked: requested, operation };
 }
 
 function refused(code: string, operation: number): PontoonError {

@@ -82,7 +82,7 @@ Deno.test("a batched write that is retried as a separate request is deduplicated
   };
   const { calls } = await withSessionOf(cluster, () => kv.set("a", "x", { ifRevision: 0 }));
   const [[, , , sequence, acknowledged, body]] = calls;
-  const answer = await cluster.api.call("PUT", "/key/a", {
+  const response = await cluster.api.call("PUT", "/key/a", {
     headers: {
       "content-type": "text/plain; charset=utf-8",
       "if-none-match": "*",
@@ -90,7 +90,7 @@ Deno.test("a batched write that is retried as a separate request is deduplicated
     },
     body,
   });
-  assertEquals([answer.status, answer.headers.get("pontoon-replayed")], [201, "true"]);
+  assertEquals([response.status, response.headers.get("pontoon-replayed")], [201, "true"]);
   await kv.close();
 });
 
@@ -190,17 +190,17 @@ Deno.test("a slow call blocks neither its own batch nor later batches", async ()
   };
   await kv.batch(["a", "b", "c"].map((key) => ({ op: "put", key, value: `of ${key}` })));
   const tick = setInterval(() => cluster.api.scheduler.runFor(5), 1);
-  const told: string[] = [];
-  const get = async (key: string) => told.push(`${key} ${(await kv.get(key)).value}`);
+  const reported: string[] = [];
+  const get = async (key: string) => reported.push(`${key} ${(await kv.get(key)).value}`);
   const all = [get("slow"), get("a"), get("b")];
-  for (let i = 0; i < 1000 && told.length < 2; i++) {
+  for (let i = 0; i < 1000 && reported.length < 2; i++) {
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
-  assertEquals(told.toSorted(), ["a of a", "b of b"]);
+  assertEquals(reported.toSorted(), ["a of a", "b of b"]);
   await get("c");
   gate.open();
   await Promise.all(all);
-  assertEquals(told.slice(2), ["c of c", "slow null"]);
+  assertEquals(reported.slice(2), ["c of c", "slow null"]);
   clearInterval(tick);
   await kv.close();
 });
@@ -228,8 +228,8 @@ Deno.test("calls are not batched below the required feature level", async () => 
 });
 
 Deno.test("a token callback runs for each batch", async () => {
-  let asked = 0;
-  const { cluster, kv } = await start({ token: () => `t${++asked}` });
+  let requested = 0;
+  const { cluster, kv } = await start({ token: () => `t${++requested}` });
   await kv.get("a");
   await kv.get("b");
   const tokens = cluster.seen.map(({ headers }) => headers.get("authorization"));

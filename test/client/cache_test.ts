@@ -113,16 +113,16 @@ Deno.test("a cache reloads after history-gone, and closes when it exceeds maxByt
   await fill(writer);
   await using kv = await cluster.connect();
   await using copy = await kv.copy({ prefix: "config/" }, { intervalMs: 10, maxBytes: 10_000 });
-  let refused = 0;
+  let rejected = 0;
   cluster.fate = ({ target }) =>
-    target.startsWith("/watch") && refused++ === 0
+    target.startsWith("/watch") && rejected++ === 0
       ? problemResponse(410, "history-gone")
       : undefined;
   await writer.set("config/a", "after the gap");
   await until(
     "the cache reloads",
     10_000,
-    async () => (await kv.get("config/a", STALE)).value !== null && refused > 1,
+    async () => (await kv.get("config/a", STALE)).value !== null && rejected > 1,
   );
   assertEquals((await kv.get("config/a", STALE)).value, "after the gap");
   await writer.set("config/large", "x".repeat(20_000));

@@ -65,8 +65,10 @@ Deno.test("calls use the stream once the node accepts it, and fall back when it 
 
 Deno.test("calls use separate requests if a proxy buffers the stream or responds to it", async () => {
   const held = Promise.withResolvers<Response>();
-  for (const answer of [() => held.promise, () => new Response("<html>\n"), () => new Response()]) {
-    const { seen, server, url } = serve(answer);
+  for (
+    const response of [() => held.promise, () => new Response("<html>\n"), () => new Response()]
+  ) {
+    const { seen, server, url } = serve(response);
     const kv = await connect(url);
     for (let i = 0; i < 10; i++) assertEquals((await kv.set(`k${i}`, i)).ok, true);
     assertEquals([seen.open, seen.lines], [1, 10]);
@@ -111,10 +113,10 @@ Deno.test("a fetch that is wrapped after the stream has opened sees every later 
 });
 
 /**
- * Starts a server that accepts one connection and sends `answer` byte by byte. `received` returns
+ * Starts a server that accepts one connection and sends `response` byte by byte. `received` returns
  * its input.
  */
-function trickle(answer: string) {
+function trickle(response: string) {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   let received = "";
   const done = (async () => {
@@ -126,7 +128,7 @@ function trickle(answer: string) {
     };
     const reading = read().catch(() => {});
     const writer = connection.writable.getWriter();
-    for (const byte of new TextEncoder().encode(answer)) await writer.write(Uint8Array.of(byte));
+    for (const byte of new TextEncoder().encode(response)) await writer.write(Uint8Array.of(byte));
     await reading;
     listener.close();
   })();
@@ -143,13 +145,13 @@ Deno.test("the stream parses responses that are split at any byte", async () => 
     head + chunk('{"line":0,"answers":[]}\n') + chunk(line.slice(0, 40)) + chunk(line.slice(40)),
   );
   const open = new CallStream(server.url, "Bearer t", performance.now());
-  const answer = Promise.withResolvers<unknown>();
+  const response = Promise.withResolvers<unknown>();
   open.carry('"calls":["ü"]}', 1, {
-    answered: (answers) => answer.resolve(answers),
-    refused: answer.reject,
-    lost: answer.reject,
+    answered: (responses) => response.resolve(responses),
+    refused: response.reject,
+    lost: response.reject,
   });
-  assertEquals(await answer.promise, [[0, 200, 7, { value: "日本 é" }]]);
+  assertEquals(await response.promise, [[0, 200, 7, { value: "日本 é" }]]);
   await open.close();
   await server.done;
   const [sentHead, size, sentLine] = server.received().split(/\r\n\r\n|\r\n(?=\{)/);
@@ -163,14 +165,14 @@ Deno.test("the stream closes on an invalid or finished response", async () => {
   const chunked = "Transfer-Encoding: chunked\r\n\r\n";
   const greeting = chunk('{"line":0,"answers":[]}\n');
   for (
-    const [answer, reason] of [
+    const [response, reason] of [
       [`HTTP/1.1 401 Unauthorized\r\n${chunked}${greeting}`, "response is not a chunked 200"],
       ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "response is not a chunked 200"],
       [`HTTP/1.1 200 OK\r\n${chunked}<html>\r\n`, "invalid chunk size"],
       [`HTTP/1.1 200 OK\r\n${chunked}${greeting}0\r\n\r\n`, "closed the connection"],
     ]
   ) {
-    const server = trickle(answer);
+    const server = trickle(response);
     const open = new CallStream(server.url, undefined, performance.now());
     const lost = Promise.withResolvers<unknown>();
     open.carry('"calls":[1]}', 1, { answered() {}, refused() {}, lost: lost.resolve });

@@ -75,8 +75,8 @@ Deno.test("a call skips a node that is down", async () => {
 Deno.test("a call retries until an election finishes", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  let refused = 0;
-  cluster.fate = () => refused++ < 5 ? problemResponse(503, "no-leader") : undefined;
+  let rejected = 0;
+  cluster.fate = () => rejected++ < 5 ? problemResponse(503, "no-leader") : undefined;
   assertEquals((await kv.set("a", "x")).ok, true);
   assertEquals((await kv.get("a")).value, "x");
 });
@@ -84,9 +84,9 @@ Deno.test("a call retries until an election finishes", async () => {
 Deno.test("a retry honors the Retry-After of an overloaded node", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  const answer = problemResponse(503, "overloaded", {}, { "retry-after": "0.2" });
-  let refused = 0;
-  cluster.fate = () => refused++ === 0 ? answer : undefined;
+  const response = problemResponse(503, "overloaded", {}, { "retry-after": "0.2" });
+  let rejected = 0;
+  cluster.fate = () => rejected++ === 0 ? response : undefined;
   const startedMs = performance.now();
   await kv.set("a", "x");
   assert(performance.now() - startedMs >= 95, "the retry came too early");
@@ -356,8 +356,8 @@ Deno.test("hooks report every attempt and every call", async () => {
         attempts.push(`${attempt} ${status} ${code ?? "-"}`),
     },
   });
-  let refused = 0;
-  cluster.fate = () => refused++ === 0 ? problemResponse(503, "no-leader") : undefined;
+  let rejected = 0;
+  cluster.fate = () => rejected++ === 0 ? problemResponse(503, "no-leader") : undefined;
   await kv.set("a", "x");
   assertEquals(attempts, ["1 503 no-leader", "2 201 -"]);
   assertEquals(calls.map(({ route, attempts, error }) => [route, attempts, error]), [
@@ -411,15 +411,15 @@ Deno.test("every request carries the current bearer token and uses the seed's sc
 Deno.test("admin.view() skips nodes that have no cluster map yet", async () => {
   const cluster = new FakeCluster();
   let starting = false;
-  const asked: string[] = [];
-  const answer: typeof fetch = (input, init) => {
-    if (starting) asked.push(String(input));
+  const requested: string[] = [];
+  const response: typeof fetch = (input, init) => {
+    if (starting) requested.push(String(input));
     // The first two nodes that are queried have no map yet.
-    if (!starting || asked.length > 2) return cluster.fetch(input, init);
+    if (!starting || requested.length > 2) return cluster.fetch(input, init);
     return Promise.resolve(Response.json({ ...cluster.map(), epoch: 0, members: [], routing: [] }));
   };
-  await using kv = await cluster.connect({ fetch: answer });
+  await using kv = await cluster.connect({ fetch: response });
   starting = true;
   assertEquals((await kv.admin.view()).members.length, 3);
-  assertEquals(new Set(asked).size, 3, asked.join());
+  assertEquals(new Set(requested).size, 3, requested.join());
 });

@@ -123,41 +123,43 @@ export class FakeCluster {
     this.seen.push(seen);
     this.insideMax = Math.max(this.insideMax, ++this.inside);
     try {
-      return await orAborted(this.#answer(seen, url, init), init.signal);
+      return await orAborted(this.#response(seen, url, init), init.signal);
     } finally {
       this.inside--;
     }
   };
 
-  async #answer(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
-    const fate = await this.fate(seen);
-    if (fate === "before") throw new TypeError("connection reset");
-    if (fate instanceof Response) return fate;
+  async #response(seen: RecordedRequest, url: string, init: RequestInit): Promise<Response> {
+    const outcome = await this.fate(seen);
+    if (outcome === "before") throw new TypeError("connection reset");
+    if (outcome instanceof Response) return outcome;
     const { epoch } = this;
     if (seen.target === "/calls" && seen.node !== this.leader) {
       const { forward, calls } = JSON.parse(String(init.body));
       const members = { leader: this.urls[this.leader], epoch };
-      const refusal = await problemResponse(421, "not-leader", members).json();
-      const answers = calls.map((_: unknown, place: number) => [place, 421, 0, refusal]);
-      if (forward === "never") return new Response(`${JSON.stringify({ line: 0, answers })}\n`);
+      const rejection = await problemResponse(421, "not-leader", members).json();
+      const responses = calls.map((_: unknown, place: number) => [place, 421, 0, rejection]);
+      if (forward === "never") {
+        return new Response(`${JSON.stringify({ line: 0, answers: responses })}\n`);
+      }
     }
     if (seen.headers.get("pontoon-forward") === "never" && seen.node !== this.leader) {
       return problemResponse(421, "not-leader", { leader: this.urls[this.leader], epoch });
     }
     const { signal: _, ...rest } = init;
-    const answer = await this.api.app.fetch(new Request(url, rest));
-    if (fate === "after") throw new TypeError("connection reset");
-    return answer;
+    const response = await this.api.app.fetch(new Request(url, rest));
+    if (outcome === "after") throw new TypeError("connection reset");
+    return response;
   }
 }
 
 /** Rejects with the signal's reason if it aborts before the response arrives, as `fetch` does. */
-function orAborted(answer: Promise<Response>, signal?: AbortSignal | null): Promise<Response> {
-  if (!signal) return answer;
+function orAborted(response: Promise<Response>, signal?: AbortSignal | null): Promise<Response> {
+  if (!signal) return response;
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
     signal.addEventListener("abort", abort, { once: true });
-    answer.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+    response.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
   });
 }
 

@@ -189,8 +189,8 @@ for (
   ] as const
 ) {
   Deno.test(`verdictOf() of ${status} ${code}${"leader" in members ? " with a leader" : ""} is ${kind}`, async () => {
-    const answer = await HttpResponse.of(problemResponse(status, code, members));
-    const verdict = classifyResponse(answer, true);
+    const response = await HttpResponse.of(problemResponse(status, code, members));
+    const verdict = classifyResponse(response, true);
     assertEquals(verdict.kind === "retry" ? `retry ${verdict.where}` : verdict.kind, kind);
     if (code === "idempotency-stale" && verdict.kind === "refused") {
       assertEquals(verdict.error.outcome, "unknown");
@@ -199,8 +199,8 @@ for (
 }
 
 Deno.test("verdictOf() treats a proxy's error page as retryable with outcome unknown", async () => {
-  const answer = await HttpResponse.of(new Response("<html>Bad gateway", { status: 502 }));
-  const verdict = classifyResponse(answer, true);
+  const response = await HttpResponse.of(new Response("<html>Bad gateway", { status: 502 }));
+  const verdict = classifyResponse(response, true);
   assertEquals(verdict.kind, "retry");
   if (verdict.kind === "retry") assertEquals(verdict.error.outcome, "unknown");
 });

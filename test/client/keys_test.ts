@@ -147,7 +147,7 @@ Deno.test("arbitrary strings, bytes and JSON values round-trip", async () => {
 Deno.test("invalid keys, values and options are rejected before anything is sent", async () => {
   const cluster = new FakeCluster();
   await using kv = await cluster.connect();
-  const refused: [Key, unknown][] = [
+  const rejected: [Key, unknown][] = [
     ["", "x"],
     [new Uint8Array(), "x"],
     ["k".repeat(4097), "x"],
@@ -158,7 +158,7 @@ Deno.test("invalid keys, values and options are rejected before anything is sent
     ["k", () => {}],
     ["k", Symbol("s")],
   ];
-  for (const [key, value] of refused) await assertRejects(() => kv.set(key, value), TypeError);
+  for (const [key, value] of rejected) await assertRejects(() => kv.set(key, value), TypeError);
   await assertRejects(() => kv.set("k", 10n), TypeError);
   await assertRejects(() => kv.set("k", {}, { contentType: "text/plain" }), TypeError);
   await assertRejects(() => kv.set("k", "x", { ttlMs: 0 }), RangeError);

@@ -37,8 +37,8 @@ async function watchTen(kv: Kv): Promise<KvWatch<unknown>[]> {
   const watches = PREFIXES.map((prefix) => kv.watch({ prefix }));
   await Promise.all(watches.map(({ ready }) => ready));
   for (const name of ["a", "b"]) for (const prefix of PREFIXES) await kv.set(prefix + name, 1);
-  const told = await Promise.all(watches.map((watch) => keysOf(watch, 2)));
-  assertEquals(told, PREFIXES.map((prefix) => [`${prefix}a`, `${prefix}b`]));
+  const reported = await Promise.all(watches.map((watch) => keysOf(watch, 2)));
+  assertEquals(reported, PREFIXES.map((prefix) => [`${prefix}a`, `${prefix}b`]));
   return watches;
 }
 

@@ -222,9 +222,9 @@ Deno.test("batch() returns a result per operation and retries transient errors",
   await using kv = await cluster.connect();
   cluster.api.node.valueSizeBytesMax = 100;
   const { revision } = await kv.set("f", "f");
-  let refused = 0;
+  let rejected = 0;
   cluster.fate = ({ target }) => {
-    return target.startsWith("/key/b") && refused++ === 0
+    return target.startsWith("/key/b") && rejected++ === 0
       ? problemResponse(503, "no-leader")
       : undefined;
   };
@@ -236,11 +236,11 @@ Deno.test("batch() returns a result per operation and retries transient errors",
     { op: "put", key: "e", value: "too large".repeat(100) },
     { op: "get", key: "f" },
   ]);
-  const told = results.map((result) => {
+  const reported = results.map((result) => {
     if (result.op === "error") return result.error.code;
     return result.op === "get" ? result.entry.value : { ...result.result, revision: 0 };
   });
-  assertEquals(told, [
+  assertEquals(reported, [
     { ok: true, revision: 0, created: true },
     { ok: true, revision: 0, created: true },
     { ok: false, revision: 0 },
@@ -248,7 +248,7 @@ Deno.test("batch() returns a result per operation and retries transient errors",
     "value-too-large",
     "f",
   ]);
-  assertEquals([revision, refused], [1, 2]);
+  assertEquals([revision, rejected], [1, 2]);
 });
 
 Deno.test("batch() reports each operation's outcome at the deadline", async () => {

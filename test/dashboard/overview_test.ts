@@ -16,7 +16,7 @@ function reportOf(boots: number, more: Partial<NodeReport> = {}): NodeReport {
 
 function rig() {
   const clock = new ManualClock();
-  const asked: { to: string; boots: number; change: number }[] = [];
+  const requested: { to: string; boots: number; change: number }[] = [];
   const state = {
     up: new Set(["b", "c"]),
     members: ["a", "b", "c"],
@@ -35,7 +35,7 @@ function rig() {
       isUp: (nodeId) => state.up.has(nodeId),
       request: (to, body) => {
         const { reader } = openRequest(body);
-        asked.push({ to, boots: reader.f64(), change: reader.f64() });
+        requested.push({ to, boots: reader.f64(), change: reader.f64() });
         const result: CallResult = { kind: "answered", body: encodeJsonResponse(state.answer(to)) };
         return Promise.resolve(result);
       },
@@ -49,7 +49,7 @@ function rig() {
       await Promise.resolve().then(() => {}).then(() => {});
     }
   };
-  return { clock, overview, asked, state, pass };
+  return { clock, overview, asked: requested, state, pass };
 }
 
 Deno.test("Overview polls each reachable member once per second, and only while it has subscribers", async () => {
@@ -69,23 +69,23 @@ Deno.test("Overview polls each reachable member once per second, and only while 
 
 Deno.test("Overview notifies subscribers of each change and coalesces the resulting polls", async () => {
   const { overview, asked, pass } = rig();
-  let told = 0;
-  const stops = [overview.follow(() => told++), overview.follow(() => told++)];
+  let reported = 0;
+  const stops = [overview.follow(() => reported++), overview.follow(() => reported++)];
   await pass(100);
   const before = asked.length;
   for (let i = 0; i < 10; i++) overview.changed();
-  assertEquals(told, 20);
+  assertEquals(reported, 20);
   await pass(300);
   assertEquals(asked.length - before, 2, "one poll for each of the two members");
   for (const stop of stops) stop();
   overview.changed();
-  assertEquals(told, 20);
+  assertEquals(reported, 20);
 });
 
 Deno.test("Overview reads a peer's events incrementally and starts over after the peer restarts", async () => {
   const { overview, asked, state, pass } = rig();
   state.members = ["a", "b"];
-  const happening = {
+  const event = {
     id: 1,
     change: 4,
     atMs: 10,
@@ -94,7 +94,7 @@ Deno.test("Overview reads a peer's events incrementally and starts over after th
     count: 1,
     partitions: [],
   } as const;
-  state.answer = () => reportOf(1, { changes: 4, happenings: [happening] });
+  state.answer = () => reportOf(1, { changes: 4, happenings: [event] });
   overview.follow(() => {});
   await pass(1500);
   assertEquals(asked.slice(0, 2), [{ to: "b", boots: 0, change: 0 }, {
@@ -102,8 +102,8 @@ Deno.test("Overview reads a peer's events incrementally and starts over after th
     boots: 1,
     change: 4,
   }]);
-  assertEquals(overview.happenings(), [happening]);
-  const reborn = { ...happening, atMs: 20 };
+  assertEquals(overview.happenings(), [event]);
+  const reborn = { ...event, atMs: 20 };
   state.answer = () => reportOf(2, { changes: 1, happenings: [reborn] });
   await pass(1500);
   assertEquals(overview.happenings(), [reborn]);

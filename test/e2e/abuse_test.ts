@@ -81,9 +81,9 @@ Deno.test("idle and slow clients do not starve other clients", async () => {
     assert(grown < RSS_BYTES_MAX, `RSS grew by ${grown >> 20} MiB`);
   }
   await behave(http, () => Promise.resolve());
-  const { status } = await fetch(`http://${http}/key/slow-0`).then(async (answer) => {
-    await answer.body?.cancel();
-    return answer;
+  const { status } = await fetch(`http://${http}/key/slow-0`).then(async (response) => {
+    await response.body?.cancel();
+    return response;
   });
   assertEquals(status, 404, "an incomplete request was not applied");
 });

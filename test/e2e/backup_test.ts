@@ -151,8 +151,8 @@ Deno.test("a killed and resumed backup under writes restores into a cluster of a
     for (const { partition, applied, stateHash } of copies) {
       const query = `partition=${partition}&applied=${applied}`;
       for (const { http } of source.nodes) {
-        const answer = await fetch(`http://${http}/cluster/hash?${query}`);
-        const [replica] = (await answer.json()).partitions;
+        const response = await fetch(`http://${http}/cluster/hash?${query}`);
+        const [replica] = (await response.json()).partitions;
         if (replica.applied === applied) assertEquals(replica.hash, stateHash);
       }
     }

@@ -54,7 +54,9 @@ Deno.test({
               headers,
               body,
             })
-              .then((answer) => answer.body?.cancel().then(() => answer.status) ?? answer.status)
+              .then((response) =>
+                response.body?.cancel().then(() => response.status) ?? response.status
+              )
               .catch(() => 0);
             if (status === 200 || status === 201) break;
             await new Promise((resolve) => setTimeout(resolve, 10));
@@ -73,12 +75,12 @@ Deno.test({
         await cluster.ready(PATIENCE_MS);
       };
       const raise = async () => {
-        const answer = await fetch(`http://${n1.http}/cluster/level`, {
+        const response = await fetch(`http://${n1.http}/cluster/level`, {
           method: "POST",
           headers: { "content-type": "application/json" },
           body: `{"action":"raise"}`,
         });
-        return { status: answer.status, text: await answer.text() };
+        return { status: response.status, text: await response.text() };
       };
       await replace(n1, undefined);
       await replace(n2, undefined);
@@ -116,25 +118,25 @@ Deno.test({
       assertEquals(second.status, 200, await second.text());
       const fresh = await placesAfter(n3, "other");
       for (const text of [fresh.tag, fresh.cursor, fresh.watchCursor]) assertMatch(text, /\../);
-      const told = async (events: AsyncIterator<{ value: string; cursor: string }>) =>
+      const reported = async (events: AsyncIterator<{ value: string; cursor: string }>) =>
         (await events.next()).value;
-      assertEquals((await told(watch)).value, "first");
-      const { value, cursor } = await told(watch);
+      assertEquals((await reported(watch)).value, "first");
+      const { value, cursor } = await reported(watch);
       assertEquals(value, "second");
       await using resumed = kv.watch({ key: "followed" }, { after: old.watchCursor });
-      assertEquals((await told(resumed)).value, "second");
+      assertEquals((await reported(resumed)).value, "second");
       await replace(n1, undefined);
       await using marked = kv.watch({ key: "followed" }, { after: cursor });
       await using listed = kv.watch({ key: "followed" }, { after: fresh.watchCursor });
       await kv.set("followed", "third");
       for (const events of [watch, resumed, marked, listed]) {
-        assertEquals((await told(events)).value, "third");
+        assertEquals((await reported(events)).value, "third");
       }
       stopped = true;
       await writers;
       for (const [key, value] of written) {
-        const answer = await fetch(`http://${n2.http}/key/${key}?raw`);
-        assertEquals(await answer.text(), value, key);
+        const response = await fetch(`http://${n2.http}/key/${key}?raw`);
+        assertEquals(await response.text(), value, key);
       }
       cluster.signal(n3, "SIGTERM");
       await n3.process!.status;

@@ -36,9 +36,9 @@ Deno.test("a node out of file descriptors rejects new connections, serves existi
     await first!.write(
       new TextEncoder().encode("GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n"),
     );
-    const answer = new Uint8Array(1000);
-    const length = await first!.read(answer);
-    assert(new TextDecoder().decode(answer.subarray(0, length ?? 0)).startsWith("HTTP/1.1 200"));
+    const response = new Uint8Array(1000);
+    const length = await first!.read(response);
+    assert(new TextDecoder().decode(response.subarray(0, length ?? 0)).startsWith("HTTP/1.1 200"));
     for (const connection of connections.splice(0)) connection.close();
     const status = await until("the node accepts connections again", 10_000, async () => {
       const url = `http://${http}/key/a`;

@@ -23,18 +23,18 @@ Deno.test("a node with the wrong peer secret is rejected, both sides log it, and
       nodeFlags: (name) => ["--secret-file", `${dir}/${name === "n4" ? "theirs" : "ours"}`],
     });
     await cluster.ready(PATIENCE_MS);
-    const [asked] = cluster.nodes;
-    const stranger = cluster.join("n4", asked);
+    const [requested] = cluster.nodes;
+    const stranger = cluster.join("n4", requested);
     const says = (node: TestNode, message: RegExp) =>
       Deno.readTextFileSync(node.logFile).split("\n")
         .some((line) => message.test(line) && /secret/.test(line));
     let written = 0;
     await until("both nodes have logged the rejection", PATIENCE_MS, async () => {
-      assertEquals(await put(asked, `k${written++}`), 201);
-      return says(asked, /refused/) && says(stranger, /secret/);
+      assertEquals(await put(requested, `k${written++}`), 201);
+      return says(requested, /refused/) && says(stranger, /secret/);
     });
     assertEquals(await isReady(stranger.http), false);
-    const view = await clusterView(asked.http);
+    const view = await clusterView(requested.http);
     assertEquals(view?.members.map(({ name }) => name).toSorted(), ["n1", "n2", "n3"]);
     assert(view!.members.every(({ reachable }) => reachable));
   } finally {

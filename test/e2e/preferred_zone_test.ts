@@ -25,9 +25,9 @@ Deno.test("leaders move to their preferred zone, and return after it recovers", 
   for (const partition of [1, 2, 3]) assertEquals(await prefer(first, partition, "z2"), 200);
   assertEquals(await prefer(first, 1, "nowhere"), 409);
   assertEquals(await prefer(first, 9, "z2"), 404);
-  const ledBy = (asked: TestNode, node: TestNode) =>
+  const ledBy = (requested: TestNode, node: TestNode) =>
     until(`${node.name} leads all partitions`, 30_000, async () => {
-      const view = await clusterView(asked.http);
+      const view = await clusterView(requested.http);
       const nodeId = view?.members.find(({ name }) => name === node.name)?.nodeId;
       return view?.partitions.filter(({ partition }) => partition > 0)
         .every(({ leaderNodeId }) => leaderNodeId === nodeId);

@@ -25,11 +25,11 @@ interface Hash {
 /** Waits until each partition's replicas are at the same index, and compares their hashes. */
 async function replicasAgree(nodes: readonly TestNode[]): Promise<void> {
   await until("equal hashes at equal indexes", 20_000, async () => {
-    const answers = await Promise.all(nodes.map(async ({ http }) => {
+    const responses = await Promise.all(nodes.map(async ({ http }) => {
       const response = await fetch(`http://${http}/cluster/hash`);
       return (await response.json()).partitions as Hash[];
     }));
-    const hashes = answers.flat().filter(({ partition }) => partition > 0);
+    const hashes = responses.flat().filter(({ partition }) => partition > 0);
     assertEquals(hashes.length, 12);
     for (const { partition, applied, hash } of hashes) {
       const same = hashes.filter((one) => one.partition === partition);

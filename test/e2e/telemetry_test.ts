@@ -26,8 +26,8 @@ Deno.test("a node exports request spans to a collector", async () => {
     await using cluster = TestCluster.start({ nodes: 1, env });
     await cluster.ready();
     const url = `http://${cluster.nodes[0].http}/key/spanned`;
-    const answer = await fetch(url, { method: "PUT", body: "v" });
-    await answer.body?.cancel();
+    const response = await fetch(url, { method: "PUT", body: "v" });
+    await response.body?.cancel();
     const spans = await until("the request's span arrives", TIMEOUT_MS, () => {
       return received.find((text) => text.includes("/key/spanned"));
     });

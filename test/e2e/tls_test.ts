@@ -164,11 +164,11 @@ Deno.test({
     const expired = await certificates.issue("expired", -1);
     const stranger = await Certificates.create();
     const foreign = await stranger.issue("foreign");
-    const refusals = () => Deno.readTextFileSync(logFile).split('"code":"certificate"').length;
+    const rejections = () => Deno.readTextFileSync(logFile).split('"code":"certificate"').length;
     for (const path of [expired, foreign]) {
-      const before = refusals();
+      const before = rejections();
       await dialWith(peer, path);
-      await until(`${path} is rejected and logged`, 10_000, () => refusals() > before);
+      await until(`${path} is rejected and logged`, 10_000, () => rejections() > before);
     }
     assertEquals(await status(second), 200);
     assert(await status(second, "/key/b", "PUT", "2") === 201, "writes still succeed");
@@ -204,20 +204,20 @@ async function dialWith(address: string, certificate: string): Promise<void> {
 Deno.test("a node does not listen on a public address without usable tokens and a peer secret", async () => {
   await using cluster = TestCluster.start({ nodes: 0 });
   const ports = freePorts(2);
-  const refused = async (words: string, ...flags: string[]) => {
+  const rejected = async (words: string, ...flags: string[]) => {
     const { code, stderr } = await cluster.runOnce(["--data", `${cluster.dir}/x`, ...flags]);
     assertEquals(code, 64, stderr);
     assert(stderr.includes(words), stderr);
   };
-  await refused("--secret-file", "--peer", `0.0.0.0:${ports[0]}`);
-  await refused("--token-file", "--http", `0.0.0.0:${ports[1]}`);
-  await refused("--token-file", "--http", `[::]:${ports[1]}`);
+  await rejected("--secret-file", "--peer", `0.0.0.0:${ports[0]}`);
+  await rejected("--token-file", "--http", `0.0.0.0:${ports[1]}`);
+  await rejected("--token-file", "--http", `[::]:${ports[1]}`);
   // Passing the flag is not enough: the file must be valid.
   const empty = `${cluster.dir}/empty`;
   Deno.writeTextFileSync(empty, "");
-  await refused("JSON", "--http", `0.0.0.0:${ports[1]}`, "--token-file", empty);
-  await refused("is empty", "--peer", `0.0.0.0:${ports[0]}`, "--secret-file", empty);
-  await refused("certificate and key", "--cert", empty, "--key", empty);
+  await rejected("JSON", "--http", `0.0.0.0:${ports[1]}`, "--token-file", empty);
+  await rejected("is empty", "--peer", `0.0.0.0:${ports[0]}`, "--secret-file", empty);
+  await rejected("certificate and key", "--cert", empty, "--key", empty);
 });
 
 Deno.test({

@@ -74,17 +74,19 @@ interface Hashes {
 async function compareStates(nodes: readonly TestNode[]): Promise<void> {
   const compared = new Set<number>();
   await until("all replicas report a hash at the same index", PATIENCE_MS, async () => {
-    const answers = await Promise.all(nodes.map(async ({ http }): Promise<Hashes> => {
+    const responses = await Promise.all(nodes.map(async ({ http }): Promise<Hashes> => {
       return await (await fetch(`http://${http}/cluster/hash`)).json();
     }));
     for (let partition = 1; partition <= PARTITIONS; partition++) {
-      const told = answers.flatMap(({ partitions }) =>
+      const reported = responses.flatMap(({ partitions }) =>
         partitions?.filter((one) => one.partition === partition) ?? []
       );
-      if (told.length < nodes.length || new Set(told.map(({ applied }) => applied)).size > 1) {
+      if (
+        reported.length < nodes.length || new Set(reported.map(({ applied }) => applied)).size > 1
+      ) {
         continue;
       }
-      assertEquals(new Set(told.map(({ hash }) => hash)).size, 1, JSON.stringify(told));
+      assertEquals(new Set(reported.map(({ hash }) => hash)).size, 1, JSON.stringify(reported));
       compared.add(partition);
     }
     return compared.size === PARTITIONS;

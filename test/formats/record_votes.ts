@@ -20,9 +20,9 @@ function apply(command, idempotency?) {
   print({ entry: hex(entry), kind, succeeded, hash: driver.hash() });
 }
 
-function prepare(number, request, compares, then, answerSizeBytes = 1e6) {
+function prepare(number, request, compares, then, responseSizeBytes = 1e6) {
   const txn = { kind: "txn", compares, then, else: [], limits: txnLimits() };
-  const allowance = { workSizeBytes: 1e6, answerSizeBytes };
+  const allowance = { workSizeBytes: 1e6, answerSizeBytes: responseSizeBytes };
   const command = { kind: "prepare", attempt: attempt(number), participants: [1, 2], txn };
   apply({ ...command, allowance }, bareKey(request));
 }

@@ -50,7 +50,7 @@ export function leavers(victim: NodeUnderTest): Surface {
   const silent: Deno.Conn[] = [];
   let node: { readonly cluster: TestCluster; readonly doors: Frontends } | undefined;
   let cases = 0;
-  const doorsNow = async () => {
+  const frontendsNow = async () => {
     const cluster = await victim.cluster();
     if (node?.cluster !== cluster) {
       node = { cluster, doors: readFrontends(cluster.nodes[0])! };
@@ -70,10 +70,10 @@ export function leavers(victim: NodeUnderTest): Surface {
       };
       return new TextEncoder().encode(JSON.stringify(leaving));
     },
-    ready: doorsNow,
+    ready: frontendsNow,
     take: async (input) => {
       const { kind, way, readBytes }: Leaving = JSON.parse(new TextDecoder().decode(input));
-      const { http, redis } = await doorsNow();
+      const { http, redis } = await frontendsNow();
       if (++cases % CASES_PER_CHANGE === 0) await writeLargeValues(http, cases / CASES_PER_CHANGE);
       const [hostname, port] = (kind in HTTP_REQUESTS ? http : redis!).split(":");
       const connection = await Deno.connect({ hostname, port: Number(port) });

@@ -32,9 +32,9 @@ async function sendRaw(address: string, bytes: Uint8Array): Promise<void> {
   const [hostname, port] = address.split(":");
   const connection = await Deno.connect({ hostname, port: Number(port) });
   try {
-    const answer = connection.read(new Uint8Array(4096)).catch(() => null);
+    const response = connection.read(new Uint8Array(4096)).catch(() => null);
     for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
-    await Promise.race([answer, new Promise((done) => setTimeout(done, NOISE_MS))]);
+    await Promise.race([response, new Promise((done) => setTimeout(done, NOISE_MS))]);
   } catch {
     // The node may legitimately close the connection.
   } finally {

@@ -69,7 +69,7 @@ function allowing(errors: readonly (new (...args: any[]) => Error)[], take: () =
 export function surfacesOf(recording: Recording): Surface[] {
   const payloads = (type: number) => [...recording.frames.get(type) ?? []];
   const requests = payloads(FrameType.Request).map((payload) => readRequest(payload).body.slice());
-  const answers = payloads(FrameType.Response).flatMap((payload) => {
+  const responses = payloads(FrameType.Response).flatMap((payload) => {
     const { result } = readResponse(payload, false);
     return result.kind === "answered" ? [result.body] : [];
   });
@@ -86,7 +86,7 @@ export function surfacesOf(recording: Recording): Surface[] {
     { name: "requests", corpus: requests, take: takeRequest },
     {
       name: "answers",
-      corpus: answers,
+      corpus: responses,
       take: (input) => {
         for (
           const decode of [

@@ -150,13 +150,13 @@ Deno.test("a node that resumes after a pause does not declare its peers dead", (
 
 Deno.test("a node's latest epoch wins even when updates are delayed and reordered", () => {
   const simulation = new GossipSimulation({ nodes: 10, seed: 5, loss: LOSS, delayMs: [1, 2000] });
-  const [told, ...others] = simulation.nodes;
+  const [reported, ...others] = simulation.nodes;
   for (let i = 1; i <= 20; i++) {
-    simulation.setLocalState(told, i);
+    simulation.setLocalState(reported, i);
     simulation.run(4);
   }
   simulation.run(40);
   for (const { gossip } of others) {
-    assertEquals(gossip.members().find(({ nodeId }) => nodeId === told.nodeId)?.epoch, 20);
+    assertEquals(gossip.members().find(({ nodeId }) => nodeId === reported.nodeId)?.epoch, 20);
   }
 });

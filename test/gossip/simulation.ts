@@ -75,7 +75,7 @@ export class GossipSimulation {
     };
     this.nodes.push(node);
     this.#boot(node);
-    for (const other of this.nodes) this.#tellMembers(other);
+    for (const other of this.nodes) this.#reportMembers(other);
     return node;
   }
 
@@ -83,7 +83,7 @@ export class GossipSimulation {
     node.boots++;
     node.isUp = true;
     this.#boot(node);
-    this.#tellMembers(node);
+    this.#reportMembers(node);
   }
 
   #boot(node: SimulatedNode): void {
@@ -98,7 +98,7 @@ export class GossipSimulation {
     });
   }
 
-  #tellMembers(node: SimulatedNode): void {
+  #reportMembers(node: SimulatedNode): void {
     node.gossip.setMembers(this.nodes.map(({ nodeId }) => nodeId), this.nowMs);
   }
 

@@ -149,13 +149,13 @@ Deno.test("a stalled copy is evicted to make room for a new one", async () => {
 Deno.test("a new copy is not evicted before its client can read it", async () => {
   const api = new Api();
   await fill(api, 10);
-  const asked = Array.from(
+  const requested = Array.from(
     { length: PARTITION_COPIES_MAX + 2 },
     async () => await api.app.fetch(rawRequest("GET", `${BASE}/copy`)),
   );
-  const answers = await Promise.all(asked);
-  assertEquals(answers.filter(({ ok }) => ok).length, PARTITION_COPIES_MAX);
-  for (const answer of answers) await settled(api, answer.arrayBuffer());
+  const responses = await Promise.all(requested);
+  assertEquals(responses.filter(({ ok }) => ok).length, PARTITION_COPIES_MAX);
+  for (const response of responses) await settled(api, response.arrayBuffer());
 });
 
 Deno.test("a copy is released soon after it is read, or when it retains too much memory", async () => {
@@ -224,8 +224,8 @@ Deno.test("many changes are split across responses without gaps", async () => {
   const value = "x".repeat(64 * 1024);
   for (let i = 0; i < 40; i++) await api.put(`/key/k${i}`, value);
   const keys: string[] = [];
-  let answers = 0;
-  for (let after = "0";; answers++) {
+  let responses = 0;
+  for (let after = "0";; responses++) {
     const [block] = await blocksOf(api, `${BASE}/changes?after=${after}`);
     const { events, to } = decodeChanges(block.payload);
     if (events.length === 0) break;
@@ -233,7 +233,7 @@ Deno.test("many changes are split across responses without gaps", async () => {
     after = `${to.revision}.${to.subIndex}`;
   }
   assertEquals(keys, Array.from({ length: 40 }, (_, i) => `k${i}`));
-  assert(answers >= 2);
+  assert(responses >= 2);
 });
 
 Deno.test("invalid backup requests are rejected with the reason", async () => {
@@ -252,11 +252,11 @@ Deno.test("invalid backup requests are rejected with the reason", async () => {
     assertProblem(await api.get(`${BASE}/changes?after=${after}`), "invalid-parameter", "after");
   }
   assertProblem(await api.get(`${BASE}/changes`), "invalid-parameter");
-  for (const verb of ["copy", "changes?after=0"]) {
-    assertEquals((await api.call("HEAD", `${BASE}/${verb}`)).status, 405);
-    const answer = await api.call("PUT", `${BASE}/${verb}`);
-    assertProblem(answer, "method-not-allowed");
-    assertEquals(answer.headers.get("allow"), "GET");
+  for (const operation of ["copy", "changes?after=0"]) {
+    assertEquals((await api.call("HEAD", `${BASE}/${operation}`)).status, 405);
+    const response = await api.call("PUT", `${BASE}/${operation}`);
+    assertProblem(response, "method-not-allowed");
+    assertEquals(response.headers.get("allow"), "GET");
   }
   api.node.nextFailure = failureOf("not-leader", "none", { leaderHttp: "h:1" });
   const elsewhere = await api.get(`${BASE}/copy`);

@@ -24,7 +24,7 @@ function verdicts(results: { status: number; problem?: { code: string; status: n
 Deno.test("a batch across partitions returns one result per operation, in order", async () => {
   const api = new Api();
   await api.put("/key/a", "1");
-  const answer = await batch(api, [
+  const response = await batch(api, [
     { op: "get", key: "a" },
     { op: "put", key: "far", value: "2", ttl: 2 },
     { op: "put", key: "a", json: { x: 1 }, ifRevision: 1 },
@@ -32,8 +32,8 @@ Deno.test("a batch across partitions returns one result per operation, in order"
     { op: "delete", key: "missing" },
     { op: "put", key64: "_w", value: "AAH/", encoding: "base64" },
   ]);
-  assertEquals(answer.status, 200);
-  const { results } = answer.json;
+  assertEquals(response.status, 200);
+  const { results } = response.json;
   const record = { key: "a", value: "1", revision: 1, createRevision: 1, contentType: TEXT };
   assertEquals(results[0], { status: 200, record, partition: PARTITION, applied: 1 });
   assertEquals(results[1], {
@@ -133,9 +133,9 @@ Deno.test("a malformed batch is rejected entirely", async () => {
       Array.from({ length: 1001 }, () => put),
     ]
   ) {
-    const answer = await batch(api, operations);
-    assertEquals(answer.status, 400);
-    assertProblem(answer, "invalid-body");
+    const response = await batch(api, operations);
+    assertEquals(response.status, 400);
+    assertProblem(response, "invalid-body");
   }
   const session = { "pontoon-session": `${"0".repeat(32)};seq=1;ack=0` };
   const both = { ...session, "idempotency-key": "k" };
@@ -174,8 +174,8 @@ Deno.test("a batch in a session is rejected if its writes span partitions", asyn
     { op: "put", key: "a", value: "1" },
     { op: "put", key: "far", value: "1" },
   ];
-  const answer = await batch(api, operations, session);
-  assertEquals(answer.status, 409);
-  assertProblem(answer, "cross-partition");
+  const response = await batch(api, operations, session);
+  assertEquals(response.status, 409);
+  assertProblem(response, "cross-partition");
   assertEquals(api.node.writes.length, 0);
 });

@@ -35,21 +35,21 @@ Deno.test("a Content-Length above the limit is rejected before the body is read"
   const api = new Api();
   api.node.valueSizeBytesMax = 10 * CHUNK_BYTES;
   const body = new EndlessBody();
-  const answer = await api.call("PUT", "/key/a", {
+  const response = await api.call("PUT", "/key/a", {
     body: body.stream,
     headers: { "content-length": String(10 * CHUNK_BYTES + 1) },
   });
-  assertProblem(answer, "value-too-large", String(10 * CHUNK_BYTES));
-  assertEquals([answer.status, body.chunksSent], [413, 0]);
+  assertProblem(response, "value-too-large", String(10 * CHUNK_BYTES));
+  assertEquals([response.status, body.chunksSent], [413, 0]);
 });
 
 Deno.test("an endless body is read at most one chunk past the limit", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10 * CHUNK_BYTES;
   const body = new EndlessBody();
-  const answer = await api.call("PUT", "/key/a", { body: body.stream });
-  assertProblem(answer, "value-too-large");
-  assertEquals([answer.status, body.chunksSent, body.cancelled], [413, 11, true]);
+  const response = await api.call("PUT", "/key/a", { body: body.stream });
+  assertProblem(response, "value-too-large");
+  assertEquals([response.status, body.chunksSent, body.cancelled], [413, 11, true]);
   assertEquals(api.node.writes.length, 0);
 });
 
@@ -65,8 +65,8 @@ Deno.test("a value of exactly the limit is accepted, with or without Content-Len
       assert(command.kind === "put");
       assertEquals(command.value, value);
       api.node.valueSizeBytesMax = sizeBytes - 1;
-      const refused = await api.put("/key/a", value, headers);
-      assertEquals([sizeBytes, refused.status], [sizeBytes, 413]);
+      const rejected = await api.put("/key/a", value, headers);
+      assertEquals([sizeBytes, rejected.status], [sizeBytes, 413]);
     }
   }
 });
@@ -80,9 +80,9 @@ Deno.test("a put without a body stores an empty value", async () => {
 Deno.test("Content-Encoding is rejected", async () => {
   const api = new Api();
   for (const coding of ["gzip", "br", "deflate, gzip"]) {
-    const answer = await api.put("/key/a", "v", { "content-encoding": coding });
-    assertProblem(answer, "unsupported-media-type", coding);
-    assertEquals(answer.status, 415);
+    const response = await api.put("/key/a", "v", { "content-encoding": coding });
+    assertProblem(response, "unsupported-media-type", coding);
+    assertEquals(response.status, 415);
   }
   assertEquals((await api.put("/key/a", "v", { "content-encoding": "identity" })).status, 201);
 });
@@ -100,10 +100,10 @@ Deno.test("a stalled body gets 408 after the idle timeout", async () => {
     answered.then(() => settled = true);
     await api.scheduler.runFor(BODY_IDLE_MS - 1);
     assertEquals(settled, false);
-    const answer = await readResponse(await api.scheduler.settle(answered, BODY_IDLE_MS));
-    assertProblem(answer, "body-timeout");
-    assertEquals([answer.status, answer.json.outcome], [408, "none"]);
-    assertEquals(answer.headers.get("connection"), "close");
+    const response = await readResponse(await api.scheduler.settle(answered, BODY_IDLE_MS));
+    assertProblem(response, "body-timeout");
+    assertEquals([response.status, response.json.outcome], [408, "none"]);
+    assertEquals(response.headers.get("connection"), "close");
     assertEquals(api.node.writes.length, 0);
   }
 });
@@ -117,8 +117,8 @@ Deno.test("a slow body is accepted as long as it makes progress", async () => {
     await api.scheduler.runFor(BODY_IDLE_MS * 0.7);
   }
   controller.close();
-  const answer = await readResponse(await api.scheduler.settle(answered));
-  assertEquals(answer.status, 201);
+  const response = await readResponse(await api.scheduler.settle(answered));
+  assertEquals(response.status, 201);
   assertEquals((await api.get("/key/a")).json.value, "ABCDEFGHIJKLMNOPQRST");
 });
 
@@ -129,9 +129,9 @@ Deno.test("an interrupted body gets 400 and is not logged as an error", async ()
     const answered = api.app.fetch(rawRequest("PUT", "/key/a", { body: stream, headers }));
     controller.enqueue(new Uint8Array(3));
     controller.error(new Error("connection reset"));
-    const answer = await readResponse(await answered);
-    assertProblem(answer, "body-incomplete", "connection reset");
-    assertEquals([answer.status, answer.json.outcome], [400, "none"]);
+    const response = await readResponse(await answered);
+    assertProblem(response, "body-incomplete", "connection reset");
+    assertEquals([response.status, response.json.outcome], [400, "none"]);
     assertEquals(api.logged, []);
     assertEquals(api.node.writes.length, 0);
   }

@@ -20,21 +20,21 @@ function bytesOf(document: unknown): Uint8Array<ArrayBuffer> {
 /** Sends one batch and returns its results, indexed by call. */
 async function ask(api: Api, calls: unknown[], more = {}): Promise<Parts[]> {
   const body = bytesOf({ session: SESSION, calls, ...more });
-  const answer = await api.call("POST", "/calls", {
+  const response = await api.call("POST", "/calls", {
     headers: { ...HEADERS, "content-length": String(body.length) },
     body,
   });
-  assertEquals(answer.status, 200, answer.text);
-  const answers: Parts[] = [];
-  for (const line of answer.text.trimEnd().split("\n")) {
-    for (const one of JSON.parse(line).answers) answers[one[0]] = one;
+  assertEquals(response.status, 200, response.text);
+  const responses: Parts[] = [];
+  for (const line of response.text.trimEnd().split("\n")) {
+    for (const one of JSON.parse(line).answers) responses[one[0]] = one;
   }
-  return answers;
+  return responses;
 }
 
 Deno.test("each call gets the same result as a separate request", async () => {
   const api = new Api();
-  const answers = await ask(api, [
+  const responses = await ask(api, [
     ["PUT", "/key/a", 1000, 1, 0, "ü"],
     ["PUT", "/key/b?ttl=5", 1000, 2, 0, { base64: "/w==" }, {
       "content-type": "application/octet-stream",
@@ -45,9 +45,9 @@ Deno.test("each call gets the same result as a separate request", async () => {
     ["POST", "/key/n/increment", 1000, 6, 0, '{"by":3}', JSON_BODY],
     ["POST", "/txn", 1000, 7, 0, '{"then":[{"op":"put","key":"t","value":"1"}]}', JSON_BODY],
   ]);
-  assertEquals(answers.map(([, status]) => status), [201, 201, 201, 412, 404, 200, 200]);
-  assertEquals(answers[0][3], { key: "a", revision: answers[0][2], created: true });
-  assertEquals(answers[5][3].value, "3");
+  assertEquals(responses.map(([, status]) => status), [201, 201, 201, 412, 404, 200, 200]);
+  assertEquals(responses[0][3], { key: "a", revision: responses[0][2], created: true });
+  assertEquals(responses[5][3].value, "3");
   const keys = ["a", "b", "c", "none", "n", "t"];
   const read = await ask(api, keys.map((key) => ["GET", `/key/${key}`, 1000]));
   for (const [i, key] of keys.entries()) {
@@ -99,7 +99,7 @@ Deno.test("a node that has just started recognizes the retry of a text write", a
 Deno.test("an invalid call fails without affecting the others", async () => {
   const api = new Api();
   api.node.valueSizeBytesMax = 10;
-  const answers = await ask(api, [
+  const responses = await ask(api, [
     ["GET", "/key/a", 1000],
     ["GET", "/key/%ff", 1000],
     ["GET", "key/a", 1000],
@@ -116,7 +116,7 @@ Deno.test("an invalid call fails without affecting the others", async () => {
     ["GET", "/cluster", 1000, 0, 0, null, { "no name": "x" }],
     "GET",
   ]);
-  assertEquals(answers.map(([, status, , { code }]) => `${status} ${code}`), [
+  assertEquals(responses.map(([, status, , { code }]) => `${status} ${code}`), [
     "404 not-found",
     "400 invalid-key",
     "400 invalid-body",
@@ -137,13 +137,13 @@ Deno.test("an invalid call fails without affecting the others", async () => {
 
 Deno.test("unsupported headers are rejected in a call as in a separate request", async () => {
   const api = new Api();
-  const answers = await ask(api, [
+  const responses = await ask(api, [
     ["PUT", "/key/a", 1000, 1, 0, "x", { "content-encoding": "gzip" }],
     ["PUT", "/key/a", 1000, 2, 0, "x", { "if-unmodified-since": "Sat, 29 Oct 1994 19:43:31 GMT" }],
     ["DELETE", "/key/a", 1000, 3, 0, null, { "x-http-method-override": "PATCH" }],
     ["PUT", "/key/a", 1000, 4, 0, "x", { "idempotency-key": "k" }],
   ]);
-  assertEquals(answers.map(([, status, , { code }]) => `${status} ${code}`), [
+  assertEquals(responses.map(([, status, , { code }]) => `${status} ${code}`), [
     "415 unsupported-media-type",
     "400 invalid-condition",
     "400 invalid-header",
@@ -155,13 +155,13 @@ Deno.test("unsupported headers are rejected in a call as in a separate request",
 Deno.test("a call with a non-JSON response gets status 0 without affecting the others", async () => {
   const api = new Api();
   await api.put("/key/a", "x");
-  const answers = await ask(api, [
+  const responses = await ask(api, [
     ["GET", "/key/a?raw", 1000],
     ["GET", "/key/a", 1000, 0, 0, null, { accept: "application/octet-stream" }],
     ["GET", "/metrics", 1000],
     ["GET", "/key/a", 1000],
   ]);
-  assertEquals(answers.map(([, status]) => status), [0, 0, 0, 200]);
+  assertEquals(responses.map(([, status]) => status), [0, 0, 0, 200]);
 });
 
 Deno.test("a failed call includes the leader, epoch and Retry-After", async () => {
@@ -169,10 +169,10 @@ Deno.test("a failed call includes the leader, epoch and Retry-After", async () =
   const failure = failureOf("not-leader", "none", { leaderHttp: "h:1", epoch: 5 });
   api.node.nextFailure = failure;
   const calls = [["GET", "/key/a", 700], ["GET", "/key/b", 700]];
-  const [refused, fine] = await ask(api, calls, { forward: "never" });
+  const [rejected, fine] = await ask(api, calls, { forward: "never" });
   const { forward, timeoutMs } = api.node.lastOptions!;
   assertEquals([forward, timeoutMs], ["never", 700]);
-  assertEquals([refused[1], refused[3].leader, refused[3].epoch], [421, "http://h:1", 5]);
+  assertEquals([rejected[1], rejected[3].leader, rejected[3].epoch], [421, "http://h:1", 5]);
   assertEquals(fine[1], 404);
   api.node.nextFailure = failureOf("overloaded");
   const [[, status, , { code, outcome }, retryAfter]] = await ask(api, calls);
@@ -268,11 +268,11 @@ Deno.test("completed calls do not wait for a slow one, and a stopping node ends 
   const { send, line } = open(api);
   await line();
   send('{"line":1,"calls":[["GET","/key/slow",100],["GET","/key/a",100]]}\n');
-  let told: Parts[] = [];
-  line().then(({ answers }) => told = answers);
+  let reported: Parts[] = [];
+  line().then(({ answers }) => reported = answers);
   await new Promise((resolve) => setTimeout(resolve, 1));
   await api.scheduler.runFor(10);
-  assertEquals(told.map(([place]) => place), [1]);
+  assertEquals(reported.map(([place]) => place), [1]);
   for (const stop of api.node.stopListeners) stop();
   slow.resolve();
   assertEquals((await line()).answers.map(([place]: Parts) => place), [0]);
@@ -293,11 +293,11 @@ Deno.test("while an earlier batch is stalled, results are sent with minimal ling
   const ask = async (number: number, ms: number) => {
     const calls = '[["GET","/key/stuck",100],["GET","/key/later",100]]';
     send(`{"line":${number},"calls":${calls}}\n`);
-    let told: number | undefined;
-    line().then(({ line }) => told = line);
+    let reported: number | undefined;
+    line().then(({ line }) => reported = line);
     await new Promise((resolve) => setTimeout(resolve, 1));
     await api.scheduler.runFor(ms);
-    return told;
+    return reported;
   };
   assertEquals([await ask(1, 270), await ask(2, 35)], [1, 2]);
 });
@@ -346,9 +346,9 @@ Deno.test("calls detect a disconnected client in the same way as separate reques
   const line = '{"calls":[["GET","/key/a",100],["GET","/key/b",100],["GET","/keys",100]]}';
   const options: (boolean | undefined)[] = [];
   const read = api.node.read.bind(api.node);
-  api.node.read = (key, asked) => {
-    options.push(asked.client?.hasGone);
-    return read(key, asked);
+  api.node.read = (key, requested) => {
+    options.push(requested.client?.hasGone);
+    return read(key, requested);
   };
   const init = { method: "POST", headers: HEADERS, body: line, signal: gone.signal };
   const request = new Request("http://127.0.0.1:7001/calls", init);
@@ -360,8 +360,8 @@ Deno.test("every read of a long value in a batch gets its result", async () => {
   const api = new Api();
   const value = "\x01".repeat(4000);
   await ask(api, [["PUT", "/key/a", 1000, 1, 0, value]]);
-  const answers = await ask(api, Array.from({ length: 250 }, () => ["GET", "/key/a", 1000]));
-  assertEquals(answers.filter((one) => one[1] === 200 && one[3].value === value).length, 250);
+  const responses = await ask(api, Array.from({ length: 250 }, () => ["GET", "/key/a", 1000]));
+  assertEquals(responses.filter((one) => one[1] === 200 && one[3].value === value).length, 250);
 });
 
 Deno.test("a large batch has a bounded number of calls in flight", async () => {
@@ -374,11 +374,11 @@ Deno.test("a large batch has a bounded number of calls in flight", async () => {
     await gate.promise;
     return await read(...args);
   };
-  let answers: Parts[] | undefined;
-  ask(api, Array(5000).fill(["GET", "/key/a", 60_000])).then((all) => answers = all);
+  let responses: Parts[] | undefined;
+  ask(api, Array(5000).fill(["GET", "/key/a", 60_000])).then((all) => responses = all);
   await api.scheduler.runFor(1000);
   assertEquals(started, 1024);
   gate.resolve();
-  for (let i = 0; i < 100 && answers === undefined; i++) await api.scheduler.runFor(1000);
-  assertEquals(answers?.filter(([, status]) => status === 404).length, 5000);
+  for (let i = 0; i < 100 && responses === undefined; i++) await api.scheduler.runFor(1000);
+  assertEquals(responses?.filter(([, status]) => status === 404).length, 5000);
 });

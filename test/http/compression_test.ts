@@ -25,9 +25,9 @@ Deno.test("a compressed value is decompressed for clients that do not accept zst
   assert(typeof stored !== "string" && stored.zstd.length < 200);
   assertEquals((await api.get("/key/k")).json.value, TEXT);
   for (const headers of [{}, { "accept-encoding": "gzip, zstd;q=0" }] as HeadersInit[]) {
-    const answer = await api.get("/key/k?raw", headers);
-    assertEquals([answer.text, answer.headers.get("content-encoding")], [TEXT, null]);
-    assertEquals(answer.headers.get("vary"), "Accept, Accept-Encoding");
+    const response = await api.get("/key/k?raw", headers);
+    assertEquals([response.text, response.headers.get("content-encoding")], [TEXT, null]);
+    assertEquals(response.headers.get("vary"), "Accept, Accept-Encoding");
   }
 });
 
@@ -36,15 +36,15 @@ Deno.test("a client that accepts zstd gets the stored bytes", async () => {
   await api.put("/key/k", TEXT);
   await api.put("/key/short", "short");
   const headers = { "accept-encoding": "gzip, zstd" };
-  const answer = await api.get("/key/k?raw", headers);
-  assertEquals(answer.headers.get("content-encoding"), "zstd");
-  assertEquals(answer.headers.get("content-type"), "text/plain; charset=utf-8");
-  assert(answer.bytes.length < 200);
-  assertEquals(zstdDecompressSync(answer.bytes).toString(), TEXT);
+  const response = await api.get("/key/k?raw", headers);
+  assertEquals(response.headers.get("content-encoding"), "zstd");
+  assertEquals(response.headers.get("content-type"), "text/plain; charset=utf-8");
+  assert(response.bytes.length < 200);
+  assertEquals(zstdDecompressSync(response.bytes).toString(), TEXT);
   assertEquals((await api.get("/key/short?raw", headers)).headers.has("content-encoding"), false);
   assertEquals((await api.get("/key/k", headers)).json.value, TEXT);
   const head = await api.call("HEAD", "/key/k?raw", { headers });
-  assertEquals(head.headers.get("content-length"), String(answer.bytes.length));
+  assertEquals(head.headers.get("content-length"), String(response.bytes.length));
 });
 
 Deno.test("scans, transactions, batches, watches and conditions see decompressed values", async () => {

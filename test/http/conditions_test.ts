@@ -64,11 +64,11 @@ const MALFORMED: readonly (readonly [string, HeadersInit, string])[] = [
 Deno.test("a malformed condition is rejected, never ignored", async () => {
   const api = new Api();
   for (const [method, headers, reason] of MALFORMED) {
-    const answer = await api.call(method, "/key/a", {
+    const response = await api.call(method, "/key/a", {
       headers,
       ...(method === "PUT" ? { body: "v" } : {}),
     });
-    assertProblem(answer, "invalid-condition", reason);
+    assertProblem(response, "invalid-condition", reason);
   }
   assertEquals(api.node.writes.length, 0);
 });
@@ -79,11 +79,11 @@ Deno.test("a read with a matching If-None-Match returns 304 without a body", asy
   await api.put("/key/a", "1");
   for (const header of ['"1"', "*", 'W/"1"', '"x", "1"', '"0","1"']) {
     for (const method of ["GET", "HEAD"]) {
-      const answer = await api.call(method, "/key/a", { headers: { "if-none-match": header } });
-      assertEquals([header, answer.status, answer.text], [header, 304, ""]);
-      assertEquals(answer.headers.get("etag"), '"1"');
-      assertEquals(answer.headers.get("vary"), "Accept, Accept-Encoding");
-      assertEquals(answer.headers.get("pontoon-applied"), "1");
+      const response = await api.call(method, "/key/a", { headers: { "if-none-match": header } });
+      assertEquals([header, response.status, response.text], [header, 304, ""]);
+      assertEquals(response.headers.get("etag"), '"1"');
+      assertEquals(response.headers.get("vary"), "Accept, Accept-Encoding");
+      assertEquals(response.headers.get("pontoon-applied"), "1");
     }
   }
   for (const header of ['"2"', 'W/"11"', '""']) {

@@ -23,11 +23,11 @@ Deno.test("each node failure has its status and reports the write's outcome", as
     for (const method of ["PUT", "DELETE"]) {
       const api = new Api();
       api.node.nextFailure = failureOf(code, outcome);
-      const answer = await api.call(method, "/key/a", method === "PUT" ? { body: "v" } : {});
-      assertProblem(answer, code, `because of ${code}`);
-      assertEquals([answer.status, answer.json.outcome], [status, outcome]);
+      const response = await api.call(method, "/key/a", method === "PUT" ? { body: "v" } : {});
+      assertProblem(response, code, `because of ${code}`);
+      assertEquals([response.status, response.json.outcome], [status, outcome]);
       // A failure has no applied index.
-      assertEquals(answer.headers.get("pontoon-applied"), null);
+      assertEquals(response.headers.get("pontoon-applied"), null);
     }
   }
 });
@@ -44,10 +44,10 @@ Deno.test("an internal error is logged and returns 500, with an unknown outcome 
   for (const [method, outcome] of expected) {
     const api = new Api();
     api.node.nextFault = new Error("secret detail");
-    const answer = await api.call(method, "/key/a", method === "PUT" ? { body: "v" } : {});
-    assertProblem(answer, "internal");
-    assertEquals([answer.status, answer.json.outcome], [500, outcome]);
-    assertEquals(answer.text.includes("secret"), false);
+    const response = await api.call(method, "/key/a", method === "PUT" ? { body: "v" } : {});
+    assertProblem(response, "internal");
+    assertEquals([response.status, response.json.outcome], [500, outcome]);
+    assertEquals(response.text.includes("secret"), false);
     assertEquals(api.logged, ["error: request failed"]);
   }
 });
@@ -57,9 +57,9 @@ Deno.test("Pontoon-Forward: never returns the leader's URL, and redirect returns
   const api = new Api();
   const target = "/key/a%2Fb?ttl=1.5";
   api.node.nextFailure = misdirected;
-  const told = await api.put(target, "v", { "pontoon-forward": "never" });
-  assertEquals(told.status, 421);
-  assertEquals([told.json.leader, told.json.epoch], ["http://10.0.0.2:7001", 12]);
+  const reported = await api.put(target, "v", { "pontoon-forward": "never" });
+  assertEquals(reported.status, 421);
+  assertEquals([reported.json.leader, reported.json.epoch], ["http://10.0.0.2:7001", 12]);
   assertEquals(api.node.lastOptions?.forward, "never");
 
   api.node.nextFailure = misdirected;
@@ -73,8 +73,8 @@ Deno.test("Pontoon-Forward: never returns the leader's URL, and redirect returns
   assertEquals([lost.status, "leader" in lost.json], [421, false]);
 
   for (const value of ["", "Never", "always", "never, never"]) {
-    const refused = await api.get("/key/a", { "pontoon-forward": value });
-    assertProblem(refused, "invalid-header", "Pontoon-Forward");
+    const rejected = await api.get("/key/a", { "pontoon-forward": value });
+    assertProblem(rejected, "invalid-header", "Pontoon-Forward");
   }
 });
 
@@ -87,7 +87,7 @@ Deno.test("Pontoon-Timeout-Ms sets the timeout and rejects invalid values", asyn
     assertEquals(api.node.lastOptions?.timeoutMs, Number(value));
   }
   for (const value of ["", "0", "60001", "-1", "1.5", "1e3", "1s", "5, 5"]) {
-    const refused = await api.get("/key/a", { "pontoon-timeout-ms": value });
-    assertProblem(refused, "invalid-header", "Pontoon-Timeout-Ms");
+    const rejected = await api.get("/key/a", { "pontoon-timeout-ms": value });
+    assertProblem(rejected, "invalid-header", "Pontoon-Timeout-Ms");
   }
 });

@@ -49,9 +49,9 @@ Deno.test("reusing an idempotency key for a different request returns 422", asyn
     ["DELETE", "/key/a", {}],
   ];
   for (const [method, target, init] of others) {
-    const answer = await call(method, target, init);
-    assertEquals([method, target, answer.status], [method, target, 422]);
-    assertProblem(answer, "idempotency-key-reused");
+    const response = await call(method, target, init);
+    assertEquals([method, target, response.status], [method, target, 422]);
+    assertProblem(response, "idempotency-key-reused");
   }
   // Routing, timeout and the encoding of the key are not part of the fingerprint.
   const same: readonly (readonly [string, Record<string, string>])[] = [
@@ -60,8 +60,8 @@ Deno.test("reusing an idempotency key for a different request returns 422", asyn
     ["/key?key64=YQ", {}],
   ];
   for (const [target, headers] of same) {
-    const answer = await call("PUT", target, { body: "v", headers });
-    assertEquals([target, answer.headers.get("pontoon-replayed")], [target, "true"]);
+    const response = await call("PUT", target, { body: "v", headers });
+    assertEquals([target, response.headers.get("pontoon-replayed")], [target, "true"]);
   }
 });
 
@@ -99,7 +99,7 @@ Deno.test("a write has a fingerprint only if it has an idempotency header", asyn
 
 Deno.test("malformed idempotency keys and sessions are rejected", async () => {
   const api = new Api();
-  const refused: HeadersInit[] = [
+  const rejected: HeadersInit[] = [
     { "idempotency-key": "" },
     { "idempotency-key": "a b" },
     { "idempotency-key": "é" },
@@ -116,7 +116,7 @@ Deno.test("malformed idempotency keys and sessions are rejected", async () => {
     { "pontoon-session": `${SESSION.slice(1)};seq=1;ack=0` },
     { "pontoon-session": `${SESSION};seq=${"9".repeat(16)};ack=0` },
   ];
-  for (const headers of refused) {
+  for (const headers of rejected) {
     assertProblem(await api.put("/key/a", "v", headers), "invalid-header");
     assertProblem(await api.call("DELETE", "/key/a", { headers }), "invalid-header");
   }

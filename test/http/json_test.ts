@@ -134,7 +134,7 @@ Deno.test("a large body parses to the same value while yielding to the event loo
 Deno.test("a body with an invalid shape is rejected before it is parsed", async () => {
   const padding = " ".repeat(40_000);
   const member = (count: number) => Array.from({ length: count }, (_, i) => `"m${i}":0`).join();
-  const refused: [string, string][] = [
+  const rejected: [string, string][] = [
     [`{"then":[${"0,".repeat(DOCUMENT_LIST_MAX)}0]}`, "invalid-body"],
     [`{"then":[{${member(5000)}}]}`, "invalid-body"],
     [`{${member(20_000)}}`, "invalid-body"],
@@ -144,7 +144,7 @@ Deno.test("a body with an invalid shape is rejected before it is parsed", async 
     [`{"then":[1}`, "invalid-json"],
     [`{"then":["${"x".repeat(7 * VALUE_MAX)}"]}`, "value-too-large"],
   ];
-  for (const [text, code] of refused) {
+  for (const [text, code] of rejected) {
     const parsing = parseDocument(
       bytesOf(text + padding),
       VALUE_MAX,

@@ -84,10 +84,10 @@ Deno.test("every method rejects an invalid key URL without calling the node", as
   const api = new Api();
   for (const [target, code, detail] of REFUSED) {
     for (const method of ["GET", "PUT", "DELETE"]) {
-      const answer = await api.call(method, target, method === "PUT" ? { body: "v" } : {});
-      assertProblem(answer, code, detail);
-      assertEquals(answer.status, code === "key-too-long" ? 414 : 400);
-      assertEquals(answer.json.outcome, "none");
+      const response = await api.call(method, target, method === "PUT" ? { body: "v" } : {});
+      assertProblem(response, code, detail);
+      assertEquals(response.status, code === "key-too-long" ? 414 : 400);
+      assertEquals(response.json.outcome, "none");
     }
   }
   assertEquals(api.node.writes.length, 0);
@@ -143,8 +143,8 @@ Deno.test("each method accepts only its own parameters, at most once each", asyn
     ["DELETE", "/key/a?ttl=1", 400],
   ];
   for (const [method, target, status] of tried) {
-    const answer = await api.call(method, target, method === "PUT" ? { body: "v" } : {});
-    assertEquals([method, target, answer.status], [method, target, status]);
+    const response = await api.call(method, target, method === "PUT" ? { body: "v" } : {});
+    assertEquals([method, target, response.status], [method, target, status]);
   }
 });
 
@@ -165,8 +165,21 @@ Deno.test("ttl accepts fractional seconds within its bounds", async () => {
     assertEquals((await api.get("/key/a")).json.ttlMs, ttlMs);
   }
   const api = new Api();
-  const refused = ["", "0", "0.0001", "-1", "1e3", "+1", "Infinity", "NaN", "1s", " 1", ".5", "1."];
-  for (const text of [...refused, "3162240001", "9".repeat(30)]) {
+  const rejected = [
+    "",
+    "0",
+    "0.0001",
+    "-1",
+    "1e3",
+    "+1",
+    "Infinity",
+    "NaN",
+    "1s",
+    " 1",
+    ".5",
+    "1.",
+  ];
+  for (const text of [...rejected, "3162240001", "9".repeat(30)]) {
     assertProblem(await api.put(`/key/a?ttl=${text}`, "v"), "invalid-parameter", "ttl");
   }
   assertEquals(api.node.writes.length, 0);

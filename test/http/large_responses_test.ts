@@ -119,9 +119,9 @@ Deno.test("Deno KV watches hold response memory only while a frame is unread", a
   const readers: ReadableStreamDefaultReader[] = [];
   for (let i = 0; i < 250; i++) {
     const init = { method: "POST", body, headers };
-    const asked = api.app.fetch(new Request("http://127.0.0.1:7001/kv/shop/watch", init));
+    const requested = api.app.fetch(new Request("http://127.0.0.1:7001/kv/shop/watch", init));
     const isOver = new Promise<undefined>((resolve) => setTimeout(resolve, 1000));
-    const response = await Promise.race([asked, isOver]);
+    const response = await Promise.race([requested, isOver]);
     assertEquals(response?.status, 200, `watch ${i}`);
     readers.push(response!.body!.getReader());
     await readers[i].read();

@@ -33,8 +33,8 @@ class Reader {
 
   /** Returns the next `count` events, skipping progress events. */
   async next(count: number): Promise<Told[]> {
-    const told: Told[] = [];
-    while (told.length < count) {
+    const reported: Told[] = [];
+    while (reported.length < count) {
       const end = this.#text.indexOf("\n\n");
       if (end < 0) {
         const { value, done } = await this.#reader.read();
@@ -48,9 +48,11 @@ class Reader {
         block,
       )!;
       const { key } = JSON.parse(data);
-      if (event !== "progress") told.push({ watch, event, ...(key === undefined ? {} : { key }) });
+      if (event !== "progress") {
+        reported.push({ watch, event, ...(key === undefined ? {} : { key }) });
+      }
     }
-    return told;
+    return reported;
   }
 
   cancel(): Promise<void> {
@@ -111,9 +113,9 @@ Deno.test("a slow client receives every event of each watch in order", async () 
   const large = "x".repeat(50_000);
   for (let i = 0; i < 20; i++) await api.put(`/key/a${i}`, large);
   const reader = new Reader(response);
-  const told = await reader.next(40);
+  const reported = await reader.next(40);
   for (const name of ["one", "two"]) {
-    const keys = told.filter(({ watch }) => watch === name).map(({ key }) => key);
+    const keys = reported.filter(({ watch }) => watch === name).map(({ key }) => key);
     assertEquals(keys, Array.from({ length: 20 }, (_, i) => `a${i}`));
   }
   await reader.cancel();
@@ -125,14 +127,14 @@ for (const way of ["disconnects", "removes the watch"]) {
       type: "module",
     });
     let timer;
-    const told = await new Promise((resolve) => {
+    const reported = await new Promise((resolve) => {
       worker.onmessage = ({ data }) => resolve(data);
       timer = setTimeout(resolve, 5_000, "blocked");
       worker.postMessage(way);
     });
     clearTimeout(timer);
     worker.terminate();
-    assertEquals(told, "responsive");
+    assertEquals(reported, "responsive");
   });
 }
 

@@ -68,8 +68,8 @@ Deno.test("random JSON round-trips byte for byte", async () => {
       const body = space + document + space;
       const put = await api.put("/key/a", body, { "content-type": "application/json" });
       assertEquals(put.status, 201);
-      const answer = await api.get("/key/a");
-      assert(answer.text.includes(`"value":${body},"revision"`), answer.text);
+      const response = await api.get("/key/a");
+      assert(response.text.includes(`"value":${body},"revision"`), response.text);
       assertEquals((await api.get("/key/a?raw")).text, body);
     }),
     RUNS,
@@ -102,14 +102,14 @@ Deno.test("random paths, queries and headers never cause an internal error", asy
   const headers = fc.array(fc.tuple(name, value), { maxLength: 4 });
   const method = fc.constantFrom("GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "PATCH");
   await fc.assert(
-    fc.asyncProperty(method, target, headers, async (verb, where, given) => {
+    fc.asyncProperty(method, target, headers, async (operation, where, given) => {
       const api = new Api();
       // The harness checks that every error is a well-formed problem.
-      const answer = await api.call(verb, where, {
+      const response = await api.call(operation, where, {
         headers: given,
-        ...(verb === "PUT" || verb === "POST" ? { body: new Uint8Array(3) } : {}),
+        ...(operation === "PUT" || operation === "POST" ? { body: new Uint8Array(3) } : {}),
       });
-      assert(answer.status < 500, answer.text);
+      assert(response.status < 500, response.text);
       assertEquals(api.logged, []);
     }),
     { ...RUNS, numRuns: 400 },

@@ -26,12 +26,16 @@ Deno.test("deeply nested JSON in any field of a /calls batch returns 400", async
   const api = new Api();
   for (const levels of [600, 20_000, 300_000]) {
     for (const member of ["forward", "line", "unknown"]) {
-      const answer = await post(api, "/calls", `{"${member}":${nested(levels)},"calls":[${CALL}]}`);
-      assertEquals([answer.status, answer.json.code], [400, "invalid-json"]);
+      const response = await post(
+        api,
+        "/calls",
+        `{"${member}":${nested(levels)},"calls":[${CALL}]}`,
+      );
+      assertEquals([response.status, response.json.code], [400, "invalid-json"]);
     }
   }
-  const answer = await post(api, "/calls", `{"forward":{"toString":1},"calls":[${CALL}]}`);
-  assertEquals(answer.status, 400);
+  const response = await post(api, "/calls", `{"forward":{"toString":1},"calls":[${CALL}]}`);
+  assertEquals(response.status, 400);
 });
 
 Deno.test("JSON with too many values is rejected before it is parsed", async () => {
@@ -39,14 +43,14 @@ Deno.test("JSON with too many values is rejected before it is parsed", async () 
   const zeros = (count: number) => `[${"0,".repeat(count)}0]`;
   const items = { "content-type": "application/x-redis-list+json", "if-none-match": "*" };
   for (
-    const answer of [
+    const response of [
       await post(api, "/calls", `{"calls":${zeros(300_000)}}`),
       await post(api, "/key/a/items", zeros(300_000), items),
       await post(api, "/txn", `{"then":[{"op":"put","key":"a","json":${zeros(600_000)}}]}`),
     ]
   ) {
-    assertEquals(answer.status, 413);
-    assertStringIncludes(answer.json.detail, "exceeds the limit of");
+    assertEquals(response.status, 413);
+    assertStringIncludes(response.json.detail, "exceeds the limit of");
   }
 });
 
@@ -63,15 +67,15 @@ Deno.test("a large /calls batch yields to the event loop, and every call gets a 
   });
   api.call = async (...given) => await readResponse(await app.fetch(rawRequest(...given)));
   const reads = api.node.read.bind(api.node);
-  let [begun, begunInFirstTurn] = [0, 0];
+  let [started, startedInFirstTurn] = [0, 0];
   api.node.read = (...given) => {
-    if (begun++ === 0) clock.defer(() => begunInFirstTurn = begun);
+    if (started++ === 0) clock.defer(() => startedInFirstTurn = started);
     return reads(...given);
   };
-  const answer = await post(api, "/calls", `{"calls":[${Array(1000).fill(CALL)}]}`);
-  const answers = answer.text.trimEnd().split("\n").flatMap((line) => JSON.parse(line).answers);
-  assertEquals(new Set(answers.map(([place]) => place)).size, 1000);
-  assert(begunInFirstTurn > 0 && begunInFirstTurn <= 256, `${begunInFirstTurn}`);
+  const response = await post(api, "/calls", `{"calls":[${Array(1000).fill(CALL)}]}`);
+  const responses = response.text.trimEnd().split("\n").flatMap((line) => JSON.parse(line).answers);
+  assertEquals(new Set(responses.map(([place]) => place)).size, 1000);
+  assert(startedInFirstTurn > 0 && startedInFirstTurn <= 256, `${startedInFirstTurn}`);
 });
 
 Deno.test("a /calls stream that ends on an invalid batch reports the error", async () => {
@@ -83,11 +87,11 @@ Deno.test("a /calls stream that ends on an invalid batch reports the error", asy
       ['{"calls":[]}', "invalid-body"],
     ]
   ) {
-    const answer = await api.call("POST", "/calls", {
+    const response = await api.call("POST", "/calls", {
       headers: { "content-type": "application/json" },
       body: ReadableStream.from([new TextEncoder().encode(`${line}\n`)]),
     });
-    assertEquals(JSON.parse(answer.text.trimEnd().split("\n").at(-1)!).error.code, code);
+    assertEquals(JSON.parse(response.text.trimEnd().split("\n").at(-1)!).error.code, code);
   }
 });
 
@@ -107,9 +111,9 @@ Deno.test("a transaction's compressed values are expanded only as the client rea
   };
   const write = api.node.write.bind(api.node);
   api.node.write = async (...given) => {
-    const answer = await write(...given);
-    for (const one of answer.applied.result.results) one.record = { ...one.record, value };
-    return answer;
+    const response = await write(...given);
+    for (const one of response.applied.result.results) one.record = { ...one.record, value };
+    return response;
   };
   const body = JSON.stringify({ then: Array(50).fill({ op: "get", key: "a" }) });
   const headers = { "content-type": "application/json" };

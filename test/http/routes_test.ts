@@ -28,10 +28,10 @@ Deno.test("an unknown path returns 404 no-such-route", async () => {
   ];
   for (const target of [...targets, `/${"x".repeat(10_000)}`]) {
     for (const method of ["GET", "PUT", "POST", "OPTIONS"]) {
-      const answer = await api.call(method, target);
-      assertEquals([target, answer.status], [target, 404]);
-      assertProblem(answer, "no-such-route");
-      assert(answer.text.length < 1000);
+      const response = await api.call(method, target);
+      assertEquals([target, response.status], [target, 404]);
+      assertProblem(response, "no-such-route");
+      assert(response.text.length < 1000);
     }
   }
 });
@@ -53,10 +53,10 @@ Deno.test("an unsupported method returns 405 with an Allow header", async () => 
   ];
   for (const [target, methods, allow] of expected) {
     for (const method of methods) {
-      const answer = await api.call(method, target);
-      assertEquals([target, method, answer.status], [target, method, 405]);
-      assertEquals(answer.headers.get("allow"), allow);
-      if (method !== "HEAD") assertProblem(answer, "method-not-allowed", method);
+      const response = await api.call(method, target);
+      assertEquals([target, method, response.status], [target, method, 405]);
+      assertEquals(response.headers.get("allow"), allow);
+      if (method !== "HEAD") assertProblem(response, "method-not-allowed", method);
     }
   }
 });
@@ -75,8 +75,10 @@ Deno.test("the HTTP API reference lists every route", () => {
 Deno.test("responses have no CORS headers by default", async () => {
   const api = new Api();
   for (const [method, target] of [["OPTIONS", "/key/a"], ["GET", "/cluster"], ["GET", "/key/a"]]) {
-    const answer = await api.call(method, target, { headers: { origin: "http://elsewhere" } });
-    const granted = [...answer.headers.keys()].filter((name) => name.startsWith("access-control"));
+    const response = await api.call(method, target, { headers: { origin: "http://elsewhere" } });
+    const granted = [...response.headers.keys()].filter((name) =>
+      name.startsWith("access-control")
+    );
     assertEquals(granted, []);
   }
 });
@@ -157,8 +159,8 @@ Deno.test("the feature level can be raised but not lowered", async () => {
 
 Deno.test("POST /cluster/transfer transfers leadership", async () => {
   const api = new Api();
-  const answer = await post(api, "/cluster/transfer", { partition: 1, to: "n2" });
-  assertEquals([answer.status, answer.json], [200, { accepted: true }]);
+  const response = await post(api, "/cluster/transfer", { partition: 1, to: "n2" });
+  assertEquals([response.status, response.json], [200, { accepted: true }]);
   assertEquals(api.node.handOvers, [{ partition: 1, to: "n2" }]);
 });
 
@@ -208,20 +210,20 @@ Deno.test("an admin body must be valid JSON with a JSON content type", async () 
   for (
     const type of ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data", "json"]
   ) {
-    const answer = await post(api, "/cluster/members", body, { "content-type": type });
-    assertProblem(answer, "unsupported-media-type");
-    assertEquals(answer.status, 415);
+    const response = await post(api, "/cluster/members", body, { "content-type": type });
+    assertProblem(response, "unsupported-media-type");
+    assertEquals(response.status, 415);
   }
   assertProblem(await api.call("POST", "/cluster/members"), "unsupported-media-type");
   const headers = { ...JSON_TYPE };
   for (const text of ["", "{", "{'a':1}", "\xff"]) {
     const bytes = Uint8Array.from(text, (character) => character.charCodeAt(0));
-    const answer = await api.call("POST", "/cluster/members", { headers, body: bytes });
-    assertProblem(answer, "invalid-json");
+    const response = await api.call("POST", "/cluster/members", { headers, body: bytes });
+    assertProblem(response, "invalid-json");
   }
   const large = new Uint8Array(64 * 1024 + 1).fill(0x20);
-  const answer = await api.call("POST", "/cluster/members", { headers, body: large });
-  assertProblem(answer, "value-too-large");
+  const response = await api.call("POST", "/cluster/members", { headers, body: large });
+  assertProblem(response, "value-too-large");
   const zipped = { ...JSON_TYPE, "content-encoding": "gzip" };
   assertProblem(await post(api, "/cluster/members", body, zipped), "unsupported-media-type");
   const waiting = { ...JSON_TYPE, "pontoon-timeout-ms": "x" };
@@ -232,9 +234,9 @@ Deno.test("an admin body must be valid JSON with a JSON content type", async () 
 
 Deno.test("/openapi.json describes exactly the served routes, and its references resolve", async () => {
   const api = new Api();
-  const answer = await api.get("/openapi.json");
-  assertEquals([answer.status, answer.json.openapi], [200, "3.1.0"]);
-  const described = Object.entries<Record<string, unknown>>(answer.json.paths)
+  const response = await api.get("/openapi.json");
+  assertEquals([response.status, response.json.openapi], [200, "3.1.0"]);
+  const described = Object.entries<Record<string, unknown>>(response.json.paths)
     .flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
   for (const route of described) {
     const [method, path] = route.split(" ");
@@ -252,9 +254,9 @@ Deno.test("/openapi.json describes exactly the served routes, and its references
       return paths.map((one) => `${method.toLowerCase()} ${one}`);
     });
   assertEquals(described.toSorted(), expected.toSorted());
-  const references = [...answer.text.matchAll(/"\$ref":"#\/components\/schemas\/([^"]+)"/g)];
+  const references = [...response.text.matchAll(/"\$ref":"#\/components\/schemas\/([^"]+)"/g)];
   assert(references.length > 10);
-  for (const [, name] of references) assert(name in answer.json.components.schemas, name);
+  for (const [, name] of references) assert(name in response.json.components.schemas, name);
 });
 
 Deno.test("GET /cluster/hash returns each hash with its applied index", async () => {

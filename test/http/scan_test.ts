@@ -10,9 +10,9 @@ import { testSeed } from "../store/support.ts";
 
 const LINES = { accept: "application/x-ndjson" };
 
-function keysOf(answer: TestResponse): string[] {
-  assertEquals(answer.status, 200, answer.text);
-  return answer.json.keys.map((record: { key: string }) => record.key);
+function keysOf(response: TestResponse): string[] {
+  assertEquals(response.status, 200, response.text);
+  return response.json.keys.map((record: { key: string }) => record.key);
 }
 
 async function filled(...keys: string[]): Promise<Api> {
@@ -25,11 +25,11 @@ async function filled(...keys: string[]): Promise<Api> {
 async function pagesOf(api: Api, query: string): Promise<string[][]> {
   const pages: string[][] = [];
   for (let cursor: string | null = "";;) {
-    const answer: TestResponse = await api.get(
+    const response: TestResponse = await api.get(
       `/keys?${query}${cursor === "" ? "" : `&cursor=${cursor}`}`,
     );
-    pages.push(keysOf(answer));
-    cursor = answer.json.cursor;
+    pages.push(keysOf(response));
+    cursor = response.json.cursor;
     if (cursor === null) return pages;
     assert(pages.length < 1000, "the scan does not end");
   }
@@ -37,19 +37,19 @@ async function pagesOf(api: Api, query: string): Promise<string[][]> {
 
 Deno.test("GET /keys returns the records of all partitions in key order", async () => {
   const api = await filled("farb", "a", "fara", "z", "m");
-  const answer = await api.get("/keys");
-  assertEquals(keysOf(answer), ["a", "fara", "farb", "m", "z"]);
-  assertEquals(answer.json.keys[0], {
+  const response = await api.get("/keys");
+  assertEquals(keysOf(response), ["a", "fara", "farb", "m", "z"]);
+  assertEquals(response.json.keys[0], {
     key: "a",
     value: "value of a",
     revision: 2,
     createRevision: 2,
     contentType: "text/plain; charset=utf-8",
   });
-  assertEquals(answer.json.cursor, null);
-  assertEquals(answer.json.applied, { [PARTITION]: 5, [PARTITION + 1]: 5 });
+  assertEquals(response.json.cursor, null);
+  assertEquals(response.json.applied, { [PARTITION]: 5, [PARTITION + 1]: 5 });
   assertEquals(
-    readWatchCursor(answer.json.watchCursor.split(".")[0])?.map(({ partition }) => partition),
+    readWatchCursor(response.json.watchCursor.split(".")[0])?.map(({ partition }) => partition),
     [
       PARTITION,
       PARTITION + 1,
@@ -72,9 +72,9 @@ Deno.test("GET /keys finds binary keys by a binary prefix", async () => {
   const api = new Api();
   const keys = ["\xff", "\xff\xff", "\xffa", "\xfe"];
   for (const key of keys) await api.put(`/key?key64=${encodeBase64Url(key)}`, "v");
-  const answer = await api.get(`/keys?prefix64=${encodeBase64Url("\xff")}`);
+  const response = await api.get(`/keys?prefix64=${encodeBase64Url("\xff")}`);
   assertEquals(
-    answer.json.keys.map((record: { key64: string }) => record.key64),
+    response.json.keys.map((record: { key64: string }) => record.key64),
     ["\xff", "\xffa", "\xff\xff"].map(encodeBase64Url),
   );
 });
@@ -105,9 +105,9 @@ Deno.test("GET /keys omits expired keys, even before they are removed", async ()
   await api.put("/key/long?ttl=9", "v");
   api.node.timeMs = 4000;
   await api.put("/key/other", "v");
-  const answer = await api.get("/keys");
-  assertEquals(keysOf(answer), ["long", "other"]);
-  assertEquals(answer.json.keys[0].ttlMs, 5000);
+  const response = await api.get("/keys");
+  assertEquals(keysOf(response), ["long", "other"]);
+  assertEquals(response.json.keys[0].ttlMs, 5000);
   assertEquals((await api.get("/keys?countOnly")).json.count, 2);
 });
 
@@ -157,9 +157,9 @@ Deno.test("GET /keys rejects malformed cursors and cursors of other scans", asyn
       `cursor=${(await api.get("/keys")).json.watchCursor}`,
     ]
   ) {
-    const answer = await api.get(`/keys?${query}`);
-    assertEquals(answer.status, 400, query);
-    assertProblem(answer, "invalid-cursor");
+    const response = await api.get(`/keys?${query}`);
+    assertEquals(response.status, 400, query);
+    assertProblem(response, "invalid-cursor");
   }
 });
 
@@ -194,9 +194,9 @@ Deno.test("GET /keys rejects malformed parameters", async () => {
       "what=ever",
     ]
   ) {
-    const answer = await api.get(`/keys?${query}`);
-    assertEquals(answer.status, 400, query);
-    assertProblem(answer, "invalid-parameter");
+    const response = await api.get(`/keys?${query}`);
+    assertEquals(response.status, 400, query);
+    assertProblem(response, "invalid-parameter");
   }
   const long = "a".repeat(4097);
   assertProblem(await api.get(`/keys?prefix=${long}`), "key-too-long");
@@ -222,9 +222,9 @@ Deno.test("a stale scan never continues in an older state than it started in", a
   const api = await filled("a", "b", "c");
   const first = await api.get("/keys?consistency=stale&limit=1&prefix=");
   assertEquals(api.node.lastBounds, {});
-  const began = Math.max(...Object.values<number>(first.json.applied));
+  const started = Math.max(...Object.values<number>(first.json.applied));
   await api.get(`/keys?consistency=stale&limit=1&prefix=&cursor=${first.json.cursor}`);
-  assertEquals(api.node.lastBounds, { minApplied: began });
+  assertEquals(api.node.lastBounds, { minApplied: started });
 });
 
 // ----------------------------------------------------------------------------------------- NDJSON
@@ -233,9 +233,9 @@ const linesOf = (text: string) => text.trimEnd().split("\n").map((line) => JSON.
 
 Deno.test("GET /keys streams NDJSON and ends with a done line", async () => {
   const api = await filled("a", "farb", "c");
-  const answer = await api.get("/keys", LINES);
-  assertEquals(answer.headers.get("content-type"), "application/x-ndjson");
-  const lines = linesOf(answer.text);
+  const response = await api.get("/keys", LINES);
+  assertEquals(response.headers.get("content-type"), "application/x-ndjson");
+  const lines = linesOf(response.text);
   assertEquals(lines.slice(0, 3).map(({ key }) => key), ["a", "c", "farb"]);
   const { done, cursor, count, watchCursor, applied } = lines[3];
   assertEquals([done, cursor, count, lines.length], [true, null, 3, 4]);

@@ -174,7 +174,7 @@ function targetOf({ key, query }: Asked): string {
 Deno.test("the /key handlers and their OpenAPI description accept the same requests", async () => {
   const seed = testSeed();
   let accepted = 0;
-  let refused = 0;
+  let rejected = 0;
   await fc.assert(
     fc.asyncProperty(asked, async (request) => {
       const api = new Api();
@@ -183,14 +183,14 @@ Deno.test("the /key handlers and their OpenAPI description accept the same reque
         rawRequest(request.method, targetOf(request), { headers: request.headers, body }),
       );
       const text = request.method === "HEAD" ? "" : await response.text();
-      const isRefused = request.method === "HEAD"
+      const isRejected = request.method === "HEAD"
         ? response.status === 400 || response.status === 414
         : response.status >= 400 && REFUSALS.includes(JSON.parse(text).code);
-      if (isRefused) refused++;
+      if (isRejected) rejected++;
       else accepted++;
       const described = isDescribed(request);
       assert(
-        described === !isRefused,
+        described === !isRejected,
         `the description ${
           described ? "accepts" : "rejects"
         } the request, but the handler returns ${response.status} ${text}`,
@@ -198,5 +198,5 @@ Deno.test("the /key handlers and their OpenAPI description accept the same reque
     }),
     { seed, numRuns: 800 },
   );
-  assert(accepted > 50 && refused > 50, `${accepted} accepted, ${refused} rejected`);
+  assert(accepted > 50 && rejected > 50, `${accepted} accepted, ${rejected} rejected`);
 });

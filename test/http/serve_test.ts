@@ -83,7 +83,7 @@ Deno.test("values, HEAD and conditional reads work over a socket", async () => {
 
 Deno.test("a raw request line is parsed strictly", async () => {
   await serving(async (port, node) => {
-    const refused = [
+    const rejected = [
       "/key/%zz",
       "/key/%ff",
       "/key/a%2",
@@ -92,11 +92,11 @@ Deno.test("a raw request line is parsed strictly", async () => {
       "/key/\xc3\xa9",
       "/key/a?x",
     ];
-    for (const target of refused) {
-      const answer = await exchange(port, [
+    for (const target of rejected) {
+      const response = await exchange(port, [
         `PUT ${target} HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\n\r\nv`,
       ]);
-      assert(/^HTTP\/1\.1 400 /.test(answer), `${target}: ${answer}`);
+      assert(/^HTTP\/1\.1 400 /.test(response), `${target}: ${response}`);
     }
     assertEquals(node.writes.length, 0);
     const absolute = await exchange(port, ["GET http://other/key/a HTTP/1.1\r\nhost: a\r\n\r\n"]);
@@ -122,8 +122,8 @@ Deno.test("an endless body is rejected at the limit, and the node keeps serving"
     } catch {
       // The server may close while we are still sending.
     }
-    const answer = await answered;
-    assert(/^HTTP\/1\.1 413 [^]*"code":"value-too-large"/.test(answer), answer);
+    const response = await answered;
+    assert(/^HTTP\/1\.1 413 [^]*"code":"value-too-large"/.test(response), response);
     assertEquals(node.writes.length, 0);
     assertEquals((await (await fetch(`${url}/health/live`)).json()).live, true);
   });
@@ -134,8 +134,8 @@ Deno.test("a Content-Length above the limit is rejected before the body is sent"
     const head = `PUT /key/a HTTP/1.1\r\nhost: a\r\ncontent-length: ${
       node.valueSizeBytesMax + 1
     }\r\n\r\n`;
-    const answer = await exchange(port, [head]);
-    assert(/^HTTP\/1\.1 413 /.test(answer), answer);
+    const response = await exchange(port, [head]);
+    assert(/^HTTP\/1\.1 413 /.test(response), response);
   });
 });
 
@@ -147,9 +147,9 @@ Deno.test("a stalled body returns 408 and closes the connection", async () => {
         "transfer-encoding: chunked\r\n\r\n3\r\nabc\r\n",
       ]
     ) {
-      const answer = await exchange(port, [`PUT /key/a HTTP/1.1\r\nhost: a\r\n${framing}`]);
-      assert(/^HTTP\/1\.1 408 [^]*"code":"body-timeout"/.test(answer), answer);
-      assert(/\r\nconnection: close\r\n/i.test(answer), answer);
+      const response = await exchange(port, [`PUT /key/a HTTP/1.1\r\nhost: a\r\n${framing}`]);
+      assert(/^HTTP\/1\.1 408 [^]*"code":"body-timeout"/.test(response), response);
+      assert(/\r\nconnection: close\r\n/i.test(response), response);
     }
     assertEquals(node.writes.length, 0);
   });

@@ -112,10 +112,10 @@ Deno.test("a transaction that cannot span partitions is rejected with the keys a
     },
   ];
   for (const document of cross) {
-    const answer = await post(api, "/txn", document);
-    assertProblem(answer, "cross-partition", '"far"');
-    assertEquals(answer.status, 409);
-    assert(/"\{?a/.test(answer.json.detail) && answer.json.detail.includes("{tag}"));
+    const response = await post(api, "/txn", document);
+    assertProblem(response, "cross-partition", '"far"');
+    assertEquals(response.status, 409);
+    assert(/"\{?a/.test(response.json.detail) && response.json.detail.includes("{tag}"));
   }
   assertEquals((await post(api, "/txn", { then: [{ op: "get", key: "far{a}" }] })).status, 200);
   assertEquals(api.node.writes.length, 1);
@@ -157,9 +157,9 @@ Deno.test("a cross-partition transaction is atomic", async () => {
       ],
       else: [{ op: "get", key: "stock" }],
     });
-  const refused = await order(4);
-  assertProblem(refused, "out-of-range");
-  assertEquals([refused.status, refused.json.operation], [409, 1]);
+  const rejected = await order(4);
+  assertProblem(rejected, "out-of-range");
+  assertEquals([rejected.status, rejected.json.operation], [409, 1]);
   assertEquals((await api.get("/key/far%2Forder")).status, 404);
   const done = await order(2);
   assertEquals([done.status, done.json.succeeded, done.json.revision], [200, true, 0]);
@@ -196,11 +196,11 @@ Deno.test("a range must lie within one hash tag", async () => {
   for (const [start, end] of [["{t}a", "{t}b"], ["x{t}", "x{t}~"], ["{t}", "{t}~"]]) {
     assertEquals([start, (await post(api, "/txn", range(start, end))).status], [start, 200]);
   }
-  const refused = [["a", "b"], ["{t}a", "{u}b"], ["{}a", "{}b"], ["{t", "{u"], ["{t}a", "b"], [
+  const rejected = [["a", "b"], ["{t}a", "{u}b"], ["{}a", "{}b"], ["{t", "{u"], ["{t}a", "b"], [
     "x{t}",
     "y{t}",
   ]];
-  for (const [start, end] of refused) {
+  for (const [start, end] of rejected) {
     assertProblem(await post(api, "/txn", range(start, end)), "cross-partition", "{tag}");
   }
 });
@@ -209,7 +209,7 @@ Deno.test("a malformed transaction is rejected", async () => {
   const api = new Api();
   const get = { op: "get", key: "a" };
   const put = (members: object) => ({ then: [{ op: "put", key: "a", ...members }] });
-  const refused: readonly (readonly [unknown, string])[] = [
+  const rejected: readonly (readonly [unknown, string])[] = [
     [{}, "invalid-body"],
     [{ if: [], then: [], else: [] }, "invalid-body"],
     [{ then: [get], when: [] }, "invalid-body"],
@@ -235,9 +235,9 @@ Deno.test("a malformed transaction is rejected", async () => {
     [put({ value: "{", contentType: "application/json" }), "invalid-json"],
     [put({ value: "a", contentType: "text" }), "invalid-header"],
   ];
-  for (const [document, code] of refused) {
-    const answer = await post(api, "/txn", document);
-    assertEquals([document, answer.json?.code], [document, code]);
+  for (const [document, code] of rejected) {
+    const response = await post(api, "/txn", document);
+    assertEquals([document, response.json?.code], [document, code]);
   }
   api.node.valueSizeBytesMax = 3;
   assertProblem(await post(api, "/txn", put({ value: "éé" })), "value-too-large");
@@ -327,6 +327,8 @@ Deno.test("`kv txn --help` lists the fields of every operation", () => {
       : names;
     return [op.value, text.toSorted()];
   });
-  const told = Object.entries(OPERATION_HELP).map(([op, text]) => [op, text.split(" ").toSorted()]);
-  assertEquals(told.toSorted(), words.toSorted());
+  const reported = Object.entries(OPERATION_HELP).map((
+    [op, text],
+  ) => [op, text.split(" ").toSorted()]);
+  assertEquals(reported.toSorted(), words.toSorted());
 });

@@ -25,11 +25,11 @@ Deno.test("a write with an unsupported header is rejected and changes nothing", 
     assertProblem(await api.put("/key/a", "part", headers), code, detail);
     for (const [path, document] of [["/txn", txn], ["/batch", batch], ["/key/a/ttl", { ttl: 1 }]]) {
       const body = JSON.stringify(document);
-      const answer = await api.call("POST", path as string, {
+      const response = await api.call("POST", path as string, {
         body,
         headers: { ...json, ...headers as Record<string, string> },
       });
-      assertProblem(answer, code, detail);
+      assertProblem(response, code, detail);
     }
     if (code !== "unsupported-media-type") {
       assertProblem(await api.call("DELETE", "/key/a", { headers }), code, detail);
@@ -44,8 +44,8 @@ Deno.test("conditional headers are rejected on routes with a JSON body", async (
   for (const path of ["/txn", "/batch", "/cluster/transfer"]) {
     for (const name of ["if-match", "if-none-match"]) {
       const headers = { "content-type": "application/json", [name]: '"1"' };
-      const answer = await api.call("POST", path, { body: "{}", headers });
-      assertProblem(answer, "invalid-condition", name);
+      const response = await api.call("POST", path, { body: "{}", headers });
+      assertProblem(response, "invalid-condition", name);
     }
   }
 });

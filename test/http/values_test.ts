@@ -88,10 +88,10 @@ Deno.test("JSON is validated, stored verbatim and embedded verbatim in the respo
     ) {
       const api = new Api();
       assertEquals((await api.put("/key/a", document, { "content-type": type })).status, 201);
-      const answer = await api.get("/key/a");
-      assert(answer.text.includes(`"value":${document},"revision":1`), answer.text);
-      assertEquals(answer.json.value, JSON.parse(document));
-      assertEquals("encoding" in answer.json, false);
+      const response = await api.get("/key/a");
+      assert(response.text.includes(`"value":${document},"revision":1`), response.text);
+      assertEquals(response.json.value, JSON.parse(document));
+      assertEquals("encoding" in response.json, false);
       assertEquals((await api.get("/key/a?raw")).text, document);
     }
   }
@@ -100,9 +100,9 @@ Deno.test("JSON is validated, stored verbatim and embedded verbatim in the respo
 Deno.test("invalid JSON with a JSON content type is rejected", async () => {
   const api = new Api();
   for (const body of ["", "{", "{a:1}", "1 2", "NaN", "\ufeff{}", "'a'", NOT_UTF8]) {
-    const answer = await api.put("/key/a", body, { "content-type": "application/json" });
-    assertProblem(answer, "invalid-json");
-    assertEquals(answer.status, 400);
+    const response = await api.put("/key/a", body, { "content-type": "application/json" });
+    assertProblem(response, "invalid-json");
+    assertEquals(response.status, 400);
   }
   assertEquals(api.node.writes.length, 0);
 });
@@ -111,10 +111,10 @@ Deno.test("text is returned as a string, and other bytes as base64", async () =>
   const api = new Api();
   const text = 'tab\t "quote" \\ \u2028 é\u0000\ufeff end';
   await api.put("/key/a", text);
-  const answer = await api.get("/key/a");
-  assertEquals(answer.json.value, text);
-  assertEquals(answer.text.startsWith('{"key":"a","value":'), true);
-  const { key, revision, createRevision, contentType } = answer.json;
+  const response = await api.get("/key/a");
+  assertEquals(response.json.value, text);
+  assertEquals(response.text.startsWith('{"key":"a","value":'), true);
+  const { key, revision, createRevision, contentType } = response.json;
   assertEquals([key, revision, createRevision, contentType], ["a", 1, 1, TEXT]);
   await api.put("/key/b", NOT_UTF8, { "content-type": "text/plain" });
   const encoded = (await api.get("/key/b")).json;
@@ -144,10 +144,10 @@ Deno.test("Accept selects JSON or raw bytes", async () => {
     [`${BYTES};q=x`, false],
   ];
   for (const [accept, isBare] of bare) {
-    const answer = await api.get("/key/a", accept === undefined ? {} : { accept });
-    assertEquals([accept, answer.text === "v"], [accept, isBare]);
-    assertEquals(answer.headers.get("vary"), "Accept, Accept-Encoding");
-    assertEquals(answer.headers.get("etag"), '"1"');
+    const response = await api.get("/key/a", accept === undefined ? {} : { accept });
+    assertEquals([accept, response.text === "v"], [accept, isBare]);
+    assertEquals(response.headers.get("vary"), "Accept, Accept-Encoding");
+    assertEquals(response.headers.get("etag"), '"1"');
   }
   const forced = await api.get("/key/a?raw", { accept: "application/json" });
   assertEquals([forced.text, forced.headers.get("content-type")], ["v", TEXT]);

@@ -45,8 +45,8 @@ Deno.test("a poll continues from a scan's cursor and rejects invalid parameters"
   for (
     const query of ["until=later", "until=now&name=x", "until=now&keysOnly=yes", "keysOnly=true"]
   ) {
-    const answer = await api.call("GET", `/watch?prefix=&${query}`);
-    assertProblem(answer, "invalid-parameter");
-    assertMatch(answer.json.detail, /until|keysOnly/);
+    const response = await api.call("GET", `/watch?prefix=&${query}`);
+    assertProblem(response, "invalid-parameter");
+    assertMatch(response.json.detail, /until|keysOnly/);
   }
 });

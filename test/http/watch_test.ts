@@ -171,10 +171,10 @@ Deno.test("a cursor older than the history returns 410 with a remedy, and a lagg
   overflow();
   // The fake node advances its index only for writes through its API.
   await api.put("/key/other", "v");
-  const answer = await api.get(`/watch?prefix=k&after=${stale}`);
-  assertEquals(answer.status, 410);
-  assertProblem(answer, "history-gone");
-  assert(answer.json.remedy.includes("watchCursor"), answer.text);
+  const response = await api.get(`/watch?prefix=k&after=${stale}`);
+  assertEquals(response.status, 410);
+  assertProblem(response, "history-gone");
+  assert(response.json.remedy.includes("watchCursor"), response.text);
   const gone = await stalled.next();
   assertEquals([gone?.event, gone?.data.code], ["error", "history-gone"]);
   assertEquals(await stalled.next(), undefined);

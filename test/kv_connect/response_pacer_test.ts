@@ -7,12 +7,12 @@ Deno.test("responses beyond the per-turn limit are released in later turns, in o
   const deferred: (() => void)[] = [];
   const pace = new ResponsePacer({ defer: (run) => (deferred.push(run), { cancel: () => {} }) });
   const gone: number[] = [];
-  const answer = async (i: number) => {
+  const response = async (i: number) => {
     await pace.turn();
     gone.push(i);
   };
   const counts = [];
-  const answers = Array.from({ length: 2 * RESPONSES_PER_TURN + 3 }, (_, i) => answer(i));
+  const responses = Array.from({ length: 2 * RESPONSES_PER_TURN + 3 }, (_, i) => response(i));
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve));
     counts.push(gone.length);
@@ -20,10 +20,10 @@ Deno.test("responses beyond the per-turn limit are released in later turns, in o
     if (next === undefined) break;
     next();
     // A new response must queue behind the earlier ones.
-    if (counts.length === 1) answers.push(answer(answers.length));
+    if (counts.length === 1) responses.push(response(responses.length));
   }
-  await Promise.all(answers);
-  assertEquals(gone, answers.map((_, i) => i));
+  await Promise.all(responses);
+  assertEquals(gone, responses.map((_, i) => i));
   assertEquals(counts.slice(0, 3), [
     RESPONSES_PER_TURN,
     2 * RESPONSES_PER_TURN,

@@ -34,9 +34,9 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
     for (const mutant of OWN) {
       await t.step(mutant.name, async () => {
         tree.switchTo(mutant);
-        const [verb, ...words] = commandOf(mutant);
+        const [operation, ...words] = commandOf(mutant);
         const { code, stdout } = await new Deno.Command(Deno.execPath(), {
-          args: [verb, "--no-check", "--fail-fast", ...words],
+          args: [operation, "--no-check", "--fail-fast", ...words],
           cwd: tree.folder,
           env: { NO_COLOR: "1" },
           signal: AbortSignal.timeout(TIMEOUT_MS),

@@ -12,7 +12,7 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
   const looks: CutProbe[] = [];
   let nowMs = 0;
   let attempts = 0;
-  const parts: MomentDeps = {
+  const deps: MomentDeps = {
     clock: {
       monotonicMs: () => nowMs,
       setTimer: (delayMs, callback) => {
@@ -38,7 +38,7 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
     },
   };
   const find = async (changed: Partial<MomentDeps> = {}) => {
-    const moments = new CutCoordinator({ ...parts, ...changed });
+    const moments = new CutCoordinator({ ...deps, ...changed });
     const found = await moments.find([1, 2], false, { forward: "forward", timeoutMs: 2000 });
     return found.ok ? [...found.partitions].map(([, { appliedIndex }]) => appliedIndex) : found;
   };

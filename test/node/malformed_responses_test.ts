@@ -47,10 +47,10 @@ const CROOKED: readonly unknown[] = [
 
 for (const [name, decode] of Object.entries(DECODERS)) {
   Deno.test(`${name}() throws only CodecError`, () => {
-    for (const answer of NO_ANSWERS) {
-      assertThrows(() => decode(encodeJsonResponse(answer)), CodecError);
+    for (const response of NO_ANSWERS) {
+      assertThrows(() => decode(encodeJsonResponse(response)), CodecError);
     }
-    for (const answer of CROOKED) tryDecode<unknown>(decode, encodeJsonResponse(answer));
+    for (const response of CROOKED) tryDecode<unknown>(decode, encodeJsonResponse(response));
     for (const bytes of [new Uint8Array(), new Uint8Array(4), new Uint8Array([9, 0, 0, 0, 123])]) {
       assertThrows(() => decode(bytes), CodecError);
     }
@@ -105,7 +105,7 @@ Deno.test("a snapshot transfer rejects invalid integers and an oversized configu
   });
   assertThrows(() => transfers.onDatagram("a", bytes), CodecError, "malformed");
   const bad = [NaN, -1, 0.5, Infinity, 2 ** 60];
-  let refused = 0;
+  let rejected = 0;
   for (const value of bad) {
     for (const message of numbersOf(value)) {
       assertThrows(
@@ -113,10 +113,10 @@ Deno.test("a snapshot transfer rejects invalid integers and an oversized configu
         CodecError,
         "malformed",
       );
-      refused++;
+      rejected++;
     }
   }
-  assertEquals(refused, bad.length * 7);
+  assertEquals(rejected, bad.length * 7);
 });
 
 /** Returns one message per numeric field, with `value` in that field. */

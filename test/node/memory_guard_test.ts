@@ -127,15 +127,15 @@ Deno.test("puts to a partition at its maximum size are rejected even if memory i
 Deno.test("only commands that may store a value are rejected", () => {
   const { guard, refuses } = guardOf(1000);
   assertEquals(refuses({ resident: 1000 }), true);
-  const isRefused = (command: Command) =>
+  const isRejected = (command: Command) =>
     guard.checkAdmission(3, encodeEnvelope({ timeMs: 0, command })) !== undefined;
   const put = { kind: "put", key: "k", value: new Uint8Array(1), contentType: "a/b" } as const;
   const txn = { kind: "txn", compares: [], then: [], else: [] } as const;
-  assertEquals(isRefused({ kind: "touch", key: "k", ttlMs: 1 }), false);
-  assertEquals(isRefused({ kind: "time" }), false);
-  assertEquals(isRefused({ kind: "expire", limit: 1 }), false);
-  assertEquals(isRefused({ ...txn, then: [{ kind: "delete", key: "k" }] }), false);
-  assertEquals(isRefused({ ...txn, else: [{ kind: "get", key: "k" }, put] }), true);
+  assertEquals(isRejected({ kind: "touch", key: "k", ttlMs: 1 }), false);
+  assertEquals(isRejected({ kind: "time" }), false);
+  assertEquals(isRejected({ kind: "expire", limit: 1 }), false);
+  assertEquals(isRejected({ ...txn, then: [{ kind: "delete", key: "k" }] }), false);
+  assertEquals(isRejected({ ...txn, else: [{ kind: "get", key: "k" }, put] }), true);
 });
 
 Deno.test("a limit that is too small for the replicas is logged once", () => {

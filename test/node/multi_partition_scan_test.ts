@@ -85,10 +85,10 @@ class Rig {
           this.requests.push(partitions);
           const page = await readHere(this.#ledBy(Number(nodeId.slice(1))), partitions, query, 0);
           this.received += page?.records.length ?? 0;
-          const answer = page === undefined
+          const response = page === undefined
             ? encodePageResponse({ ok: false, code: "not-leader", outcome: "none", detail: "" })
             : encodeMultiPageResponse(page);
-          return { kind: "answered", body: answer };
+          return { kind: "answered", body: response };
         },
       },
       router: {
@@ -207,11 +207,11 @@ Deno.test("a count resumes after each page in the remaining partitions", async (
   let rounds = 0;
   let wanted: RemainingRange[] = [{ partitions: rig.drivers.keys().toArray() }];
   for (; wanted.length > 0; rounds++) {
-    const answers = await Promise.all(wanted.map(({ partitions, after }) => {
+    const responses = await Promise.all(wanted.map(({ partitions, after }) => {
       const rest = after === undefined ? query : pageAfter(query, after);
       return scanPages(rig.parts(), partitions, () => rest, undefined, OPTIONS);
     }));
-    const pages = answers.flatMap(({ pages }) => pages);
+    const pages = responses.flatMap(({ pages }) => pages);
     count += pages.reduce((sum, page) => sum + page.count, 0);
     wanted = pages.flatMap(({ rest }) => rest);
   }

@@ -34,8 +34,8 @@ Deno.test("the boot nonce increases even if the previous record was lost", async
   const known = (await NodeMetadataStore.open(before.wal, before, 5000)).record;
   const after = memoryLog();
   // The clock was set back by a day.
-  const anew =
+  const again =
     (await NodeMetadataStore.open(after.wal, { ...after, losses: 1 }, 5000 - 864e5)).record;
-  assertEquals(anew.boots, known.boots);
-  assert(anew.bootNonce > known.bootNonce);
+  assertEquals(again.boots, known.boots);
+  assert(again.bootNonce > known.bootNonce);
 });

@@ -18,7 +18,7 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
   const reads: { partition: number; query: ManyReadQuery }[] = [];
   let looks = 0;
   let isBetween = false;
-  const parts: LookDeps = {
+  const deps: LookDeps = {
     clock: { monotonicMs: () => 0 },
     service: {
       partitionOf: (key) => Number(key[0]),
@@ -42,11 +42,11 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
     },
   };
   const read = async (...keys: string[]) => {
-    const answer = await readAndValidate(parts, keys, OPTIONS);
-    if (answer === undefined) return "restless";
-    return answer.ok ? answer.records.map((record) => record?.value) : answer.code;
+    const response = await readAndValidate(deps, keys, OPTIONS);
+    if (response === undefined) return "restless";
+    return response.ok ? response.records.map((record) => record?.value) : response.code;
   };
-  return { drivers, parts, reads, read };
+  return { drivers, parts: deps, reads, read };
 }
 
 Deno.test("records are returned in request order, with one read per partition", async () => {
@@ -107,7 +107,7 @@ Deno.test("partitions share one size limit, however the large values are distrib
 Deno.test("no request is sent below the required feature level", async () => {
   const { parts, reads } = rig(2);
   const older = { ...parts, service: { ...parts.service, levelOf: () => Level.Leases } };
-  const answer = await readAndValidate(older, ["0a", "1a"], OPTIONS);
-  assert(answer?.ok === false);
-  assertEquals([answer.code, reads.length], ["feature-level", 0]);
+  const response = await readAndValidate(older, ["0a", "1a"], OPTIONS);
+  assert(response?.ok === false);
+  assertEquals([response.code, reads.length], ["feature-level", 0]);
 });

@@ -66,7 +66,7 @@ Deno.test("a response in several pieces is unaffected by concurrent writes", asy
   const expected = ask();
   assertEquals(expected.ranges.map((range) => range.length), [30, 3, 0]);
   let pulls = 0;
-  const answer = await readAllPieces(
+  const response = await readAllPieces(
     clock,
     {
       request: (to, body) => {
@@ -83,31 +83,31 @@ Deno.test("a response in several pieces is unaffected by concurrent writes", asy
     () => Promise.resolve(decodePiece(held.begin(ask()))),
     1000,
   );
-  assertEquals(answer, expected);
+  assertEquals(response, expected);
   assertEquals([pulls, held.count], [3, 0]);
 });
 
 Deno.test("a read restarts after a lost piece, and fails at its deadline", async () => {
   const { ask, clock, held } = rig();
-  let begun = 0;
-  const answer = await readAllPieces(clock, {
+  let started = 0;
+  const response = await readAllPieces(clock, {
     request: () => {
       clock.advance(300);
       return Promise.resolve({ kind: "unknown", reason: "the link broke" });
     },
   }, () => {
-    begun++;
+    started++;
     return Promise.resolve(decodePiece(held.begin(ask())));
   }, 1000);
-  assertEquals([answer.ok, !answer.ok && answer.outcome, begun], [false, "none", 4]);
+  assertEquals([response.ok, !response.ok && response.outcome, started], [false, "none", 4]);
 });
 
 Deno.test("unfetched responses are limited in number and expire", () => {
   const { ask, clock, held } = rig();
   for (let i = 0; i < TOGETHER_HELD_MAX; i++) held.begin(ask());
-  const refused = decodePiece(held.begin(ask()));
-  assert(!refused.ok);
-  assertEquals([refused.code, refused.outcome], ["overloaded", "none"]);
+  const rejected = decodePiece(held.begin(ask()));
+  assert(!rejected.ok);
+  assertEquals([rejected.code, rejected.outcome], ["overloaded", "none"]);
   clock.advance(TOGETHER_HOLD_MS);
   assertEquals(held.count, 0);
   const gone = decodePiece(held.next(1, 5));

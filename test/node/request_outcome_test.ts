@@ -9,8 +9,8 @@ import { MetaProposals } from "../../src/node/routing/meta_proposals.ts";
 const LOST = { kind: "unknown", reason: "the link broke" };
 const UNSENT = { kind: "not-sent", reason: "no link" };
 
-function answered(answer) {
-  return { kind: "answered", body: encodeJsonResponse(answer) };
+function answered(response) {
+  return { kind: "answered", body: encodeJsonResponse(response) };
 }
 
 /** Creates node parts whose requests to the leader end as `results` say; the last result repeats. */

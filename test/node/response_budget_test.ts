@@ -30,13 +30,13 @@ function client(name: string): RequestClient & { leave(): void } {
 
 function rig() {
   const scheduler = new Scheduler();
-  const answers = new ResponseBudget(new SimClock(new Incarnation(scheduler, "n1")), MAX);
+  const responses = new ResponseBudget(new SimClock(new Incarnation(scheduler, "n1")), MAX);
   const begin = (who: RequestClient, size: number) => {
-    const answer = answers.begin(who, size, 1000);
-    assert(answer instanceof StreamedResponse, `${who.name} has to wait`);
-    return answer;
+    const response = responses.begin(who, size, 1000);
+    assert(response instanceof StreamedResponse, `${who.name} has to wait`);
+    return response;
   };
-  return { scheduler, answers, begin };
+  return { scheduler, answers: responses, begin };
 }
 
 /** Yields chunks indefinitely. */
@@ -97,14 +97,14 @@ Deno.test("an unread response is aborted after a timeout, or earlier if another 
 Deno.test("no more chunks are produced after the client disconnects", async () => {
   const { answers, begin } = rig();
   let made = 0;
-  const answer = begin(client("a"), 10);
+  const response = begin(client("a"), 10);
   const chunks = (function* () {
     for (;;) yield String(++made);
   })() as Generator<string, string>;
-  const reader = answer.stream(chunks).getReader();
+  const reader = response.stream(chunks).getReader();
   await reader.read();
   await reader.cancel();
-  assertEquals([made, answers.sizeBytes, answer.signal.aborted], [1, 0, true]);
+  assertEquals([made, answers.sizeBytes, response.signal.aborted], [1, 0, true]);
 });
 
 Deno.test("a single-chunk response is not streamed, and an error in the first chunk reaches the caller", async () => {

@@ -29,7 +29,7 @@ const DONE: WriteResponse = {
 };
 
 /** Creates a router with scripted peer responses. Time passes only while it waits. */
-function routed(route: () => Route, answers: (CallResult | "late")[]) {
+function routed(route: () => Route, responses: (CallResult | "late")[]) {
   const state = { nowMs: 0, sent: 0, removed: false };
   const clock = { monotonicMs: () => state.nowMs } as Clock;
   const router = new Router({
@@ -41,8 +41,8 @@ function routed(route: () => Route, answers: (CallResult | "late")[]) {
     },
     transport: {
       request: (_to, _body, budgetMs) => {
-        const answer = answers[state.sent++] ?? "late";
-        if (answer !== "late") return Promise.resolve(answer);
+        const response = responses[state.sent++] ?? "late";
+        if (response !== "late") return Promise.resolve(response);
         state.nowMs += budgetMs;
         return Promise.resolve({ kind: "unknown", reason: "no answer within the deadline" });
       },
@@ -73,21 +73,26 @@ Deno.test("a write that was never sent is retried", async () => {
 Deno.test("a removed node does not forward requests", async () => {
   const { router, state } = routed(() => REMOTE, []);
   state.removed = true;
-  const answer = await router.write(1, ENVELOPE, true, OPTIONS);
-  assert(!answer.ok);
-  assertEquals([answer.code, answer.outcome, state.sent, state.nowMs], ["no-leader", "none", 0, 0]);
+  const response = await router.write(1, ENVELOPE, true, OPTIONS);
+  assert(!response.ok);
+  assertEquals([response.code, response.outcome, state.sent, state.nowMs], [
+    "no-leader",
+    "none",
+    0,
+    0,
+  ]);
 });
 
 Deno.test("a write that was rejected with not-leader is retried", async () => {
-  const refusal = answered(encodeWriteResponse(NOT_LEADER));
-  const { router } = routed(() => REMOTE, [refusal, answered(encodeWriteResponse(DONE))]);
+  const rejection = answered(encodeWriteResponse(NOT_LEADER));
+  const { router } = routed(() => REMOTE, [rejection, answered(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
 });
 
 Deno.test("a write without an idempotency key is not resent after a lost response", async () => {
   const { router, state } = routed(() => REMOTE, [LOST, answered(encodeWriteResponse(DONE))]);
-  const answer = await router.write(1, ENVELOPE, false, OPTIONS);
-  assertEquals(!answer.ok && [answer.code, answer.outcome], ["timeout", "unknown"]);
+  const response = await router.write(1, ENVELOPE, false, OPTIONS);
+  assertEquals(!response.ok && [response.code, response.outcome], ["timeout", "unknown"]);
   assertEquals(state.sent, 1);
 });
 
@@ -104,8 +109,8 @@ Deno.test("a later rejection does not override an unknown outcome", async () => 
     detail: "full",
   });
   const { router } = routed(() => REMOTE, [LOST, answered(full)]);
-  const answer = await router.write(1, ENVELOPE, true, OPTIONS);
-  assertEquals(!answer.ok && [answer.code, answer.outcome], ["timeout", "unknown"]);
+  const response = await router.write(1, ENVELOPE, true, OPTIONS);
+  assertEquals(!response.ok && [response.code, response.outcome], ["timeout", "unknown"]);
 });
 
 const TABLE_FULL = {
@@ -125,15 +130,15 @@ Deno.test("rejected members of a resent batch are reported as unknown", async ()
   const members = [DONE, NOT_LEADER, TABLE_FULL];
   const body = encodeBatchResponse({ ok: true, count: 3, at: (index) => members[index] });
   const { router } = routed(() => REMOTE, [LOST, answered(body)]);
-  const answer = await router.writeMany(1, ENVELOPE, 3, true, OPTIONS);
-  assertEquals(answer.at(0), DONE);
-  assertEquals([answer.at(1).outcome, answer.at(2).outcome], ["unknown", "unknown"]);
+  const response = await router.writeMany(1, ENVELOPE, 3, true, OPTIONS);
+  assertEquals(response.at(0), DONE);
+  assertEquals([response.at(1).outcome, response.at(2).outcome], ["unknown", "unknown"]);
 });
 
 Deno.test("a write that finds no leader in time has outcome none", async () => {
   const { router, state } = routed(() => ({ kind: "unknown" }), []);
-  const answer = await router.write(1, ENVELOPE, false, OPTIONS);
-  assertEquals(!answer.ok && [answer.code, answer.outcome], ["no-leader", "none"]);
+  const response = await router.write(1, ENVELOPE, false, OPTIONS);
+  assertEquals(!response.ok && [response.code, response.outcome], ["no-leader", "none"]);
   assertEquals(state.sent, 0);
 });
 
@@ -146,8 +151,8 @@ Deno.test("a read is retried after a lost response, and never has an unknown out
     record: undefined,
   });
   const { router } = routed(() => REMOTE, [LOST, answered(read)]);
-  const answer = await router.read(RECORD, 1, "k", OPTIONS);
-  assertEquals(answer.ok && answer.appliedIndex, 3);
+  const response = await router.read(RECORD, 1, "k", OPTIONS);
+  assertEquals(response.ok && response.appliedIndex, 3);
   const late = routed(() => REMOTE, ["late"]);
   const none = await late.router.read(RECORD, 1, "k", OPTIONS);
   assertEquals(!none.ok && [none.code, none.outcome], ["no-leader", "none"]);
@@ -155,8 +160,8 @@ Deno.test("a read is retried after a lost response, and never has an unknown out
 
 Deno.test("a client that disables forwarding receives the leader's address", async () => {
   const { router, state } = routed(() => REMOTE, []);
-  const answer = await router.write(1, ENVELOPE, false, { ...OPTIONS, forward: "never" });
-  assertEquals(!answer.ok && [answer.code, answer.leaderHttp, answer.epoch], [
+  const response = await router.write(1, ENVELOPE, false, { ...OPTIONS, forward: "never" });
+  assertEquals(!response.ok && [response.code, response.leaderHttp, response.epoch], [
     "not-leader",
     "b:1",
     7,

@@ -27,7 +27,7 @@ const [, { replicas }] = MAP.partitions;
  */
 function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number> = {}) {
   const reports = new Map(MAP.members.map((member, i) => {
-    const told = MAP.partitions.map(({ partition, replicas }): ReplicaReport => ({
+    const reported = MAP.partitions.map(({ partition, replicas }): ReplicaReport => ({
       partition,
       replicaId: replicas.find((one) => one.nodeId === member.nodeId)!.replicaId,
       role: i === 0 ? "leader" : "voter",
@@ -37,7 +37,7 @@ function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number>
       ...(i === 0 ? { behind } : {}),
       ...(i === 2 && partition === 1 ? change : {}),
     }));
-    return [member.nodeId, told] as const;
+    return [member.nodeId, reported] as const;
   }));
   return stopBlocker(MAP, MAP.members[1].nodeId, reports);
 }

@@ -13,16 +13,16 @@ import { Driver, put } from "../store/support.ts";
 function rig() {
   const scheduler = new Scheduler();
   const driver = new Driver(Level.Transactions);
-  const standstill = { isActive: false };
+  const barrier = { isActive: false };
   const replica = { appliedIndex: 0, appliedTerm: 1, term: 1, core: { lastIndex: 0 } };
-  const ballot = new TxnParticipant({
+  const participant = new TxnParticipant({
     clock: {
       monotonicMs: () => scheduler.nowMs,
       setTimer: (delayMs, callback) => scheduler.schedule(delayMs, callback),
     },
     store: driver.store,
     gate: new TxnLockGate(replica, driver.store),
-    standstill,
+    standstill: barrier,
     refusal: () => undefined,
     propose: (envelope, _, settle) => {
       stampEnvelope(envelope, scheduler.nowMs);
@@ -34,7 +34,7 @@ function rig() {
         ? busy(applied.result.keys)
         : { ok: true, partition: 1, applied },
   });
-  const told = [];
+  const reported = [];
   const attemptOf = (name) => ({ node: name, boot: 1, number: 1 });
   const vote = (name, ageMs, ...keys) => {
     const limits = { workSizeBytesMax: 1e6, answerSizeBytesMax: 1e6, keptSizeBytesMax: 1e6 };
@@ -45,10 +45,16 @@ function rig() {
       participants: [1, 2],
       txn: { ...txn, limits },
     };
-    ballot.prepare(encodeEnvelope({ timeMs: ageMs, command }), scheduler.nowMs + 5000, (answer) => {
-      const what = answer.ok ? answer.applied.result.kind : `${answer.code} ${answer.keys}`;
-      told.push(`${name}: ${what}`);
-    });
+    participant.prepare(
+      encodeEnvelope({ timeMs: ageMs, command }),
+      scheduler.nowMs + 5000,
+      (response) => {
+        const what = response.ok
+          ? response.applied.result.kind
+          : `${response.code} ${response.keys}`;
+        reported.push(`${name}: ${what}`);
+      },
+    );
   };
   const settle = (name) =>
     driver.apply({ kind: "settle", attempt: attemptOf(name), commits: true }, scheduler.nowMs);
@@ -59,13 +65,13 @@ function rig() {
     const command = { kind: "prepare", attempt: attemptOf(name), participants: [1, 2], txn };
     const envelope = encodeEnvelope({ timeMs: 0, command });
     envelope[0] = Level.Absences;
-    let told;
-    ballot.prepare(envelope, scheduler.nowMs, (answer) => {
-      told = answer.ok ? answer.applied.result : answer.code;
+    let reported;
+    participant.prepare(envelope, scheduler.nowMs, (response) => {
+      reported = response.ok ? response.applied.result : response.code;
     });
-    return told;
+    return reported;
   };
-  return { scheduler, standstill, driver, vote, voteOnAbsence, settle, told };
+  return { scheduler, standstill: barrier, driver, vote, voteOnAbsence, settle, told: reported };
 }
 
 Deno.test("an older transaction waits until the younger lock holder is resolved", async () => {

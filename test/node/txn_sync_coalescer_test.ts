@@ -17,11 +17,11 @@ function rig() {
     },
   };
   const wal = { isSyncing: false, flush: () => void (wal.isSyncing || syncs++) };
-  const companions = new TxnSyncCoalescer(clock, wal, (partition) => partition <= 3);
+  const coalescer = new TxnSyncCoalescer(clock, wal, (partition) => partition <= 3);
   /** Appends and flushes an entry, and returns the number of syncs so far. */
   const append = (command: Command) => {
-    companions.appended([{ data: encodeEnvelope({ timeMs: 1, command }) }]);
-    companions.flush();
+    coalescer.appended([{ data: encodeEnvelope({ timeMs: 1, command }) }]);
+    coalescer.flush();
     return syncs;
   };
   const late = () => {

@@ -46,8 +46,10 @@ class Replica {
 }
 
 async function found(pending: LocalEvents): Promise<string[] | string> {
-  const answer = await pending.result;
-  return answer.ok ? answer.events.map(({ key, revision }) => `${key}@${revision}`) : answer.code;
+  const response = await pending.result;
+  return response.ok
+    ? response.events.map(({ key, revision }) => `${key}@${revision}`)
+    : response.code;
 }
 
 Deno.test("a wait returns all matching changes of the batch that woke it", async () => {
@@ -77,8 +79,8 @@ Deno.test("a wait reports its position, and nudge() ends it there", async () => 
   replica.put("b");
   assertEquals(pending.seen(), { revision: 1, subIndex: WHOLE_REVISION });
   pending.nudge();
-  const answer = await pending.result;
-  assertEquals(answer.ok && [answer.events.length, answer.position.revision], [0, 1]);
+  const response = await pending.result;
+  assertEquals(response.ok && [response.events.length, response.position.revision], [0, 1]);
 });
 
 Deno.test("a wait ends when the replica is removed or its state is replaced", async () => {

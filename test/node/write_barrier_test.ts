@@ -13,12 +13,12 @@ function rig() {
     setTimer: (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback),
   };
   const parts = { clock, replica, store: { transactions } };
-  const standstill = new WriteBarrier(
+  const barrier = new WriteBarrier(
     parts as unknown as ConstructorParameters<typeof WriteBarrier>[0],
   );
-  const answers: boolean[] = [];
-  const begin = (id: string) => standstill.begin(id, 100, (isStill) => answers.push(isStill));
-  return { scheduler, replica, transactions, standstill, answers, begin };
+  const responses: boolean[] = [];
+  const begin = (id: string) => barrier.begin(id, 100, (isStill) => responses.push(isStill));
+  return { scheduler, replica, transactions, standstill: barrier, answers: responses, begin };
 }
 
 Deno.test("a partition is drained once all proposals are applied and no transaction is prepared", async () => {

@@ -73,7 +73,8 @@ class Rig {
   }
 }
 
-const revisions = (answers) => answers.map((one) => one.ok ? one.applied.appliedIndex : one.code);
+const revisions = (responses) =>
+  responses.map((one) => one.ok ? one.applied.appliedIndex : one.code);
 
 Deno.test("writes are batched by partition in order, and results are returned in request order", async () => {
   const rig = new Rig();
@@ -113,12 +114,12 @@ Deno.test("writes are sent individually below the feature level and while memory
 
 Deno.test("writes of a batch that were rejected with not-leader are retried individually", async () => {
   const rig = new Rig();
-  const answers = [
+  const responses = [
     answered(100),
     failure("not-leader", "none", ""),
     failure("timeout", "unknown", ""),
   ];
-  rig.outcome = { ok: true, count: 3, at: (place) => answers[place] };
+  rig.outcome = { ok: true, count: 3, at: (place) => responses[place] };
   assertEquals(revisions(await rig.write("1a", "1b", "1c")), [100, 1, "timeout"]);
   assertEquals(rig.singles, ["1b"]);
 });
@@ -126,8 +127,8 @@ Deno.test("writes of a batch that were rejected with not-leader are retried indi
 Deno.test("writes to locked keys wait separately, in order for each key", async () => {
   const rig = new Rig();
   rig.locked = ["1x", "1y"];
-  const answers = await rig.writeOvertaking("1a", "1x", "1b", "1y", "1x");
-  assertEquals(revisions(answers), [100, 100, 101, 1, 101]);
+  const responses = await rig.writeOvertaking("1a", "1x", "1b", "1y", "1x");
+  assertEquals(revisions(responses), [100, 100, 101, 1, 101]);
   assertEquals(rig.runs.slice(1).map(({ keys }) => keys), [["1a", "1b"], ["1x", "1x"]]);
   assertEquals(rig.singles, ["1y"]);
   rig.runs.length = 0;
@@ -137,7 +138,7 @@ Deno.test("writes to locked keys wait separately, in order for each key", async 
 
 /** Creates a proposal of three writes, and records its responses. */
 function proposed() {
-  const told = [];
+  const reported = [];
   const proposal = new BatchProposal({
     partition: 1,
     data: new Uint8Array(),
@@ -145,9 +146,9 @@ function proposed() {
     shares: true,
     deadlineMs: 0,
     store: { timeMs: 5 },
-    settle: (answer) => told.push(answer),
+    settle: (response) => reported.push(response),
   });
-  return { proposal, told };
+  return { proposal, told: reported };
 }
 
 const APPLIED = { at: (place) => answered(10 + place).applied };
@@ -157,16 +158,16 @@ Deno.test("a batch that spans two entries gets one response with a result per wr
   proposal.failed(2, 1, { kind: "unknown", reason: "" });
   assertEquals(told, []);
   proposal.applied(0, 2, APPLIED, 4, 7);
-  const [answer] = told;
-  assertEquals(revisions([0, 1, 2].map((place) => answer.at(place))), [14, 15, "timeout"]);
+  const [response] = told;
+  assertEquals(revisions([0, 1, 2].map((place) => response.at(place))), [14, 15, "timeout"]);
   assertEquals(told.length, 1);
 });
 
 Deno.test("a batch in which every write failed gets a single failure", () => {
-  const refused = proposed();
-  refused.proposal.failed(0, 1, { kind: "none", reason: "not-leader" });
-  refused.proposal.failed(1, 2, { kind: "none", reason: "not-leader" });
-  assertEquals(refused.told, [NOT_LEADER]);
+  const rejected = proposed();
+  rejected.proposal.failed(0, 1, { kind: "none", reason: "not-leader" });
+  rejected.proposal.failed(1, 2, { kind: "none", reason: "not-leader" });
+  assertEquals(rejected.told, [NOT_LEADER]);
   const doubtful = proposed();
   doubtful.proposal.failed(0, 1, { kind: "none", reason: "superseded" });
   doubtful.proposal.failed(1, 1, { kind: "unknown", reason: "" });

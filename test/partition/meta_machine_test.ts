@@ -180,12 +180,12 @@ Deno.test("an old configuration never completes a later move", () => {
 Deno.test("a cancellation completes only on a configuration from its epoch or later", () => {
   let map = createCluster(4, 1);
   map = mustApply(map, move(map, 1, { add: [spareNode(map)], remove: [2] }));
-  const beganEpoch = map.epoch;
-  map = mustApply(map, { kind: "cancelMove", partition: 1, beganEpoch });
+  const startedEpoch = map.epoch;
+  map = mustApply(map, { kind: "cancelMove", partition: 1, beganEpoch: startedEpoch });
   const cancelEpoch = map.epoch;
-  assertUnchanged(map, { kind: "cancelMove", partition: 1, beganEpoch });
+  assertUnchanged(map, { kind: "cancelMove", partition: 1, beganEpoch: startedEpoch });
   // A leader with an older map may still promote, so this configuration proves nothing.
-  map = mustApply(map, record(1, { confIndex: 5, confEpoch: beganEpoch }));
+  map = mustApply(map, record(1, { confIndex: 5, confEpoch: startedEpoch }));
   assertEquals(map.partitions[1].move?.cancelEpoch, cancelEpoch);
   map = mustApply(map, record(1, { confIndex: 6, confEpoch: cancelEpoch, learners: [4] }));
   assertEquals(replicaAction(map, 1, 4), "keep");
@@ -197,15 +197,15 @@ Deno.test("a cancellation completes only on a configuration from its epoch or la
 
 Deno.test("a cancellation after the promotion has no effect", () => {
   const start = createCluster(4, 1);
-  const begun = mustApply(start, move(start, 1, { add: [spareNode(start)], remove: [2] }));
-  const cancel: MetaCommand = { kind: "cancelMove", partition: 1, beganEpoch: begun.epoch };
-  const target = { confIndex: 7, voters: [1, 3, 4], confEpoch: begun.epoch };
+  const started = mustApply(start, move(start, 1, { add: [spareNode(start)], remove: [2] }));
+  const cancel: MetaCommand = { kind: "cancelMove", partition: 1, beganEpoch: started.epoch };
+  const target = { confIndex: 7, voters: [1, 3, 4], confEpoch: started.epoch };
 
-  const promoted = mustApply(begun, record(1, { ...target, votersOutgoing: [1, 2, 3] }));
+  const promoted = mustApply(started, record(1, { ...target, votersOutgoing: [1, 2, 3] }));
   assertRejected(promoted, cancel, "too-late");
 
   // If the meta group has not heard of the promotion yet, the group's configuration still wins.
-  const done = mustApply(mustApply(begun, cancel), record(1, target));
+  const done = mustApply(mustApply(started, cancel), record(1, target));
   assertEquals(done.partitions[1].replicas.map((ref) => ref.replicaId), [1, 3, 4]);
   assertRejected(done, cancel, "no-such-move");
 });
@@ -333,8 +333,8 @@ Deno.test("a MetaMachine snapshot is immutable and restores to the same state ha
   const image = machine.image();
   assertEquals(machine.apply(2, 1, encodeCommand(add(4))), { ok: true, changed: true, epoch: 2 });
   assertEquals(machine.apply(5, 1, encodeCommand(add(4))), { ok: true, changed: false, epoch: 2 });
-  const refused = machine.apply(6, 1, encodeCommand({ kind: "leaveMember", nodeId: nodeId(9) }));
-  assertEquals(refused.ok, false);
+  const rejected = machine.apply(6, 1, encodeCommand({ kind: "leaveMember", nodeId: nodeId(9) }));
+  assertEquals(rejected.ok, false);
   assertEquals(machine.map.epoch, 2);
   assert(machine.stateHash() !== first);
 

@@ -320,15 +320,15 @@ Deno.test("planMoves() reports and skips a partition with a majority of damaged 
   const blocked = [{ partition: 1, reason: "most of its replicas lost acknowledged data" }];
   assertEquals(planMoves(map, damaged(first, second)), { steps: [], blocked });
   // The same applies if a replacement started before the second damaged replica was reported.
-  const begun = mustApply(map, steps[0].command);
-  assertEquals(planMoves(begun, damaged(first, second)).blocked, blocked);
+  const started = mustApply(map, steps[0].command);
+  assertEquals(planMoves(started, damaged(first, second)).blocked, blocked);
   assertEquals(
-    planMoves(begun, damaged(second)).blocked,
+    planMoves(started, damaged(second)).blocked,
     blocked,
     "the replica being replaced may already be deleted",
   );
-  assertEquals(lostVoters(begun.partitions[1], damaged(second)), [first, second]);
-  assertEquals(planMoves(begun, damaged(first)).blocked, []);
+  assertEquals(lostVoters(started.partitions[1], damaged(second)), [first, second]);
+  assertEquals(planMoves(started, damaged(first)).blocked, []);
 });
 
 Deno.test("drainObstacle() explains why a drain would break a quorum", () => {

@@ -287,8 +287,8 @@ export class SimulatedCluster {
         ...conf.learnersNext,
       ];
       for (const replicaId of configured) {
-        const fate = replicaAction(this.map, entry.partition, replicaId);
-        assertEquals(fate, "keep", `partition ${entry.partition} replica ${replicaId}`);
+        const outcome = replicaAction(this.map, entry.partition, replicaId);
+        assertEquals(outcome, "keep", `partition ${entry.partition} replica ${replicaId}`);
       }
     }
   }

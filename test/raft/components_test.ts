@@ -186,7 +186,7 @@ Deno.test("Changer rejects invalid changes without modifying the membership", ()
   const from = restoreMembership(confState([1, 2, 3]), tracker, 1);
   const changer = new Changer(from, tracker, 5);
   const joint = new Changer(changer.enterJoint(false, steps([Remove, 3])), tracker, 5);
-  const refused: [string, () => unknown][] = [
+  const rejected: [string, () => unknown][] = [
     ["more than one voter", () => changer.simple(steps([AddVoter, 4], [AddVoter, 5]))],
     ["more than one voter", () => changer.simple(steps([AddVoter, 4], [Remove, 1]))],
     ["removed all voters", () => changer.simple(steps([Remove, 1], [Remove, 2], [Remove, 3]))],
@@ -194,7 +194,7 @@ Deno.test("Changer rejects invalid changes without modifying the membership", ()
     ["already joint", () => joint.enterJoint(true, steps([AddVoter, 4]))],
     ["in joint config", () => joint.simple(steps([AddVoter, 4]))],
   ];
-  for (const [words, attempt] of refused) assertThrows(attempt, ConfChangeError, words);
+  for (const [words, attempt] of rejected) assertThrows(attempt, ConfChangeError, words);
   assertEquals(from.config.incoming, [1, 2, 3]);
   assertEquals(from.members.map((p) => p.id), [1, 2, 3]);
 });

@@ -157,8 +157,8 @@ Deno.test("D§4.3 an explicit joint configuration stays until an empty change is
   change(cluster, 1, v2([[Remove, 3]], ConfChangeTransition.JointExplicit));
   cluster.tick(1, 3);
   assertEquals(config(cluster, 1).outgoing, [1, 2, 3]);
-  const refused = change(cluster, 1, v1(AddVoter, 9));
-  assertEquals(refused, "must transition out of joint config first");
+  const rejected = change(cluster, 1, v1(AddVoter, 9));
+  assertEquals(rejected, "must transition out of joint config first");
   assertEquals(change(cluster, 1, v2([])), "appended");
   assertEquals(config(cluster, 1), simple([1, 2]));
   assertEquals(change(cluster, 1, v2([])), "not in joint state; rejecting empty conf change");

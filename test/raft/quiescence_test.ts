@@ -104,9 +104,9 @@ Deno.test("quiesce() fails in a joint configuration", () => {
 Deno.test("a follower whose log does not match a Quiesce message responds and wakes the leader", () => {
   const cluster = settled();
   assert(cluster.raw(1).quiesce());
-  const told = cluster.get(1).drain();
+  const reported = cluster.get(1).drain();
   assert(cluster.raw(1).quiescent);
-  const [first, second] = told;
+  const [first, second] = reported;
   // Simulate a follower that is missing an entry by raising the index in its message.
   cluster.raw(first.to).step({ ...first, index: first.index + 1 });
   cluster.raw(second.to).step(second);

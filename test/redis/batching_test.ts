@@ -92,9 +92,9 @@ Deno.test("a transaction or script may read and write thousands of keys", async 
   const read = await client.pipeline([["MULTI"], ...reads, ["EXEC"]]);
   assertEquals(read.at(-1), users.map(() => null));
   const tooMany = Array.from({ length: 4001 }, (_, i) => ["SET", `k${i}`, i]);
-  const [refused] = shown((await client.pipeline([["MULTI"], ...tooMany, ["EXEC"]])).slice(-1));
+  const [rejected] = shown((await client.pipeline([["MULTI"], ...tooMany, ["EXEC"]])).slice(-1));
   assertEquals(
-    refused,
+    rejected,
     "ERR a command or transaction may read at most 20000 keys and write at most 4000; nothing was done",
   );
   assertEquals(await client.call("DBSIZE"), 0);
@@ -107,8 +107,8 @@ Deno.test("a batch with an unknown outcome is not executed again", async () => {
   const { write } = test.node;
   let lost = 0;
   test.node.write = async function (...call) {
-    const answer = await write.apply(test.node, call);
-    return lost++ === 0 ? failureOf("timeout", "unknown") : answer;
+    const result = await write.apply(test.node, call);
+    return lost++ === 0 ? failureOf("timeout", "unknown") : result;
   };
   const replies = shown(await client.pipeline([["LPOP", "jobs"], ["LLEN", "jobs"]]));
   assertEquals(replies.map((reply) => String(reply).split(" ")[0]), ["UNKNOWN", "UNKNOWN"]);
@@ -144,10 +144,10 @@ Deno.test("a slightly lagging replica returns the leader's results without retry
   let late = look();
   node.applied = () => ({ ...late, get: (key) => late.records.get(key) });
   node.write = async function (...call) {
-    const answer = await write.apply(node, call);
+    const result = await write.apply(node, call);
     const now = look();
     setTimeout(() => late = now, 3);
-    return answer;
+    return result;
   };
   for (let i = 1; i <= 30; i++) {
     assertEquals(await client.call("INCRBYFLOAT", "n", "0.5"), String(i / 2));

@@ -65,8 +65,8 @@ Deno.test("a blocking command that has timed out consumes no later element", asy
   await other.call("RPUSH", "none", "late");
   assertEquals(await other.call("LLEN", "none"), 1);
   for (const [time, error] of [["x", "not a float"], [-1, "negative"], ["1e300", "out of range"]]) {
-    const refused = await assertRejects(() => client.call("BLPOP", "none", time), ServerError);
-    assert(refused.message.includes(String(error)), refused.message);
+    const rejected = await assertRejects(() => client.call("BLPOP", "none", time), ServerError);
+    assert(rejected.message.includes(String(error)), rejected.message);
   }
 });
 
@@ -115,8 +115,8 @@ Deno.test("a key of the wrong type fails a new blocking command but is ignored o
   await using test = await TestRedisServer.open();
   const [client, other] = [await test.client(), await test.client()];
   await other.call("SET", "k", "text");
-  const refused = await assertRejects(() => client.call("BLPOP", "k", 0), ServerError);
-  assertEquals(refused.message.split(" ")[0], "WRONGTYPE");
+  const rejected = await assertRejects(() => client.call("BLPOP", "k", 0), ServerError);
+  assertEquals(rejected.message.split(" ")[0], "WRONGTYPE");
   await other.call("DEL", "k");
   const taken = client.call("BLPOP", "k", 0);
   await waiting(other, 1);
@@ -130,12 +130,12 @@ Deno.test("an element goes to the next blocked client if the first client's comm
   await using test = await TestRedisServer.open();
   const [client, next, other] = [await test.client(), await test.client(), await test.client()];
   await other.call("SET", "text", "no list");
-  const refused = assertRejects(() => client.call("BRPOPLPUSH", "jobs", "text", 0), ServerError);
+  const rejected = assertRejects(() => client.call("BRPOPLPUSH", "jobs", "text", 0), ServerError);
   await waiting(other, 1);
   const taken = next.call("BRPOPLPUSH", "jobs", "list", 0);
   await waiting(other, 2);
   await other.call("RPUSH", "jobs", "x");
-  assertEquals((await refused).message.split(" ")[0], "WRONGTYPE");
+  assertEquals((await rejected).message.split(" ")[0], "WRONGTYPE");
   assertEquals(await taken, "x");
 });
 
@@ -162,10 +162,10 @@ Deno.test("blocking commands do not block inside a transaction", async () => {
     ["EXEC"],
   ]);
   assertEquals(replies.at(-1), [null, 2, "b"]);
-  const refused = await client.pipeline([["MULTI"], ["BLMOVE", "a", "b", "LEFT", "LEFT", -1], [
+  const rejected = await client.pipeline([["MULTI"], ["BLMOVE", "a", "b", "LEFT", "LEFT", -1], [
     "EXEC",
   ]]);
-  assertEquals(String((refused.at(-1) as unknown[])[0]), "ServerError: ERR timeout is negative");
+  assertEquals(String((rejected.at(-1) as unknown[])[0]), "ServerError: ERR timeout is negative");
 });
 
 Deno.test("CLIENT UNBLOCK and node shutdown unblock a client", async () => {
@@ -222,7 +222,7 @@ Deno.test("a blocked XREADGROUP fails when its group or stream is removed", asyn
   const ends = [["XGROUP", "DESTROY", "s", "g"], ["DEL", "s"], ["SET", "s", "text"]];
   for (const end of ends) {
     await other.pipeline([["DEL", "s"], ["XGROUP", "CREATE", "s", "g", "$", "MKSTREAM"]]);
-    const refused = clients.map((client) =>
+    const rejected = clients.map((client) =>
       assertRejects(
         () => client.call("XREADGROUP", "GROUP", "g", "me", "BLOCK", 0, "STREAMS", "s", ">"),
         ServerError,
@@ -230,7 +230,7 @@ Deno.test("a blocked XREADGROUP fails when its group or stream is removed", asyn
     );
     await waiting(other, 2);
     await other.call(...end);
-    const codes = (await Promise.all(refused)).map(({ message }) => message.split(" ")[0]);
+    const codes = (await Promise.all(rejected)).map(({ message }) => message.split(" ")[0]);
     assertEquals(new Set(codes), new Set([end[0] === "XGROUP" ? "NOGROUP" : "UNBLOCKED"]));
   }
 });

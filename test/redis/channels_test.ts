@@ -91,13 +91,13 @@ Deno.test("a message is delivered only after the publisher's earlier writes", as
   client.send("SUBSCRIBE a\r\n");
   await takePushes(client);
   const { writeBatch: writeEach } = test.node;
-  let toldBefore: unknown;
+  let reportedBefore: unknown;
   test.node.writeBatch = async function (...call) {
-    toldBefore = await takePushes(client);
+    reportedBefore = await takePushes(client);
     return await writeEach.apply(test.node, call);
   };
   assertEquals(await sender.pipeline([["SET", "k", 1], ["PUBLISH", "a", "set"]]), ["OK", 1]);
-  assertEquals([toldBefore, await takePushes(client)], [[], [["message", "a", "set"]]]);
+  assertEquals([reportedBefore, await takePushes(client)], [[], [["message", "a", "set"]]]);
 });
 
 Deno.test("a subscribed RESP2 client is restricted to a few commands until RESET", async () => {

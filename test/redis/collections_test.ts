@@ -197,8 +197,8 @@ Deno.test("SORT orders members by value or by external keys", async () => {
   assertEquals(await client.call("LRANGE", "sorted", 0, -1), ["", "three", "ten"]);
   assertEquals(await client.call("SORT", "none", "STORE", "sorted"), 0);
   assertEquals(await client.call("EXISTS", "sorted"), 0);
-  const refused = await assertRejects(() => client.call("SORT", "s"), ServerError);
-  assertEquals(refused.message, "ERR One or more scores can't be converted into double");
+  const rejected = await assertRejects(() => client.call("SORT", "s"), ServerError);
+  assertEquals(rejected.message, "ERR One or more scores can't be converted into double");
   assertEquals(await client.call("EVAL", "return redis.call('SORT', KEYS[1], 'ALPHA')", 1, "s"), [
     ...["a", "b", "c"],
   ]);

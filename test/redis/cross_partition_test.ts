@@ -112,13 +112,13 @@ Deno.test("pipelined cross-partition scripts share transactions and snapshot rea
   const client = await test.client();
   const calls = { readSnapshot: 0, transact: 0 };
   const { readSnapshot, transactCrossPartition: transact } = test.node;
-  test.node.readSnapshot = (...asked) => {
+  test.node.readSnapshot = (...requested) => {
     calls.readSnapshot++;
-    return readSnapshot.apply(test.node, asked);
+    return readSnapshot.apply(test.node, requested);
   };
-  test.node.transactCrossPartition = (...asked) => {
+  test.node.transactCrossPartition = (...requested) => {
     calls.transact++;
-    return transact.apply(test.node, asked);
+    return transact.apply(test.node, requested);
   };
   const unnamed = "redis.call('INCR', 'far-' .. ARGV[1])";
   const script = `${unnamed} redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])`;
@@ -168,10 +168,10 @@ for (const [place, prefixes, isLeader] of PLACES) {
       shown((await client.pipeline([["MULTI"], ...requests, ["EXEC"]])).at(-1));
     assertEquals(await execute(keys(4000).map((key) => ["SET", key, 1])), Array(4000).fill("OK"));
     assertEquals(await execute([["EXISTS", ...keys(20_000)], ["DEL", "k0"]]), [4000, 1]);
-    const refusal =
+    const rejection =
       "ERR a command or transaction may read at most 20000 keys and write at most 4000; nothing was done";
-    assertEquals(await execute(keys(4001).map((key) => ["SET", key, 2])), refusal);
-    assertEquals(await execute([["EXISTS", ...keys(20_001)], ["DEL", "k2"]]), refusal);
+    assertEquals(await execute(keys(4001).map((key) => ["SET", key, 2])), rejection);
+    assertEquals(await execute([["EXISTS", ...keys(20_001)], ["DEL", "k2"]]), rejection);
     // As BullMQ does, the script finds its keys in a collection.
     await client.call("RPUSH", "index", ...keys(1100));
     const removeAll = `local count = 0
@@ -187,8 +187,8 @@ Deno.test("RENAME across partitions rejects a collection that does not fit one t
   await using test = await TestRedisServer.open();
   const client = await test.client();
   for (let i = 0; i < 9; i++) await client.call("RPUSH", "l", "x".repeat(1_000_000));
-  const [refusal, length] = await client.pipeline([["RENAME", "l", "far"], ["LLEN", "l"]]);
-  assert(String(shown(refusal)).startsWith("ERR Cannot copy a collection of more than"));
+  const [rejection, length] = await client.pipeline([["RENAME", "l", "far"], ["LLEN", "l"]]);
+  assert(String(shown(rejection)).startsWith("ERR Cannot copy a collection of more than"));
   assertEquals(length, 9);
   assertEquals(await client.call("RENAME", "l", "near"), "OK");
 });

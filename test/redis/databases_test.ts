@@ -61,8 +61,8 @@ Deno.test("selecting an invalid database keeps the current database", async () =
   await client.call("SET", "a", 1);
   assertEquals(await (await selected(test, 3)).call("GET", "a"), "1");
   // Other frontends see the key under the database's prefix. Database 0 cannot access that prefix.
-  const answer = await test.node.read("redis-select-3/a", { forward: "forward", timeoutMs: 1000 });
-  assertEquals(answer.ok && answer.record !== undefined, true);
+  const result = await test.node.read("redis-select-3/a", { forward: "forward", timeoutMs: 1000 });
+  assertEquals(result.ok && result.record !== undefined, true);
   const first = await test.client();
   await assertRejects(() => first.call("GET", "redis-select-3/a"), ServerError, "another database");
   assertEquals(await first.call("ECHO", "redis-select-3/a"), "redis-select-3/a");

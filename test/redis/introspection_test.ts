@@ -80,9 +80,9 @@ Deno.test("CLIENT LIST has all of Redis's fields and distinguishes subscribers",
 Deno.test("COMMAND INFO reports routing tips and ACL categories", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
-  const told = await client.call("COMMAND", "INFO", "dbsize", "blpop") as unknown[][];
-  assertEquals(told[0][7], ["request_policy:all_shards", "response_policy:agg_sum"]);
-  assertEquals((told[1][6] as string[]).includes("@blocking"), true);
+  const reported = await client.call("COMMAND", "INFO", "dbsize", "blpop") as unknown[][];
+  assertEquals(reported[0][7], ["request_policy:all_shards", "response_policy:agg_sum"]);
+  assertEquals((reported[1][6] as string[]).includes("@blocking"), true);
 });
 
 Deno.test("EXEC with wrong arguments aborts a transaction, but a nested MULTI or WATCH does not", async () => {

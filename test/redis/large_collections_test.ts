@@ -146,9 +146,11 @@ function shown(reply: unknown, { 0: name }: Words): unknown {
 Deno.test("random commands return the same replies for inline and large collections", async () => {
   const random = new SeededRandom(testSeed());
   const all = Object.values(COMMANDS).flat();
-  const doors = await Promise.all([0, 300, Number.MAX_SAFE_INTEGER].map((bytes) => opened(bytes)));
+  const frontends = await Promise.all(
+    [0, 300, Number.MAX_SAFE_INTEGER].map((bytes) => opened(bytes)),
+  );
   try {
-    const clients = await Promise.all(doors.map((test) => test.client()));
+    const clients = await Promise.all(frontends.map((test) => test.client()));
     for (let round = 0; round < 250; round++) {
       const isTransaction = random.int(4) === 0;
       const requests = Array.from({ length: 1 + random.int(12) }, () => {
@@ -169,11 +171,11 @@ Deno.test("random commands return the same replies for inline and large collecti
       }
     }
     for (const key of KEYS) {
-      const [long] = doors;
+      const [long] = frontends;
       if (long.node.store.get(key) !== undefined) assert(long.node.store.isLong(key), key);
     }
   } finally {
-    for (const test of doors) await test[Symbol.asyncDispose]();
+    for (const test of frontends) await test[Symbol.asyncDispose]();
   }
 });
 

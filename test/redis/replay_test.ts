@@ -68,11 +68,11 @@ Deno.test("a replayed transaction returns a value that it deleted, without any h
 });
 
 Deno.test("records that a leader of an older release omits are marked on arrival", () => {
-  const answerWith = (results: unknown[]): unknown => ({
+  const resultWith = (results: unknown[]): unknown => ({
     ok: true,
     applied: { result: { kind: "txn", results } },
   });
-  const sent = answerWith([
+  const sent = resultWith([
     { kind: "get", revision: 3 },
     { kind: "get", revision: 0 },
     { kind: "put", revision: 5, previous: { revision: 4 } },
@@ -80,7 +80,7 @@ Deno.test("records that a leader of an older release omits are marked on arrival
   ]);
   assertEquals(
     decodeWriteResponse(encodeJsonResponse(sent)),
-    answerWith([
+    resultWith([
       { kind: "get", revision: 3, omitted: true },
       { kind: "get", revision: 0 },
       { kind: "put", revision: 5, previous: { revision: 4, omitted: true } },

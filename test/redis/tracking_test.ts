@@ -68,7 +68,7 @@ Deno.test("tracking works for a new client after all earlier clients have stoppe
     const pending = events.apply(test.node, call);
     let isOver = false;
     // As on a real node, a cancelled request never resolves.
-    const result = pending.result.then((answer) => isOver ? new Promise<never>(() => {}) : answer);
+    const result = pending.result.then((result) => isOver ? new Promise<never>(() => {}) : result);
     return { ...pending, result, cancel: () => void (isOver = true, pending.cancel()) };
   };
   for (const value of ["first", "second"]) {
@@ -85,11 +85,11 @@ Deno.test("a key that changes during a read is invalidated after the reply", asy
   const [client, other] = [await caching(test), await test.client()];
   const { readMany } = test.node;
   test.node.readMany = async function (...call) {
-    const answer = await readMany.apply(test.node, call);
+    const result = await readMany.apply(test.node, call);
     test.node.readMany = readMany;
     await other.call("SET", "a", "new");
     await new Promise((resolve) => setTimeout(resolve, 20));
-    return answer;
+    return result;
   };
   const order: unknown[] = [];
   const reply = client.call("GET", "a").then((value) => order.push(value));
@@ -221,10 +221,10 @@ Deno.test("CLIENT TRACKINGINFO reports prefixes, CACHING and a broken redirect a
   assertEquals((await info(await caching(test, "BCAST"))).prefixes, [""]);
   const sorted = await caching(test, "BCAST", "PREFIX", "b", "PREFIX", "a");
   assertEquals((await info(sorted)).prefixes, ["a", "b"]);
-  for (const [mode, answer] of [["optin", "yes"], ["optout", "no"]]) {
+  for (const [mode, result] of [["optin", "yes"], ["optout", "no"]]) {
     const client = await caching(test, mode);
-    await client.call("CLIENT", "CACHING", answer);
-    assertEquals((await info(client)).flags, ["on", mode, `caching-${answer}`]);
+    await client.call("CLIENT", "CACHING", result);
+    assertEquals((await info(client)).flags, ["on", mode, `caching-${result}`]);
     await client.call("GET", "x");
     assertEquals((await info(client)).flags, ["on", mode]);
   }

@@ -21,8 +21,8 @@ function afterClients(clients: number): AdaptiveBatchPolicy {
 /** Calls `fill.holdMs` until it stops asking for another event loop iteration. */
 function holdMs(fill: AdaptiveBatchPolicy, queued: number, waiting: number, nowMs: number): number {
   for (;;) {
-    const answer = fill.lingerMs(queued, waiting, nowMs);
-    if (answer !== NEXT_ROUND_MS) return answer;
+    const response = fill.lingerMs(queued, waiting, nowMs);
+    if (response !== NEXT_ROUND_MS) return response;
   }
 }
 

@@ -131,16 +131,16 @@ Deno.test("all changes in a superseded batched entry are reported as not applied
   const { proposals, outcomes } = sharing([1000, 1000]);
   proposals.appended(proposals.take(), 5, 10);
   proposals.applied(10, 6, "somebody else's");
-  for (const told of outcomes) assertEquals(told, [{ kind: "none", reason: "superseded" }]);
+  for (const reported of outcomes) assertEquals(reported, [{ kind: "none", reason: "superseded" }]);
 });
 
 Deno.test("consecutive commands are merged and only those over the queue limit are rejected", () => {
   const proposals = new Proposals<string>(250);
   const outcomes = ["a", "b", "a", "c", "d"].map((name, i) => {
-    const told: ProposalOutcome<string>[] = [];
+    const reported: ProposalOutcome<string>[] = [];
     const data = encodeEnvelope({ timeMs: 0, command: { kind: "delete", key: name.repeat(50) } });
-    proposals.addCommand(data, 1000 + i, (outcome) => told.push(outcome), true);
-    return told;
+    proposals.addCommand(data, 1000 + i, (outcome) => reported.push(outcome), true);
+    return reported;
   });
   assertEquals(proposals.queued, 3);
   assertEquals(outcomes[4], [{ kind: "none", reason: "overloaded" }]);

@@ -10,11 +10,11 @@ import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 function rig() {
   const scheduler = new Scheduler();
   const rounds = new ReadIndexBatcher(new SimClock(new Incarnation(scheduler, "a")));
-  const asked: string[] = [];
+  const requested: string[] = [];
   const member = (name: string): BatchMember => ({
-    join: () => void asked.push(name),
+    join: () => void requested.push(name),
   });
-  return { scheduler, rounds, asked, member };
+  return { scheduler, rounds, asked: requested, member };
 }
 
 /** Starts rounds until the in-flight limit is reached, and returns their completion callbacks. */

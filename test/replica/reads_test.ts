@@ -151,10 +151,10 @@ Deno.test("a full queue rejects reads and stop() rejects queued reads", () => {
 Deno.test("each round's callback runs once, whether it is confirmed, merged or abandoned", () => {
   const reads = new Reads(100);
   const over: number[] = [];
-  let begun = 0;
+  let started = 0;
   const begin = (nowMs: number) => {
     reader(reads, 1e9);
-    const name = ++begun;
+    const name = ++started;
     return round(reads, nowMs, () => over.push(name));
   };
   const answered = begin(0);
@@ -165,5 +165,5 @@ Deno.test("each round's callback runs once, whether it is confirmed, merged or a
   assertEquals(over, [1, 2], "sixteen rounds are retained");
   reads.lostLeadership();
   reads.stop("stopping");
-  assertEquals(over, Array.from({ length: begun }, (_, i) => i + 1));
+  assertEquals(over, Array.from({ length: started }, (_, i) => i + 1));
 });

@@ -330,10 +330,10 @@ function reading(changes: Record<number, Partial<ProcessInfo> | undefined> = {})
 
 Deno.test("ChainJudge detects a launcher that exits or is interrupted", () => {
   const verdict = (changes: Parameters<typeof reading>[0]) => {
-    const judge = new LauncherMonitor(CHAIN);
-    assertEquals(judge.check(reading(), true), undefined);
-    assertEquals(judge.check(reading({ [NPX]: { parentPid: 1 } }), true), undefined);
-    return judge.check(reading(changes), true) ?? "";
+    const check = new LauncherMonitor(CHAIN);
+    assertEquals(check.check(reading(), true), undefined);
+    assertEquals(check.check(reading({ [NPX]: { parentPid: 1 } }), true), undefined);
+    return check.check(reading(changes), true) ?? "";
   };
   assertStringIncludes(verdict({ [NPX]: undefined }), "gone");
   assertStringIncludes(verdict({ [NPX]: { alive: false } }), "gone");
@@ -344,13 +344,13 @@ Deno.test("ChainJudge detects a launcher that exits or is interrupted", () => {
 });
 
 Deno.test("ChainJudge does not mistake a pause for an interrupt", () => {
-  const judge = new LauncherMonitor(CHAIN);
-  judge.check(reading(), true);
-  assertEquals(judge.check(reading({ [SHELL]: { sleeps: 5 } }), false), undefined);
-  assertEquals(judge.check(reading({ [SHELL]: { sleeps: 5 } }), true), undefined);
+  const check = new LauncherMonitor(CHAIN);
+  check.check(reading(), true);
+  assertEquals(check.check(reading({ [SHELL]: { sleeps: 5 } }), false), undefined);
+  assertEquals(check.check(reading({ [SHELL]: { sleeps: 5 } }), true), undefined);
   const paused = { [TASK]: { paused: true }, [SHELL]: { sleeps: 6 } };
-  assertEquals(judge.check(reading(paused), true), undefined);
-  assertEquals(judge.check(reading({ [SHELL]: { sleeps: 7 } }), true), undefined);
+  assertEquals(check.check(reading(paused), true), undefined);
+  assertEquals(check.check(reading({ [SHELL]: { sleeps: 7 } }), true), undefined);
 });
 
 Deno.test("parseStatusFiles() and parsePs() parse /proc and ps output", () => {

@@ -60,8 +60,8 @@ Deno.test({
       assertEquals((await tool.ended()).code, 0);
       again = new ClusterTool("task", args, dir);
       await again.prints("cluster ready");
-      const answer = await fetch(`http://127.0.0.1:${port + 1}/key/hello?raw`);
-      assertEquals(await answer.text(), "world");
+      const response = await fetch(`http://127.0.0.1:${port + 1}/key/hello?raw`);
+      assertEquals(await response.text(), "world");
       const [killed] = processesWith(`--data ${tool.dataDir}/n2 `);
       Deno.kill(killed.pid, "SIGKILL");
       await again.prints("restarting it");
@@ -107,9 +107,9 @@ Deno.test({
 
 /** Runs `deno task cluster:add` or `cluster:remove`, and returns its exit code and output. */
 async function member(dir: string, ...args: string[]): Promise<{ code: number; output: string }> {
-  const [verb, ...rest] = args;
+  const [operation, ...rest] = args;
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["task", "--quiet", `cluster:${verb}`, ...rest, "--data", `${dir}/data`],
+    args: ["task", "--quiet", `cluster:${operation}`, ...rest, "--data", `${dir}/data`],
     cwd: ROOT,
     stdin: "null",
     env: { NO_COLOR: "1" },
@@ -149,8 +149,8 @@ Deno.test({
       tool = new ClusterTool("task", args, dir);
       await tool.prints("status: n1 ready, n3 ready, n4 ready");
       for (let i = 0; i < 20; i++) {
-        const answer = await fetch(`http://127.0.0.1:${port + 3}/key/k${i}?raw`);
-        assertEquals(await answer.text(), `v${i}`);
+        const response = await fetch(`http://127.0.0.1:${port + 3}/key/k${i}?raw`);
+        assertEquals(await response.text(), `v${i}`);
       }
     } finally {
       await tool.dispose();
@@ -173,9 +173,9 @@ Deno.test({
       await tool.ended();
       tool = new ClusterTool("task", [...args, "--fresh"], dir);
       await tool.prints("cluster ready");
-      const answer = await fetch(`http://127.0.0.1:${port}/key/old`);
-      await answer.body?.cancel();
-      assertEquals(answer.status, 404);
+      const response = await fetch(`http://127.0.0.1:${port}/key/old`);
+      await response.body?.cancel();
+      assertEquals(response.status, 404);
     } finally {
       await tool.dispose();
     }

@@ -89,9 +89,9 @@ Deno.test({
       await until("the cluster is ready", 60_000, () => output().includes("Ctrl-C stops"));
       const runner = processesWith(dir).find(({ command }) => command.includes("cluster.ts "))!;
       for (const pid of [runner.parentPid, runner.pid]) Deno.kill(pid, "SIGHUP");
-      const answer = await fetch(`http://127.0.0.1:${port}/health/live`);
-      await answer.body?.cancel();
-      assertEquals(answer.status, 200);
+      const response = await fetch(`http://127.0.0.1:${port}/health/live`);
+      await response.body?.cancel();
+      assertEquals(response.status, 200);
       Deno.kill(runner.pid, "SIGTERM");
       await shell.status;
       assertEquals(output().match(/^stopp.*/gm), ["stopping: SIGTERM", "stopped"]);

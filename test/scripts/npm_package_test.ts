@@ -117,9 +117,9 @@ async function testPackage(origin) {
     }).spawn();
     const url = `http://127.0.0.1:${port}`;
     await until("the cluster is ready", 60_000, async () => {
-      const answer = await fetch(`${url}/health/ready`).catch(() => undefined);
-      await answer?.body?.cancel();
-      return answer?.status === 200;
+      const response = await fetch(`${url}/health/ready`).catch(() => undefined);
+      await response?.body?.cancel();
+      return response?.status === 200;
     });
     assertEquals(await run(folder, "node", "program.js", url), "hello\n");
     cluster.kill("SIGTERM");

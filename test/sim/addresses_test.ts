@@ -22,21 +22,24 @@ async function assertFound(cluster: IdleCluster, what: string): Promise<void> {
 
 async function assertWrites(cluster: IdleCluster): Promise<void> {
   for (const node of cluster.nodes) {
-    const answer = await cluster.fetch(node, `/key/of-${node.name}`, { method: "PUT", body: "1" });
-    assertEquals(answer.ok, true, `${node.name}: ${answer.status}`);
+    const response = await cluster.fetch(node, `/key/of-${node.name}`, {
+      method: "PUT",
+      body: "1",
+    });
+    assertEquals(response.ok, true, `${node.name}: ${response.status}`);
   }
 }
 
 Deno.test("a node that moves and moves back is rediscovered, even if it never stored the first move", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
-    const [asked, , moving] = cluster.nodes;
+    const [requested, , moving] = cluster.nodes;
     const home = at("n2");
     moving.crash();
     moving.reconfigure(at("elsewhere"));
     moving.start();
     // Move the node back once its peers know the new address, before its own disk records it.
     await cluster.until("the peers know the new address", LIMIT_MS, () => {
-      return cluster.view(asked).members.some(({ peer }) => peer === "elsewhere:1");
+      return cluster.view(requested).members.some(({ peer }) => peer === "elsewhere:1");
     });
     moving.powerCut(false);
     moving.reconfigure(home);
@@ -76,13 +79,14 @@ Deno.test("nodes that all moved rediscover each other through a single --join ad
 Deno.test("a wiped node that rejoins with its old name at a new address replaces the lost member", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4, deadAfterMs: 3000 }, async (cluster) => {
     await assertWrites(cluster);
-    const [asked, , lost] = cluster.nodes;
-    const { nodeId } = cluster.view(asked).members.find(({ name }) => name === "n2")!;
+    const [requested, , lost] = cluster.nodes;
+    const { nodeId } = cluster.view(requested).members.find(({ name }) => name === "n2")!;
     lost.wipe();
     lost.reconfigure({ ...at("new-n2"), initial: [], join: ["n0:1"] });
     lost.start();
     await cluster.run(1000);
-    const isMember = () => cluster.view(asked).members.some((member) => member.nodeId === nodeId);
+    const isMember = () =>
+      cluster.view(requested).members.some((member) => member.nodeId === nodeId);
     assertEquals(isMember(), true, "the old member must stay until it is declared dead");
     await assertFound(cluster, "the new n2 is a member");
     assertEquals(isMember(), false);
@@ -136,8 +140,8 @@ for (const isHome of [false, true]) {
       );
       assertEquals([original.life, cluster.failures.length], [undefined, 0]);
       await cluster.until("the copy is ready", LIMIT_MS, isReady);
-      const answer = await cluster.fetch(copy, "/key/a", { method: "PUT", body: "1" });
-      assertEquals(answer.ok, true);
+      const response = await cluster.fetch(copy, "/key/a", { method: "PUT", body: "1" });
+      assertEquals(response.ok, true);
       // A restart would make the original the newer incarnation, so it probes for a duplicate
       // first.
       original.reconfigure({ peer: "inside-n2:1", advertisePeer: original.config.peer });

@@ -63,6 +63,6 @@ function parseBatchResult(result: Result): Attempt {
   const headers = new Headers();
   if (partition !== undefined) headers.set("pontoon-partition", String(partition));
   if (applied !== undefined) headers.set("pontoon-applied", String(applied));
-  const answer: HttpResponse = { status, headers, body: JSON.stringify(problem ?? result) };
-  return { kind: "decided", answer };
+  const response: HttpResponse = { status, headers, body: JSON.stringify(problem ?? result) };
+  return { kind: "decided", answer: response };
 }

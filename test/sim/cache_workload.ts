@@ -216,8 +216,8 @@ class CacheClient {
       headers: { "pontoon-timeout-ms": this.#random.pick(["200", "1500"]) },
     });
     const { trace, scheduler } = this.#host;
-    const told = attempt.kind === "decided" ? attempt.answer.body : attempt.reason;
-    trace.note(scheduler.nowMs, "copier", `${target} ${node.name} -> ${told.slice(-200)}`);
+    const reported = attempt.kind === "decided" ? attempt.answer.body : attempt.reason;
+    trace.note(scheduler.nowMs, "copier", `${target} ${node.name} -> ${reported.slice(-200)}`);
     if (attempt.kind !== "decided") throw lost(attempt.reason);
     const { status, headers, body } = attempt.answer;
     const isPoll = target.startsWith("/watch");
@@ -225,10 +225,10 @@ class CacheClient {
       ? body.slice(0, this.#random.int(body.length))
       : body;
     const applied = Number(headers.get("pontoon-applied") ?? headers.get("pontoon-applied-at"));
-    const answer = { status, text, document: undefined, applied, retryAfterMs: 0 };
-    if (status !== 200 && status !== 404) throw decodeError(answer, false);
+    const response = { status, text, document: undefined, applied, retryAfterMs: 0 };
+    if (status !== 200 && status !== 404) throw decodeError(response, false);
     if (isPoll) this.#noteEnd(text);
-    return answer;
+    return response;
   }
 
   #noteEnd(text: string): void {
@@ -276,7 +276,7 @@ class CacheClient {
       const partition = this.#partitionOf(key);
       const index = this.#known.get(partition) ?? 0;
       const found = copy.get(key, { ...STALE, maxStalenessMs });
-      const flaw = found === undefined
+      const violation = found === undefined
         ? maxStalenessMs === undefined && !isOwn && this.#mustServe(key, partition)
           ? "is missing"
           : undefined
@@ -285,10 +285,10 @@ class CacheClient {
         : index < (this.#seen.get(partition) ?? 0)
         ? "is older than what its client has seen"
         : this.#checkEntry(key, partition, index, found as Entry);
-      if (flaw === undefined) continue;
+      if (violation === undefined) continue;
       const state = `partition ${partition} at ${index}`;
-      const told = JSON.stringify([found, this.#recordOf(key, partition)]);
-      return this.#host.onViolation(`cached key ${key} ${flaw}; ${state}: ${told}`);
+      const reported = JSON.stringify([found, this.#recordOf(key, partition)]);
+      return this.#host.onViolation(`cached key ${key} ${violation}; ${state}: ${reported}`);
     }
     this.#checkList(copy, maxStalenessMs, due?.positions);
   }

@@ -27,8 +27,8 @@ export function wrapInCallBatch(
     return random.chance(0.5) ? ["GET", target, 1000] : ["PUT", target, 1000, 0, 0, "o"];
   });
   const place = random.int(calls.length + 1);
-  const wish = [method, path, 1000, Number(sequence), Number(acknowledged), body ?? null, rest];
-  calls.splice(place, 0, wish);
+  const options = [method, path, 1000, Number(sequence), Number(acknowledged), body ?? null, rest];
+  calls.splice(place, 0, options);
   const text = JSON.stringify({ session, calls });
   const length = String(text.length);
   return {
@@ -40,9 +40,9 @@ export function wrapInCallBatch(
     },
     attemptOf: (attempt) => {
       if (attempt.kind !== "decided" || attempt.answer.status !== 200) return attempt;
-      const answers = attempt.answer.body.trimEnd().split("\n")
+      const responses = attempt.answer.body.trimEnd().split("\n")
         .flatMap((line) => JSON.parse(line).answers);
-      const mine = answers.find(([at]) => at === place);
+      const mine = responses.find(([at]) => at === place);
       return mine === undefined
         ? { kind: "unknown", reason: "calls: the answer broke off" }
         : parseCallResult(mine);
@@ -56,6 +56,6 @@ function parseCallResult(
   if (status === 503 || status === 429) return { kind: "none", reason: `calls: ${status}` };
   if (status === 504 || status === 500) return { kind: "unknown", reason: `calls: ${status}` };
   const headers = new Headers({ "pontoon-applied": String(applied) });
-  const answer: HttpResponse = { status, headers, body: JSON.stringify(document) };
-  return { kind: "decided", answer };
+  const response: HttpResponse = { status, headers, body: JSON.stringify(document) };
+  return { kind: "decided", answer: response };
 }

@@ -136,10 +136,10 @@ export function findExpiryViolation(
       .sort((a, b) => a.applied - b.applied || Number(b.isWrite) - Number(a.isWrite));
     let last: RecordedCall | undefined;
     for (const { call, isWrite, absentBefore } of sightings) {
-      const flaw = last !== undefined && call.returnMs! < unknownFromMs
+      const violation = last !== undefined && call.returnMs! < unknownFromMs
         ? checkTtl(last, call, absentBefore, wallSetBack, lastElectionMs)
         : undefined;
-      if (flaw !== undefined) return `${key}: ${flaw}`;
+      if (violation !== undefined) return `${key}: ${violation}`;
       if (isWrite) last = call;
     }
   }

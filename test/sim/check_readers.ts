@@ -116,8 +116,8 @@ export function findReaderViolation(
   }
   const changes = collectChanges(calls);
   for (const read of sights.stale) {
-    const flaw = checkStaleRead(read, changes);
-    if (flaw !== undefined) return flaw;
+    const violation = checkStaleRead(read, changes);
+    if (violation !== undefined) return violation;
   }
   return checkWatchers(sights, calls);
 }
@@ -180,13 +180,13 @@ function checkStaleRead(
   changes: ReadonlyMap<string, KeyChanges>,
 ): ReaderViolation | undefined {
   const { key, partition, record, index, ageMs, maxStalenessMs, minApplied, callMs } = read;
-  const told = `${key} was read at ${callMs.toFixed(0)} ms as of index ${index}`;
+  const reported = `${key} was read at ${callMs.toFixed(0)} ms as of index ${index}`;
   if (minApplied !== undefined && index < minApplied) {
-    const message = `${told}, though its session had seen ${minApplied}`;
+    const message = `${reported}, though its session had seen ${minApplied}`;
     return { invariant: "sessions never run backwards", message };
   }
   if (maxStalenessMs !== undefined && !(ageMs !== undefined && ageMs <= maxStalenessMs)) {
-    const message = `${told} with staleness ${
+    const message = `${reported} with staleness ${
       ageMs ?? "unknown"
     } ms, but the bound is ${maxStalenessMs} ms`;
     return { invariant: "no older than promised", message };
@@ -199,7 +199,7 @@ function checkStaleRead(
       );
       if (missed === undefined) continue;
       const message =
-        `${told} with staleness ${ageMs} ms, but missed revision ${missed.revision} ` +
+        `${reported} with staleness ${ageMs} ms, but missed revision ${missed.revision} ` +
         `of ${written}, acknowledged at ${missed.returnMs.toFixed(0)} ms`;
       return { invariant: "no older than promised", message };
     }
@@ -212,7 +212,7 @@ function checkStaleRead(
     : record.revision < last.revision ||
       (record.revision === last.revision && record.value !== last.value);
   if (!isOther) return undefined;
-  const message = `${told} and returned ${JSON.stringify(record)}, expected ${
+  const message = `${reported} and returned ${JSON.stringify(record)}, expected ${
     JSON.stringify(last)
   }`;
   return { invariant: "a stale read returns a past state", message };
@@ -251,11 +251,11 @@ function checkWatchers(
 ): ReaderViolation | undefined {
   const partitions = collectPartitions(calls);
   for (const { prefix, sessions } of watchers) {
-    for (const [partition, told] of sessions) {
+    for (const [partition, reported] of sessions) {
       const writes = collectWrites(calls, partitions, partition, prefix);
-      const [flaw] = checkWatch(told, writes, { expires: prefix !== PLAIN_PREFIX });
-      if (flaw === undefined) continue;
-      const message = `partition ${partition}, ${flaw.kind}: ${flaw.message}`;
+      const [violation] = checkWatch(reported, writes, { expires: prefix !== PLAIN_PREFIX });
+      if (violation === undefined) continue;
+      const message = `partition ${partition}, ${violation.kind}: ${violation.message}`;
       return { invariant: "a watch tells of every change once", message };
     }
   }

@@ -59,18 +59,18 @@ Deno.test("judge() detects a key missing from a scan", () => {
 });
 
 Deno.test("findReaderFlaw() detects duplicate or misordered keys in a scan", () => {
-  const flawOf = (page: SeenPage) =>
+  const violationOf = (page: SeenPage) =>
     findReaderViolation(seen({ pages: [page] }), TWO_KEYS)?.message;
-  assertEquals(flawOf(PAGE), undefined);
+  assertEquals(violationOf(PAGE), undefined);
   assertStringIncludes(
-    flawOf({ ...PAGE, behind: "k0" }) ?? "",
+    violationOf({ ...PAGE, behind: "k0" }) ?? "",
     "ascending scan returned k0 after k0",
   );
   assertStringIncludes(
-    flawOf({ ...PAGE, reverse: true }) ?? "",
+    violationOf({ ...PAGE, reverse: true }) ?? "",
     "descending scan returned k1 after k0",
   );
-  assertStringIncludes(flawOf({ ...PAGE, limit: 1 }) ?? "", "a page with limit 1 has 2");
+  assertStringIncludes(violationOf({ ...PAGE, limit: 1 }) ?? "", "a page with limit 1 has 2");
 });
 
 const READ: SeenStale = {
@@ -89,35 +89,35 @@ const READ: SeenStale = {
 };
 
 Deno.test("findReaderFlaw() detects stale reads that violate their guarantees", () => {
-  const flawOf = (read: SeenStale) =>
+  const violationOf = (read: SeenStale) =>
     findReaderViolation(seen({ stale: [read] }), TWO_KEYS)?.invariant;
   // Revision 6 was acknowledged at 110 ms: 190 ms before the read.
-  assertEquals(flawOf(READ), undefined);
-  assertEquals(flawOf({ ...READ, ageMs: 100 }), "no older than promised");
-  assertEquals(flawOf({ ...READ, maxStalenessMs: 150 }), "no older than promised");
-  assertEquals(flawOf({ ...READ, minApplied: 6 }), "sessions never run backwards");
-  assertEquals(flawOf({ ...READ, record: undefined }), "a stale read returns a past state");
+  assertEquals(violationOf(READ), undefined);
+  assertEquals(violationOf({ ...READ, ageMs: 100 }), "no older than promised");
+  assertEquals(violationOf({ ...READ, maxStalenessMs: 150 }), "no older than promised");
+  assertEquals(violationOf({ ...READ, minApplied: 6 }), "sessions never run backwards");
+  assertEquals(violationOf({ ...READ, record: undefined }), "a stale read returns a past state");
   const other = { key: "k0", value: "c", revision: 5 };
-  assertEquals(flawOf({ ...READ, record: other }), "a stale read returns a past state");
+  assertEquals(violationOf({ ...READ, record: other }), "a stale read returns a past state");
 });
 
 Deno.test("findReaderFlaw() detects missing and duplicate watch events", () => {
   const event = (key: string, value: string, revision: number) =>
     ({ kind: "put", key, value, revision, subIndex: 0 }) as const;
-  const flawOf = (...sessions: WatchSession[]) => {
+  const violationOf = (...sessions: WatchSession[]) => {
     const watcher = { prefix: "k", sessions: new Map([[PARTITION, sessions]]) };
     return findReaderViolation(seen({ watchers: [watcher] }), TWO_KEYS)?.message;
   };
   const [first, second] = [event("k0", "a", 5), event("k1", "b", 6)];
   const after = { revision: 4, subIndex: Infinity };
-  assertEquals(flawOf({ connection: 1, after, events: [first, second] }), undefined);
-  assertStringIncludes(flawOf({ connection: 1, after, events: [second] }) ?? "", "gap");
+  assertEquals(violationOf({ connection: 1, after, events: [first, second] }), undefined);
+  assertStringIncludes(violationOf({ connection: 1, after, events: [second] }) ?? "", "gap");
   // Responses to `POST /calls` name no partition, so this key may belong to another one.
   const unplaced = TWO_KEYS.map((call, i) => i === 0 ? { ...call, answeredBy: undefined } : call);
   const elsewhere = { connection: 1, after, events: [second] };
   const watcher = { prefix: "k", sessions: new Map([[PARTITION, [elsewhere]]]) };
   assertEquals(findReaderViolation(seen({ watchers: [watcher] }), unplaced), undefined);
-  const again = flawOf(
+  const again = violationOf(
     { connection: 1, after, events: [first] },
     { connection: 2, events: [first, second] },
   );

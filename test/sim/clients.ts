@@ -205,8 +205,10 @@ export class Clients {
   async #sendFailingTransaction(): Promise<void> {
     const node = this.#futile.pick(this.#host.nodes.filter(({ retired }) => !retired));
     const result = await this.#http.send(node, buildFailingTransaction(TXN_KEYS, this.#futile));
-    const flaw = result.kind === "decided" ? checkFailingTransaction(result.answer) : undefined;
-    if (flaw !== undefined) this.#host.onViolation(flaw);
+    const violation = result.kind === "decided"
+      ? checkFailingTransaction(result.answer)
+      : undefined;
+    if (violation !== undefined) this.#host.onViolation(violation);
   }
 
   /** Runs one call with retries. Returns true if its outcome is known. */
@@ -248,10 +250,10 @@ export class Clients {
         : undefined;
       const sending = await this.#http.send(node, travelling?.call ?? sent);
       const result = (travelling ?? inBatch)?.attemptOf(sending) ?? sending;
-      const told = result.kind === "decided"
+      const reported = result.kind === "decided"
         ? `${result.answer.status} ${result.answer.body.slice(0, 80)}`
         : `${result.kind} (${result.reason})`;
-      trace.note(scheduler.nowMs, who, `#${call.call} ${node.name} -> ${told}`);
+      trace.note(scheduler.nowMs, who, `#${call.call} ${node.name} -> ${reported}`);
       if (result.kind === "decided") {
         this.#decide(client, call, result.answer);
         return true;
@@ -283,16 +285,16 @@ export class Clients {
     return { "pontoon-session": isQuick ? `${place};quick` : place };
   }
 
-  #decide(client: Client, call: OpenCall, answer: HttpResponse): void {
-    const output = parseOutput(call.plan, answer);
+  #decide(client: Client, call: OpenCall, response: HttpResponse): void {
+    const output = parseOutput(call.plan, response);
     if (typeof output === "string") return this.#host.onViolation(output);
     call.return = this.#host.nextMoment();
     call.returnMs = this.#host.scheduler.nowMs;
     call.output = output;
-    const applied = answer.headers.get("pontoon-applied");
+    const applied = response.headers.get("pontoon-applied");
     if (applied !== null) call.applied = Number(applied);
-    else this.#host.onViolation(`${answer.status} response has no Pontoon-Applied header`);
-    const partition = answer.headers.get("pontoon-partition");
+    else this.#host.onViolation(`${response.status} response has no Pontoon-Applied header`);
+    const partition = response.headers.get("pontoon-partition");
     if (partition !== null) {
       call.answeredBy = Number(partition);
       advance(client.positions, call.answeredBy, call.applied ?? 0);
@@ -300,8 +302,8 @@ export class Clients {
     const { input } = call.plan;
     if (input.f === "txn") {
       client.teller.observe(input, output as TxnOutput);
-      const flaw = findBankViolation(input, output as TxnOutput);
-      if (flaw !== undefined) this.#host.onViolation(flaw);
+      const violation = findBankViolation(input, output as TxnOutput);
+      if (violation !== undefined) this.#host.onViolation(violation);
     } else if ((output as KvOutput).revision !== undefined) {
       client.revisions.set(String(input.key), (output as KvOutput).revision!);
     }

@@ -23,8 +23,8 @@ async function call(node: SimNode, method: string, path: string, document?: unkn
   };
   const handler = node.life?.handler;
   if (handler === undefined) return undefined;
-  const answer = await handler(new Request(`http://${node.config.http}${path}`, init));
-  return answer.status === 200 ? await answer.json() : undefined;
+  const response = await handler(new Request(`http://${node.config.http}${path}`, init));
+  return response.status === 200 ? await response.json() : undefined;
 }
 
 /**

@@ -94,11 +94,11 @@ function replicaLines(): {
 Deno.test("replicas assigned after a damaged node restarts are created immediately", async () => {
   const { created, givenUp, onLog } = replicaLines();
   await withIdleCluster({ nodes: 3, partitions: 3, onLog }, async (cluster) => {
-    const [asked, node] = cluster.nodes;
-    await cluster.fetch(asked, "/key/k", { method: "PUT", body: "v" });
+    const [requested, node] = cluster.nodes;
+    await cluster.fetch(requested, "/key/k", { method: "PUT", body: "v" });
     const early = node.files();
     for (let i = 0; i < 40; i++) {
-      await cluster.fetch(asked, `/key/k${i}`, { method: "PUT", body: "v" });
+      await cluster.fetch(requested, `/key/k${i}`, { method: "PUT", body: "v" });
     }
     await cluster.run(3000); // the durable mark is written periodically
     node.crash();
@@ -116,18 +116,18 @@ Deno.test("replicas assigned after a damaged node restarts are created immediate
 Deno.test("a replica whose creation record was lost with the WAL tail is not recreated", async () => {
   const { created, givenUp, onLog } = replicaLines();
   await withIdleCluster({ nodes: 4, partitions: 1, onLog }, async (cluster) => {
-    const [asked] = cluster.nodes;
+    const [requested] = cluster.nodes;
     const nameOf = (id: string) =>
-      cluster.view(asked).members.find(({ nodeId }) => nodeId === id)!.name;
-    const holders = () => cluster.view(asked).routing[0].replicas.map(nameOf);
+      cluster.view(requested).members.find(({ nodeId }) => nodeId === id)!.name;
+    const holders = () => cluster.view(requested).routing[0].replicas.map(nameOf);
     const move = async (from: string, to: string) => {
-      const { status } = await cluster.post(asked, "/cluster/partitions/1/move", { from, to });
+      const { status } = await cluster.post(requested, "/cluster/partitions/1/move", { from, to });
       assertEquals(status, 200);
       await cluster.waitForMoves(40_000);
       assert(holders().includes(to) && !holders().includes(from));
     };
-    await cluster.fetch(asked, "/key/k", { method: "PUT", body: "v" });
-    const there = holders().find((name) => name !== asked.name)!;
+    await cluster.fetch(requested, "/key/k", { method: "PUT", body: "v" });
+    const there = holders().find((name) => name !== requested.name)!;
     const node = cluster.nodes.find(({ name }) => name === there)!;
     const free = cluster.nodes.find(({ name }) => !holders().includes(name))!.name;
     const early = node.files();
@@ -145,21 +145,21 @@ Deno.test("a replica whose creation record was lost with the WAL tail is not rec
     await cluster.waitForMoves(60_000);
     assert(givenUp.includes(again), givenUp.join());
     assert(!created.includes(again), `${again} was created again`);
-    assertEquals(cluster.view(asked).routing[0].replicas.length, 3);
-    assertEquals((await cluster.fetch(asked, "/key/k")).status, 200);
+    assertEquals(cluster.view(requested).routing[0].replicas.length, 3);
+    assertEquals((await cluster.fetch(requested, "/key/k")).status, 200);
   });
 });
 
 Deno.test("a replica that restarts with an older log than it acknowledged is replaced", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
-    const [asked, , old] = cluster.nodes;
+    const [requested, , old] = cluster.nodes;
     const write = async (round: number) => {
       for (let i = 0; i < 40; i++) {
-        const answer = await cluster.fetch(asked, `/key/k${i}`, {
+        const response = await cluster.fetch(requested, `/key/k${i}`, {
           method: "PUT",
           body: `${round}`,
         });
-        assert(answer.ok, `k${i}: ${answer.status}`);
+        assert(response.ok, `k${i}: ${response.status}`);
       }
     };
     const isReady = () => old.life?.running?.node.api.ready().ready ?? false;
@@ -186,8 +186,8 @@ Deno.test("a replica that restarts with an older log than it acknowledged is rep
     });
     await cluster.waitForMoves(60_000);
     for (let i = 0; i < 40; i++) {
-      const answer = await cluster.fetch(old, `/key/k${i}?raw`);
-      assertEquals(await answer.text(), "2");
+      const response = await cluster.fetch(old, `/key/k${i}?raw`);
+      assertEquals(await response.text(), "2");
     }
   });
 });

@@ -36,8 +36,8 @@ Deno.test("a high-latency member causes one warning per peer and is never suspec
     const warnings = lines.filter(({ message }) =>
       message.startsWith("member has a high round-trip time")
     );
-    const told = warnings.map(({ node, fields }) => `${node}: ${fields.member}`).sort();
-    assertEquals(told, ["far: n0", "far: n1", "far: n2", "n0: far", "n1: far", "n2: far"]);
+    const reported = warnings.map(({ node, fields }) => `${node}: ${fields.member}`).sort();
+    assertEquals(reported, ["far: n0", "far: n1", "far: n2", "n0: far", "n1: far", "n2: far"]);
     for (const { fields } of warnings) {
       assert(Number(fields.roundTripMs) >= 2 * AWAY_MS);
       assertMatch(String(fields.remedy), /voters in one region/);

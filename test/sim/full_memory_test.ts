@@ -35,9 +35,9 @@ async function ask(
 /** Puts new keys until a put is rejected. Returns the number accepted. */
 async function fill(cluster: IdleCluster, prefix: string): Promise<number> {
   for (let i = 0; i < 1000; i++) {
-    const answer = await ask(cluster, i % 3, "PUT", `/key/${prefix}${i}`, VALUE);
-    if (answer === "201") continue;
-    assertEquals(answer, "503 memory-full none");
+    const response = await ask(cluster, i % 3, "PUT", `/key/${prefix}${i}`, VALUE);
+    if (response === "201") continue;
+    assertEquals(response, "503 memory-full none");
     return i;
   }
   throw new Error("the memory limit was never reached");
@@ -119,8 +119,8 @@ Deno.test("overwriting a few keys never fills memory, because the watch history 
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
     // Write three times the limit. Untrimmed, the four watch histories could use twice the limit.
     for (let i = 0; i < 500; i++) {
-      const answer = await ask(cluster, i % 3, "PUT", `/key/k${i % 8}`, VALUE);
-      assertEquals(answer, i < 8 ? "201" : "200", `write ${i}`);
+      const response = await ask(cluster, i % 3, "PUT", `/key/k${i % 8}`, VALUE);
+      assertEquals(response, i < 8 ? "201" : "200", `write ${i}`);
     }
     for (const api of apis) assert(api.stats().memory.fill < 1);
   });

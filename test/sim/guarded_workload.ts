@@ -99,12 +99,12 @@ export class GuardedWorkload {
     const command: TxnCommand = { kind: "txn", compares, then, else: [] };
     const key = `guarder-${++this.#requests}`;
     const idempotency: Idempotency = { kind: "key", key, fingerprint: new Uint8Array(16) };
-    const answer = await this.#retry((service) =>
+    const response = await this.#retry((service) =>
       service.transactCrossPartition(command, idempotency, OPTIONS)
     );
     const { scheduler, trace } = this.#host;
-    trace.note(scheduler.nowMs, key, JSON.stringify(answer.result));
-    return answer;
+    trace.note(scheduler.nowMs, key, JSON.stringify(response.result));
+    return response;
   }
 
   /** Calls random nodes until one returns a definite result. */
@@ -117,12 +117,12 @@ export class GuardedWorkload {
       const service = life?.running?.node.api;
       if (service?.hasMap) {
         const { promise, resolve } = Promise.withResolvers<Answer | Failure | undefined>();
-        const patience = scheduler.schedule(TIMEOUT_MS, () => resolve(undefined));
+        const timeout = scheduler.schedule(TIMEOUT_MS, () => resolve(undefined));
         life!.incarnation.onDeath(() => resolve(undefined));
         life!.incarnation.run(() => void call(service).then(resolve));
-        const answer = await promise;
-        patience.cancel();
-        if (answer?.ok) return answer;
+        const response = await promise;
+        timeout.cancel();
+        if (response?.ok) return response;
       }
       await this.#pause(PAUSE_MS_MAX);
     }

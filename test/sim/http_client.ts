@@ -72,11 +72,11 @@ export class HttpClient {
       const settle = (attempt: Attempt) => {
         if (!open) return;
         open = false;
-        patience.cancel();
+        timeout.cancel();
         resolve(attempt);
       };
       const lost = (reason: string) => settle({ kind: "unknown", reason });
-      const patience = scheduler.schedule(TIMEOUT_MS, () => lost("no answer"));
+      const timeout = scheduler.schedule(TIMEOUT_MS, () => lost("no answer"));
       scheduler.schedule(this.#delayMs(), () => {
         const life = node.life;
         const handler = life?.handler;
@@ -116,10 +116,10 @@ export class HttpClient {
         // Drop a response that arrives after the timeout.
         if (!isAwaited) return stream?.close();
         isAwaited = false;
-        patience.cancel();
+        timeout.cancel();
         resolve(stream);
       };
-      const patience = this.#scheduler.schedule(TIMEOUT_MS, () => settle(undefined));
+      const timeout = this.#scheduler.schedule(TIMEOUT_MS, () => settle(undefined));
       life.incarnation.onDeath(() => settle(undefined));
       life.incarnation.run(() => {
         Promise.resolve(handler(request)).then((response) => {

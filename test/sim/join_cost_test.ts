@@ -61,10 +61,10 @@ Deno.test("adding a node under load fails no request and at most doubles the 99t
     await cluster.run(2000);
     const joinedMs = cluster.scheduler.nowMs;
     cluster.join("n3");
-    const [asked] = cluster.nodes;
+    const [requested] = cluster.nodes;
     await cluster.until("n3 has its share of replicas", 60_000, () => {
-      const { moves } = cluster.view(asked);
-      return moves.length === 0 && cluster.replicaCounts(asked).n3 === 6;
+      const { moves } = cluster.view(requested);
+      return moves.length === 0 && cluster.replicaCounts(requested).n3 === 6;
     });
     const movedMs = cluster.scheduler.nowMs;
     // Leaders are balanced after the replicas have moved.

@@ -22,7 +22,7 @@ function compare(key: string, revision: number): TxnCompare {
 
 async function add(api: NodeService, key: string, contentType: string, items: unknown[]) {
   const { edits } = editsFromJson(contentType, JSON.stringify(items), true)!;
-  const answer = await api.write(
+  const response = await api.write(
     {
       kind: "txn",
       compares: [compare(key, 0)],
@@ -32,7 +32,7 @@ async function add(api: NodeService, key: string, contentType: string, items: un
     undefined,
     OPTIONS,
   );
-  return answer.ok;
+  return response.ok;
 }
 
 /** Atomically moves the first job to the done set. Returns false if the queue is empty. */
@@ -43,7 +43,7 @@ async function work(api: NodeService, taken: string[]): Promise<boolean> {
   const [job] = JSON.parse(queue.record!.value as string);
   if (job === undefined) return false;
   const { edits } = editsFromJson(ZSET, JSON.stringify([[job, 1]]), false)!;
-  const answer = await api.write(
+  const response = await api.write(
     {
       kind: "txn",
       compares: [
@@ -59,7 +59,7 @@ async function work(api: NodeService, taken: string[]): Promise<boolean> {
     undefined,
     OPTIONS,
   );
-  if (answer.ok && answer.applied.result.kind === "txn" && answer.applied.result.succeeded) {
+  if (response.ok && response.applied.result.kind === "txn" && response.applied.result.succeeded) {
     taken.push(job);
   }
   return true;

@@ -125,11 +125,11 @@ export class ListAppendWorkload {
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
       const result = await this.#http.send(node, { method: "POST", path: "/txn", headers, body });
-      const told = result.kind === "decided" ? result.answer.body : result.reason;
+      const reported = result.kind === "decided" ? result.answer.body : result.reason;
       trace.note(
         scheduler.nowMs,
         `s${process}`,
-        `${node.name} -> ${result.kind} ${told.slice(0, 200)}`,
+        `${node.name} -> ${result.kind} ${reported.slice(0, 200)}`,
       );
       if (result.kind === "decided") {
         const { status, body: text } = result.answer;

@@ -131,8 +131,8 @@ export class LockWorkload {
       const { body } = await this.#request("POST", path, document, { ...own, ...headers });
       return JSON.parse(body);
     };
-    const check = (isRight: boolean, what: string, answer: unknown) => {
-      if (!isRight) throw new Error(`tenant ${token}: ${what}: ${JSON.stringify(answer)}`);
+    const check = (isRight: boolean, what: string, response: unknown) => {
+      if (!isRight) throw new Error(`tenant ${token}: ${what}: ${JSON.stringify(response)}`);
     };
     const key = `{t}${token}/list`;
     const items: string[] = [];
@@ -242,10 +242,10 @@ export class LockWorkload {
       await this.#http.pause(this.#random.between(0, this.#random.chance(0.2) ? 1500 : 200));
       const guard = { prefix: waiterPrefix(LINE, token), exists: true };
       const put = { op: "put", key: GUARDED, value: String(token) };
-      const answer = await this.#request("POST", "/txn", { if: [guard], then: [put] });
-      if (answer.status !== 200) throw new Error(`/txn: ${answer.status}: ${answer.body}`);
-      if (!JSON.parse(answer.body).succeeded) break;
-      this.#guarded.push([Number(answer.headers.get("pontoon-applied")), token]);
+      const response = await this.#request("POST", "/txn", { if: [guard], then: [put] });
+      if (response.status !== 200) throw new Error(`/txn: ${response.status}: ${response.body}`);
+      if (!JSON.parse(response.body).succeeded) break;
+      this.#guarded.push([Number(response.headers.get("pontoon-applied")), token]);
       if (this.#random.chance(0.5)) continue;
       const renewedMs = scheduler.nowMs;
       if (!await this.#renew(token)) break;
@@ -339,8 +339,8 @@ export class LockWorkload {
       if (value < this.#counted || value > most) {
         throw new Error(`counter is ${value} after ${this.#counted} to ${most} increments`);
       }
-      const flaw = this.#findLockViolation();
-      if (flaw !== undefined) throw new Error(flaw);
+      const violation = this.#findLockViolation();
+      if (violation !== undefined) throw new Error(violation);
     });
   }
 

@@ -9,18 +9,18 @@ const KEYS = 40;
 
 async function fill(cluster: IdleCluster): Promise<void> {
   for (let i = 0; i < KEYS; i++) {
-    const answer = await cluster.fetch(cluster.nodes[i % 3], `/key/k${i}`, {
+    const response = await cluster.fetch(cluster.nodes[i % 3], `/key/k${i}`, {
       method: "PUT",
       body: `v${i}`,
     });
-    assertEquals(answer.status, 201);
+    assertEquals(response.status, 201);
   }
 }
 
 async function assertFull(cluster: IdleCluster, node: SimNode): Promise<void> {
   for (let i = 0; i < KEYS; i++) {
-    const answer = await cluster.fetch(node, `/key/k${i}?raw`);
-    assertEquals(answer.status, 200, `k${i}`);
+    const response = await cluster.fetch(node, `/key/k${i}?raw`);
+    assertEquals(response.status, 200, `k${i}`);
   }
 }
 
@@ -57,8 +57,8 @@ Deno.test("a joining node gets its share of replicas and leaders with a minimal 
 Deno.test("a drained node gives up its data replicas and gets replicas again when activated", async () => {
   await withIdleCluster({ nodes: 4, partitions: 8 }, async (cluster) => {
     await fill(cluster);
-    const [asked, drained] = cluster.nodes;
-    const { status } = await cluster.post(asked, "/cluster/members", {
+    const [requested, drained] = cluster.nodes;
+    const { status } = await cluster.post(requested, "/cluster/members", {
       action: "drain",
       node: "n1",
     });
@@ -67,38 +67,38 @@ Deno.test("a drained node gives up its data replicas and gets replicas again whe
       cluster.view(node).members.find(({ name }) => name === "n1")?.state;
     await cluster.until("n1 is drained", 30_000, () => stateOf(drained) === "drained");
     await cluster.waitForMoves(20_000);
-    assertEquals(cluster.replicaCounts(asked), { n0: 8, n1: 0, n2: 8, n3: 8 });
+    assertEquals(cluster.replicaCounts(requested), { n0: 8, n1: 0, n2: 8, n3: 8 });
     assertEquals(cluster.view(drained).partitions.map(({ partition }) => partition), [0]);
-    assertEquals(cluster.view(asked).members.length, 4);
+    assertEquals(cluster.view(requested).members.length, 4);
     await assertFull(cluster, drained);
-    await cluster.post(asked, "/cluster/members", { action: "activate", node: "n1" });
+    await cluster.post(requested, "/cluster/members", { action: "activate", node: "n1" });
     await cluster.until(
       "n1 has its share",
       30_000,
-      () => spread(cluster.replicaCounts(asked)) <= 1,
+      () => spread(cluster.replicaCounts(requested)) <= 1,
     );
-    assertEquals(stateOf(asked), "active");
+    assertEquals(stateOf(requested), "active");
   });
 });
 
 Deno.test("a removed node hands over its replicas and leaves the cluster", async () => {
   await withIdleCluster({ nodes: 4, partitions: 8 }, async (cluster) => {
     await fill(cluster);
-    const [asked, removed] = cluster.nodes;
+    const [requested, removed] = cluster.nodes;
     await cluster.post(removed, "/cluster/members", { action: "remove", node: "n1" });
     await cluster.until("n1 is removed", 30_000, () => {
-      return !cluster.view(asked).members.some(({ name }) => name === "n1");
+      return !cluster.view(requested).members.some(({ name }) => name === "n1");
     });
     removed.powerCut(false);
-    await assertFull(cluster, asked);
-    assertEquals(cluster.replicaCounts(asked), { n0: 8, n2: 8, n3: 8 });
+    await assertFull(cluster, requested);
+    assertEquals(cluster.replicaCounts(requested), { n0: 8, n2: 8, n3: 8 });
   });
 });
 
 Deno.test("a removal or drain that would lose a quorum or the last replica is rejected", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4 }, async (cluster) => {
-    const [asked, , down] = cluster.nodes;
-    const change = (body: unknown) => cluster.post(asked, "/cluster/members", body);
+    const [requested, , down] = cluster.nodes;
+    const change = (body: unknown) => cluster.post(requested, "/cluster/members", body);
     down.crash();
     await cluster.run(2000);
     for (const action of ["remove", "drain"]) {
@@ -111,13 +111,24 @@ Deno.test("a removal or drain that would lose a quorum or the last replica is re
     }
     assertEquals((await change({ action: "remove", node: "nobody" })).status, 404);
     assertEquals((await change({ action: "remove", node: "n2" })).status, 200);
-    await cluster.until("n2 is removed", 30_000, () => cluster.view(asked).members.length === 2);
+    await cluster.until(
+      "n2 is removed",
+      30_000,
+      () => cluster.view(requested).members.length === 2,
+    );
     assertEquals((await change({ action: "remove", node: "n1" })).status, 200);
-    await cluster.until("n1 is removed", 30_000, () => cluster.view(asked).members.length === 1);
+    await cluster.until(
+      "n1 is removed",
+      30_000,
+      () => cluster.view(requested).members.length === 1,
+    );
     const last = await change({ action: "remove", node: "n0" });
     assertEquals(last.status, 409);
     assertMatch(last.json.detail, /last active member/);
-    assertEquals((await cluster.fetch(asked, "/key/a", { method: "PUT", body: "1" })).status, 201);
+    assertEquals(
+      (await cluster.fetch(requested, "/key/a", { method: "PUT", body: "1" })).status,
+      201,
+    );
   });
 });
 
@@ -135,18 +146,18 @@ async function moveByHand(seed: number): Promise<void> {
     const { partition, replicas } = view.routing[0];
     const holders = replicas.map(nameOf);
     const free = ["n0", "n1", "n2", "n3"].find((name) => !holders.includes(name))!;
-    const asked = cluster.nodes.find(({ name }) => name === holders[0])!;
+    const requested = cluster.nodes.find(({ name }) => name === holders[0])!;
     const move = (body: unknown, id: number = partition) =>
-      cluster.post(asked, `/cluster/partitions/${id}/move`, body);
-    const refused = async (body: unknown, status: number, words: RegExp, id?: number) => {
-      const answer = await move(body, id);
-      assertEquals(answer.status, status);
-      assertMatch(answer.json.detail, words);
+      cluster.post(requested, `/cluster/partitions/${id}/move`, body);
+    const rejected = async (body: unknown, status: number, words: RegExp, id?: number) => {
+      const response = await move(body, id);
+      assertEquals(response.status, status);
+      assertMatch(response.json.detail, words);
     };
-    await refused({ from: holders[0], to: "x" }, 404, /no member x/);
-    await refused({ from: holders[0], to: free }, 404, /no partition 99/, 99);
-    await refused({ from: free, to: holders[0] }, 409, /has no voting replica/);
-    await refused(
+    await rejected({ from: holders[0], to: "x" }, 404, /no member x/);
+    await rejected({ from: holders[0], to: free }, 404, /no partition 99/, 99);
+    await rejected({ from: free, to: holders[0] }, 409, /has no voting replica/);
+    await rejected(
       { from: holders[0], to: holders[1] },
       409,
       /already has a voter of the partition/,
@@ -154,10 +165,12 @@ async function moveByHand(seed: number): Promise<void> {
     const lost = cluster.nodes.find(({ name }) => name === free)!;
     lost.crash();
     await cluster.until("the node is seen as unreachable", 10_000, () => {
-      const { reachable, gossip } = cluster.view(asked).members.find(({ name }) => name === free)!;
+      const { reachable, gossip } = cluster.view(requested).members.find(({ name }) =>
+        name === free
+      )!;
       return !reachable && gossip !== "alive";
     });
-    await refused({ from: holders[0], to: free }, 409, /is unreachable/);
+    await rejected({ from: holders[0], to: free }, 409, /is unreachable/);
     lost.start();
     await cluster.until(
       "all nodes are ready",
@@ -165,10 +178,10 @@ async function moveByHand(seed: number): Promise<void> {
       () => cluster.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false),
     );
     assertEquals((await move({ from: holders[0], to: free })).status, 200);
-    await refused({ from: holders[1], to: free }, 409, /move/);
+    await rejected({ from: holders[1], to: free }, 409, /move/);
     // The rebalancer must compensate with other partitions instead of undoing this move.
     await cluster.waitForMoves(40_000);
-    const now = cluster.view(asked).routing[0].replicas.map(nameOf).toSorted();
+    const now = cluster.view(requested).routing[0].replicas.map(nameOf).toSorted();
     assertEquals(now, [...holders.slice(1), free].toSorted());
     await assertFull(cluster, lost);
   });
@@ -185,9 +198,9 @@ Deno.test("any node can transfer leadership to a voter, and a non-voter target i
       cluster.replicas(cluster.nodes.filter((node) => node.name === name))
         .some((hosted) => hosted.partition === partition && hosted.replica.isLeader);
     for (const to of holders) {
-      for (const asked of cluster.nodes) {
+      for (const requested of cluster.nodes) {
         const path = `/cluster/partitions/${partition}/transfer`;
-        assertEquals((await cluster.post(asked, path, { to })).status, 200, asked.name);
+        assertEquals((await cluster.post(requested, path, { to })).status, 200, requested.name);
         await cluster.until(`${to} leads`, 2000, () => leads(to));
       }
     }
@@ -202,20 +215,20 @@ Deno.test("any node can transfer leadership to a voter, and a non-voter target i
 Deno.test("every partition automatically regains three replicas after one of five nodes is lost", async () => {
   await withIdleCluster({ nodes: 5, partitions: 10, deadAfterMs: 3000 }, async (cluster) => {
     await fill(cluster);
-    const [asked, , , , lost] = cluster.nodes;
+    const [requested, , , , lost] = cluster.nodes;
     lost.powerCut(true);
     const whole = () =>
-      cluster.view(asked).routing.every(({ replicas }) => {
-        const gone = cluster.view(asked).members.find(({ name }) => name === "n4")!.nodeId;
+      cluster.view(requested).routing.every(({ replicas }) => {
+        const gone = cluster.view(requested).members.find(({ name }) => name === "n4")!.nodeId;
         return replicas.length === 3 && !replicas.includes(gone);
       });
     await cluster.until("every partition has three replicas", 60_000, whole);
     await cluster.waitForMoves(30_000);
-    const counts = cluster.replicaCounts(asked);
+    const counts = cluster.replicaCounts(requested);
     assertEquals(counts.n4, 0);
     delete counts.n4;
     assert(spread(counts) <= 1, JSON.stringify(counts));
-    await assertFull(cluster, asked);
+    await assertFull(cluster, requested);
     await cluster.until("leaders are balanced", 30_000, () => spread(cluster.leaderCounts()) <= 1);
   });
 });
@@ -223,14 +236,17 @@ Deno.test("every partition automatically regains three replicas after one of fiv
 Deno.test("one lost node of three can be removed and replaced by a node with the same name", async () => {
   await withIdleCluster({ nodes: 3, partitions: 4, deadAfterMs: 3000 }, async (cluster) => {
     await fill(cluster);
-    const [asked, , lost] = cluster.nodes;
+    const [requested, , lost] = cluster.nodes;
     lost.crash();
     // No other node can take its replicas, but that must not block the removal.
     await cluster.run(6000);
-    const removed = await cluster.post(asked, "/cluster/members", { action: "remove", node: "n2" });
+    const removed = await cluster.post(requested, "/cluster/members", {
+      action: "remove",
+      node: "n2",
+    });
     assertEquals(removed.status, 200, JSON.stringify(removed.json));
     await cluster.until("n2 is removed", 20_000, () => {
-      return cluster.view(asked).members.every(({ name }) => name !== "n2");
+      return cluster.view(requested).members.every(({ name }) => name !== "n2");
     });
     lost.wipe();
     lost.start();
@@ -243,12 +259,12 @@ Deno.test("one lost node of three can be removed and replaced by a node with the
 
 Deno.test("a removed node learns of its removal and rejects requests immediately", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
-    const [asked, , , removed] = cluster.nodes;
-    await cluster.post(asked, "/cluster/members", { action: "remove", node: removed.name });
+    const [requested, , , removed] = cluster.nodes;
+    await cluster.post(requested, "/cluster/members", { action: "remove", node: removed.name });
     await cluster.until(
       "the node is removed",
       60_000,
-      () => cluster.view(asked).members.length === 3,
+      () => cluster.view(requested).members.length === 3,
     );
     const reasonOf = () => removed.life?.running?.node.api.ready().reason;
     await cluster.until(
@@ -256,23 +272,23 @@ Deno.test("a removed node learns of its removal and rejects requests immediately
       10_000,
       () => reasonOf() === "not a member of the cluster",
     );
-    const beganMs = cluster.scheduler.nowMs;
+    const startedMs = cluster.scheduler.nowMs;
     const { status } = await cluster.fetch(removed, "/key/k", { method: "PUT", body: "v" });
     assertEquals(status, 503);
-    assert(cluster.scheduler.nowMs - beganMs < 200, "the rejection must be immediate");
+    assert(cluster.scheduler.nowMs - startedMs < 200, "the rejection must be immediate");
   });
 });
 
 Deno.test("a removed node restarted with its old data exits with instructions", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
-    const [asked, , , removed] = cluster.nodes;
+    const [requested, , , removed] = cluster.nodes;
     removed.crash();
     await cluster.run(2000);
-    await cluster.post(asked, "/cluster/members", { action: "remove", node: removed.name });
+    await cluster.post(requested, "/cluster/members", { action: "remove", node: removed.name });
     await cluster.until(
       "the node is removed",
       60_000,
-      () => cluster.view(asked).members.length === 3,
+      () => cluster.view(requested).members.length === 3,
     );
     await ignoringProcessExit(async () => {
       removed.start();

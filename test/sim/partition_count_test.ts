@@ -98,10 +98,10 @@ Deno.test("a cross-partition transaction may have as many keys as a single-parti
     const { incarnation, running: { node: { api } } } = cluster.nodes[0].life;
     const options = { forward: "forward", timeoutMs: 2000 };
     const call = async (request) => {
-      let answer;
-      incarnation.run(() => void request().then((one) => answer = one));
-      await cluster.until("a response", 5000, () => answer !== undefined);
-      return answer;
+      let response;
+      incarnation.run(() => void request().then((one) => response = one));
+      await cluster.until("a response", 5000, () => response !== undefined);
+      return response;
     };
     const keys = Array.from({ length: TXN_COMPARES_MAX }, (_, i) => `k${i}`);
     const compares = keys.map((key) => ({ target: "exists", key, exists: false }));

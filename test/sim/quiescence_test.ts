@@ -109,8 +109,8 @@ Deno.test("a write to a quiesced group completes promptly and wakes no other gro
     await cluster.run(15_000);
     await cluster.until("all groups are quiesced", 10_000, () => cluster.isQuiesced());
     const startedMs = cluster.scheduler.nowMs;
-    const answer = await cluster.fetch(cluster.nodes[0], "/key/a", { method: "PUT", body: "1" });
-    assertEquals(answer.status, 201);
+    const response = await cluster.fetch(cluster.nodes[0], "/key/a", { method: "PUT", body: "1" });
+    assertEquals(response.status, 201);
     assert(cluster.scheduler.nowMs - startedMs < 100);
     const awake = new Set(
       cluster.replicas().filter(({ replica }) => !replica.asleep).map(({ partition }) => partition),

@@ -40,11 +40,11 @@ Deno.test("a range deletion continues under the next leader and responds when it
     const left = countOf();
     await first.catch(() => {});
     const second = await clear();
-    let answer: { cleared?: boolean; deletedCount?: number } | undefined;
-    second.json().then((document) => answer = document);
-    await cluster.until("the response body", 1000, () => answer !== undefined);
+    let response: { cleared?: boolean; deletedCount?: number } | undefined;
+    second.json().then((document) => response = document);
+    await cluster.until("the response body", 1000, () => response !== undefined);
     assertEquals([left > 0, second.status], [true, 200]);
-    assertEquals(answer, { cleared: true, deletedCount: BATCHES * CLEAR_BATCH_KEYS });
+    assertEquals(response, { cleared: true, deletedCount: BATCHES * CLEAR_BATCH_KEYS });
     assertEquals(countOf(), 0);
   });
 });

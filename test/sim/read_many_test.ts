@@ -16,22 +16,22 @@ async function read(
   node: SimNode,
   query: ManyReadQuery,
 ): Promise<ReadManyResponse | Failure> {
-  let answer: ReadManyResponse | Failure | undefined;
+  let response: ReadManyResponse | Failure | undefined;
   node.life!.incarnation.run(async () => {
     const options = { forward: "forward", timeoutMs: 5000 } as const;
-    answer = await node.life!.running!.node.api.readMany(1, query, options);
+    response = await node.life!.running!.node.api.readMany(1, query, options);
   });
-  await cluster.until(`${node.name} has responded`, 6000, () => answer !== undefined);
-  return answer!;
+  await cluster.until(`${node.name} has responded`, 6000, () => response !== undefined);
+  return response!;
 }
 
 async function readAll(cluster: IdleCluster, node: SimNode): Promise<ReadManyResponse> {
-  const answer = await read(cluster, node, {
+  const response = await read(cluster, node, {
     keys: ["k07", "none"],
     ranges: [{ start: "k", end: "l", limit: 1000, reverse: true }],
   });
-  assert(answer.ok, JSON.stringify(answer));
-  return answer;
+  assert(response.ok, JSON.stringify(response));
+  return response;
 }
 
 Deno.test("several keys and ranges are read at one index through any node", async () => {
@@ -47,13 +47,13 @@ Deno.test("several keys and ranges are read at one index through any node", asyn
       });
       assertEquals(status, 201);
     }
-    const answers: ReadManyResponse[] = [];
-    for (const node of cluster.nodes) answers.push(await readAll(cluster, node));
-    for (const { records, ranges: [range], appliedIndex } of answers) {
+    const responses: ReadManyResponse[] = [];
+    for (const node of cluster.nodes) responses.push(await readAll(cluster, node));
+    for (const { records, ranges: [range], appliedIndex } of responses) {
       assertEquals(records.map((record) => record?.key), ["k07", undefined]);
       assertEquals([range.length, range[0].key, range.at(-1)!.key], [VALUES, "k39", "k00"]);
-      assertEquals(appliedIndex, answers[0].appliedIndex);
-      assert(range.every((record, i) => record.value === answers[0].ranges[0][i].value));
+      assertEquals(appliedIndex, responses[0].appliedIndex);
+      assert(range.every((record, i) => record.value === responses[0].ranges[0][i].value));
     }
   });
 });
@@ -66,19 +66,19 @@ Deno.test("below the feature level, multi-get forwards key reads but rejects ran
     await cluster.settle();
     const [n0] = cluster.nodes;
     await cluster.fetch(n0, "/key/a", { method: "PUT", body: "1" });
-    let refusals = 0;
+    let rejections = 0;
     for (const node of cluster.nodes) {
       for (const keys of [["a"], ["none", "a"]]) {
-        const answer = await read(cluster, node, { keys, ranges: [] });
-        assert(answer.ok, JSON.stringify(answer));
-        assertEquals(answer.records.at(-1)?.value, "1");
+        const response = await read(cluster, node, { keys, ranges: [] });
+        assert(response.ok, JSON.stringify(response));
+        assertEquals(response.records.at(-1)?.value, "1");
       }
       const range = { start: "", end: undefined, limit: 1, reverse: false };
-      const answer = await read(cluster, node, { keys: [], ranges: [range] });
-      if (answer.ok) continue;
-      assertEquals(answer.code, "feature-level");
-      refusals++;
+      const response = await read(cluster, node, { keys: [], ranges: [range] });
+      if (response.ok) continue;
+      assertEquals(response.code, "feature-level");
+      rejections++;
     }
-    assertEquals(refusals, 2, "both followers must reject the range read");
+    assertEquals(rejections, 2, "both followers must reject the range read");
   });
 });

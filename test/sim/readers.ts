@@ -127,10 +127,10 @@ export class Readers {
     const { scheduler, trace, nodes } = this.#host;
     const node = this.#random.pick(nodes);
     const attempt = await this.#http.send(node, { method: "GET", path, headers });
-    const told = attempt.kind === "decided"
+    const reported = attempt.kind === "decided"
       ? `${attempt.answer.status} ${attempt.answer.body.slice(0, 80)}`
       : attempt.reason;
-    trace.note(scheduler.nowMs, "reader", `${path} ${node.name} -> ${told}`);
+    trace.note(scheduler.nowMs, "reader", `${path} ${node.name} -> ${reported}`);
     return attempt.kind === "decided" ? attempt.answer : undefined;
   }
 
@@ -156,13 +156,13 @@ export class Readers {
     if (reverse) query.set("reverse", "true");
     if (cursor !== undefined) query.set("cursor", cursor);
     const call = this.#host.nextMoment();
-    const answer = await this.#ask(`/keys?${query}`);
-    if (answer === undefined) return false;
-    if (answer.status !== 200) {
-      this.#host.onViolation(`a scan page returned ${answer.status}: ${answer.body}`);
+    const response = await this.#ask(`/keys?${query}`);
+    if (response === undefined) return false;
+    if (response.status !== 200) {
+      this.#host.onViolation(`a scan page returned ${response.status}: ${response.body}`);
       return true;
     }
-    const { keys, cursor: next, applied } = JSON.parse(answer.body);
+    const { keys, cursor: next, applied } = JSON.parse(response.body);
     const records: readonly SeenRecord[] = keys;
     const isLast = next === null;
     const moment = this.#host.nextMoment();
@@ -184,18 +184,18 @@ export class Readers {
       const call = this.#host.nextMoment();
       const callMs = scheduler.nowMs;
       const bound = maxStalenessMs === undefined ? "" : `&maxStaleness=${maxStalenessMs}`;
-      const answer = await this.#ask(
+      const response = await this.#ask(
         `/key/${key}?consistency=stale${bound}`,
         minApplied === undefined ? {} : { "pontoon-min-applied": String(minApplied) },
       );
-      if (answer === undefined) return;
-      const { status, headers, body } = answer;
+      if (response === undefined) return;
+      const { status, headers, body } = response;
       const applied = headers.get("pontoon-applied");
       const index = Number(applied ?? headers.get("pontoon-applied-at"));
       const partition = Number(headers.get("pontoon-partition"));
       if ((status !== 200 && status !== 404) || !(index > 0) || !(partition > 0)) {
-        const told = JSON.stringify([...headers]);
-        return this.#host.onViolation(`a stale read returned ${status}, ${told}: ${body}`);
+        const reported = JSON.stringify([...headers]);
+        return this.#host.onViolation(`a stale read returned ${status}, ${reported}: ${body}`);
       }
       this.#partitions.set(key, partition);
       const age = headers.get("pontoon-staleness-ms");

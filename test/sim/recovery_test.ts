@@ -14,9 +14,9 @@ Deno.test("salvage returns a survivor's full log, including entries not known to
     )!;
     const [survivor, other] = cluster.nodes.filter((node) => node !== leader);
     const { api, hosting } = survivor.life!.running!.node;
-    const refused = api.salvagePartition(1);
+    const rejected = api.salvagePartition(1);
     assert(
-      !refused.ok && refused.code === "conflict",
+      !rejected.ok && rejected.code === "conflict",
       "salvage must be rejected while there is a leader",
     );
     await cluster.until("all replicas have applied their logs", 1000, () => {

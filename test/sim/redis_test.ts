@@ -43,10 +43,10 @@ Deno.test("pipelined writes stay ordered and are not lost when the leader crashe
       const leader = nodes.find((node) =>
         cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader)
       )!;
-      const asked = nodes.find((node) => node !== leader)!;
+      const requested = nodes.find((node) => node !== leader)!;
       const user = new Incarnation(scheduler, "user");
       let client: TestClient | undefined;
-      const dial = () => network.forNode(user).dial(`${asked.name}:90`, 1000);
+      const dial = () => network.forNode(user).dial(`${requested.name}:90`, 1000);
       user.run(() => void dial().then((connection) => client = new TestClient(connection)));
       await cluster.until("a connection", 5000, () => client !== undefined);
 
@@ -62,14 +62,14 @@ Deno.test("pipelined writes stay ordered and are not lost when the leader crashe
           ).then((all) => replies = all)
         );
         await cluster.until("all replies", 20_000, () => replies !== undefined);
-        let isRefused = false;
+        let isRejected = false;
         replies!.forEach((reply, i) => {
           const code = reply instanceof ServerError ? reply.message.split(" ")[0] : "";
           assert(
-            !isRefused || code !== "",
+            !isRejected || code !== "",
             `seed ${seed}: a command succeeded after an earlier one failed`,
           );
-          isRefused ||= code !== "";
+          isRejected ||= code !== "";
           if (code === "" || code === "UNKNOWN") {
             sent[i % WAYS.length].push({ word: words[i], isCertain: code === "" });
           }

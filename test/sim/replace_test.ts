@@ -69,18 +69,18 @@ for (const atNewAddress of [false, true]) {
 
 Deno.test("a node stays ready while replicas move to and from it", async () => {
   await withIdleCluster({ nodes: 4, partitions: PARTITIONS }, async (cluster) => {
-    const [asked, ...others] = cluster.nodes;
+    const [requested, ...others] = cluster.nodes;
     const drained = others[0];
     for (const action of ["drain", "activate"]) {
-      await cluster.post(asked, "/cluster/members", { action, node: drained.name });
+      await cluster.post(requested, "/cluster/members", { action, node: drained.name });
       let moved = false;
       await cluster.until("the replicas have moved", LIMIT_MS, () => {
         for (const node of cluster.nodes) {
           const { ready, reason } = node.life!.running!.node.api.ready();
           assert(ready, `${node.name}: ${reason}`);
         }
-        moved ||= cluster.view(asked).moves.length > 0;
-        return moved && cluster.view(asked).moves.length === 0;
+        moved ||= cluster.view(requested).moves.length > 0;
+        return moved && cluster.view(requested).moves.length === 0;
       });
     }
   });
@@ -100,16 +100,16 @@ Deno.test("all nodes become ready promptly after a full cluster restart", async 
 
 Deno.test("a node reports that it is not stoppable if a majority depends on it", async () => {
   await withIdleCluster({ nodes: 3, partitions: 2 }, async (cluster) => {
-    const [asked, down, other] = cluster.nodes;
+    const [requested, down, other] = cluster.nodes;
     down.crash();
     await cluster.run(2000);
-    assertEquals(await stoppable(cluster, asked), {
+    assertEquals(await stoppable(cluster, requested), {
       stoppable: false,
       reason: "the cluster's map would lose its majority; partition 1 would lose its majority; " +
         "partition 2 would lose its majority. No response from n1",
     });
     other.crash();
     await cluster.run(2000);
-    assertMatch((await stoppable(cluster, asked)).reason, /partition 1 has no leader/);
+    assertMatch((await stoppable(cluster, requested)).reason, /partition 1 has no leader/);
   });
 });

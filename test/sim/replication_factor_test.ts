@@ -8,19 +8,19 @@ import { testSeed } from "../support/seed.ts";
 
 Deno.test("no write fails while the replication factor is raised and lowered", async () => {
   await withIdleCluster({ nodes: 5, partitions: 8 }, async (cluster) => {
-    const [asked, , , , last] = cluster.nodes;
+    const [requested, , , , last] = cluster.nodes;
     await cluster.until("the feature level is raised", 10_000, () => {
-      const { level, newest } = cluster.view(asked).featureLevel;
+      const { level, newest } = cluster.view(requested).featureLevel;
       return level === newest;
     });
-    const set = (body: unknown) => cluster.post(asked, "/cluster/replicas", body);
-    const holders = () => cluster.view(asked).routing.map(({ replicas }) => replicas.length);
+    const set = (body: unknown) => cluster.post(requested, "/cluster/replicas", body);
+    const holders = () => cluster.view(requested).routing.map(({ replicas }) => replicas.length);
     let writes = 0;
     const reach = async (copies: number) => {
       for (let i = 0; holders().some((count) => count !== copies); i++) {
         assert(i < 2000, `${holders()}`);
         const put = { method: "PUT", body: "v" };
-        const { status } = await cluster.fetch(asked, `/key/k${writes++}`, put);
+        const { status } = await cluster.fetch(requested, `/key/k${writes++}`, put);
         assertEquals(status, 201, `write ${writes}`);
         await cluster.run(20);
       }
@@ -46,9 +46,9 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
   const seed = testSeed();
   const random = new SeededRandom(seed);
   await withIdleCluster({ nodes: 5, partitions: 8, seed }, async (cluster) => {
-    const [asked, ...others] = cluster.nodes;
+    const [requested, ...others] = cluster.nodes;
     await cluster.until("the feature level is raised", 10_000, () => {
-      const { level, newest } = cluster.view(asked).featureLevel;
+      const { level, newest } = cluster.view(requested).featureLevel;
       return level === newest;
     });
     let writes = 0;
@@ -58,7 +58,11 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
       const headers = { "idempotency-key": `w${writes++}` };
       const endMs = cluster.scheduler.nowMs + 10_000;
       for (;;) {
-        const { status } = await cluster.fetch(asked, path, { method: "PUT", body: path, headers });
+        const { status } = await cluster.fetch(requested, path, {
+          method: "PUT",
+          body: path,
+          headers,
+        });
         if (status === 201) return;
         assert(status === 503 || status === 504, `${path}: ${status}, seed ${seed}`);
         assert(cluster.scheduler.nowMs < endMs, `${path} failed, seed ${seed}`);
@@ -68,10 +72,10 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
     const isUp = (node: SimNode) => node.life?.running?.node.api.ready().ready ?? false;
     let kills = 0;
     for (const copies of [5, 3]) {
-      const { status } = await cluster.post(asked, "/cluster/replicas", { copies });
+      const { status } = await cluster.post(requested, "/cluster/replicas", { copies });
       assertEquals(status, 200);
       const isThere = () => {
-        const { moves, routing } = cluster.view(asked);
+        const { moves, routing } = cluster.view(requested);
         return moves.length === 0 && routing.every(({ replicas }) => replicas.length === copies);
       };
       for (let i = 0; !isThere(); i++) {
@@ -89,8 +93,8 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
     assert(kills > 1, `${kills} kills`);
     await cluster.until("all nodes are ready", 20_000, () => cluster.nodes.every(isUp));
     for (let i = 0; i < writes; i++) {
-      const answer = await cluster.fetch(others[i % 4], `/key/k${i}?raw`);
-      assertEquals(await answer.text(), `/key/k${i}`, `seed ${seed}`);
+      const response = await cluster.fetch(others[i % 4], `/key/k${i}?raw`);
+      assertEquals(await response.text(), `/key/k${i}`, `seed ${seed}`);
     }
   });
 });

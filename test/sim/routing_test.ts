@@ -49,9 +49,9 @@ Deno.test("with forwarding disabled, a non-leader returns the leader's address a
       const leader = leaderOf(cluster, partitionOf(cluster, key))!;
       for (const node of cluster.nodes) {
         if (node === leader) continue;
-        const answer = await put(cluster, node, key, { "pontoon-forward": "never" });
-        assertEquals(answer.status, 421);
-        const problem = await json(cluster, answer);
+        const response = await put(cluster, node, key, { "pontoon-forward": "never" });
+        assertEquals(response.status, 421);
+        const problem = await json(cluster, response);
         assertEquals(
           [problem.code, problem.leader, problem.epoch, problem.outcome],
           ["not-leader", `http://${leader.config.http}`, cluster.view(node).epoch, "none"],
@@ -92,29 +92,32 @@ Deno.test("a write forwarded to the previous leader reaches the new leader", asy
 
 Deno.test("every write succeeds and is applied once while replicas move", async () => {
   await withIdleCluster({ nodes: 4, partitions: 4 }, async (cluster) => {
-    const [asked] = cluster.nodes;
-    const names = new Map(cluster.view(asked).members.map(({ nodeId, name }) => [nodeId, name]));
+    const [requested] = cluster.nodes;
+    const names = new Map(
+      cluster.view(requested).members.map(({ nodeId, name }) => [nodeId, name]),
+    );
     for (const partition of [1, 2, 3, 4]) {
-      const { replicas } = cluster.view(asked).routing[partition - 1];
+      const { replicas } = cluster.view(requested).routing[partition - 1];
       const holders = replicas.map((nodeId) => names.get(nodeId)!);
       const free = [...names.values()].find((name) => !holders.includes(name))!;
       const from = leaderOf(cluster, partition)!.name;
       const key = Array.from({ length: 2000 }, (_, i) => `w${i}`)
         .find((name) => partitionOf(cluster, name) === partition)!;
-      const first = await json(cluster, await put(cluster, asked, key));
-      const moved = await cluster.post(asked, `/cluster/partitions/${partition}/move`, {
+      const first = await json(cluster, await put(cluster, requested, key));
+      const moved = await cluster.post(requested, `/cluster/partitions/${partition}/move`, {
         from,
         to: free,
       });
       assertEquals(moved.status, 200, JSON.stringify(moved.json));
       let revision: number = first.revision;
-      const isMoving = () => cluster.view(asked).moves.some((one) => one.partition === partition);
+      const isMoving = () =>
+        cluster.view(requested).moves.some((one) => one.partition === partition);
       for (let i = 0; isMoving() || i < 20; i++) {
         const node = cluster.nodes[i % 4];
-        const answer = await put(cluster, node, key, { "if-match": `"${revision}"` });
+        const response = await put(cluster, node, key, { "if-match": `"${revision}"` });
         // Each write is conditional on the previous one, which exposes lost or duplicate writes.
-        assertEquals(answer.status, 200, `write ${i} to ${node.name}`);
-        const next: number = (await json(cluster, answer)).revision;
+        assertEquals(response.status, 200, `write ${i} to ${node.name}`);
+        const next: number = (await json(cluster, response)).revision;
         assert(next > revision);
         revision = next;
         await cluster.run(5);

@@ -82,12 +82,12 @@ Deno.test("bounded-staleness scans query each node once for the indexes of all i
 
 Deno.test("a poll skips partitions that have lost their majority, with little extra delay", async () => {
   await withIdleCluster({ nodes: 5, partitions: 8 }, async (cluster) => {
-    const [asked, ...others] = cluster.nodes;
-    const { watchCursor } = await list(cluster, asked, "");
+    const [requested, ...others] = cluster.nodes;
+    const { watchCursor } = await list(cluster, requested, "");
     const lost = others.slice(0, 2);
-    const ids = new Map(cluster.view(asked).members.map(({ name, nodeId }) => [name, nodeId]));
+    const ids = new Map(cluster.view(requested).members.map(({ name, nodeId }) => [name, nodeId]));
     const gone = new Set(lost.map(({ name }) => ids.get(name)!));
-    const living = cluster.view(asked).routing
+    const living = cluster.view(requested).routing
       .filter(({ replicas }) => replicas.filter((id) => gone.has(id)).length < 2)
       .map(({ partition }) => String(partition));
     assert(living.length > 0 && living.length < 8, `${living}`);
@@ -95,7 +95,7 @@ Deno.test("a poll skips partitions that have lost their majority, with little ex
     await cluster.run(5000);
     const startedMs = cluster.scheduler.nowMs;
     const path = `/watch?prefix=&until=now&after=${watchCursor}`;
-    const response = await cluster.fetch(asked, path, {
+    const response = await cluster.fetch(requested, path, {
       headers: { "pontoon-timeout-ms": "10000" },
     });
     assert(

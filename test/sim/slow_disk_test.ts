@@ -20,9 +20,9 @@ async function writeFor(cluster: IdleCluster, durationMs: number): Promise<numbe
   const endMs = cluster.scheduler.nowMs + durationMs;
   for (let i = 0; cluster.scheduler.nowMs < endMs; i++) {
     const node = cluster.nodes[i % 3];
-    const answer = await cluster.fetch(node, `/key/k${i % 40}`, { method: "PUT", body: "v" });
-    assert(answer.ok || answer.status === 504, `${answer.status}`);
-    if (!answer.ok) late++;
+    const response = await cluster.fetch(node, `/key/k${i % 40}`, { method: "PUT", body: "v" });
+    assert(response.ok || response.status === 504, `${response.status}`);
+    if (!response.ok) late++;
     await cluster.run(100);
   }
   return late;
@@ -56,13 +56,13 @@ Deno.test("a write is acknowledged once a majority has synced it, even if the le
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const leader = cluster.nodes.findIndex(({ name }) => cluster.leaderCounts()[name] === 1);
     cluster.nodes[leader].slowSyncs(3000, 3000);
-    const beganMs = cluster.scheduler.nowMs;
-    const answer = await cluster.fetch(cluster.nodes[leader], "/key/k", {
+    const startedMs = cluster.scheduler.nowMs;
+    const response = await cluster.fetch(cluster.nodes[leader], "/key/k", {
       method: "PUT",
       body: "v",
     });
-    assertEquals(answer.status, 201);
-    assert(cluster.scheduler.nowMs - beganMs < 100);
+    assertEquals(response.status, 201);
+    assert(cluster.scheduler.nowMs - startedMs < 100);
   });
 });
 

@@ -36,13 +36,13 @@ Deno.test("a read of two partitions never sees the second write without the firs
       isWriting = false;
     });
     const shown: [number, number][] = [];
-    let refusals = 0;
+    let rejections = 0;
     let isReading = true;
     reader.life!.incarnation.run(async () => {
       while (isWriting) {
-        const answer = await readMany(reader, [second, first]);
-        const { results } = await answer.json();
-        if (answer.status !== 200) refusals++;
+        const response = await readMany(reader, [second, first]);
+        const { results } = await response.json();
+        if (response.status !== 200) rejections++;
         else {
           const [later, earlier] = results.map((one: { record?: { value: string } }) =>
             Number(one.record?.value ?? 0)
@@ -56,7 +56,7 @@ Deno.test("a read of two partitions never sees the second write without the firs
     for (const [earlier, later] of shown) {
       assert(earlier === later || earlier === later + 1, `${first}=${earlier} ${second}=${later}`);
     }
-    assert(new Set(shown.map(String)).size > 20, `${shown.length} reads, ${refusals} rejected`);
+    assert(new Set(shown.map(String)).size > 20, `${shown.length} reads, ${rejections} rejected`);
   });
 });
 
@@ -66,9 +66,9 @@ Deno.test("multi-partition reads fail with feature-level until all nodes support
     for (const node of cluster.nodes) Object.assign(node.config, { protocol: older });
     cluster.start();
     await cluster.settle();
-    const answer = await cluster.post(cluster.nodes[0], "/txn", {
+    const response = await cluster.post(cluster.nodes[0], "/txn", {
       then: ["a", "b", "c"].map((key) => ({ op: "get", key })),
     });
-    assertEquals([answer.status, answer.json.code], [409, "feature-level"]);
+    assertEquals([response.status, response.json.code], [409, "feature-level"]);
   });
 });

@@ -86,8 +86,8 @@ Deno.test("a deposed leader in a minority rejects bounded stale reads", async ()
     await cluster.run(310);
     // The node still believes that it leads, but its last quorum confirmation is older than the
     // bound.
-    const answer = await read(cluster, leader, "&maxStaleness=300");
-    assertEquals(answer.status, 503);
+    const response = await read(cluster, leader, "&maxStaleness=300");
+    assertEquals(response.status, 503);
   });
 });
 
@@ -101,11 +101,11 @@ Deno.test("stale reads in a session are monotonic and see the session's writes",
       seen = await put(cluster, cluster.nodes[random.int(3)], value);
       for (let j = 0; j < 3; j++) {
         const node = cluster.nodes[random.int(3)];
-        const answer = await read(cluster, node, "", { "pontoon-min-applied": String(seen) });
-        assertEquals(answer.value, value);
-        assert(answer.index >= seen, `${answer.index} behind ${seen}`);
-        seen = answer.index;
-        if (answer.local) local++;
+        const response = await read(cluster, node, "", { "pontoon-min-applied": String(seen) });
+        assertEquals(response.value, value);
+        assert(response.index >= seen, `${response.index} behind ${seen}`);
+        seen = response.index;
+        if (response.local) local++;
         await cluster.run(random.int(5));
       }
     }
@@ -127,15 +127,15 @@ Deno.test("stale reads under write load are never older than their reported stal
         if (a !== b) cluster.network.clog(a, b, random.int(60));
       }
       const startMs = scheduler.nowMs;
-      const answer = await read(cluster, cluster.nodes[random.int(3)], "&maxStaleness=60");
-      if (answer.status !== 200) continue;
-      const ageMs = answer.local ? answer.ageMs! : 0;
+      const response = await read(cluster, cluster.nodes[random.int(3)], "&maxStaleness=60");
+      if (response.status !== 200) continue;
+      const ageMs = response.local ? response.ageMs! : 0;
       assert(ageMs <= 60);
       // The read must include every write acknowledged at least `ageMs` before it started.
       const due = acknowledgedMs.findLastIndex((atMs) => atMs <= startMs - ageMs);
       assert(
-        Number(answer.value) >= due,
-        `read ${answer.value}, but ${due} was acknowledged at least ${ageMs} ms earlier`,
+        Number(response.value) >= due,
+        `read ${response.value}, but ${due} was acknowledged at least ${ageMs} ms earlier`,
       );
     }
   });

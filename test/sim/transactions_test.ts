@@ -39,8 +39,8 @@ function lockedCount(cluster: IdleCluster): number {
 async function valuesOf(cluster: IdleCluster, node: SimNode, keys: string[]): Promise<string[]> {
   const values: string[] = [];
   for (const key of keys) {
-    const answer = await cluster.fetch(node, `/key/${key}?raw`);
-    values.push(answer.status === 200 ? await answer.text() : String(answer.status));
+    const response = await cluster.fetch(node, `/key/${key}?raw`);
+    values.push(response.status === 200 ? await response.text() : String(response.status));
   }
   return values;
 }
@@ -84,10 +84,10 @@ Deno.test("conflicting cross-partition transactions are serialized and most of t
           headers: { "content-type": "application/json" },
           body: JSON.stringify({ then: i % 2 === 0 ? then : then.toReversed() }),
         };
-        const answer = await node.life!.handler!(
+        const response = await node.life!.handler!(
           new Request(`http://${node.config.http}/txn`, init),
         );
-        statuses.push(answer.status);
+        statuses.push(response.status);
       });
     }
     await cluster.until("all transactions have returned", 5000, () => statuses.length === 30);

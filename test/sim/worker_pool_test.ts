@@ -35,13 +35,13 @@ const runner: Runner = async ({ seed }) => {
 /** Runs a campaign with `width` runners. Returns its final state and the seeds that it started. */
 async function runWithRunners(width: number, options: CampaignOptions) {
   const state = newCampaign(1, 12, {});
-  const begun: number[] = [];
+  const started: number[] = [];
   const observed: Runner = (schedule) => {
-    begun.push(schedule.seed);
+    started.push(schedule.seed);
     return runner(schedule);
   };
   const isGood = await runCampaign(state, options, Array(width).fill(observed));
-  return { state: { ...state, wallMs: 0 }, isGood, begun };
+  return { state: { ...state, wallMs: 0 }, isGood, begun: started };
 }
 
 Deno.test("a campaign's result does not depend on the number of runners", async () => {
@@ -58,8 +58,8 @@ Deno.test("a campaign's result does not depend on the number of runners", async 
 });
 
 Deno.test("an interrupted campaign counts every seed that it started", async () => {
-  let asked = 0;
-  const { state, begun } = await runWithRunners(3, { ...OPTIONS, stopped: () => ++asked > 4 });
+  let requested = 0;
+  const { state, begun } = await runWithRunners(3, { ...OPTIONS, stopped: () => ++requested > 4 });
   assertEquals(begun, [1, 2, 3, 4]);
   assertEquals(state.nextSeed, 5);
 });

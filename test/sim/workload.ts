@@ -231,9 +231,9 @@ const ENTITY_TAG = /^"(\d+)(?:\.json\.[0-9a-f]{8})?"$/;
 /** Converts a response to the checker's output, or returns an error string if it is invalid. */
 export function parseOutput(
   call: PlannedCall,
-  answer: HttpResponse,
+  response: HttpResponse,
 ): KvOutput | TxnOutput | string {
-  const { status, headers, body } = answer;
+  const { status, headers, body } = response;
   if (call.input.f === "txn") return status === 200 ? txnOutput(body) : `txn: ${status}: ${body}`;
   const allowed = call.isRead ? [200, 404] : [200, 201, 404, 412];
   if (!allowed.includes(status)) return `${call.input.f} returned ${status}: ${body}`;

@@ -130,8 +130,8 @@ Deno.test("session-retention: sessions and sessionless keys have separate quotas
   for (let i = 0; i < count; i++) admits(dedupe, inSession(i, 1), i, level);
   assertEquals(dedupe.sessionCount, count);
   for (let i = 0; i < few.outcomes; i++) admits(dedupe, bareKey(`k${i}`), 100, level);
-  const refused = dedupe.begin(bareKey("one too many"), 40_100, level);
-  assertEquals(refused, { kind: "idempotency-table-full", of: "keys", waitMs: 260_000 });
+  const rejected = dedupe.begin(bareKey("one too many"), 40_100, level);
+  assertEquals(rejected, { kind: "idempotency-table-full", of: "keys", waitMs: 260_000 });
   assertEquals(admits(dedupe, inSession(count, 1), 40_100, level), "new");
 });
 
@@ -140,8 +140,8 @@ Deno.test("session-retention: one session uses at most half of the quota", () =>
   let count = 0;
   while (admits(dedupe, inSession(1, count + 1), 0, level) === "new") count++;
   assertEquals(count, few.outcomes / 2);
-  const refused = dedupe.begin(inSession(1, count + 1), 0, level);
-  assertEquals(refused, { kind: "idempotency-table-full", of: "session" });
+  const rejected = dedupe.begin(inSession(1, count + 1), 0, level);
+  assertEquals(rejected, { kind: "idempotency-table-full", of: "session" });
   assertEquals(admits(dedupe, inSession(2, 1), 0, level), "new");
   assertEquals(admits(dedupe, inSession(1, count + 2, 1), 0, level), "new");
 });
@@ -169,15 +169,15 @@ Deno.test("session-retention: a table loaded from a snapshot behaves like the or
     driver.apply(put("a"), 301_000, inSession(2, 1));
     return driver.hash();
   };
-  const begun = () => {
+  const started = () => {
     const driver = new Driver(level);
     for (let i = 1; i < 4; i++) driver.apply(put("a"), i, inSession(1, i));
     driver.apply(put("a"), 10, inSession(2, 8, 7));
     return driver;
   };
-  const copy = begun();
+  const copy = started();
   copy.reload();
-  assertEquals(step(copy), step(begun()));
+  assertEquals(step(copy), step(started()));
 });
 
 Deno.test("session-retention: an idle session expires even before it is purged", () => {
@@ -222,8 +222,8 @@ Deno.test("request-fingerprint: a different request with the same key or sequenc
     ]
   ) {
     driver.apply(put("a", "1"), 0, mine);
-    const refused = driver.apply(put("a", "2"), 0, other);
-    assertEquals([refused.result.kind, refused.replayed], ["idempotency-key-reused", false]);
+    const rejected = driver.apply(put("a", "2"), 0, other);
+    assertEquals([rejected.result.kind, rejected.replayed], ["idempotency-key-reused", false]);
     assertEquals(driver.store.get("a")?.value, "1");
     assertEquals(driver.apply(put("a", "1"), 0, mine).replayed, true);
   }

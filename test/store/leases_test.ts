@@ -122,10 +122,10 @@ Deno.test("the numbers of leases and of leased keys are limited", () => {
     Array.from({ length: count }, (_, i) => held(`k${from + i}`, 1));
   driver.apply(txn(grant(100)));
   for (let i = 0; i < LEASED_KEYS_MAX; i += 1000) driver.apply(txn(...many(i, 1000)));
-  const refused = { kind: "txn-failed", operation: 0, error: "too-many-leases" } as const;
-  assertEquals(driver.apply(txn(held("more", 1))).result, refused);
+  const rejected = { kind: "txn-failed", operation: 0, error: "too-many-leases" } as const;
+  assertEquals(driver.apply(txn(held("more", 1))).result, rejected);
   for (let i = 1; i < LEASES_MAX; i++) driver.apply(txn(grant(100)));
-  assertEquals(driver.apply(txn(grant(100))).result, refused);
+  assertEquals(driver.apply(txn(grant(100))).result, rejected);
   driver.advance(100);
   assertEquals(driver.store.size, 0);
   assertEquals(driver.apply(txn(grant(100), held("more"))).result.kind, "txn");

@@ -113,10 +113,10 @@ Deno.test("writes with owners have the same results in batched entries as in sep
     ][random(3)];
     const envelope = encodeEnvelope({ timeMs: 0, command, idempotency });
     assertEquals(decodeEnvelope(envelope).idempotency, idempotency);
-    const gatherer = new BatchedEntryBuilder();
-    assert(isBatchable(envelope) && gatherer.admits(envelope, 0, envelope.length));
-    gatherer.add(envelope, 0, envelope.length, true);
-    const results = shared.store.applyBatched(step, gatherer.take(), true, 1);
+    const batcher = new BatchedEntryBuilder();
+    assert(isBatchable(envelope) && batcher.admits(envelope, 0, envelope.length));
+    batcher.add(envelope, 0, envelope.length, true);
+    const results = shared.store.applyBatched(step, batcher.take(), true, 1);
     assertEquals(results.at(0), single.apply(command, 0, idempotency));
   }
   assertEquals(shared.hash(), single.hash());

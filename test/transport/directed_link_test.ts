@@ -54,10 +54,10 @@ Deno.test("a dial override routes one directed link and control calls through a 
   const proxyNetwork = bench.network.forNode(new Incarnation(bench.scheduler, "proxy"));
   const relay = new Relay(proxyNetwork, "b:1");
   await bench.scheduler.settle(relay.listen("proxy:1"));
-  const asked: (string | undefined)[] = [];
+  const requested: (string | undefined)[] = [];
   const a = await bench.node("a", {
     dialOverride: (nodeId, address) => {
-      asked.push(nodeId);
+      requested.push(nodeId);
       return address === "b:1" ? relay.address : address;
     },
   });
@@ -72,7 +72,7 @@ Deno.test("a dial override routes one directed link and control calls through a 
   const before = relay.forwardBytes;
   await bench.scheduler.settle(a.transport.callAddress("b:1", new Uint8Array([1]), 500));
   assert(relay.forwardBytes > before);
-  assertEquals(new Set(asked), new Set(["b", undefined]));
+  assertEquals(new Set(requested), new Set(["b", undefined]));
   relay.cut();
   await bench.scheduler.runFor(1500);
   assertEquals([a.transport.isUp("b"), b.transport.isUp("a")], [false, true]);

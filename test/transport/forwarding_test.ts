@@ -137,8 +137,8 @@ Deno.test("a request that arrives twice runs once", async () => {
   await bench.linked([a, b]);
   doubling = true;
   const asking = [1, 2, 3].map((byte) => a.transport.request("b", body(byte), 1000));
-  for (const answer of asking) {
-    assertEquals((await bench.scheduler.settle(answer)).kind, "answered");
+  for (const response of asking) {
+    assertEquals((await bench.scheduler.settle(response)).kind, "answered");
   }
   await bench.scheduler.runFor(50);
   assertEquals(b.ran, [1, 2, 3]);
@@ -168,10 +168,10 @@ Deno.test("when a link breaks, sent requests are unknown and queued ones not sen
   const first = a.transport.request("b", body(1), 5000);
   await bench.scheduler.runUntil("a held write", 500, () => writes.held() === 1);
   await bench.scheduler.runFor(1);
-  const begun = a.transport.request("b", body(2), 5000);
+  const started = a.transport.request("b", body(2), 5000);
   bench.network.reset("a", "b");
   writes.release();
-  const results = [await bench.scheduler.settle(first), await bench.scheduler.settle(begun)];
+  const results = [await bench.scheduler.settle(first), await bench.scheduler.settle(started)];
   assertEquals(results.map((result) => result.kind), ["unknown", "not-sent"]);
 });
 
@@ -179,11 +179,11 @@ Deno.test("a response is buffered until the link to the requester is up", async 
   const bench = new TestBench(9);
   const [a, b] = await bench.cluster("a", "b");
   bench.network.refuse("b", "a");
-  const asked = a.transport.request("b", body(1), 5000);
+  const requested = a.transport.request("b", body(1), 5000);
   await bench.scheduler.runFor(300);
   assertEquals(b.ran, [1]);
   bench.network.healAll();
-  assertEquals(await bench.scheduler.settle(asked, 1500), { kind: "answered", body: body(1) });
+  assertEquals(await bench.scheduler.settle(requested, 1500), { kind: "answered", body: body(1) });
 });
 
 Deno.test("a repeatable request fails immediately when its response link is lost", async () => {
@@ -228,9 +228,9 @@ Deno.test("a request to a dead machine is unknown within one second", async () =
 Deno.test("a response for an earlier incarnation of the requester is discarded", async () => {
   const bench = new TestBench(7);
   const [a, b] = await bench.cluster("a", "b");
-  const answers: (() => void)[] = [];
+  const responses: (() => void)[] = [];
   b.onRequest = (got) =>
-    new Promise((resolve) => answers.push(() => resolve(new Uint8Array([got[0] + 100]))));
+    new Promise((resolve) => responses.push(() => resolve(new Uint8Array([got[0] + 100]))));
   a.transport.request("b", body(1), 60_000);
   await bench.scheduler.runFor(10);
   a.incarnation.kill();
@@ -240,7 +240,7 @@ Deno.test("a response for an earlier incarnation of the requester is discarded",
   const fresh = again.transport.request("b", body(2), 60_000); // the same sequence number
   await bench.scheduler.runFor(10);
   assertEquals(b.ran, [1, 2]);
-  for (const answer of answers) answer();
+  for (const response of responses) response();
   assertEquals(await bench.scheduler.settle(fresh), { kind: "answered", body: body(102) });
 });
 

@@ -103,7 +103,7 @@ Deno.test("SendQueue preserves order, sends pings first and stays within its lim
     const sent: number[] = [];
     const got: number[] = [];
     let pings = 0;
-    let refused = 0;
+    let rejected = 0;
     const take = () => {
       const ping = random.chance(0.3) ? { monotonicMs: 1, wallMs: 2 } : undefined;
       const bytes = queue.begin(ping);
@@ -119,7 +119,7 @@ Deno.test("SendQueue preserves order, sends pings first and stays within its lim
     for (let i = 0; i < 400; i++) {
       const size = 4 + random.int(random.chance(0.02) ? 900_000 : 300);
       const batch = queue.batchFor(size);
-      if (batch === undefined) refused += 1;
+      if (batch === undefined) rejected += 1;
       else {
         const payload = new Uint8Array(size);
         new DataView(payload.buffer).setUint32(0, i);
@@ -140,7 +140,7 @@ Deno.test("SendQueue preserves order, sends pings first and stays within its lim
       if (got.length === sent.length) break;
     }
     assertEquals(got, sent);
-    assertEquals(sent.length + refused, 400);
+    assertEquals(sent.length + rejected, 400);
     assert(pings > 0);
     if (queue.isWriting) queue.written();
     assertEquals(queue.queuedBytes, 0);

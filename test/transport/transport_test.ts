@@ -176,8 +176,8 @@ Deno.test("a full send queue drops Raft messages and rejects requests", async ()
   while (a.transport.sendRaft("b", 1, message)) sent += 1;
   assert(a.transport.status()[0].queuedBytes <= PEER_QUEUE_BYTES_MAX);
   assertEquals(sent, 31);
-  const refused = await a.transport.request("b", data, 500);
-  assertEquals(refused.kind, "not-sent");
+  const rejected = await a.transport.request("b", data, 500);
+  assertEquals(rejected.kind, "not-sent");
   assertEquals(a.transport.sendDatagram("b", body(1)), false, "datagrams have a lower queue limit");
   assertEquals(a.transport.status()[0].droppedMessages, 1);
   b.incarnation.resume();
@@ -229,8 +229,8 @@ Deno.test("a control call reaches a node that is not in a cluster", async () => 
   const reply = await bench.scheduler.settle(a.transport.callAddress("b:1", body(1, 2), 1000));
   assertEquals(reply, body(2, 3));
   assertEquals(b.events, ["call a "]);
-  const refused = a.transport.callAddress("b:1", body(0), 1000);
-  await assertRejects(() => bench.scheduler.settle(refused), Error, "no such call");
+  const rejected = a.transport.callAddress("b:1", body(0), 1000);
+  await assertRejects(() => bench.scheduler.settle(rejected), Error, "no such call");
   const large = await bench.scheduler.settle(
     a.transport.callAddress("b:1", new Uint8Array(2_000_000).fill(3), 1000),
   );

@@ -163,14 +163,14 @@ Deno.test("Wal keeps running and retries when a mark write finds the disk full",
   const rig = new WalRig("mark without room");
   const { wal } = await rig.open();
   wal.createGroup(1, 1);
-  let refused = 0;
+  let rejected = 0;
   rig.disk.onCall = ({ kind, path }) => {
-    if (kind !== "write" || path !== "wal/mark" || refused === 3) return undefined;
-    refused++;
+    if (kind !== "write" || path !== "wal/mark" || rejected === 3) return undefined;
+    rejected++;
     return "no-space";
   };
   const acknowledged = await appendEach(rig, wal, 50);
-  assertEquals([refused, rig.ends], [3, []]);
+  assertEquals([rejected, rig.ends], [3, []]);
   await rig.scheduler.runFor(2000);
   const mark = readMark(rig.disk, "wal");
   assertEquals(mark.kind === "ok" && mark.mark.segment > 1, true);
@@ -205,15 +205,15 @@ Deno.test("startup waits for space when a write, sync or rename finds the disk f
     first.wal.createGroup(1, 1);
     const acknowledged = await appendEach(rig, first.wal, 30);
     rig.kill();
-    const told: string[] = [];
-    const log: Log = { log: (_level, message) => told.push(message), with: () => log };
+    const reported: string[] = [];
+    const log: Log = { log: (_level, message) => reported.push(message), with: () => log };
     rig.disk.onCall = (call) => call.kind === kind ? "no-space" : undefined;
     const opening = rig.open({ log });
     let isOpen = false;
     opening.then(() => isOpen = true);
     await rig.scheduler.runFor(5000);
     assertEquals([isOpen, rig.ends], [false, []], kind);
-    assertEquals(told, ["disk full; startup is waiting for free space"]);
+    assertEquals(reported, ["disk full; startup is waiting for free space"]);
     rig.disk.onCall = undefined;
     await rig.scheduler.runFor(2000);
     assertEquals(indexes((await opening).entries.get(1)), acknowledged, kind);

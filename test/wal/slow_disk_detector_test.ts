@@ -6,9 +6,9 @@ import { SlowDiskDetector } from "../../src/wal/slow_disk_detector.ts";
 /** Creates a detector that has observed the given syncs. */
 function paceAfter(...syncs: [beganMs: number, durationMs: number][]): SlowDiskDetector {
   const pace = new SlowDiskDetector();
-  for (const [beganMs, durationMs] of syncs) {
-    pace.began(beganMs);
-    assertEquals(pace.ended(beganMs + durationMs), durationMs);
+  for (const [startedMs, durationMs] of syncs) {
+    pace.began(startedMs);
+    assertEquals(pace.ended(startedMs + durationMs), durationMs);
   }
   return pace;
 }

@@ -83,7 +83,7 @@ class CounterRun implements WorkloadRun {
       ? `${sums[0]}`
       : `one of the sums from ${sums[0]} to ${sums.at(-1)} that indeterminate adds allow`;
     const names = this.#settings.nodes().map(({ name }) => name);
-    const flaws = !isComplete
+    const violations = !isComplete
       ? []
       : this.#final.flatMap((value, at): Violation[] =>
         value === undefined || this.#sums.has(value) ? [] : [{
@@ -93,7 +93,7 @@ class CounterRun implements WorkloadRun {
         }]
       );
     return {
-      flaws,
+      flaws: violations,
       holds: `every node counts ${expected}`,
       ...(isComplete ? {} : { undecided: "there were no final reads" }),
       figures: [],

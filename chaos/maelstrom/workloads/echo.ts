@@ -23,14 +23,14 @@ export const echo: WorkloadDefinition = {
       },
       after: () => [],
       conclude({ calls }) {
-        const flaws = calls.flatMap((call) => {
+        const violations = calls.flatMap((call) => {
           const { node, outcome } = call;
           const sent = canonicalJson(inputValue(call));
           if (outcome?.type !== "ok" || canonicalJson(outcome.output) === sent) return [];
           const message = `${node} received ${sent} but returned ${canonicalJson(outcome.output)}`;
           return [{ message, calls: [call.call] }];
         });
-        return { flaws, holds: "every response echoes its request", figures: [] };
+        return { flaws: violations, holds: "every response echoes its request", figures: [] };
       },
     };
   },

@@ -200,7 +200,7 @@ class KafkaRun implements WorkloadRun {
     // If the final reads were repeated, use the last one of each log.
     const finals = new Map(of("read-all").map((call) => [canonicalJson(inputValue(call)), call]));
     const sends = of("send");
-    const flaws = checkLogs({
+    const violations = checkLogs({
       sends,
       polls: of("poll"),
       finals: [...finals.values()],
@@ -210,7 +210,7 @@ class KafkaRun implements WorkloadRun {
       `${number(this.#known.size)} messages in ${number(this.#logs.begun)} logs, none lost, ` +
       "duplicated or out of order";
     return {
-      flaws,
+      flaws: violations,
       holds,
       ...(isComplete ? {} : { undecided: "there were no final reads" }),
       figures: [],

@@ -54,7 +54,7 @@ class ElementsRun implements WorkloadRun {
       reads: true,
       at,
       expected: `"${all}": […]`,
-      read: (answer) => Array.isArray(answer[all]) ? answer[all] : undefined,
+      read: (response) => Array.isArray(response[all]) ? response[all] : undefined,
     });
   }
 

@@ -32,13 +32,13 @@ type Step = readonly [f: string, key: number, value: Json];
 
 /** Returns whether a response repeats the requested micro-operations, with valid read values. */
 function completes(
-  asked: readonly Step[],
-  told: Json | undefined,
+  requested: readonly Step[],
+  reported: Json | undefined,
   model: TransactionModel,
 ): boolean {
-  if (!Array.isArray(told) || told.length !== asked.length) return false;
-  return asked.every(([f, key, value], i) => {
-    const step = told[i] as Json;
+  if (!Array.isArray(reported) || reported.length !== requested.length) return false;
+  return requested.every(([f, key, value], i) => {
+    const step = reported[i] as Json;
     if (!Array.isArray(step) || step[0] !== f || canonicalJson(step[1]) !== canonicalJson(key)) {
       return false;
     }
@@ -87,7 +87,7 @@ class TxnRun implements WorkloadRun {
   conclude({ calls }: { readonly calls: readonly RecordedCall[] }): Conclusion {
     const events = toEvents(calls);
     const { consistency } = this.#options;
-    const flaws: Violation[] = [];
+    const violations: Violation[] = [];
     const undecided: string[] = [];
     for (const model of consistency) {
       const verdict = checkTransactions(events, {
@@ -98,7 +98,7 @@ class TxnRun implements WorkloadRun {
           ? { versionOrders: ["writes-follow-reads"] as const, startsEmpty: true }
           : {}),
       });
-      if (verdict.verdict === "illegal") flaws.push(...toViolations(verdict, model));
+      if (verdict.verdict === "illegal") violations.push(...toViolations(verdict, model));
       if (verdict.verdict === "unknown") {
         undecided.push(
           ...verdict.remarks.map(({ text }) => text),
@@ -108,7 +108,7 @@ class TxnRun implements WorkloadRun {
     }
     const count = calls.filter(({ outcome }) => outcome?.type === "ok").length;
     return {
-      flaws: flaws.slice(0, FLAWS_MAX),
+      flaws: violations.slice(0, FLAWS_MAX),
       holds: `${number(count)} transactions are ${consistency.join(" and ")}`,
       ...(undecided.length > 0 ? { undecided: undecided[0]! } : {}),
       figures: [],
@@ -126,8 +126,8 @@ function toEvents(calls: readonly RecordedCall[]): TransactionEvent[] {
     const value = inputValue(one);
     const start: [number, TransactionEvent] = [call, { ...same, type: "invoke", value }];
     if (returned === undefined || outcome === undefined) return [start];
-    const told = outcome.type === "ok" ? outcome.output : value;
-    return [start, [returned, { ...same, type: outcome.type, value: told }]];
+    const reported = outcome.type === "ok" ? outcome.output : value;
+    return [start, [returned, { ...same, type: outcome.type, value: reported }]];
   });
   return events.sort(([a], [b]) => a - b).map(([, event]) => event);
 }

@@ -19,7 +19,7 @@ export const uniqueIds: WorkloadDefinition = {
     after: () => [],
     conclude({ calls }) {
       const first = new Map<string, typeof calls[number]>();
-      const flaws: Violation[] = [];
+      const violations: Violation[] = [];
       for (const call of calls) {
         if (call.outcome?.type !== "ok") continue;
         const id = canonicalJson(call.outcome.output);
@@ -29,7 +29,7 @@ export const uniqueIds: WorkloadDefinition = {
           const who = before.node === call.node
             ? `${call.node} generated it twice`
             : `${before.node} and ${call.node} both generated it`;
-          flaws.push({
+          violations.push({
             anomaly: "duplicated ID",
             message: `the id ${id} is not unique: ${who}`,
             calls: [before.call, call.call],
@@ -37,7 +37,7 @@ export const uniqueIds: WorkloadDefinition = {
         }
       }
       const holds = `${first.size.toLocaleString("en")} ids, each unique`;
-      return { flaws, holds, figures: [] };
+      return { flaws: violations, holds, figures: [] };
     },
   }),
 };

@@ -65,8 +65,8 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "matching responses by position although they are sent in completion order",
     recipe: sdk("neither"),
     file: "src/client/calls/batcher.ts",
-    target: "const parts = answers[i] as ResponseTuple;",
-    replacement: "const parts = [i, ...answers[i].slice(1)] as unknown as ResponseTuple;",
+    target: "const parts = responses[i] as ResponseTuple;",
+    replacement: "const parts = [i, ...responses[i].slice(1)] as unknown as ResponseTuple;",
   },
   {
     name: "fingerprint-of-the-way",

@@ -13,12 +13,9 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
     breaks: "a configuration takes effect when it is applied",
     seenIn: "mixing etcd-raft's rule (on apply) with that of Raft §6 (on append)",
     file: "src/raft/node.ts",
-    target: `    return refusal !== null && result.kind === "appended"`,
-    replacement: `    if (refusal === null && result.kind === "appended") {
-      applyConfChange(this.#raft, change, result.index);
-      this.#raft.snapshotConfIndex = result.index;
-    }
-    return refusal !== null && result.kind === "appended"`,
+    target: '    return rejection !== null && result.kind === "appended"',
+    replacement:
+      '    if (rejection === null && result.kind === "appended") {\n      applyConfChange(this.#raft, change, result.index);\n      this.#raft.snapshotConfIndex = result.index;\n    }\n    return rejection !== null && result.kind === "appended"',
   },
   {
     name: "pending-change-forgotten-at-election",

@@ -133,8 +133,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/txn_recovery.ts",
-    target: 'return fates.every((fate) => fate?.kind === "prepared") ? true : undefined;',
-    replacement: 'return fates.every((fate) => fate?.kind === "prepared");',
+    target: 'return fates.every((outcome) => outcome?.kind === "prepared") ? true : undefined;',
+    replacement: 'return fates.every((outcome) => outcome?.kind === "prepared");',
   },
   {
     name: "commit-forgotten-early",
@@ -159,9 +159,9 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
     target:
-      "    if (isPrepare(envelope)) return this.#ballot.prepare(envelope, deadlineMs, settle);\n",
+      "    if (isPrepare(envelope)) return this.#participant.prepare(envelope, deadlineMs, settle);\n",
     replacement:
-      '    if (isPrepare(envelope)) return this.#ballot.prepare(envelope, deadlineMs, settle);\n    if (isResolutionEntry(envelope) && this.#store.transactions.preparedCount === 0) {\n      const { appliedIndex } = this.#replica;\n      return settle(this.#toResponse({ result: { kind: "settled" }, appliedIndex, replayed: false }));\n    }\n',
+      '    if (isPrepare(envelope)) return this.#participant.prepare(envelope, deadlineMs, settle);\n    if (isResolutionEntry(envelope) && this.#store.transactions.preparedCount === 0) {\n      const { appliedIndex } = this.#replica;\n      return settle(this.#toResponse({ result: { kind: "settled" }, appliedIndex, replayed: false }));\n    }\n',
   },
   {
     name: "new-leader-blind-to-locks",

@@ -21,8 +21,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
     file: "src/redis/execution/optimistic_executor.ts",
-    target: "const answer = basis.isConfirmed\n",
-    replacement: "const answer = basis.timeMs >= 0\n",
+    target: "const result = basis.isConfirmed\n",
+    replacement: "const result = basis.timeMs >= 0\n",
   },
   {
     name: "members-that-left-are-found",

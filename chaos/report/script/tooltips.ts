@@ -59,10 +59,11 @@ export function describeAt(
     const { fromMs, lengthMs, rates } = drawn.slices;
     const slice = Math.floor((timeMs - fromMs) / lengthMs);
     if (rates[0]![slice] === undefined) return [];
-    const told = (outcomeAt: number) => Math.round(rates[outcomeAt]![slice]!).toLocaleString("en");
+    const reported = (outcomeAt: number) =>
+      Math.round(rates[outcomeAt]![slice]!).toLocaleString("en");
     return [
-      `${told(0)} ok per second`,
-      `${told(1)} failed, ${told(2)} unknown`,
+      `${reported(0)} ok per second`,
+      `${reported(1)} failed, ${reported(2)} unknown`,
       `from ${((fromMs + slice * lengthMs) / 1000).toFixed(2)} s, over ${lengthMs} ms`,
     ];
   }

@@ -91,12 +91,12 @@ function decodeBase64(value = ""): string {
   return new TextDecoder().decode(Uint8Array.fromBase64(value));
 }
 
-function* decodeEvents(told: EtcdWatch, after: number | undefined): Generator<WatchEvent> {
-  if (told.canceled) yield { event: "gone" };
-  else if (told.created && after === undefined) {
-    yield { event: "progress", revision: Number(told.header.revision) };
+function* decodeEvents(reported: EtcdWatch, after: number | undefined): Generator<WatchEvent> {
+  if (reported.canceled) yield { event: "gone" };
+  else if (reported.created && after === undefined) {
+    yield { event: "progress", revision: Number(reported.header.revision) };
   }
-  for (const { type, kv } of told.events ?? []) {
+  for (const { type, kv } of reported.events ?? []) {
     const at = { key: decodeBase64(kv.key), revision: Number(kv.mod_revision) };
     yield type === "DELETE"
       ? { event: "delete", ...at }

@@ -243,11 +243,11 @@ async function watch(): Promise<never> {
   let primaryMs = performance.now();
   let fedMs = primaryMs;
   for (;; await sleep(ROUND_MS)) {
-    const [own, ...answers] = await Promise.all([...servers.keys()].map(queryState));
+    const [own, ...responses] = await Promise.all([...servers.keys()].map(queryState));
     if (own === undefined) continue;
     const nowMs = performance.now();
-    const patienceMs = SLOW_FACTOR * slowMs;
-    const others = answers.filter((one) => one !== undefined);
+    const timeoutMs = SLOW_FACTOR * slowMs;
+    const others = responses.filter((one) => one !== undefined);
     const isMajority = 2 * (others.length + 1) > servers.size;
     if (isMajority) majorityMs = nowMs;
     const primary = others.filter((one) => one.isPrimary).sort((a, b) => b.term - a.term)[0];
@@ -260,7 +260,7 @@ async function watch(): Promise<never> {
     });
     if (own.isPrimary) {
       const isReplaced = primary !== undefined && isReplacedBy(own, primary);
-      if (isReplaced || nowMs - majorityMs > STEP_DOWN_MS + patienceMs) {
+      if (isReplaced || nowMs - majorityMs > STEP_DOWN_MS + timeoutMs) {
         await stopServer();
         startServer(true);
         primaryMs = fedMs = performance.now();
@@ -271,11 +271,11 @@ async function watch(): Promise<never> {
       if (own.upstream !== upstreamOf(primary.name)) {
         await setUpstream(name, upstreamOf(primary.name)).catch(() => {});
         fedMs = nowMs;
-      } else if (nowMs - fedMs > REBUILD_MS + patienceMs && await copy(primary.name)) {
+      } else if (nowMs - fedMs > REBUILD_MS + timeoutMs && await copy(primary.name)) {
         startServer(true);
         fedMs = performance.now();
       }
-    } else if (isMajority && nowMs - primaryMs > FAILOVER_MS + 2 * patienceMs) {
+    } else if (isMajority && nowMs - primaryMs > FAILOVER_MS + 2 * timeoutMs) {
       await elect(others).catch(() => {});
     }
   }

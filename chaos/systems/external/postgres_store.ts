@@ -30,8 +30,10 @@ async function connectToPrimary(servers: readonly string[]): Promise<Client> {
   for (const server of servers) {
     const client = await connect(server, TIMEOUT_MS, CONNECT_TIMEOUT_MS).catch(() => undefined);
     if (client === undefined) continue;
-    const told = await client.query("select pg_is_in_recovery() as replica").catch(() => undefined);
-    if (told?.rows[0].replica === false) return client;
+    const reported = await client.query("select pg_is_in_recovery() as replica").catch(() =>
+      undefined
+    );
+    if (reported?.rows[0].replica === false) return client;
     drop(client);
   }
   throw new StoreError("no primary is reachable");

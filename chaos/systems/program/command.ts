@@ -197,10 +197,10 @@ export class LeaderTracker {
 
   #status(node: string, leader: string | undefined, term: number | undefined): PartitionStatus {
     // Ignore a repeated report, because the node may not have learned of the new leader yet.
-    const isNews = leader !== undefined && this.#said.get(node) !== leader;
+    const isUpdates = leader !== undefined && this.#said.get(node) !== leader;
     this.#said.set(node, leader);
     if (term !== undefined) return { partition: "1", term, leader };
-    if (isNews && leader !== this.#leader) {
+    if (isUpdates && leader !== this.#leader) {
       this.#leader = leader;
       this.#term++;
     }
@@ -233,11 +233,13 @@ export function parseLeaderResponse(
     // Treat the response as plain text.
   }
   const fields = typeof said === "object" && said !== null ? said as Record<string, unknown> : {};
-  const told = "leader" in fields ? fields.leader : said;
+  const reported = "leader" in fields ? fields.leader : said;
   const term = typeof fields.term === "number" ? { term: fields.term } : {};
-  if (told === null || told === "" || told === false) return { leader: undefined, ...term };
-  if (told === true) return { leader: place.name, ...term };
-  const name = nodeNamed(String(told), layout);
+  if (reported === null || reported === "" || reported === false) {
+    return { leader: undefined, ...term };
+  }
+  if (reported === true) return { leader: place.name, ...term };
+  const name = nodeNamed(String(reported), layout);
   if (name !== undefined) return { leader: name, ...term };
   throw new ContractError(
     `${place.name}, leader endpoint`,

@@ -25,7 +25,7 @@ export class ProgramProcess implements NodeControl {
   #looking: ReturnType<typeof setInterval> | undefined;
   readonly #onOwnEnd: (code: number) => void;
   readonly #onStart: (pid: number) => void;
-  #asked = false;
+  #requested = false;
   #child: ChildProcess | undefined;
   #ended: Promise<number> = Promise.resolve(0);
 
@@ -78,7 +78,7 @@ export class ProgramProcess implements NodeControl {
       stdio: ["pipe", "pipe", "pipe"],
     });
     this.#child = child;
-    this.#asked = false;
+    this.#requested = false;
     child.stdin!.on("error", () => {});
     this.listen(child);
     if (child.pid !== undefined) {
@@ -92,7 +92,7 @@ export class ProgramProcess implements NodeControl {
         this.#child = undefined;
         child.stdin!.destroy();
         resolve(code);
-        if (!this.#asked) this.#onOwnEnd(code);
+        if (!this.#requested) this.#onOwnEnd(code);
       };
       child.on("exit", (code) => this.#outlived(code ?? -1).then(settle));
       child.on("error", (cause) => {
@@ -115,21 +115,21 @@ export class ProgramProcess implements NodeControl {
    * this waits for its descendants. After a failure, the remaining descendants are killed.
    */
   async #outlived(code: number): Promise<number> {
-    while (code === 0 && !this.#asked && this.#tree.alive) {
+    while (code === 0 && !this.#requested && this.#tree.alive) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
-    if (!this.#asked) await this.#tree.kill().catch(() => {});
+    if (!this.#requested) await this.#tree.kill().catch(() => {});
     return code;
   }
 
   async kill(): Promise<void> {
-    this.#asked = true;
+    this.#requested = true;
     await this.#tree.kill();
     await this.#ended;
   }
 
   async terminate(timeoutMs: number): Promise<number> {
-    this.#asked = true;
+    this.#requested = true;
     this.#tree.signal("SIGTERM");
     try {
       await until("the program has exited", timeoutMs, () => !this.#tree.alive);

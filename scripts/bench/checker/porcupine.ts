@@ -90,10 +90,10 @@ export class Porcupine implements AsyncDisposable {
   async check(model: PorcupineModel, file: string, count: number): Promise<PorcupineResult> {
     await this.#input.write(new TextEncoder().encode(`${count} ${model} ${file}\n`));
     for (;;) {
-      const answer = /measured (\d+) (\w+)\n/.exec(this.#text);
-      if (answer !== null) {
+      const response = /measured (\d+) (\w+)\n/.exec(this.#text);
+      if (response !== null) {
         this.#text = "";
-        return { ms: Number(answer[1]) / 1e6, linearizable: answer[2] === "true" };
+        return { ms: Number(response[1]) / 1e6, linearizable: response[2] === "true" };
       }
       const { value, done } = await this.#output.read();
       if (done) throw new Error(`Porcupine exited while checking ${file}: ${this.#text}`);

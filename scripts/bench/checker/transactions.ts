@@ -32,11 +32,11 @@ async function measureHere(path: string): Promise<Measured> {
   const record = await readTransactions(path, "list-append");
   const readAt = ownCpuMs();
   const verdict = checkTransactions(record, { model: "list-append" });
-  const judgedAt = ownCpuMs();
+  const checkedAt = ownCpuMs();
   const status = Deno.readTextFileSync("/proc/self/status");
   return {
     readMs: readAt - startedAt,
-    judgeMs: judgedAt - readAt,
+    judgeMs: checkedAt - readAt,
     peakMb: Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1000,
     verdict: formatVerdict(verdict),
   };
@@ -70,11 +70,11 @@ try {
     const { readMs, judgeMs, peakMb, verdict } = await measure(path);
     const met = readMs + judgeMs <= LIMIT_S * 1000 && peakMb <= LIMIT_MB;
     isMet &&= met;
-    const figures = [size / 1e6, readMs / 1000, judgeMs / 1000, peakMb].map((figure, i) =>
+    const stats = [size / 1e6, readMs / 1000, judgeMs / 1000, peakMb].map((figure, i) =>
       figure.toFixed(i === 1 || i === 2 ? 1 : 0)
     );
     console.log(
-      `| ${isolation} | ${figures.join(" | ")} | ${met ? "met" : "MISSED"} | ${verdict} |`,
+      `| ${isolation} | ${stats.join(" | ")} | ${met ? "met" : "MISSED"} | ${verdict} |`,
     );
     Deno.removeSync(path);
   }

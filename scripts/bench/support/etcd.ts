@@ -49,8 +49,8 @@ export class EtcdCluster implements AsyncDisposable {
 
   /** Returns the store revision, which increases by one per write. */
   async revision(): Promise<number> {
-    const answer = await this.#post(this.clients[0], "/v3/kv/range", { key: "AA==" });
-    return Number((answer.header as { revision: string }).revision);
+    const response = await this.#post(this.clients[0], "/v3/kv/range", { key: "AA==" });
+    return Number((response.header as { revision: string }).revision);
   }
 
   async #post(client: string, path: string, body: unknown): Promise<Record<string, unknown>> {

@@ -63,21 +63,21 @@ export async function closedLoop(
   seconds: number,
   call: (n: number) => Promise<unknown>,
 ): Promise<Loop> {
-  const beganMs = performance.now();
-  let begun = 0;
+  const startedMs = performance.now();
+  let started = 0;
   let count = 0;
   await Promise.all(Array.from({ length: inFlight }, async () => {
-    while (performance.now() < beganMs + 1000 * seconds) {
-      await call(begun++);
+    while (performance.now() < startedMs + 1000 * seconds) {
+      await call(started++);
       count++;
     }
   }));
-  return { count, perSecond: 1000 * count / (performance.now() - beganMs) };
+  return { count, perSecond: 1000 * count / (performance.now() - startedMs) };
 }
 
 /** Returns the duration of one call. */
 export async function timeMs(call: () => Promise<unknown>): Promise<number> {
-  const beganMs = performance.now();
+  const startedMs = performance.now();
   await call();
-  return performance.now() - beganMs;
+  return performance.now() - startedMs;
 }

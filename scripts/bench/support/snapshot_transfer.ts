@@ -30,9 +30,9 @@ async function snapshot(node: TestNode, redis: Redis): Promise<number> {
 }
 
 async function timed(what: string, isDone: () => Promise<boolean>): Promise<number> {
-  const beganMs = performance.now();
+  const startedMs = performance.now();
   await until(what, TIMEOUT_MS, isDone);
-  return performance.now() - beganMs;
+  return performance.now() - startedMs;
 }
 
 async function measureTransfer(fill: (redis: Redis) => Promise<void>) {

@@ -223,10 +223,10 @@ class BackupRun {
         mayContinue = true;
       } catch (error) {
         if (this.#context.interrupted.aborted) throw error;
-        const begunAnew = error instanceof GoneError || error instanceof CodecError;
-        if (!begunAnew && !isTransient(error)) throw error;
+        const startedAgain = error instanceof GoneError || error instanceof CodecError;
+        if (!startedAgain && !isTransient(error)) throw error;
         // Only the original node can resume a dump, so restart if that node keeps failing.
-        mayContinue = !begunAnew && failures < CONTINUATIONS_MAX;
+        mayContinue = !startedAgain && failures < CONTINUATIONS_MAX;
         failures = this.#writer.sizeBytes > before ? 0 : failures + 1;
         if (failures >= FAILURES_MAX) throw error;
         this.#progress.clear();
@@ -364,11 +364,11 @@ class BackupRun {
       }
       // The dump may have restarted during the request, which makes these changes obsolete.
       if (partitions.get(partition) !== state) return;
-      const isNews = changes.events.length > 0;
-      if (isNews || upTo !== undefined) this.#appendChanges(state, changes);
+      const isUpdates = changes.events.length > 0;
+      if (isUpdates || upTo !== undefined) this.#appendChanges(state, changes);
       const { revision } = state.changesTo;
-      if (isNews ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
-      if (isNews) continue;
+      if (isUpdates ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
+      if (isUpdates) continue;
       if (++pauses > FOLLOWER_PAUSES_MAX) {
         throw new Exit(
           EXIT.unavailable,

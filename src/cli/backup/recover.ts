@@ -87,12 +87,12 @@ export async function recover(
 
 /** Returns the reachable members. Throws `Exit` unless `lost` lists exactly the other members. */
 async function findSurvivors(context: Context, lost: readonly string[]): Promise<Survivor[]> {
-  const answers = await queryAllNodes<SurvivorView>(
+  const responses = await queryAllNodes<SurvivorView>(
     context,
     await discoverEndpoints(context),
     "/cluster",
   );
-  const survivors = answers.flatMap(({ endpoint, body }) =>
+  const survivors = responses.flatMap(({ endpoint, body }) =>
     body === undefined || body.members.length === 0 ? [] : [{ url: endpoint.url, view: body }]
   );
   if (survivors.length === 0) {
@@ -108,11 +108,11 @@ async function findSurvivors(context: Context, lost: readonly string[]): Promise
     throw usage(`Unknown member ${unknown.join(", ")}; the members are ${names}`);
   }
   for (const { nodeId, name } of members) {
-    const answers = survivors.some(({ view }) => view.nodeId === nodeId);
-    if (answers && lost.includes(name)) {
+    const responses = survivors.some(({ view }) => view.nodeId === nodeId);
+    if (responses && lost.includes(name)) {
       throw new Exit(EXIT.conflict, `${name} is reachable: remove it from --lost`);
     }
-    if (answers || lost.includes(name)) continue;
+    if (responses || lost.includes(name)) continue;
     throw new Exit(
       EXIT.conflict,
       `${name} is unreachable: start it, or add it to --lost if its data is permanently lost`,

@@ -193,10 +193,10 @@ async function replicas(
     const words = `${copies ?? "?"} replicas per partition, ${active} active members`;
     return context.printResult({ copies, members: active }, words);
   }
-  const answer = await admin.setReplicationFactor(Number(copies), { force });
-  const { missing, survives } = answer;
+  const response = await admin.setReplicationFactor(Number(copies), { force });
+  const { missing, survives } = response;
   context.printResult(
-    answer,
+    response,
     `accepted: ${copies} replicas per partition, tolerating ${survives} lost node${
       survives === 1 ? "" : "s"
     }` + (missing === 0 ? "" : `; ${missing} of them are waiting for new members`),
@@ -272,13 +272,13 @@ function createNameLookup(view: ClusterView): (nodeId: string | undefined) => st
 async function listPartitions(context: Context): Promise<void> {
   await context.kv(); // Fails with a clear error if the cluster is unreachable.
   const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, LIST_TIMEOUT_MS) };
-  const answers = await queryAllNodes<ClusterView>(
+  const responses = await queryAllNodes<ClusterView>(
     asking,
     await discoverEndpoints(context),
     "/cluster",
   );
-  const views = answers.flatMap(({ body }) => body ?? []);
-  const newest = newestView(answers);
+  const views = responses.flatMap(({ body }) => body ?? []);
+  const newest = newestView(responses);
   if (newest === undefined) throw new Exit(EXIT.unavailable, "No node is reachable");
   const name = createNameLookup(newest);
   print(
@@ -312,22 +312,24 @@ interface HealthDocument {
 
 async function health(context: Context): Promise<void> {
   const endpoints = await discoverEndpoints(context);
-  const answers = await queryAllNodes<HealthDocument>(
+  const responses = await queryAllNodes<HealthDocument>(
     context,
     endpoints,
     "/health/ready",
   );
   print(
     context,
-    answers.map(({ endpoint, body, error, durationMs }) => ({
+    responses.map(({ endpoint, body, error, durationMs }) => ({
       endpoint: endpoint.url,
       ready: isHealthy(body) ? "yes" : "no",
       took: durationText(durationMs),
       reason: error ?? describeHealth(body),
     })),
   );
-  const bad = answers.filter(({ body }) => !isHealthy(body)).length;
-  if (bad > 0) throw new Exit(EXIT.unavailable, `${bad} of ${answers.length} nodes are not ready`);
+  const bad = responses.filter(({ body }) => !isHealthy(body)).length;
+  if (bad > 0) {
+    throw new Exit(EXIT.unavailable, `${bad} of ${responses.length} nodes are not ready`);
+  }
 }
 
 /** Reports whether a node is ready and has no health warning other than a slow disk. */
@@ -347,10 +349,10 @@ function describeHealth(health: HealthDocument | undefined): string {
 
 async function status(context: Context): Promise<void> {
   const endpoints = await discoverEndpoints(context);
-  const answers = await queryAllNodes<ClusterView>(context, endpoints, "/cluster");
+  const responses = await queryAllNodes<ClusterView>(context, endpoints, "/cluster");
   print(
     context,
-    answers.map(({ endpoint, body, error }) => {
+    responses.map(({ endpoint, body, error }) => {
       const data = body?.partitions.filter(({ partition }) => partition > 0);
       const sick = data?.filter(({ health }) => health !== "ok")
         .map(({ partition, health }) => `${partition}: ${health}`);
@@ -367,8 +369,8 @@ async function status(context: Context): Promise<void> {
       };
     }),
   );
-  const down = answers.filter(({ body }) => body === undefined).length;
+  const down = responses.filter(({ body }) => body === undefined).length;
   if (down > 0) {
-    throw new Exit(EXIT.unavailable, `${down} of ${answers.length} nodes did not respond`);
+    throw new Exit(EXIT.unavailable, `${down} of ${responses.length} nodes did not respond`);
   }
 }

@@ -43,11 +43,11 @@ export async function hashEndpoints(
 ): Promise<void> {
   const endpoints = await discoverEndpoints(context);
   const query = partition === undefined ? "" : `?partition=${partition}`;
-  const answers = await queryAllNodes<HashDocument>(context, endpoints, `/cluster/hash${query}`);
-  const silent = answers.filter(({ body }) => body === undefined);
+  const responses = await queryAllNodes<HashDocument>(context, endpoints, `/cluster/hash${query}`);
+  const silent = responses.filter(({ body }) => body === undefined);
   for (const { endpoint, error } of silent) context.note(`kv: ${endpoint.url}: ${error}`);
   const byPartition = new Map<number, ReplicaHash[]>();
-  for (const { endpoint, body } of answers) {
+  for (const { endpoint, body } of responses) {
     for (const { partition, applied, hash } of body?.partitions ?? []) {
       const replicas = byPartition.get(partition) ?? [];
       replicas.push({ endpoint, applied, hash });

@@ -177,7 +177,7 @@ class Import {
   readonly #options: ImportOptions;
   readonly #parts: CollectionWriter;
   /** Key of the collection that an earlier run left incomplete. */
-  readonly #begun: string | undefined;
+  readonly #started: string | undefined;
   /** Number of keys that `filler` does not count: those of earlier runs and large collections. */
   #otherCount: number;
   /** Pending part, which must be written after the operations in `filler`. */
@@ -199,7 +199,7 @@ class Import {
     this.filler = new BulkWriter(kv, context);
     this.#parts = new CollectionWriter(kv, context);
     this.#options = options;
-    this.#begun = state?.begun;
+    this.#started = state?.begun;
     this.#otherCount = this.#countOfExport = state?.count ?? 0;
   }
 
@@ -303,7 +303,7 @@ class Import {
   }
 
   async #addPart({ part, number }: PendingPart): Promise<void> {
-    const ifAbsent = this.#options.ifAbsent === true && keyText(part.key) !== this.#begun;
+    const ifAbsent = this.#options.ifAbsent === true && keyText(part.key) !== this.#started;
     try {
       const isAdded = await this.#parts.add(part, ifAbsent);
       if (!isAdded && part.part === 1) this.#skippedParts++;

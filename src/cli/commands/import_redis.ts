@@ -171,17 +171,17 @@ class RedisImport {
   /** Writes the queued keys. Throws `Exit` for the first key that failed. */
   async flush(): Promise<void> {
     this.#flushedMs = performance.now();
-    const refused: PutOperation[] = [];
+    const rejected: PutOperation[] = [];
     const isTooLarge = (operation: BatchOperation, { code }: PontoonError) => {
-      return code === "value-too-large" && refused.push(operation as PutOperation) > 0;
+      return code === "value-too-large" && rejected.push(operation as PutOperation) > 0;
     };
     await this.#filler.flush(isTooLarge);
     // An oversized value can get its whole request rejected, so retry each value individually.
-    for (const operation of refused.splice(0)) {
+    for (const operation of rejected.splice(0)) {
       this.#filler.add(operation, 0);
       await this.#filler.flush(isTooLarge);
     }
-    for (const operation of refused) await this.#putLong(operation, decodeCollection(operation));
+    for (const operation of rejected) await this.#putLong(operation, decodeCollection(operation));
   }
 
   /**

@@ -80,14 +80,14 @@ async function top(context: Context, _: string[], options: TopOptions): Promise<
       await context.pause(intervalMs);
       if (context.interrupted.aborted || out.isClosed) return;
       const now = await takeSample(context, kv, intervalMs);
-      const figures = computeStats(before, now);
+      const stats = computeStats(before, now);
       before = now;
-      history.push(figures);
+      history.push(stats);
       if (history.length > HISTORY_MAX) history.shift();
       if (live) draw(context, history);
-      else if (form === "json") context.printJson(figures);
-      else if (form === "raw") context.print(plainLine(figures));
-      else for (const line of screen(context, [figures])) context.print(line);
+      else if (form === "json") context.printJson(stats);
+      else if (form === "raw") context.print(plainLine(stats));
+      else for (const line of screen(context, [stats])) context.print(line);
     }
   } finally {
     if (live) out.write(LEAVE_SCREEN);

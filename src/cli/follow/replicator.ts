@@ -357,12 +357,12 @@ export class Replicator {
       await this.#step(() => {}, () => state.completeMs = undefined);
       return { before: writer.audited, damagedSince: writer.trackDamage() };
     };
-    let begun: Awaited<ReturnType<typeof begin>> | undefined;
+    let started: Awaited<ReturnType<typeof begin>> | undefined;
     for await (const batch of inBatches(this.#dumpSource(partition, index), isWanted)) {
-      begun ??= await begin();
+      started ??= await begin();
       await this.#step(() => writer.put(batch));
     }
-    const { before, damagedSince } = begun ?? await begin();
+    const { before, damagedSince } = started ?? await begin();
     for (const { partition: id, slots: ranges } of target.map.partitions) {
       if (!slots.values().some((slot) => hasSlot(ranges, slot))) continue;
       const isStale = (record: DumpedRecord) => isWanted(record) && record.revision <= before[id];

@@ -73,7 +73,7 @@ export class PrefixCache implements KvCache {
   /** Number of consecutive failed refreshes. */
   #failures = 0;
   /** Times at which the last refresh began and ended, if reads start the refreshes. */
-  #refreshBeganMs = 0;
+  #refreshStartedMs = 0;
   #refreshEndedMs = 0;
   readonly #onEnd: () => void;
   #contents = new CacheState();
@@ -107,7 +107,7 @@ export class PrefixCache implements KvCache {
     const copy = new PrefixCache(deps, prefix, options, onEnd);
     copy.#contents = await copy.#load(options.signal);
     if (copy.#stop !== undefined) copy.#polling = copy.#poll(copy.#stop.signal);
-    else copy.#refreshBeganMs = copy.#refreshEndedMs = performance.now();
+    else copy.#refreshStartedMs = copy.#refreshEndedMs = performance.now();
     return copy;
   }
 
@@ -295,8 +295,8 @@ export class PrefixCache implements KvCache {
   refreshIfDue(): Promise<void> | undefined {
     if (this.#stop !== undefined || this.#isOver) return undefined;
     const nowMs = performance.now();
-    if (nowMs - this.#refreshBeganMs <= this.#waitMs) return undefined;
-    this.#refreshBeganMs = nowMs;
+    if (nowMs - this.#refreshStartedMs <= this.#waitMs) return undefined;
+    this.#refreshStartedMs = nowMs;
     const refresh = this.#refresh().then(() => void (this.#refreshEndedMs = performance.now()));
     return Promise.race([refresh, this.#deps.alarms.sleep(REFRESH_WAIT_MS_MAX)]);
   }

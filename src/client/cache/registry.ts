@@ -48,18 +48,18 @@ export class CacheRegistry {
       if (entry !== undefined) return entry;
     }
     const since = this.ages.now();
-    const answer = await ask();
-    if (answer.status === 200) {
+    const response = await ask();
+    if (response.status === 200) {
       for (const copy of this.all) {
         copy.note(
           key,
-          () => decodeRawEntry(answer.text),
-          answer.applied,
+          () => decodeRawEntry(response.text),
+          response.applied,
           since,
         );
       }
     }
-    return entryOf(answer);
+    return entryOf(response);
   }
 
   /**

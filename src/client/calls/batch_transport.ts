@@ -50,9 +50,9 @@ export class BatchTransport {
   readonly #streams = new Map<string, NodeStreamState>();
   readonly #mayOpen: boolean;
 
-  constructor(parts: BatchTransportDeps) {
-    this.#deps = parts;
-    this.#mayOpen = parts.isPlain && canStream();
+  constructor(deps: BatchTransportDeps) {
+    this.#deps = deps;
+    this.#mayOpen = deps.isPlain && canStream();
   }
 
   /**

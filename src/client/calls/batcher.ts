@@ -81,8 +81,8 @@ class BatchedResponse implements CallResponse {
   /** The body exactly as the node sent it. */
   get text(): string {
     if (this.#parts[5] !== undefined) return this.#parts[5];
-    const answers = fieldSlices(this.#line).get("answers")!;
-    const { start } = elementSlices(this.#line, answers.start)[this.#index];
+    const responses = fieldSlices(this.#line).get("answers")!;
+    const { start } = elementSlices(this.#line, responses.start)[this.#index];
     const document = elementSlices(this.#line, start)[3];
     return this.#line.slice(document.start, document.end);
   }
@@ -116,8 +116,8 @@ class PendingCall {
     this.#forget = signal && onAbort(signal, () => this.fail(signal.reason));
   }
 
-  answer(answer: Settled): void {
-    this.#resolve(answer);
+  answer(response: Settled): void {
+    this.#resolve(response);
     this.#end(false);
   }
 
@@ -163,18 +163,18 @@ class CallBatch implements BatchReceiver {
     deps: BatcherDeps,
     calls: readonly PendingCall[],
     text: string,
-    patienceMs: number,
+    timeoutMs: number,
   ) {
     this.calls = calls;
     this.#lane = lane;
     this.#deps = deps;
     this.#open = calls.length;
     for (const one of calls) one.line = this;
-    this.#blockingTimer = deps.alarms.set(this.#sentMs + patienceMs, () => this.#unblockNext());
+    this.#blockingTimer = deps.alarms.set(this.#sentMs + timeoutMs, () => this.#unblockNext());
     this.#carried = deps.carrier.send(lane.url, text, calls.length, this);
   }
 
-  answered(answers: readonly (readonly unknown[])[], text: string): void {
+  answered(responses: readonly (readonly unknown[])[], text: string): void {
     const { calls } = this;
     if (calls.length === 0) return;
     const { node } = calls[0].attempt;
@@ -182,8 +182,8 @@ class CallBatch implements BatchReceiver {
       this.#lane.recordLatency(performance.now() - this.#sentMs);
     }
     let bestStatus = Infinity;
-    for (let i = 0; i < answers.length; i++) {
-      const parts = answers[i] as ResponseTuple;
+    for (let i = 0; i < responses.length; i++) {
+      const parts = responses[i] as ResponseTuple;
       const [place, status] = parts;
       bestStatus = Math.min(bestStatus, status);
       const one = calls[place];
@@ -200,10 +200,10 @@ class CallBatch implements BatchReceiver {
     if (!this.#lane.isForWaits) this.#unblockNext();
   }
 
-  refused(answer: CallResponse): void {
+  refused(response: CallResponse): void {
     const { calls } = this;
-    calls[0]?.attempt.node.recordResponse(answer.status, this.#sentMs, this.#lane.isForWaits);
-    for (const one of calls) if (!one.isOver) one.answer(answer);
+    calls[0]?.attempt.node.recordResponse(response.status, this.#sentMs, this.#lane.isForWaits);
+    for (const one of calls) if (!one.isOver) one.answer(response);
   }
 
   lost(error: unknown): void {
@@ -327,9 +327,9 @@ class NodeBatchQueue {
   #send(calls: readonly PendingCall[]): void {
     this.#unanswered++;
     // Bound the wait, so that a partition without a quorum does not block the others.
-    const patienceMs = this.isForWaits ? Infinity : Math.max(BLOCKING_MS_MIN, 2 * this.#usualMs);
+    const timeoutMs = this.isForWaits ? Infinity : Math.max(BLOCKING_MS_MIN, 2 * this.#usualMs);
     const text = `${this.#head}${calls.map(({ text }) => text).join()}]}`;
-    this.#underWay.add(new CallBatch(this, this.#deps, calls, text, patienceMs));
+    this.#underWay.add(new CallBatch(this, this.#deps, calls, text, timeoutMs));
   }
 
   /** Records the time until a batch's first response. */

@@ -74,7 +74,7 @@ interface Target {
 }
 const NOT_HEDGED: readonly PooledNode[] = [];
 
-const identity = (answer: CallResponse): CallResponse => answer;
+const identity = (response: CallResponse): CallResponse => response;
 
 /** Returns every partition that a write may change. */
 function listPartitions({ partition, partitions }: CallRequest): readonly number[] {
@@ -94,10 +94,10 @@ export class CallExecutor {
   /** Ends the calls of requests that have ended, whose tickets would block the session. */
   readonly #orphans = isRequestScoped() ? new OrphanReaper() : undefined;
 
-  constructor(parts: CallExecutorDeps) {
-    this.routing = parts.routing;
-    this.#deps = parts;
-    this.#sender = new Sender(parts, this.#applied);
+  constructor(deps: CallExecutorDeps) {
+    this.routing = deps.routing;
+    this.#deps = deps;
+    this.#sender = new Sender(deps, this.#applied);
   }
 
   /** Rejects new calls, and resolves when the calls in flight have finished. */
@@ -201,14 +201,14 @@ export class CallExecutor {
       for (;;) {
         if (isTooLate(call) || call.signal?.aborted) throw abortOrDeadlineError(call);
         const target = this.#choose(call);
-        let answer: CallResponse | undefined;
+        let response: CallResponse | undefined;
         try {
-          answer = await this.#sendAttempt(call, target);
-          if (this.#isDecided(call, target.node, answer)) return read(answer);
+          response = await this.#sendAttempt(call, target);
+          if (this.#isDecided(call, target.node, response)) return read(response);
         } catch (cause) {
           if (cause instanceof PontoonError) {
             // Without a response, this is an abort reason, whose outcome describes another call.
-            if (answer === undefined && isWrite(call.request)) call.outcome.recordEffect();
+            if (response === undefined && isWrite(call.request)) call.outcome.recordEffect();
             throw cause;
           }
           // A response that cannot be parsed, such as a proxy's error page, counts as lost.
@@ -357,25 +357,25 @@ export class CallExecutor {
   async #sendHedged(call: Call, target: Target): Promise<CallResponse> {
     const { alarms, hedgeAfterMs } = this.#deps;
     const nodes = [target.node, ...target.hedged];
-    let refusal: CallResponse | undefined;
+    let rejection: CallResponse | undefined;
     const askOne = async (node: PooledNode, signal: AbortSignal) => {
-      let answer: CallResponse;
+      let response: CallResponse;
       try {
-        answer = await this.#sender.send(call, node, true, signal, performance.now());
+        response = await this.#sender.send(call, node, true, signal, performance.now());
       } catch (error) {
         if (!signal.aborted) this.#markNodeFailed(call, node);
         throw error;
       }
       target.node = node;
-      if (classifyResponse(answer, false).kind !== "retry") return answer;
-      refusal = answer;
+      if (classifyResponse(response, false).kind !== "retry") return response;
+      rejection = response;
       throw new Error("rejected");
     };
     try {
       return await hedge(nodes, hedgeAfterMs!, alarms, askOne, call.signal);
     } catch (error) {
-      if (refusal === undefined || call.signal?.aborted) throw error;
-      return refusal;
+      if (rejection === undefined || call.signal?.aborted) throw error;
+      return rejection;
     }
   }
 
@@ -404,16 +404,16 @@ export class CallExecutor {
    * Returns whether the response is definitive, and otherwise prepares the retry. Throws a
    * permanent error.
    */
-  #isDecided(call: Call, node: PooledNode, answer: CallResponse): boolean {
+  #isDecided(call: Call, node: PooledNode, response: CallResponse): boolean {
     const { request } = call;
-    const verdict = request.judge?.(answer) ?? classifyResponse(answer, isWrite(request));
+    const verdict = request.judge?.(response) ?? classifyResponse(response, isWrite(request));
     if (verdict.kind !== "decided") {
       call.waitMs = this.#handleErrorResponse(call, node, verdict);
       return false;
     }
     // Parse a write's response here, where a failure still leads to a retry and has an outcome.
-    if (isWrite(request)) void answer.document;
-    if (request.partition !== undefined) this.noteApplied(request.partition, answer.applied);
+    if (isWrite(request)) void response.document;
+    if (request.partition !== undefined) this.noteApplied(request.partition, response.applied);
     return true;
   }
 

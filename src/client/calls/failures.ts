@@ -25,8 +25,8 @@ export function checkedTimeoutMs(timeoutMs: number): number {
  */
 export function isTooLate({ startedMs, deadlineMs, nowMs, lastError, outcome }: Call): boolean {
   const leftMs = deadlineMs - nowMs;
-  const wasRefused = lastError instanceof PontoonError && lastError.code !== "not-leader";
-  if (outcome.value === "unknown" || !wasRefused) return leftMs < 1;
+  const wasRejected = lastError instanceof PontoonError && lastError.code !== "not-leader";
+  if (outcome.value === "unknown" || !wasRejected) return leftMs < 1;
   return leftMs < Math.min(2 * GRACE_MS, (deadlineMs - startedMs) / 4);
 }
 

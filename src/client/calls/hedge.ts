@@ -36,10 +36,10 @@ export function hedge<Candidate, Answer>(
       if (next === candidates.length) return;
       const controller = new AbortController();
       controllers.push(controller);
-      ask(candidates[next++], controller.signal).then((answer) => {
+      ask(candidates[next++], controller.signal).then((response) => {
         end();
         for (const other of controllers) if (other !== controller) other.abort();
-        resolve(answer);
+        resolve(response);
       }, (error) => {
         if (++failed === candidates.length) {
           end();

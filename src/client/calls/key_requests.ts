@@ -27,11 +27,11 @@ export function readRequest(routing: Routing, key: Key, options: ReadOptions): C
 
 export function decodeGetResponse<T>(
   key: Key,
-  answer: CallResponse,
+  response: CallResponse,
   options: JsonOptions,
 ): EntryMaybe<T> {
-  if (answer.status === 404) return { key, value: null, revision: 0 };
-  return readEntry<T>(() => answer.text, answer.document as RecordDocument, options, key);
+  if (response.status === 404) return { key, value: null, revision: 0 };
+  return readEntry<T>(() => response.text, response.document as RecordDocument, options, key);
 }
 
 /** Builds `PUT /key`. Throws `TypeError` or `RangeError`. */

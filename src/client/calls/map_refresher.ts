@@ -37,16 +37,16 @@ export class MapRefresher {
    * and probes are then neither joined nor awaited.
    */
   readonly #stop = isRequestScoped() ? undefined : new AbortController();
-  #askedMs = -Infinity;
+  #requestedMs = -Infinity;
   #closed = false;
 
-  constructor(parts: MapRefresherDeps) {
-    this.#deps = parts;
+  constructor(deps: MapRefresherDeps) {
+    this.#deps = deps;
   }
 
   /** Fetches the map, or joins the refresh in flight. Rejects if no node returns a map. */
   refresh(signal?: AbortSignal): Promise<void> {
-    this.#askedMs = performance.now();
+    this.#requestedMs = performance.now();
     if (this.#stop === undefined) return this.#refresh(signal);
     return this.#inFlight ??= this.#refresh(signal).finally(() => this.#inFlight = undefined);
   }
@@ -80,7 +80,7 @@ export class MapRefresher {
    */
   hint(epoch = Infinity): void {
     if (this.#closed || epoch <= this.#deps.routing.epoch || this.#inFlight !== undefined) return;
-    if (performance.now() - this.#askedMs < REFRESH_INTERVAL_MS_MIN) return;
+    if (performance.now() - this.#requestedMs < REFRESH_INTERVAL_MS_MIN) return;
     this.refresh().catch((error) =>
       this.#deps.hooks.log?.("debug", "failed to refresh cluster map", { error: String(error) })
     );
@@ -88,7 +88,7 @@ export class MapRefresher {
 
   /** Refreshes the map in the background if it is old. Runs at the start of every call. */
   touch(nowMs: number): void {
-    if (nowMs - this.#askedMs > REFRESH_AFTER_MS) this.hint();
+    if (nowMs - this.#requestedMs > REFRESH_AFTER_MS) this.hint();
   }
 
   /** Stops refreshing, and resolves when no request is in flight. */
@@ -129,15 +129,15 @@ export class MapRefresher {
   async #fetchMap(node: PooledNode, signal?: AbortSignal): Promise<ClusterDocument> {
     const startedMs = performance.now();
     try {
-      const answer = await attempt(this.#deps.fetch, this.#deps.alarms, `${node.url}/cluster`, {
+      const response = await attempt(this.#deps.fetch, this.#deps.alarms, `${node.url}/cluster`, {
         method: "GET",
         headers: {},
         body: undefined,
         deadlineMs: startedMs + REQUEST_TIMEOUT_MS,
         signal,
       });
-      if (answer.status !== 200) throw decodeError(answer, false);
-      const document = answer.document as ClusterDocument;
+      if (response.status !== 200) throw decodeError(response, false);
+      const document = response.document as ClusterDocument;
       if (!Array.isArray(document.members) || !Array.isArray(document.routing)) {
         throw new TypeError(
           `${node.url}/cluster did not return a cluster map: is it a Pontoon node?`,

@@ -65,9 +65,9 @@ function isGatewayError({ status, problem }: PontoonError): boolean {
 /**
  * Returns the problem details of a response, or an empty object if the body is not a JSON object.
  */
-function parseProblem(answer: CallResponse): Record<string, unknown> {
+function parseProblem(response: CallResponse): Record<string, unknown> {
   try {
-    const { document } = answer;
+    const { document } = response;
     if (typeof document === "object" && document !== null) {
       return document as Record<string, unknown>;
     }
@@ -81,11 +81,11 @@ function parseProblem(answer: CallResponse): Record<string, unknown> {
  * Converts an error response to a `PontoonError`. `write` is whether the request can have an
  * effect.
  */
-export function decodeError(answer: CallResponse, write: boolean): PontoonError {
-  const problem = parseProblem(answer);
-  const { status } = answer;
+export function decodeError(response: CallResponse, write: boolean): PontoonError {
+  const problem = parseProblem(response);
+  const { status } = response;
   const code = typeof problem.code === "string" ? problem.code : "unexpected-answer";
-  const detail = typeof problem.detail === "string" ? problem.detail : answer.text.slice(0, 200);
+  const detail = typeof problem.detail === "string" ? problem.detail : response.text.slice(0, 200);
   // A gateway's JSON error may also have a `code`, but Pontoon's errors always have an `outcome`.
   const isForeign = code === "unexpected-answer" || problem.outcome === undefined;
   // A response that is not from Pontoon, or a discarded result, proves nothing about the write.
@@ -103,16 +103,16 @@ export function decodeError(answer: CallResponse, write: boolean): PontoonError 
 }
 
 /** Returns whether the response is a 404 for a missing key, as opposed to an unknown route. */
-function isAbsence(answer: CallResponse): boolean {
-  return answer.status === 404 && parseProblem(answer).code === "not-found";
+function isAbsence(response: CallResponse): boolean {
+  return response.status === 404 && parseProblem(response).code === "not-found";
 }
 
 /** Classifies a response. `write` is whether the request can have an effect. */
-export function classifyResponse(answer: CallResponse, write: boolean): RetryDecision {
-  const { status } = answer;
+export function classifyResponse(response: CallResponse, write: boolean): RetryDecision {
+  const { status } = response;
   if (status >= 200 && status < 300) return DECIDED;
-  if (status === 412 || isAbsence(answer)) return DECIDED;
-  const error = decodeError(answer, write);
+  if (status === 412 || isAbsence(response)) return DECIDED;
+  const error = decodeError(response, write);
   const { code, problem } = error;
   if (status === 421 && typeof problem?.leader === "string") {
     const epoch = typeof problem.epoch === "number" ? problem.epoch : 0;
@@ -120,10 +120,10 @@ export function classifyResponse(answer: CallResponse, write: boolean): RetryDec
   }
   if (ELSEWHERE_CODES.has(code)) return { kind: "retry", where: "other", waitMs: 0, error };
   if (isGatewayError(error)) {
-    return { kind: "retry", where: "other", waitMs: answer.retryAfterMs, error };
+    return { kind: "retry", where: "other", waitMs: response.retryAfterMs, error };
   }
   if (status === 429 || status === 503) {
-    return { kind: "retry", where: "same", waitMs: answer.retryAfterMs, error };
+    return { kind: "retry", where: "same", waitMs: response.retryAfterMs, error };
   }
   if (code === "body-timeout" || code === "body-incomplete") {
     return { kind: "retry", where: "same", waitMs: 0, error };

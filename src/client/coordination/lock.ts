@@ -93,11 +93,11 @@ export async function acquire(
 ): Promise<Lease> {
   if (isBlob(value)) value = await value.arrayBuffer();
   const { signal, timeoutMs = Infinity } = options;
-  const patience = new AbortController();
+  const timeout = new AbortController();
   const outcome = new CallOutcome();
-  const isOver = () => patience.abort(lockHeldError(kind, name, outcome));
+  const isOver = () => timeout.abort(lockHeldError(kind, name, outcome));
   const stopTimer = setLongTimer(isOver, timeoutMs);
-  const limit = signal === undefined ? patience.signal : AbortSignal.any([signal, patience.signal]);
+  const limit = signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]);
   const prefix = coordinationPrefix(kind, name);
   const callTimeoutMs = options.timeoutMs && Math.min(options.timeoutMs, TIMEOUT_MS_MAX);
   try {
@@ -167,16 +167,16 @@ export async function* leaders<T>(
   const watch = kv.watch({ prefix }, { signal });
   try {
     await watch.ready;
-    const news = async () => leaderOf(await listWaiters<T>(kv, prefix, { signal }));
-    let now = await news();
+    const updates = async () => leaderOf(await listWaiters<T>(kv, prefix, { signal }));
+    let now = await updates();
     yield now;
-    let told = now?.token;
+    let reported = now?.token;
     for await (const event of watch) {
       // An update of an existing entry does not change the leader.
       if (event.type === "put" && event.createRevision !== event.revision) continue;
-      now = await news();
-      if (now?.token !== told) yield now;
-      told = now?.token;
+      now = await updates();
+      if (now?.token !== reported) yield now;
+      reported = now?.token;
     }
   } catch (error) {
     // An abort ends the iteration without an error.

@@ -24,7 +24,7 @@ export async function waitForTurn(
 ): Promise<WaitResult> {
   if (!caller.routing.takesCalls) return "unable";
   const route = `/${kind}/wait`;
-  const answer = await caller.call({
+  const response = await caller.call({
     method: "POST",
     route,
     target: route,
@@ -34,5 +34,5 @@ export async function waitForTurn(
     kind: "read",
     waitMs: WAIT_MS,
   }, { signal, timeoutMs: 2 * WAIT_MS });
-  return (answer.document as { front: boolean }).front ? "front" : "waiting";
+  return (response.document as { front: boolean }).front ? "front" : "waiting";
 }

@@ -165,10 +165,10 @@ export async function waitUntilHead(
   const given = AbortSignal.any([signal, heartbeat.signal]);
   for (let isNext = isFirst; !isNext;) {
     try {
-      const answer = await ask(given);
-      isNext = answer === "front" ||
-        answer === "unable" && await isHead(place, { signal: given });
-      if (answer === "unable" && !isNext) await pause();
+      const response = await ask(given);
+      isNext = response === "front" ||
+        response === "unable" && await isHead(place, { signal: given });
+      if (response === "unable" && !isNext) await pause();
     } catch (error) {
       if (error instanceof PontoonError && error.code === "no-lease") heartbeat.lose(GONE);
       // Keep waiting after a retryable error, for as long as the entry is renewed.

@@ -53,7 +53,7 @@ export async function* readItemPages<T>(
   const { pageSize = 10_000, after } = options;
   const moment = selectSnapshot(options);
   for (let next: string | null = after ?? ""; next !== null;) {
-    const answer = await caller.call({
+    const response = await caller.call({
       method: "GET",
       route: "/key",
       target: withQuery(keyTarget(latin1), [
@@ -65,21 +65,21 @@ export async function* readItemPages<T>(
       key: latin1,
       kind: "read",
     }, options);
-    if (answer.status === 404) return;
-    if (answer.status === 412) {
+    if (response.status === 404) return;
+    if (response.status === 412) {
       throw new PontoonError(
         "Cannot continue: the list changed since the previous page. Read it again",
         {
           code: "condition-failed",
           outcome: "none",
           retryable: false,
-          status: answer.status,
+          status: response.status,
         },
       );
     }
-    const document = answer.document as RecordDocument & { readonly next: string | null };
+    const document = response.document as RecordDocument & { readonly next: string | null };
     next = document.next;
-    yield { ...readEntry<T>(() => answer.text, document, options, key), next };
+    yield { ...readEntry<T>(() => response.text, document, options, key), next };
   }
 }
 
@@ -92,7 +92,7 @@ export async function addItems(
 ): Promise<SetResult | Conflict> {
   checkOptions(options, OPTIONS.set);
   const latin1 = latin1OfKey(key);
-  const answer = await caller.call({
+  const response = await caller.call({
     method: "POST",
     route: "/key/items",
     target: withQuery(keyTarget(latin1, "/items"), [["ttl", ttlText(options.ttlMs)]]),
@@ -102,5 +102,5 @@ export async function addItems(
     key: latin1,
     kind: "session",
   }, options);
-  return decodeSetResult(answer);
+  return decodeSetResult(response);
 }

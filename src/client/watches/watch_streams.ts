@@ -75,7 +75,7 @@ export class WatchStreams {
   }
 
   /** Joins the node's shared stream, or opens a new stream. */
-  async #open(node: PooledNode, wish: WatchRequest, signal: AbortSignal): Promise<Inbox> {
+  async #open(node: PooledNode, options: WatchRequest, signal: AbortSignal): Promise<Inbox> {
     for (;;) {
       const shared = this.#streams.get(node);
       if (shared === undefined) {
@@ -85,12 +85,12 @@ export class WatchStreams {
           if (this.#streams.get(node) === stream) this.#streams.delete(node);
         });
         if (!isAlone) this.#streams.set(node, stream);
-        const inbox = await stream.begin(wish, isAlone ? undefined : this.#newName(), signal);
+        const inbox = await stream.begin(options, isAlone ? undefined : this.#newName(), signal);
         if (inbox !== undefined) return inbox;
         this.#aloneUntilMs.set(node, performance.now() + MULTIPLEX_RETRY_MS);
         continue;
       }
-      const inbox = await shared.join(wish, this.#newName());
+      const inbox = await shared.join(options, this.#newName());
       if (inbox !== undefined) return inbox;
       if (this.#streams.get(node) !== shared) continue;
       // The address probably balances over several nodes, so the stream cannot be joined.
@@ -196,13 +196,13 @@ class Stream {
    * error.
    */
   async begin(
-    wish: WatchRequest,
+    options: WatchRequest,
     name: string | undefined,
     signal: AbortSignal,
   ): Promise<Inbox | undefined> {
     const headers: Record<string, string> = { accept: "text/event-stream" };
-    if (wish.after !== undefined) headers["last-event-id"] = wish.after;
-    const query = name === undefined ? wish.query : `${wish.query}&name=${name}`;
+    if (options.after !== undefined) headers["last-event-id"] = options.after;
+    const query = name === undefined ? options.query : `${options.query}&name=${name}`;
     const abort = () => this.#connection.abort(signal.reason);
     signal.addEventListener("abort", abort, { once: true });
     const alarm = this.#armSilenceTimer();
@@ -227,7 +227,7 @@ class Stream {
     } finally {
       this.#alarms.cancel(alarm);
       signal.removeEventListener("abort", abort);
-      if (this.#inboxes.size === 0) this.#over();
+      if (this.#inboxes.size === 0) this.#finish();
     }
   }
 
@@ -235,17 +235,19 @@ class Stream {
    * Adds a watch, or returns undefined if this stream cannot take it. Throws the node's rejection
    * or the connection error.
    */
-  async join(wish: WatchRequest, name: string): Promise<Inbox | undefined> {
+  async join(options: WatchRequest, name: string): Promise<Inbox | undefined> {
     const id = await this.#id;
     // A connection error affects every waiting watch, but a rejection applies only to the first.
     if (this.#failure !== undefined) throw this.#failure;
     if (id === undefined || this.#isOver) return undefined;
     const inbox = this.#add(name);
     try {
-      const after = wish.after === undefined ? "" : `&after=${encodeURIComponent(wish.after)}`;
+      const after = options.after === undefined
+        ? ""
+        : `&after=${encodeURIComponent(options.after)}`;
       const response = await this.#sendControl(
         "POST",
-        `stream=${id}&name=${name}&${wish.query}${after}`,
+        `stream=${id}&name=${name}&${options.query}${after}`,
       );
       if (response.status === 204) return inbox;
       const error = await readRejection(response);
@@ -291,13 +293,13 @@ class Stream {
   #drop(name: string): boolean {
     const was = this.#inboxes.delete(name);
     if (was && this.#inboxes.size === 0) {
-      this.#over();
+      this.#finish();
       this.#connection.abort(new StreamEnd("all watches were closed"));
     }
     return was;
   }
 
-  #over(): void {
+  #finish(): void {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#named(undefined);
@@ -328,17 +330,19 @@ class Stream {
           end = new StreamEnd(`${this.#node.url} closed the stream`);
           break;
         }
-        for (const event of parser.push(decoder.decode(value, { stream: true }))) this.#pass(event);
+        for (const event of parser.push(decoder.decode(value, { stream: true }))) {
+          this.#dispatch(event);
+        }
       }
     } catch (error) {
       const { signal } = this.#connection;
       end = signal.aborted ? signal.reason : error;
     }
     for (const inbox of this.#inboxes.values()) inbox.close(end);
-    this.#over();
+    this.#finish();
   }
 
-  #pass(event: ServerEvent): void {
+  #dispatch(event: ServerEvent): void {
     const name = event.watch ?? "";
     const inbox = this.#inboxes.get(name) ??
       (event.watch === undefined ? [...this.#inboxes.values()][0] : undefined);

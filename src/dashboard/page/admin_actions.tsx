@@ -146,14 +146,14 @@ export function ActionList(
   return (
     <div class="verbs">
       <span class="dim">{props.title}</span>
-      {props.verbs.map((verb) => (
+      {props.verbs.map((operation) => (
         <button
           type="button"
-          key={verb.confirm + verb.label}
-          class={verb.danger ? "danger-text" : ""}
-          onClick={() => props.onPick(verb)}
+          key={operation.confirm + operation.label}
+          class={operation.danger ? "danger-text" : ""}
+          onClick={() => props.onPick(operation)}
         >
-          {verb.label}
+          {operation.label}
         </button>
       ))}
     </div>

@@ -207,8 +207,8 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
   const last = live.history.samples.at(-1)?.lines;
   const writes = last === undefined ? undefined : last.put.perSecond + last.other.perSecond;
   const reads = last === undefined ? undefined : last.get.perSecond + last.scan.perSecond;
-  const told = view.partitions.filter(({ keys }) => keys !== undefined);
-  const keys = told.reduce((sum, row) => sum + row.keys!, 0);
+  const reported = view.partitions.filter(({ keys }) => keys !== undefined);
+  const keys = reported.reduce((sum, row) => sum + row.keys!, 0);
   const alive = view.members.filter(({ isSelf, reachable, status }) =>
     isSelf || (reachable && status === "alive")
   );
@@ -216,7 +216,7 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
   const led = data.filter(({ leader }) =>
     leader !== undefined && alive.includes(view.members[leader])
   );
-  const figures: readonly (readonly [string, string, string])[] = [
+  const stats: readonly (readonly [string, string, string])[] = [
     [
       "Nodes",
       `${alive.length}`,
@@ -230,15 +230,15 @@ function Figures({ live, view }: { live: Live; view: DashboardView }) {
     ],
     [
       "Keys",
-      told.length === 0 ? "–" : short(keys),
-      told.length < data.length ? "partial count" : "total",
+      reported.length === 0 ? "–" : short(keys),
+      reported.length < data.length ? "partial count" : "total",
     ],
     ["Writes", writes === undefined ? "–" : short(writes), "per second"],
     ["Reads", reads === undefined ? "–" : short(reads), "per second"],
   ];
   return (
     <dl class="headline">
-      {figures.map(([name, value, note]) => (
+      {stats.map(([name, value, note]) => (
         <div key={name}>
           <dt>{name}</dt>
           <dd>

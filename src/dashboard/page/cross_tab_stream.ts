@@ -41,10 +41,10 @@ export async function* sharedEvents(
   const hide = () => document.hidden && end();
   signal.addEventListener("abort", end);
   document.addEventListener("visibilitychange", hide);
-  const tell = (message: Message) => channel.postMessage(message);
+  const report = (message: Message) => channel.postMessage(message);
   try {
     while (!stop.signal.aborted) {
-      yield* relayedEvents(channel, stop.signal, tell);
+      yield* relayedEvents(channel, stop.signal, report);
       if (stop.signal.aborted) return;
       const reading = new AbortController();
       const yieldTo = () => reading.abort();
@@ -52,7 +52,7 @@ export async function* sharedEvents(
       stop.signal.addEventListener("abort", yieldTo);
       channel.onmessage = ({ data }: MessageEvent<Message>) => {
         const first = data.kind === "ask" ? whole() : undefined;
-        if (first !== undefined) tell({ kind: "event", from: own, event: first });
+        if (first !== undefined) report({ kind: "event", from: own, event: first });
         // Two tabs are reading concurrently. The lower ID wins.
         if (data.kind !== "event" || data.from > own) return;
         hasOther = true;
@@ -60,7 +60,7 @@ export async function* sharedEvents(
       };
       try {
         for await (const event of events(path, reading.signal)) {
-          tell({ kind: "event", from: own, event });
+          report({ kind: "event", from: own, event });
           yield event;
         }
         return;
@@ -69,7 +69,7 @@ export async function* sharedEvents(
       } finally {
         stop.signal.removeEventListener("abort", yieldTo);
         yieldTo();
-        if (!hasOther) tell({ kind: "bye" });
+        if (!hasOther) report({ kind: "bye" });
       }
     }
   } finally {
@@ -83,7 +83,7 @@ export async function* sharedEvents(
 async function* relayedEvents(
   channel: BroadcastChannel,
   signal: AbortSignal,
-  tell: (message: Message) => void,
+  report: (message: Message) => void,
 ): AsyncGenerator<ServerEvent> {
   const waiting: ServerEvent[] = [];
   let isOver = false;
@@ -102,15 +102,15 @@ async function* relayedEvents(
   signal.addEventListener("abort", end);
   try {
     while (!isOver) {
-      let patienceMs = READER_TIMEOUT_MS;
+      let timeoutMs = READER_TIMEOUT_MS;
       if (isLeft) {
         isLeft = false;
-        tell({ kind: "ask" });
+        report({ kind: "ask" });
         // Add jitter so that tabs that lost the same reader do not all take over together.
-        patienceMs = REPLY_TIMEOUT_MS * (0.5 + Math.random() / 2);
+        timeoutMs = REPLY_TIMEOUT_MS * (0.5 + Math.random() / 2);
       }
       if (waiting.length === 0) {
-        const timer = setTimeout(end, patienceMs);
+        const timer = setTimeout(end, timeoutMs);
         await new Promise<void>((resolve) => wake = resolve);
         clearTimeout(timer);
       }

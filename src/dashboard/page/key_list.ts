@@ -124,14 +124,14 @@ export class KeyList {
       ...(cursor === undefined ? {} : { cursor }),
     });
     try {
-      const answer = await callJson<KeysAnswer>(`/keys?${query}`, { signal: run.signal });
+      const response = await callJson<KeysAnswer>(`/keys?${query}`, { signal: run.signal });
       const seenMs = Date.now();
-      this.keys = answer.keys.map((record) => ({ ...record, seenMs }));
+      this.keys = response.keys.map((record) => ({ ...record, seenMs }));
       this.#cursor = cursor;
-      this.#next = answer.cursor;
+      this.#next = response.cursor;
       this.error = "";
       this.beyond = undefined;
-      this.#watch(answer.watchCursor, run.signal);
+      this.#watch(response.watchCursor, run.signal);
       this.#countAll(run.signal);
     } catch (error) {
       if (run.signal.aborted) return;

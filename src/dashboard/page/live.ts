@@ -7,7 +7,7 @@ import { ApiError, errorText } from "./client.ts";
 import { sharedEvents } from "./cross_tab_stream.ts";
 import { MetricsHistory } from "./metrics_history.ts";
 
-/** Connection state. `refused` needs a valid token; `lost` is retried indefinitely. */
+/** Connection state. `rejected` needs a valid token; `lost` is retried indefinitely. */
 type Connection = "connecting" | "live" | "lost" | "refused";
 
 const EVENTS_PATH = "/dashboard/events";
@@ -78,8 +78,8 @@ export class Live {
       this.#lost("the node closed the stream");
     } catch (error) {
       if (signal.aborted) return;
-      const refused = error instanceof ApiError && (error.status === 401 || error.status === 403);
-      if (refused) this.#become("refused", errorText(error));
+      const rejected = error instanceof ApiError && (error.status === 401 || error.status === 403);
+      if (rejected) this.#become("refused", errorText(error));
       else this.#lost(stream.signal.aborted ? "the stream timed out" : errorText(error));
     } finally {
       clearTimeout(silence);
@@ -146,8 +146,8 @@ export class Live {
   /**
    * Estimates the remaining time of a move's current transfer. Returns undefined without a rate.
    */
-  moveLeftMs(partition: number, beganEpoch: number, isBytes: boolean): number | undefined {
-    const known = this.#moves.get(`${partition} ${beganEpoch} ${isBytes}`);
+  moveLeftMs(partition: number, startedEpoch: number, isBytes: boolean): number | undefined {
+    const known = this.#moves.get(`${partition} ${startedEpoch} ${isBytes}`);
     if (known?.perSecond === undefined || known.perSecond <= 0) return undefined;
     return 1000 * known.left / known.perSecond;
   }

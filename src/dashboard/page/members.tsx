@@ -180,11 +180,11 @@ export function Members({ view }: { view: DashboardView }) {
 
 function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: () => void }) {
   const { view, member, onClose } = props;
-  const [verb, setVerb] = useState<AdminAction | undefined>(undefined);
+  const [operation, setOperation] = useState<AdminAction | undefined>(undefined);
   return (
     <Dialog title={member.name} onClose={onClose}>
-      {verb !== undefined
-        ? <Confirm verb={verb} onBack={() => setVerb(undefined)} onDone={onClose} />
+      {operation !== undefined
+        ? <Confirm verb={operation} onBack={() => setOperation(undefined)} onDone={onClose} />
         : (
           <div>
             <dl class="facts">
@@ -207,7 +207,7 @@ function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: ()
             <ActionList
               title="Actions"
               verbs={memberActions(view, member)}
-              onPick={setVerb}
+              onPick={setOperation}
             />
           </div>
         )}

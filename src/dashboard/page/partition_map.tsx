@@ -213,7 +213,7 @@ function PartitionCard(
   props: { live: Live; view: DashboardView; row: PartitionRow; onClose: () => void },
 ) {
   const { live, view, row, onClose } = props;
-  const [verb, setVerb] = useState<AdminAction | undefined>(undefined);
+  const [operation, setOperation] = useState<AdminAction | undefined>(undefined);
   const [from, setFrom] = useState("");
   const { partition, replicas, leader } = row;
   const isData = partition !== 0;
@@ -228,8 +228,8 @@ function PartitionCard(
   const load = live.loads.get(partition);
   return (
     <Dialog title={partitionTitle(partition)} onClose={onClose}>
-      {verb !== undefined
-        ? <Confirm verb={verb} onBack={() => setVerb(undefined)} onDone={onClose} />
+      {operation !== undefined
+        ? <Confirm verb={operation} onBack={() => setOperation(undefined)} onDone={onClose} />
         : (
           <div>
             <dl class="facts">
@@ -279,7 +279,7 @@ function PartitionCard(
                 <ActionList
                   title="Transfer leadership to"
                   verbs={candidates.map(({ name }) => transferAction(partition, leaderName, name))}
-                  onPick={setVerb}
+                  onPick={setOperation}
                 />
                 {targets.length === 0 ? null : (
                   <div class="verbs">
@@ -300,7 +300,7 @@ function PartitionCard(
                   <ActionList
                     title="to"
                     verbs={targets.map(({ name }) => moveAction(partition, from, name))}
-                    onPick={setVerb}
+                    onPick={setOperation}
                   />
                 )}
               </div>

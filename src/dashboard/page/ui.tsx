@@ -11,13 +11,13 @@ import type { Live } from "./live.ts";
 export function useLive(live: Live): void {
   const [, redraw] = useState(0);
   useEffect(() => {
-    let asked = false;
+    let requested = false;
     return live.subscribe(() => {
-      if (asked) return;
-      asked = true;
+      if (requested) return;
+      requested = true;
       // `requestAnimationFrame` does not run in a background tab, whose title must still update.
       queueMicrotask(() => {
-        asked = false;
+        requested = false;
         redraw((count: number) => count + 1);
       });
     });

@@ -19,7 +19,7 @@ type By = string | null;
 export class Audit {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #refusals = new LogRateLimiter();
+  readonly #rejections = new LogRateLimiter();
 
   constructor(clock: Clock, log: Log) {
     this.#clock = clock;
@@ -32,14 +32,14 @@ export class Audit {
    */
   logOperation(by: By, path: string, document: unknown, status: number): void {
     const text = JSON.stringify(document);
-    const asked = text.length <= DOCUMENT_LENGTH_MAX
+    const requested = text.length <= DOCUMENT_LENGTH_MAX
       ? document
       : text.slice(0, DOCUMENT_LENGTH_MAX);
     this.#log.log("info", "admin verb", {
       event: "admin.executed",
       by,
       path,
-      document: asked,
+      document: requested,
       status,
     });
   }
@@ -49,7 +49,7 @@ export class Audit {
    * trigger it.
    */
   logRejection(by: By, method: string, path: string, status: number): void {
-    const left = this.#refusals.take(this.#clock.monotonicMs());
+    const left = this.#rejections.take(this.#clock.monotonicMs());
     if (left === undefined) return;
     this.#log.log("warn", "admin verb refused", {
       event: "admin.rejected",

@@ -206,12 +206,12 @@ export class BackupRoutes {
     }
   }
 
-  #streamDump(kept: RetainedDump, wish: CopyQuery, probe: Probe | undefined): Response {
+  #streamDump(kept: RetainedDump, options: CopyQuery, probe: Probe | undefined): Response {
     const { clock, log } = this.#options;
     const { source } = kept;
     // A client that resumes has lost its previous connection, even if this node has not noticed.
     kept.stream?.abort("the copy was resumed by another request");
-    const blocks = dumpBlocks(source, { ...wish, probes: probe !== undefined });
+    const blocks = dumpBlocks(source, { ...options, probes: probe !== undefined });
     const stream: DumpStream = new DumpStream(clock, log, blocks, this.#isBusy, (isWhole) => {
       if (kept.stream !== stream) return;
       kept.stream = undefined;

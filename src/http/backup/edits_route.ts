@@ -61,12 +61,12 @@ export async function replayEdits(
     then: [{ kind: "edit", key, contentType, isNew: false, edits, expiry }],
     else: [],
   };
-  const answer = await service.write(command, undefined, options);
-  if (!answer.ok) return fail(answer);
-  const { result } = answer.applied;
+  const response = await service.write(command, undefined, options);
+  if (!response.ok) return fail(response);
+  const { result } = response.applied;
   if (result.kind === "txn") {
     return Response.json({ revision: result.succeeded ? result.revision : null });
   }
   const isMisfit = result.kind === "txn-failed" && result.error === "no-such-items";
-  return isMisfit ? Response.json({ revision: null }) : renderWrite(answer, key);
+  return isMisfit ? Response.json({ revision: null }) : renderWrite(response, key);
 }

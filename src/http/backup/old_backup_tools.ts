@@ -40,12 +40,12 @@ export class OldBackupTools {
   /** Records that `client` starts a dump. Returns "refuse", the probe to send, or undefined. */
   begin(client: string, partition: PartitionId): "refuse" | Probe | undefined {
     const name = `${partition} ${client}`;
-    const beganMs = this.#clock.monotonicMs();
+    const startedMs = this.#clock.monotonicMs();
     const last = this.#attempts.get(name);
     this.#attempts.delete(name);
-    const isRepeated = last !== undefined && beganMs - last.beganMs < ATTEMPT_MS_MAX;
+    const isRepeated = last !== undefined && startedMs - last.beganMs < ATTEMPT_MS_MAX;
     if (isRepeated && last.hasFailedProbe) return "refuse";
-    const attempt: Attempt = { beganMs, hasFailedProbe: false };
+    const attempt: Attempt = { beganMs: startedMs, hasFailedProbe: false };
     this.#attempts.set(name, attempt);
     if (this.#attempts.size > ATTEMPTS_MAX) {
       this.#attempts.delete(this.#attempts.keys().next().value!);

@@ -38,13 +38,15 @@ export class BatchReads {
   /** Reads all keys together. Returns undefined if the results exceed `sizeBytesMax`. */
   async readAll(sizeBytesMax: number): Promise<readonly (ReadResponse | Failure)[] | undefined> {
     if (this.#keys.length === 0) return [];
-    const answers = await this.#readMany(this.#keys, sizeBytesMax);
+    const responses = await this.#readMany(this.#keys, sizeBytesMax);
     // The partitions count stored bytes, and a compressed value may expand a thousandfold.
     let plainBytes = 0;
-    for (const answer of answers ?? []) {
-      if (answer.ok && answer.record !== undefined) plainBytes += plainLength(answer.record.value);
+    for (const response of responses ?? []) {
+      if (response.ok && response.record !== undefined) {
+        plainBytes += plainLength(response.record.value);
+      }
     }
-    if (plainBytes <= sizeBytesMax) return answers;
+    if (plainBytes <= sizeBytesMax) return responses;
     this.#release();
     return undefined;
   }
@@ -57,13 +59,13 @@ export class BatchReads {
     this.#release();
     for (;;) {
       const keys = this.#keys.slice(this.#read, this.#read + this.#count);
-      const answers = keys.length === 1
+      const responses = keys.length === 1
         ? [await this.#service.read(keys[0], this.#options).catch(this.#onFault)]
         : await this.#readMany(keys, sizeBytesMax);
-      if (answers !== undefined) {
+      if (responses !== undefined) {
         this.#read += keys.length;
         this.#count = 2 * keys.length;
-        return answers;
+        return responses;
       }
       this.#count = keys.length >> 1;
     }
@@ -91,7 +93,7 @@ export class BatchReads {
       else others.push(place);
     }
     const share = Math.floor(sizeBytesMax / places.size);
-    const answers = new Array<ReadResponse | Failure>(keys.length);
+    const responses = new Array<ReadResponse | Failure>(keys.length);
     let fits = true;
     await Promise.all([...places].map(async ([partition, own]) => {
       const query = {
@@ -106,12 +108,12 @@ export class BatchReads {
         if (found.release !== undefined) this.#releases.push(found.release);
         const { appliedIndex, timeMs, records } = found;
         own.forEach((place, i) =>
-          answers[place] = { ok: true, partition, appliedIndex, timeMs, record: records[i] }
+          responses[place] = { ok: true, partition, appliedIndex, timeMs, record: records[i] }
         );
       } else if (found.code === "read-too-large" || found.code === "feature-level") fits = false;
-      else for (const place of own) answers[place] = found;
+      else for (const place of own) responses[place] = found;
     }));
     if (!fits || this.#isOver) this.#release();
-    return fits ? answers : undefined;
+    return fits ? responses : undefined;
   }
 }

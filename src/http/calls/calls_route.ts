@@ -51,9 +51,9 @@ export async function handleCalls(
     const body = await host.bodies.read(request, contentLength, CALLS_LINE_SIZE_BYTES_MAX);
     return await exchange.answer(new TextDecoder().decode(body));
   } catch (error) {
-    const refusal = error instanceof RequestError ? gate!.countMalformed() : undefined;
-    if (refusal === undefined) throw error;
-    return refusal;
+    const rejection = error instanceof RequestError ? gate!.countMalformed() : undefined;
+    if (rejection === undefined) throw error;
+    return rejection;
   }
 }
 

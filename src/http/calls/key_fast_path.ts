@@ -87,10 +87,10 @@ export function beginKeyCall(
     ? quickFingerprint(digest, putIdentity(command), command.value)
     : quickFingerprint(digest, deleteIdentity(command), NO_BYTES);
   const idempotency: Idempotency = { kind: "session", sessionId, ...place, fingerprint };
-  const answer = service.write(command, idempotency, options).then((one) =>
+  const response = service.write(command, idempotency, options).then((one) =>
     toWriteResult(one, key)
   );
-  return { key, operation: kind, answer };
+  return { key, operation: kind, answer: response };
 }
 
 function beginGet(
@@ -104,10 +104,10 @@ function beginGet(
     !["raw", "limit", "after", "snapshot", "moment"].some((name) => parameters.has(name));
   if (!isPlain || !gate.isFree("read", key)) return undefined;
   const bounds = parseConsistency(parameters, headers?.minApplied);
-  const answer = bounds === undefined
+  const response = bounds === undefined
     ? service.read(key, options)
     : service.readStale(key, bounds, options);
-  return { key, operation: "get", answer: answer.then(toReadResult) };
+  return { key, operation: "get", answer: response.then(toReadResult) };
 }
 
 function parseDelete(service: NodeService, { path, query, headers }: Call): DeleteCommand {
@@ -132,9 +132,9 @@ function parsePut(
   return { kind: "put", key, value, contentType, condition, ttlMs };
 }
 
-function toReadResult(answer: ReadResponse | Failure): CallResult | DeferredResult {
-  if (!answer.ok) return toFailureResult(answer);
-  const { record, appliedIndex, timeMs } = answer;
+function toReadResult(response: ReadResponse | Failure): CallResult | DeferredResult {
+  if (!response.ok) return toFailureResult(response);
+  const { record, appliedIndex, timeMs } = response;
   if (record === undefined) {
     return problemResult("not-found", "There is no such key", undefined, appliedIndex);
   }
@@ -147,9 +147,9 @@ function toReadResult(answer: ReadResponse | Failure): CallResult | DeferredResu
   return value.length > IMMEDIATE_SIZE_BYTES_MAX ? { length: value.length, build } : build();
 }
 
-function toWriteResult(answer: WriteResponse | Failure, key: string): CallResult {
-  if (!answer.ok) return toFailureResult(answer);
-  const { applied } = answer;
+function toWriteResult(response: WriteResponse | Failure, key: string): CallResult {
+  if (!response.ok) return toFailureResult(response);
+  const { applied } = response;
   const { appliedIndex } = applied;
   const document = writeDocument(applied, key);
   if ("code" in document) {

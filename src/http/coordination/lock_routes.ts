@@ -101,16 +101,16 @@ export function lockRoutes(
   const lines = new LockService(service, clock, scope);
   const path = `/${kind}`;
   /** Returns a request's options and idempotency, and a function that renders its failures. */
-  const asked = (route: string, { headers, body, client }: DocumentRequest) => {
+  const requested = (route: string, { headers, body, client }: DocumentRequest) => {
     const options = { ...parseRequestOptions(headers, requestTimeoutMs), client };
     const identity = { method: "POST", route, key: "", details: [], contentType: "" };
     return {
       options,
       idempotency: () => parseIdempotency(headers, digest, identity, body),
-      refused: (answer: WriteResponse | Failure) =>
-        answer.ok
-          ? writeErrorResponse(answer.applied)
-          : failureResponse(answer, route, options.forward === "redirect"),
+      refused: (response: WriteResponse | Failure) =>
+        response.ok
+          ? writeErrorResponse(response.applied)
+          : failureResponse(response, route, options.forward === "redirect"),
     };
   };
   const held = (name: string, token: number, ttlMs: number) => {
@@ -134,7 +134,7 @@ export function lockRoutes(
     AcquireSchema,
     KeyedHeaders,
     async ({ name, ttl, wait, value = null }, request) => {
-      const { options, idempotency, refused } = asked(path, request);
+      const { options, idempotency, refused } = requested(path, request);
       const prefix = toQueuePrefix(kind, name);
       const ttlMs = Math.round(ttl * 1000);
       const stored = parseStoredValue({ json: value }, prefix, service.valueSizeBytesMax);
@@ -172,13 +172,13 @@ export function lockRoutes(
     TokenSchema,
     KeyedHeaders,
     async ({ name, token }, request) => {
-      const { options, idempotency, refused } = asked(`${path}/renew`, request);
-      const answer = await lines.renew(
+      const { options, idempotency, refused } = requested(`${path}/renew`, request);
+      const response = await lines.renew(
         { prefix: toQueuePrefix(kind, name), token, options },
         idempotency(),
       );
-      const result = answer.ok ? answer.applied.result : undefined;
-      if (result?.kind !== "txn") return refused(answer);
+      const result = response.ok ? response.applied.result : undefined;
+      if (result?.kind !== "txn") return refused(response);
       const [lease] = result.results;
       return lease?.kind === "lease"
         ? held(name, token, lease.ttlMs)
@@ -199,7 +199,7 @@ export function lockRoutes(
     TurnSchema,
     KeyedHeaders,
     async ({ name, token, wait, leave }, request) => {
-      const { options, refused } = asked(`${path}/wait`, request);
+      const { options, refused } = requested(`${path}/wait`, request);
       const standing = { prefix: toQueuePrefix(kind, name), token, options };
       const turn = await lines[leave ? "turnOrLeave" : "turn"](standing, wait * 1000);
       if ("ok" in turn) return refused(turn);
@@ -219,16 +219,16 @@ export function lockRoutes(
     TokenSchema,
     KeyedHeaders,
     async ({ name, token }, request) => {
-      const { options, idempotency, refused } = asked(`${path}/release`, request);
-      const answer = await lines.release(
+      const { options, idempotency, refused } = requested(`${path}/release`, request);
+      const response = await lines.release(
         { prefix: toQueuePrefix(kind, name), token, options },
         idempotency(),
       );
-      const result = answer.ok ? answer.applied.result : undefined;
+      const result = response.ok ? response.applied.result : undefined;
       const [dropped] = result?.kind === "txn" ? result.results : [];
       return dropped?.kind === "dropped"
         ? Response.json({ released: dropped.dropped })
-        : refused(answer);
+        : refused(response);
     },
   );
 
@@ -243,7 +243,7 @@ export function lockRoutes(
     HolderSchema,
     KeyedHeaders,
     async ({ name }, request) => {
-      const { options, refused } = asked(`${path}/holder`, request);
+      const { options, refused } = requested(`${path}/holder`, request);
       const found = await lines.holder(toQueuePrefix(kind, name), options);
       if (found === undefined) return problem("not-found", "There is no holder");
       if ("ok" in found) return refused(found);

@@ -122,22 +122,22 @@ export class LockService {
       { kind: "putStamped", prefix, suffix: "", value, contentType, expiry },
     ];
     const isFree = { target: "prefix", key: prefix, exists: false } as const;
-    const answer = await this.#service.write(
+    const response = await this.#service.write(
       txn(then, waitMs === 0 ? [isFree] : []),
       idempotency,
       options,
     );
-    if (!answer.ok) return answer;
-    const { result } = answer.applied;
-    if (result.kind !== "txn") return { kind: "refused", answer };
+    if (!response.ok) return response;
+    const { result } = response.applied;
+    if (result.kind !== "txn") return { kind: "refused", answer: response };
     const token = result.revision;
     // The queue was empty, so this entry is the head. A replayed result needs a check, because the
     // entry may have expired since the first attempt.
-    if (result.succeeded && waitMs === 0 && !answer.applied.replayed) {
+    if (result.succeeded && waitMs === 0 && !response.applied.replayed) {
       return { kind: "held", token, ttlMs };
     }
     if (!result.succeeded) return await this.#lockedBy(prefix, options);
-    const takenMs = answer.applied.replayed ? undefined : sentMs;
+    const takenMs = response.applied.replayed ? undefined : sentMs;
     return await this.#waitForHead({ prefix, token, options }, place, takenMs);
   }
 
@@ -291,9 +291,9 @@ export class LockService {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#clock.setTimer(Math.max(1, limitMs), resolve);
     onWait(resolve);
-    events.result.then((answer) => {
+    events.result.then((response) => {
       // If the history is unavailable, wait for the timer instead of retrying in a tight loop.
-      if (answer.ok) resolve();
+      if (response.ok) resolve();
     });
     await promise;
     timer.cancel();
@@ -317,9 +317,9 @@ export class LockService {
     if (!line.ok) return line;
     if (line.records.length === 0) return undefined;
     const first = line.records.reduce((a, b) => a.createRevision < b.createRevision ? a : b);
-    const answer = await this.#service.read(first.key, options);
-    if (!answer.ok) return answer;
-    return answer.record && { record: answer.record, timeMs: answer.timeMs };
+    const response = await this.#service.read(first.key, options);
+    if (!response.ok) return response;
+    return response.record && { record: response.record, timeMs: response.timeMs };
   }
 
   renew(

@@ -90,23 +90,23 @@ export function rateRoute(options: RouteHost): SchemaRoute {
       { kind: "touch", key, expiry: { kind: "after", ttlMs: windowMs }, has: "no-expiry" },
       { kind: "get", key },
     ];
-    const asked = parseRequestOptions(headers, requestTimeoutMs);
+    const requested = parseRequestOptions(headers, requestTimeoutMs);
     const identity = { method: "POST", route: PATH, key: "", details: [], contentType: "" };
-    const answer = await service.write(
+    const response = await service.write(
       { kind: "txn", compares: [], then, else: [], onFailure: "continue" },
       parseIdempotency(headers, digest, identity, body),
-      asked,
+      requested,
     );
-    if (!answer.ok) return failureResponse(answer, PATH, asked.forward === "redirect");
-    const { result } = answer.applied;
-    if (result.kind !== "txn") return writeErrorResponse(answer.applied);
+    if (!response.ok) return failureResponse(response, PATH, requested.forward === "redirect");
+    const { result } = response.applied;
+    if (result.kind !== "txn") return writeErrorResponse(response.applied);
     const [counted] = result.results;
     if (counted.kind === "failed" && counted.error !== "out-of-range") {
       return writeErrorResponse({
-        ...answer.applied,
+        ...response.applied,
         result: { kind: "txn-failed", operation: 0, error: counted.error },
       });
     }
-    return Response.json(toRateLimitResult(result.results, limit, windowMs, answer.timeMs ?? 0));
+    return Response.json(toRateLimitResult(result.results, limit, windowMs, response.timeMs ?? 0));
   });
 }

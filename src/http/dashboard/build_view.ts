@@ -157,11 +157,11 @@ function partitionRows(
   fresh: ReadonlyMap<NodeId, Report>,
   indexOf: ReadonlyMap<NodeId, number>,
 ): PartitionRow[] {
-  const told = new Map<PartitionId, Map<NodeId, ReplicaReport>>();
+  const reported = new Map<PartitionId, Map<NodeId, ReplicaReport>>();
   for (const [nodeId, { report }] of fresh) {
     for (const replica of report.replicas) {
-      let byNode = told.get(replica.partition);
-      if (byNode === undefined) told.set(replica.partition, byNode = new Map());
+      let byNode = reported.get(replica.partition);
+      if (byNode === undefined) reported.set(replica.partition, byNode = new Map());
       byNode.set(nodeId, replica);
     }
   }
@@ -179,7 +179,7 @@ function partitionRows(
     partitionRow(
       routing,
       { term: own.get(routing.partition)?.term, self: cluster.nodeId },
-      told.get(routing.partition) ?? new Map(),
+      reported.get(routing.partition) ?? new Map(),
       moves.get(routing.partition),
       indexOf,
     )
@@ -193,11 +193,11 @@ function partitionRows(
 function findLeader(
   routed: NodeId | undefined,
   ownTerm: number | undefined,
-  told: PartitionReports,
+  reported: PartitionReports,
 ): { leader: NodeId | undefined; term: number | undefined } {
   let leader = routed;
   let term = ownTerm;
-  for (const [nodeId, replica] of told) {
+  for (const [nodeId, replica] of reported) {
     if (replica.role !== "leader" || replica.term < (term ?? 0)) continue;
     // A term has at most one leader, so the claim can be trusted.
     leader = nodeId;
@@ -209,18 +209,18 @@ function findLeader(
 function partitionRow(
   routing: ClusterView["routing"][number],
   own: { readonly term: number | undefined; readonly self: NodeId },
-  told: PartitionReports,
+  reported: PartitionReports,
   move: MoveView | undefined,
   indexOf: ReadonlyMap<NodeId, number>,
 ): PartitionRow {
-  const { leader, term } = findLeader(routing.leader, own.term, told);
-  const leading = leader === undefined ? undefined : told.get(leader);
+  const { leader, term } = findLeader(routing.leader, own.term, reported);
+  const leading = leader === undefined ? undefined : reported.get(leader);
   const behind = leading?.role === "leader" ? leading.behind : undefined;
   const nodes = new Set([...routing.replicas, ...move?.adding ?? []]);
   const replicas = [...nodes].flatMap((nodeId): ReplicaCell[] => {
     const member = indexOf.get(nodeId);
     if (member === undefined) return [];
-    const replica = told.get(nodeId);
+    const replica = reported.get(nodeId);
     const isAdding = move?.adding.includes(nodeId) ?? false;
     const isLearner = replica === undefined ? isAdding : replica.role === "learner";
     return [{
@@ -232,15 +232,15 @@ function partitionRow(
       trouble: replica?.trouble,
     }];
   });
-  const waits = [...told.values()].flatMap(({ leaderlessMs }) => leaderlessMs ?? []);
-  const commits = [...told.values()].map(({ commitIndex }) => commitIndex);
+  const waits = [...reported.values()].flatMap(({ leaderlessMs }) => leaderlessMs ?? []);
+  const commits = [...reported.values()].map(({ commitIndex }) => commitIndex);
   return {
     partition: routing.partition,
     slots: routing.slots,
     leader: leader === undefined ? undefined : indexOf.get(leader),
     term,
     commitIndex: commits.length === 0 ? undefined : Math.max(...commits),
-    keys: leading?.keys ?? [...told.values()].find(({ keys }) => keys !== undefined)?.keys,
+    keys: leading?.keys ?? [...reported.values()].find(({ keys }) => keys !== undefined)?.keys,
     locks: leading?.locks && { ...leading.locks, keys: leading.locks.keys.map(keyText) },
     leaderlessMs: leader !== undefined || waits.length === 0
       ? undefined

@@ -64,11 +64,11 @@ function frameText(now: Composed, before: Composed | undefined): string {
   const rows = head.whole
     ? now.partitions
     : now.partitions.filter((text, i) => text !== before!.partitions[i]);
-  const news = !head.whole && before?.happenings === now.happenings
+  const updates = !head.whole && before?.happenings === now.happenings
     ? ""
     : `,"happenings":${now.happenings}`;
   const text = JSON.stringify(head).slice(0, -1);
-  return `event: view\ndata: ${text},"partitions":[${rows.join(",")}]${news}}\n\n`;
+  return `event: view\ndata: ${text},"partitions":[${rows.join(",")}]${updates}}\n\n`;
 }
 
 export class DashboardFeed {

@@ -50,11 +50,11 @@ export function parsePageQuery(
  * different items after a change, whereas a keyed cursor stays valid.
  */
 export function canResume(
-  wish: ItemsPageQuery | undefined,
+  options: ItemsPageQuery | undefined,
   record: RecordView | undefined,
 ): boolean {
-  return wish?.revision === undefined || record === undefined ||
-    wish.revision === record.revision || hasKeyedItems(record.contentType);
+  return options?.revision === undefined || record === undefined ||
+    options.revision === record.revision || hasKeyedItems(record.contentType);
 }
 
 /** Encodes the cursor of the next page, or returns null after the last page. */

@@ -69,8 +69,8 @@ const RESPONSE_MEMORY_FULL: Failure = failure(
 );
 
 /** Returns the uncompressed length of the value in a read result. */
-function lengthOf(answer: ItemsResponse | Failure): number {
-  const value = answer.ok ? answer.record?.value : undefined;
+function lengthOf(response: ItemsResponse | Failure): number {
+  const value = response.ok ? response.record?.value : undefined;
   return value === undefined ? 0 : plainLength(value);
 }
 
@@ -113,13 +113,13 @@ export class KeyRoutes {
       let answer = await read();
       const length = lengthOf(answer);
       if (length > ANSWER_CHUNK_SIZE_BYTES) {
-        const begun = answers.begin(client, length, options.timeoutMs);
-        if (begun instanceof Promise) {
+        const started = answers.begin(client, length, options.timeoutMs);
+        if (started instanceof Promise) {
           // Drop the value while waiting for response memory, and read it again afterwards.
           answer = RESPONSE_MEMORY_FULL;
-          room = await begun;
+          room = await started;
           if (room !== undefined) answer = await read();
-        } else room = begun;
+        } else room = started;
       }
       if (!answer.ok) {
         room?.end();
@@ -183,9 +183,11 @@ export class KeyRoutes {
       const command = { kind: "delete", key, condition } as const;
       const { service, digest } = this.#options;
       const idempotency = parseIdempotency(headers, digest, deleteIdentity(command), NO_BYTES);
-      const answer = await service.write(command, idempotency, options);
-      if (!answer.ok) return failureResponse(answer, pathAndQuery, options.forward === "redirect");
-      return renderWrite(answer, key);
+      const response = await service.write(command, idempotency, options);
+      if (!response.ok) {
+        return failureResponse(response, pathAndQuery, options.forward === "redirect");
+      }
+      return renderWrite(response, key);
     } catch (error) {
       return errorResponse(error, "DELETE", this.#options.log);
     }
@@ -272,10 +274,10 @@ export class KeyRoutes {
       const { command, details, hashed } = changeOf(key, condition, body, parameters);
       const identity = { method: "POST", route: `/key${suffix}`, key, details, contentType: "" };
       const idempotency = parseIdempotency(headers, digest, identity, hashed);
-      const answer = await service.write(command, idempotency, options);
-      if (answer.ok) return renderWrite(answer, key);
+      const response = await service.write(command, idempotency, options);
+      if (response.ok) return renderWrite(response, key);
       const target = query === "" ? path : `${path}?${query}`;
-      return failureResponse(answer, target, options.forward === "redirect");
+      return failureResponse(response, target, options.forward === "redirect");
     } catch (error) {
       return errorResponse(error, "POST", this.#options.log);
     }
@@ -312,19 +314,19 @@ interface PutRequest {
  */
 class Put implements BodyReceiver {
   readonly #routes: RouteDeps;
-  readonly #wishes: PutRequest;
-  readonly #answer: (response: Response) => void;
+  readonly #options: PutRequest;
+  readonly #response: (response: Response) => void;
 
-  constructor(routes: RouteDeps, wishes: PutRequest, answer: (response: Response) => void) {
+  constructor(routes: RouteDeps, options: PutRequest, answer: (response: Response) => void) {
     this.#routes = routes;
-    this.#wishes = wishes;
-    this.#answer = answer;
+    this.#options = options;
+    this.#response = answer;
   }
 
   onBody(value: Uint8Array<ArrayBuffer>): void {
     try {
       const isLong = value.length > JSON_WHOLE_BYTES_MAX;
-      const contentType = storedContentType(this.#wishes.headers.contentType, value, isLong);
+      const contentType = storedContentType(this.#options.headers.contentType, value, isLong);
       if (!isLong || !isJson(contentType)) return this.#write(value, contentType);
       checkJsonInSteps(value, new TimeSlices(this.#routes.clock)).then(
         () => this.#write(value, contentType),
@@ -337,14 +339,14 @@ class Put implements BodyReceiver {
 
   #write(value: Uint8Array<ArrayBuffer>, contentType: string): void {
     try {
-      const { key, headers, condition, ttlMs, options } = this.#wishes;
+      const { key, headers, condition, ttlMs, options } = this.#options;
       const command = { kind: "put", key, value, contentType, condition, ttlMs } as const;
       const { service, digest } = this.#routes;
       const idempotency = hasIdempotencyHeader(headers)
         ? parseIdempotency(headers, digest, putIdentity(command), value)
         : undefined;
       service.write(command, idempotency, options).then(
-        (answer) => this.#onOutcome(answer),
+        (response) => this.#onOutcome(response),
         (error) => this.onBodyFailure(error),
       );
     } catch (error) {
@@ -353,11 +355,11 @@ class Put implements BodyReceiver {
   }
 
   onBodyFailure(error: unknown): void {
-    this.#answer(errorResponse(error, "PUT", this.#routes.log));
+    this.#response(errorResponse(error, "PUT", this.#routes.log));
   }
 
   #onOutcome(answer: WriteResponse | Failure): void {
-    const { key, pathAndQuery, options } = this.#wishes;
+    const { key, pathAndQuery, options } = this.#options;
     let response: Response;
     try {
       response = answer.ok
@@ -366,6 +368,6 @@ class Put implements BodyReceiver {
     } catch (error) {
       return this.onBodyFailure(error);
     }
-    this.#answer(response);
+    this.#response(response);
   }
 }

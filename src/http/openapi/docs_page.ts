@@ -183,7 +183,7 @@ function operationSection(method: string, path: string, operation: Operation): s
   const answers = Object.entries(responses);
   parts.push(
     "<h3>Responses</h3>",
-    table(answers.map(([status, answer]) => row(code(status), describeContent(answer)))),
+    table(answers.map(([status, response]) => row(code(status), describeContent(response)))),
     "</section>",
   );
   return parts.join("");

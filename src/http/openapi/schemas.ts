@@ -101,9 +101,9 @@ export const TimeToLiveSchema = z.strictObject({
 
 const NodeName = z.string().min(1).max(255);
 
-function memberAction<Verb extends string>(verb: Verb, description: string) {
+function memberAction<Verb extends string>(operation: Verb, description: string) {
   return z.strictObject({
-    action: z.literal(verb),
+    action: z.literal(operation),
     node: NodeName.openapi({ description, example: "n3" }),
   });
 }

@@ -52,23 +52,23 @@ export async function handleDeleteRange(
   const idempotency = parseIdempotency(headers, digest, identity, new Uint8Array());
   const options = { forward: "forward", timeoutMs } as const;
   const isEmpty = range.end !== undefined && range.end <= range.start;
-  const answers = isEmpty
+  const responses = isEmpty
     ? []
     : await Promise.all(partitions.map((partition) =>
       service.clear(partition, range.start, range.end, idempotency, options)
     ));
-  return renderFailure(answers) ??
-    renderCleared(answers as WriteResponse[], WANTS_APPLIED.test(headers.accept ?? ""));
+  return renderFailure(responses) ??
+    renderCleared(responses as WriteResponse[], WANTS_APPLIED.test(headers.accept ?? ""));
 }
 
 /** Renders the error for the whole request. Returns undefined if every partition was cleared. */
-function renderFailure(answers: readonly (WriteResponse | Failure)[]): Response | undefined {
+function renderFailure(responses: readonly (WriteResponse | Failure)[]): Response | undefined {
   const outcome = new RequestOutcome();
   let failed: WriteResponse | Failure | undefined;
-  for (const answer of answers) {
-    if (answer.ok && answer.applied.result.kind === "cleared") outcome.recordEffect();
-    else failed ??= answer;
-    if (!answer.ok) outcome.recordFailure(answer);
+  for (const response of responses) {
+    if (response.ok && response.applied.result.kind === "cleared") outcome.recordEffect();
+    else failed ??= response;
+    if (!response.ok) outcome.recordFailure(response);
   }
   if (failed === undefined) return undefined;
   if (failed.ok && outcome.isNone) return writeErrorResponse(failed.applied);
@@ -82,22 +82,24 @@ function renderFailure(answers: readonly (WriteResponse | Failure)[]): Response 
   return failureResponse(outcome.report(cause), SCAN_PATH, false);
 }
 
-function renderCleared(answers: readonly WriteResponse[], withApplied: boolean): Response {
+function renderCleared(responses: readonly WriteResponse[], withApplied: boolean): Response {
   let deletedCount: number | undefined = 0;
-  for (const { applied: { result } } of answers) {
+  for (const { applied: { result } } of responses) {
     const count = result.kind === "cleared" ? result.deletedCount : undefined;
     // If a partition's cached result no longer has its count, the total is unknown.
     if (count === undefined) deletedCount = undefined;
     else if (deletedCount !== undefined) deletedCount += count;
   }
   const applied = withApplied
-    ? Object.fromEntries(answers.map(({ partition, applied }) => [partition, applied.appliedIndex]))
+    ? Object.fromEntries(
+      responses.map(({ partition, applied }) => [partition, applied.appliedIndex]),
+    )
     : undefined;
   const response = new Response(
     JSON.stringify({ cleared: true, deletedCount, applied }),
     JSON_INIT,
   );
-  if (answers.some(({ applied }) => applied.replayed)) {
+  if (responses.some(({ applied }) => applied.replayed)) {
     response.headers.append("pontoon-replayed", "true");
   }
   return response;

@@ -59,12 +59,12 @@ export class ScanMerge {
   async fill(): Promise<Failure | undefined> {
     while (this.#wanted.length > 0) {
       const wanted = this.#wanted;
-      const answers = await Promise.all(wanted.map((rest) => this.#fetch(rest)));
-      for (const failure of answers.flatMap(({ failures }) => [...failures.values()])) {
+      const responses = await Promise.all(wanted.map((rest) => this.#fetch(rest)));
+      for (const failure of responses.flatMap(({ failures }) => [...failures.values()])) {
         return failure;
       }
       this.#wanted = [];
-      for (const { pages } of answers) for (const page of pages) this.#accept(page);
+      for (const { pages } of responses) for (const page of pages) this.#accept(page);
     }
     return undefined;
   }

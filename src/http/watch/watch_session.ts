@@ -162,20 +162,20 @@ export class WatchSession {
       const { partition, position } = this.#positions[index];
       const pending = this.#host.service.events(partition, position, this.#filter, true);
       this.#pending[index] = pending;
-      const answer = await pending.result;
+      const response = await pending.result;
       this.#pending[index] = undefined;
       if (this.#ending) return;
-      if (!answer.ok) {
-        this.#onReadFailure(index, answer);
+      if (!response.ok) {
+        this.#onReadFailure(index, response);
         continue;
       }
       this.#sourcelessSinceMs[index] = undefined;
-      for (const event of answer.events) {
+      for (const event of response.events) {
         const { revision, subIndex } = event;
         this.#positions[index] = { partition, position: { revision, subIndex } };
-        this.#send(event.kind, eventJson(partition, event, answer.timeMs));
+        this.#send(event.kind, eventJson(partition, event, response.timeMs));
       }
-      this.#positions[index] = { partition, position: answer.position };
+      this.#positions[index] = { partition, position: response.position };
     }
   }
 

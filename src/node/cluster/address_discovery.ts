@@ -56,9 +56,9 @@ export async function findDuplicateProcess(
   const { nodeId, clusterId, bootNonce } = deps.keeper.record;
   const places = new Map<Address, LogIndex>();
   const asking = seeds.map(async (seed) => {
-    const answer = await sendControlRequest(deps.transport, seed, { ask: "map" });
-    if (!answer?.ok || answer.clusterId !== clusterId || answer.map === undefined) return;
-    const { members, epoch } = decodeMap(utf8Bytes(answer.map));
+    const response = await sendControlRequest(deps.transport, seed, { ask: "map" });
+    if (!response?.ok || response.clusterId !== clusterId || response.map === undefined) return;
+    const { members, epoch } = decodeMap(utf8Bytes(response.map));
     const peer = members.find((member) => member.nodeId === nodeId)?.peer;
     if (peer !== undefined) places.set(peer, Math.max(epoch, places.get(peer) ?? 0));
   });
@@ -67,8 +67,8 @@ export async function findDuplicateProcess(
   const newest = [...places].toSorted(([, a], [, b]) => b - a)[0]?.[0];
   if (newest === undefined) return undefined;
   const identity = await Promise.race([
-    sendControlRequest(deps.transport, newest, { ask: "identity" }).then((answer) =>
-      answer?.identity
+    sendControlRequest(deps.transport, newest, { ask: "identity" }).then((response) =>
+      response?.identity
     ),
     pause(clock, OTHER_LIFE_MS),
   ]);
@@ -90,7 +90,7 @@ export async function announce(deps: MembershipDeps, seeds: readonly Address[]):
   const { nodeId } = deps.keeper.record;
   let announcements = 0;
   announceByCalls(deps, seeds, () => announcements > 0);
-  let lastRefusal = "";
+  let lastRejection = "";
   while (!deps.stopping.aborted) {
     let pauseMs = ANNOUNCE_INTERVAL_MS;
     const member = topology.member(nodeId);
@@ -104,8 +104,8 @@ export async function announce(deps: MembershipDeps, seeds: readonly Address[]):
         pauseMs = SETTLED_MS;
       } else if (!("outcome" in result)) {
         pauseMs = REFUSED_INTERVAL_MS;
-        if (result.detail !== lastRefusal) {
-          lastRefusal = result.detail;
+        if (result.detail !== lastRejection) {
+          lastRejection = result.detail;
           deps.log.log("warn", "the cluster rejected this node's addresses", {
             event: "node.addresses_rejected",
             reason: result.detail,

@@ -46,9 +46,9 @@ export class Administration {
     if (change.kind === "activate") {
       return await this.#propose({ kind: "stayMember", nodeId }, timeoutMs);
     }
-    const obstacle = this.#drainObstacle(member);
-    if (obstacle !== undefined) {
-      return failure("conflict", "none", `cannot drain or remove ${member.name} now: ${obstacle}`);
+    const blocker = this.#drainBlocker(member);
+    if (blocker !== undefined) {
+      return failure("conflict", "none", `cannot drain or remove ${member.name} now: ${blocker}`);
     }
     const kind = change.kind === "drain" ? "drainMember" : "leaveMember";
     return await this.#propose({ kind, nodeId }, timeoutMs);
@@ -58,7 +58,7 @@ export class Administration {
    * Returns why the member cannot be drained, if there is a reason. A drain or removal that has
    * already started may always continue.
    */
-  #drainObstacle({ nodeId, state }: Member): string | undefined {
+  #drainBlocker({ nodeId, state }: Member): string | undefined {
     if (state !== "active") return undefined;
     return drainBlocker(this.#deps.topology.map, nodeId, this.#deps.health.status());
   }
@@ -121,8 +121,8 @@ export class Administration {
       replace: [],
       expected: entry.replicas.map(({ replicaId }) => replicaId),
     };
-    const obstacle = moveBlocker(topology.map, command, this.#deps.health.status());
-    if (obstacle !== undefined) return failure("conflict", "none", obstacle);
+    const blocker = moveBlocker(topology.map, command, this.#deps.health.status());
+    if (blocker !== undefined) return failure("conflict", "none", blocker);
     return await this.#propose(command, timeoutMs);
   }
 

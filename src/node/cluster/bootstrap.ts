@@ -70,14 +70,14 @@ export interface ControlFailure {
 
 /**
  * Sends a control request. Returns undefined if there is no well-formed response, and passes the
- * reason for a failed call to `onNoAnswer`. `onVersion` receives the highest feature level that
+ * reason for a failed call to `onNoResponse`. `onVersion` receives the highest feature level that
  * both nodes support.
  */
 export async function sendControlRequest(
   transport: Transport,
   address: Address,
   question: ControlRequest,
-  onNoAnswer: (why: ControlFailure) => void = () => {},
+  onNoResponse: (why: ControlFailure) => void = () => {},
   onVersion?: (version: number) => void,
 ): Promise<ControlResponse | undefined> {
   try {
@@ -87,7 +87,7 @@ export async function sendControlRequest(
   } catch (error) {
     // Usually the node has not started yet. All callers retry.
     const { message, cause } = error as Error;
-    onNoAnswer({ reason: message, refused: cause instanceof HandshakeError });
+    onNoResponse({ reason: message, refused: cause instanceof HandshakeError });
     return undefined;
   }
 }
@@ -98,19 +98,19 @@ export async function sendControlRequest(
  */
 class Waiting {
   readonly #deps: BootstrapDeps;
-  readonly #told = new Map<Address, string>();
-  readonly #beganMs: number;
+  readonly #reported = new Map<Address, string>();
+  readonly #startedMs: number;
 
   constructor(deps: BootstrapDeps) {
     this.#deps = deps;
-    this.#beganMs = deps.platform.clock.monotonicMs();
+    this.#startedMs = deps.platform.clock.monotonicMs();
   }
 
   for(address: Address, { reason, refused }: ControlFailure): void {
     const isLong =
-      this.#deps.platform.clock.monotonicMs() - this.#beganMs >= UNREACHABLE_LOG_DELAY_MS;
-    if (!refused && !isLong || this.#told.get(address) === reason) return;
-    this.#told.set(address, reason);
+      this.#deps.platform.clock.monotonicMs() - this.#startedMs >= UNREACHABLE_LOG_DELAY_MS;
+    if (!refused && !isLong || this.#reported.get(address) === reason) return;
+    this.#reported.set(address, reason);
     this.#deps.platform.log.log("warn", "waiting for an initial node", {
       event: "bootstrap.waiting",
       peer: address,
@@ -143,9 +143,9 @@ export async function bootstrap(
       const identities = await fetchIdentities(deps, waiting, others.map(({ peer }) => peer));
       const existing = identities.find((identity) => identity?.genesis !== undefined);
       if (existing?.genesis !== undefined) {
-        const refusal = await adoptGenesis(deps.keeper, existing.genesis);
-        if (refusal === undefined) continue;
-        onForeign(refusal, others.map(({ peer }) => peer));
+        const rejection = await adoptGenesis(deps.keeper, existing.genesis);
+        if (rejection === undefined) continue;
+        onForeign(rejection, others.map(({ peer }) => peer));
         return undefined;
       }
       // All initial nodes may have been replaced, and nodes that joined later have no genesis
@@ -184,14 +184,14 @@ async function fetchIdentities(
 ): Promise<(InitialNodeIdentity | undefined)[]> {
   return await Promise.all(addresses.map(async (address) => {
     let level: number = Level.First;
-    const answer = await sendControlRequest(
+    const response = await sendControlRequest(
       deps.transport,
       address,
       { ask: "identity" },
       (why) => waiting.for(address, why),
       (version) => level = version,
     );
-    return answer?.identity === undefined ? undefined : { ...answer.identity, level };
+    return response?.identity === undefined ? undefined : { ...response.identity, level };
   }));
 }
 
@@ -218,8 +218,8 @@ async function writeGenesis(
     partitionCount: config.partitions,
     members,
   });
-  const refusal = await adoptGenesis(deps.keeper, new TextDecoder().decode(genesis));
-  if (refusal !== undefined) throw new Error(`Cannot create the cluster: ${refusal}`);
+  const rejection = await adoptGenesis(deps.keeper, new TextDecoder().decode(genesis));
+  if (rejection !== undefined) throw new Error(`Cannot create the cluster: ${rejection}`);
   log.log("info", "genesis written", {
     event: "bootstrap.genesis_written",
     members: members.map((member) => member.name),
@@ -264,20 +264,20 @@ async function distributeGenesis(
   const holds = await Promise.all(
     genesis.members.filter(({ nodeId }) => nodeId !== own).map(async (member) => {
       const question = { ask: "genesis", genesis: text } as const;
-      const answer = await sendControlRequest(
+      const response = await sendControlRequest(
         deps.transport,
         member.peer,
         question,
         (why) => waiting.for(member.peer, why),
       );
-      if (answer !== undefined && !answer.ok) {
+      if (response !== undefined && !response.ok) {
         deps.platform.log.log("warn", "an initial node rejected the genesis record", {
           event: "bootstrap.genesis_rejected",
           peer: member.name,
-          reason: answer.reason,
+          reason: response.reason,
         });
       }
-      return answer?.ok ?? false;
+      return response?.ok ?? false;
     }),
   );
   return holds.every(Boolean);

@@ -41,19 +41,19 @@ export class LeaderTransfers {
       const leader = partition === META_PARTITION
         ? leaders.metaLeader()
         : leaders.leaderOf(partition);
-      const answer = leader === undefined
+      const response = leader === undefined
         ? undefined
         : leader === nodeId
         ? this.transferHere(partition, member.nodeId)
         : await this.#transferAt(leader, partition, member.nodeId, deadlineMs - nowMs);
-      if (answer?.ok) return answer;
-      if (answer !== undefined) {
-        outcome.recordFailure(answer);
+      if (response?.ok) return response;
+      if (response !== undefined) {
+        outcome.recordFailure(response);
         // A transfer is idempotent, so it is repeated after a lost response.
-        if (answer.code !== "not-leader" && answer.code !== "timeout") {
-          return outcome.report(answer);
+        if (response.code !== "not-leader" && response.code !== "timeout") {
+          return outcome.report(response);
         }
-        last = answer;
+        last = response;
       }
       await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + RETRY_PAUSE_MS));
     }

@@ -59,18 +59,18 @@ export class Membership {
   /** Handles a control request, which the transport has already authenticated. Never rejects. */
   async onControl(body: Uint8Array): Promise<Uint8Array> {
     const question = decodeControl<ControlRequest>(body);
-    let answer: ControlResponse;
+    let response: ControlResponse;
     try {
-      answer = question === undefined
+      response = question === undefined
         ? { ok: false, reason: "malformed control request" }
-        : await this.#answer(question);
+        : await this.#response(question);
     } catch (cause) {
-      answer = { ok: false, reason: cause instanceof Error ? cause.message : String(cause) };
+      response = { ok: false, reason: cause instanceof Error ? cause.message : String(cause) };
     }
-    return encodeControl(answer);
+    return encodeControl(response);
   }
 
-  async #answer(question: ControlRequest): Promise<ControlResponse> {
+  async #response(question: ControlRequest): Promise<ControlResponse> {
     const { nodeId, clusterId, genesis, bootNonce } = this.#deps.keeper.record;
     switch (question.ask) {
       case "identity":
@@ -83,7 +83,7 @@ export class Membership {
         return reason === undefined ? { ok: true } : { ok: false, reason };
       }
       case "map":
-        return this.#mapAnswer();
+        return this.#mapResponse();
       case "join":
         return await this.#admit(question);
       case "moved":
@@ -95,7 +95,7 @@ export class Membership {
     }
   }
 
-  #mapAnswer(): ControlResponse {
+  #mapResponse(): ControlResponse {
     const { topology } = this.#deps;
     const { clusterId } = this.#deps.keeper.record;
     if (topology.epoch === 0) {
@@ -111,7 +111,7 @@ export class Membership {
     }
     const command: MetaCommand = { kind: "addMember", nodeId, details };
     const result = await this.#deps.metaProposals.propose(command, 5000);
-    if (result.ok) return this.#mapAnswer();
+    if (result.ok) return this.#mapResponse();
     if (isRejected(result) && result.code === "conflict") {
       return { ok: false, reason: await this.#retireLost(question) ?? result.detail };
     }
@@ -180,21 +180,21 @@ export class Membership {
       const seed = seeds[i % seeds.length];
       const question = { ask: "join", nodeId, details: this.#deps.details } as const;
       let why: ControlFailure | undefined;
-      const answer = await sendControlRequest(
+      const response = await sendControlRequest(
         this.#deps.transport,
         seed,
         question,
         (found) => why = found,
       );
-      if (answer?.ok && answer.clusterId !== undefined && answer.map !== undefined) {
-        await this.#adopt(answer.clusterId, answer.map);
+      if (response?.ok && response.clusterId !== undefined && response.map !== undefined) {
+        await this.#adopt(response.clusterId, response.map);
         this.#deps.log.log("info", "joined", {
           event: "node.joined",
-          clusterId: answer.clusterId,
+          clusterId: response.clusterId,
         });
         return;
       }
-      const reason = why?.reason ?? answer?.reason ?? `${seed} sent an invalid response`;
+      const reason = why?.reason ?? response?.reason ?? `${seed} sent an invalid response`;
       const level = why?.refused ? "warn" : "info";
       if (reason !== lastReason) {
         this.#deps.log.log(level, "not yet admitted", {
@@ -223,10 +223,10 @@ export class Membership {
   }
 
   async #fetchMap(address: Address): Promise<void> {
-    const answer = await sendControlRequest(this.#deps.transport, address, { ask: "map" });
-    const ours = answer?.clusterId === this.#deps.keeper.record.clusterId;
-    if (answer?.ok && ours && answer.map !== undefined) {
-      this.#deps.topology.offer(decodeMap(utf8Bytes(answer.map)));
+    const response = await sendControlRequest(this.#deps.transport, address, { ask: "map" });
+    const ours = response?.clusterId === this.#deps.keeper.record.clusterId;
+    if (response?.ok && ours && response.map !== undefined) {
+      this.#deps.topology.offer(decodeMap(utf8Bytes(response.map)));
     }
   }
 
@@ -286,11 +286,11 @@ export class Membership {
   /** Adds the node that listens at `peer` to the cluster, unless it belongs to another cluster. */
   async admit(peer: Address, timeoutMs: number): Promise<Accepted | Failure> {
     const { topology } = this.#deps;
-    const answer = await sendControlRequest(this.#deps.transport, peer, { ask: "identity" });
-    if (answer?.identity === undefined) {
+    const response = await sendControlRequest(this.#deps.transport, peer, { ask: "identity" });
+    if (response?.identity === undefined) {
       return failure("unknown-member", "none", `no Pontoon node responds at ${peer}`);
     }
-    const { nodeId, details, clusterId } = answer.identity;
+    const { nodeId, details, clusterId } = response.identity;
     if (clusterId !== "" && clusterId !== topology.map.clusterId) {
       return failure("conflict", "none", `${peer} belongs to cluster ${clusterId}`);
     }

@@ -33,7 +33,7 @@ export class MemoryPressureTracker {
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
    */
-  readonly #told = new Map<NodeId, { readonly need: MemoryPressure; readonly atMs: number }>();
+  readonly #reported = new Map<NodeId, { readonly need: MemoryPressure; readonly atMs: number }>();
   /** The pressure that this node last reported. */
   #said = MemoryPressure.None;
   #nextMs = 0;
@@ -44,8 +44,8 @@ export class MemoryPressureTracker {
 
   /** Records a member's notification. */
   heard(from: NodeId, need: MemoryPressure): void {
-    if (need === MemoryPressure.None) this.#told.delete(from);
-    else this.#told.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
+    if (need === MemoryPressure.None) this.#reported.delete(from);
+    else this.#reported.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
   }
 
   /** Returns whether a member, which may be this node, has no memory for more values. */
@@ -55,10 +55,10 @@ export class MemoryPressureTracker {
   }
 
   #needOf(nodeId: NodeId): MemoryPressure {
-    const told = this.#told.get(nodeId);
-    if (told === undefined) return MemoryPressure.None;
-    if (this.#deps.clock.monotonicMs() - told.atMs < NEWS_MS_MAX) return told.need;
-    this.#told.delete(nodeId);
+    const reported = this.#reported.get(nodeId);
+    if (reported === undefined) return MemoryPressure.None;
+    if (this.#deps.clock.monotonicMs() - reported.atMs < NEWS_MS_MAX) return reported.need;
+    this.#reported.delete(nodeId);
     return MemoryPressure.None;
   }
 
@@ -72,7 +72,7 @@ export class MemoryPressureTracker {
 
   /** Whether another member has reported memory pressure. */
   get isSomeoneShort(): boolean {
-    return this.#told.size > 0;
+    return this.#reported.size > 0;
   }
 
   /** Returns whether another replica of the partition is on a node that is short of memory. */
@@ -81,7 +81,7 @@ export class MemoryPressureTracker {
   }
 
   #hasFollower(partition: PartitionId, isMeant: (need: MemoryPressure) => boolean): boolean {
-    if (this.#told.size === 0) return false;
+    if (this.#reported.size === 0) return false;
     const { nodeId, topology: { map } } = this.#deps;
     return map.partitions[partition]?.replicas
       .some((replica) => replica.nodeId !== nodeId && isMeant(this.#needOf(replica.nodeId))) ??

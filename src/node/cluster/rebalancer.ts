@@ -151,8 +151,8 @@ export class Rebalancer {
 
   /** Returns the nodes that were the target of a non-urgent move within `CALM_MOVE_INTERVAL_MS`. */
   #resting(nowMs: number): ReadonlySet<NodeId> {
-    for (const [nodeId, beganMs] of this.#calmMovesMs) {
-      if (nowMs - beganMs >= CALM_MOVE_INTERVAL_MS) this.#calmMovesMs.delete(nodeId);
+    for (const [nodeId, startedMs] of this.#calmMovesMs) {
+      if (nowMs - startedMs >= CALM_MOVE_INTERVAL_MS) this.#calmMovesMs.delete(nodeId);
     }
     return new Set(this.#calmMovesMs.keys());
   }

@@ -76,26 +76,26 @@ export class BatchProposal implements Changes<Applied | undefined>, BatchRespons
   }
 
   failed(first: number, count: number, failure: ProposalFailure): void {
-    const answer = proposalFailure(failure);
-    if (this.#failure === undefined || answer.outcome === "unknown") this.#failure = answer;
+    const response = proposalFailure(failure);
+    if (this.#failure === undefined || response.outcome === "unknown") this.#failure = response;
     this.#failedCount += count;
-    this.#end(first, count, () => answer);
+    this.#end(first, count, () => response);
   }
 
   /**
    * The response: a single failure if every write failed, even across several entries, and
    * otherwise the individual results.
    */
-  get #answer(): BatchResponse | Failure {
+  get #response(): BatchResponse | Failure {
     return this.#failedCount === this.count ? this.#failure! : this;
   }
 
-  #end(first: number, count: number, answerAt: Ended["answerAt"]): void {
+  #end(first: number, count: number, responseAt: Ended["answerAt"]): void {
     const end = first + count;
     const behind = this.#ended.findIndex((one) => one.end > end);
-    this.#ended.splice(behind < 0 ? this.#ended.length : behind, 0, { end, answerAt });
+    this.#ended.splice(behind < 0 ? this.#ended.length : behind, 0, { end, answerAt: responseAt });
     this.#left -= count;
-    if (this.#left === 0) this.#deps.settle(this.#answer);
+    if (this.#left === 0) this.#deps.settle(this.#response);
   }
 
   at(place: number): WriteResponse | Failure {

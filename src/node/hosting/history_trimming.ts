@@ -32,13 +32,13 @@ export class HistoryTrimming {
   /** Runs one trimming pass. Call repeatedly while any node is short of memory. */
   run(): void {
     const { hosting, memory, hasShortFollower } = this.#deps;
-    let begun = 0;
+    let started = 0;
     for (const [partition, store] of hosting.stores()) {
       const fill = Math.max(memory.memoryFill, store.fill / PARTITION_FILL_MAX);
       const isTight = fill >= MEMORY_RESUME_SHARE || hasShortFollower(partition);
       if (!isTight && fill < MEMORY_SHORT_SHARE) continue;
       const { data } = hosting.data(partition) ?? {};
-      if (data?.trimHistory(isTight ? 0 : HISTORY_BYTES_SHORT) && ++begun === BEGUN_MAX) return;
+      if (data?.trimHistory(isTight ? 0 : HISTORY_BYTES_SHORT) && ++started === BEGUN_MAX) return;
     }
   }
 }

@@ -15,6 +15,6 @@ export function hasLogRegressed(
   { term, lastIndex }: { readonly term: Term; readonly lastIndex: LogIndex },
   message: Message,
 ): boolean {
-  const tells = message.type === MessageType.Heartbeat || message.type === MessageType.Quiesce;
-  return tells && message.term >= term && message.commit > lastIndex;
+  const reports = message.type === MessageType.Heartbeat || message.type === MessageType.Quiesce;
+  return reports && message.term >= term && message.commit > lastIndex;
 }

@@ -76,7 +76,7 @@ export class MemoryGuard {
   #fill = 0;
   #memoryFill = 0;
   /** Number of replicas at the last warning that the limit is too small. */
-  #toldReplicas = 0;
+  #reportedReplicas = 0;
   #ticks = 0;
   #offeredBytes = 0;
   #dataBytes = 0;
@@ -197,8 +197,8 @@ export class MemoryGuard {
    */
   #checkLimit(replicas: number): void {
     const neededBytes = MEMORY_MAX_BYTES_MIN + replicas * MEMORY_REPLICA_BYTES_MIN;
-    if (replicas <= this.#toldReplicas || neededBytes <= this.#maxBytes) return;
-    this.#toldReplicas = replicas;
+    if (replicas <= this.#reportedReplicas || neededBytes <= this.#maxBytes) return;
+    this.#reportedReplicas = replicas;
     this.#deps.log.log("warn", "the memory limit is too small for this node's replicas", {
       event: "memory.limit_too_small",
       maxBytes: this.#maxBytes,

@@ -34,7 +34,7 @@ export class Proposer {
   readonly #replica: Replica<Applied>;
   readonly #store: Store;
   readonly #time: PartitionTime;
-  readonly #standstill: Pick<WriteBarrier, "isActive">;
+  readonly #barrier: Pick<WriteBarrier, "isActive">;
   readonly #levelAllowed: () => number;
   /** The level that this leader has proposed, and the term in which it did. */
   #raised = { term: 0, level: 0 };
@@ -48,7 +48,7 @@ export class Proposer {
     this.#replica = replica;
     this.#store = store;
     this.#time = time;
-    this.#standstill = standstill;
+    this.#barrier = standstill;
     this.#levelAllowed = levelAllowed;
   }
 
@@ -101,7 +101,7 @@ export class Proposer {
    * result if the command was applied and otherwise with undefined.
    */
   proposeOwn(command: Command, settle: (result: CommandResult | undefined) => void): void {
-    if (this.#standstill.isActive) return settle(undefined);
+    if (this.#barrier.isActive) return settle(undefined);
     const deadlineMs = this.#clock.monotonicMs() + OWN_TIMEOUT_MS;
     const data = encodeEnvelope({ timeMs: 0, command });
     this.propose(data, deadlineMs, (outcome) => {

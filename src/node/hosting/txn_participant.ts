@@ -114,8 +114,8 @@ export class TxnParticipant {
     const { envelope, command, keys, txnStartMs, deadlineMs, settle } = vote;
     const { gate, standstill } = this.#deps;
     if (standstill.isActive) return settle(HELD_UP);
-    const refusal = this.#deps.refusal(envelope);
-    if (refusal !== undefined) return settle(refusal);
+    const rejection = this.#deps.refusal(envelope);
+    if (rejection !== undefined) return settle(rejection);
     const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < txnStartMs);
     const locked = awaited.length > 0 ? busy(awaited) : gate.checkLocks([command]);
     if (locked !== undefined) return this.#waitOrDie(vote, locked);
@@ -129,9 +129,9 @@ export class TxnParticipant {
       if (outcome.kind !== "applied" || outcome.result === undefined) {
         return settle(proposalFailure(outcome));
       }
-      const answer = this.#deps.answerOf(outcome.result);
-      if (!answer.ok && answer.code === "busy") this.#waitOrDie(vote, answer);
-      else settle(answer);
+      const response = this.#deps.answerOf(outcome.result);
+      if (!response.ok && response.code === "busy") this.#waitOrDie(vote, response);
+      else settle(response);
     });
   }
 

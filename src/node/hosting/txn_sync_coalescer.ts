@@ -19,12 +19,12 @@ const WAIT_MS_MAX = 1;
  * Number of flushes, counting the current one, that do not wait after a timeout. Some coordinators
  * prepare one partition at a time.
  */
-const SKIPPED = 2;
+const FLUSHES_SKIPPED_AFTER_TIMEOUT = 2;
 /** Maximum number of unresolved transactions that are tracked. */
 const KNOWN_MAX = 1000;
 
 /** Counts of a transaction's prepare and commit records that have reached this node. */
-interface Parts {
+interface RecordCounts {
   /** Number of the transaction's participants on this node. */
   readonly count: number;
   votes: number;
@@ -35,7 +35,7 @@ export class TxnSyncCoalescer {
   readonly #clock: Pick<Clock, "setTimer">;
   readonly #wal: Pick<Wal, "flush" | "isSyncing">;
   readonly #isHere: (partition: PartitionId) => boolean;
-  readonly #known = new Map<string, Parts>();
+  readonly #known = new Map<string, RecordCounts>();
   /** Transactions that have a record waiting for the next flush and more records to come. */
   readonly #awaited = new Set<string>();
   /** Whether an unrelated record is waiting for the next flush. */
@@ -69,16 +69,16 @@ export class TxnSyncCoalescer {
   #note({ attempt, participants, commits }: PartHead): void {
     const id = formatAttempt(attempt);
     if (participants !== undefined) {
-      const parts = this.#known.get(id) ?? this.#learn(id, participants);
-      this.#came(id, parts, ++parts.votes);
+      const parts = this.#known.get(id) ?? this.#track(id, participants);
+      this.#recordArrival(id, parts, ++parts.votes);
     } else {
       const parts = this.#known.get(id);
-      if (parts !== undefined && commits) this.#came(id, parts, ++parts.settled);
+      if (parts !== undefined && commits) this.#recordArrival(id, parts, ++parts.settled);
       if (parts?.settled === parts?.count || !commits) this.#known.delete(id);
     }
   }
 
-  #learn(id: string, participants: readonly PartitionId[]): Parts {
+  #track(id: string, participants: readonly PartitionId[]): RecordCounts {
     const parts = { count: participants.filter(this.#isHere).length, votes: 0, settled: 0 };
     this.#known.set(id, parts);
     const [oldest] = this.#known.keys();
@@ -86,7 +86,7 @@ export class TxnSyncCoalescer {
     return parts;
   }
 
-  #came(id: string, { count }: Parts, number: number): void {
+  #recordArrival(id: string, { count }: RecordCounts, number: number): void {
     if (number === 1 && count > 1) this.#awaited.add(id);
     else if (number === count) this.#awaited.delete(id);
   }
@@ -97,7 +97,7 @@ export class TxnSyncCoalescer {
     // Records that arrive during a sync already share the next one, which starts when it ends.
     if (!isWorth || this.#wal.isSyncing) return this.#sync();
     this.#timer ??= this.#clock.setTimer(WAIT_MS_MAX, () => {
-      this.#skips = SKIPPED;
+      this.#skips = FLUSHES_SKIPPED_AFTER_TIMEOUT;
       this.#sync();
     });
   }

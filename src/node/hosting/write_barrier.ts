@@ -28,7 +28,7 @@ export class WriteBarrier {
   #id: string | undefined;
   #timer: TimerHandle | undefined;
   #waiting: (() => void)[] = [];
-  #beganMs = 0;
+  #startedMs = 0;
   #nextMs = -Infinity;
 
   constructor(deps: StandstillDeps) {
@@ -48,7 +48,7 @@ export class WriteBarrier {
     const { clock } = this.#deps;
     const nowMs = clock.monotonicMs();
     if (this.isActive || nowMs < this.#nextMs) return settle(false);
-    this.#beganMs = nowMs;
+    this.#startedMs = nowMs;
     this.#id = id;
     this.#timer = clock.setTimer(durationMs, () => this.end());
     const look = () => {
@@ -82,7 +82,7 @@ export class WriteBarrier {
     this.#id = undefined;
     this.#timer?.cancel();
     const nowMs = this.#deps.clock.monotonicMs();
-    this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (nowMs - this.#beganMs));
+    this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (nowMs - this.#startedMs));
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const write of waiting) write();

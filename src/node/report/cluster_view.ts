@@ -47,7 +47,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
     featureLevel: deps.levels.view(),
     copies: topology.map.replication,
     members: topology.map.members.map((member) => {
-      const news = memberWatch.gossipState(member.nodeId);
+      const updates = memberWatch.gossipState(member.nodeId);
       return {
         nodeId: member.nodeId,
         name: member.name,
@@ -59,10 +59,10 @@ export function clusterView(deps: ViewDeps): ClusterView {
         ...(member.zone === undefined ? {} : { zone: member.zone }),
         ...(member.host === undefined ? {} : { host: member.host }),
         reachable: member.nodeId === nodeId || transport.isConnected(member.nodeId),
-        ...(news === undefined ? {} : {
-          gossip: news.status,
-          gossipForMs: Math.max(0, Math.round(nowMs - news.sinceMs)),
-          load: news.load,
+        ...(updates === undefined ? {} : {
+          gossip: updates.status,
+          gossipForMs: Math.max(0, Math.round(nowMs - updates.sinceMs)),
+          load: updates.load,
         }),
       };
     }),

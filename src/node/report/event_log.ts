@@ -134,7 +134,7 @@ export class EventLog {
   /** Returns the entries added or updated after `change`, oldest first. */
   since(change: number): ClusterEvent[] {
     return this.#kept.map(({ happening }) => happening)
-      .filter((happening) => happening.change > change);
+      .filter((event) => event.change > change);
   }
 
   /** Does the same as `since`, but omits the events that every node observes. */

@@ -138,8 +138,8 @@ export class CatchUpTracker {
     if (this.#isWhole && isCutOff(hosting)) return "no leader is reachable";
     for (const hosted of hosting.all()) {
       if (!this.#counts(hosted.partition)) continue;
-      const obstacle = this.#obstacleIn(hosted);
-      if (obstacle !== undefined) return `partition ${hosted.partition}: ${obstacle}`;
+      const blocker = this.#blockerIn(hosted);
+      if (blocker !== undefined) return `partition ${hosted.partition}: ${blocker}`;
     }
     if (hosting.awaitsNewestMap) {
       return "the log is damaged: waiting for the meta group to confirm which replicas it held";
@@ -165,7 +165,7 @@ export class CatchUpTracker {
     return !record.wasWhole || entry.replicas.some(isHere);
   }
 
-  #obstacleIn(hosted: HostedReplica): string | undefined {
+  #blockerIn(hosted: HostedReplica): string | undefined {
     if (hosted.kind === "damaged") {
       // If the replica's ID was lost, the map may no longer assign a replica to this node.
       return hosted.replicaId === NONE ? undefined : "replica is damaged";

@@ -34,10 +34,10 @@ export function stopBlocker(
   nodeId: NodeId,
   reports: Reports,
 ): string | undefined {
-  const told = byPartition(reports);
+  const reported = byPartition(reports);
   const costs: string[] = [];
   for (const entry of map.partitions) {
-    const replicas = told.get(entry.partition) ?? new Map<NodeId, ReplicaReport>();
+    const replicas = reported.get(entry.partition) ?? new Map<NodeId, ReplicaReport>();
     const cost = describeImpact(entry, nodeId, replicas);
     if (cost === undefined) continue;
     const name = entry.partition === META_PARTITION
@@ -54,14 +54,14 @@ export function stopBlocker(
 }
 
 function byPartition(reports: Reports): Map<number, Map<NodeId, ReplicaReport>> {
-  const told = new Map<number, Map<NodeId, ReplicaReport>>();
+  const reported = new Map<number, Map<NodeId, ReplicaReport>>();
   for (const [nodeId, replicas] of reports) {
     for (const replica of replicas) {
-      const known = told.get(replica.partition) ?? new Map<NodeId, ReplicaReport>();
-      told.set(replica.partition, known.set(nodeId, replica));
+      const known = reported.get(replica.partition) ?? new Map<NodeId, ReplicaReport>();
+      reported.set(replica.partition, known.set(nodeId, replica));
     }
   }
-  return told;
+  return reported;
 }
 
 /**
@@ -71,15 +71,15 @@ function byPartition(reports: Reports): Map<number, Map<NodeId, ReplicaReport>> 
 function describeImpact(
   entry: PartitionEntry,
   nodeId: NodeId,
-  told: ReadonlyMap<NodeId, ReplicaReport>,
+  reported: ReadonlyMap<NodeId, ReplicaReport>,
 ): string | undefined {
-  const leading = [...told.values()].filter(({ role }) => role === "leader")
+  const leading = [...reported.values()].filter(({ role }) => role === "leader")
     .reduce<ReplicaReport | undefined>(
       (latest, one) => latest === undefined || one.term > latest.term ? one : latest,
       undefined,
     );
   const isWhole = (ref: ReplicaRef) => {
-    const replica = told.get(ref.nodeId);
+    const replica = reported.get(ref.nodeId);
     return replica?.replicaId === ref.replicaId && replica.trouble === undefined &&
       (replica.role === "leader" || replica.role === "voter") &&
       (leading?.behind?.[ref.nodeId] ?? 0) <= BEHIND_MAX;

@@ -71,8 +71,8 @@ async function presentIndex(
       return failure("no-leader", "none", written.detail);
     }
   }
-  const answer = await router.read(PAGE, partition, INDEX_ONLY_QUERY, options);
-  return answer.ok ? answer.appliedIndex : answer;
+  const response = await router.read(PAGE, partition, INDEX_ONLY_QUERY, options);
+  return response.ok ? response.appliedIndex : response;
 }
 
 /**

@@ -75,21 +75,21 @@ export class Broadcast {
     this.#waiting = undefined;
     const request = bytes.take();
     const { nodeId, topology, transport } = this.#deps;
-    const answers: Promise<readonly unknown[]>[] = [];
+    const responses: Promise<readonly unknown[]>[] = [];
     for (const { nodeId: other } of topology.map.members) {
       // Older versions do not support broadcasts.
       const understands = (transport.versionOf(other) ?? 0) >= Level.ClusterIdSuffixes;
       if (other !== nodeId && understands && transport.isUp(other)) {
-        answers.push(this.#sendTo(other, request));
+        responses.push(this.#sendTo(other, request));
       }
     }
-    this.#gather(askers, answers);
+    this.#gather(askers, responses);
   }
 
   /** Collects the nodes' replies, and passes each sender the replies to its message. */
-  #gather(askers: readonly Asker[], answers: readonly Promise<readonly unknown[]>[]): void {
+  #gather(askers: readonly Asker[], responses: readonly Promise<readonly unknown[]>[]): void {
     const replies = askers.map((): unknown[] => []);
-    let open = answers.length;
+    let open = responses.length;
     const end = () => {
       timer.cancel();
       askers.forEach((asker, i) => asker(replies[i]));
@@ -99,8 +99,8 @@ export class Broadcast {
       end();
     });
     if (open === 0) return end();
-    for (const answer of answers) {
-      answer.then((said) => {
+    for (const response of responses) {
+      response.then((said) => {
         if (open === 0) return;
         replies.forEach((own, i) => said[i] != null && own.push(said[i]));
         if (--open === 0) end();
@@ -117,8 +117,10 @@ export class Broadcast {
     const result = await this.#deps.transport.request(to, body, BUDGET_MS);
     this.#inFlight.set(to, (this.#inFlight.get(to) ?? 0) - body.length);
     if (result.kind !== "answered") return [];
-    const answer = tryDecode(decodeJsonResponse, result.body) as { replies?: unknown } | undefined;
-    return Array.isArray(answer?.replies) ? answer.replies : [];
+    const response = tryDecode(decodeJsonResponse, result.body) as
+      | { replies?: unknown }
+      | undefined;
+    return Array.isArray(response?.replies) ? response.replies : [];
   }
 
   /**

@@ -43,8 +43,8 @@ export class LeaderIndexProbe {
       for (const one of awaited.get(partition)!) one.settle(index);
     };
     const askAlone = async (partition: PartitionId) => {
-      const answer = await this.#deps.router.read(PAGE, partition, INDEX_ONLY_QUERY, OPTIONS);
-      settle(partition, answer.ok ? answer.appliedIndex : undefined);
+      const response = await this.#deps.router.read(PAGE, partition, INDEX_ONLY_QUERY, OPTIONS);
+      settle(partition, response.ok ? response.appliedIndex : undefined);
     };
     const askTogether = async (nodeId: NodeId, group: readonly PartitionId[]) => {
       const page = await requestPage(

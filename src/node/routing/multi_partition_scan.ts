@@ -76,9 +76,9 @@ export async function scanPages(
   const failures = new Map<PartitionId, Failure>();
   await Promise.all([...left].map(async (partition) => {
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
-    const answer = await router.read(PAGE, partition, queryFor(1), { ...options, timeoutMs });
-    if (answer.ok) pages.push(toMultiPartitionPage(answer));
-    else failures.set(partition, answer);
+    const response = await router.read(PAGE, partition, queryFor(1), { ...options, timeoutMs });
+    if (response.ok) pages.push(toMultiPartitionPage(response));
+    else failures.set(partition, response);
   }));
   const gone = [...failures.keys()].filter((one) => failures.get(one)!.code === "history-gone");
   if (gone.length > 0) {

@@ -46,11 +46,11 @@ export interface Operation<Answer> {
  * the rejection, so an earlier attempt of unknown outcome can still be applied afterwards.
  */
 function reportWrite(
-  answer: WriteResponse | Failure,
+  response: WriteResponse | Failure,
   outcome: RequestOutcome,
 ): WriteResponse | Failure {
-  if (!answer.ok) return outcome.report(answer);
-  if (answer.applied.result.kind !== "idempotency-table-full") return answer;
+  if (!response.ok) return outcome.report(response);
+  if (response.applied.result.kind !== "idempotency-table-full") return response;
   return outcome.report(failure("idempotency-table-full", "none", "the idempotency table is full"));
 }
 
@@ -84,8 +84,8 @@ export class WriteOperation implements Operation<WriteResponse> {
     return decodeWriteResponse(bytes);
   }
 
-  report(answer: WriteResponse, outcome: RequestOutcome): WriteResponse | Failure {
-    return reportWrite(answer, outcome);
+  report(response: WriteResponse, outcome: RequestOutcome): WriteResponse | Failure {
+    return reportWrite(response, outcome);
   }
 }
 
@@ -115,12 +115,16 @@ export class ChangesOperation implements Operation<BatchResponse> {
   }
 
   decode(bytes: Uint8Array): BatchResponse | Failure {
-    const answer = decodeBatchResponse(bytes);
-    return answer.ok && answer.count !== this.count ? unreadable() : answer;
+    const response = decodeBatchResponse(bytes);
+    return response.ok && response.count !== this.count ? unreadable() : response;
   }
 
-  report(answer: BatchResponse, outcome: RequestOutcome): BatchResponse {
-    return { ok: true, count: answer.count, at: (index) => reportWrite(answer.at(index), outcome) };
+  report(response: BatchResponse, outcome: RequestOutcome): BatchResponse {
+    return {
+      ok: true,
+      count: response.count,
+      at: (index) => reportWrite(response.at(index), outcome),
+    };
   }
 }
 

@@ -80,13 +80,13 @@ export async function readAndValidate(
     const unread = await readPhase(deps, views, rest);
     if (unread !== undefined) return unread;
     if (views.length < 2) return buildResponse(views, keys.length);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       views.map((view) => deps.service.validateReadSet(view.partition, seenBy(view), rest())),
     );
-    for (const [i, answer] of answers.entries()) {
-      if (!answer.ok) return answer;
+    for (const [i, response] of responses.entries()) {
+      if (!response.ok) return response;
       // Unchanged partitions are not read again, but the next round validates them again.
-      if (!answer.unchanged) views[i].seen = undefined;
+      if (!response.unchanged) views[i].seen = undefined;
     }
     if (views.every(({ seen }) => seen !== undefined)) return buildResponse(views, keys.length);
   }
@@ -104,16 +104,16 @@ async function readPhase(
     // A single-partition read sends no size limit, because its leader may run a version that does
     // not support one.
     const bound = views.length === 1 ? { keys: query.keys, ranges: [] } : query;
-    const answer = await service.readMany(view.partition, bound, rest());
-    if (answer.ok) view.seen = answer;
-    return answer;
+    const response = await service.readMany(view.partition, bound, rest());
+    if (response.ok) view.seen = response;
+    return response;
   };
   const share = Math.floor(READ_SIZE_BYTES_MAX / views.length);
   const unseen = views.filter(({ seen }) => seen === undefined);
-  const answers = await Promise.all(unseen.map((view) => read(view, share)));
-  for (const [i, answer] of answers.entries()) {
-    if (answer.ok) continue;
-    if (answer.code !== "read-too-large" || views.length === 1) return answer;
+  const responses = await Promise.all(unseen.map((view) => read(view, share)));
+  for (const [i, response] of responses.entries()) {
+    if (response.ok) continue;
+    if (response.code !== "read-too-large" || views.length === 1) return response;
     // The partition exceeded its share of the size limit, so give it what the others left unused.
     const again = await read(unseen[i], READ_SIZE_BYTES_MAX - sizeOf(views));
     if (!again.ok) return again;

@@ -42,8 +42,8 @@ export class HeldReads {
   }
 
   /** Returns the first piece of a response, and holds the rest. */
-  begin(answer: ReadManyResponse): Uint8Array {
-    const { records, ranges, release = () => {}, ...header } = answer;
+  begin(response: ReadManyResponse): Uint8Array {
+    const { records, ranges, release = () => {}, ...header } = response;
     const items = [...records, ...ranges.flat()];
     const length = pieceLength(items, 0);
     const counts = { keyCount: records.length, rangeCounts: ranges.map((range) => range.length) };

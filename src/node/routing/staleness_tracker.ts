@@ -33,7 +33,7 @@ export class StalenessTracker {
   /** Confirmed probes whose index is not applied yet, oldest first. */
   #awaited: { readonly atMs: number; readonly index: LogIndex }[] = [];
   #asking = false;
-  #lastAskedMs = -Infinity;
+  #lastRequestedMs = -Infinity;
   #lastDemandMs = -Infinity;
   #intervalMs = INTERVAL_MS_MAX;
 
@@ -73,11 +73,11 @@ export class StalenessTracker {
   }
 
   #askIfDue(nowMs: number): void {
-    if (this.#asking || nowMs - this.#lastAskedMs < this.#intervalMs) return;
+    if (this.#asking || nowMs - this.#lastRequestedMs < this.#intervalMs) return;
     this.#settle();
     if (this.#awaited.length >= AWAITED_MAX) return;
     this.#asking = true;
-    this.#lastAskedMs = nowMs;
+    this.#lastRequestedMs = nowMs;
     this.#deps.confirm().then((index) => {
       this.#asking = false;
       if (index !== undefined) this.#awaited.push({ atMs: nowMs, index });

@@ -69,11 +69,11 @@ export function allot(needs: readonly TxnUsage[], whole: TxnLimits): TxnUsage[] 
     const neededBytes = needs.reduce((sum, need) => sum + need[name], 0);
     return Math.floor((whole[`${name}Max`] - neededBytes) / needs.length);
   };
-  const [work, answer] = [spare("workSizeBytes"), spare("answerSizeBytes")];
-  if (work < 0 || answer < 0) return undefined;
+  const [work, response] = [spare("workSizeBytes"), spare("answerSizeBytes")];
+  if (work < 0 || response < 0) return undefined;
   return needs.map(({ workSizeBytes, answerSizeBytes }) => ({
     workSizeBytes: workSizeBytes + work,
-    answerSizeBytes: answerSizeBytes + answer,
+    answerSizeBytes: answerSizeBytes + response,
   }));
 }
 

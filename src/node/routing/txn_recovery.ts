@@ -129,9 +129,9 @@ export class TxnRecovery {
     others: readonly PartitionId[],
   ): Promise<boolean | undefined> {
     const fates = await Promise.all(others.map((one) => this.#send(one, { kind: "ask", attempt })));
-    if (fates.some((fate) => fate?.kind === "committed")) return true;
-    if (fates.some((fate) => fate?.kind === "never")) return false;
-    return fates.every((fate) => fate?.kind === "prepared") ? true : undefined;
+    if (fates.some((outcome) => outcome?.kind === "committed")) return true;
+    if (fates.some((outcome) => outcome?.kind === "never")) return false;
+    return fates.every((outcome) => outcome?.kind === "prepared") ? true : undefined;
   }
 
   /**
@@ -141,7 +141,7 @@ export class TxnRecovery {
   async #send(partition: PartitionId, command: Command): Promise<CommandResult | undefined> {
     const envelope = encodeEnvelope({ timeMs: 0, command });
     const options = { forward: "forward", timeoutMs: REQUEST_TIMEOUT_MS } as const;
-    const answer = await this.#deps.router.write(partition, envelope, true, options);
-    return answer.ok ? answer.applied.result : undefined;
+    const response = await this.#deps.router.write(partition, envelope, true, options);
+    return response.ok ? response.applied.result : undefined;
   }
 }

@@ -51,29 +51,31 @@ const UNPREPARED: Record<Extract<CommandResult, { kind: "unprepared" }>["reason"
   ),
 };
 
-export function parseVote(answer: WriteResponse | Failure): Vote {
-  if (!answer.ok) {
-    if (answer.outcome === "unknown") return { kind: "unknown", failure: answer };
+export function parseVote(response: WriteResponse | Failure): Vote {
+  if (!response.ok) {
+    if (response.outcome === "unknown") return { kind: "unknown", failure: response };
     // Keys are locked, or the leader has changed.
-    const isTransient = answer.code === "busy" || answer.code === "unavailable";
-    return isTransient ? { kind: "busy", failure: answer } : { kind: "refused", answer };
+    const isTransient = response.code === "busy" || response.code === "unavailable";
+    return isTransient
+      ? { kind: "busy", failure: response }
+      : { kind: "refused", answer: response };
   }
-  const { result, replayed } = answer.applied;
-  if (isVeto(result)) return { kind: "veto", veto: result, answer };
+  const { result, replayed } = response.applied;
+  if (isVeto(result)) return { kind: "veto", veto: result, answer: response };
   switch (result.kind) {
     case "prepared":
       return { kind: "yes", usage: result.usage ?? NO_USAGE };
     case "vetoed":
-      return { kind: "veto", veto: result.veto, answer, usage: result.usage };
+      return { kind: "veto", veto: result.veto, answer: response, usage: result.usage };
     case "unprepared":
       return UNPREPARED[result.reason];
     case "txn":
-      return { kind: replayed && result.succeeded ? "done" : "final", answer };
+      return { kind: replayed && result.succeeded ? "done" : "final", answer: response };
     case "long-value":
     case "idempotency-table-full":
-      return { kind: "refused", answer };
+      return { kind: "refused", answer: response };
     default:
-      return { kind: "final", answer };
+      return { kind: "final", answer: response };
   }
 }
 
@@ -111,18 +113,18 @@ export function toTxnRejection(
 /** Merges the results of all committed parts, in the order of the transaction's operations. */
 export function mergeResults(
   parts: readonly Part[],
-  answers: readonly WriteResponse[],
+  responses: readonly WriteResponse[],
 ): CrossPartitionTxnResponse {
   const results: TxnOperationResult[] = [];
   const applied = new Map<PartitionId, LogIndex>();
   for (const [i, { partition, places }] of parts.entries()) {
-    const { result, appliedIndex } = answers[i].applied;
+    const { result, appliedIndex } = responses[i].applied;
     assert(result.kind === "txn" && result.succeeded, "a committed part must apply successfully");
     for (const [at, place] of places.entries()) results[place] = result.results[at];
     applied.set(partition, appliedIndex);
   }
   const result = { kind: "txn", succeeded: true, revision: 0, results } as const;
-  const replayed = answers.some((one) => one.applied.replayed);
-  const timeMs = Math.min(...answers.map(({ timeMs = 0 }) => timeMs));
+  const replayed = responses.some((one) => one.applied.replayed);
+  const timeMs = Math.min(...responses.map(({ timeMs = 0 }) => timeMs));
   return { ok: true, result, replayed, applied, timeMs };
 }

@@ -61,8 +61,8 @@ export class LocalEvents implements PendingEvents {
     const batch = data.hub.read({ ...this.#query, position });
     if (batch === undefined) this.#settle(GONE);
     else if (mayWait && batch.complete && batch.events.length === 0) this.#wait();
-    else if (batch.isCostly) this.#clock.defer(() => this.#answer(batch));
-    else this.#answer(batch);
+    else if (batch.isCostly) this.#clock.defer(() => this.#response(batch));
+    else this.#response(batch);
   }
 
   #wait(): void {
@@ -82,7 +82,7 @@ export class LocalEvents implements PendingEvents {
     this.#hosted.data.hub.wait(this.#waiter);
   }
 
-  #answer({ events, position }: EventBatch): void {
+  #response({ events, position }: EventBatch): void {
     const { replica, estimatedTimeMs } = this.#hosted.data;
     this.#settle({
       ok: true,
@@ -108,7 +108,7 @@ export class LocalEvents implements PendingEvents {
     if (this.#waiter === undefined) return;
     const position = this.seen() ?? this.#query.position;
     this.cancel();
-    this.#answer({ events: [], position, complete: true });
+    this.#response({ events: [], position, complete: true });
   }
 
   cancel(): void {
@@ -139,8 +139,8 @@ class RemoteEvents implements PendingEvents {
       const body = encodeEventsRequest(partition, { ...query, filter, waitMs });
       const result = await transport.request(node, body, waitMs + REMOTE_GRACE_MS, true);
       if (result.kind === "answered") {
-        const answer = tryDecode(decodeEventsResponse, result.body);
-        if (answer?.ok || answer?.code === "history-gone") return answer;
+        const response = tryDecode(decodeEventsResponse, result.body);
+        if (response?.ok || response?.code === "history-gone") return response;
       }
     }
     await leaders.nextChange(clock.monotonicMs() + RETRY_MS);
@@ -185,7 +185,7 @@ export async function eventsForPeer(
 ): Promise<EventsResponse | Failure> {
   const pending = new LocalEvents(hosted, query, clock);
   const timer = clock.setTimer(waitMs, () => pending.nudge());
-  const answer = await pending.result;
+  const response = await pending.result;
   timer.cancel();
-  return answer;
+  return response;
 }

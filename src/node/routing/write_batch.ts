@@ -44,14 +44,14 @@ export async function writeBatch(
   options: RequestOptions,
   overtakes = false,
 ): Promise<(WriteResponse | Failure)[]> {
-  const answers = new Array<WriteResponse | Failure>(changes.length);
+  const responses = new Array<WriteResponse | Failure>(changes.length);
   await Promise.all(
     Array.from(
       groupByPartition(deps, changes),
-      (group) => writeGroup(deps, changes, group, options, answers, overtakes),
+      (group) => writeGroup(deps, changes, group, options, responses, overtakes),
     ),
   );
-  return answers;
+  return responses;
 }
 
 function groupByPartition({ service }: WriteEachDeps, changes: readonly Change[]): Iterable<Group> {
@@ -73,23 +73,23 @@ async function writeGroup(
   changes: readonly Change[],
   group: Group,
   options: RequestOptions,
-  answers: (WriteResponse | Failure)[],
+  responses: (WriteResponse | Failure)[],
   overtakes: boolean,
 ): Promise<void> {
   const { partition, places } = group;
-  const refusal = deps.refusal(partition);
-  if (refusal !== undefined) {
-    for (const place of places) answers[place] = refusal;
+  const rejection = deps.refusal(partition);
+  if (rejection !== undefined) {
+    for (const place of places) responses[place] = rejection;
     return;
   }
   const deadlineMs = deps.clock.monotonicMs() + options.timeoutMs;
   const writeAlone = async (place: number, timeoutMs: number) => {
     const { command, idempotency } = changes[place];
-    answers[place] = await deps.service.write(command, idempotency, { ...options, timeoutMs });
+    responses[place] = await deps.service.write(command, idempotency, { ...options, timeoutMs });
   };
   // Below this level, a remote leader may run a version that does not support batches.
   const mayGoTogether = deps.service.levelOf(partition) >= Level.ClusterIdSuffixes;
-  const answer = mayGoTogether && places.length > 1
+  const response = mayGoTogether && places.length > 1
     ? await writeTogether(
       deps,
       changes,
@@ -97,14 +97,14 @@ async function writeGroup(
       overtakes ? { ...options, failFastOnLock: true } : options,
     )
     : undefined;
-  if (answer === undefined) {
+  if (response === undefined) {
     await Promise.all(places.map((place) => writeAlone(place, options.timeoutMs)));
     return;
   }
-  if (overtakes && !answer.ok && answer.code === "busy" && answer.keys !== undefined) {
+  if (overtakes && !response.ok && response.code === "busy" && response.keys !== undefined) {
     const timeoutMs = Math.max(1, deadlineMs - deps.clock.monotonicMs());
     const rest = { ...options, timeoutMs };
-    const { keys } = answer;
+    const { keys } = response;
     // Writes to the same key stay in order.
     const byKey = Map.groupBy(places, (place) => {
       const { key } = changes[place].command;
@@ -112,21 +112,21 @@ async function writeGroup(
     });
     await Promise.all(Array.from(byKey, ([key, own]) => {
       const isFree = key === undefined && byKey.size > 1;
-      return writeGroup(deps, changes, { ...group, places: own }, rest, answers, isFree);
+      return writeGroup(deps, changes, { ...group, places: own }, rest, responses, isFree);
     }));
     return;
   }
-  const refused: number[] = [];
+  const rejected: number[] = [];
   for (const [i, place] of places.entries()) {
-    const own = answers[place] = answer.ok ? answer.at(i) : answer;
-    const isRefused = answer.ok && !own.ok && (own.code === "not-leader" || own.code === "busy");
-    if (isRefused) refused.push(place);
+    const own = responses[place] = response.ok ? response.at(i) : response;
+    const isRejected = response.ok && !own.ok && (own.code === "not-leader" || own.code === "busy");
+    if (isRejected) rejected.push(place);
   }
   // Some writes were rejected, for example because the leader changed mid-batch. They had no
   // effect, so retry them individually.
   const leftMs = deadlineMs - deps.clock.monotonicMs();
   if (options.forward === "forward" && leftMs > 0) {
-    await Promise.all(refused.map((place) => writeAlone(place, leftMs)));
+    await Promise.all(rejected.map((place) => writeAlone(place, leftMs)));
   }
 }
 
@@ -150,7 +150,7 @@ async function writeTogether(
     if (cause instanceof CodecError) return undefined;
     throw cause;
   }
-  const answer = await router.writeMany(partition, encoded, places.length, isRepeatable, options);
+  const response = await router.writeMany(partition, encoded, places.length, isRepeatable, options);
   // Deletes in the batch can still succeed while memory is full.
-  return !answer.ok && answer.code === "memory-full" ? undefined : answer;
+  return !response.ok && response.code === "memory-full" ? undefined : response;
 }

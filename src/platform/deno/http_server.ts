@@ -104,7 +104,7 @@ export class DenoHttpServer implements HttpServer {
           ? handler(request, address)
           : handleAndDrain(request, address, handler);
       });
-      server.finished.catch((cause) => refused(server, cause));
+      server.finished.catch((cause) => rejected(server, cause));
       return server;
     };
     let server: Server;
@@ -124,7 +124,7 @@ export class DenoHttpServer implements HttpServer {
       }
     };
     // `Deno.serve` stops when it cannot accept a connection, usually for lack of descriptors.
-    const refused = async (from: Server, cause: unknown) => {
+    const rejected = async (from: Server, cause: unknown) => {
       if (stopping || from !== server) return;
       this.#spare?.release();
       this.#log?.log("error", "failed to accept a connection; pausing the HTTP listener", {

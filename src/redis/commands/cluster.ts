@@ -105,12 +105,12 @@ async function keysIn(
       sizeBytesMax: 256 * 1024,
     };
     while (query !== undefined && found.length < limit) {
-      const answer = await service.scanPage(own.partition, query, undefined, options);
-      if (!answer.ok) return failureReply(answer);
-      for (const { key } of answer.records) {
+      const result = await service.scanPage(own.partition, query, undefined, options);
+      if (!result.ok) return failureReply(result);
+      for (const { key } of result.records) {
         if (hashSlot(key) === slot && found.length < limit) found.push(key);
       }
-      query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
+      query = result.resume === undefined ? undefined : pageAfter(query, result.resume);
     }
   }
   return found;

@@ -134,11 +134,11 @@ function expire(unit: ExpiryUnit): (call: Call) => OperationPlan {
 function remaining(
   how: (expiresAtMs: number, nowMs: number) => number,
 ): (call: Call) => OperationPlan {
-  const answer = (record: RecordView | undefined, nowMs: number): Reply => {
+  const result = (record: RecordView | undefined, nowMs: number): Reply => {
     if (record === undefined) return -2;
     return record.expiresAtMs === undefined ? -1 : how(record.expiresAtMs, nowMs);
   };
-  return ({ words }) => readOne(words[1], answer);
+  return ({ words }) => readOne(words[1], result);
 }
 
 function expireCommand(name: string, unit: ExpiryUnit, since: string, summary: string): Command {

@@ -187,8 +187,8 @@ function namesIn(table: CommandTable): string[] {
   return [...new Set(Array.from(table.all(), ({ name }) => name.split("|")[0]))];
 }
 
-function describeByName(table: CommandTable, asked: string): Reply {
-  const name = asked.toLowerCase();
+function describeByName(table: CommandTable, requested: string): Reply {
+  const name = requested.toLowerCase();
   if (table.isContainer(name)) return describeContainer(table, name);
   const command = table.named(name);
   return command === undefined ? null : describeCommand(table, command);

@@ -39,14 +39,14 @@ const ALL: PageQuery = {
 /** Reads one scan page. Throws `CommandError` if the read fails. */
 async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageResponse> {
   const { context, client } = call;
-  const answer = await context.serviceFor(client).scanPage(
+  const result = await context.serviceFor(client).scanPage(
     partition,
     query,
     undefined,
     context.optionsFor(client),
   );
-  if (!answer.ok) throw new CommandError(failureReply(answer).text);
-  return answer;
+  if (!result.ok) throw new CommandError(failureReply(result).text);
+  return result;
 }
 
 /**
@@ -173,9 +173,9 @@ async function* scanPages(
     let query: PageQuery | undefined = { ...ALL, ...range, want };
     while (query !== undefined) {
       if (slices.isOver) await slices.rest();
-      const answer: PageResponse = await page(call, partition, query);
-      yield answer;
-      query = answer.resume === undefined ? undefined : pageAfter(query, answer.resume);
+      const result: PageResponse = await page(call, partition, query);
+      yield result;
+      query = result.resume === undefined ? undefined : pageAfter(query, result.resume);
     }
   }
 }

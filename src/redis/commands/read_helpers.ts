@@ -39,11 +39,11 @@ export function readOne(
 /** Builds a divisible read of keys that may span partitions. The read as a whole is not atomic. */
 export function readMany(
   keys: readonly Key[],
-  answer: (records: readonly (RecordView | undefined)[]) => Reply,
+  result: (records: readonly (RecordView | undefined)[]) => Reply,
 ): OperationPlan {
   return {
     operations: keys.map((key) => ({ kind: "get", key })),
-    reply: (results) => answer(results.map(recordOf)),
+    reply: (results) => result(results.map(recordOf)),
     divisible: true,
   };
 }

@@ -124,8 +124,8 @@ function sumLengths(texts: readonly string[]): number {
 /**
  * Builds the HELP subcommand of a container command. Returns undefined for any other subcommand.
  */
-function helpFor(container: string, asked: string): Command | undefined {
-  if (asked.toLowerCase() !== "help") return undefined;
+function helpFor(container: string, requested: string): Command | undefined {
+  if (requested.toLowerCase() !== "help") return undefined;
   const own = [...COMMANDS.values()].filter(({ name }) => name.startsWith(`${container}|`));
   const lines = own.flatMap(({ name, summary }) => [
     name.slice(container.length + 1).toUpperCase(),

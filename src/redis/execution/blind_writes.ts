@@ -61,11 +61,11 @@ export async function writeChanges(
   const results: TxnOperationResult[] = [];
   let appliedIndex: LogIndex = 0;
   let timeMs = 0;
-  for (const answer of answers) {
-    if (!answer.ok) return { results, appliedIndex, timeMs, failure: answer };
-    results.push(toOperationResult(answer));
-    appliedIndex = answer.applied.appliedIndex;
-    timeMs = answer.timeMs ?? 0;
+  for (const result of answers) {
+    if (!result.ok) return { results, appliedIndex, timeMs, failure: result };
+    results.push(toOperationResult(result));
+    appliedIndex = result.applied.appliedIndex;
+    timeMs = result.timeMs ?? 0;
   }
   return { results, appliedIndex, timeMs };
 }

@@ -38,7 +38,7 @@ export function withWriteReports(
     execute: (dryRun) => {
       const written = new Set<Key>();
       dryRun.afterCommit((appliedIndex) => {
-        const revision: number = appliedIndex; // a revision is the log index of the change
+        const revision: number = appliedIndex; // (invariant: revision-offset)
         for (const key of written) report(key, revision);
       });
       return dryRun.observe(

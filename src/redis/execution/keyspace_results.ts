@@ -137,8 +137,8 @@ export async function retryUntilDeadline<Answer extends { readonly ok: true }>(
 ): Promise<Answer | Failure> {
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   for (let leftMs = timeoutMs;; leftMs = deadlineMs - clock.monotonicMs()) {
-    const answer = await ask({ forward, timeoutMs: Math.max(1, leftMs) });
-    if (answer.ok || answer.code !== "unavailable" || leftMs <= RETRY_DELAY_MS) return answer;
+    const result = await ask({ forward, timeoutMs: Math.max(1, leftMs) });
+    if (result.ok || result.code !== "unavailable" || leftMs <= RETRY_DELAY_MS) return result;
     await new Promise<void>((resolve) => clock.setTimer(RETRY_DELAY_MS, resolve));
   }
 }

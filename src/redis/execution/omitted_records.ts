@@ -64,7 +64,7 @@ function omittedReads(
   operations: readonly TxnOperation[],
   { results, appliedIndex }: KeyspaceSuccess,
 ): OmittedRead[] {
-  const own: number = appliedIndex; // a revision is the log index of the change
+  const own: number = appliedIndex; // (invariant: revision-offset)
   const writeCounts = new Map<Key, number>();
   const reads: OmittedRead[] = [];
   results.forEach((result, place) => {
@@ -98,14 +98,14 @@ async function versionsAt(
   const versions: RecordView[] = [];
   let position: WatchPosition = { revision: revision - 1, subIndex: WHOLE_REVISION };
   while (clock.monotonicMs() < deadlineMs) {
-    const answer = await service.events(partition, position, { kind: "key", key }, false).result;
-    if (!answer.ok) break;
-    for (const event of answer.events) {
+    const result = await service.events(partition, position, { kind: "key", key }, false).result;
+    if (!result.ok) break;
+    for (const event of result.events) {
       if (event.kind !== "put" || event.revision !== revision) continue;
       const { value = "", contentType = "", createRevision = 0, expiresAtMs } = event;
       versions.push({ key, value, contentType, revision, createRevision, expiresAtMs });
     }
-    const next = answer.position;
+    const next = result.position;
     if (next.revision > revision) return versions;
     if (next.revision === revision && next.subIndex === WHOLE_REVISION) return versions;
     if (next.revision === revision && next.subIndex !== position.subIndex) position = next;

@@ -21,8 +21,8 @@ function hexText(bits: number, wanted: number): string {
 
 export function bitLibrary(lua: Interpreter): Record<string, LuaFunction> {
   const bitsAt = (state: LuaState, at: number) => toBits(lua.checkNumber(state, at));
-  const answering = (answer: (state: LuaState) => number): LuaFunction => (state) => {
-    lua.pushNumber(state, answer(state));
+  const answering = (result: (state: LuaState) => number): LuaFunction => (state) => {
+    lua.pushNumber(state, result(state));
     return 1;
   };
   const combining = (combine: (a: number, b: number) => number) =>

@@ -51,17 +51,17 @@ class Feed {
   }
 
   #begin() {
-    const begun = Promise.withResolvers<void>();
-    let hasBegun = false;
+    const started = Promise.withResolvers<void>();
+    let hasStarted = false;
     const follower = new HistoryTailer(this.#options, {
       partition: this.#partition,
       filter: ALL_KEYS,
       keys: [],
       began: () => {
         // A second call means that the reader restarted after a gap in the history.
-        if (hasBegun) { for (const listener of this.#listeners) listener.missed(); }
-        hasBegun = true;
-        begun.resolve();
+        if (hasStarted) { for (const listener of this.#listeners) listener.missed(); }
+        hasStarted = true;
+        started.resolve();
       },
       changed: (events) => {
         for (const event of events) {
@@ -69,7 +69,7 @@ class Feed {
         }
       },
     });
-    return { begun, follower };
+    return { begun: started, follower };
   }
 }
 

@@ -145,9 +145,9 @@ export class Channels {
 
   /** Publishes a message on all reachable nodes. Resolves with the number of recipients. */
   async publish(isShard: boolean, channel: string, message: string): Promise<number> {
-    const asked = this.#ask(isShard ? Kind.ShardMessage : Kind.Message, channel, message);
+    const requested = this.#ask(isShard ? Kind.ShardMessage : Kind.Message, channel, message);
     const here = this.#deliver(isShard, channel, message);
-    const elsewhere = (await asked).reduce((sum: number, count) => sum + Number(count), 0);
+    const elsewhere = (await requested).reduce((sum: number, count) => sum + Number(count), 0);
     const name = nameIn(isShard, channel);
     this.#elsewhere.delete(name);
     if (elsewhere > 0) this.#elsewhere.set(name, elsewhere);
@@ -181,7 +181,7 @@ export class Channels {
     isMeant: (name: string) => boolean = () => true,
   ): number {
     let count = 0;
-    const tell = (clients: Iterable<Client>, reply: PushReply) => {
+    const report = (clients: Iterable<Client>, reply: PushReply) => {
       for (const { line, principal } of clients) {
         if (!mayReceive(principal, channel, key)) continue;
         line.push(reply);
@@ -190,11 +190,11 @@ export class Channels {
     };
     const how = isShard ? "shard" : "channel";
     const reply = new PushReply([isShard ? "smessage" : "message", channel, message]);
-    tell(this.#audiences[how].get(channel)?.clients ?? [], reply);
+    report(this.#audiences[how].get(channel)?.clients ?? [], reply);
     if (isShard) return count;
     for (const [pattern, { matches, clients }] of this.#audiences.pattern) {
       if (!isMeant(pattern) || !matches!(channel, this.#unitsPerPattern)) continue;
-      tell(clients, new PushReply(["pmessage", pattern, channel, message]));
+      report(clients, new PushReply(["pmessage", pattern, channel, message]));
     }
     return count;
   }
@@ -249,8 +249,8 @@ export class Channels {
 
   /** Returns the cluster-wide subscriber count of each name, by exact match. */
   async counts(how: SubscriptionKind, names: readonly string[]): Promise<number[]> {
-    const answers = await this.#queryAll({ counts: how, names }) as number[][];
-    return names.map((_, i) => answers.reduce((sum, counts) => sum + counts[i], 0));
+    const results = await this.#queryAll({ counts: how, names }) as number[][];
+    return names.map((_, i) => results.reduce((sum, counts) => sum + counts[i], 0));
   }
 }
 

@@ -55,21 +55,21 @@ export class HistoryTailer {
     while (!this.#isStopped) {
       if (position === undefined) {
         const options = { forward: "forward", timeoutMs } as const;
-        const answer = await service.readMany(partition, { keys, ranges: [] }, options);
+        const result = await service.readMany(partition, { keys, ranges: [] }, options);
         if (this.#isStopped) return;
-        if (answer.ok) {
-          const revision: number = answer.appliedIndex;
+        if (result.ok) {
+          const revision: number = result.appliedIndex;
           position = { revision, subIndex: WHOLE_REVISION };
-          this.#followed.began(answer.records);
+          this.#followed.began(result.records);
           continue;
         }
       } else {
         this.#pending = service.events(partition, position, filter, true);
-        const answer = await this.#pending.result;
+        const result = await this.#pending.result;
         if (this.#isStopped) return;
-        if (answer.ok) this.#followed.changed(answer.events);
-        if (answer.ok || answer.code === "history-gone") {
-          position = answer.ok ? answer.position : undefined;
+        if (result.ok) this.#followed.changed(result.events);
+        if (result.ok || result.code === "history-gone") {
+          position = result.ok ? result.position : undefined;
           continue;
         }
       }

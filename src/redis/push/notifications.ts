@@ -147,9 +147,9 @@ export class Notifications {
     const isAmongAll = CLASSES.includes(eventClass);
     const isWanted = flags.includes(eventClass) || isAmongAll && (!isOn || flags.includes("A"));
     if (!isWanted) return;
-    const tell = (channel: string, message: string) =>
+    const report = (channel: string, message: string) =>
       this.#channels.notify(key, channel, message, isOn ? undefined : targetsNotifications);
-    if (!isOn || flags.includes("K")) tell(`__keyspace@${database}__:${name}`, event);
-    if (!isOn || flags.includes("E")) tell(`__keyevent@${database}__:${event}`, name);
+    if (!isOn || flags.includes("K")) report(`__keyspace@${database}__:${name}`, event);
+    if (!isOn || flags.includes("E")) report(`__keyevent@${database}__:${event}`, name);
   }
 }

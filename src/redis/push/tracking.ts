@@ -81,10 +81,16 @@ export class Tracking {
   }
 
   /** Turns tracking on. Resolves once the change feed is running. */
-  async begin(client: Client, wish: TrackingOptions): Promise<void> {
+  async begin(client: Client, options: TrackingOptions): Promise<void> {
     const keys = client.tracked?.keys ?? new Set();
-    client.tracked = { wish, caching: undefined, keys, reading: [], isRedirectBroken: false };
-    this.#setNoLoop(client, wish.noLoop);
+    client.tracked = {
+      wish: options,
+      caching: undefined,
+      keys,
+      reading: [],
+      isRedirectBroken: false,
+    };
+    this.#setNoLoop(client, options.noLoop);
     this.#clients.add(client);
     await this.#changes.follow(this);
   }

@@ -82,8 +82,8 @@ export class GroupBatching<Result> {
     const over = this.#options.readRounds.begin(this.#member, dueInMs);
     if (over === undefined) return;
     const context = this.#reads.beginRound(nowMs, over);
-    const asked = this.#core.role === Role.Leader && this.#core.readIndex(context);
-    if (!asked) this.#reads.lostLeadership();
+    const requested = this.#core.role === Role.Leader && this.#core.readIndex(context);
+    if (!requested) this.#reads.lostLeadership();
   }
 
   /** Removes the group from the node-wide batches. */

@@ -38,7 +38,7 @@ export class TxnContext {
   readonly limits: TxnLimits;
   #rangeKeys = 0;
   #workBytes = 0;
-  #answerBytes = 0;
+  #responseBytes = 0;
   #documentsBytes = 0;
   /** Large collections in the response, with the version at which each was read. */
   readonly #longRecords: {
@@ -53,7 +53,7 @@ export class TxnContext {
 
   /** Bytes counted so far, including bytes that exceeded a limit. */
   get usage(): TxnUsage {
-    const usage = { workSizeBytes: this.#workBytes, answerSizeBytes: this.#answerBytes };
+    const usage = { workSizeBytes: this.#workBytes, answerSizeBytes: this.#responseBytes };
     const documentsSizeBytes = this.#documentsBytes;
     return documentsSizeBytes === 0 ? usage : { ...usage, documentsSizeBytes };
   }
@@ -72,9 +72,9 @@ export class TxnContext {
   addToResponse(live: RecordView | undefined): KeyState | LimitError {
     if (live === undefined) return { revision: 0 };
     const names = live.key.length + live.contentType.length;
-    this.#answerBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
+    this.#responseBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
       storedLength(live.value);
-    if (this.#answerBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
+    if (this.#responseBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
     const record = plainRecord(live);
     if (!isCollectionMarker(record.value)) return { revision: live.revision, record };
     const own = { ...record };
@@ -89,11 +89,11 @@ export class TxnContext {
   renderCollections(renderer: CollectionRenderer): void {
     const { valueSizeBytesMax, answerSizeBytesMax } = this.limits;
     for (const { record, version } of this.#longRecords) {
-      const roomBytes = Math.min(valueSizeBytesMax, answerSizeBytesMax - this.#answerBytes);
+      const roomBytes = Math.min(valueSizeBytesMax, answerSizeBytesMax - this.#responseBytes);
       const document = renderer.render(record.contentType, version, roomBytes);
       if (document === undefined) continue;
       record.value = document;
-      this.#answerBytes += document.length;
+      this.#responseBytes += document.length;
       this.#documentsBytes += document.length;
     }
   }

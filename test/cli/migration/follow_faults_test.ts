@@ -171,9 +171,9 @@ Deno.test("follow", async (t) => {
     await target.kv.set("switched", 1);
     source.cluster.spawn(source.cluster.nodes[0]);
     await source.cluster.ready();
-    const refused = await run(follow);
-    assertEquals(refused.code, 4);
-    assertMatch(refused.err, /received writes since --finish failed, such as to switched/);
+    const rejected = await run(follow);
+    assertEquals(rejected.code, 4);
+    assertMatch(rejected.err, /received writes since --finish failed, such as to switched/);
     assertEquals((await target.kv.get("switched")).value, 1);
     assertEquals((await run([...follow, "--finish", "--force"])).code, 0);
     assertEquals((await target.kv.get("switched")).revision, 0);

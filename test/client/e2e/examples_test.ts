@@ -42,8 +42,8 @@ Deno.test({
       stdout: "null",
     }).spawn();
     const ask = async (path, cookie = "") => {
-      const answer = await fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } });
-      return { status: answer.status, text: await answer.text(), headers: answer.headers };
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } });
+      return { status: response.status, text: await response.text(), headers: response.headers };
     };
     try {
       await until("the server responds", 20_000, () => ask("/").then(() => true, () => false));
@@ -51,9 +51,9 @@ Deno.test({
       assertEquals((await ask("/", cookie)).text, "hello ada\n");
       assertEquals((await ask("/")).status, 401);
       const many = await Promise.all(Array.from({ length: 30 }, () => ask("/", cookie)));
-      const refused = many.filter(({ status }) => status === 429);
-      assert(refused.length >= 10 && refused.length < 30, `${refused.length} refused`);
-      assert(Number(refused[0].headers.get("retry-after")) >= 1);
+      const rejected = many.filter(({ status }) => status === 429);
+      assert(rejected.length >= 10 && rejected.length < 30, `${rejected.length} refused`);
+      assert(Number(rejected[0].headers.get("retry-after")) >= 1);
     } finally {
       child.kill("SIGTERM");
       await child.status;
@@ -96,7 +96,7 @@ Deno.test("edge.ts serves a cached setting and counts a vote once", async () => 
     stdout: "null",
   }).spawn();
   const ask = (path: string, method = "GET") =>
-    fetch(`http://127.0.0.1:${port}${path}`, { method }).then((answer) => answer.text());
+    fetch(`http://127.0.0.1:${port}${path}`, { method }).then((response) => response.text());
   try {
     await until("the server responds", 20_000, () => ask("/theme").catch(() => undefined));
     assertEquals(await ask("/theme"), '"dark"');

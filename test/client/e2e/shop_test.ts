@@ -18,7 +18,7 @@ Deno.test("the shop example stays consistent while nodes are killed", async () =
   await open(kv);
   let isOpen = true;
   let sold = 0;
-  const refusals = new Map<string, number>();
+  const rejections = new Map<string, number>();
   const shoppers = CUSTOMERS.map(async (who, i) => {
     for (let round = 0; isOpen || round < 8; round++) {
       const lacking = await order(
@@ -27,7 +27,7 @@ Deno.test("the shop example stays consistent while nodes are killed", async () =
         round % 2 === i % 2 ? { apple: 1, pear: 1 } : { plum: 4 },
       );
       if (lacking === undefined) sold++;
-      else refusals.set(lacking, (refusals.get(lacking) ?? 0) + 1);
+      else rejections.set(lacking, (rejections.get(lacking) ?? 0) + 1);
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
   });
@@ -58,5 +58,8 @@ Deno.test("the shop example stays consistent while nodes are killed", async () =
     orders++;
   }
   assertEquals([orders, total], [sold, till], "every acknowledged order is stored exactly once");
-  assert(refusals.has("stock/plum"), `the plums should sell out: ${JSON.stringify([...refusals])}`);
+  assert(
+    rejections.has("stock/plum"),
+    `the plums should sell out: ${JSON.stringify([...rejections])}`,
+  );
 });

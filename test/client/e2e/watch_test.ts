@@ -125,9 +125,9 @@ Deno.test("a list followed by a watch misses no change, and a watch resumes from
 Deno.test("a stale read reflects the client's own writes on any replica", async () => {
   await using cluster = TestCluster.start({ nodes: 3, flags: ["--partitions", "2"] });
   await cluster.ready();
-  const asked = new Set<string>();
+  const requested = new Set<string>();
   await using kv = await connect(cluster.nodes.map(({ http }) => http), {
-    hooks: { onAttempt: ({ url, method }) => void (method === "GET" && asked.add(url)) },
+    hooks: { onAttempt: ({ url, method }) => void (method === "GET" && requested.add(url)) },
     hedgeAfterMs: 50,
   });
   for (let i = 1; i <= 100; i++) {
@@ -135,5 +135,5 @@ Deno.test("a stale read reflects the client's own writes on any replica", async 
     const { value } = await kv.get<number>(`s${i % 5}`, { consistency: "stale" });
     assertEquals(value, i);
   }
-  assert(asked.size >= 1);
+  assert(requested.size >= 1);
 });

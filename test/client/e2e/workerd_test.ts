@@ -84,11 +84,12 @@ Deno.test({
       });
     }
     await t.step("calls and watches of ended requests do not block later requests", async () => {
-      let answer = "ok";
-      while (answer === "ok") {
-        answer = (await times(20, () => ask("abandon/left"))).find((text) => text !== "ok") ?? "ok";
+      let response = "ok";
+      while (response === "ok") {
+        response = (await times(20, () => ask("abandon/left"))).find((text) => text !== "ok") ??
+          "ok";
       }
-      assertMatch(answer, /16 watches are already open/);
+      assertMatch(response, /16 watches are already open/);
       await until(
         "the watches are released",
         30_000,

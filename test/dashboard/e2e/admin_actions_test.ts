@@ -32,8 +32,8 @@ Deno.test({
   async fn() {
     await using cluster = TestCluster.start({ nodes: 4, partitions: 4 });
     await cluster.ready();
-    const [asked] = cluster.nodes;
-    await withPage(`http://${asked.http}/`, async (page) => {
+    const [requested] = cluster.nodes;
+    await withPage(`http://${requested.http}/`, async (page) => {
       await waitUntilHealthy(page);
       const card = page.locator("dialog[open]");
       // Retry, because leader balancing may move the leader first.
@@ -57,7 +57,7 @@ Deno.test({
       await page.waitForSelector(`.health >> text=${drained} is drained`, {
         timeout: DRAIN_PATIENCE_MS,
       });
-      const view = await clusterView(asked.http);
+      const view = await clusterView(requested.http);
       assertEquals(view?.members.find(({ name }) => name === drained)?.state, "drained");
       assertStringIncludes(
         await page.locator(".timeline").innerText(),

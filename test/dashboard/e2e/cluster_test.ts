@@ -18,8 +18,8 @@ Deno.test({
   async fn() {
     await using cluster = TestCluster.start({ nodes: 3, partitions: 4 });
     await cluster.ready();
-    const [asked] = cluster.nodes;
-    await withPage(`http://${asked.http}/`, async (page) => {
+    const [requested] = cluster.nodes;
+    await withPage(`http://${requested.http}/`, async (page) => {
       await waitUntilHealthy(page);
       assertEquals(await page.locator(".map tbody .cell").count(), 15, "meta and 4, on 3 nodes");
       for (const words of ["4 partitions", "3 nodes", "Disk syncs"]) {
@@ -30,7 +30,7 @@ Deno.test({
         for (const one of [1, 2, 3, 4]) {
           const name = await shownLeader(page, one);
           const node = cluster.nodes.find((other) => other.name === name);
-          if (node !== undefined && node !== asked) return [one, node] as const;
+          if (node !== undefined && node !== requested) return [one, node] as const;
         }
         return undefined;
       });
@@ -40,14 +40,14 @@ Deno.test({
       await page.waitForSelector(`.health >> text=${victim.name}`);
       // Poll the node and the page concurrently to measure the display delay.
       const known = until("the node knows the new leader", TIMEOUT_MS, async () => {
-        const name = await leaderName(asked, partition);
+        const name = await leaderName(requested, partition);
         return name !== "" && name !== victim.name ? performance.now() : undefined;
       });
       const shown = shownLeader(page, partition, victim.name).then(() => performance.now());
       console.log(`shown ${Math.round(await shown - await known)} ms after the node knew`);
       await until("the page and the node agree", TIMEOUT_MS, async () => {
         const name = await shownLeader(page, partition);
-        return name === await leaderName(asked, partition) && name !== victim.name;
+        return name === await leaderName(requested, partition) && name !== victim.name;
       });
       await page.waitForSelector(".health >> text=No other node can take its replicas");
       const health = await page.locator(".health.degraded").innerText();

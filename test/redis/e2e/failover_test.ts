@@ -146,9 +146,9 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
     "pipelines are applied in order and without gaps across a leader change",
     async () => {
       const doomed = await cluster.leaderOf("log");
-      const [asked] = cluster.nodes.filter((node) => node !== doomed);
+      const [requested] = cluster.nodes.filter((node) => node !== doomed);
       const network = new DenoNetwork();
-      const client = new TestClient(await network.dial(`127.0.0.1:${asked.redis.plain}`, 5000));
+      const client = new TestClient(await network.dial(`127.0.0.1:${requested.redis.plain}`, 5000));
       /** Strings that were or may have been appended. `isCertain` is set if acknowledged. */
       const appended: { word: string; isCertain: boolean }[] = [];
       let isOver = false;
@@ -156,11 +156,11 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
         for (let round = 0; !isOver; round++) {
           const words = Array.from({ length: 50 }, (_, i) => `${round}.${i};`);
           const replies = await client.pipeline(words.map((word) => ["APPEND", "log", word]));
-          let isRefused = false;
+          let isRejected = false;
           replies.forEach((reply, i) => {
             const code = reply instanceof ServerError ? reply.message.split(" ")[0] : "";
-            assert(!isRefused || code !== "", "a command succeeded after an earlier one failed");
-            isRefused ||= code !== "";
+            assert(!isRejected || code !== "", "a command succeeded after an earlier one failed");
+            isRejected ||= code !== "";
             if (code === "" || code === "UNKNOWN") {
               appended.push({ word: words[i], isCertain: code === "" });
             }

@@ -34,12 +34,12 @@ Deno.test("large collections survive a leader crash, and no job is popped twice"
   const client = await connect(others[0]);
   for (let at = 0; at < JOBS; at += ADDED_AT_ONCE) {
     const some = range(at, at + ADDED_AT_ONCE);
-    const answers = await client.pipeline([
+    const results = await client.pipeline([
       ["RPUSH", "jobs", ...some.map(job)],
       ["ZADD", "ranks", ...some.flatMap((i) => [i % 100, job(i)])],
       ["HSET", "states", ...some.flatMap((i) => [job(i), "new"])],
     ]);
-    assertEquals(answers, [at + ADDED_AT_ONCE, ADDED_AT_ONCE, ADDED_AT_ONCE]);
+    assertEquals(results, [at + ADDED_AT_ONCE, ADDED_AT_ONCE, ADDED_AT_ONCE]);
   }
   assertEquals((await fetch(`http://${others[0].http}/key/jobs`)).status, 409);
 
@@ -52,9 +52,9 @@ Deno.test("large collections survive a leader crash, and no job is popped twice"
       const jobs = await worker.call("LPOP", "jobs", TAKEN_AT_ONCE)
         .catch((error): undefined => {
           // These two codes mean that the command was not applied.
-          const isRefused = error instanceof ServerError &&
+          const isRejected = error instanceof ServerError &&
             /^(TRYAGAIN|CLUSTERDOWN)/.test(error.message);
-          if (!isRefused) lost++;
+          if (!isRejected) lost++;
         });
       if (jobs === null) return worker.close();
       for (const one of jobs as string[] ?? []) taken.set(one, (taken.get(one) ?? 0) + 1);

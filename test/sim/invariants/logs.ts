@@ -146,9 +146,9 @@ function missingMajority(
       return held !== undefined && (held.terms[index] === term || index < held.firstIndex);
     });
     if (holders.length * 2 <= voters.length) return `of voters ${voters}, only ${holders} store it`;
-    const told = voters.filter((id) => (acknowledged.get(id) ?? 0) >= index);
-    if (told.length * 2 <= voters.length || acknowledgedTerm !== core.term) {
-      return `of voters ${voters}, only ${told} acknowledged it`;
+    const reported = voters.filter((id) => (acknowledged.get(id) ?? 0) >= index);
+    if (reported.length * 2 <= voters.length || acknowledgedTerm !== core.term) {
+      return `of voters ${voters}, only ${reported} acknowledged it`;
     }
   }
   return undefined;

@@ -149,14 +149,14 @@ function tapRounds(watched: Watched): void {
   const { replica } = watched;
   const { core } = replica;
   /** Number of rounds started. `open` holds the unconfirmed rounds, by context. */
-  let asked = 0;
+  let requested = 0;
   const open = new Map<number, number[]>();
   let answered = 0;
   const readIndex = core.readIndex.bind(core);
   core.readIndex = (context) => {
     const taken = readIndex(context);
-    asked++;
-    if (taken) open.set(context, [...open.get(context) ?? [], asked]);
+    requested++;
+    if (taken) open.set(context, [...open.get(context) ?? [], requested]);
     return taken;
   };
   const ready = core.ready.bind(core);
@@ -171,7 +171,7 @@ function tapRounds(watched: Watched): void {
   };
   const read = replica.read.bind(replica);
   replica.read = (deadlineMs, settle) => {
-    const before = asked;
+    const before = requested;
     read(deadlineMs, (outcome) => {
       if (outcome === "ready" && answered <= before) {
         const message = `${
@@ -202,36 +202,38 @@ function tapReads(
   data: Extract<HostedReplica, { readonly kind: "data" }>["data"],
 ): void {
   const { facts } = watched;
-  const toLogIndex = (answer: { readonly appliedIndex: number }) =>
-    answer.appliedIndex - data.store.revisionOffset;
+  const toLogIndex = (response: { readonly appliedIndex: number }) =>
+    response.appliedIndex - data.store.revisionOffset;
   const readLocal = data.readLocal.bind(data);
   data.readLocal = (key) => {
-    const answer = readLocal(key);
-    if (answer.record !== undefined) checkLive(watched, answer.record, data.store.timeMs);
-    return answer;
+    const response = readLocal(key);
+    if (response.record !== undefined) checkLive(watched, response.record, data.store.timeMs);
+    return response;
   };
   const pageLocal = data.pageLocal.bind(data);
   data.pageLocal = (query) => {
-    const answer = pageLocal(query);
-    for (const record of answer.records) checkLive(watched, record, data.store.timeMs);
-    return answer;
+    const response = pageLocal(query);
+    for (const record of response.records) checkLive(watched, record, data.store.timeMs);
+    return response;
   };
   const read = data.read.bind(data);
   data.read = (key, deadlineMs, settle) => {
     const needed = facts.committedIndex;
-    read(key, deadlineMs, (answer) => {
-      if (answer.ok) checkRead(watched, needed, toLogIndex(answer));
-      settle(answer);
+    read(key, deadlineMs, (response) => {
+      if (response.ok) checkRead(watched, needed, toLogIndex(response));
+      settle(response);
     });
   };
   const page = data.page.bind(data);
   data.page = (query, deadlineMs, settle) => {
     const needed = facts.committedIndex;
-    page(query, deadlineMs, (answer) => {
+    page(query, deadlineMs, (response) => {
       // A pinned view is old by design. `list_append_workload.ts` checks that it was current when it was
       // taken.
-      if (answer.ok && query.moment === undefined) checkRead(watched, needed, toLogIndex(answer));
-      settle(answer);
+      if (response.ok && query.moment === undefined) {
+        checkRead(watched, needed, toLogIndex(response));
+      }
+      settle(response);
     });
   };
 }

@@ -30,7 +30,7 @@ export const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
 export function readCommand<K extends Kind>(
   kind: K,
   none: Reply | ((call: Call) => Reply),
-  answer: (structure: CollectionKinds[K], call: Call) => Reply,
+  result: (structure: CollectionKinds[K], call: Call) => Reply,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
@@ -39,7 +39,7 @@ export function readCommand<K extends Kind>(
       run: (structures) => {
         spend(call.words.length * Cost.hashedMember);
         const structure = structures.find(key, kind);
-        if (structure !== undefined) return answer(structure, call);
+        if (structure !== undefined) return result(structure, call);
         return typeof none === "function" ? none(call) : none;
       },
     };
@@ -199,13 +199,13 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
         const own = found.slice(0, count);
         members = membersOf?.(structure as Long<CollectionKinds[K]>, own) ?? own;
       } else members = all(structure);
-      const answers: Reply[] = [];
+      const results: Reply[] = [];
       for (const member of members) {
         spend(2 * Cost.element);
         const shown = show(member);
-        if (matches(shown[0])) answers.push(...shown);
+        if (matches(shown[0])) results.push(...shown);
       }
-      return [next, answers];
+      return [next, results];
     })(call);
   };
 }

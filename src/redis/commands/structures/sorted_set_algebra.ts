@@ -142,12 +142,12 @@ function combineSets(
 
 function replying(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
-    const wish = parseOptions(words, 1, combine === difference);
+    const options = parseOptions(words, 1, combine === difference);
     return {
-      keys: wish.keys,
+      keys: options.keys,
       run: (structures): Reply => {
-        const { ranked } = combineSets(structures, combine, wish);
-        return wish.withScores ? scoredReply(ranked) : ranked.map(({ member }) => member);
+        const { ranked } = combineSets(structures, combine, options);
+        return options.withScores ? scoredReply(ranked) : ranked.map(({ member }) => member);
       },
     };
   };
@@ -156,11 +156,11 @@ function replying(combine: Combine): (call: Call) => CollectionAccess {
 function storing(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
     const into = words[1];
-    const wish = parseOptions(words, 2, combine === difference);
+    const options = parseOptions(words, 2, combine === difference);
     return {
-      keys: [into, ...wish.keys],
+      keys: [into, ...options.keys],
       run: (structures) => {
-        const { ranked } = combineSets(structures, combine, wish);
+        const { ranked } = combineSets(structures, combine, options);
         // Weights can produce -0, which appears in replies but is stored as 0.
         const kept = ranked.map(({ member, score }) => ({ member, score: score + 0 }));
         structures.replace(into, "zset", new SortedSet(kept));

@@ -81,8 +81,8 @@ function parseRangeOptions(
   return { range, isReverse, offset, count, withScores };
 }
 
-function select(set: CollectionKinds["zset"], wish: RangeOptions): Scored[] {
-  const { range, isReverse, offset, count } = wish;
+function select(set: CollectionKinds["zset"], options: RangeOptions): Scored[] {
+  const { range, isReverse, offset, count } = options;
   if (offset < 0) return [];
   let [from, to] = range(set);
   if (isReverse) {
@@ -101,21 +101,21 @@ function ranging(
   fixed?: { readonly by: By; readonly isReverse: boolean },
 ): (call: Call) => CollectionAccess {
   return (call) => {
-    const wish = parseRangeOptions(call.words.slice(2), fixed);
+    const options = parseRangeOptions(call.words.slice(2), fixed);
     return readCommand("zset", [], (set): Reply => {
-      const found = select(set, wish);
-      return wish.withScores ? scoredReply(found) : found.map(({ member }) => member);
+      const found = select(set, options);
+      return options.withScores ? scoredReply(found) : found.map(({ member }) => member);
     })(call);
   };
 }
 
 function storing({ words: [, into, from, ...rest] }: Call): CollectionAccess {
-  const wish = parseRangeOptions(rest, undefined, false);
+  const options = parseRangeOptions(rest, undefined, false);
   return {
     keys: [into, from],
     run: (structures) => {
       const source = structures.find(from, "zset");
-      const found = source === undefined ? [] : select(source, wish);
+      const found = source === undefined ? [] : select(source, options);
       structures.replace(into, "zset", new SortedSet(found));
       return found.length;
     },

@@ -94,24 +94,24 @@ function addScores(before: number, amount: number): number {
 }
 
 function add(call: Call): CollectionAccess {
-  const wish = parseAddOptions(call.words);
+  const options = parseAddOptions(call.words);
   return writeCommand("zset", (set) => {
-    spendOnInsertions(set, wish.members.length);
+    spendOnInsertions(set, options.members.length);
     let added = 0;
     let changed = 0;
     let last: Reply = null;
-    for (const { member, score } of wish.members) {
+    for (const { member, score } of options.members) {
       const before = set.score(member);
-      if (!passesExistenceCheck(wish, before)) continue;
-      const after = wish.increments ? addScores(before ?? 0, score) : score;
-      if (!passesScoreCheck(wish, before, after)) continue;
+      if (!passesExistenceCheck(options, before)) continue;
+      const after = options.increments ? addScores(before ?? 0, score) : score;
+      if (!passesScoreCheck(options, before, after)) continue;
       set.set(member, after);
       last = scoreReply(after);
       if (before === undefined) added++;
       else if (before !== after) changed++;
     }
-    const count = wish.countsChanges ? added + changed : added;
-    return { reply: wish.increments ? last : count, did: added + changed > 0 };
+    const count = options.countsChanges ? added + changed : added;
+    return { reply: options.increments ? last : count, did: added + changed > 0 };
   })(call);
 }
 

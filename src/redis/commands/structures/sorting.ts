@@ -119,9 +119,9 @@ function lookUp(
 function ordered(
   structures: CollectionAccessor,
   members: readonly string[],
-  wish: SortOptions,
+  options: SortOptions,
 ): string[] {
-  const { by, isText, isReverse } = wish;
+  const { by, isText, isReverse } = options;
   if (by === "none") return isReverse ? members.toReversed() : [...members];
   const weighed = members.map((member) => {
     const text = by === "member" ? member : lookUp(structures, by, member);
@@ -170,10 +170,10 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Collect
     run: (structures): Reply => {
       const { members, isSet } = readMembers(structures, key);
       // A set has no natural order, so sort it to make the result deterministic.
-      const wish: SortOptions = given.by === "none" && isSet
+      const options: SortOptions = given.by === "none" && isSet
         ? { ...given, by: "member", isText: true }
         : given;
-      const needed = [...neededKeys(wish, members)];
+      const needed = [...neededKeys(options, members)];
       if (client.principal !== undefined) {
         checkKeys(
           client.principal,
@@ -182,18 +182,18 @@ function sort({ client, words, database = 0 }: Call, mayStore: boolean): Collect
       }
       structures.need(needed);
       const from = Math.max(0, offset);
-      const chosen = ordered(structures, members, wish)
+      const chosen = ordered(structures, members, options)
         .slice(from, count < 0 ? undefined : from + count);
       spend(chosen.length * get.length * Cost.readMember);
-      const answers = get.length === 0 ? chosen : chosen.flatMap((member) =>
+      const results = get.length === 0 ? chosen : chosen.flatMap((member) =>
         get.map((place) => {
           if (place === "member") return member;
           return place === "nothing" ? null : lookUp(structures, place, member) ?? null;
         })
       );
-      if (into === undefined) return answers;
-      structures.replace(into, "list", answers.map((answer) => answer ?? ""));
-      return answers.length;
+      if (into === undefined) return results;
+      structures.replace(into, "list", results.map((result) => result ?? ""));
+      return results.length;
     },
   };
 }

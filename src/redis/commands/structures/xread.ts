@@ -33,13 +33,13 @@ function resolveStart(stream: Stream | undefined, after: string): StreamId {
  * a retry.
  */
 function read(
-  wish: StreamReadOptions,
+  options: StreamReadOptions,
   keys: ReadonlySet<Key>,
   starts: Starts,
 ): CollectionAccess["run"] {
   const known = new Map(starts);
   return (structures) => {
-    const found = wish.streams.flatMap(({ key, after }, i) => {
+    const found = options.streams.flatMap(({ key, after }, i) => {
       if (!keys.has(key)) return [];
       const stream = structures.find(key, "stream");
       const start = known.get(i) ?? resolveStart(stream, after);
@@ -47,7 +47,7 @@ function read(
       return stream === undefined ? [] : [{ key, stream, first: idAfter(start) }];
     });
     const replies = found.flatMap(({ key, stream, first }) => {
-      const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, wish.countMax);
+      const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, options.countMax);
       return entries.length === 0 ? [] : [[key, entries.map(entryReply)] as const];
     });
     return replies.length === 0 ? NULL_ARRAY : new KeyedReply(replies);
@@ -55,34 +55,35 @@ function read(
 }
 
 function edit({ words }: Call): CollectionAccess {
-  const wish = parseXreadArguments(words);
-  const keys = new Set(wish.streams.map(({ key }) => key));
-  const run = wish.consumer === undefined
-    ? read(wish, keys, new Map())
-    : readForGroup(wish, wish.consumer, keys, false);
+  const options = parseXreadArguments(words);
+  const keys = new Set(options.streams.map(({ key }) => key));
+  const run = options.consumer === undefined
+    ? read(options, keys, new Map())
+    : readForGroup(options, options.consumer, keys, false);
   return { keys: [...keys], run };
 }
 
 function blockingCall({ words }: Call): BlockingCall {
-  const wish = parseXreadArguments(words);
-  const { consumer } = wish;
+  const options = parseXreadArguments(words);
+  const { consumer } = options;
   const starts: Starts = new Map();
   const tried = new Set<Key>();
   return {
-    keys: [...new Set(wish.streams.map(({ key }) => key))],
-    timeoutMs: wish.timeoutMs ?? Infinity,
+    keys: [...new Set(options.streams.map(({ key }) => key))],
+    timeoutMs: options.timeoutMs ?? Infinity,
     ignoresOtherTypes: consumer === undefined,
     queue: consumer && `group ${consumer.groupName}`,
     needsKeys: consumer !== undefined,
     // Substitute the resolved start IDs, because `$` would refer to a later ID on a retry.
-    words: () => words.map((word, i) => starts.get(i + wish.streams.length - words.length) ?? word),
+    words: () =>
+      words.map((word, i) => starts.get(i + options.streams.length - words.length) ?? word),
     edit: (keys) => {
       const own = new Set(keys);
       const hasWaited = tried.isSupersetOf(own);
       for (const key of keys) tried.add(key);
       const run = consumer === undefined
-        ? read(wish, own, starts)
-        : readForGroup(wish, consumer, own, hasWaited);
+        ? read(options, own, starts)
+        : readForGroup(options, consumer, own, hasWaited);
       return { keys, run };
     },
   };

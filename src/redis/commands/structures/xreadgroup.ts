@@ -45,15 +45,15 @@ function sharedIn(
 /** Delivers entries that no consumer of the group has received yet. */
 function deliverNew(
   { stream, group }: Shared,
-  wish: StreamReadOptions,
+  options: StreamReadOptions,
   consumer: string,
   timeMs: number,
 ): Reply[] {
   const first = idAfter(group.last);
-  const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, wish.countMax);
+  const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, options.countMax);
   for (const { id } of entries) {
     stream.advance(group, id);
-    if (wish.staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
+    if (options.staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
   }
   return entries.map(entryReply);
 }
@@ -92,13 +92,13 @@ function checkGroupStart(after: string): void {
  * their groups existed earlier.
  */
 export function readForGroup(
-  wish: StreamReadOptions,
+  options: StreamReadOptions,
   { groupName, name }: Consumer,
   keys: ReadonlySet<Key>,
   hasWaited: boolean,
 ): CollectionAccess["run"] {
   return (structures, timeMs) => {
-    const found = wish.streams.filter(({ key }) => keys.has(key)).map(({ key, after }) => {
+    const found = options.streams.filter(({ key }) => keys.has(key)).map(({ key, after }) => {
       const shared = sharedIn(structures, key, groupName, hasWaited);
       checkGroupStart(after);
       return { key, after, shared };
@@ -108,7 +108,7 @@ export function readForGroup(
     for (const { key, after, shared } of found) {
       // Allow at least one entry per stream, because an empty list would mean that the stream has
       // none.
-      const own = { ...wish, countMax: Math.min(wish.countMax, Math.max(1, deliveriesLeft)) };
+      const own = { ...options, countMax: Math.min(options.countMax, Math.max(1, deliveriesLeft)) };
       const entries = after === ">"
         ? deliverNew(shared, own, name, timeMs)
         : redeliverPending(shared, parseId(after), own, name, timeMs);

@@ -79,14 +79,17 @@ const ADMIN_DOCUMENTS: Record<string, unknown> = {
   "/cluster/partitions/{partition}/transfer": { to: "n2" },
   "/cluster/partitions/{partition}/zone": { preferredZone: "a" },
   "/cluster/partitions/{partition}/abandon": {},
+  "/cluster/edits": {},
 };
+const QUERIES: Record<string, string> = { "/cluster/edits": "?key64=YQ&type=a%2Fb&since=1" };
 
 Deno.test("a token that lost the admin role cannot finish a request that changes the cluster", async () => {
   const statuses: Record<string, number> = {};
   for (const { path } of ROUTES.filter(({ role }) => role === "admin")) {
-    await using node = await GuardedNode.open({ app: { roles: ["read", "admin"] } });
-    const request = openRequest(node, path.replace("{partition}", `${PARTITION}`));
-    node.setTokens({ app: { roles: ["read"] } });
+    await using node = await GuardedNode.open({ app: { roles: [...RW, "admin"] } });
+    const target = path.replace("{partition}", `${PARTITION}`) + (QUERIES[path] ?? "");
+    const request = openRequest(node, target);
+    node.setTokens({ app: { roles: RW } });
     request.send(ADMIN_DOCUMENTS[path]);
     request.close();
     statuses[path] = (await request.response).status;

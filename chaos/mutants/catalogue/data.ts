@@ -77,7 +77,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     file: "src/http/watch/watch_session.ts",
     target: `        const { revision, subIndex } = event;
         this.#positions[index] = { partition, position: { revision, subIndex } };`,
-    replacement: "        this.#positions[index] = { partition, position: answer.position };",
+    replacement: "        this.#positions[index] = { partition, position: response.position };",
   },
   {
     name: "watch-duplicate",

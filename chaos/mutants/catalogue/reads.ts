@@ -11,7 +11,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     seenIn: "Jepsen, etcd and Consul, 2014; Jepsen, MongoDB stale reads, 2015",
     file: "src/node/hosting/data_partition.ts",
     target: "    this.#replica.read(deadlineMs, (outcome) => {",
-    replacement: `    if (this.#replica.isLeader && this.#replica.serving) return settle(answer());
+    replacement:
+      `    if (this.#replica.isLeader && this.#replica.serving) return settle(response());
     this.#replica.read(deadlineMs, (outcome) => {`,
   },
   {

@@ -91,7 +91,7 @@ async function captureDashboard(browser: Browser, dir: string): Promise<void> {
 async function captureChaosReport(browser: Browser, dir: string): Promise<void> {
   await run(Deno.execPath(), [
     ...["task", "--quiet", "chaos", "--workload", "cas-register", "--nemesis", "kill+partition"],
-    ...["--time-limit", "20s", "--seed", "1", "--out", dir],
+    ...["--schedule", "sequential", "--time-limit", "20s", "--seed", "1", "--out", dir],
   ], { cwd: ROOT });
   const [{ name }] = Deno.readDirSync(dir);
   const page = await openPage(browser, pathToFileURL(join(dir, name, "index.html")).href);

@@ -214,3 +214,24 @@ for (const [place, isLeader] of PLACES) {
     assertEquals(await clients[4].call("MGET", "locked", "after"), ["4", "1"]);
   });
 }
+
+Deno.test("MSET, DEL, MULTI and scripts write several keys in one transaction at the leader", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const writeBatch = test.node.writeBatch.bind(test.node);
+  let independent = 0;
+  test.node.writeBatch = (changes, ...rest) => {
+    independent += changes.length;
+    return writeBatch(changes, ...rest);
+  };
+  await client.call("SET", "{t}a", 0);
+  assertEquals(independent, 1);
+  assertEquals(await client.call("MSET", "{t}a", 1, "{t}b", 2, "{t}a", 3), "OK");
+  assertEquals(await client.call("MGET", "{t}a", "{t}b"), ["3", "2"]);
+  assertEquals(await client.call("DEL", "{t}a", "{t}b"), 2);
+  await client.pipeline([["MULTI"], ["SET", "{t}a", 1], ["SET", "{t}b", 1], ["EXEC"]]);
+  const script = `redis.call("SET", KEYS[1], 2) redis.call("SET", KEYS[2], 2)`;
+  await client.call("EVAL", script, 2, "{t}a", "{t}b");
+  assertEquals(await client.call("MGET", "{t}a", "{t}b"), ["2", "2"]);
+  assertEquals(independent, 1, "independent writes can be applied in separate log entries");
+});

@@ -16,8 +16,22 @@ import type {
 } from "../../node/service.ts";
 import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 
+const ATOMIC = Symbol("atomic");
+
+/**
+ * Marks an operation of a command that has several, such as MSET, so that it is never a blind write.
+ * Blind writes can be spread over several log entries, and a read between those would see half of
+ * the command.
+ */
+export function markAtomic(operation: TxnOperation): TxnOperation {
+  if (operation.kind !== "put" && operation.kind !== "delete") return operation;
+  const marked = { ...operation, [ATOMIC]: true };
+  return marked;
+}
+
 /** Converts an operation to a blind write. Returns undefined if it needs a transaction. */
 function asBlindWrite(operation: TxnOperation): Change | undefined {
+  if (ATOMIC in operation) return undefined;
   if (operation.kind === "delete" && !operation.previous) {
     return { command: { kind: "delete", key: operation.key } };
   }

@@ -2,6 +2,7 @@
 // are merged into a batch, which can be split between commands or within a divisible command such
 // as MGET.
 
+import { markAtomic } from "./blind_writes.ts";
 import { assert } from "../../base/assert.ts";
 import {
   READ_RECORDS_MAX,
@@ -75,7 +76,7 @@ export class OperationBatchBuilder implements OperationBatch {
 
   add(task: PendingCommand, place: number): void {
     const operation = task.work.operations[place];
-    this.operations.push(operation);
+    this.operations.push(task.work.operations.length > 1 ? markAtomic(operation) : operation);
     this.owners.push(task);
     this.places.push(place);
     this.#onlyReads &&= isRead(operation);

@@ -1,15 +1,21 @@
-// The parts of a run that the clients of the whole-API workload use.
+// The parts of a run that the clients of the whole-API workload use. The simulator and the chaos
+// runner each provide them, so the clients must not import anything else of the simulator.
 
 import { connect, type ConnectOptions, type Kv } from "../../../src/client/mod.ts";
 import type { Network } from "../../../src/platform/ports.ts";
 import type { SeededRandom } from "../random.ts";
-import type { SimNode } from "../sim_node.ts";
 
 export const TIMEOUT_MS = 2500;
 
-export interface Environment {
+export interface NamedNode {
+  readonly name: string;
+}
+
+export interface Environment<Node extends NamedNode = NamedNode> {
   readonly random: SeededRandom;
-  readonly nodes: readonly SimNode[];
+  readonly nodes: readonly Node[];
+  /** Returns the base URL of a node's HTTP API and the address of its Redis frontend. */
+  locate(node: NamedNode): { readonly url: string; readonly redis: string };
   readonly network: Network;
   /** Function that sends a request once. */
   readonly fetch: typeof fetch;
@@ -29,6 +35,6 @@ export interface Environment {
 
 /** Connects an SDK client. Returns undefined if the cluster does not respond. */
 export function connectSdk(env: Environment, token?: string): Promise<Kv | undefined> {
-  const urls = env.nodes.map(({ name }) => `http://${name}:80`);
+  const urls = env.nodes.map((node) => env.locate(node).url);
   return connect(urls, { ...env.sdkOptions, token }).catch(() => undefined);
 }

@@ -4,8 +4,7 @@ import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { TxnOperation } from "../../../src/client/txn.ts";
 import { Encoding, MutationType } from "../../../src/kv_connect/messages.ts";
 import { MessageWriter, readFields } from "../../../src/kv_connect/protobuf.ts";
-import type { SimNode } from "../sim_node.ts";
-import { type Environment, TIMEOUT_MS } from "./environment.ts";
+import { type Environment, type NamedNode, TIMEOUT_MS } from "./environment.ts";
 import type { Outcome } from "./history.ts";
 import type { KeyGroup } from "./key_group.ts";
 import { UNOBSERVED } from "./model/database.ts";
@@ -53,13 +52,13 @@ export class HttpUser {
     readonly env: Environment,
     readonly name: string,
     readonly token?: string,
-    readonly node?: SimNode,
+    readonly node?: NamedNode,
   ) {}
 
   /** Sends a request once. Returns undefined if no complete response arrives. */
   async send({ method, path, headers, body }: HttpRequest): Promise<HttpResponse | undefined> {
-    const { fetch, random, nodes, note } = this.env;
-    const url = `http://${(this.node ?? random.pick(nodes)).name}:80${path}`;
+    const { fetch, random, nodes, locate, note } = this.env;
+    const url = locate(this.node ?? random.pick(nodes)).url + path;
     const all = { ...headers, ...this.token && { authorization: `Bearer ${this.token}` } };
     try {
       const response = await fetch(url, {

@@ -4,9 +4,10 @@
 import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
 import { Overlay } from "./commands/overlay.ts";
-import { runExtendedTxn, type TxnOutcome } from "./commands/run_txn.ts";
+import { type Comparer, runExtendedTxn, type TxnOutcome } from "./commands/run_txn.ts";
 import { CollectionRenderer } from "./collections/documents.ts";
 import { emitChange, removeKey } from "./mutations.ts";
+import { evaluateRangeCompares } from "./range_comparisons.ts";
 import { evaluateCompare } from "./reads.ts";
 import type { PartitionState } from "./state.ts";
 import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
@@ -33,13 +34,21 @@ export function evaluateTxn(
   command: TxnCommand,
   limits: TxnLimits,
 ): TxnOutcome {
-  const holds = (compare: TxnCompare) => evaluateCompare(state, compare);
   return runExtendedTxn(
     { ...command, limits },
     newOverlay(state, command),
-    holds,
+    newComparer(state, command.compares),
     newRenderer(state),
   );
+}
+
+/** Returns a function that evaluates each of one transaction's comparisons on the current state. */
+export function newComparer(state: PartitionState, compares: readonly TxnCompare[]): Comparer {
+  let rangesHold: ReturnType<Comparer> | undefined;
+  return (compare, countWork) =>
+    compare.target === "range"
+      ? rangesHold ??= evaluateRangeCompares(state, compares, countWork)
+      : evaluateCompare(state, compare);
 }
 
 /** Creates an empty write buffer over the current state. */

@@ -4,6 +4,7 @@
 // Reads hide expired records, give leased keys the expiry of their lease, and render large
 // collections as JSON. The caller is responsible for linearizability, usually through ReadIndex.
 
+import { assert } from "../base/assert.ts";
 import { prefixEnd } from "../base/bytes.ts";
 import { ITEMS_PAGE_SIZE_BYTES_MAX, READ_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
 import { evaluateRecordCompare, isLiveAt, liveIn } from "./comparisons.ts";
@@ -168,8 +169,9 @@ export function validateReadSet(state: PartitionState, { appliedIndex, keys }: R
   return missing.size === 0 || !state.history.mayHaveChanged(missing, seenAt);
 }
 
-/** Evaluates a comparison against the current state. */
+/** Evaluates a comparison other than a range comparison against the current state. */
 export function evaluateCompare(state: PartitionState, compare: TxnCompare): boolean {
+  assert(compare.target !== "range", "a range comparison must be evaluated with its transaction");
   if (compare.target === "absentSince") {
     const { key, revision } = compare;
     return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);

@@ -5,6 +5,12 @@
 // until there are enough for each partition that they touch.
 
 import {
+  BULK_COUNT_MIN,
+  BULK_COUNT_PER_PARTITION,
+  BULK_IN_FLIGHT_MAX,
+  BULK_SIZE_BYTES_MAX,
+} from "../base/limits.ts";
+import {
   type BatchOperation,
   type BatchResult,
   type Kv,
@@ -15,13 +21,6 @@ import type { Context } from "./context.ts";
 import { errorMessage, Exit, toExitCode } from "./exit.ts";
 import { keyText, tryDecodeUtf8 } from "./format.ts";
 
-/** A batch is full at `COUNT_PER_PARTITION` operations per partition, but at least `COUNT_MIN`. */
-const COUNT_MIN = 1600;
-const COUNT_PER_PARTITION = 200;
-/** Buffered size at which a batch is full regardless of its count. */
-const SIZE_BYTES_MAX = 32 * 1024 * 1024;
-/** Maximum operations in flight, chosen so that a node completes them within one attempt. */
-const IN_FLIGHT_MAX = 4000;
 /** Minimum timeout. A cluster under bulk load responds more slowly than an idle one. */
 const TIMEOUT_MS_MIN = 60_000;
 
@@ -81,8 +80,8 @@ export class BulkWriter {
 
   /** Whether the caller should flush. */
   get isFull(): boolean {
-    const wanted = Math.max(COUNT_MIN, COUNT_PER_PARTITION * this.#partitions.size);
-    return this.#waiting.size >= wanted || this.#sizeBytes >= SIZE_BYTES_MAX;
+    const wanted = Math.max(BULK_COUNT_MIN, BULK_COUNT_PER_PARTITION * this.#partitions.size);
+    return this.#waiting.size >= wanted || this.#sizeBytes >= BULK_SIZE_BYTES_MAX;
   }
 
   get isEmpty(): boolean {
@@ -127,8 +126,8 @@ async function runByPartition(
   const partitions = operations.map(({ key }) => kv.partitionOf(key));
   const order = [...operations.keys()].sort((a, b) => partitions[a] - partitions[b] || a - b);
   const results: BatchResult[] = [];
-  for (let at = 0; at < order.length; at += IN_FLIGHT_MAX) {
-    const places = order.slice(at, at + IN_FLIGHT_MAX);
+  for (let at = 0; at < order.length; at += BULK_IN_FLIGHT_MAX) {
+    const places = order.slice(at, at + BULK_IN_FLIGHT_MAX);
     const done = await kv.batch(places.map((place) => operations[place]), bulkCallOptions(context));
     done.forEach((result, i) => results[places[i]] = result);
   }

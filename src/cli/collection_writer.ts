@@ -1,6 +1,7 @@
 // Paginated reads and writes of collections that are too large for one request. In an export, each
 // page is a line numbered by `part`, and `more` is true on all but the last.
 
+import { COLLECTION_WRITE_ATTEMPTS_MAX } from "../base/limits.ts";
 import { type Entry, type Key, type Kv, PontoonError } from "../client/mod.ts";
 import { latin1OfKey } from "../client/encoding/key.ts";
 import type { Context } from "./context.ts";
@@ -25,9 +26,6 @@ export interface PartsOptions {
   readonly snapshot?: string | undefined;
 }
 
-/** Maximum attempts to read a list that keeps changing between pages. */
-const ATTEMPTS_MAX = 100;
-
 /**
  * Yields a collection's pages, or nothing if the key is absent. Restarts at part 1 if a list
  * changes between pages.
@@ -46,7 +44,7 @@ async function* readParts(
       return;
     } catch (cause) {
       const hasChanged = cause instanceof PontoonError && cause.code === "condition-failed";
-      if (!hasChanged || beginnings >= ATTEMPTS_MAX) throw cause;
+      if (!hasChanged || beginnings >= COLLECTION_WRITE_ATTEMPTS_MAX) throw cause;
     }
   }
 }

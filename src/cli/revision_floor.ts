@@ -6,7 +6,7 @@
 // therefore grows with the wall clock, faster than any partition's log, and has a fixed gap in case
 // the clock is wrong.
 
-import { REVISION_FLOOR_MAX } from "../base/limits.ts";
+import { REVISION_FLOOR_ATTEMPTS_MAX, REVISION_FLOOR_MAX } from "../base/limits.ts";
 import { PontoonError } from "../client/mod.ts";
 import { bulkCallOptions } from "./bulk_writer.ts";
 import type { Context } from "./context.ts";
@@ -17,7 +17,6 @@ const REVISIONS_PER_MS = 100;
 const EPOCH_MS = Date.UTC(2025, 0, 1);
 /** Minimum distance from the source: 50 days at 1,000 log entries per second and partition. */
 export const REVISION_GAP = 2 ** 32;
-const ATTEMPTS_MAX = 5;
 
 /** The last known state of a migration's source. */
 export interface SourceRevisions {
@@ -77,7 +76,9 @@ async function setFloor(target: Context, floor: number): Promise<void> {
       return await admin.raiseRevisions(floor, bulkCallOptions(target));
     } catch (error) {
       const isUnknown = error instanceof PontoonError && error.outcome === "unknown";
-      if (!isUnknown || target.interrupted.aborted || attempt === ATTEMPTS_MAX) throw error;
+      if (!isUnknown || target.interrupted.aborted || attempt === REVISION_FLOOR_ATTEMPTS_MAX) {
+        throw error;
+      }
     }
   }
 }

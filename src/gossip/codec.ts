@@ -2,13 +2,8 @@
 
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId } from "../base/ids.ts";
-import {
-  type Envelope,
-  type GossipMessage,
-  STATUSES,
-  type Update,
-  UPDATES_PER_MESSAGE_MAX,
-} from "./types.ts";
+import { GOSSIP_UPDATES_PER_MESSAGE_MAX } from "../base/limits.ts";
+import { type Envelope, type GossipMessage, STATUSES, type Update } from "./types.ts";
 
 /** First byte of a gossip datagram. Snapshot transfer datagrams start with 1 to 5. */
 export const GOSSIP_DATAGRAM = 0x47;
@@ -54,7 +49,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   if (reader.u8() !== GOSSIP_DATAGRAM) throw new CodecError("not a gossip datagram");
   const message = readMessage(reader);
   const count = reader.u8();
-  if (count > UPDATES_PER_MESSAGE_MAX + 1) {
+  if (count > GOSSIP_UPDATES_PER_MESSAGE_MAX + 1) {
     throw new CodecError(`too many updates in one datagram: ${count}`);
   }
   const updates = Array.from({ length: count }, () => readUpdate(reader));

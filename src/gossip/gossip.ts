@@ -12,6 +12,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";
+import { GOSSIP_HEALTH_MULTIPLIER_MAX } from "../base/limits.ts";
 import type { Random } from "../platform/ports.ts";
 import { MemberTable } from "./member_table.ts";
 import { Probe } from "./probe.ts";
@@ -19,7 +20,6 @@ import { Suspicions } from "./suspicions.ts";
 import {
   type Envelope,
   type GossipMessage,
-  HEALTH_MULTIPLIER_MAX,
   INDIRECT_PROBES,
   LOAD_UPDATE_INTERVAL_MS,
   type LoadStats,
@@ -153,7 +153,7 @@ export class Gossip {
   #handlePause(gapMs: number, nowMs: number): void {
     this.#probe = undefined;
     this.#suspicions.postpone(gapMs);
-    this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
+    this.#healthMultiplier = Math.min(GOSSIP_HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
     this.#nextRoundMs = nowMs;
   }
 
@@ -214,7 +214,7 @@ export class Gossip {
     this.#probe = undefined;
     // Missing nacks suggest that this node, not the target, has the problem.
     const delta = probe.helperCount === 0 ? 1 : probe.helperCount - probe.nackCount;
-    this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + delta);
+    this.#healthMultiplier = Math.min(GOSSIP_HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + delta);
     const member = this.#table.get(probe.target);
     if (member === undefined || member.status === "dead") return;
     const by = this.#options.nodeId;
@@ -298,7 +298,7 @@ export class Gossip {
   #refuteSuspicion(updates: Update, nowMs: number): void {
     if (updates.status === "alive" || updates.incarnation < this.#own.incarnation) return;
     this.#own = { ...this.#own, incarnation: updates.incarnation + 1, version: 1 };
-    this.#healthMultiplier = Math.min(HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
+    this.#healthMultiplier = Math.min(GOSSIP_HEALTH_MULTIPLIER_MAX, this.#healthMultiplier + 1);
     this.#table.merge(this.#own, nowMs);
   }
 

@@ -2,19 +2,18 @@
 // and status, and selects the updates to piggyback on each message.
 
 import type { NodeId } from "../base/ids.ts";
+import { GOSSIP_MEMBERS_MAX, GOSSIP_UPDATES_PER_MESSAGE_MAX } from "../base/limits.ts";
 import {
-  MEMBERS_MAX,
   type MemberUpdate,
   NO_LOAD,
   RETRANSMIT_MULTIPLIER,
   type Status,
   STATUSES,
   type Update,
-  UPDATES_PER_MESSAGE_MAX,
 } from "./types.ts";
 
 /** Maximum number of updates to select. One slot is reserved for the recipient's own status. */
-const PICKED_MAX = UPDATES_PER_MESSAGE_MAX - 1;
+const PICKED_MAX = GOSSIP_UPDATES_PER_MESSAGE_MAX - 1;
 
 /** Returns true if update `a` overrides update `b` for the same node. */
 function overrides(a: Pick<Update, "incarnation" | "status">, b: typeof a): boolean {
@@ -39,7 +38,7 @@ export class MemberTable {
 
   /** Sets the monitored nodes and forgets all others. New nodes start as alive. */
   setMembers(nodeIds: readonly NodeId[], nowMs: number): void {
-    const wanted = new Set(nodeIds.slice(0, MEMBERS_MAX));
+    const wanted = new Set(nodeIds.slice(0, GOSSIP_MEMBERS_MAX));
     for (const nodeId of this.#members.keys()) {
       if (wanted.has(nodeId)) continue;
       this.#members.delete(nodeId);

@@ -2,12 +2,8 @@
 // logarithmically with each independent confirmation.
 
 import type { NodeId } from "../base/ids.ts";
-import {
-  CONFIRMATIONS_MAX,
-  PROBE_INTERVAL_MS,
-  SUSPICION_ROUNDS_MIN,
-  SUSPICION_SPREAD,
-} from "./types.ts";
+import { GOSSIP_CONFIRMATIONS_MAX } from "../base/limits.ts";
+import { PROBE_INTERVAL_MS, SUSPICION_ROUNDS_MIN, SUSPICION_SPREAD } from "./types.ts";
 
 interface Suspicion {
   readonly incarnation: number;
@@ -44,7 +40,7 @@ export class Suspicions {
       return false;
     }
     const { confirmedBy } = suspicion;
-    if (confirmedBy.has(by) || confirmedBy.size > CONFIRMATIONS_MAX) return false;
+    if (confirmedBy.has(by) || confirmedBy.size > GOSSIP_CONFIRMATIONS_MAX) return false;
     confirmedBy.add(by);
     return true;
   }
@@ -70,8 +66,8 @@ export class Suspicions {
     for (const [nodeId, { startMs, minMs, confirmedBy }] of this.#suspicions) {
       const maxMs = minMs * SUSPICION_SPREAD;
       // The member that raised the suspicion does not count as a confirmation.
-      const confirmations = Math.min(CONFIRMATIONS_MAX, confirmedBy.size - 1);
-      const share = Math.log(confirmations + 1) / Math.log(CONFIRMATIONS_MAX + 1);
+      const confirmations = Math.min(GOSSIP_CONFIRMATIONS_MAX, confirmedBy.size - 1);
+      const share = Math.log(confirmations + 1) / Math.log(GOSSIP_CONFIRMATIONS_MAX + 1);
       if (nowMs >= startMs + Math.max(minMs, maxMs - (maxMs - minMs) * share)) due.push(nodeId);
     }
     for (const nodeId of due) this.#suspicions.delete(nodeId);

@@ -78,17 +78,7 @@ export const INDIRECT_PROBES = 3;
 export const SUSPICION_ROUNDS_MIN = 4;
 /** Ratio of the timeout of an unconfirmed suspicion to the minimum timeout. */
 export const SUSPICION_SPREAD = 4;
-/** Number of independent confirmations that reduce the timeout to its minimum. */
-export const CONFIRMATIONS_MAX = 3;
 /** Number of times that an update is sent, scaled by ceil(log2(member count + 1)). */
 export const RETRANSMIT_MULTIPLIER = 3;
-/** Maximum number of updates per message, excluding the sender's. Keeps messages under 3 KiB. */
-export const UPDATES_PER_MESSAGE_MAX = 20;
-/** Maximum local health multiplier, in additional protocol periods (Lifeguard §IV-A). */
-export const HEALTH_MULTIPLIER_MAX = 7;
 /** Minimum interval between load updates. */
 export const LOAD_UPDATE_INTERVAL_MS = 2000;
-/**
- * Maximum number of monitored nodes. It bounds memory and is far above the supported cluster size.
- */
-export const MEMBERS_MAX = 1000;

@@ -12,6 +12,7 @@
 //     sub-index   sub-index + 1, or 0 if the entire revision was seen
 
 import type { PartitionId } from "../base/ids.ts";
+import { CURSOR_LENGTH_MAX } from "../base/limits.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../store/mod.ts";
 import { decodeBase64Url, encodeBase64Url } from "./base64url.ts";
 
@@ -22,11 +23,6 @@ export interface PartitionPosition {
 }
 
 const WATCH_TAG = 1;
-/**
- * Maximum cursor length. 1,024 partitions take 7 KiB, or 17 KiB if their revisions differ widely,
- * and the key in a scan cursor adds up to 5.5 KiB.
- */
-const CURSOR_LENGTH_MAX = 24 * 1024;
 
 /** Builds a cursor from integers and byte strings. */
 export class CursorWriter {

@@ -5,6 +5,7 @@
 
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
+import { METRICS_DETAILED_MAX } from "../base/limits.ts";
 import { type NodeStats, OPERATIONS, type PartitionStats } from "../node/metrics.ts";
 import { ACCESS_DENIALS } from "./access/permissions.ts";
 import type { NodeService } from "../node/service.ts";
@@ -31,12 +32,6 @@ function histogramSamples(name: string, histogram: DurationHistogram, labels: La
     sample(`${name}_count`, histogram.count, labels),
   ];
 }
-
-/**
- * Maximum number of local replicas for which per-partition metrics are included by default. Above
- * this, a scrape must request them, because 1,024 partitions produce 800 kB.
- */
-const DETAILED_MAX = 64;
 
 /** Collects the metric families of one scrape. The registry renders them in insertion order. */
 class Families {
@@ -88,7 +83,7 @@ class Families {
 
 /**
  * Adds all metrics. `isDetailed` selects the per-partition metrics; if it is undefined, they are
- * included when the node has at most `DETAILED_MAX` replicas.
+ * included when the node has at most `METRICS_DETAILED_MAX` replicas.
  */
 function addAll(families: Families, service: NodeService, isDetailed: boolean | undefined): void {
   const { meters } = service;
@@ -218,7 +213,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
   addLinks(families, stats.links);
   addSums(gauge, view, stats.partitions);
-  if (!(isDetailed ?? view.partitions.length <= DETAILED_MAX)) return;
+  if (!(isDetailed ?? view.partitions.length <= METRICS_DETAILED_MAX)) return;
   addPartitions(families, view);
   addReplicas(families, stats.partitions);
 }

@@ -6,6 +6,7 @@
 
 import type { PartitionId } from "../base/ids.ts";
 import { bytesFromLatin1, utf8Bytes } from "../base/bytes.ts";
+import { KV_CONNECT_ATTEMPTS_MAX, KV_CONNECT_IDS_KNOWN_MAX } from "../base/limits.ts";
 import type {
   Failure,
   NodeService,
@@ -71,8 +72,6 @@ const LIMITS = {
 /** Maximum combined size of an entry's key and value. */
 export const ENTRY_SIZE_BYTES_MAX = LIMITS.keySizeBytes + LIMITS.valueSizeBytes;
 const U64_SIZE_BYTES = 8;
-/** Maximum attempts of a write whose generation or summed keys change concurrently. */
-const ATTEMPTS_MAX = 30;
 
 export interface ReadOptions {
   readonly client?: RequestClient;
@@ -92,9 +91,6 @@ export interface Snapshot {
 function requireValid(holds: boolean, message: string): asserts holds {
   if (!holds) throw new KvConnectError(400, message);
 }
-
-/** Size of the database ID cache, which saves computing a hash for every request. */
-const IDS_KNOWN_MAX = 1000;
 
 /** The state that the views of all principals share. */
 interface SharedState {
@@ -134,7 +130,7 @@ export class Databases {
     let id = this.#shared.ids.get(name);
     if (id === undefined) {
       id = formatDatabaseId(this.#options.digest.sha256(utf8Bytes(`${cluster}/${name}`)));
-      if (this.#shared.ids.size === IDS_KNOWN_MAX) this.#shared.ids.clear();
+      if (this.#shared.ids.size === KV_CONNECT_IDS_KNOWN_MAX) this.#shared.ids.clear();
       // Do not cache the ID yet, because it changes when the node joins a cluster.
       if (cluster !== "") this.#shared.ids.set(name, id);
     }
@@ -316,7 +312,7 @@ export class Databases {
       write.mutations.length <= LIMITS.mutations,
       `Too many mutations (max ${LIMITS.mutations})`,
     );
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    for (let attempt = 0; attempt < KV_CONNECT_ATTEMPTS_MAX; attempt++) {
       const owned = await this.open(database);
       const { generation } = owned;
       const compares = toCompares(database, write.checks, generation);

@@ -2,6 +2,7 @@
 // length-delimited fields, and skips fixed-width fields. See "Encoding" on protobuf.dev.
 
 import { BytesWriter, CodecError } from "../base/codec.ts";
+import { KV_CONNECT_SPARE_WRITERS_MAX } from "../base/limits.ts";
 
 const VARINT = 0;
 const FIXED64 = 1;
@@ -93,8 +94,6 @@ export function fieldSize(length: number): number {
 
 /** Pool of reusable buffers. Allocating one costs as much as encoding a small message. */
 const spareWriters: BytesWriter[] = [];
-/** Pool size, a little more than the deepest nesting of messages. */
-const SPARE_WRITERS_MAX = 8;
 
 /** Builds a message. As in proto3, callers may omit fields that have their default value. */
 export class MessageWriter {
@@ -134,7 +133,7 @@ export class MessageWriter {
   /** Returns the message and recycles the buffer. The writer must not be used afterwards. */
   take(): Uint8Array<ArrayBuffer> {
     const message = this.#writer.take();
-    if (spareWriters.length < SPARE_WRITERS_MAX) spareWriters.push(this.#writer);
+    if (spareWriters.length < KV_CONNECT_SPARE_WRITERS_MAX) spareWriters.push(this.#writer);
     return message;
   }
 

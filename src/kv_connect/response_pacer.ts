@@ -5,10 +5,8 @@
 // alternate, each idle while the other works. Pacing lets the client process the first responses
 // while the node writes the rest.
 
+import { KV_CONNECT_RESPONSES_PER_TURN } from "../base/limits.ts";
 import type { Clock } from "../platform/ports.ts";
-
-/** Responses per turn. Fewer cost extra turns, and more leave the client idle. */
-export const RESPONSES_PER_TURN = 16;
 
 export class ResponsePacer {
   readonly #clock: Pick<Clock, "defer">;
@@ -25,7 +23,7 @@ export class ResponsePacer {
   /** Returns undefined if a response may be sent now, or else a promise for its turn. */
   turn(): Promise<void> | undefined {
     this.#scheduleNextTurn();
-    if (this.#count < RESPONSES_PER_TURN) {
+    if (this.#count < KV_CONNECT_RESPONSES_PER_TURN) {
       this.#count++;
       return undefined;
     }
@@ -37,7 +35,7 @@ export class ResponsePacer {
     this.#isCounting = true;
     this.#clock.defer(() => {
       this.#isCounting = false;
-      const next = this.#waiting.splice(0, RESPONSES_PER_TURN);
+      const next = this.#waiting.splice(0, KV_CONNECT_RESPONSES_PER_TURN);
       this.#count = next.length;
       if (next.length > 0) this.#scheduleNextTurn();
       for (const resolve of next) resolve();

@@ -4,6 +4,7 @@
 
 import { constants, crc32, zstdCompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
+import { COMPRESSION_SAMPLE_BYTES, COMPRESSION_SAMPLED_FROM_BYTES } from "../base/limits.ts";
 import type { Change } from "./api_types.ts";
 import type { Command, CommandValue } from "../store/mod.ts";
 
@@ -16,12 +17,6 @@ export interface CompressionOptions {
 
 /** Minimum fraction that compression must save to justify decompressing on every read. */
 const GAIN_MIN = 1 / 8;
-/**
- * Size above which a sample is compressed first. Most such values, images for example, are already
- * compressed.
- */
-const SAMPLED_FROM_BYTES = 64 * 1024;
-const SAMPLE_BYTES = 8 * 1024;
 
 export class Compressor {
   readonly #thresholdBytes: number;
@@ -62,9 +57,9 @@ export class Compressor {
   /** Returns the value compressed if that saves enough space, and otherwise unchanged. */
   value(value: CommandValue): CommandValue {
     if (!(value instanceof Uint8Array) || value.length < this.#thresholdBytes) return value;
-    if (value.length > SAMPLED_FROM_BYTES) {
+    if (value.length > COMPRESSION_SAMPLED_FROM_BYTES) {
       const middle = value.length >>> 1;
-      if (!this.#gains(value.subarray(middle, middle + SAMPLE_BYTES))) return value;
+      if (!this.#gains(value.subarray(middle, middle + COMPRESSION_SAMPLE_BYTES))) return value;
     }
     const zstd = zstdCompressSync(value, { params: this.#params });
     return zstd.length <= value.length * (1 - GAIN_MIN)

@@ -11,18 +11,17 @@
 // (invariant: map-is-desired-state).
 
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
+import { META_VOTERS_MAX, RETIRED_KEPT_MAX } from "../base/limits.ts";
 import { findMember, withEntry } from "./apply_members.ts";
 import type { BeginMove, CancelMove, RecordConfiguration } from "./commands.ts";
 import {
   type ClusterMap,
   DROPPING_MAX,
   isMeta,
-  META_VOTERS_MAX,
   type Move,
   type PartitionEntry,
   type ReplicaRef,
   REPLICATION_MAX,
-  RETIRED_KEPT_MAX,
 } from "./map.ts";
 import { changed, type MetaOutcome, rejected, UNCHANGED } from "./result.ts";
 

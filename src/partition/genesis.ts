@@ -6,16 +6,15 @@
 // single-genesis).
 
 import type { NodeId } from "../base/ids.ts";
+import { MEMBERS_MAX, PARTITIONS_MAX } from "../base/limits.ts";
 import { FieldReader, jsonBytes, parseJsonObject, PartitionFormatError } from "./strict_json.ts";
 import {
   type ClusterMap,
   GENESIS_INDEX,
   type Member,
   type MemberDetails,
-  MEMBERS_MAX,
   metaVoterTarget,
   type PartitionEntry,
-  PARTITIONS_MAX,
   type ReplicaRef,
   REPLICATION_MAX,
   splitSlots,

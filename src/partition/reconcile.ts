@@ -16,6 +16,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
+import { CATCH_UP_LAG_ENTRIES_MAX, MAP_CHANGES_PER_ENTRY_MAX } from "../base/limits.ts";
 import type { RecordConfiguration } from "./commands.ts";
 import {
   intendedVoters,
@@ -27,17 +28,10 @@ import {
 } from "./map.ts";
 
 /**
- * Maximum lag in entries, of any size, at which a learner may be promoted. It catches up while the
- * change commits.
- */
-export const CATCH_UP_LAG_ENTRIES_MAX = 16;
-/**
  * Maximum lag in time. A learner that exceeds the entry limit may still be promoted if all its
  * missing entries were committed within this period.
  */
 export const CATCH_UP_LAG_MS_MAX = 1000;
-/** Maximum number of learner changes per configuration entry. More changes take several entries. */
-export const CHANGES_PER_ENTRY_MAX = 16;
 
 /** The configuration a replica has applied. */
 export interface GroupConfiguration {
@@ -202,7 +196,7 @@ function learnerChanges(
       changes.some((change) => change.replicaId === replicaId);
     if (!present) changes.push({ type: "addLearner", replicaId });
   }
-  return changes.slice(0, CHANGES_PER_ENTRY_MAX);
+  return changes.slice(0, MAP_CHANGES_PER_ENTRY_MAX);
 }
 
 /**

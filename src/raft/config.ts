@@ -1,6 +1,7 @@
 // Options for a Raft replica, with their defaults and validation.
 
 import type { LogIndex, ReplicaId } from "../base/ids.ts";
+import { PENDING_READS_MAX_DEFAULT } from "../base/limits.ts";
 import type { Storage } from "./storage.ts";
 import { isLocalTarget, NONE } from "./types.ts";
 
@@ -87,9 +88,6 @@ export interface RaftConfig {
 /** A {@linkcode RaftConfig} with every option filled in. */
 export type ResolvedConfig = Required<RaftConfig>;
 
-/** Default for `maxPendingReads`. A read takes a few dozen bytes, and the node batches reads. */
-const MAX_PENDING_READS_DEFAULT = 4096;
-
 /** Fills in defaults and validates the options. Throws `RangeError` if they are invalid. */
 export function resolveConfig(config: RaftConfig): ResolvedConfig {
   const maxMessageBytes = config.maxMessageBytes ?? Infinity;
@@ -108,7 +106,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     maxUncommittedBytes: config.maxUncommittedBytes ?? Infinity,
     maxInflightMessages: config.maxInflightMessages,
     maxInflightBytes: config.maxInflightBytes ?? Infinity,
-    maxPendingReads: config.maxPendingReads ?? MAX_PENDING_READS_DEFAULT,
+    maxPendingReads: config.maxPendingReads ?? PENDING_READS_MAX_DEFAULT,
     checkQuorum: config.checkQuorum ?? false,
     preVote: config.preVote ?? false,
     readOnly: config.readOnly ?? "safe",

@@ -2,6 +2,7 @@
 // counted by scanning and database 0 is the remainder.
 
 import type { PartitionId } from "../base/ids.ts";
+import { REDIS_COUNT_PAGE_SIZE_BYTES } from "../base/limits.ts";
 import type { NodeService, RequestOptions } from "../node/service.ts";
 import type { Clock } from "../platform/ports.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
@@ -14,7 +15,6 @@ import {
 
 /** Time for which counts are cached, because some clients send INFO on every connect. */
 const COUNTED_FOR_MS = 5000;
-const PAGE_SIZE_BYTES = 256 * 1024;
 
 export class KeyCounts {
   readonly #service: Pick<NodeService, "cluster" | "dataPartitions" | "scanPage">;
@@ -72,7 +72,7 @@ export class KeyCounts {
       reverse: false,
       want: "count",
       limit: Math.min(most, Number.MAX_SAFE_INTEGER),
-      sizeBytesMax: PAGE_SIZE_BYTES,
+      sizeBytesMax: REDIS_COUNT_PAGE_SIZE_BYTES,
     };
     while (query !== undefined && sum < most) {
       const page = await this.#service.scanPage(partition, query, {}, this.#options);

@@ -3,7 +3,11 @@
 // an item in logarithmic time.
 
 import { latin1FromBytes, latin1FromRange } from "../base/bytes.ts";
-import { REDIS_ITEMS_CHANGED_MAX, REDIS_ITEMS_READ_MAX } from "../base/limits.ts";
+import {
+  REDIS_BULK_READ_COUNT_MIN,
+  REDIS_ITEMS_CHANGED_MAX,
+  REDIS_ITEMS_READ_MAX,
+} from "../base/limits.ts";
 import {
   CollectionEditBuilder,
   compareBytes,
@@ -47,8 +51,6 @@ export function findKey(list: CountedBTree, { bytes, keyAt, end }: NewItem): num
   return list.find(bytes, keyAt, end);
 }
 
-/** Number of items from which decoding whole pages is faster than decoding each item. */
-const BULK_READ_COUNT_MIN = 64;
 /** The page that a bulk read is passing over, and its content as a string. */
 let page: Uint8Array | undefined;
 let pageText = "";
@@ -91,7 +93,7 @@ export function readItems<T>(
   const found: T[] = [];
   try {
     list.walk(from, (item) => {
-      if (count >= BULK_READ_COUNT_MIN && item.bytes !== page) {
+      if (count >= REDIS_BULK_READ_COUNT_MIN && item.bytes !== page) {
         pageText = latin1FromBytes(page = item.bytes);
       }
       found.push(valueOf(item));

@@ -3,6 +3,7 @@
 // in flight per reader.
 
 import { concatBytes } from "../base/bytes.ts";
+import { SNAPSHOT_READ_WINDOW_BYTES } from "../base/limits.ts";
 import type { Disk, DiskFile } from "../platform/ports.ts";
 import {
   decodeHeader,
@@ -17,8 +18,6 @@ import {
   SNAPSHOT_FORMAT_VERSION,
 } from "./format.ts";
 import { SnapshotError } from "./types.ts";
-
-const WINDOW_BYTES = 1024 * 1024;
 
 /**
  * Reads and verifies the header, which is small enough to read synchronously. Throws
@@ -190,7 +189,10 @@ export class SnapshotFileReader {
     let at = offset - this.#windowStart;
     if (at < 0 || at + length > this.#window.length) {
       if (offset + length > this.sizeBytes) return undefined;
-      const wanted = Math.min(Math.max(WINDOW_BYTES, length), this.sizeBytes - offset);
+      const wanted = Math.min(
+        Math.max(SNAPSHOT_READ_WINDOW_BYTES, length),
+        this.sizeBytes - offset,
+      );
       const { buffer } = this.#window;
       const window = this.#isReused && buffer.byteLength >= wanted
         ? new Uint8Array(buffer, 0, wanted)

@@ -3,6 +3,7 @@
 //
 // It writes only the temporary file. `SnapshotStore` renames the file when it is complete.
 
+import { SNAPSHOT_SYNC_EVERY_BYTES, SNAPSHOT_WRITE_BYTES } from "../base/limits.ts";
 import type { Clock, DiskFile } from "../platform/ports.ts";
 import {
   encodeHeader,
@@ -17,12 +18,8 @@ import type { SnapshotSource } from "./types.ts";
 const SLICE_MS = 1;
 /** Pause duration as a multiple of the preceding encoding time. */
 const PAUSE_RATIO = 3;
-/** Buffered size that triggers a write. */
-const WRITE_BYTES = 1024 * 1024;
 /** Initial buffer size, which is enough for a small snapshot. */
 const FIRST_BYTES = 64 * 1024;
-/** Bytes written between syncs. Small syncs avoid delaying WAL syncs on the same disk. */
-const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
 
 interface WritePace {
   readonly clock: Clock;
@@ -67,7 +64,7 @@ export class SnapshotFileWriter {
         this.#reserve(FRAME_HEADER_BYTES + data.length);
         chain.encodeFrame(this.#view, this.#length, data, !last);
         this.#length += FRAME_HEADER_BYTES + data.length;
-        if (this.#length < WRITE_BYTES) continue;
+        if (this.#length < SNAPSHOT_WRITE_BYTES) continue;
         // Time spent waiting for the disk does not count as encoding time.
         workedMs += clock.monotonicMs() - sinceMs;
         await this.#flush();
@@ -107,7 +104,7 @@ export class SnapshotFileWriter {
     this.#offset += this.#length;
     this.#unsyncedBytes += this.#length;
     this.#length = 0;
-    if (this.#unsyncedBytes >= SYNC_EVERY_BYTES) {
+    if (this.#unsyncedBytes >= SNAPSHOT_SYNC_EVERY_BYTES) {
       this.#unsyncedBytes = 0;
       await this.#sync();
     }

@@ -4,6 +4,7 @@
 // installs the file once the footer matches. A file that fails any check never gets its final name.
 
 import type { PartitionId } from "../base/ids.ts";
+import { SNAPSHOTS_RECEIVING_MAX } from "../base/limits.ts";
 import { type Clock, DiskError, type DiskFile } from "../platform/ports.ts";
 import { SnapshotFileReader } from "./file_reader.ts";
 import {
@@ -25,8 +26,6 @@ import {
 } from "./transfer.ts";
 import { SnapshotError, type SnapshotFile, type SnapshotMetadata } from "./types.ts";
 
-/** Maximum number of concurrent transfers. Further offers are rejected as `busy` and retried. */
-const RECEIVING_MAX = 8;
 /** Time without a piece after which a transfer is dropped when a new offer arrives. */
 const IDLE_MS_MAX = 10_000;
 
@@ -140,7 +139,7 @@ export class SnapshotReceiver {
     for (const incoming of [...this.#incoming.values()]) {
       if (nowMs - incoming.lastMs > IDLE_MS_MAX) this.#drop(incoming);
     }
-    return this.#incoming.size < RECEIVING_MAX;
+    return this.#incoming.size < SNAPSHOTS_RECEIVING_MAX;
   }
 
   /** Truncates the `.part` file after its last valid frame, or creates a new file. */

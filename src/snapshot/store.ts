@@ -5,6 +5,7 @@
 // complete and durable. An old file is deleted only after the WAL durably records a newer snapshot.
 
 import type { LogIndex, PartitionId, Term } from "../base/ids.ts";
+import { SNAPSHOT_WRITES_MAX } from "../base/limits.ts";
 import { type Clock, type Disk, type DiskFile, type Log, type Process } from "../platform/ports.ts";
 import { hasFooterSync, readHeaderSync, SnapshotFileReader } from "./file_reader.ts";
 import { SnapshotFileWriter } from "./file_writer.ts";
@@ -16,8 +17,6 @@ import {
   type SnapshotSource,
 } from "./types.ts";
 
-/** Maximum number of concurrent writes. With two, a large snapshot cannot block small ones. */
-const SNAPSHOT_WRITES_MAX = 2;
 /** Default write rate limit per snapshot. It protects WAL syncs on the same disk. */
 const WRITE_BYTES_PER_SECOND_MAX = 32 * 1024 * 1024;
 const NAME = /^(\d+)-(\d{16})-(\d+)\.snap$/;

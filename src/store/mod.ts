@@ -78,8 +78,6 @@ export {
 } from "./value.ts";
 export { ChangeResults } from "./change_results.ts";
 export {
-  BATCHED_SIZE_BYTES_MAX,
-  BATCHED_WRITES_MAX,
   BatchedEntryBuilder,
   ChangeCursor,
   envelopesIn,

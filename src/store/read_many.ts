@@ -1,7 +1,7 @@
 // Multi-get: reads keys and ranges synchronously, and thus at one applied index. Small results are
 // copied. Large results may be read in place, with their pages pinned until they are released.
 
-import { READ_SIZE_BYTES_MAX } from "../base/limits.ts";
+import { READ_IN_PLACE_SIZE_BYTES_MIN, READ_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { isLiveAt } from "./comparisons.ts";
 import type { Records, StoredRecord } from "./records/records.ts";
 import type { ManyReadQuery, PartitionTimeMs, RecordView } from "./types.ts";
@@ -14,9 +14,6 @@ export interface ManyRead {
   /** Unpins the pages of an in-place read, after which its records are invalid. */
   readonly release?: () => void;
 }
-
-/** Minimum size of an in-place read. Copying a smaller result costs no more than pinning pages. */
-const IN_PLACE_SIZE_BYTES_MIN = 256 * 1024;
 
 /** Reads the records that are live at `timeMs`. Returns undefined if they exceed the size limit. */
 export function readMany(
@@ -48,7 +45,7 @@ export function readMany(
       if (found.push(record) === limit) break;
     }
   }
-  if (!inPlace || sizeBytes < IN_PLACE_SIZE_BYTES_MIN) {
+  if (!inPlace || sizeBytes < READ_IN_PLACE_SIZE_BYTES_MIN) {
     return {
       records: records.map((record) => record?.view()),
       ranges: ranges.map((range) => range.map((record) => record.view())),

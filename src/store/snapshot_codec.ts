@@ -43,6 +43,7 @@ import { assert } from "../base/assert.ts";
 import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, checkSafeInteger, CodecError } from "../base/codec.ts";
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
+import { STORE_SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
 import { RangeDeletions } from "./range_deletions.ts";
 import {
   type CachedResult,
@@ -67,8 +68,6 @@ import { ATTEMPT, PARTICIPANTS } from "./txn/codec.ts";
 import { readVeto, writeVeto } from "./txn/veto.ts";
 import { encodedLengthAt, hashedLengthAt } from "./value.ts";
 
-/** Size at which a chunk ends, after the item that reaches it. */
-const CHUNK_BYTES = 128 * 1024;
 /** Initial size of the chunk buffer. Most states that are hashed frequently are small. */
 const FIRST_BYTES = 4 * 1024;
 const SESSION_ID_SIZE_BYTES = 16;
@@ -139,7 +138,7 @@ export function* encodeSnapshot(
   if (state.level >= Level.Leases) writer.f64(state.steps.sumMs).f64(state.steps.term);
   if (state.level >= Level.RevisionFloor) writer.f64(state.revisionOffset);
   for (const _ of writeItems(writer, state, counts, use === "hashed")) {
-    if (writer.length >= CHUNK_BYTES) yield writer.take();
+    if (writer.length >= STORE_SNAPSHOT_CHUNK_BYTES) yield writer.take();
   }
   writer.u8(Item.End);
   for (const item of countedItems(state.level)) writer.f64(counts[item]);

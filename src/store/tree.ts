@@ -2,11 +2,7 @@
 // tables: maps with keys in byte order, and sets with a custom order.
 
 import treeModule from "sorted-btree";
-
-/**
- * Maximum entries per node. With a million random keys, 64 was fastest and used no extra memory.
- */
-const NODE_SIZE = 64;
+import { TREE_NODE_SIZE } from "../base/limits.ts";
 
 /** Ordered map whose `clone()` takes microseconds. */
 export type Tree<V> = InstanceType<typeof treeModule.default<string, V>>;
@@ -21,10 +17,10 @@ export function compareKeys(a: string, b: string): number {
 
 /** Creates an empty map. */
 export function newTree<V>(): Tree<V> {
-  return new treeModule.default<string, V>(undefined, compareKeys, NODE_SIZE);
+  return new treeModule.default<string, V>(undefined, compareKeys, TREE_NODE_SIZE);
 }
 
 /** Creates an empty set that is ordered by `compare`. */
 export function newTreeSet<T>(compare: (a: T, b: T) => number): TreeSet<T> {
-  return new treeModule.default<T, undefined>(undefined, compare, NODE_SIZE);
+  return new treeModule.default<T, undefined>(undefined, compare, TREE_NODE_SIZE);
 }

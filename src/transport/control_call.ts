@@ -3,6 +3,7 @@
 
 import { concatBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
+import { PEER_CALL_SIZE_BYTES_MAX } from "../base/limits.ts";
 import type { Address, Connection, TimerHandle } from "../platform/ports.ts";
 import { type Caller, errorMessage, type TransportEnvironment } from "./environment.ts";
 import { FrameReader, FrameType } from "./frame.ts";
@@ -15,12 +16,7 @@ import {
   type Session,
   supportedVersions,
 } from "./handshake.ts";
-import {
-  CALL_SIZE_BYTES_MAX,
-  DIAL_TIMEOUT_MS,
-  HANDSHAKE_FRAME_BYTES_MAX,
-  HANDSHAKE_TIMEOUT_MS,
-} from "./parameters.ts";
+import { DIAL_TIMEOUT_MS, HANDSHAKE_FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_MS } from "./parameters.ts";
 import { reasonBytes, reasonText, ResponseStatus } from "./requests.ts";
 
 const CALL_BUFFER_BYTES = 8 * 1024;
@@ -41,9 +37,9 @@ export async function callAddress(
 ): Promise<Uint8Array> {
   const { clock, network } = environment;
   let waitMs = 0;
-  if (body.length > CALL_SIZE_BYTES_MAX) {
+  if (body.length > PEER_CALL_SIZE_BYTES_MAX) {
     throw new Error(
-      `Cannot call ${address}: ${body.length} bytes exceed the limit of ${CALL_SIZE_BYTES_MAX}`,
+      `Cannot call ${address}: ${body.length} bytes exceed the limit of ${PEER_CALL_SIZE_BYTES_MAX}`,
     );
   }
   let connection: Connection | undefined;
@@ -72,7 +68,7 @@ export async function callAddress(
       connection?.close();
     });
     await connection.write(singleFrame(FrameType.Call, body));
-    reader.payloadBytesMax = CALL_SIZE_BYTES_MAX + 1;
+    reader.payloadBytesMax = PEER_CALL_SIZE_BYTES_MAX + 1;
     const reply = await receiveFrame(connection, reader);
     if (reply.type !== FrameType.CallReply || reply.payload.length === 0) {
       throw new CodecError(`unexpected frame of type ${reply.type} as a reply`);
@@ -102,7 +98,7 @@ export async function serveCall(
   const { clock, log } = environment;
   const timer = clock.setTimer(HANDSHAKE_TIMEOUT_MS, () => connection.close());
   try {
-    reader.payloadBytesMax = CALL_SIZE_BYTES_MAX;
+    reader.payloadBytesMax = PEER_CALL_SIZE_BYTES_MAX;
     const frame = await receiveFrame(connection, reader);
     timer.cancel();
     if (frame.type !== FrameType.Call) {

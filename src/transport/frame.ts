@@ -12,7 +12,7 @@
 import { crc32 } from "node:zlib";
 import { NO_BYTES } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
-import { LARGE_PAYLOAD_BYTES } from "./parameters.ts";
+import { PEER_LARGE_PAYLOAD_BYTES } from "../base/limits.ts";
 
 export const FRAME_HEADER_BYTES = 12;
 
@@ -161,7 +161,7 @@ export class FrameReader {
     }
     const checksum = this.#view.getUint32(start + 8);
     const payloadStart = start + FRAME_HEADER_BYTES;
-    if (lengthBytes > Math.min(LARGE_PAYLOAD_BYTES, this.#bufferBytes - FRAME_HEADER_BYTES)) {
+    if (lengthBytes > Math.min(PEER_LARGE_PAYLOAD_BYTES, this.#bufferBytes - FRAME_HEADER_BYTES)) {
       const payload = new Uint8Array(lengthBytes);
       const filledBytes = Math.min(lengthBytes, this.#end - payloadStart);
       payload.set(this.#buffer.subarray(payloadStart, payloadStart + filledBytes));

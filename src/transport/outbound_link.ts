@@ -6,7 +6,11 @@
 
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
-import { PEER_FRAME_SIZE_BYTES_MAX, PEER_QUEUE_BYTES_MAX } from "../base/limits.ts";
+import {
+  PEER_FRAME_SIZE_BYTES_MAX,
+  PEER_QUEUE_BYTES_MAX,
+  RAFT_FRAME_BYTES,
+} from "../base/limits.ts";
 import type { Address, Connection, LogFields, LogLevel, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
 import { errorMessage, type TransportEnvironment } from "./environment.ts";
@@ -27,7 +31,6 @@ import {
   HANDSHAKE_FRAME_BYTES_MAX,
   KEEPALIVE_TIMEOUT_MS,
   LINK_STABLE_MS,
-  RAFT_FRAME_BYTES,
   REJECTED_BACKOFF_MS,
   SUPERSEDED_EXIT_MS,
 } from "./parameters.ts";

@@ -4,7 +4,9 @@
 import { assert } from "../base/assert.ts";
 import { Level, NEWEST_LEVEL } from "../base/levels.ts";
 import {
+  PEER_CALL_SIZE_BYTES_MAX,
   PEER_FRAME_SIZE_BYTES_MAX,
+  PEER_LARGE_PAYLOAD_BYTES,
   PEER_QUEUE_BYTES_MAX,
   SNAPSHOT_CHUNK_BYTES,
 } from "../base/limits.ts";
@@ -76,8 +78,6 @@ export const INBOUND_HANDSHAKES_MAX = 64;
  * has at most a few hundred nodes.
  */
 export const INBOUND_LINKS_MAX = 1_024;
-/** Maximum size of a control call's request or response. */
-export const CALL_SIZE_BYTES_MAX = 4 * MiB;
 /** Maximum number of concurrent requests from one peer. Further requests are rejected. */
 export const INBOUND_REQUESTS_MAX = 10_000;
 /**
@@ -86,20 +86,12 @@ export const INBOUND_REQUESTS_MAX = 10_000;
 export const BUFFERED_RESPONSES_MAX = 1_000;
 export const BUFFERED_RESPONSE_BYTES_MAX = 4 * KiB;
 
-/** Size at which a send batch is closed and the next frame starts a new batch. */
-export const SEGMENT_BYTES = 256 * KiB;
-/** Number of empty batch buffers that each link keeps for reuse. */
-export const SPARE_SEGMENTS_MAX = 2;
-/** Target size of a frame of Raft messages. A larger message gets a separate frame. */
-export const RAFT_FRAME_BYTES = 128 * KiB;
 /**
  * Send queue size above which datagrams are dropped, so that snapshots do not delay Raft messages.
  */
 export const DATAGRAM_QUEUE_BYTES_MAX = 2 * MiB;
 /** Maximum size of an inbound link's read buffer. */
 export const RECEIVE_BUFFER_BYTES = 256 * KiB;
-/** Payload size above which a frame is read into a dedicated buffer, to avoid copying. */
-export const LARGE_PAYLOAD_BYTES = 64 * KiB;
 
 assert(
   KEEPALIVE_TIMEOUT_MS + KEEPALIVE_INTERVAL_MS <= 1_000,
@@ -115,7 +107,7 @@ assert(
   "at least one protocol version must be supported",
 );
 assert(BACKOFF_MS_MIN < BACKOFF_MS_MAX, "back-off must grow");
-assert(RECEIVE_BUFFER_BYTES >= 2 * LARGE_PAYLOAD_BYTES, "a small frame must fit the buffer");
+assert(RECEIVE_BUFFER_BYTES >= 2 * PEER_LARGE_PAYLOAD_BYTES, "a small frame must fit the buffer");
 assert(DATAGRAM_QUEUE_BYTES_MAX < PEER_QUEUE_BYTES_MAX, "snapshots may not fill a queue");
 assert(DATAGRAM_QUEUE_BYTES_MAX >= 4 * SNAPSHOT_CHUNK_BYTES, "a window of chunks must fit");
-assert(CALL_SIZE_BYTES_MAX < PEER_FRAME_SIZE_BYTES_MAX, "a call must fit a frame");
+assert(PEER_CALL_SIZE_BYTES_MAX < PEER_FRAME_SIZE_BYTES_MAX, "a call must fit a frame");

@@ -2,12 +2,11 @@
 // most once per minute, because a node with the wrong secret or a port scanner may reconnect
 // frequently.
 
+import { PEER_REJECTIONS_REMEMBERED_MAX } from "../base/limits.ts";
 import type { Address, Clock, Log } from "../platform/ports.ts";
 import type { RejectionCode } from "./handshake.ts";
 
 const REPEATED_AFTER_MS = 60_000;
-/** Maximum number of tracked host and code pairs. The oldest is evicted first. */
-const REMEMBERED_MAX = 64;
 
 interface LastWarning {
   readonly atMs: number;
@@ -41,7 +40,7 @@ export class RejectionLog {
       return;
     }
     this.#warnings.delete(same);
-    if (this.#warnings.size >= REMEMBERED_MAX) {
+    if (this.#warnings.size >= PEER_REJECTIONS_REMEMBERED_MAX) {
       this.#warnings.delete(this.#warnings.keys().next().value!);
     }
     this.#warnings.set(same, { atMs: nowMs, count: 0 });

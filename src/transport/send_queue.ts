@@ -4,9 +4,9 @@
 // may be reported as not sent (invariant: 503-means-not-applied).
 
 import { assert } from "../base/assert.ts";
+import { PEER_SEGMENT_BYTES, PEER_SPARE_SEGMENTS_MAX } from "../base/limits.ts";
 import { FRAME_HEADER_BYTES, FrameType } from "./frame.ts";
 import { FrameWriter } from "./frame_writer.ts";
-import { SEGMENT_BYTES, SPARE_SEGMENTS_MAX } from "./parameters.ts";
 
 /** Payload of a ping: the sender's monotonic and wall clock, both f64 in milliseconds. */
 const PING_BYTES = 16;
@@ -60,7 +60,7 @@ export class SendQueue {
   batchFor(sizeBytes: number, limitBytes: number = this.#limitBytes): Batch | undefined {
     if (this.queuedBytes + FRAME_HEADER_BYTES + sizeBytes > limitBytes) return undefined;
     const last = this.#waiting.at(-1);
-    if (last !== undefined && last.sizeBytes < SEGMENT_BYTES) return last;
+    if (last !== undefined && last.sizeBytes < PEER_SEGMENT_BYTES) return last;
     if (last !== undefined) this.#closedBytes += last.sizeBytes;
     const frames = this.#spare.pop() ?? new FrameWriter();
     frames.clear();
@@ -97,7 +97,7 @@ export class SendQueue {
     assert(batch !== null, "no write is in flight");
     this.#inFlight = null;
     this.#closedBytes -= batch.sizeBytes;
-    const isSmall = batch.frames.length <= 2 * SEGMENT_BYTES;
-    if (isSmall && this.#spare.length < SPARE_SEGMENTS_MAX) this.#spare.push(batch.frames);
+    const isSmall = batch.frames.length <= 2 * PEER_SEGMENT_BYTES;
+    if (isSmall && this.#spare.length < PEER_SPARE_SEGMENTS_MAX) this.#spare.push(batch.frames);
   }
 }

@@ -3,6 +3,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { PartitionId } from "../base/ids.ts";
+import { WAL_BUFFER_KEPT_BYTES_MAX } from "../base/limits.ts";
 import {
   aligned,
   APPEND_FIXED_BYTES,
@@ -18,8 +19,6 @@ import {
 import type { Entry, HardState, SnapshotMarker } from "./types.ts";
 
 const INITIAL_BYTES = 16 * 1024;
-/** Maximum capacity retained by `clear`. A larger buffer is released. */
-const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 
 export class BatchBuffer {
   bytes: Uint8Array<ArrayBuffer> = new Uint8Array(INITIAL_BYTES);
@@ -40,7 +39,7 @@ export class BatchBuffer {
 
   clear(): void {
     this.length = 0;
-    if (this.bytes.length <= KEPT_BYTES_MAX) return;
+    if (this.bytes.length <= WAL_BUFFER_KEPT_BYTES_MAX) return;
     this.bytes = new Uint8Array(INITIAL_BYTES);
     this.view = viewOf(this.bytes);
   }

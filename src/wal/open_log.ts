@@ -14,7 +14,7 @@
 
 import { hexFromBytes } from "../base/bytes.ts";
 import type { PartitionId } from "../base/ids.ts";
-import { WAL_SEGMENT_SIZE_BYTES } from "../base/limits.ts";
+import { WAL_SEGMENT_SIZE_BYTES, WAL_START_SEGMENT_BYTES } from "../base/limits.ts";
 import type { Clock, Disk, Log, Random } from "../platform/ports.ts";
 import { BatchBuffer } from "./batch_buffer.ts";
 import { FrameType } from "./format.ts";
@@ -27,10 +27,6 @@ import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.
 import type { SegmentEntry } from "./segment_purger.ts";
 import type { EntryVisitor, Recovered, RecoveredGroup } from "./types.ts";
 
-/**
- * Size of the first segment after startup. It is small so that zero-filling does not delay startup.
- */
-export const START_SEGMENT_BYTES = 4 * 1024 * 1024;
 const TEMPORARY_NAME = "new.tmp";
 /**
  * Node record kind that, if non-empty, indicates that entire groups may have been lost. Kinds not
@@ -102,7 +98,7 @@ function rewriteTail(
   const sequence = scan.lastUsed + 1;
   if (options.isShortOfRoom && scan.damages.length === 0) releaseUnused(disk, scan);
   const capacityBytes = Math.min(
-    START_SEGMENT_BYTES,
+    WAL_START_SEGMENT_BYTES,
     options.segmentSizeBytes ?? WAL_SEGMENT_SIZE_BYTES,
   );
   const temporary = `${folder}/${TEMPORARY_NAME}`;

@@ -5,6 +5,7 @@
 import { crc32 } from "node:zlib";
 import { bytesFromHex } from "../base/bytes.ts";
 import type { NodeId } from "../base/ids.ts";
+import { WAL_PREALLOCATION_SLICE_BYTES } from "../base/limits.ts";
 import {
   type Clock,
   type Disk,
@@ -16,14 +17,8 @@ import {
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from "./format.ts";
 import type { OpenSegment } from "./log_writer.ts";
 
-/**
- * Size of each zero-fill write. Slices are synced individually and separated by pauses, because
- * they compete with batches for CPU and disk. Writing 1 MiB every 20 ms used a tenth of the machine
- * and blocked the event loop for up to 5 ms per slice.
- */
-const SLICE_BYTES = 256 * 1024;
 /** Shared zero buffer, which must never be modified. */
-const ZEROS = new Uint8Array(SLICE_BYTES);
+const ZEROS = new Uint8Array(WAL_PREALLOCATION_SLICE_BYTES);
 const SLICE_PAUSE_MS = 50;
 /** Shorter pause, used while the log is filling faster than the next segment is prepared. */
 const SLICE_PAUSE_BEHIND_MS = 5;

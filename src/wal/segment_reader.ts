@@ -3,6 +3,7 @@
 
 import { Buffer } from "node:buffer";
 import { crc32 } from "node:zlib";
+import { WAL_READ_FIRST_WINDOW_BYTES, WAL_READ_WINDOW_BYTES } from "../base/limits.ts";
 import type { Disk, DiskFile } from "../platform/ports.ts";
 import {
   aligned,
@@ -19,11 +20,8 @@ import {
   viewOf,
 } from "./format.ts";
 
-const WINDOW_BYTES = 1024 * 1024;
-/** Initial window size. It is small because often only a segment's first batch is read. */
-const FIRST_WINDOW_BYTES = 16 * 1024;
 /** Zero buffer for detecting preallocated space. Comparing is ten times faster than a byte loop. */
-const ZEROS = Buffer.alloc(WINDOW_BYTES);
+const ZEROS = Buffer.alloc(WAL_READ_WINDOW_BYTES);
 
 /** A batch whose frame checksums and chained checksum are all valid. */
 export interface Batch {
@@ -62,7 +60,7 @@ export class SegmentReader {
   constructor(disk: Disk, path: string, options: { freshWindows?: boolean } = {}) {
     this.path = path;
     this.#freshWindows = options.freshWindows ?? false;
-    this.#windowBytes = this.#freshWindows ? WINDOW_BYTES : FIRST_WINDOW_BYTES;
+    this.#windowBytes = this.#freshWindows ? WAL_READ_WINDOW_BYTES : WAL_READ_FIRST_WINDOW_BYTES;
     this.#file = disk.open(path);
     this.sizeBytes = this.#file.sizeSync();
     const head = new Uint8Array(64);
@@ -103,7 +101,7 @@ export class SegmentReader {
       this.#bytes = new Uint8Array(Math.max(wanted, Math.min(this.#windowBytes, this.sizeBytes)));
       this.#view = viewOf(this.#bytes);
     }
-    this.#windowBytes = WINDOW_BYTES;
+    this.#windowBytes = WAL_READ_WINDOW_BYTES;
     this.#from = keepFrom;
     this.#filled = this.#file.readSync(this.#bytes.subarray(0, wanted), keepFrom);
     return offset + length <= this.#from + this.#filled;

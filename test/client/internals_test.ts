@@ -10,7 +10,8 @@ import { elementSlices, fieldSlices, fieldSource } from "../../src/client/encodi
 import { NodePool, PooledNode } from "../../src/client/calls/node_pool.ts";
 import { hedge } from "../../src/client/calls/hedge.ts";
 import { Routing } from "../../src/client/calls/routing.ts";
-import { Session, SESSION_WINDOW } from "../../src/client/calls/session.ts";
+import { Session } from "../../src/client/calls/session.ts";
+import { SESSION_WINDOW } from "../../src/client/limits.ts";
 import { EventParser } from "../../src/client/watches/sse.ts";
 import { classifyResponse } from "../../src/client/calls/retry_policy.ts";
 import { problemResponse } from "./fake_cluster.ts";

@@ -2,8 +2,9 @@
 // the page's HTTP headers.
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { DASHBOARD_STREAMS_MAX } from "../../src/base/limits.ts";
 import { applyFrame, type DashboardFrame, type DashboardView } from "../../src/dashboard/view.ts";
-import { DASHBOARD_STREAMS_MAX, DashboardFeed } from "../../src/http/dashboard/feed.ts";
+import { DashboardFeed } from "../../src/http/dashboard/feed.ts";
 import { FakeNode } from "../http/fake_node.ts";
 import { Api, assertProblem } from "../http/harness.ts";
 import { ManualClock } from "./manual_clock.ts";

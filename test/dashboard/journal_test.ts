@@ -1,8 +1,9 @@
 // Tests a node's cluster event log: coalescing, retention, incremental reads and event text.
 
 import { assert, assertEquals } from "@std/assert";
+import { CLUSTER_EVENTS_KEPT_MAX } from "../../src/base/limits.ts";
 import { describeEvent } from "../../src/dashboard/event_text.ts";
-import { EventLog, HAPPENINGS_KEPT_MAX } from "../../src/node/report/event_log.ts";
+import { EventLog } from "../../src/node/report/event_log.ts";
 import { recordMapEvents } from "../../src/node/report/map_events.ts";
 import { type ClusterMap, initialMap, type Move } from "../../src/partition/mod.ts";
 import { ManualClock } from "./manual_clock.ts";
@@ -53,9 +54,9 @@ Deno.test("Journal.since() returns new and updated events, and ownSince() only n
 
 Deno.test("Journal evicts the oldest events at its limit", () => {
   const { journal } = journalAt();
-  for (let i = 0; i < HAPPENINGS_KEPT_MAX + 50; i++) journal.note("joined", `n${i}`);
+  for (let i = 0; i < CLUSTER_EVENTS_KEPT_MAX + 50; i++) journal.note("joined", `n${i}`);
   const kept = journal.since(0);
-  assertEquals([kept.length, kept[0].nodeId], [HAPPENINGS_KEPT_MAX, "n50"]);
+  assertEquals([kept.length, kept[0].nodeId], [CLUSTER_EVENTS_KEPT_MAX, "n50"]);
 });
 
 function mapOf(): ClusterMap {

@@ -1,7 +1,8 @@
 // Tests that `ResponsePacer` releases all responses in order, a limited number per turn.
 
 import { assertEquals } from "@std/assert";
-import { ResponsePacer, RESPONSES_PER_TURN } from "../../src/kv_connect/response_pacer.ts";
+import { KV_CONNECT_RESPONSES_PER_TURN } from "../../src/base/limits.ts";
+import { ResponsePacer } from "../../src/kv_connect/response_pacer.ts";
 
 Deno.test("responses beyond the per-turn limit are released in later turns, in order", async () => {
   const deferred: (() => void)[] = [];
@@ -12,7 +13,10 @@ Deno.test("responses beyond the per-turn limit are released in later turns, in o
     gone.push(i);
   };
   const counts = [];
-  const responses = Array.from({ length: 2 * RESPONSES_PER_TURN + 3 }, (_, i) => response(i));
+  const responses = Array.from(
+    { length: 2 * KV_CONNECT_RESPONSES_PER_TURN + 3 },
+    (_, i) => response(i),
+  );
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve));
     counts.push(gone.length);
@@ -25,8 +29,8 @@ Deno.test("responses beyond the per-turn limit are released in later turns, in o
   await Promise.all(responses);
   assertEquals(gone, responses.map((_, i) => i));
   assertEquals(counts.slice(0, 3), [
-    RESPONSES_PER_TURN,
-    2 * RESPONSES_PER_TURN,
-    2 * RESPONSES_PER_TURN + 4,
+    KV_CONNECT_RESPONSES_PER_TURN,
+    2 * KV_CONNECT_RESPONSES_PER_TURN,
+    2 * KV_CONNECT_RESPONSES_PER_TURN + 4,
   ]);
 });

@@ -3,9 +3,8 @@
 
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import fc from "fast-check";
+import { CATCH_UP_LAG_ENTRIES_MAX, MAP_CHANGES_PER_ENTRY_MAX } from "../../src/base/limits.ts";
 import {
-  CATCH_UP_LAG_ENTRIES_MAX,
-  CHANGES_PER_ENTRY_MAX,
   type ClusterMap,
   decodeEpoch,
   encodeEpoch,
@@ -271,7 +270,7 @@ Deno.test("nextStep() limits the number of changes per entry", () => {
   const entry = entryOf({ ...meta, learners, nextReplicaId: 44 });
   const step = nextStep(entry, EPOCH, groupOf(confOf({})));
   assert(step?.kind === "change");
-  assertEquals(step.changes.length, CHANGES_PER_ENTRY_MAX);
+  assertEquals(step.changes.length, MAP_CHANGES_PER_ENTRY_MAX);
 });
 
 Deno.test("an epoch round-trips and decodeEpoch() rejects other input", () => {

@@ -1,13 +1,12 @@
 // Tests batched entries: each write behaves as in a separate entry, and no entry names a key twice.
 
 import { assert, assertEquals } from "@std/assert";
+import { BATCHED_SIZE_BYTES_MAX, BATCHED_WRITES_MAX } from "../../src/base/limits.ts";
 import { packEntries as joined } from "../../src/replica/entries.ts";
 import fc from "fast-check";
 import { BytesWriter } from "../../src/base/codec.ts";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
 import {
-  BATCHED_SIZE_BYTES_MAX,
-  BATCHED_WRITES_MAX,
   type Command,
   decodeEnvelope,
   encodeEnvelope,

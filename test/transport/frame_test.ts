@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
 import { CodecError } from "../../src/base/codec.ts";
+import { PEER_LARGE_PAYLOAD_BYTES } from "../../src/base/limits.ts";
 import {
   type Frame,
   FRAME_HEADER_BYTES,
@@ -11,7 +12,6 @@ import {
   headerCheck,
 } from "../../src/transport/frame.ts";
 import { FrameWriter } from "../../src/transport/frame_writer.ts";
-import { LARGE_PAYLOAD_BYTES } from "../../src/transport/parameters.ts";
 import { SendQueue } from "../../src/transport/send_queue.ts";
 import { SeededRandom } from "../sim/random.ts";
 
@@ -35,7 +35,7 @@ function readFrames(reader: FrameReader, stream: Uint8Array, pieceBytes: () => n
 Deno.test("FrameReader decodes all frames however the stream is split", () => {
   const payload = fc.oneof(
     { weight: 9, arbitrary: fc.uint8Array({ maxLength: 400 }) },
-    fc.integer({ min: 0, max: LARGE_PAYLOAD_BYTES * 3 }).map((size) =>
+    fc.integer({ min: 0, max: PEER_LARGE_PAYLOAD_BYTES * 3 }).map((size) =>
       new SeededRandom(size).bytes(size)
     ),
   );
@@ -50,7 +50,7 @@ Deno.test("FrameReader decodes all frames however the stream is split", () => {
       const got = readFrames(reader, out.view().slice(), () => 1 + random.int(most));
       assertEquals(got.map(({ type, payload }) => [type, payload]), list);
       for (const { payload, owned } of got) {
-        assertEquals(owned, payload.length > LARGE_PAYLOAD_BYTES);
+        assertEquals(owned, payload.length > PEER_LARGE_PAYLOAD_BYTES);
       }
     }),
     { numRuns: 60 },

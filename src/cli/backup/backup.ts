@@ -17,6 +17,12 @@ import {
   writeChanges,
 } from "../../backup/mod.ts";
 import { BytesWriter, CodecError } from "../../base/codec.ts";
+import {
+  BACKUP_CONTINUATIONS_MAX,
+  BACKUP_FAILURES_MAX,
+  BACKUP_FOLLOWER_PAUSES_MAX,
+  BACKUP_POLL_CONCURRENCY,
+} from "../../base/limits.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
 import { formatCount, sizeText } from "../format.ts";
@@ -36,18 +42,12 @@ export interface BackupOptions {
 
 /** Interval between polls for changes. The watch history retains far more than one interval. */
 const POLL_INTERVAL_MS = 250;
-const POLL_CONCURRENCY = 8;
 /** Minimum interval between consistent cuts. Each cut pauses writes for a few milliseconds. */
 const CUT_INTERVAL_MS = 1000;
-/** Maximum number of consecutive attempts without progress. */
-const FAILURES_MAX = 8;
 /** Time allowed for recording the final cut after Ctrl-C. */
 const FINAL_CUT_MS_MAX = 5000;
 /** Wait before polling again when a follower has not yet applied the cut's index. */
 const FOLLOWER_PAUSE_MS = 20;
-const FOLLOWER_PAUSES_MAX = 100;
-/** Failed attempts to resume a dump before it is restarted, possibly on another node. */
-const CONTINUATIONS_MAX = 2;
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5000;
 
@@ -226,9 +226,9 @@ class BackupRun {
         const startedAgain = error instanceof GoneError || error instanceof CodecError;
         if (!startedAgain && !isTransient(error)) throw error;
         // Only the original node can resume a dump, so restart if that node keeps failing.
-        mayContinue = !startedAgain && failures < CONTINUATIONS_MAX;
+        mayContinue = !startedAgain && failures < BACKUP_CONTINUATIONS_MAX;
         failures = this.#writer.sizeBytes > before ? 0 : failures + 1;
-        if (failures >= FAILURES_MAX) throw error;
+        if (failures >= BACKUP_FAILURES_MAX) throw error;
         this.#progress.clear();
         this.#context.note(`kv: partition ${partition}: ${errorMessage(error)}; retrying`);
         await this.#context.pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures));
@@ -291,7 +291,7 @@ class BackupRun {
         return await this.#recordCut();
       } catch (error) {
         if (isOver) return;
-        if (failures + 1 >= FAILURES_MAX || this.#context.interrupted.aborted) throw error;
+        if (failures + 1 >= BACKUP_FAILURES_MAX || this.#context.interrupted.aborted) throw error;
         await this.#context.pause(PAUSE_MS_MIN * 2 ** failures);
         await this.#source.map().catch(() => {});
       }
@@ -345,7 +345,7 @@ class BackupRun {
         await this.#read(next, upTo && (upTo.get(next) ?? 0));
       }
     };
-    await Promise.all(Array.from({ length: POLL_CONCURRENCY }, work));
+    await Promise.all(Array.from({ length: BACKUP_POLL_CONCURRENCY }, work));
   }
 
   /** Records a partition's changes until it has caught up, or has reached `upTo`. */
@@ -369,7 +369,7 @@ class BackupRun {
       const { revision } = state.changesTo;
       if (isUpdates ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
       if (isUpdates) continue;
-      if (++pauses > FOLLOWER_PAUSES_MAX) {
+      if (++pauses > BACKUP_FOLLOWER_PAUSES_MAX) {
         throw new Exit(
           EXIT.unavailable,
           `Cannot read the latest changes of partition ${partition}: its replicas are lagging`,

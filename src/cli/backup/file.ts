@@ -15,11 +15,10 @@ import {
   type FileTrailer,
 } from "../../backup/mod.ts";
 import { CodecError } from "../../base/codec.ts";
+import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
 import { EXIT, Exit } from "../exit.ts";
 import type { TargetState } from "./restore_point.ts";
 import { BackupState } from "./state.ts";
-
-const READ_SIZE_BYTES = 1024 * 1024;
 
 /** Returns the file's size in bytes, or undefined if it does not exist. */
 export function fileSize(path: string): number | undefined {
@@ -53,7 +52,7 @@ export function* readBlocks(
     for (let block = reader.next(); block !== undefined; block = reader.next()) {
       yield { block, endBytes: reader.offset };
     }
-    const bytes = new Uint8Array(READ_SIZE_BYTES);
+    const bytes = new Uint8Array(BACKUP_READ_SIZE_BYTES);
     const count = file.readSync(bytes);
     if (count === null) return reader.pendingBytes;
     reader.push(bytes.subarray(0, count));

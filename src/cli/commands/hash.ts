@@ -3,6 +3,7 @@
 // Replicas at the same applied index must have the same state, so only hashes at equal indexes are
 // compared.
 
+import { HASH_ROUNDS_MAX } from "../../base/limits.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { tableLines } from "../format.ts";
@@ -13,9 +14,6 @@ import {
   queryAllNodes,
   queryNode,
 } from "../endpoints.ts";
-
-/** Maximum attempts to find all replicas at one index, which keeps advancing under load. */
-const ROUNDS_MAX = 20;
 
 interface HashDocument {
   readonly node: string;
@@ -83,7 +81,7 @@ async function compare(
 ): Promise<Comparison> {
   let replicas = first;
   if (replicas.length < 2) return { partition, hashes: replicas, verdict: "alone" };
-  for (let round = 0; round < ROUNDS_MAX; round++) {
+  for (let round = 0; round < HASH_ROUNDS_MAX; round++) {
     const target = Math.max(...replicas.map(({ applied }) => applied));
     const equal = replicas.filter(({ applied }) => applied === target);
     // A mismatch at any index is a divergence, not only at the highest.

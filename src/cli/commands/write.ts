@@ -13,7 +13,11 @@ import type {
 import { PontoonError } from "../../client/mod.ts";
 import { OPERATION_HELP } from "../../client/txn.ts";
 import { parseExactJson } from "../../base/lossless_json.ts";
-import { TXN_SIZE_BYTES_MAX, VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
+import {
+  CLI_BATCH_SIZE,
+  CLI_DOCUMENT_SIZE_BYTES_MAX,
+  VALUE_SIZE_BYTES_MAX_HARD,
+} from "../../base/limits.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, type ExitCode, toExitCode, usage } from "../exit.ts";
 import {
@@ -30,11 +34,8 @@ import { parseBatchOperation } from "../ndjson_operation.ts";
 import { addRangeOptions, parseCount } from "../options.ts";
 import { type RangeOptions, toSelector } from "./read.ts";
 
-const BATCH_SIZE = 500;
 const OPERATIONS = Object.entries(OPERATION_HELP)
   .map(([op, members]) => `  ${op.padEnd(12)} ${members}`).join("\n");
-/** Size limit for a transaction's JSON, with headroom for base64 values. */
-const DOCUMENT_SIZE_BYTES_MAX = 2 * TXN_SIZE_BYTES_MAX;
 /** Error codes of clusters without range deletion: a low feature level, or the first release. */
 const CANNOT_CLEAR: ReadonlySet<string> = new Set(["feature-level", "method-not-allowed"]);
 
@@ -204,7 +205,7 @@ async function removeRange(context: Context, kv: Kv, options: RangeOptions): Pro
   let deleted = 0;
   const list = kv.list(toSelector(context, options), {
     keysOnly: true,
-    pageSize: BATCH_SIZE,
+    pageSize: CLI_BATCH_SIZE,
     signal: context.interrupted,
   });
   for await (const { entries } of list.pages()) {
@@ -231,7 +232,7 @@ async function openInput(context: Context, file: string): Promise<ReadableStream
 
 async function txn(context: Context, [file]: string[]): Promise<void> {
   const stream = await openInput(context, file);
-  const text = decodeInput(await readAll(stream, DOCUMENT_SIZE_BYTES_MAX, "A transaction"));
+  const text = decodeInput(await readAll(stream, CLI_DOCUMENT_SIZE_BYTES_MAX, "A transaction"));
   let document: TxnDocument;
   try {
     document = parseExactJson(text) as TxnDocument;
@@ -323,7 +324,7 @@ async function batch(context: Context, [file]: string[]): Promise<void> {
   for await (const { text, number } of readLines(stream)) {
     if (text.trim() === "") continue;
     operations.push(parseBatchLine(text, number, operations.length));
-    if (operations.length >= BATCH_SIZE) await flush();
+    if (operations.length >= CLI_BATCH_SIZE) await flush();
   }
   if (operations.length > 0) await flush();
   if (worst !== EXIT.ok) throw new Exit(worst);

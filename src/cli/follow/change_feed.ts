@@ -2,6 +2,7 @@
 // is a single number and no transaction is split.
 
 import { setTimeout } from "node:timers/promises";
+import { FOLLOW_REPLICA_PAUSES_MAX } from "../../base/limits.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { storedLength } from "../../store/value.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
@@ -10,7 +11,6 @@ import { EXIT, Exit } from "../exit.ts";
 
 /** Wait before asking again when a replica has not yet applied the wanted revision. */
 const REPLICA_PAUSE_MS = 20;
-const REPLICA_PAUSES_MAX = 250;
 /** Estimated memory of a buffered change, in addition to its key and value. */
 const CHANGE_OVERHEAD_BYTES = 200;
 
@@ -83,7 +83,7 @@ export class ChangeFeed {
         this.#isGone = true;
         return;
       }
-      if (++pauses > REPLICA_PAUSES_MAX) {
+      if (++pauses > FOLLOW_REPLICA_PAUSES_MAX) {
         throw new Exit(
           EXIT.unavailable,
           `Cannot read the latest changes of partition ${this.#partition}: its replicas are lagging`,

@@ -2,6 +2,7 @@
 // clusters and sequences the phases of `replicator.ts`: copy, verify, follow and cut over.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
+import { FOLLOW_FINAL_ROUNDS_MAX, FOLLOW_VERIFICATIONS_MAX } from "../../base/limits.ts";
 import { type Kv, type Lease, PontoonError } from "../../client/mod.ts";
 import { BackupSource, isTransient } from "../backup/source.ts";
 import { Context } from "../context.ts";
@@ -35,12 +36,8 @@ const INTERVAL_MS = 500;
 const RETRY_MS_MAX = 5000;
 /** Time allowed after Ctrl-C for the writes in flight, so that the next run needs no repair. */
 const STOP_GRACE_MS = 5000;
-/** Maximum number of rounds in which `--finish` waits for the source to become idle. */
-const FINAL_ROUNDS_MAX = 10;
 /** Time for which the source must be idle, so that a slow writer is noticed too. */
 const IDLE_MS = 100;
-/** Maximum number of consecutive verifications that may find a difference. */
-const VERIFICATIONS_MAX = 4;
 const KEYS_SHOWN_MAX = 5;
 /** Lock held in the target. Two concurrent runs could overwrite newer values with older ones. */
 const LOCK = "kv follow";
@@ -291,7 +288,7 @@ class Migration implements AsyncDisposable {
       if (signal.aborted) return;
       progress.finish();
     }
-    for (let i = 0; i < VERIFICATIONS_MAX && !this.#replicator.isVerified; i++) {
+    for (let i = 0; i < FOLLOW_VERIFICATIONS_MAX && !this.#replicator.isVerified; i++) {
       await this.#retry(() => this.#verify());
     }
     // The loop of changes sets the recovery point in its next round.
@@ -331,7 +328,9 @@ class Migration implements AsyncDisposable {
     const where = `${formatCount(differences.length)} hash slots, those of ${
       listKeys(differences.map(({ key }) => key))
     }`;
-    if (this.#mismatches < VERIFICATIONS_MAX) return this.#display.note(`kv: repaired ${where}`);
+    if (this.#mismatches < FOLLOW_VERIFICATIONS_MAX) {
+      return this.#display.note(`kv: repaired ${where}`);
+    }
     throw new Exit(EXIT.error, `The new cluster still differs from the old one in ${where}`);
   }
 
@@ -358,7 +357,7 @@ class Migration implements AsyncDisposable {
     let verifications = 0;
     for (let rounds = 1;; rounds++) {
       while (!this.#replicator.isVerified) {
-        if (verifications++ === 2 * VERIFICATIONS_MAX) throw this.#unrepairedError();
+        if (verifications++ === 2 * FOLLOW_VERIFICATIONS_MAX) throw this.#unrepairedError();
         await this.#verify();
       }
       await this.#context.pause(IDLE_MS);
@@ -367,7 +366,7 @@ class Migration implements AsyncDisposable {
         if (changed.size <= KEYS_SHOWN_MAX) changed.add(key);
       });
       if (changed.size === 0 && this.#replicator.isVerified) return;
-      if (changed.size === 0 || rounds < FINAL_ROUNDS_MAX) continue;
+      if (changed.size === 0 || rounds < FOLLOW_FINAL_ROUNDS_MAX) continue;
       throw new Exit(
         EXIT.conflict,
         `The old cluster is still receiving writes: ${

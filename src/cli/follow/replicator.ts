@@ -11,6 +11,14 @@
 // Every fault has the same remedy. A gap in the history, a resumed copy, an edit with an unknown
 // outcome and another client's write all mark slots as damaged, and `verify` repairs them.
 
+import {
+  FOLLOW_BATCH_COUNT_MAX,
+  FOLLOW_BATCH_SIZE_BYTES_MAX,
+  FOLLOW_DUMP_CONCURRENCY,
+  FOLLOW_PINNED_SIZE_BYTES_MAX,
+  FOLLOW_POLL_CONCURRENCY,
+  FOLLOW_STEP_SIZE_BYTES,
+} from "../../base/limits.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import { plainLength } from "../../store/value.ts";
@@ -21,17 +29,6 @@ import { type Checkpoint, isCopyComplete, type PartitionProgress } from "./check
 import { forEachLimited } from "./concurrency.ts";
 import { type DumpedRecord, readDump, SlotChecksums } from "./dump.ts";
 import type { TargetWriter } from "./target_writer.ts";
-
-const POLL_CONCURRENCY = 8;
-/** Concurrent dumps of the target, which leaves a node room for a backup. */
-const DUMP_CONCURRENCY = 3;
-/** Size of the changes that are applied in one step, over all partitions. */
-const STEP_SIZE_BYTES = 8 * 1024 * 1024;
-/** Size of the buffered changes of all pinned partitions. Further changes wait in the history. */
-const PINNED_SIZE_BYTES_MAX = 256 * 1024 * 1024;
-/** Limits of one batch of records, which fits in the target's history until it is audited. */
-const BATCH_COUNT_MAX = 8000;
-const BATCH_SIZE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** One of the two clusters. */
 export interface Side {
@@ -176,10 +173,10 @@ export class Replicator {
     do {
       const behind = this.#partitions.filter(isBehind);
       const pinnedCount = behind.filter(({ isPinned }) => isPinned).length;
-      await forEachLimited(behind, POLL_CONCURRENCY, async ({ id, feed, isPinned }) => {
+      await forEachLimited(behind, FOLLOW_POLL_CONCURRENCY, async ({ id, feed, isPinned }) => {
         const share = isPinned
-          ? PINNED_SIZE_BYTES_MAX / Math.max(1, pinnedCount)
-          : STEP_SIZE_BYTES / behind.length;
+          ? FOLLOW_PINNED_SIZE_BYTES_MAX / Math.max(1, pinnedCount)
+          : FOLLOW_STEP_SIZE_BYTES / behind.length;
         await feed?.fill(heads.get(id)!, share);
       });
       await this.#step(
@@ -219,7 +216,7 @@ export class Replicator {
   async #advance(partition: Partition, applied: number): Promise<void> {
     const limits = new Map([[partition.id, applied]]);
     while (partition.feed !== undefined && partition.progress.position! < applied) {
-      await partition.feed.fill(applied, STEP_SIZE_BYTES);
+      await partition.feed.fill(applied, FOLLOW_STEP_SIZE_BYTES);
       await this.#step(() => this.#applyBuffered([partition], limits));
     }
     if (partition.feed === undefined) {
@@ -314,7 +311,7 @@ export class Replicator {
     const damagedSince = writer.trackDamage();
     const gapsBefore = group.map(({ auditGaps }) => auditGaps);
     const targets = new Set(group.flatMap(({ targets }) => targets));
-    await forEachLimited(targets, DUMP_CONCURRENCY, async (id) => {
+    await forEachLimited(targets, FOLLOW_DUMP_CONCURRENCY, async (id) => {
       for await (const records of readDump(target.api, id)) {
         for (const record of records) found.add(record);
       }
@@ -388,7 +385,9 @@ async function* inBatches(
       batch.push(record);
       sizeBytes += record.key.length + plainLength(record.value);
       for (const chunk of record.chunks) sizeBytes += chunk.length;
-      if (batch.length < BATCH_COUNT_MAX && sizeBytes < BATCH_SIZE_BYTES_MAX) continue;
+      if (batch.length < FOLLOW_BATCH_COUNT_MAX && sizeBytes < FOLLOW_BATCH_SIZE_BYTES_MAX) {
+        continue;
+      }
       yield batch;
       batch = [];
       sizeBytes = 0;

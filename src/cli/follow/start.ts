@@ -1,6 +1,7 @@
 // Decides where a run of `kv follow` starts: from its checkpoint, or with a new copy. A migration
 // deletes keys from its target, so it continues only between the same two clusters.
 
+import { FOLLOW_SAMPLE_SIZE } from "../../base/limits.ts";
 import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
@@ -8,9 +9,6 @@ import type { SourceMap } from "../backup/source.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
-
-/** Number of the target's keys that are looked up in the source to recognize an earlier copy. */
-const SAMPLE_SIZE = 1000;
 
 interface Cluster {
   readonly context: Context;
@@ -90,7 +88,7 @@ export async function chooseStart(
 async function sampleKeys(kv: Kv): Promise<(string | Uint8Array)[]> {
   const keys: (string | Uint8Array)[] = [];
   for await (const { key } of kv.list({}, { keysOnly: true })) {
-    if (!isWaiterKey(latin1OfKey(key)) && keys.push(key) === SAMPLE_SIZE) break;
+    if (!isWaiterKey(latin1OfKey(key)) && keys.push(key) === FOLLOW_SAMPLE_SIZE) break;
   }
   return keys;
 }

@@ -9,7 +9,12 @@
 
 import { recordHash } from "../../backup/mod.ts";
 import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
-import { ITEMS_PAGE_MAX, TTL_MS_MAX } from "../../base/limits.ts";
+import {
+  FOLLOW_EDITS_SIZE_BYTES,
+  FOLLOW_REQUESTS_MAX,
+  ITEMS_PAGE_MAX,
+  TTL_MS_MAX,
+} from "../../base/limits.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import type { Kv } from "../../client/mod.ts";
@@ -30,9 +35,6 @@ import type { DumpedRecord } from "./dump.ts";
 
 /** Limits on one page of a collection that is written whole. */
 const PAGE = { itemsMax: ITEMS_PAGE_MAX, sizeBytesMax: 256 * 1024 };
-/** Size at which a request with edits ends, so that it takes a few ms to apply. */
-const EDITS_SIZE_BYTES = 128 * 1024;
-const REQUESTS_MAX = 8;
 
 /** New items or edits of a large collection. */
 interface CollectionWrite extends Timed {
@@ -172,7 +174,7 @@ export class TargetWriter {
     await bulk.flush();
     await forEachLimited(
       collections,
-      REQUESTS_MAX,
+      FOLLOW_REQUESTS_MAX,
       ([key, write]) =>
         write.isNew
           ? this.#replaceCollection(key, write.contentType, write, renderPages(write))
@@ -276,7 +278,7 @@ export class TargetWriter {
     const heads = await this.#api.heads();
     const unread: number[] = [];
     const seen = new Map<string, Expected>();
-    await forEachLimited(heads, REQUESTS_MAX, async ([partition, head]) => {
+    await forEachLimited(heads, FOLLOW_REQUESTS_MAX, async ([partition, head]) => {
       const position = this.audited[partition];
       if (head === position) return;
       // An index that has fallen means that the target has lost writes.
@@ -321,7 +323,7 @@ function* packEdits(edits: readonly Uint8Array[]): Generator<Uint8Array<ArrayBuf
   let parts: Uint8Array[] = [];
   let sizeBytes = 0;
   for (const one of edits) {
-    if (sizeBytes > 0 && (sizeBytes + one.length > EDITS_SIZE_BYTES || insertsByKey(one))) {
+    if (sizeBytes > 0 && (sizeBytes + one.length > FOLLOW_EDITS_SIZE_BYTES || insertsByKey(one))) {
       yield concatBytes(parts);
       parts = [];
       sizeBytes = 0;

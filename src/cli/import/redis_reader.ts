@@ -4,7 +4,14 @@
 
 import { bytesFromLatin1, isUtf8 } from "../../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
-import { VALUE_SIZE_BYTES_MAX_HARD } from "../../base/limits.ts";
+import {
+  IMPORT_ATTEMPTS_MAX,
+  IMPORT_FIELDS_PER_COMMAND,
+  IMPORT_MEMORY_BYTES_MAX,
+  IMPORT_PIPELINE_SIZE_BYTES,
+  IMPORT_UNKNOWN_SIZE_BYTES,
+  VALUE_SIZE_BYTES_MAX_HARD,
+} from "../../base/limits.ts";
 import {
   CONTENT_TYPES,
   encodeCollection,
@@ -16,16 +23,6 @@ import { SortedSet } from "../../redis_data/sorted_set.ts";
 import { Stream } from "../../redis_data/stream.ts";
 import { parseXinfoStream } from "../../redis_data/stream_import.ts";
 import type { RedisConnection } from "./redis_connection.ts";
-
-/** Maximum `MEMORY USAGE` of a collection, because each is read into memory completely. */
-const MEMORY_BYTES_MAX = 1024 * 1024 * 1024;
-/** Size of the values after which a pipeline ends. */
-const PIPELINE_SIZE_BYTES = 16 * 1024 * 1024;
-/** Assumed size of a collection if `MEMORY USAGE` is unavailable. */
-const UNKNOWN_SIZE_BYTES = PIPELINE_SIZE_BYTES / 4;
-/** Maximum reads of a key that keeps changing. */
-const ATTEMPTS_MAX = 5;
-const FIELDS_PER_COMMAND = 1000;
 
 /** Ways in which a key is not copied faithfully, worded to follow "N keys". */
 export const LOSSES = {
@@ -82,7 +79,7 @@ export class RedisReader {
   /** Yields the keys of the selected database that still exist. */
   async *read(keys: readonly string[], report: ReportLoss): AsyncGenerator<RedisValue> {
     for (let attempt = 1; keys.length > 0; attempt++) {
-      const isLast = attempt === ATTEMPTS_MAX;
+      const isLast = attempt === IMPORT_ATTEMPTS_MAX;
       const changed: string[] = [];
       for (const group of await this.#planReads(keys, report)) {
         const reads = await this.#readValues(group, report, changed);
@@ -124,13 +121,17 @@ export class RedisReader {
     const groups: TypedKey[][] = [];
     let groupBytes = Infinity;
     for (const [i, one] of typed.entries()) {
-      const sizeBytes = sizes[i] instanceof ServerError ? UNKNOWN_SIZE_BYTES : Number(sizes[i]);
-      const sizeBytesMax = one.type === "string" ? VALUE_SIZE_BYTES_MAX_HARD : MEMORY_BYTES_MAX;
+      const sizeBytes = sizes[i] instanceof ServerError
+        ? IMPORT_UNKNOWN_SIZE_BYTES
+        : Number(sizes[i]);
+      const sizeBytesMax = one.type === "string"
+        ? VALUE_SIZE_BYTES_MAX_HARD
+        : IMPORT_MEMORY_BYTES_MAX;
       if (sizeBytes > sizeBytesMax && !(sizes[i] instanceof ServerError)) {
         report(LOSSES.size, one.key);
         continue;
       }
-      if ((groupBytes += sizeBytes) > PIPELINE_SIZE_BYTES) {
+      if ((groupBytes += sizeBytes) > IMPORT_PIPELINE_SIZE_BYTES) {
         groups.push([]);
         groupBytes = sizeBytes;
       }
@@ -182,8 +183,8 @@ export class RedisReader {
     for (const { key, type, reply } of this.#hasFieldExpiry ? reads : []) {
       if (type !== "hash") continue;
       const fields = (reply as string[]).filter((_, i) => i % 2 === 0);
-      for (let at = 0; at < fields.length; at += FIELDS_PER_COMMAND) {
-        const some = fields.slice(at, at + FIELDS_PER_COMMAND);
+      for (let at = 0; at < fields.length; at += IMPORT_FIELDS_PER_COMMAND) {
+        const some = fields.slice(at, at + IMPORT_FIELDS_PER_COMMAND);
         commands.push(["HPTTL", key, "FIELDS", String(some.length), ...some]);
       }
     }

@@ -5,6 +5,7 @@
 // cache-age). A read goes to the cluster if the cache is too old, or is behind an index that this
 // client has already seen (invariant: cache-reads-own-writes).
 
+import { CACHE_SIZE_BYTES_MAX_DEFAULT } from "../limits.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
 import { isRequestScoped } from "../calls/request_scope.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
@@ -34,7 +35,6 @@ import type {
 import { type AgeClock, CacheState, entryAt, type Timestamp } from "./cache_state.ts";
 
 const INTERVAL_MS_DEFAULT = 1000;
-const SIZE_BYTES_MAX_DEFAULT = 64 * 1024 * 1024;
 /** Maximum backoff after failed polls. */
 const BACKOFF_MS_MAX = 30_000;
 /** Timeout of one poll. */
@@ -81,7 +81,7 @@ export class PrefixCache implements KvCache {
   #error: PontoonError | undefined;
 
   private constructor(deps: CacheDeps, prefix: Key, options: CacheOptions, onEnd: () => void) {
-    const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = SIZE_BYTES_MAX_DEFAULT } = options;
+    const { intervalMs = INTERVAL_MS_DEFAULT, maxBytes = CACHE_SIZE_BYTES_MAX_DEFAULT } = options;
     checkOptions(options, OPTIONS.cache);
     if (!(intervalMs >= 10)) {
       throw new RangeError(`intervalMs must be at least 10: got ${intervalMs}`);

@@ -2,6 +2,7 @@
 // sockets, the connection is direct and the stream is prompt. Otherwise each batch is a separate
 // `POST /calls`, sent with `fetch`.
 
+import { BATCHES_BEFORE_STREAM } from "../limits.ts";
 import { HttpResponse } from "./attempt.ts";
 import { type BatchHandle, type BatchReceiver, LineReader } from "./batch_framing.ts";
 import { CallStream } from "./call_stream.ts";
@@ -21,8 +22,6 @@ export interface BatchTransportDeps {
   authorization(): string | undefined;
 }
 
-/** Number of batches sent to a node before a stream is opened. Most short scripts send no more. */
-const BATCHES_BEFORE_STREAM = 2;
 /** Delay before opening another stream, after one could not be opened or the token changed. */
 const RETRY_MS = 60_000;
 /**

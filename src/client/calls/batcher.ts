@@ -6,6 +6,7 @@
 // keeps its own deadline, signal, sequence number and response (invariants: sequence-per-call,
 // calls-end-independently). Retries are handled in `call_executor.ts`.
 
+import { BATCH_CALLS_MAX, BATCH_LENGTH_MAX, PENDING_BATCHES_MAX } from "../limits.ts";
 import { isRequestScoped } from "./request_scope.ts";
 import type { Deadline, DeadlineTimer } from "./deadline_timer.ts";
 import { AttemptTimeout } from "./attempt.ts";
@@ -19,10 +20,6 @@ import { NeverSent } from "./connect_errors.ts";
 import type { CallResponse } from "./retry_policy.ts";
 
 /**
- * Maximum number of batches per queue that await a first response. More would make batches smaller.
- */
-const PENDING_BATCHES_MAX = 1;
-/**
  * The same limit for long polls. Browsers allow six connections per host, and other calls need
  * some.
  */
@@ -34,9 +31,6 @@ const BLOCKING_MS_MIN = 5;
  * together trigger new calls a few steps apart, and those should share a batch.
  */
 const QUIET_STEPS = 8;
-const CALLS_MAX = 500;
-/** Maximum length of a batch, in characters. */
-const BATCH_LENGTH_MAX = 256 * 1024;
 
 /** Wire format of one call's response in `POST /calls`. */
 type ResponseTuple = readonly [
@@ -314,7 +308,9 @@ class NodeBatchQueue {
       // Skip calls that timed out or were aborted while queued.
       if (!one.isOver) {
         length += one.text.length;
-        if (calls.length === CALLS_MAX || length > BATCH_LENGTH_MAX && calls.length > 0) break;
+        if (calls.length === BATCH_CALLS_MAX || length > BATCH_LENGTH_MAX && calls.length > 0) {
+          break;
+        }
         calls.push(one);
       }
       taken++;

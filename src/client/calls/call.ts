@@ -4,6 +4,7 @@
 import type { CallOutcome } from "../call_outcome.ts";
 import { base64OfBytes } from "../encoding/base64.ts";
 import type { PontoonError } from "../error.ts";
+import { BATCHED_BODY_LENGTH_MAX } from "../limits.ts";
 import type { Permit } from "./limiter.ts";
 import type { PooledNode } from "./node_pool.ts";
 import type { Ticket } from "./session.ts";
@@ -101,12 +102,6 @@ export interface Attempt {
 export function isWrite({ kind }: CallRequest): boolean {
   return kind === "session" || kind === "keyed" || kind === "once";
 }
-
-/**
- * Maximum body length of a batched call, in characters or bytes. A larger body would delay its
- * batch.
- */
-const BATCHED_BODY_LENGTH_MAX = 64 * 1024;
 
 /** Returns whether the request can be batched: it is small, and a single partition serves it. */
 export function isBatchable({ kind, partition, partitions, forward, body }: CallRequest): boolean {

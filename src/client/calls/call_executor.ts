@@ -11,6 +11,7 @@
 // write is applied at most once. A reported outcome covers all attempts: once one of them may have
 // been applied, the outcome stays `unknown` (invariant: outcome-per-call).
 
+import { CALL_CONCURRENCY_MAX, CALL_FAULTS_MAX } from "../limits.ts";
 import { isRequestScoped, OrphanReaper } from "./request_scope.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
 import { CallOutcome } from "../call_outcome.ts";
@@ -51,13 +52,6 @@ const BACKOFF_MS_MIN = 10;
 const BACKOFF_MS_MAX = 1000;
 /** Number of leader redirects per call that are followed without backoff. */
 const HOPS_MAX = 3;
-/**
- * Number of internal server errors per call that are retried. A repeated one is a bug, not an
- * outage.
- */
-const FAULTS_MAX = 2;
-/** Maximum concurrency of `callEach`, which is enough for a few batches per node. */
-const CONCURRENCY_MAX = 2048;
 
 /** Time past its deadline after which an unfinished call must have lost its request. */
 const ORPHANED_AFTER_MS = 1000;
@@ -180,7 +174,9 @@ export class CallExecutor {
         }
       }
     };
-    await Promise.all(Array.from({ length: Math.min(CONCURRENCY_MAX, requests.length) }, work));
+    await Promise.all(
+      Array.from({ length: Math.min(CALL_CONCURRENCY_MAX, requests.length) }, work),
+    );
     return results;
   }
 
@@ -447,7 +443,7 @@ export class CallExecutor {
         keeper.hint(verdict.epoch);
         return ++call.hops <= HOPS_MAX ? -1 : 0;
       case "retry":
-        if (verdict.where === "faulty" && ++call.faults > FAULTS_MAX) {
+        if (verdict.where === "faulty" && ++call.faults > CALL_FAULTS_MAX) {
           throw callError(call, error.code, error.message);
         }
         // With jitter, the earliest retry is after half of the requested delay.

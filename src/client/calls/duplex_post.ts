@@ -2,6 +2,7 @@
 // the CPU time, and `fetch` is not full-duplex in every runtime. It accepts only the response that
 // a node sends: status 200 with chunked encoding (RFC 9112 §7.1).
 
+import { DUPLEX_LINE_LENGTH_MAX } from "../limits.ts";
 import { isRequestScoped } from "./request_scope.ts";
 import { bytesOfLatin1 } from "../encoding/base64.ts";
 
@@ -20,8 +21,6 @@ interface SocketModule {
   connect(options: Record<string, unknown>): Socket;
 }
 
-/** Maximum length of a header line or a chunk-size line. */
-const LINE_LENGTH_MAX = 16 * 1024;
 const CR = 0x0d;
 const LF = 0x0a;
 const encoder = new TextEncoder();
@@ -150,7 +149,9 @@ export class DuplexPost {
         if (this.#isBody) this.#beginChunk(line);
         else this.#readHead(line);
       } else if (code !== CR) {
-        if (this.#line.length === LINE_LENGTH_MAX) throw new Error("response line is too long");
+        if (this.#line.length === DUPLEX_LINE_LENGTH_MAX) {
+          throw new Error("response line is too long");
+        }
         this.#line += String.fromCharCode(code);
       }
     }

@@ -5,14 +5,9 @@
 // acknowledges the sequence number up to which the cluster may discard cached results. Invariant: a
 // sequence number is never acknowledged while its call may still be retried.
 
+import { SESSION_WINDOW } from "../limits.ts";
 import type { DeadlineTimer } from "./deadline_timer.ts";
 import { IntrusiveList, ListNode } from "./intrusive_list.ts";
-
-/**
- * Maximum distance between a new sequence number and the oldest open one in its partition. It
- * bounds the results that the cluster caches for one client.
- */
-export const SESSION_WINDOW = 8192;
 
 /** A write in flight in one partition. */
 class OpenWrite extends ListNode {

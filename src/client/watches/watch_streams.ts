@@ -7,17 +7,12 @@ import type { Deadline, DeadlineTimer } from "../calls/deadline_timer.ts";
 import { HttpResponse } from "../calls/attempt.ts";
 import { PontoonError } from "../error.ts";
 import type { PooledNode } from "../calls/node_pool.ts";
+import { WATCH_WAITING_EVENTS_MAX, WATCH_WAITING_LENGTH_MAX } from "../limits.ts";
 import { EventParser, type ServerEvent } from "./sse.ts";
 import { decodeError } from "../calls/retry_policy.ts";
 
 /** Silence after which a connection counts as lost. Nodes send a heartbeat every 20 s. */
 export const SILENCE_MS_MAX = 45_000;
-/**
- * Buffer limits per watch. A slow consumer that reaches one leaves the shared stream and rejoins
- * later.
- */
-const WAITING_EVENTS_MAX = 1000;
-const WAITING_LENGTH_MAX = 4 * 1024 * 1024;
 /** Time after which multiplexing is tried again, since the node may have been upgraded. */
 const MULTIPLEX_RETRY_MS = 60_000;
 
@@ -127,7 +122,8 @@ class Inbox {
     this.#events.push(event);
     this.#length += event.data.length;
     this.#wake();
-    return this.#events.length < WAITING_EVENTS_MAX && this.#length < WAITING_LENGTH_MAX;
+    return this.#events.length < WATCH_WAITING_EVENTS_MAX &&
+      this.#length < WATCH_WAITING_LENGTH_MAX;
   }
 
   /**

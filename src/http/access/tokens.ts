@@ -5,6 +5,7 @@
 
 import { type Principal, type Role, ROLES } from "../../auth/mod.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
+import { TOKEN_HEADERS_CACHED_MAX, TOKENS_MAX } from "../../base/limits.ts";
 import { namedObjectPrefixes } from "../../base/lock_keys.ts";
 import type { Digest } from "../../platform/ports.ts";
 
@@ -13,9 +14,6 @@ export class TokenFileError extends Error {
   override name = "TokenFileError";
 }
 
-const TOKENS_MAX = 1000;
-/** Maximum number of cached headers. Hashing on every request would cost a quarter of a put. */
-const CACHED_HEADERS_MAX = 256;
 /**
  * Valid token names, in any script. Spaces and control characters would break logs and listings.
  */
@@ -95,7 +93,7 @@ export class TokenTable {
       if (digest.equal(entry.hash, hash)) found = entry.principal;
     }
     if (found !== undefined) {
-      if (this.#remembered.size >= CACHED_HEADERS_MAX) this.#remembered.clear();
+      if (this.#remembered.size >= TOKEN_HEADERS_CACHED_MAX) this.#remembered.clear();
       this.#remembered.set(authorization, found);
     }
     return found;

@@ -8,6 +8,7 @@
 // pause.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { OLD_BACKUP_ATTEMPTS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Probe } from "./dump_stream.ts";
 
@@ -18,8 +19,6 @@ export const UPGRADE_ADVICE =
  * Time for which an attempt is remembered. The tool tries every other replica between two attempts.
  */
 const ATTEMPT_MS_MAX = 60_000;
-/** Maximum number of remembered attempts. The oldest is evicted first. */
-const ATTEMPTS_MAX = 4096;
 /** Time allowed for the probe to reach the client and for its disconnect to be noticed. */
 const PROBE_PAUSE_MS = 1000;
 
@@ -47,7 +46,7 @@ export class OldBackupTools {
     if (isRepeated && last.hasFailedProbe) return "refuse";
     const attempt: Attempt = { beganMs: startedMs, hasFailedProbe: false };
     this.#attempts.set(name, attempt);
-    if (this.#attempts.size > ATTEMPTS_MAX) {
+    if (this.#attempts.size > OLD_BACKUP_ATTEMPTS_MAX) {
       this.#attempts.delete(this.#attempts.keys().next().value!);
     }
     if (!isRepeated) return undefined;

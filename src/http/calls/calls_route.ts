@@ -7,7 +7,11 @@
 // Backpressure: the node stops reading while the client has too many unread results or unfinished
 // batches.
 
-import { CALLS_LINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  CALLS_LINE_SIZE_BYTES_MAX,
+  CALLS_OPEN_LENGTH_MAX,
+  CALLS_UNREAD_LENGTH_MAX,
+} from "../../base/limits.ts";
 import type { StreamedResponse } from "../../node/response_budget.ts";
 import { errorResponse, RequestError } from "../problem.ts";
 import { RequestHeaders, requireJson } from "../request_headers.ts";
@@ -23,13 +27,6 @@ import { utf8Bytes } from "../../base/bytes.ts";
 const LINES_TYPE: ResponseInit = { headers: { "content-type": "application/x-ndjson" } };
 /** First response line of a stream. It shows the client that no proxy is buffering the response. */
 const GREETING = '{"line":0,"answers":[]}\n';
-/** Length of unread results, in characters, at which the node stops reading from the client. */
-const UNREAD_LENGTH_MAX = 1024 * 1024;
-/**
- * Total length of unfinished batches, in characters, at which the node stops reading from the
- * client. It is large so that calls that wait for minutes do not block other calls.
- */
-const OPEN_LENGTH_MAX = 16 * 1024 * 1024;
 /** Age at which an unfinished batch counts as stalled. */
 const STALLED_AFTER_MS = 250;
 /** Fixed overhead charged per batch, in addition to its length. */
@@ -146,7 +143,7 @@ class Exchange {
 
   /** Whether the client has to read results before more calls start. */
   get #isBackedUp(): boolean {
-    return this.#length + this.#deferredLength >= UNREAD_LENGTH_MAX;
+    return this.#length + this.#deferredLength >= CALLS_UNREAD_LENGTH_MAX;
   }
 
   readonly #defer = (length: number, finish: () => void): void => {
@@ -159,7 +156,7 @@ class Exchange {
     const slices = this.#serializerSlices;
     while (this.#deferred.length > 0) {
       if (slices.isOver) await slices.rest();
-      while (!this.#isOver && this.#length >= UNREAD_LENGTH_MAX) {
+      while (!this.#isOver && this.#length >= CALLS_UNREAD_LENGTH_MAX) {
         await new Promise<void>((resolve) => this.#wakeSerializer = resolve);
       }
       const { length, finish } = this.#deferred.shift()!;
@@ -211,7 +208,7 @@ class Exchange {
   async #waitForCapacity(): Promise<void> {
     while (
       !this.#isOver &&
-      (this.#openLength >= OPEN_LENGTH_MAX || this.#isBackedUp)
+      (this.#openLength >= CALLS_OPEN_LENGTH_MAX || this.#isBackedUp)
     ) {
       await new Promise<void>((resolve) => this.#wake = resolve);
     }

@@ -2,6 +2,10 @@
 // `KeyRoutes`, but creates no `Request` and `Response`, which would cost more than the operation.
 
 import { Slab } from "../../base/codec.ts";
+import {
+  FAST_PATH_IMMEDIATE_SIZE_BYTES_MAX,
+  FAST_PATH_VALUE_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import type { Operation } from "../../node/metrics.ts";
 import type {
   Failure,
@@ -37,13 +41,6 @@ import {
   problemResult,
 } from "./call.ts";
 
-/**
- * Largest value returned in a batch. A larger value would delay other results, so the client must
- * fetch it with a separate request.
- */
-const VALUE_SIZE_BYTES_MAX = 64 * 1024;
-/** Largest value that is serialized as soon as it is read. Many reads can complete in one turn. */
-const IMMEDIATE_SIZE_BYTES_MAX = 1024;
 /** Headers that the fast path supports. A call with any other header takes the general path. */
 const READ_HEADERS: ReadonlySet<string> = new Set(["pontoon-min-applied"]);
 const WRITE_HEADERS: ReadonlySet<string> = new Set(["content-type", "if-match", "if-none-match"]);
@@ -140,11 +137,13 @@ function toReadResult(response: ReadResponse | Failure): CallResult | DeferredRe
   }
   const { value } = record;
   // Compressed values count as large.
-  if (typeof value !== "string" || value.length > VALUE_SIZE_BYTES_MAX) {
+  if (typeof value !== "string" || value.length > FAST_PATH_VALUE_SIZE_BYTES_MAX) {
     return NEEDS_SEPARATE_REQUEST;
   }
   const build = () => ({ status: 200, applied: appliedIndex, text: recordJson(record, timeMs) });
-  return value.length > IMMEDIATE_SIZE_BYTES_MAX ? { length: value.length, build } : build();
+  return value.length > FAST_PATH_IMMEDIATE_SIZE_BYTES_MAX
+    ? { length: value.length, build }
+    : build();
 }
 
 function toWriteResult(response: WriteResponse | Failure, key: string): CallResult {

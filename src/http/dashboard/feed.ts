@@ -5,7 +5,7 @@
 // No view is built while no stream is open.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import { ANSWER_STALLED_MS_MAX } from "../../base/limits.ts";
+import { ANSWER_STALLED_MS_MAX, DASHBOARD_STREAMS_MAX } from "../../base/limits.ts";
 import type { DashboardFrame, DashboardView } from "../../dashboard/view.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -14,8 +14,6 @@ import { composeView } from "./build_view.ts";
 const INTERVAL_MS = 1_000;
 /** Minimum interval between views. A node failure causes a burst of changes. */
 const CHANGE_GAP_MS = 100;
-/** Maximum number of open streams. A browser opens one per tab. */
-export const DASHBOARD_STREAMS_MAX = 32;
 
 type Source = Pick<NodeService, "cluster" | "stats" | "overview" | "onStopping" | "ready">;
 

@@ -6,23 +6,22 @@
 
 import { utf8TextOrUndefined } from "../../base/bytes.ts";
 import { parseExactJson } from "../../base/lossless_json.ts";
-import { DOCUMENT_LIST_MAX, JSON_DEPTH_MAX, JSON_VALUES_MAX } from "../../base/limits.ts";
+import {
+  DOCUMENT_LIST_MAX,
+  JSON_DEPTH_MAX,
+  JSON_FRAME_BYTES_MAX,
+  JSON_LISTS_MAX,
+  JSON_MEMBERS_MAX,
+  JSON_SCAN_BYTES,
+  JSON_VALUES_MAX,
+  JSON_WHOLE_BYTES_MAX,
+} from "../../base/limits.ts";
 import { RequestError } from "../problem.ts";
 import type { TimeSlices } from "../../node/time_slices.ts";
 import { type ArrayOffsets, JsonFault, JsonScan } from "./scan.ts";
 
-/** Largest input that is parsed in one step, which takes a few milliseconds at worst. */
-export const JSON_WHOLE_BYTES_MAX = 32 * 1024;
-/** Bytes scanned between clock checks, which takes less than a millisecond. */
-const SCAN_BYTES = 32 * 1024;
-/** Maximum size of a body excluding its top-level arrays. */
-const FRAME_BYTES_MAX = 64 * 1024;
 /** Allowance per array element in addition to its value, for field names and encoded keys. */
 const ELEMENT_EXTRA_BYTES = 64 * 1024;
-/** Maximum number of top-level arrays. Every valid body has fewer. */
-const LISTS_MAX = 16;
-/** Maximum number of fields in an operation. Every valid operation has fewer. */
-const MEMBERS_MAX = 32;
 /** Worst-case expansion of one byte by JSON escaping. */
 const ESCAPED_RATIO = 6;
 
@@ -93,7 +92,7 @@ async function scanned(
 ): Promise<JsonScan> {
   const scan = new JsonScan(bytes, JSON_DEPTH_MAX);
   for (let isDone = false; !isDone;) {
-    isDone = step(scan, SCAN_BYTES);
+    isDone = step(scan, JSON_SCAN_BYTES);
     look(scan);
     if (steps.isOver) await steps.rest();
   }
@@ -137,14 +136,14 @@ export function checkDepth(value: unknown, depth = 0): void {
 
 /** Rejects a partly scanned body as soon as it cannot be a valid list of operations. */
 function checkShape(lists: readonly ArrayOffsets[], elementBytesMax: number): void {
-  if (lists.length > LISTS_MAX) {
+  if (lists.length > JSON_LISTS_MAX) {
     throw new RequestError(
       "invalid-body",
       `The body has ${lists.length} arrays, which is too many: see /docs`,
     );
   }
   for (const { elements, membersMax } of lists) {
-    if (membersMax > MEMBERS_MAX) {
+    if (membersMax > JSON_MEMBERS_MAX) {
       throw new RequestError(
         "invalid-body",
         `An operation has ${membersMax} fields, which is too many: see /docs`,
@@ -190,7 +189,7 @@ export async function parseDocument(
       const element = body.subarray(elements[i], elements[i + 1]);
       if (mayHaveTooManyValues(element.length)) {
         // Each value takes at least two bytes of stored JSON.
-        await checkValueCount(element, steps, valueSizeBytesMax / 2 + MEMBERS_MAX);
+        await checkValueCount(element, steps, valueSizeBytesMax / 2 + JSON_MEMBERS_MAX);
       }
       list.push(parse(decodeUtf8(element)));
       if (steps.isOver) await steps.rest();
@@ -208,7 +207,7 @@ function buildFrame(body: Uint8Array, lists: readonly ArrayOffsets[]): string {
   let from = 0;
   let lengthBytes = body.length;
   for (const { start, end } of lists) lengthBytes -= end - start;
-  if (lengthBytes > FRAME_BYTES_MAX) {
+  if (lengthBytes > JSON_FRAME_BYTES_MAX) {
     throw new RequestError(
       "invalid-body",
       "The body has too much data outside its arrays of operations",

@@ -5,7 +5,12 @@
 // never throw or reject: they return every error as a problem response.
 
 import { NO_BYTES } from "../../base/bytes.ts";
-import { ANSWER_CHUNK_SIZE_BYTES, ITEMS_BODY_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  ANSWER_CHUNK_SIZE_BYTES,
+  ITEMS_BODY_SIZE_BYTES_MAX,
+  JSON_WHOLE_BYTES_MAX,
+  POST_BODY_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import type { StreamedResponse } from "../../node/response_budget.ts";
 import { failure } from "../../node/errors.ts";
 import type { Failure, ItemsResponse, RequestOptions, WriteResponse } from "../../node/service.ts";
@@ -30,12 +35,7 @@ import {
   PUT_PARAMETERS,
   putIdentity,
 } from "./key_request.ts";
-import {
-  checkJsonInSteps,
-  checkValueCount,
-  JSON_WHOLE_BYTES_MAX,
-  mayHaveTooManyValues,
-} from "../json/document.ts";
+import { checkJsonInSteps, checkValueCount, mayHaveTooManyValues } from "../json/document.ts";
 import type { RouteDeps } from "../context.ts";
 import { errorResponse, failureResponse, RequestError } from "../problem.ts";
 import type { RouteContext } from "../route_context.ts";
@@ -58,9 +58,6 @@ import { rejectUnsupportedHeaders } from "../unsupported_headers.ts";
 import { plainLength } from "../../store/mod.ts";
 import { chunked } from "../chunked_body.ts";
 import { isJson, storedContentType } from "../value_format.ts";
-
-/** Body size limit of `POST …/ttl` and `…/increment`, which contain only a few numbers. */
-const POST_BODY_SIZE_BYTES_MAX = 1024;
 
 const RESPONSE_MEMORY_FULL: Failure = failure(
   "overloaded",

@@ -3,7 +3,7 @@
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { latin1FromBytes, utf8Bytes } from "../../base/bytes.ts";
-import { SCAN_LIMIT_MAX } from "../../base/limits.ts";
+import { SCAN_JSON_LIMIT_DEFAULT, SCAN_LIMIT_MAX } from "../../base/limits.ts";
 import type { Digest } from "../../platform/ports.ts";
 import { type PageQuery, WHOLE_REVISION } from "../../store/mod.ts";
 import type { Key } from "../../store/types.ts";
@@ -28,7 +28,6 @@ export const SCAN_PARAMETERS = [
     ...SNAPSHOT_PARAMETERS,
   ],
 ];
-const JSON_LIMIT_DEFAULT = 1000;
 const SCAN_TAG = 2;
 const PARAMETERS_HASH_BYTES = 8;
 
@@ -109,7 +108,7 @@ export function parseScanRequest(
     prefix: prefix ?? "",
     reverse,
     want: countOnly ? "count" : keysOnly ? "keys" : "records",
-    limit: limit ?? (lines || countOnly ? Infinity : JSON_LIMIT_DEFAULT),
+    limit: limit ?? (lines || countOnly ? Infinity : SCAN_JSON_LIMIT_DEFAULT),
     moment,
     consistency: parseConsistency(parameters),
     firstApplied: resumed?.firstApplied ?? new Map(),

@@ -4,10 +4,8 @@
 // Complete events are forwarded in each watch's order, with backpressure from the client. The
 // stream ends when its last watch ends.
 
+import { WATCH_AHEAD_BYTES_MAX } from "../../base/limits.ts";
 import type { WatchSession } from "./watch_session.ts";
-
-/** Number of unread bytes at which further events are left queued in their watches. */
-const AHEAD_BYTES_MAX = 64 * 1024;
 
 export class MultiplexedStream {
   readonly stream: ReadableStream<Uint8Array>;
@@ -25,7 +23,7 @@ export class MultiplexedStream {
       start: (controller) => void (this.#controller = controller),
       pull: () => this.#proceed(),
       cancel: () => this.#end(),
-    }, { highWaterMark: AHEAD_BYTES_MAX, size: (chunk) => chunk!.length });
+    }, { highWaterMark: WATCH_AHEAD_BYTES_MAX, size: (chunk) => chunk!.length });
   }
 
   has(name: string): boolean {

@@ -7,13 +7,11 @@ import {
   MEMORY_RESUME_SHARE,
   MEMORY_SHORT_SHARE,
   PARTITION_FILL_MAX,
+  TRIMS_BEGUN_MAX,
 } from "../../base/limits.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
 import type { MemoryGuard } from "./memory_guard.ts";
-
-/** Maximum number of partitions trimmed per pass. Each costs a log entry and a sync. */
-const BEGUN_MAX = 32;
 
 interface HistoryTrimmingDeps {
   readonly hosting: ReplicaManager;
@@ -38,7 +36,9 @@ export class HistoryTrimming {
       const isTight = fill >= MEMORY_RESUME_SHARE || hasShortFollower(partition);
       if (!isTight && fill < MEMORY_SHORT_SHARE) continue;
       const { data } = hosting.data(partition) ?? {};
-      if (data?.trimHistory(isTight ? 0 : HISTORY_BYTES_SHORT) && ++started === BEGUN_MAX) return;
+      if (data?.trimHistory(isTight ? 0 : HISTORY_BYTES_SHORT) && ++started === TRIMS_BEGUN_MAX) {
+        return;
+      }
     }
   }
 }

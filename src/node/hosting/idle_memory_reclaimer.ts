@@ -3,12 +3,10 @@
 // must never delay a node that has work.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { MEMORY_UNUSED_BYTES_MIN } from "../../base/limits.ts";
+import { IDLE_COMPACTION_STEP_BYTES, MEMORY_UNUSED_BYTES_MIN } from "../../base/limits.ts";
 import type { Clock, Process } from "../../platform/ports.ts";
 
 const LOOK_INTERVAL_MS = 1000;
-/** Bytes of records compacted per check, which takes a few milliseconds. */
-const COMPACTION_STEP_BYTES = 8 * 1024 * 1024;
 /**
  * Time for which all groups must have been quiesced. By then V8 has collected the workload's
  * garbage.
@@ -69,7 +67,7 @@ export class IdleMemoryReclaimer {
   /** Compacts records of one partition. Returns false if no partition has anything to compact. */
   #compact(): boolean {
     for (const [, store] of this.#deps.hosting.stores()) {
-      if (store.compact(COMPACTION_STEP_BYTES)) return this.#hasCompacted = true;
+      if (store.compact(IDLE_COMPACTION_STEP_BYTES)) return this.#hasCompacted = true;
     }
     return false;
   }

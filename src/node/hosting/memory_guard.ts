@@ -4,6 +4,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import {
+  MEMORY_COMPACTION_STEP_BYTES,
   MEMORY_MAX_BYTES_MIN,
   MEMORY_REPLICA_BYTES_MIN,
   MEMORY_RESIDENT_RATIO_MAX,
@@ -23,8 +24,6 @@ import type { MemoryState } from "../metrics.ts";
 const LOOK_INTERVAL_TICKS = 5;
 /** Fraction of the limit that may be written before another measurement is forced. */
 const LOOK_SHARE = 1 / 64;
-/** Bytes of records compacted per partition after a measurement, which takes at most 1 ms. */
-const COMPACTION_STEP_BYTES = 1024 * 1024;
 /**
  * Bounds of the interval between forced garbage collections, each of which pauses the node for
  * several milliseconds. The interval doubles after each collection, and returns to the minimum when
@@ -122,7 +121,9 @@ export class MemoryGuard {
     // A follower's writes bypass `checkAdmission`, so measure on every tick while memory is short.
     if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.#measure();
     if (!isDue || this.#fill < MEMORY_SHORT_SHARE) return;
-    for (const [, store] of this.#deps.hosting.stores()) store.compact(COMPACTION_STEP_BYTES);
+    for (const [, store] of this.#deps.hosting.stores()) {
+      store.compact(MEMORY_COMPACTION_STEP_BYTES);
+    }
   }
 
   /**

@@ -3,6 +3,7 @@
 // stays responsive.
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
+import { STATE_HASH_STEPS_AT_ONCE } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { failure } from "../errors.ts";
 import type { HostedReplica } from "./hosted_replica.ts";
@@ -24,8 +25,6 @@ interface HashSources {
 type OneHash = HashesResponse["partitions"][number];
 
 const POLL_MS = 10;
-/** Number of hashing steps per turn of the event loop, which take about 1 ms. */
-const STEPS_AT_ONCE = 8;
 
 /**
  * Returns the hashes of all local replicas, or of the `wanted` replica once it has reached the
@@ -79,6 +78,8 @@ async function computeHash(
   for (let count = 1;; count++) {
     const { done, value } = steps.next();
     if (done) return { partition, applied: appliedIndex, hash: value };
-    if (count % STEPS_AT_ONCE === 0) await new Promise<void>((resolve) => clock.defer(resolve));
+    if (count % STATE_HASH_STEPS_AT_ONCE === 0) {
+      await new Promise<void>((resolve) => clock.defer(resolve));
+    }
   }
 }

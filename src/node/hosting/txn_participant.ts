@@ -11,6 +11,7 @@
 // between nodes. The ages of holders and waiters are kept in memory only. Losing them causes extra
 // retries but is safe, because the locks themselves are replicated state.
 
+import { TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { ProposalOutcome } from "../../replica/proposals.ts";
 import {
@@ -51,8 +52,6 @@ const LOOK_INTERVAL_MS = 1;
  * recovering the transaction.
  */
 const WAITING_MS_MAX = 600;
-/** Number of stale entries in `#holders` that are tolerated before a cleanup. */
-const LEFT_OVER_MAX = 1_000;
 
 /**
  * Rejection of a prepare during a consistent cut. Queuing it would block the cut: its other
@@ -177,7 +176,7 @@ export class TxnParticipant {
 
   #forgetHolders(): void {
     const { locks } = this.#deps.store.transactions;
-    if (this.#holders.size <= 2 * locks.size + LEFT_OVER_MAX) return;
+    if (this.#holders.size <= 2 * locks.size + TXN_LEFT_OVER_MAX) return;
     this.#holders = new Map(this.#holders.entries().filter(([key]) => locks.has(key)));
   }
 }

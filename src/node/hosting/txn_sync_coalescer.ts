@@ -9,6 +9,7 @@
 // delay timed out. This affects latency only, not durability.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { TXN_SYNC_KNOWN_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { formatAttempt, isResolutionEntry, type PartHead, readPartHead } from "../../store/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
@@ -20,8 +21,6 @@ const WAIT_MS_MAX = 1;
  * prepare one partition at a time.
  */
 const FLUSHES_SKIPPED_AFTER_TIMEOUT = 2;
-/** Maximum number of unresolved transactions that are tracked. */
-const KNOWN_MAX = 1000;
 
 /** Counts of a transaction's prepare and commit records that have reached this node. */
 interface RecordCounts {
@@ -82,7 +81,7 @@ export class TxnSyncCoalescer {
     const parts = { count: participants.filter(this.#isHere).length, votes: 0, settled: 0 };
     this.#known.set(id, parts);
     const [oldest] = this.#known.keys();
-    if (this.#known.size > KNOWN_MAX) this.#known.delete(oldest);
+    if (this.#known.size > TXN_SYNC_KNOWN_MAX) this.#known.delete(oldest);
     return parts;
   }
 

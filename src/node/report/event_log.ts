@@ -2,6 +2,7 @@
 // logic may depend on an entry being present.
 
 import type { NodeId, PartitionId, Term } from "../../base/ids.ts";
+import { CLUSTER_EVENTS_KEPT_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 
 /** Events that only the affected node observes. Other nodes receive them in its reports. */
@@ -56,7 +57,6 @@ type HappeningDetails =
   & { readonly partition?: PartitionId }
   & Pick<ClusterEvent, "term" | "durationMs" | "to" | "from">;
 
-export const HAPPENINGS_KEPT_MAX = 200;
 const PARTITIONS_NAMED_MAX = 8;
 /**
  * Maximum gap between events that are merged into one entry. A single node failure causes many
@@ -128,7 +128,7 @@ export class EventLog {
         ...more,
       },
     });
-    if (this.#kept.length > HAPPENINGS_KEPT_MAX) this.#kept.shift();
+    if (this.#kept.length > CLUSTER_EVENTS_KEPT_MAX) this.#kept.shift();
   }
 
   /** Returns the entries added or updated after `change`, oldest first. */

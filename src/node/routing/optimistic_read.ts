@@ -6,12 +6,12 @@
 //    that none of the keys has changed or is write-locked.
 //
 // If validation succeeds everywhere, all values were current at the end of step 1, which is the
-// linearization point. Otherwise the partitions that changed are read again. After `CHANGES_MAX`
-// failed rounds, the caller falls back to a locking transaction.
+// linearization point. Otherwise the partitions that changed are read again. After
+// `OPTIMISTIC_READ_CHANGES_MAX` failed rounds, the caller falls back to a locking transaction.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
-import { READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { OPTIMISTIC_READ_CHANGES_MAX, READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
@@ -28,9 +28,6 @@ export interface LookDeps {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "validateReadSet">;
 }
-
-/** Maximum number of read-and-validate rounds. */
-const CHANGES_MAX = 3;
 
 /** The keys requested from one partition, and the last result of reading them. */
 interface PartitionReadSet {
@@ -76,7 +73,7 @@ export async function readAndValidate(
   if (views.length > 1 && level < Level.SnapshotReads) {
     return featureLevelError(Level.SnapshotReads, level);
   }
-  for (let changes = 0; changes < CHANGES_MAX; changes++) {
+  for (let changes = 0; changes < OPTIMISTIC_READ_CHANGES_MAX; changes++) {
     const unread = await readPhase(deps, views, rest);
     if (unread !== undefined) return unread;
     if (views.length < 2) return buildResponse(views, keys.length);

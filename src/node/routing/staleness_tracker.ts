@@ -7,6 +7,7 @@
 // for up to an election timeout while its successor commits.
 
 import type { LogIndex } from "../../base/ids.ts";
+import { STALENESS_AWAITED_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 
 interface FreshnessDeps {
@@ -20,11 +21,6 @@ interface FreshnessDeps {
 const DEMAND_MS = 5_000;
 const INTERVAL_MS_MIN = 20;
 const INTERVAL_MS_MAX = 1_000;
-/**
- * Maximum number of confirmed probes whose index is not applied yet. A replica that lags further
- * stops probing.
- */
-const AWAITED_MAX = 32;
 
 export class StalenessTracker {
   readonly #deps: FreshnessDeps;
@@ -75,7 +71,7 @@ export class StalenessTracker {
   #askIfDue(nowMs: number): void {
     if (this.#asking || nowMs - this.#lastRequestedMs < this.#intervalMs) return;
     this.#settle();
-    if (this.#awaited.length >= AWAITED_MAX) return;
+    if (this.#awaited.length >= STALENESS_AWAITED_MAX) return;
     this.#asking = true;
     this.#lastRequestedMs = nowMs;
     this.#deps.confirm().then((index) => {

@@ -21,6 +21,7 @@
 // `AdminService.abandon`.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { TXN_FINISHED_TOGETHER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { encodeEnvelope } from "../../store/mod.ts";
 import type { Command, CommandResult, TxnAttemptId } from "../../store/types.ts";
@@ -42,8 +43,6 @@ const LOCKED_MS_MAX = 1_000;
  */
 const REMEMBERED_MS_MAX = 60_000;
 const LOOK_INTERVAL_MS = 100;
-/** Maximum number of recoveries started per partition in one pass. */
-const FINISHED_TOGETHER_MAX = 100;
 /** Timeout of a status query or decision sent to a participant. */
 const REQUEST_TIMEOUT_MS = 2_000;
 
@@ -72,7 +71,7 @@ export class TxnRecovery {
       const { partition, data: { store: { transactions }, estimatedTimeMs } } = hosted;
       if (transactions.preparedCount + transactions.committedCount === 0) continue;
       const isOld = (timeMs: number, ageMs: number) => estimatedTimeMs - timeMs >= ageMs;
-      let left = FINISHED_TOGETHER_MAX;
+      let left = TXN_FINISHED_TOGETHER_MAX;
       for (const { envelope: { timeMs, command }, veto } of transactions.prepared()) {
         // After a veto the transaction aborts, even if all other partitions have voted yes.
         const decided = veto === undefined ? undefined : false;

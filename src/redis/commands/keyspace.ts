@@ -2,7 +2,12 @@
 // are read independently and page by page, so the results are not a consistent snapshot.
 
 import type { PartitionId } from "../../base/ids.ts";
-import { REDIS_REPLY_SIZE_BYTES_MAX, REDIS_SCAN_COUNT_MAX } from "../../base/limits.ts";
+import {
+  REDIS_REPLY_SIZE_BYTES_MAX,
+  REDIS_SCAN_COUNT_MAX,
+  REDIS_SCAN_EXAMINED_KEYS_MIN,
+  REDIS_SCAN_PAGE_SIZE_BYTES,
+} from "../../base/limits.ts";
 import type { PageResponse } from "../../node/service.ts";
 import { pageAfter, type PageQuery } from "../../store/mod.ts";
 import type { Key, RecordView } from "../../store/types.ts";
@@ -22,9 +27,7 @@ import { TimeSlices } from "../../node/time_slices.ts";
 import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
 import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 
-const PAGE_SIZE_BYTES = 256 * 1024;
 const COUNT_DEFAULT = 10;
-const EXAMINED_KEYS_MIN = 1000;
 const CURSOR = /^\d{1,20}$/;
 
 const EVERYWHERE: KeyRange = { start: "", end: undefined };
@@ -33,7 +36,7 @@ const ALL: PageQuery = {
   reverse: false,
   want: "keys",
   limit: Number.MAX_SAFE_INTEGER,
-  sizeBytesMax: PAGE_SIZE_BYTES,
+  sizeBytesMax: REDIS_SCAN_PAGE_SIZE_BYTES,
 };
 
 /** Reads one scan page. Throws `CommandError` if the read fails. */
@@ -119,7 +122,7 @@ async function scan(call: Call): Promise<Reply> {
   const slices = new TimeSlices(context.clock);
   // With a pattern, examine more keys than COUNT, because a round trip costs more than the extra
   // keys.
-  let left = pattern === "*" ? count : Math.max(count, EXAMINED_KEYS_MIN);
+  let left = pattern === "*" ? count : Math.max(count, REDIS_SCAN_EXAMINED_KEYS_MIN);
   for (const partition of partitions) {
     if (partition < position.partition) continue;
     const after = partition === position.partition ? position.after : undefined;

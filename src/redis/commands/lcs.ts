@@ -1,6 +1,7 @@
 // The LCS command: the longest common subsequence of two strings, by bit-parallel dynamic
 // programming (Hyyrö, 2004).
 
+import { REDIS_LCS_CELLS_MAX } from "../../base/limits.ts";
 import { syntaxError } from "../errors.ts";
 import { MapReply, type Reply } from "../../redis_data/resp/reply.ts";
 import { readString, typeOf } from "../values.ts";
@@ -9,9 +10,6 @@ import type { Call, Command, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { recordOf } from "./read_helpers.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
-
-/** Maximum table size, which is the product of the lengths. */
-const CELLS_MAX = 16 * 1024 ** 2;
 
 interface MatchOptions {
   readonly wants: "text" | "length" | "matches";
@@ -103,9 +101,9 @@ function findMatches(a: string, b: string): Match[] {
 }
 
 function buildReply(a: string, b: string, { wants, lengthMin, withLengths }: MatchOptions): Reply {
-  if ((a.length + 1) * (b.length + 1) > CELLS_MAX) {
+  if ((a.length + 1) * (b.length + 1) > REDIS_LCS_CELLS_MAX) {
     throw new CommandError(
-      `ERR the strings are too long to be compared: the product of their lengths exceeds the limit of ${CELLS_MAX}`,
+      `ERR the strings are too long to be compared: the product of their lengths exceeds the limit of ${REDIS_LCS_CELLS_MAX}`,
     );
   }
   spend((a.length + 1) * (b.length + 1) * Cost.cell + (a.length + b.length) * Cost.element);

@@ -1,10 +1,12 @@
 // Keeps reading a socket during a blocking command, which is the only way to detect a disconnect.
-// Incoming data is buffered up to `HELD_BYTES_MAX`; then reading pauses until the command finishes.
+// Incoming data is buffered up to `REDIS_READ_AHEAD_HELD_BYTES_MAX`; then reading pauses until the
+// command finishes.
 
+import {
+  REDIS_READ_AHEAD_CHUNK_BYTES,
+  REDIS_READ_AHEAD_HELD_BYTES_MAX,
+} from "../../base/limits.ts";
 import type { Connection } from "../../platform/ports.ts";
-
-const CHUNK_BYTES = 4 * 1024;
-const HELD_BYTES_MAX = 64 * 1024;
 
 export class ReadAhead {
   readonly #connection: Connection;
@@ -28,7 +30,7 @@ export class ReadAhead {
 
   async #read(): Promise<void> {
     do {
-      const chunk = new Uint8Array(CHUNK_BYTES);
+      const chunk = new Uint8Array(REDIS_READ_AHEAD_CHUNK_BYTES);
       const count = await this.#connection.read(chunk).catch(() => null);
       if (count === null) {
         this.#isGone = true;
@@ -37,7 +39,7 @@ export class ReadAhead {
       }
       this.#chunks.push(chunk.subarray(0, count));
       this.#heldBytes += count;
-    } while (this.#onGone !== undefined && this.#heldBytes < HELD_BYTES_MAX);
+    } while (this.#onGone !== undefined && this.#heldBytes < REDIS_READ_AHEAD_HELD_BYTES_MAX);
     this.#reading = undefined;
   }
 

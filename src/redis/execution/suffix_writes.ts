@@ -3,13 +3,11 @@
 // collection's size.
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
+import { REDIS_SUFFIX_CHUNK_LENGTH, REDIS_SUFFIX_LENGTH_MIN } from "../../base/limits.ts";
 import { expectInlineValue, isCollectionMarker, plainValue } from "../../store/mod.ts";
 import type { PutOperation, RecordView, SpliceOperation } from "../../store/types.ts";
 import { kindOf } from "../../redis_data/codec.ts";
 
-/** Size below which a value is written in full, because the saving would be negligible. */
-const LENGTH_MIN = 2048;
-const CHUNK_LENGTH = 1024;
 /** Maximum trailing padding, as a fraction of the new value's length. */
 const PADDING_MAX = 1 / 8;
 
@@ -18,7 +16,9 @@ function commonLength(a: string, b: string): number {
   const most = Math.min(a.length, b.length);
   let length = 0;
   const isSame = (end: number) => a.slice(length, end) === b.slice(length, end);
-  while (length + CHUNK_LENGTH <= most && isSame(length + CHUNK_LENGTH)) length += CHUNK_LENGTH;
+  while (length + REDIS_SUFFIX_CHUNK_LENGTH <= most && isSame(length + REDIS_SUFFIX_CHUNK_LENGTH)) {
+    length += REDIS_SUFFIX_CHUNK_LENGTH;
+  }
   while (length < most && a.charCodeAt(length) === b.charCodeAt(length)) length++;
   return length;
 }
@@ -44,7 +44,7 @@ export function partialWrite(
     plainValue(expectInlineValue(after.value)),
   ];
   const padding = old.length - next.length;
-  if (next.length < LENGTH_MIN || padding > next.length * PADDING_MAX) return put;
+  if (next.length < REDIS_SUFFIX_LENGTH_MIN || padding > next.length * PADDING_MAX) return put;
   const offset = commonLength(old, next);
   if (offset < next.length / 2 || old.length > lengthMax) return put;
   const bytes = bytesFromLatin1(next.slice(offset).padEnd(old.length - offset));

@@ -11,6 +11,7 @@ import { mayReceive } from "./channel_access.ts";
 import {
   REDIS_PATTERNS_MAX,
   REDIS_PATTERNS_SIZE_BYTES_MAX,
+  REDIS_REMOTE_COUNTS_MAX,
   REDIS_WORK_UNITS_MAX,
 } from "../../base/limits.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
@@ -44,9 +45,6 @@ type PeerQuery =
   | { readonly names: SubscriptionKind }
   /** Exchanges a shared setting. The response is the receiver's value. */
   | { readonly exchange: unknown };
-
-/** Maximum number of channels whose remote subscriber count is cached. */
-const REMOTE_COUNTS_MAX = 10_000;
 
 interface Subscribers {
   /** Compiled matcher, present for a pattern. */
@@ -151,7 +149,7 @@ export class Channels {
     const name = nameIn(isShard, channel);
     this.#elsewhere.delete(name);
     if (elsewhere > 0) this.#elsewhere.set(name, elsewhere);
-    if (this.#elsewhere.size > REMOTE_COUNTS_MAX) {
+    if (this.#elsewhere.size > REDIS_REMOTE_COUNTS_MAX) {
       this.#elsewhere.delete(this.#elsewhere.keys().next().value!);
     }
     return here + elsewhere;

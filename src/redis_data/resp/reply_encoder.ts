@@ -3,6 +3,11 @@
 
 import { writeLatin1 } from "../../base/bytes.ts";
 import {
+  REDIS_REPLY_LONG_LENGTH,
+  REDIS_REPLY_PIECE_SIZE_BYTES,
+  REDIS_REPLY_SHORT_PIECE_SIZE_BYTES,
+} from "../../base/limits.ts";
+import {
   DeferredString,
   DoubleReply,
   EncodedReply,
@@ -19,12 +24,6 @@ import {
   Status,
   VerbatimReply,
 } from "./reply.ts";
-
-const SHORT_PIECE_SIZE_BYTES = 4 * 1024;
-/** The size of a piece that is encoded and written in about a millisecond. */
-const PIECE_SIZE_BYTES = 128 * 1024;
-/** The length from which a string is kept apart, because joining it with others would copy it. */
-const LONG_LENGTH = 16 * 1024;
 
 /** Receives the parts of an encoded reply. */
 interface Sink {
@@ -146,8 +145,9 @@ class TextSink implements Sink {
     const { texts } = this;
     const last = texts.length - 1;
     this.length += text.length;
-    if (text.length < LONG_LENGTH && texts[last].length < LONG_LENGTH) texts[last] += text;
-    else texts.push(text);
+    if (text.length < REDIS_REPLY_LONG_LENGTH && texts[last].length < REDIS_REPLY_LONG_LENGTH) {
+      texts[last] += text;
+    } else texts.push(text);
   }
 
   integer(sign: string, value: number): void {
@@ -156,7 +156,7 @@ class TextSink implements Sink {
 
   bulk(value: string | DeferredString): void {
     const text = typeof value === "string" ? value : value.read();
-    if (text.length < LONG_LENGTH) return this.text(`$${text.length}\r\n${text}\r\n`);
+    if (text.length < REDIS_REPLY_LONG_LENGTH) return this.text(`$${text.length}\r\n${text}\r\n`);
     this.integer("$", text.length);
     this.text(text);
     this.text("\r\n");
@@ -168,7 +168,7 @@ const knownSizes = new WeakMap<object, number>();
 
 /** Caches the RESP2 size of a list, given the total size of its items. */
 export function rememberListSize(list: readonly Reply[], itemsSizeBytes: number): void {
-  if (itemsSizeBytes <= PIECE_SIZE_BYTES) return;
+  if (itemsSizeBytes <= REDIS_REPLY_PIECE_SIZE_BYTES) return;
   knownSizes.set(list, `*${list.length}\r\n`.length + itemsSizeBytes);
 }
 
@@ -190,10 +190,10 @@ export function measureReply(
   const stack = [frame];
   while (stack.length > 0 && sink.length <= sizeBytesMax) {
     sink.listCount = sink.scalarCount = 0;
-    resume(stack, resp, sink, Math.min(sizeBytesMax, sink.length + PIECE_SIZE_BYTES));
+    resume(stack, resp, sink, Math.min(sizeBytesMax, sink.length + REDIS_REPLY_PIECE_SIZE_BYTES));
     onElements?.(sink.listCount, sink.scalarCount);
   }
-  if (resp === 2 && stack.length === 0 && sink.length > PIECE_SIZE_BYTES) {
+  if (resp === 2 && stack.length === 0 && sink.length > REDIS_REPLY_PIECE_SIZE_BYTES) {
     knownSizes.set(reply as object, sink.length);
   }
   return sink.length;
@@ -209,7 +209,7 @@ export function replyText(reply: Reply, resp: RespVersion): string {
 /** Queues replies and returns their bytes in pieces. A queued reply must not be modified. */
 export class ReplyBuffer {
   /** The buffer that most replies fit into. */
-  readonly #short = new Uint8Array(SHORT_PIECE_SIZE_BYTES);
+  readonly #short = new Uint8Array(REDIS_REPLY_SHORT_PIECE_SIZE_BYTES);
   /** The buffer for longer pieces, present while there is more to take. */
   #long: Uint8Array | undefined;
   /** The bytes that are encoded and not taken. */
@@ -231,7 +231,7 @@ export class ReplyBuffer {
     if (sizeBytes > sizeBytesMax) return false;
     this.#length += sizeBytes;
     const last = this.#waiting.at(-1);
-    if (last === undefined && this.#length <= PIECE_SIZE_BYTES) {
+    if (last === undefined && this.#length <= REDIS_REPLY_PIECE_SIZE_BYTES) {
       encode(reply, resp, this.#encoded, Infinity);
     } else if (last?.resp === resp && last.stack[0].at === 0) last.all.push(reply);
     else {
@@ -242,9 +242,9 @@ export class ReplyBuffer {
   }
 
   #encodePiece(): void {
-    while (this.#waiting.length > 0 && this.#encoded.length <= PIECE_SIZE_BYTES) {
+    while (this.#waiting.length > 0 && this.#encoded.length <= REDIS_REPLY_PIECE_SIZE_BYTES) {
       const { stack, resp } = this.#waiting[0];
-      resume(stack, resp, this.#encoded, PIECE_SIZE_BYTES);
+      resume(stack, resp, this.#encoded, REDIS_REPLY_PIECE_SIZE_BYTES);
       if (stack.length === 0) this.#waiting.shift();
     }
   }
@@ -253,10 +253,10 @@ export class ReplyBuffer {
   take(): Uint8Array {
     this.#encodePiece();
     const { texts } = this.#encoded;
-    const length = Math.min(this.#length, PIECE_SIZE_BYTES);
+    const length = Math.min(this.#length, REDIS_REPLY_PIECE_SIZE_BYTES);
     const bytes = length <= this.#short.length
       ? this.#short
-      : this.#long ??= new Uint8Array(PIECE_SIZE_BYTES);
+      : this.#long ??= new Uint8Array(REDIS_REPLY_PIECE_SIZE_BYTES);
     let at = 0;
     let done = 0;
     while (at < length) {

@@ -6,13 +6,8 @@
 // back in insertion order, each after its u16 length. An oversized item has a dedicated leaf.
 
 import { copyRange, NO_BYTES } from "../../base/bytes.ts";
+import { COLLECTION_LEAF_SIZE_BYTES, COLLECTION_LEAF_STEP_BYTES } from "../../base/limits.ts";
 
-export const LEAF_SIZE_BYTES = 8192;
-export const LEAF_SIZE_BYTES_MIN = 256;
-/** Increment by which a page grows, so that split halves waste little. Smaller pages double. */
-export const LEAF_STEP_BYTES = 1024;
-/** Maximum size of a packed item. After a split in the middle, such an item fits in either half. */
-export const PACKED_ITEM_SIZE_BYTES_MAX = 1024;
 /** Size of an item's offset and length fields. */
 export const ITEM_OVERHEAD_BYTES = 4;
 
@@ -93,7 +88,10 @@ const item = new Item();
  * Returns the page size for a leaf with `bytes` of content after a split, with some space to grow.
  */
 export function pageSizeFor(bytes: number): number {
-  return Math.min(LEAF_SIZE_BYTES, Math.ceil(bytes / LEAF_STEP_BYTES + 0.1) * LEAF_STEP_BYTES);
+  return Math.min(
+    COLLECTION_LEAF_SIZE_BYTES,
+    Math.ceil(bytes / COLLECTION_LEAF_STEP_BYTES + 0.1) * COLLECTION_LEAF_STEP_BYTES,
+  );
 }
 
 export function setOffset(bytes: Uint8Array, i: number, at: number): void {

@@ -7,6 +7,14 @@
 
 import { copyRange, NO_BYTES } from "../../base/bytes.ts";
 import {
+  COLLECTION_CHILDREN_MAX,
+  COLLECTION_LEAF_SIZE_BYTES,
+  COLLECTION_LEAF_SIZE_BYTES_MIN,
+  COLLECTION_LEAF_STEP_BYTES,
+  COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX,
+  COLLECTION_SPARE_PAGES_MAX,
+} from "../../base/limits.ts";
+import {
   append,
   compareBytes,
   fenceBetween,
@@ -15,17 +23,11 @@ import {
   ITEM_OVERHEAD_BYTES,
   keyLengthAt,
   Leaf,
-  LEAF_SIZE_BYTES,
-  LEAF_SIZE_BYTES_MIN,
-  LEAF_STEP_BYTES,
-  PACKED_ITEM_SIZE_BYTES_MAX,
   pageSizeFor,
   point,
   setOffset,
 } from "./btree_leaf.ts";
 import { dropChildren, Fences, Inner, type Node } from "./btree_inner.ts";
-
-const CHILDREN_MAX = 64;
 
 /** Nodes that replace one node after an insert, and the separators between them. */
 interface Split {
@@ -60,11 +62,10 @@ export function nextGeneration(): number {
  * Pool of pages from released forks. Allocating pages would otherwise dominate the cost of a fork.
  */
 const sparePages: Uint8Array[] = [];
-const SPARE_PAGES_MAX = 1024;
 
 const item = new Item();
 /** Scratch copy of a leaf's page during repacking. */
-const scratch = new Uint8Array(LEAF_SIZE_BYTES);
+const scratch = new Uint8Array(COLLECTION_LEAF_SIZE_BYTES);
 
 /** Callback for a dropped page that clones may still reference, with its generation and size. */
 export type OnShared = (moment: number, sizeBytes: number) => void;
@@ -92,7 +93,7 @@ export class CountedBTree {
   constructor(moment: number = nextGeneration(), from?: CountedBTree, onShared?: OnShared) {
     this.#moment = moment;
     this.#onShared = onShared;
-    this.#root = from === undefined ? this.#newLeaf(LEAF_SIZE_BYTES_MIN) : from.#root;
+    this.#root = from === undefined ? this.#newLeaf(COLLECTION_LEAF_SIZE_BYTES_MIN) : from.#root;
     if (from === undefined) return;
     this.#size = from.#size;
     this.#sizeBytes = from.#sizeBytes;
@@ -116,7 +117,7 @@ export class CountedBTree {
   /** Releases a fork and recycles its pages. Items that were read from it become invalid. */
   release(): void {
     for (const page of this.#made ?? []) {
-      if (sparePages.length < SPARE_PAGES_MAX) sparePages.push(page);
+      if (sparePages.length < COLLECTION_SPARE_PAGES_MAX) sparePages.push(page);
     }
     this.#made = this.#tail = undefined;
     this.#root = new Leaf(0, NO_BYTES);
@@ -216,7 +217,7 @@ export class CountedBTree {
       this.#sizeBytes += sizeBytes;
       return new Uint8Array(sizeBytes);
     }
-    const page = sparePages.pop() ?? new Uint8Array(LEAF_SIZE_BYTES);
+    const page = sparePages.pop() ?? new Uint8Array(COLLECTION_LEAF_SIZE_BYTES);
     this.#made.push(page);
     return page;
   }
@@ -278,7 +279,8 @@ export class CountedBTree {
     const old = point(this.#seek(place), this.#within, item);
     const offset = old.at;
     const keyLength = old.valueAt - offset;
-    const isSame = old.end - offset === end - at && end - at <= PACKED_ITEM_SIZE_BYTES_MAX &&
+    const isSame = old.end - offset === end - at &&
+      end - at <= COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX &&
       compareBytes(old.bytes, offset, offset + keyLength, from, at, at + keyLength) === 0;
     if (!isSame) return false;
     let node = this.#root = this.#own(this.#root);
@@ -355,12 +357,12 @@ export class CountedBTree {
     children.splice(i, 1, ...split.nodes);
     counts.splice(i, 1, ...split.nodes.map(countItems));
     const all = fences.all().toSpliced(i, 0, ...split.fences);
-    if (children.length <= CHILDREN_MAX) {
+    if (children.length <= COLLECTION_CHILDREN_MAX) {
       node.fences = new Fences(all);
       return undefined;
     }
     // A split at either end is uneven, so that sequential inserts leave full nodes behind.
-    const half = i === last ? CHILDREN_MAX - 1 : i === 0 ? 3 : children.length >>> 1;
+    const half = i === last ? COLLECTION_CHILDREN_MAX - 1 : i === 0 ? 3 : children.length >>> 1;
     node.fences = new Fences(all.slice(0, half - 1));
     const upper = new Fences(all.slice(half));
     const sibling = new Inner(this.#moment, children.splice(half), counts.splice(half), upper);
@@ -375,7 +377,7 @@ export class CountedBTree {
     end: number,
   ): Split | undefined {
     if (this.#put(leaf, place, from, at, end)) return undefined;
-    const isLong = end - at > PACKED_ITEM_SIZE_BYTES_MAX;
+    const isLong = end - at > COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX;
     if (!isLong && place > 0 && place < leaf.count) {
       const half = findSplitIndex(leaf);
       const upper = this.#splitOff(leaf, half);
@@ -390,8 +392,8 @@ export class CountedBTree {
       this.#sizeBytes += end - at;
     } else {
       // A list that is already large will probably fill a full-size leaf.
-      const isSmall = this.#sizeBytes < 16 * LEAF_SIZE_BYTES;
-      own = this.#newLeaf(isSmall ? LEAF_SIZE_BYTES_MIN : LEAF_SIZE_BYTES);
+      const isSmall = this.#sizeBytes < 16 * COLLECTION_LEAF_SIZE_BYTES;
+      own = this.#newLeaf(isSmall ? COLLECTION_LEAF_SIZE_BYTES_MIN : COLLECTION_LEAF_SIZE_BYTES);
       this.#put(own, 0, from, at, end);
     }
     if (leaf.count === 0) {
@@ -407,7 +409,7 @@ export class CountedBTree {
   /** Inserts an item into a leaf. Returns false if it does not fit. */
   #put(leaf: Leaf, place: number, from: Uint8Array, at: number, end: number): boolean {
     const length = end - at;
-    if (length > PACKED_ITEM_SIZE_BYTES_MAX || leaf.isWhole) return false;
+    if (length > COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX || leaf.isWhole) return false;
     if (!this.#makeRoom(leaf, length + ITEM_OVERHEAD_BYTES)) return false;
     const { bytes, count } = leaf;
     leaf.low -= length + 2;
@@ -431,8 +433,8 @@ export class CountedBTree {
     let size = leaf.bytes.length;
     // The leaf keeps 1/32 of its size free. Otherwise the next insert would repack it again.
     while (leaf.liveBytes + tableBytes + needed > size - (size >>> 5)) {
-      if (size === LEAF_SIZE_BYTES) return false;
-      size += Math.min(size, LEAF_STEP_BYTES);
+      if (size === COLLECTION_LEAF_SIZE_BYTES) return false;
+      size += Math.min(size, COLLECTION_LEAF_STEP_BYTES);
     }
     this.#pack(leaf, leaf.count, size);
     return true;
@@ -473,7 +475,7 @@ export class CountedBTree {
     this.#tail = undefined;
     if (count === this.#size) {
       this.#dropSubtree(this.#root);
-      this.#root = this.#newLeaf(LEAF_SIZE_BYTES_MIN);
+      this.#root = this.#newLeaf(COLLECTION_LEAF_SIZE_BYTES_MIN);
     } else {
       this.#removeFrom(this.#root = this.#own(this.#root), place, count);
       while (this.#root instanceof Inner && this.#root.children.length === 1) {
@@ -529,7 +531,10 @@ export class CountedBTree {
     const [a, b] = [children[i - 1], children[i]];
     if (a instanceof Leaf && b instanceof Leaf) {
       const needed = b.liveBytes + 2 * b.count;
-      if (a.isWhole || b.isWhole || a.liveBytes + 2 * a.count + needed > LEAF_SIZE_BYTES / 2) {
+      if (
+        a.isWhole || b.isWhole ||
+        a.liveBytes + 2 * a.count + needed > COLLECTION_LEAF_SIZE_BYTES / 2
+      ) {
         return;
       }
       const joined = children[i - 1] = this.#own(a);
@@ -537,7 +542,7 @@ export class CountedBTree {
       append(joined, b.bytes, 0, b.count);
       this.#dropLeaf(b);
     } else if (a instanceof Inner && b instanceof Inner) {
-      if (a.children.length + b.children.length > CHILDREN_MAX / 2) return;
+      if (a.children.length + b.children.length > COLLECTION_CHILDREN_MAX / 2) return;
       const joined = children[i - 1] = this.#own(a);
       joined.children.push(...b.children);
       joined.counts.push(...b.counts);

@@ -10,7 +10,7 @@
 
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { BytesWriter } from "../../base/codec.ts";
-import { LONG_LISTS_MAX } from "../../base/limits.ts";
+import { EDIT_PIECE_SIZE_BYTES, LONG_LISTS_MAX } from "../../base/limits.ts";
 import { CountedBTree } from "./counted_btree.ts";
 import { compareBytes, type Item } from "./btree_leaf.ts";
 
@@ -241,9 +241,6 @@ export function insertsByKey(edits: Uint8Array): boolean {
   return false;
 }
 
-/** Size at which a chunk of items ends. This value is part of the snapshot and backup formats. */
-const PIECE_SIZE_BYTES = 32 * 1024;
-
 /**
  * Yields chunks of append edits that recreate `lists`. Chunk boundaries depend only on the items,
  * never on the leaves, which differ between replicas (invariant: canonical-item-chunks).
@@ -258,7 +255,7 @@ export function* encodeItemChunks(lists: Lists): Generator<Uint8Array<ArrayBuffe
       list.walk(from, (item) => {
         writeItem(items, item);
         place++;
-        return items.length < PIECE_SIZE_BYTES;
+        return items.length < EDIT_PIECE_SIZE_BYTES;
       });
       writeEdit(edits, number, "end", 0, place - from);
       yield edits.raw(items.view()).take();

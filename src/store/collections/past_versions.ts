@@ -8,6 +8,7 @@
 
 import { bytesFromLatin1 } from "../../base/bytes.ts";
 import {
+  PAST_RUN_STEPS_BYTES_MAX,
   PAST_VERSION_OVERHEAD_BYTES,
   PAST_VERSIONS_BYTES_MAX,
   PAST_VERSIONS_PER_RUN_MAX,
@@ -21,9 +22,6 @@ import type { CollectionVersion } from "./documents.ts";
 import type { Lists } from "./edits.ts";
 import { mayFitDocument } from "./layouts.ts";
 import { listsSizeBytes, type VersionKeeper } from "./collection_table.ts";
-
-/** Size at which a run ends, so that eviction stays gradual. */
-const RUN_STEPS_BYTES_MAX = PAST_VERSIONS_BYTES_MAX / 8;
 
 interface Step extends WatchPosition {
   /** Edits that turn the next version back into this version. Empty if the items are equal. */
@@ -174,5 +172,5 @@ export class PastVersions implements VersionKeeper {
 }
 
 function isFull({ steps, sizeBytes }: Run): boolean {
-  return steps.length >= PAST_VERSIONS_PER_RUN_MAX || sizeBytes >= RUN_STEPS_BYTES_MAX;
+  return steps.length >= PAST_VERSIONS_PER_RUN_MAX || sizeBytes >= PAST_RUN_STEPS_BYTES_MAX;
 }

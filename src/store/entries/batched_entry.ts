@@ -14,13 +14,9 @@ import { assert } from "../../base/assert.ts";
 import { copyRange, hexFromBytes, latin1FromRange } from "../../base/bytes.ts";
 import { checkSafeInteger, f64At } from "../../base/codec.ts";
 import { Level } from "../../base/levels.ts";
+import { BATCHED_SIZE_BYTES_MAX, BATCHED_WRITES_MAX } from "../../base/limits.ts";
 import { OWNER_SIZE_BYTES } from "../owners.ts";
 import type { Idempotency } from "../types.ts";
-
-/** Maximum number of writes in one entry, which take a few ms to apply. */
-export const BATCHED_WRITES_MAX = 1000;
-/** Maximum size of an entry with more than one write. Further writes go into the next entry. */
-export const BATCHED_SIZE_BYTES_MAX = 256 * 1024;
 
 const HEADER_SIZE_BYTES = 4;
 const LENGTH_SIZE_BYTES = 4;

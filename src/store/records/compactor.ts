@@ -4,14 +4,13 @@
 // be freed. Compaction is local to a process and invisible in the replicated state.
 
 import { copyRange } from "../../base/bytes.ts";
+import { HEAP_WASTE_BYTES_MIN } from "../../base/limits.ts";
 import type { RecordHeap } from "./record_heap.ts";
 import type { RecordPage } from "./record_page.ts";
 import type { CowUint32Array } from "./cow_uint32_array.ts";
 
 /** Ratio of garbage to live bytes above which compaction starts. */
 const WASTE_RATIO = 0.2;
-/** Amount of garbage that is always tolerated, so that small partitions are not compacted. */
-const WASTE_BYTES_MIN = 256 * 1024;
 /** Garbage ratio for `compact`, which runs under memory pressure or while the partition is idle. */
 const WASTE_RATIO_SHORT = 0.03;
 /** Bytes scanned per byte written. A page that is being compacted may still be two thirds live. */
@@ -63,7 +62,7 @@ export class Compactor {
 
   #find(wasteRatio: number): boolean {
     const heap = this.#heap;
-    const wasteMax = Math.max(WASTE_BYTES_MIN, heap.liveBytes * wasteRatio);
+    const wasteMax = Math.max(HEAP_WASTE_BYTES_MIN, heap.liveBytes * wasteRatio);
     this.#number = heap.mostWasteful(wasteMax);
     this.#at = 0;
     if (this.#number === 0) {

@@ -5,11 +5,10 @@
 // only hashes and slots, and the caller compares the keys. With too many collisions it omits a slot
 // and reports this in `mayMiss`. The caller then searches the ordered index (`ordered_index.ts`).
 
-/** Maximum capacity of a segment. A full segment of this capacity is split. */
-const SEGMENT_ENTRIES_MAX = 1024;
-const SEGMENT_ENTRIES_MIN = 32;
+import { HASH_SEGMENT_ENTRIES_MAX, HASH_SEGMENT_ENTRIES_MIN } from "../../base/limits.ts";
+
 /** Usual capacity of each half after a split, so that it grows once before it splits again. */
-const HALF_ENTRIES = SEGMENT_ENTRIES_MAX * 5 / 8;
+const HALF_ENTRIES = HASH_SEGMENT_ENTRIES_MAX * 5 / 8;
 /** Maximum load factor of a segment. */
 const FILL_MAX = 0.85;
 /** Maximum number of hash bits that index the directory. Only deliberate collisions need more. */
@@ -40,7 +39,7 @@ function newSegment(entries: number, depth: number): Uint32Array {
 
 /** Returns the capacity for a segment that expects `count` slots, plus four standard deviations. */
 function entriesFor(count: number): number {
-  return Math.max(SEGMENT_ENTRIES_MIN, Math.ceil((count + 4 * Math.sqrt(count)) / FILL_MAX));
+  return Math.max(HASH_SEGMENT_ENTRIES_MIN, Math.ceil((count + 4 * Math.sqrt(count)) / FILL_MAX));
 }
 
 /**
@@ -87,7 +86,7 @@ function sortedPairs(hashes: Uint32Array, first: number, starts: Uint32Array): U
 /** Index of slots by the hash of their key. */
 export class HashIndex {
   readonly #matches: Matches;
-  #segments: Uint32Array[] = [newSegment(SEGMENT_ENTRIES_MIN, 0)];
+  #segments: Uint32Array[] = [newSegment(HASH_SEGMENT_ENTRIES_MIN, 0)];
   /**
    * Whether this table is the sole owner of each segment. Only owned segments are written in place.
    */
@@ -117,8 +116,8 @@ export class HashIndex {
    */
   reserve(count: number): void {
     let depth = 0;
-    while (depth < DEPTH_MAX && entriesFor(count / 2 ** depth) > SEGMENT_ENTRIES_MAX) depth++;
-    const entries = Math.min(SEGMENT_ENTRIES_MAX, entriesFor(count / 2 ** depth));
+    while (depth < DEPTH_MAX && entriesFor(count / 2 ** depth) > HASH_SEGMENT_ENTRIES_MAX) depth++;
+    const entries = Math.min(HASH_SEGMENT_ENTRIES_MAX, entriesFor(count / 2 ** depth));
     const before = this.#segments;
     this.#segments = new Array(2 ** depth).fill(newSegment(entries, depth));
     this.#owned = new Array(2 ** depth).fill(false);
@@ -176,7 +175,7 @@ export class HashIndex {
       if (words[COUNT] < Math.floor(entries * FILL_MAX)) {
         return insertIntoSegment(words, hash, slot);
       }
-      if (entries < SEGMENT_ENTRIES_MAX) this.#resize(segment, words, entries);
+      if (entries < HASH_SEGMENT_ENTRIES_MAX) this.#resize(segment, words, entries);
       else if (words[DEPTH] < DEPTH_MAX) this.#split(segment, words);
       else {
         words[INCOMPLETE] = 1;
@@ -256,7 +255,7 @@ export class HashIndex {
   }
 
   #resize(segment: number, words: Uint32Array, entries: number): void {
-    const grown = newSegment(Math.min(entries * 2, SEGMENT_ENTRIES_MAX), words[DEPTH]);
+    const grown = newSegment(Math.min(entries * 2, HASH_SEGMENT_ENTRIES_MAX), words[DEPTH]);
     for (let i = HEAD_WORDS; i < words.length; i += 2) {
       if (words[i + 1] !== 0) insertIntoSegment(grown, words[i], words[i + 1] - 1);
     }
@@ -278,7 +277,10 @@ export class HashIndex {
       if (words[i + 1] !== 0) counts[words[i] >>> bit & 1]++;
     }
     const [low, high] = counts.map((count) =>
-      newSegment(count < HALF_ENTRIES * FILL_MAX ? HALF_ENTRIES : SEGMENT_ENTRIES_MAX, depth + 1)
+      newSegment(
+        count < HALF_ENTRIES * FILL_MAX ? HALF_ENTRIES : HASH_SEGMENT_ENTRIES_MAX,
+        depth + 1,
+      )
     );
     let hash = 0;
     for (let i = HEAD_WORDS; i < words.length; i += 2) {

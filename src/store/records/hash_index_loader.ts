@@ -1,20 +1,16 @@
 // Bulk loader for the hash index during snapshot loading. It buffers hashes and inserts them in
 // batches.
 
+import { INDEX_LOADER_HASHES_MAX, INDEX_LOADER_HASHES_MIN } from "../../base/limits.ts";
 import type { HashIndex } from "./hash_index.ts";
-
-/** Maximum batch size. It keeps the sort within the CPU cache, and a batch within a few ms. */
-const HASHES_MAX = 1 << 16;
-/** Size of the first batch, which runs before V8 has optimized the code. */
-const HASHES_MIN = 1 << 12;
 
 export class HashIndexLoader {
   readonly #table: HashIndex;
-  readonly #hashes = new Uint32Array(HASHES_MAX);
+  readonly #hashes = new Uint32Array(INDEX_LOADER_HASHES_MAX);
   #count = 0;
   /** Slot of the first buffered hash. */
   #first = 0;
-  #wanted = HASHES_MIN;
+  #wanted = INDEX_LOADER_HASHES_MIN;
   #segmentsMade = 0;
 
   constructor(table: HashIndex) {
@@ -28,13 +24,13 @@ export class HashIndexLoader {
     // Each call allocates one segment, because allocating all of them in one batch would stall.
     if (this.#table.makeSegment(this.#segmentsMade)) this.#segmentsMade++;
     else if (this.#count >= this.#wanted) this.flush();
-    if (this.#count === HASHES_MAX) this.flush();
+    if (this.#count === INDEX_LOADER_HASHES_MAX) this.flush();
   }
 
   /** Inserts all buffered slots into the index. */
   flush(): void {
     this.#table.insertAll(this.#hashes.subarray(0, this.#count), this.#first);
     this.#count = 0;
-    this.#wanted = Math.min(2 * this.#wanted, HASHES_MAX);
+    this.#wanted = Math.min(2 * this.#wanted, INDEX_LOADER_HASHES_MAX);
   }
 }

@@ -5,19 +5,15 @@
 // prefix. A search compares hints, and reads only one or two keys from the record heap.
 
 import { assert } from "../../base/assert.ts";
+import { INDEX_LEAF_SLOTS, INDEX_LEAF_SLOTS_MIN } from "../../base/limits.ts";
 import { KeyView } from "./key_view.ts";
-
-/** Maximum number of slots in a leaf. */
-const LEAF_SLOTS = 512;
-/** Size below which a leaf is merged with a neighbour, if the result is at most 3/4 full. */
-const LEAF_SLOTS_MIN = LEAF_SLOTS / 4;
 
 // Leaf layout, in 32-bit words: slot count | length of a prefix common to all keys | slots | hints.
 const COUNT = 0;
 const SHARED = 1;
 const SLOTS = 2;
-const HINTS = SLOTS + LEAF_SLOTS;
-const LEAF_WORDS = HINTS + LEAF_SLOTS;
+const HINTS = SLOTS + INDEX_LEAF_SLOTS;
+const LEAF_WORDS = HINTS + INDEX_LEAF_SLOTS;
 
 /**
  * Number of leading bytes common to all hints at which a split recomputes them from later bytes.
@@ -149,7 +145,7 @@ export class OrderedIndex {
       shared = key.shared(other);
       if (key.compare(other, shared) <= 0) return false;
     }
-    if (last < 0 || this.#leaves[last][COUNT] === LEAF_SLOTS) {
+    if (last < 0 || this.#leaves[last][COUNT] === INDEX_LEAF_SLOTS) {
       const leaf = new Uint32Array(LEAF_WORDS);
       leaf[SHARED] = key.length;
       this.#addLeaf(last + 1, leaf, key.start(Math.min(key.length, shared + 1)));
@@ -167,7 +163,7 @@ export class OrderedIndex {
     const at = this.#leafFor(key);
     // Appending avoids splits, so ascending keys leave full leaves behind.
     if (at >= this.#leaves.length - 1 && this.append(key, slot)) return;
-    if (this.#leaves[at][COUNT] === LEAF_SLOTS) {
+    if (this.#leaves[at][COUNT] === INDEX_LEAF_SLOTS) {
       this.#split(at);
       return this.insert(key, slot);
     }
@@ -192,7 +188,7 @@ export class OrderedIndex {
     leaf.copyWithin(SLOTS + place, SLOTS + place + 1, SLOTS + count);
     leaf.copyWithin(HINTS + place, HINTS + place + 1, HINTS + count);
     this.#size--;
-    if (count > LEAF_SLOTS_MIN) return;
+    if (count > INDEX_LEAF_SLOTS_MIN) return;
     if (count === 1) this.#dropLeaf(at);
     else if (!this.#join(at)) this.#join(at - 1);
   }
@@ -220,7 +216,7 @@ export class OrderedIndex {
     const next = this.#leaves[at + 1];
     if (at < 0 || next === undefined) return false;
     const count = this.#leaves[at][COUNT];
-    if (count + next[COUNT] > LEAF_SLOTS * 3 / 4) return false;
+    if (count + next[COUNT] > INDEX_LEAF_SLOTS * 3 / 4) return false;
     const leaf = this.#own(at);
     leaf.set(next.subarray(SLOTS, SLOTS + next[COUNT]), SLOTS + count);
     leaf[COUNT] += next[COUNT];

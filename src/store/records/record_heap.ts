@@ -12,6 +12,7 @@
 import { assert } from "../../base/assert.ts";
 import { copyRange } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
+import { HEAP_PAGE_SIZE_BYTES_MIN, HEAP_SPARE_PAGES_MAX } from "../../base/limits.ts";
 import {
   aligned,
   checkKeyLength,
@@ -27,8 +28,6 @@ export type RecordAddress = number;
 
 const PLACE_BITS = 17;
 const PAGE_SIZE_BYTES_MAX = RECORD_ALIGNMENT << PLACE_BITS;
-/** Minimum page size, with which a small partition starts. */
-const PAGE_SIZE_BYTES_MIN = 16 * 1024;
 /** Ratio of the heap's size to the size of a new page, within the minimum and maximum page size. */
 const PAGE_SHARE = 8;
 /** Size above which a record gets a dedicated page, so that shared pages are at least half full. */
@@ -37,9 +36,7 @@ export const PAGES_MAX = 1 << (32 - PLACE_BITS);
 
 const NO_PAGE = new RecordPage(0);
 
-/** Maximum number of pages pooled for reuse. The pool absorbs bursts of freeing and allocating. */
-const SPARE_PAGES_MAX = 8;
-const SPARE_BYTES_MAX = SPARE_PAGES_MAX * PAGE_SIZE_BYTES_MAX;
+const SPARE_BYTES_MAX = HEAP_SPARE_PAGES_MAX * PAGE_SIZE_BYTES_MAX;
 
 /** One of the two open pages: for new writes in log order, or for relocated and loaded records. */
 export type Stream = "changes" | "moved";
@@ -116,7 +113,7 @@ export class RecordHeap {
     let spareBytes = this.#spare.reduce((sum, page) => sum + page.bytes.length, 0);
     for (const page of this.#resting) {
       spareBytes += page.bytes.length;
-      const hasRoom = this.#spare.length < SPARE_PAGES_MAX && spareBytes <= SPARE_BYTES_MAX;
+      const hasRoom = this.#spare.length < HEAP_SPARE_PAGES_MAX && spareBytes <= SPARE_BYTES_MAX;
       if (hasRoom && !this.#isCloned(page)) this.#spare.push(page);
     }
     this.#resting = [];
@@ -183,7 +180,9 @@ export class RecordHeap {
     } else if (page.used + size > page.bytes.length) {
       const full = number;
       const share = 2 ** Math.ceil(Math.log2(Math.max(this.#heldBytes / PAGE_SHARE, size)));
-      number = this.#begin(Math.min(PAGE_SIZE_BYTES_MAX, Math.max(PAGE_SIZE_BYTES_MIN, share)));
+      number = this.#begin(
+        Math.min(PAGE_SIZE_BYTES_MAX, Math.max(HEAP_PAGE_SIZE_BYTES_MIN, share)),
+      );
       this.#open[stream] = number;
       page = this.#pages[number];
       if (full !== 0) this.#releaseUnneeded(full);

@@ -18,7 +18,7 @@
 import { latin1FromRange } from "../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../base/codec.ts";
 import type { Revision } from "../../base/ids.ts";
-import { KEY_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { KEY_SIZE_BYTES_MAX, RECORD_KEPT_AS_BYTES_MIN } from "../../base/limits.ts";
 import { getInternedType } from "../entries/content_types.ts";
 import type { Key, PartitionTimeMs, RecordView } from "../types.ts";
 import {
@@ -326,16 +326,13 @@ export class ReceivedRecord implements RecordView {
   }
 }
 
-/** Size from which a value stays in bytes. A string costs a few ms per 500 KB to send to a peer. */
-const KEPT_AS_BYTES_MIN = 4096;
-
 /** Returns a copy of a record with `value`, so that the caller may reuse the value's buffer. */
 export function copyRecord(
   record: Omit<RecordView, "value">,
   value: CommandValue | CollectionMarker,
 ): RecordView {
   const { key, contentType, revision, createRevision, expiresAtMs } = record;
-  if (isCollectionMarker(value) || commandValueLength(value) < KEPT_AS_BYTES_MIN) {
+  if (isCollectionMarker(value) || commandValueLength(value) < RECORD_KEPT_AS_BYTES_MIN) {
     const kept = isCollectionMarker(value) ? value : toStoredValue(value);
     return { key, value: kept, contentType, revision, createRevision, expiresAtMs };
   }

@@ -1,7 +1,7 @@
 // Handler builders and argument parsers that the collection commands share: reads, writes, scans
 // and random sampling.
 
-import { REDIS_ITEMS_READ_MAX } from "../../../base/limits.ts";
+import { REDIS_ITEMS_READ_MAX, REDIS_SAMPLE_MAX } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { compileMatcher } from "../../glob.ts";
@@ -228,8 +228,8 @@ export function sample<T>(
     return members.slice(place, place + 1)[0];
   };
   if (count < 0) {
-    if (-count > SAMPLE_MAX) {
-      throw new CommandError(`ERR value is out of range: the limit is ${SAMPLE_MAX} members`);
+    if (-count > REDIS_SAMPLE_MAX) {
+      throw new CommandError(`ERR value is out of range: the limit is ${REDIS_SAMPLE_MAX} members`);
     }
     spend(-count * Cost.element);
     // With more draws than members, each member is read once and then shared.
@@ -278,9 +278,6 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
     })(call);
   };
 }
-
-/** Maximum number of draws with repetition. */
-const SAMPLE_MAX = 1_000_000;
 
 type Common = Pick<Command, "group" | "keys" | "since">;
 type Entry =

@@ -1,6 +1,6 @@
 // List commands (LPUSH, LPOP, LRANGE, LMOVE and others). The blocking forms are in `blocking.ts`.
 
-import { REDIS_ITEMS_COMPARED_MAX } from "../../../base/limits.ts";
+import { REDIS_ITEMS_COMPARED_MAX, REDIS_LIST_PIECE_LENGTH } from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, OK, type Reply } from "../../../redis_data/resp/reply.ts";
@@ -26,8 +26,6 @@ import { Cost, spend } from "../../../redis_data/budget.ts";
 
 export type End = "left" | "right";
 
-const PIECE_LENGTH = 1_000;
-
 export function parseEnd(word: string): End {
   const end = word.toLowerCase();
   if (end === "left" || end === "right") return end;
@@ -38,8 +36,8 @@ type List = CollectionKinds["list"];
 
 function push(list: List, end: End, members: readonly string[]): void {
   // Push in chunks, because JavaScript limits the number of arguments of a call.
-  for (let at = 0; at < members.length; at += PIECE_LENGTH) {
-    const piece = members.slice(at, at + PIECE_LENGTH);
+  for (let at = 0; at < members.length; at += REDIS_LIST_PIECE_LENGTH) {
+    const piece = members.slice(at, at + REDIS_LIST_PIECE_LENGTH);
     if (end === "left" && Array.isArray(list)) spend(list.length * Cost.copiedByte);
     if (end === "right") list.splice(list.length, 0, ...piece);
     else list.splice(0, 0, ...piece.reverse());
@@ -73,13 +71,13 @@ function searchArray(list: readonly string[], member: string, from: number, to: 
  */
 function* search(list: List, member: string, from: End, most = Infinity): Generator<number> {
   const { length } = list;
-  for (let done = 0; done < Math.min(length, most); done += PIECE_LENGTH) {
+  for (let done = 0; done < Math.min(length, most); done += REDIS_LIST_PIECE_LENGTH) {
     if (done >= REDIS_ITEMS_COMPARED_MAX) {
       throw new CommandError(
         `ERR a command may search at most ${REDIS_ITEMS_COMPARED_MAX} members of a list`,
       );
     }
-    const end = Math.min(length, most, done + PIECE_LENGTH);
+    const end = Math.min(length, most, done + REDIS_LIST_PIECE_LENGTH);
     const [start, stop] = from === "left" ? [done, end] : [length - end, length - done];
     const found = Array.isArray(list)
       ? searchArray(list, member, start, stop)

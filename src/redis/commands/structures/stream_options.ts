@@ -1,5 +1,6 @@
 // Option parser for XADD and XTRIM: the trimming strategy and the ID of a new entry.
 
+import { REDIS_STREAM_PIECES_MAX, REDIS_STREAM_TRIMMED_MAX } from "../../../base/limits.ts";
 import { syntaxError } from "../../errors.ts";
 import type { Stream, Trimming } from "../../../redis_data/stream.ts";
 import { compareIds, millisecondsOf, type StreamId } from "../../../redis_data/stream_id.ts";
@@ -7,13 +8,6 @@ import { parseInteger } from "../arguments.ts";
 import type { Call } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { parseId } from "./stream_arguments.ts";
-
-/**
- * Default LIMIT of approximate trimming: this many radix-tree nodes, and at most `TRIMMED_MAX`
- * entries.
- */
-const PIECES_MAX = 100;
-const TRIMMED_MAX = 1_000_000;
 
 /** Requested ID of a new entry: explicit, `ms-*` or `*`. */
 type NewId = StreamId | { readonly milliseconds: string } | "*";
@@ -99,6 +93,7 @@ export function parseStreamOptions({ words, context }: Call, isAdding: boolean):
     throw new CommandError("ERR syntax error, LIMIT cannot be used without the special ~ option");
   }
   const pieceLength = context.encodings.streamPieceLength;
-  const countMax = limit ?? Math.min(PIECES_MAX * pieceLength, TRIMMED_MAX);
+  const countMax = limit ??
+    Math.min(REDIS_STREAM_PIECES_MAX * pieceLength, REDIS_STREAM_TRIMMED_MAX);
   return { ...others, trimming: { keeps, pieceLength, countMax: countMax || Infinity } };
 }

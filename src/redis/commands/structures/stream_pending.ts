@@ -17,7 +17,7 @@ import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY } from "./command_builders.ts";
 import { entryReply, parseId, rangeEnd, rangeStart, requireGroup } from "./stream_arguments.ts";
-import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
+import { REDIS_DELIVERIES_MAX, REDIS_PENDING_PIECE_LENGTH } from "../../../base/limits.ts";
 
 // --------------------------------------------------------------------------------------------- XPENDING
 
@@ -34,15 +34,17 @@ function summarizePending(group: ConsumerGroup): Reply {
   ];
 }
 
-const PIECE_LENGTH = 1_000;
-
 function* pendingBetween(
   { pending }: ConsumerGroup,
   first: StreamId,
   last: StreamId,
 ): Generator<Pending> {
-  for (let at = countBefore(pending, first); at < pending.length; at += PIECE_LENGTH) {
-    for (const one of pending.slice(at, at + PIECE_LENGTH)) {
+  for (
+    let at = countBefore(pending, first);
+    at < pending.length;
+    at += REDIS_PENDING_PIECE_LENGTH
+  ) {
+    for (const one of pending.slice(at, at + REDIS_PENDING_PIECE_LENGTH)) {
       if (compareIds(one.id, last) > 0) return;
       yield one;
     }

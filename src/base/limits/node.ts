@@ -1,0 +1,193 @@
+// Limits of a node: memory, disk, requests in flight, routing and the partition map.
+
+import { KiB, MiB } from "./units.ts";
+
+/**
+ * Default size from which values are compressed (`--compression-threshold`). For smaller values the
+ * codec calls cost more than they save.
+ */
+export const COMPRESSION_THRESHOLD_BYTES = 16 * KiB;
+/**
+ * Size of the chunks in which a multi-get response is sent between nodes. One chunk occupies a link
+ * for a few ms.
+ */
+export const READ_MANY_PIECE_BYTES = 1 * MiB;
+/**
+ * Maximum number of multi-get responses that a node holds for peers to fetch in chunks. Beyond it,
+ * the read fails with 503 `overloaded`.
+ */
+export const TOGETHER_HELD_MAX = 16;
+/**
+ * Time for which a node holds a multi-get response after it sent a chunk. The response is then
+ * discarded.
+ */
+export const TOGETHER_HOLD_MS = 5_000;
+/** Size at which a batch of broadcast messages is sent to the other nodes without further delay. */
+export const BROADCAST_SIZE_BYTES_MAX = 256 * KiB;
+/**
+ * Maximum size of the broadcast messages that one peer has not acknowledged. Further messages to
+ * that peer are dropped.
+ */
+export const BROADCAST_IN_FLIGHT_BYTES_MAX = 4 * MiB;
+/**
+ * Highest `maxStaleness` that a read may specify. A higher value is rejected with
+ * `invalid-parameter`.
+ */
+export const STALENESS_MS_MAX = 3_600_000;
+/** Lowest allowed setting of `--memory-max`. An empty node uses less than this. */
+export const MEMORY_MAX_BYTES_MIN = 128 * MiB;
+/**
+ * Fraction of the machine's memory that a node may use if `--memory-max` is not set. The rest is
+ * left to the operating system.
+ */
+export const MEMORY_SHARE_DEFAULT = 0.7;
+/**
+ * Tolerated ratio of resident memory to memory in use, because allocators retain some freed memory.
+ * Resident memory beyond this ratio counts as used.
+ */
+export const MEMORY_RESIDENT_RATIO_MAX = 1.25;
+/**
+ * Amount of freed memory that the allocator must retain before it is returned to the operating
+ * system. Less is not worth blocking the event loop.
+ */
+export const MEMORY_UNUSED_BYTES_MIN = 32 * MiB;
+/** Fraction of the memory limit at which a node starts to free memory and reports a warning. */
+export const MEMORY_SHORT_SHARE = 0.9;
+/**
+ * Fraction of the memory limit below which a full node accepts writes again. The hysteresis
+ * prevents flapping.
+ */
+export const MEMORY_RESUME_SHARE = 0.95;
+/**
+ * Memory that each replica needs even when empty, in addition to `MEMORY_MAX_BYTES_MIN`. A node
+ * whose limit is too low for its replicas logs a warning.
+ */
+export const MEMORY_REPLICA_BYTES_MIN = 128 * KiB;
+/**
+ * Fraction of a partition's record pages that may be in use. The rest is reserved for deletes and
+ * compaction. Beyond it, writes that store values are rejected with 503 `memory-full`.
+ */
+export const PARTITION_FILL_MAX = 0.9;
+/**
+ * Maximum number of requests in flight on one node. Further requests are rejected with 503
+ * `overloaded` before they have any effect.
+ */
+export const REQUESTS_IN_FLIGHT_MAX = 20_000;
+/** Total size of the pages that one scan buffers, divided among its partitions. */
+export const SCAN_PAGES_SIZE_BYTES_MAX = 4 * MiB;
+/**
+ * Maximum size of one partition's scan page, whatever its share. The page ends with the record that
+ * reaches it.
+ */
+export const SCAN_PAGE_SIZE_BYTES_MAX = 512 * KiB;
+/** Minimum size limit of one partition's scan page, however many partitions share the scan. */
+export const SCAN_PAGE_SIZE_BYTES_MIN = 16 * KiB;
+/**
+ * Maximum number of partition clones that a node pins for backups. Each clone retains the data that
+ * was overwritten after it was taken. At the limit, a stalled clone is released or the request is
+ * rejected.
+ */
+export const PARTITION_COPIES_MAX = 4;
+/**
+ * Maximum size of the overwritten data that all backup clones on a node retain. Beyond it, the
+ * largest clone is released.
+ */
+export const PARTITION_COPIES_OUTLIVED_BYTES_MAX = 512 * MiB;
+/**
+ * Maximum time for which the write barrier of a consistent cut pauses a partition's writes, however
+ * slow disks and links are. The barrier is then lowered.
+ */
+export const WRITE_BARRIER_MS_MAX = 400;
+/**
+ * Maximum number of pinned views that a node keeps for snapshot scans. A new view evicts a released
+ * view, or is rejected with 503 if all are in use.
+ */
+export const PINNED_VIEWS_MAX = 16;
+/**
+ * Maximum number of pinned views per bearer token, so that one token cannot use up the node's
+ * limit. A new view evicts a released view of that token, or is rejected with 503.
+ */
+export const MOMENTS_PER_TOKEN_MAX = 8;
+/**
+ * Maximum size of the overwritten data that all pinned views on a node retain. Beyond it, the
+ * largest view is dropped.
+ */
+export const PINNED_VIEWS_RETAINED_BYTES_MAX = 256 * MiB;
+/**
+ * Maximum memory for large responses in flight on a node. One client may use half of it. At the
+ * limit, further large responses wait.
+ */
+export const ANSWERS_SIZE_BYTES_MAX = 256 * MiB;
+/** Maximum fraction of the node's memory limit that large responses in flight may use. */
+export const ANSWERS_MEMORY_SHARE = 0.25;
+/**
+ * Maximum number of large responses that wait for memory. Beyond it, the request fails with 503
+ * `overloaded`.
+ */
+export const ANSWERS_WAITING_MAX = 1_000;
+/** Time after which a response is aborted if its client reads nothing. */
+export const ANSWER_STALLED_MS_MAX = 30_000;
+/**
+ * Time after which a response is aborted if its client reads nothing and another response needs its
+ * memory.
+ */
+export const ANSWER_YIELDS_MS = 5_000;
+/** Free disk space below which writes are rejected with 503 `disk-full`. */
+export const DISK_FREE_BYTES_MIN = 256 * MiB;
+/**
+ * Multiple of `DISK_FREE_BYTES_MIN` that must be free before writes are accepted again. The
+ * hysteresis prevents flapping with each deleted segment.
+ */
+export const DISK_ROOM_MARGIN = 1.25;
+/**
+ * Free disk space below which a node is not given leadership, because it rejects writes or soon
+ * would.
+ */
+export const LEADER_DISK_FREE_BYTES_MIN = DISK_ROOM_MARGIN * DISK_FREE_BYTES_MIN;
+/**
+ * Size above which a sample is compressed first. Most such values, images for example, are already
+ * compressed.
+ */
+export const COMPRESSION_SAMPLED_FROM_BYTES = 64 * KiB;
+/** Size of the sample that decides whether a large value is compressed. */
+export const COMPRESSION_SAMPLE_BYTES = 8 * KiB;
+/** Maximum number of partitions trimmed per pass. Each costs a log entry and a sync. */
+export const TRIMS_BEGUN_MAX = 32;
+/** Bytes of records compacted per check, which takes a few milliseconds. */
+export const IDLE_COMPACTION_STEP_BYTES = 8 * MiB;
+/** Bytes of records compacted per partition after a measurement, which takes at most 1 ms. */
+export const MEMORY_COMPACTION_STEP_BYTES = 1024 * KiB;
+/** Maximum number of concurrent outgoing snapshots. Each is also rate-limited. */
+export const SNAPSHOT_TRANSFERS_MAX = 2;
+/** Number of hashing steps per turn of the event loop, which take about 1 ms. */
+export const STATE_HASH_STEPS_AT_ONCE = 8;
+/** Number of stale entries in `#holders` that are tolerated before a cleanup. */
+export const TXN_LEFT_OVER_MAX = 1_000;
+/** Maximum number of unresolved transactions that are tracked. */
+export const TXN_SYNC_KNOWN_MAX = 1000;
+/** Maximum number of events in a node's event log. Beyond it, the oldest event is dropped. */
+export const CLUSTER_EVENTS_KEPT_MAX = 200;
+/** Maximum number of read-and-validate rounds. */
+export const OPTIMISTIC_READ_CHANGES_MAX = 3;
+/**
+ * Maximum number of confirmed probes whose index is not applied yet. A replica that lags further
+ * stops probing.
+ */
+export const STALENESS_AWAITED_MAX = 32;
+/** Maximum number of recoveries started per partition in one pass. */
+export const TXN_FINISHED_TOGETHER_MAX = 100;
+/** Maximum number of data partitions, fixed at bootstrap. Each partition is a Raft group. */
+export const PARTITIONS_MAX = 1024;
+/** Maximum number of members. It bounds the map, gossip and the meta group's learners. */
+export const MEMBERS_MAX = 256;
+/** Maximum number of meta group voters. All other members are learners. */
+export const META_VOTERS_MAX = 5;
+/** Number of retired replicas listed per partition. Older IDs are implied by `nextReplicaId`. */
+export const RETIRED_KEPT_MAX = 16;
+/**
+ * Maximum lag in entries, of any size, at which a learner may be promoted. It catches up while the
+ * change commits.
+ */
+export const CATCH_UP_LAG_ENTRIES_MAX = 16;
+/** Maximum number of learner changes per configuration entry. More changes take several entries. */
+export const MAP_CHANGES_PER_ENTRY_MAX = 16;

@@ -1,0 +1,267 @@
+// Limits of the Redis frontend.
+
+import { READ_SIZE_BYTES_MAX, TXN_SIZE_BYTES_MAX } from "./store.ts";
+import { KiB, MiB } from "./units.ts";
+
+/**
+ * Maximum number of Redis connections to one node. Further connections get
+ * `ERR max number of clients reached` and are closed.
+ */
+export const REDIS_CLIENTS_MAX = 10_000;
+/**
+ * Maximum size of one Redis request, including the memory overhead of its arguments. It fits the
+ * largest transaction. A larger request is skipped and gets an error.
+ */
+export const REDIS_REQUEST_SIZE_BYTES_MAX = 16 * MiB;
+/**
+ * Maximum number of arguments of one Redis command, which take about 40 ms to parse and route. A
+ * command with more gets an error.
+ */
+export const REDIS_WORDS_MAX = 2 ** 17;
+/**
+ * Maximum total size of the keys of one Redis command, which take about 40 ms to parse and route. A
+ * command with more gets an error.
+ */
+export const REDIS_KEYS_SIZE_BYTES_MAX = 4 * MiB;
+/**
+ * Maximum number of pub/sub patterns on one node, because each message is matched against all of
+ * them. Beyond it, `PSUBSCRIBE` gets an error.
+ */
+export const REDIS_PATTERNS_MAX = 20_000;
+/**
+ * Maximum total size of the pub/sub patterns on one node, because each message is matched against
+ * all of them. Beyond it, `PSUBSCRIBE` gets an error.
+ */
+export const REDIS_PATTERNS_SIZE_BYTES_MAX = 2 * MiB;
+/**
+ * Maximum number of prefixes that one Redis client tracks. Each prefix is compared with the others
+ * and with every changed key. Beyond it, `CLIENT TRACKING` gets an error.
+ */
+export const REDIS_TRACKED_PREFIXES_MAX = 1_000;
+/** Maximum size of an inline request, as in Redis. A larger request is a protocol error. */
+export const REDIS_INLINE_SIZE_BYTES_MAX = 64 * KiB;
+/**
+ * Minimum size of one read from a Redis connection. The read size adapts to the client's traffic.
+ */
+export const REDIS_READ_SIZE_BYTES_MIN = 4 * KiB;
+/**
+ * Maximum size of one read from a Redis connection. The read size adapts to the client's traffic.
+ */
+export const REDIS_READ_SIZE_BYTES_MAX = 256 * KiB;
+/**
+ * Maximum number of pipelined requests of one connection that execute as a batch. Further requests
+ * wait for the next batch.
+ */
+export const REDIS_PIPELINE_MAX = 1_000;
+/**
+ * Size of the unsent replies to one Redis client at which backpressure pauses its commands.
+ * Building them takes about 1 ms. A single reply may be larger.
+ */
+export const REDIS_ANSWERS_SIZE_BYTES_MAX = 1 * MiB;
+/**
+ * Maximum size of one Redis reply, and of the stored bytes that a request may copy to build it.
+ * Beyond it, the command gets an error.
+ */
+export const REDIS_REPLY_SIZE_BYTES_MAX = READ_SIZE_BYTES_MAX;
+/**
+ * Maximum size of the replies in one pipeline that wait for an earlier reply. Beyond it, further
+ * commands fail.
+ */
+export const REDIS_BACKLOG_SIZE_BYTES_MAX = 128 * MiB;
+/**
+ * Maximum work of one Redis command, transaction or script (`redis_data/budget.ts`): about 60 ms of
+ * CPU time, well below the election timeout. Beyond it, the request gets an error.
+ */
+export const REDIS_WORK_UNITS_MAX = 60_000_000;
+/**
+ * Maximum size of the requests and replies that all Redis connections buffer. Beyond it, the
+ * connection with the highest product of buffered bytes and stall time is closed.
+ */
+export const REDIS_HELD_SIZE_BYTES_MAX = 256 * MiB;
+/**
+ * Time after which a Redis client is disconnected if it reads none of its replies, or has not
+ * finished sending a large request.
+ */
+export const REDIS_STALLED_MS_MAX = 30_000;
+/** Interval between checks for stalled Redis clients. */
+export const REDIS_SWEEP_INTERVAL_MS = 5_000;
+/**
+ * Maximum size of the unread push messages for one Redis client. Beyond it, the connection is
+ * closed.
+ */
+export const REDIS_PUSHED_SIZE_BYTES_MAX = 8 * MiB;
+/**
+ * Size of the values at which a batch of Redis commands from many connections is closed. Further
+ * commands go into the next log entry.
+ */
+export const REDIS_BATCH_SIZE_BYTES_MAX = 1 * MiB;
+/**
+ * Maximum number of commands queued for `EXEC`, which executes them in one step of about 50 ms.
+ * Further commands get an error.
+ */
+export const REDIS_QUEUED_MAX = 10_000;
+/**
+ * Maximum size of the commands queued for `EXEC`, which must fit in one transaction. Further
+ * commands get an error.
+ */
+export const REDIS_QUEUED_SIZE_BYTES_MAX = TXN_SIZE_BYTES_MAX;
+/**
+ * Maximum number of attempts of an optimistically executed Redis command whose read set keeps
+ * changing. The command then gets an error.
+ */
+export const REDIS_CONFLICTS_MAX = 100;
+/**
+ * Maximum number of members of a large collection that one Redis command reads, which takes about
+ * 20 ms of the event loop. Beyond it, the command gets an error (invariant:
+ * bounded-collection-access).
+ */
+export const REDIS_ITEMS_READ_MAX = 100_000;
+/**
+ * Maximum number of entries that one `XREADGROUP` delivers; one `XAUTOCLAIM` claims half as many.
+ * Each entry takes two edits of the pending lists. At the limit, the command returns fewer entries
+ * than `COUNT`, and the next call continues.
+ */
+export const REDIS_DELIVERIES_MAX = 5_000;
+/**
+ * Maximum number of list elements that one Redis command compares in place while searching, which
+ * takes about 20 ms of the event loop. Beyond it, the command gets an error.
+ */
+export const REDIS_ITEMS_COMPARED_MAX = 1_000_000;
+/**
+ * Maximum number of sorted set members that one command removes from both indexes. If more are
+ * removed, the member index is garbage collected in steps of this many items, which take 1 to 2 ms
+ * each (invariant: sorted-set-indexes).
+ */
+export const REDIS_ITEMS_CHANGED_MAX = 1_000;
+/**
+ * Maximum size of the Redis commands that a node without a replica forwards to the leader, and of
+ * their reply. Each must fit in one peer frame. Beyond it, the command gets an error.
+ */
+export const REDIS_FORWARDED_SIZE_BYTES_MAX = 12 * MiB;
+/**
+ * Default maximum size of an inline hash, list, set, sorted set or stream, which is rewritten
+ * completely on every change. Beyond it, the value becomes a large collection.
+ */
+export const REDIS_DOCUMENT_SIZE_BYTES_MAX = 16 * KiB;
+/**
+ * Stored size of the inline collections that a node caches in decoded form, which takes about 20
+ * MiB of memory. Beyond it, the oldest are evicted.
+ */
+export const REDIS_KEPT_SIZE_BYTES_MAX = 4 * MiB;
+/**
+ * Maximum time for the speculative execution of one batch of Redis commands. The remaining commands
+ * go into the next batch (invariant: bounded-speculation). A lower limit would be wasteful: each
+ * batch costs every replica an entry and an fsync, and a script takes a few ms on a node that has
+ * just started.
+ */
+export const REDIS_TRY_MS_MAX = 20;
+/**
+ * Maximum number of subcommands in one `BITFIELD`, each of which takes a few microseconds. A
+ * command with more gets an error.
+ */
+export const REDIS_BITFIELD_OPERATIONS_MAX = 10_000;
+/**
+ * Maximum work of one `BITOP`: the number of source keys times the size of the largest. Beyond it,
+ * the command gets an error.
+ */
+export const REDIS_BITOP_SIZE_BYTES_MAX = 32 * MiB;
+/**
+ * Maximum memory of the Lua interpreter, which all scripts on a node share. A script that needs
+ * more fails.
+ */
+export const REDIS_SCRIPT_MEMORY_BYTES_MAX = 64 * MiB;
+/**
+ * Maximum CPU time of one script, or of all scripts in one transaction. A script blocks the event
+ * loop, so the limit plus a heartbeat interval (100 ms) must stay below the shortest election
+ * timeout (500 ms). A script that exceeds it fails and changes nothing.
+ */
+export const REDIS_SCRIPT_MS_MAX = 250;
+/**
+ * Total time of the scripts in one event loop turn after which the next script waits for
+ * `REDIS_SCRIPT_PAUSE_MS`.
+ */
+export const REDIS_SCRIPTS_TURN_MS_MAX = 50;
+/**
+ * Pause after scripts have used up their time in an event loop turn. It is long enough for a round
+ * of heartbeats within a data center.
+ */
+export const REDIS_SCRIPT_PAUSE_MS = 20;
+/** Maximum number of scripts that a node caches for `EVALSHA`. Beyond it, scripts are evicted. */
+export const REDIS_SCRIPTS_MAX = 1_000;
+/**
+ * Maximum total size of the scripts that a node caches for `EVALSHA`. Beyond it, scripts are
+ * evicted.
+ */
+export const REDIS_SCRIPTS_SIZE_BYTES_MAX = 16 * MiB;
+/**
+ * Maximum number of keys that one blocking command waits for, because each key starts a watch. A
+ * command with more gets an error.
+ */
+export const REDIS_BLOCKING_KEYS_MAX = 1_000;
+/**
+ * Maximum number of `SCAN` cursors on a node. Beyond it, the bearer token with the most cursors
+ * loses its oldest.
+ */
+export const REDIS_CURSORS_MAX = 10_000;
+/**
+ * Maximum number of keys that a node tracks for client-side caching, at about 300 bytes each.
+ * Beyond it, the oldest keys are invalidated.
+ */
+export const REDIS_TRACKED_KEYS_MAX = 200_000;
+/** Maximum number of keys that one `SCAN` examines. A higher `COUNT` is reduced to the limit. */
+export const REDIS_SCAN_COUNT_MAX = 100_000;
+/**
+ * Maximum size of a glob pattern, which takes a few ms to compile. A longer pattern gets an error.
+ */
+export const REDIS_PATTERN_SIZE_BYTES_MAX = 256 * KiB;
+/** Size at which a page of keys that `SCAN` or `KEYS` reads from a partition ends. */
+export const REDIS_SCAN_PAGE_SIZE_BYTES = 256 * KiB;
+/** Minimum number of keys that a `SCAN` with a pattern examines, whatever its `COUNT`. */
+export const REDIS_SCAN_EXAMINED_KEYS_MIN = 1000;
+/** Maximum table size, which is the product of the lengths. */
+export const REDIS_LCS_CELLS_MAX = 16 * 1024 ** 2;
+/** Maximum number of draws with repetition. */
+export const REDIS_SAMPLE_MAX = 1_000_000;
+/** Number of list elements that are passed in one function call, which bounds stack usage. */
+export const REDIS_LIST_PIECE_LENGTH = 1_000;
+/** Default `LIMIT` of approximate trimming, in radix-tree nodes, as in Redis. */
+export const REDIS_STREAM_PIECES_MAX = 100;
+/** Upper bound of the default `LIMIT` of approximate trimming, in entries, as in Redis. */
+export const REDIS_STREAM_TRIMMED_MAX = 1_000_000;
+/** Number of pending entries of a consumer group that are processed in one step. */
+export const REDIS_PENDING_PIECE_LENGTH = 1_000;
+/** Each round reads all known keys again, so their number bounds the work of one request. */
+export const REDIS_READ_ROUNDS_MAX = 1000;
+/** Maximum batches in flight per queue: one can replicate while the next is proposed. */
+export const REDIS_BATCHES_IN_FLIGHT_MAX = 2;
+/** Number of operations of one command that are routed between two checks of the time slice. */
+export const REDIS_ROUTED_PER_STEP = 4096;
+/** Size of one read from a connection whose command is blocked. */
+export const REDIS_READ_AHEAD_CHUNK_BYTES = 4 * KiB;
+/**
+ * Maximum input that is buffered while a command is blocked. Then reading pauses until the command
+ * finishes.
+ */
+export const REDIS_READ_AHEAD_HELD_BYTES_MAX = 64 * KiB;
+/** Size below which a value is written in full, because the saving would be negligible. */
+export const REDIS_SUFFIX_LENGTH_MIN = 2048;
+/** Number of bytes that are compared at once to find the unchanged prefix of a value. */
+export const REDIS_SUFFIX_CHUNK_LENGTH = 1024;
+/** Size at which a page of a scan that counts keys ends. */
+export const REDIS_COUNT_PAGE_SIZE_BYTES = 256 * KiB;
+/** Number of cached compiled scripts above which the interpreter is recreated. */
+export const REDIS_LUA_FUNCTIONS_MAX = 1000;
+/**
+ * Memory size above which the interpreter is recreated, because WebAssembly memory never shrinks.
+ */
+export const REDIS_LUA_KEPT_SIZE_BYTES = 32 * MiB;
+/** Maximum number of channels whose remote subscriber count is cached. */
+export const REDIS_REMOTE_COUNTS_MAX = 10_000;
+/** Number of items from which decoding whole pages is faster than decoding each item. */
+export const REDIS_BULK_READ_COUNT_MIN = 64;
+/** Size of the reused buffer in which short replies are encoded. */
+export const REDIS_REPLY_SHORT_PIECE_SIZE_BYTES = 4 * KiB;
+/** The size of a piece that is encoded and written in about a millisecond. */
+export const REDIS_REPLY_PIECE_SIZE_BYTES = 128 * KiB;
+/** The length from which a string is kept apart, because joining it with others would copy it. */
+export const REDIS_REPLY_LONG_LENGTH = 16 * 1024;

@@ -1,0 +1,130 @@
+// Limits of Raft, the log, snapshots, the peer transport and gossip.
+
+import { KiB, MiB } from "./units.ts";
+
+/**
+ * Maximum replication factor. More than seven voters slow down every write for no practical gain. A
+ * higher factor is rejected.
+ */
+export const REPLICATION_MAX = 7;
+/**
+ * Maximum size of the entries in one AppendEntries message. A single larger entry is sent alone.
+ */
+export const APPEND_SIZE_BYTES_MAX = 1 * MiB;
+/**
+ * Maximum number of AppendEntries messages in flight to one follower. At the limit, replication to
+ * that follower pauses.
+ */
+export const APPEND_INFLIGHT_MAX = 64;
+/**
+ * Maximum size of the entries in flight to one follower. At the limit, replication to that follower
+ * pauses.
+ */
+export const APPEND_INFLIGHT_BYTES_MAX = 16 * MiB;
+/** Maximum size of a leader's uncommitted entries. Beyond it, proposals are rejected with 503. */
+export const UNCOMMITTED_SIZE_BYTES_MAX = 64 * MiB;
+/**
+ * Maximum size of the committed entries that are applied in one step, so that a long catch-up does
+ * not stall the event loop.
+ */
+export const COMMITTED_SIZE_PER_READY_BYTES_MAX = 4 * MiB;
+/**
+ * Maximum size of a frame on a peer link. It must fit an AppendEntries message with the largest
+ * entry. A larger message is not sent.
+ */
+export const PEER_FRAME_SIZE_BYTES_MAX = 16 * MiB;
+/**
+ * Maximum size of the send queue for one peer. Beyond it, Raft messages are dropped and other
+ * requests are rejected.
+ */
+export const PEER_QUEUE_BYTES_MAX = 32 * MiB;
+/** Size of the snapshot chunk in one peer frame. */
+export const SNAPSHOT_CHUNK_BYTES = 256 * KiB;
+/** Size up to which a WAL segment is preallocated. */
+export const WAL_SEGMENT_SIZE_BYTES = 64 * MiB;
+/**
+ * Total WAL size at which the groups that pin the oldest segments must take a snapshot, whatever it
+ * costs.
+ */
+export const LOG_SIZE_BYTES_MAX = 4 * WAL_SEGMENT_SIZE_BYTES;
+/** Maximum size of one group commit in the WAL. Further records wait for the next batch. */
+export const WAL_BATCH_SIZE_BYTES_MAX = 32 * MiB;
+/**
+ * Maximum size of the encoded commands that one group has queued for proposal. Beyond it, writes
+ * are rejected with 503.
+ */
+export const PROPOSAL_QUEUE_BYTES_MAX = 32 * MiB;
+/**
+ * Default log growth after which a group takes its next snapshot (`--snapshot-log-bytes`): about
+ * one second of replay. If the previous snapshot is larger, its size applies instead, so that
+ * replay takes about as long as loading the snapshot.
+ */
+export const SNAPSHOT_LOG_BYTES = 64 * MiB;
+/**
+ * Size of the in-memory log cache for slightly lagging followers, divided among all groups of a
+ * node.
+ */
+export const LOG_WINDOW_BYTES_MAX = 16 * MiB;
+/**
+ * Minimum size of one group's log cache, however many groups there are, so that a follower that
+ * lags briefly needs no snapshot.
+ */
+export const LOG_WINDOW_BYTES_MIN = 512 * KiB;
+/** Minimum size of one group's log cache under memory pressure. */
+export const LOG_WINDOW_BYTES_SHORT = 64 * KiB;
+/**
+ * Multiple of its share of the log cache that a group may retain while it sends a snapshot to a
+ * follower. If a single group is written at 12 MB/s (about 40,000 small writes per second), the
+ * transfer has 20 seconds.
+ */
+export const LOG_HELPING_WINDOWS_MAX = 16;
+/** Number of independent confirmations that reduce the timeout to its minimum. */
+export const GOSSIP_CONFIRMATIONS_MAX = 3;
+/** Maximum number of updates per message, excluding the sender's. Keeps messages under 3 KiB. */
+export const GOSSIP_UPDATES_PER_MESSAGE_MAX = 20;
+/** Maximum local health multiplier, in additional protocol periods (Lifeguard §IV-A). */
+export const GOSSIP_HEALTH_MULTIPLIER_MAX = 7;
+/**
+ * Maximum number of monitored nodes. It bounds memory and is far above the supported cluster size.
+ */
+export const GOSSIP_MEMBERS_MAX = 1000;
+/** Default for `maxPendingReads`. A read takes a few dozen bytes, and the node batches reads. */
+export const PENDING_READS_MAX_DEFAULT = 4096;
+/** Minimum size of one read from a snapshot file. */
+export const SNAPSHOT_READ_WINDOW_BYTES = 1024 * KiB;
+/** Buffered size that triggers a write. */
+export const SNAPSHOT_WRITE_BYTES = 1024 * KiB;
+/** Bytes written between syncs. Small syncs avoid delaying WAL syncs on the same disk. */
+export const SNAPSHOT_SYNC_EVERY_BYTES = 8 * MiB;
+/** Maximum number of concurrent transfers. Further offers are rejected as `busy` and retried. */
+export const SNAPSHOTS_RECEIVING_MAX = 8;
+/** Maximum number of concurrent writes. With two, a large snapshot cannot block small ones. */
+export const SNAPSHOT_WRITES_MAX = 2;
+/** Target size of a frame of Raft messages. A larger message gets a separate frame. */
+export const RAFT_FRAME_BYTES = 128 * KiB;
+/** Maximum size of a control call's request or response. */
+export const PEER_CALL_SIZE_BYTES_MAX = 4 * MiB;
+/** Size at which a send batch is closed and the next frame starts a new batch. */
+export const PEER_SEGMENT_BYTES = 256 * KiB;
+/** Number of empty batch buffers that each link keeps for reuse. */
+export const PEER_SPARE_SEGMENTS_MAX = 2;
+/** Payload size above which a frame is read into a dedicated buffer, to avoid copying. */
+export const PEER_LARGE_PAYLOAD_BYTES = 64 * KiB;
+/** Maximum number of tracked host and code pairs. The oldest is evicted first. */
+export const PEER_REJECTIONS_REMEMBERED_MAX = 64;
+/** Maximum capacity retained by `clear`. A larger buffer is released. */
+export const WAL_BUFFER_KEPT_BYTES_MAX = 4 * MiB;
+/**
+ * Size of the first segment after startup. It is small so that zero-filling does not delay startup.
+ */
+export const WAL_START_SEGMENT_BYTES = 4 * MiB;
+/**
+ * Size of each zero-fill write. Slices are synced individually and separated by pauses, because
+ * they compete with batches for CPU and disk. Writing 1 MiB every 20 ms used a tenth of the machine
+ * and blocked the event loop for up to 5 ms per slice.
+ */
+export const WAL_PREALLOCATION_SLICE_BYTES = 256 * KiB;
+/** Maximum size of one read from a segment, unless a frame is larger. */
+export const WAL_READ_WINDOW_BYTES = 1024 * KiB;
+/** Initial window size. It is small because often only a segment's first batch is read. */
+export const WAL_READ_FIRST_WINDOW_BYTES = 16 * KiB;

@@ -1,0 +1,4 @@
+// Units of size.
+
+export const KiB = 1024;
+export const MiB = 1024 * KiB;

@@ -519,3 +519,22 @@ Deno.test("verify reports the same content and state hashes as the cluster", asy
   const { partitions } = await response.json();
   assertEquals(first.stateHash, partitions[0].hash);
 });
+
+Deno.test("backup prints the content hash that a restore of its changes prints", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await using target = new LoopbackCluster("target");
+  const file = folder.file("a.kvb");
+  await put(source, "a", "1");
+  let interrupt = () => {};
+  const backup = await runCommand(["backup", file, "--follow", "-o", "json", "-e", source.url], {
+    onStart: (send) => interrupt = () => send("SIGINT"),
+    onNote: (text) => {
+      if (!text.includes("recording changes")) return;
+      put(source, "a", "2").then(() => recorded(file, 1)).finally(interrupt);
+    },
+  });
+  const restore = await runCommand(["restore", file, "-o", "json", "-e", target.url]);
+  assertEquals([backup.code, restore.code], [0, 0], backup.err + restore.err);
+  assertEquals(JSON.parse(backup.out).content, JSON.parse(restore.out).content);
+});

@@ -30,6 +30,7 @@ import { Progress } from "../progress.ts";
 import { BackupWriter, fileSize, scanBackup } from "./file.ts";
 import { BackupSource, GoneError, isTransient, type SourceMap } from "./source.ts";
 import type { PartitionState } from "./state.ts";
+import { computeContent, openTargetState } from "./target_state.ts";
 
 export interface BackupOptions {
   readonly resume?: boolean;
@@ -110,12 +111,16 @@ function begin(writer: BackupWriter, map: SourceMap): void {
 function report(context: Context, path: string, { state, sizeBytes }: BackupWriter): void {
   const { trailer } = state;
   if (trailer === undefined) return;
+  const changes = [...state.partitions.values()].reduce((sum, one) => sum + one.changes, 0);
+  // The trailer covers the dumps only. Report what a restore yields, which takes a scan of the file.
+  const content = changes === 0 && trailer.content.expiring.count === 0
+    ? trailer.content
+    : computeContent(openTargetState(path, { kind: "end" }, false));
   if (context.form() === "json") {
-    const { partitions, content, sha256 } = trailer;
+    const { partitions, sha256 } = trailer;
     return context.printJson({ file: path, sizeBytes, partitions, content, sha256 });
   }
-  const { lasting, expiring } = trailer.content;
-  const changes = [...state.partitions.values()].reduce((sum, one) => sum + one.changes, 0);
+  const { lasting, expiring } = content;
   context.print(
     `${path}: ${
       formatCount(lasting.count + expiring.count)

@@ -84,13 +84,6 @@ export async function restore(
   if (isExact) await checkContent(context, source, content);
   removeState(stateFile);
   report(context, content, isExact);
-  const copied = wanted.state.trailer?.content.lasting.hash;
-  if (copied !== undefined && copied !== content.lasting.hash) {
-    context.note(
-      `kv: the content hash that kv backup printed, ${copied}, is from before the changes that ` +
-        "it recorded, which were restored too",
-    );
-  }
 }
 
 interface RestoreInput {

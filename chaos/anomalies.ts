@@ -18,10 +18,35 @@ export interface AnomalySummary {
 
 const UNNAMED = "consistency violation";
 
+/** Time after a delay fault within which delayed messages have arrived. */
+const DRAIN_MS = 1000;
+
+function isDelay({ kind }: Fault): boolean {
+  return kind === "slow" || kind === "lag" || kind === "stall";
+}
+
+/**
+ * Returns whether `read` missed `write` while messages were being delayed, and no other fault
+ * occurred. Such a write is late rather than lost, even if it was overwritten before it arrived.
+ */
+function isMerelyDelayed(
+  write: RecordedCall,
+  read: RecordedCall,
+  faults: readonly Fault[],
+): boolean {
+  const { f } = read.input as { readonly f?: string };
+  const since = faults.filter(({ atMs, untilMs }) =>
+    atMs < read.doneMs! && untilMs + DRAIN_MS > write.atMs
+  );
+  return ["get", "read", "contains"].includes(f ?? "") && since.every(isDelay) &&
+    since.some(({ untilMs }) => untilMs + DRAIN_MS > read.atMs);
+}
+
 function classify(
   { operations }: CheckResult,
   calls: readonly RecordedCall[],
   byPlace: ReadonlyMap<number, RecordedCall>,
+  faults: readonly Fault[],
 ): Violation[] {
   const locate = (operation: Operation): Operation => {
     const { node, doneMs } = byPlace.get(operation.call) ?? {};
@@ -29,11 +54,16 @@ function classify(
   };
   const failed = calls.filter(({ outcome }) => outcome?.type === "fail")
     .map(({ process, call, input }) => locate({ process, call, input }));
-  return findRegisterAnomalies(operations.map(locate), failed).map((found) => ({
-    anomaly: found.type,
-    message: found.text,
-    calls: found.operations.map(({ call }) => call),
-  }));
+  return findRegisterAnomalies(operations.map(locate), failed).map((found) => {
+    const [write, read] = found.operations.map(({ call }) => byPlace.get(call));
+    const isLate = found.type === "lost write" && write && read &&
+      isMerelyDelayed(write, read, faults);
+    return {
+      anomaly: isLate ? "stale read" : found.type,
+      message: found.text,
+      calls: found.operations.map(({ call }) => call),
+    };
+  });
 }
 
 /** Describes a counterexample that matches no known pattern. */
@@ -95,7 +125,9 @@ export function summarizeAnomalies(
   const byPlace = new Map(calls.map((call) => [call.call, call]));
   const counterexample = judgement.verdict?.counterexample;
   // The classifier assumes linearizability, which a workload without a model does not require.
-  const classified = judgement.model === undefined ? [] : classify(judgement, calls, byPlace);
+  const classified = judgement.model === undefined
+    ? []
+    : classify(judgement, calls, byPlace, faults);
   const named = new Set(classified.map(({ anomaly }) => anomaly));
   const violations = judgement.flaws.filter(({ anomaly }) => !named.has(anomaly));
   const all = [...classified, ...violations];

@@ -83,3 +83,26 @@ Deno.test("legal histories have no anomalies", () => {
   late[0] = { ...late[0]!, return: undefined };
   assertEquals(findRegisterAnomalies(late), []);
 });
+
+Deno.test("a write that gets an old revision reveals a lost write", () => {
+  assertEquals(types(put(1, { revision: 9 }), put(2, { revision: 4 })), ["lost write"]);
+  assertEquals(types(put(1, { revision: 4 }), put(2, { revision: 9 })), []);
+});
+
+Deno.test("a read of half a concurrent transaction is read skew", () => {
+  const puts = [{ kind: "put", key: "a", value: 1 }, { kind: "put", key: "b", value: 2 }];
+  const gets = [{ kind: "get", key: "a" }, { kind: "get", key: "b" }];
+  const read = (b: object) => {
+    const [write, read] = sequential([
+      [{ f: "txn", then: puts }, { succeeded: true }],
+      [{ f: "txn", then: gets }, { succeeded: true, results: [{ found: true, value: 1 }, b] }],
+    ]);
+    return findRegisterAnomalies([{ ...write!, return: 9 }, read!]).map(({ type }) => type);
+  };
+  assertEquals(read({ found: false }), ["read skew"]);
+  assertEquals(read({ found: true, value: 2 }), []);
+});
+
+Deno.test("a read of another key's value is a misdirected read", () => {
+  assertEquals(types(put(1, {}, { key: "other" }), get(1)), ["misdirected read"]);
+});

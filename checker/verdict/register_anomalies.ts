@@ -10,6 +10,8 @@ import { type Access, formatValue, listAccesses } from "./register_accesses.ts";
 
 /** The anomaly types, with the most specific first. */
 export const REGISTER_ANOMALY_TYPES = [
+  "read skew",
+  "misdirected read",
   "value never written",
   "dirty read",
   "duplicated write",
@@ -76,7 +78,7 @@ function formatRead({ label, value, operation }: Access, adjective = ""): string
   return `${label} ${result}${formatPlace(operation, "on")}`;
 }
 
-function formatSighting({ access }: Sighting): string {
+function formatAccess(access: Access): string {
   return access.kind === "write"
     ? `${access.label} was acknowledged${formatPlace(access.operation, "by")}`
     : formatRead(access);
@@ -150,8 +152,78 @@ function findLostUpdates(accesses: readonly Access[], writers: ReadonlySet<Opera
   });
 }
 
-/** Explains a read whose value no write can have supplied. */
-function explainUnwritten(read: Access, later?: Access, rejected?: Access): Finding {
+/** Finds writes whose revision is not above one that was observed before they were called. */
+function findRollbacks(accesses: readonly Access[]): Finding[] {
+  const dated = accesses.filter(({ kind, revision }) => kind !== "condition" && revision);
+  const ended = dated.toSorted((a, b) => endOf(a) - endOf(b));
+  const writes = dated.filter(({ kind }) => kind === "write")
+    .sort((a, b) => a.operation.call - b.operation.call);
+  let [highest, at]: [Access | undefined, number] = [undefined, 0];
+  return writes.flatMap(({ operation, revision, label }): Finding[] => {
+    for (; at < ended.length && endOf(ended[at]!) < operation.call; at++) {
+      if (ended[at]!.revision! > (highest?.revision ?? 0)) highest = ended[at];
+    }
+    if (highest === undefined || revision! > highest.revision!) return [];
+    return [{
+      type: "lost write",
+      text: `${formatAccess(highest)} with revision ${highest.revision}; the later ${label} got ` +
+        `revision ${revision}${formatPlace(operation, "on")}, so the store was rolled back`,
+      operations: [highest.operation, operation],
+    }];
+  });
+}
+
+/** Finds transactions that saw one write of another transaction, but missed a second one. */
+function findFracturedReads(accesses: readonly Access[]): Finding[] {
+  const nameOf = ({ key, value }: Access) => `${key} ${identify(value)}`;
+  const writes = accesses.filter(({ kind }) => kind === "write");
+  const writesOf = groupBy(writes, nameOf);
+  const writesBy = groupBy(writes, ({ operation }) => String(operation.call));
+  const reads = accesses.filter(({ kind, value }) => kind === "read" && value !== undefined);
+  const precedes = (read: Access, { operation, revision }: Access) =>
+    read.revision && revision ? read.revision < revision : (
+      writesOf.get(nameOf(read))?.every((one) => endOf(one) < operation.call) ?? read.value === null
+    );
+  return [...groupBy(reads, ({ operation }) => String(operation.call)).values()].flatMap((own) => {
+    // A set's reads are classified by element, and its writes have one key each.
+    for (const seen of own.length > 1 ? own : []) {
+      const [source, ambiguous] = seen.value === null ? [] : writesOf.get(nameOf(seen)) ?? [];
+      if (source === undefined || ambiguous !== undefined || !isKnown(source.operation)) continue;
+      for (const other of writesBy.get(String(source.operation.call))!) {
+        if (other.operation !== source.operation || other.value === null) continue;
+        const missed = own.find((read) =>
+          read.key === other.key && read.key !== seen.key && precedes(read, other)
+        );
+        if (missed === undefined) continue;
+        return [
+          {
+            type: "read skew",
+            text: `one transaction wrote ${seen.key}=${formatValue(seen.value)} and ${other.key}=` +
+              `${formatValue(other.value)}; another saw the first write, but its ` +
+              formatRead(missed, "older"),
+            operations: [source.operation, missed.operation],
+          } satisfies Finding,
+        ];
+      }
+    }
+    return [];
+  });
+}
+
+/** Explains a read whose value no write to its key can have supplied. */
+function explainUnwritten(
+  read: Access,
+  later?: Access,
+  rejected?: Access,
+  elsewhere?: readonly Access[],
+): Finding {
+  if (later === undefined && rejected === undefined && elsewhere?.length === 1) {
+    return {
+      type: "misdirected read",
+      text: `${formatRead(read)}, a value that was written only to the key ${elsewhere[0]!.key}`,
+      operations: [elsewhere[0]!.operation, read.operation],
+    };
+  }
   if (later !== undefined) {
     return {
       type: "dirty read",
@@ -179,7 +251,12 @@ function explainUnwritten(read: Access, later?: Access, rejected?: Access): Find
 /** Maximum number of writes of one value for which its reads are classified. */
 const SOURCES_MAX = 500;
 
-function classifyKey(all: readonly Access[], rejected: readonly Access[]): Finding[] {
+/** @param everyWriteOf the writes to all keys, by value */
+function classifyKey(
+  all: readonly Access[],
+  rejected: readonly Access[],
+  everyWriteOf: ReadonlyMap<string, readonly Access[]>,
+): Finding[] {
   const accesses = resolveRevisions(all);
   const byValue = groupBy(accesses, ({ value }) => identify(value));
   const writes = accesses.filter(({ kind }) => kind === "write");
@@ -225,13 +302,24 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
   const isLocal = ({ value, operation: { node } }: Access) =>
     node !== undefined &&
     !reads.slice(-3).some((read) => read.value === value && read.operation.node !== node);
-  const findings = [...findDuplicates(byValue), ...findLostUpdates(all, writers)];
+  const findings = [
+    ...findDuplicates(byValue),
+    ...findLostUpdates(all, writers),
+    ...findRollbacks(all),
+  ];
   for (const read of accesses) {
     if (read.kind === "write") continue;
     const { operation } = read;
     if (read.kind === "read" && findWrittenBy(read) === undefined) {
       const value = identify(read.value);
-      findings.push(explainUnwritten(read, writesOf.get(value)?.[0], rejectedOf.get(value)?.[0]));
+      findings.push(
+        explainUnwritten(
+          read,
+          writesOf.get(value)?.[0],
+          rejectedOf.get(value)?.[0],
+          everyWriteOf.get(value),
+        ),
+      );
     }
     if (read.kind === "condition" && findWrittenBy(read) === undefined) {
       findings.push({
@@ -250,7 +338,8 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
       const expected = read.value === null ? "to be absent" : `to be ${formatValue(read.value)}`;
       findings.push({
         type: writers.has(operation) ? "lost update" : "write skew",
-        text: `${formatSighting(newer)}; ${read.label} that required ${read.key || "the value"} ` +
+        text:
+          `${formatAccess(newer.access)}; ${read.label} that required ${read.key || "the value"} ` +
           `${expected} still succeeded${formatPlace(operation, "on")}`,
         operations,
       });
@@ -259,7 +348,7 @@ function classifyKey(all: readonly Access[], rejected: readonly Access[]): Findi
     const survived = (lastEnd.get(newer.value) ?? -Infinity) > operation.call;
     findings.push({
       type: survived || newer.access.kind !== "write" ? "stale read" : "lost write",
-      text: `${formatSighting(newer)}; ${formatRead(read, "older")}`,
+      text: `${formatAccess(newer.access)}; ${formatRead(read, "older")}`,
       operations,
       isAmbiguous: operation.call < lastCall || isLocal(read),
     });
@@ -340,10 +429,16 @@ export function findRegisterAnomalies(
       .map((access) => ({ ...access, operation: originals.get(access.operation)! })),
     ({ key }) => key,
   );
-  const findings = appends
-    ? classifyAppends(operations, failed)
-    : [...groupBy(listAccesses(operations), ({ key }) => key)]
-      .flatMap(([key, accesses]) => classifyKey(accesses, rejected.get(key) ?? []));
+  const accesses = listAccesses(operations);
+  const writesOf = groupBy(
+    accesses.filter(({ kind }) => kind === "write"),
+    ({ value }) => identify(value),
+  );
+  const findings = appends ? classifyAppends(operations, failed) : [
+    ...findFracturedReads(accesses),
+    ...[...groupBy(accesses, ({ key }) => key)]
+      .flatMap(([key, own]) => classifyKey(own, rejected.get(key) ?? [], writesOf)),
+  ];
   const hasStaleReads = findings.some(({ type }) => type === "stale read");
   const counted = { "lost write": new Set<Operation>(), "lost update": new Set<Operation>() };
   const rank = ({ type }: RegisterAnomaly) => REGISTER_ANOMALY_TYPES.indexOf(type);

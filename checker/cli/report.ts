@@ -15,6 +15,8 @@ import type { Verdict } from "../verdict/types.ts";
 
 /** Maximum number of counterexample operations printed as text. */
 const LISTED_MAX = 60;
+const COUNTER_NOTE =
+  "Only bounds were checked: a read between them passes, even if no order of the additions gives it.";
 
 export function reportText(
   file: string,
@@ -56,6 +58,7 @@ export function reportText(
     if (verdict.verdict === "linearizable") {
       lines.push(
         `  The invariants of ${model.name} hold. This model does not search for an order.`,
+        ...model.name === "counter" ? [`  ${COUNTER_NOTE}`] : [],
       );
     }
   } else if (counterexample !== undefined) {

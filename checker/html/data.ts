@@ -7,6 +7,7 @@ import {
   deterministic,
   preprocessHistory,
 } from "../models/model.ts";
+import { findIndependent } from "../search/independence.ts";
 import { formatCounts, summarizeAnomalies } from "../verdict/anomalies.ts";
 import type { PartitionVerdict, Verdict } from "../verdict/types.ts";
 
@@ -78,7 +79,8 @@ export function pageData(
     ? (verdict.partitions.length === 1 ? 0 : -1)
     : verdict.partitions.findIndex((part) => part.key === counterexample.partition);
   const partIndex = new Map(verdict.partitions.map((part, i) => [part.key, i]));
-  const partOf = history.map((operation) => partIndex.get(model.partition?.(operation) ?? 0) ?? 0);
+  const partition = model.partition ?? findIndependent(model, history);
+  const partOf = history.map((one) => partIndex.get(partition?.call(model, one) ?? 0) ?? 0);
   const anomalies = counterexample && summarizeAnomalies(model, history, counterexample, failed);
   const involved = [
     ...new Set([...counterexample?.operations ?? [], ...anomalies?.operations ?? []]),

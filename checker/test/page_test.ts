@@ -3,6 +3,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { check } from "../check.ts";
+import { appendKvWhole } from "../models/append_kv.ts";
+import { pageData } from "../html/data.ts";
 import { renderPage } from "../html/page.ts";
 import { casRegister, type Operation, set } from "../mod.ts";
 import { largeHistory } from "./large_history.ts";
@@ -111,4 +113,12 @@ Deno.test("renderPage() abbreviates the states of a large set", () => {
   const page = renderPage(history, set(), check(history, set()), { title: "large" });
   assert(page.length < 5_000_000, `${page.length} characters`);
   assertStringIncludes(page, "and 4979 more}");
+});
+
+Deno.test("the page assigns operations to inferred partitions", () => {
+  const history = ["a", "b"].map((key, i) => (
+    { process: i, call: 2 * i, return: 2 * i + 1, input: { f: "get", key }, output: "" }
+  ));
+  const { operations } = pageData(history, appendKvWhole(), check(history, appendKvWhole()), "");
+  assertEquals(operations.map(({ part }) => part).sort(), [0, 1]);
 });

@@ -40,10 +40,35 @@ function isPossible(history: readonly Transaction[], isSerial: boolean, order: s
     a.outcome === "ok" && a.end < b.call &&
     (order === "realtime" || order === "process" && a.process === b.process);
   const seen = new Set<string>();
+  // Lists only grow, so a list that is no prefix of a read still to come is a dead end. Without
+  // this cut, the search visits every order of the appends.
+  const listReads = all.map(({ outcome, steps }) =>
+    outcome !== "ok" ? [] : steps.filter(([f]) => f === "r")
+  );
+  const isDeadEnd = (states: (null | Store | true)[], store: Store) =>
+    listReads.some((reads, i) =>
+      states[i] === null && reads.some(([, key, read]) => {
+        const list = store[key as string];
+        return Array.isArray(list) &&
+          list.some((element, at) => element !== (read as Json[])?.[at]);
+      })
+    );
+  /** Returns a key's value if a transaction may still have to read it. */
+  const visible = (states: (null | Store | true)[], store: Store, key: string) =>
+    listReads.some((reads, i) => states[i] === null && reads.some((step) => step[1] === key)) &&
+    store[key];
   // A transaction is waiting (null), open with its buffered writes, or committed (true).
   const go = (states: (null | Store | true)[], store: Store): boolean => {
     if (all.every(({ outcome }, i) => outcome === "info" || states[i] === true)) return true;
-    const name = JSON.stringify([states, store.x, store.y, store.z]);
+    if (isDeadEnd(states, store)) return false;
+    const name = JSON.stringify([
+      states.map((state) =>
+        state === null || state === true
+          ? state
+          : Object.keys(state).map((key) => [key, visible(states, state, key)])
+      ),
+      ["x", "y", "z"].map((key) => visible(states, store, key)),
+    ]);
     if (seen.has(name)) return false;
     seen.add(name);
     const open = states.filter((state) => state !== null && state !== true) as Store[];

@@ -16,13 +16,14 @@ export function runNodes(
   workload: string,
   options: Partial<RunOptions> = {},
   maelstrom: Partial<MaelstromOptions> = {},
+  expectsViolation = false,
 ): Promise<RunRecord> {
   return runEnough({
     ...{ system: `maelstrom:${command}`, workload, nemeses: [], nodes: 3, concurrency: 6 },
     ...{ keys: 5, rate: 200, clients: "stick", net: "proxy", expect: [], timeLimitMs: 1500 },
     ...{ seed: 1, maelstrom: { ...DEFAULTS, ...maelstrom } },
     ...options,
-  });
+  }, expectsViolation);
 }
 
 /** A test case: workload, injected bug and expected reason. With no bug (""), the run must pass. */
@@ -46,7 +47,7 @@ export function testNodes(
       ignore,
       async fn() {
         const command = `${program} '${NODES}/${file}' ${workload} ${mistake}`;
-        const { valid, reason } = await runNodes(command, workload, options);
+        const { valid, reason } = await runNodes(command, workload, options, {}, mistake !== "");
         assertEquals(valid, mistake === "", reason);
         assertStringIncludes(reason, expected);
       },

@@ -9,14 +9,16 @@ const TIME_LIMIT_MS_MAX = 20_000;
 
 /**
  * Executes a run. If too few operations succeeded, as on a busy machine, triples the time and
- * retries.
+ * retries. With `expectsViolation` it also does so after a pass, because a bug that strikes at random
+ * can spare a short history.
  */
-export async function runEnough(options: RunOptions): Promise<RunRecord> {
+export async function runEnough(options: RunOptions, expectsViolation = false): Promise<RunRecord> {
   const out = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
   try {
     for (let { timeLimitMs } = options;; timeLimitMs *= 3) {
       const record = await run({ ...options, timeLimitMs }, { out });
-      const sawEnough = !/^coverage check failed: at least \d+ operations/.test(record.reason);
+      const sawEnough = !/^coverage check failed: at least \d+ operations/.test(record.reason) &&
+        !(expectsViolation && record.valid !== false);
       if (sawEnough || 3 * timeLimitMs > TIME_LIMIT_MS_MAX) return record;
     }
   } finally {

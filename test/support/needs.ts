@@ -15,6 +15,7 @@ const PROGRAMS = {
   faketime: { program: "faketime", apt: "faketime" },
   h2load: { program: "h2load", apt: "nghttp2-client" },
   haproxy: { program: "haproxy", apt: "haproxy" },
+  "nats-server": { program: "nats-server", apt: "nats-server" },
   nginx: { program: "nginx", apt: "nginx" },
   node: { program: "node", apt: "nodejs" },
   nft: { program: "nft", apt: "nftables" },

@@ -420,7 +420,10 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   const faults = flags.fault ?? [];
   const faultNames = faults.map(parseFaultName);
   const wanted = flags.nemesis ?? (faults.length > 0 ? faultNames.join("+") : undefined);
-  const isSeries = wanted === undefined && isForeign;
+  // Naming Pontoon without describing a run asks for the series, as it does for other systems.
+  const isOwnSeries = flags.system === "pontoon" &&
+    [flags.workload, flags["time-limit"], flags.mutant].every((flag) => flag === undefined);
+  const isSeries = wanted === undefined && (isForeign || isOwnSeries);
   const recoveryTime = flags["recovery-time"] ?? (isForeign ? RECOVERY_TIME : undefined);
   const pacing = parsePacing(flags);
   const base = {

@@ -206,6 +206,7 @@ class Run implements RunView {
       net: this.options.net === "netns" ? "netns" : proxy ? "proxy" : "none",
       faulty,
       spares,
+      redis: this.#workload.needs.includes("frontends"),
       program: this.options,
       mayKill: named.some(({ needs }) => needs.includes("processes")),
       ...(this.options.maelstrom === undefined ? {} : { maelstrom: this.options.maelstrom }),
@@ -252,6 +253,7 @@ class Run implements RunView {
       ...await describeEnvironment(),
       ...(mutant === undefined ? {} : { mutant }),
     };
+    await this.#workload.load?.();
     await system.start();
     const nemeses = this.#supportedNemeses(system);
     this.phase = "probing the API";
@@ -288,6 +290,7 @@ class Run implements RunView {
       await this.#runWorkload(system, run, nemeses);
     } finally {
       watching = false;
+      await run.close?.();
       await watched;
       await this.#bypassSearch;
     }

@@ -27,23 +27,39 @@ const TOUR: Step = {
   quietMs: BRIEF_PAUSE_MS,
 };
 
+/** Short outages allow several restarts, and a node that was down must catch up in between. */
+const RESTARTS: Step = {
+  nemeses: ["kill-all", "kill-one"],
+  schedule: "sequential",
+  timeLimitMs: 7500,
+  faultMs: [100, 500],
+  quietMs: [1000, 1400],
+};
+
 const DEEP_STEPS: readonly Step[] = [
   { nemeses: ["lag"], timeLimitMs: 6000, faultMs: [6000, 6000], quietMs: [100, 200] },
   // If the leader is unknown, this is long enough to isolate each of three nodes once.
   {
     nemeses: ["partition-leader"],
-    timeLimitMs: 10_000,
+    timeLimitMs: 9500,
     faultMs: [2400, 2800],
     quietMs: BRIEF_PAUSE_MS,
   },
-  { nemeses: ["kill", "lag"], timeLimitMs: 8000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
   // Resets and stalls provoke retries and late messages.
-  { nemeses: ["flaky", "stall"], timeLimitMs: 7000, faultMs: [1200, 2400], quietMs: [200, 500] },
-  { nemeses: ["kill", "partition"], timeLimitMs: 10_000, quietMs: BRIEF_PAUSE_MS },
-  { nemeses: ["pause-leader", "slow"], timeLimitMs: 9000, quietMs: BRIEF_PAUSE_MS },
-  { nemeses: ["pause", "partition"], timeLimitMs: 9000, quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["flaky", "stall"], timeLimitMs: 6000, faultMs: [1200, 2400], quietMs: [200, 500] },
+  // The pause outlasts the clients' timeout, so that reads which were sent after the failover are
+  // waiting for the old leader when it resumes.
+  { nemeses: ["pause-leader"], timeLimitMs: 12_000, faultMs: [3500, 3700], quietMs: [400, 600] },
+  { nemeses: ["kill", "lag"], timeLimitMs: 7000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["kill", "partition"], timeLimitMs: 7000, quietMs: BRIEF_PAUSE_MS },
+  {
+    nemeses: ["partition-one-way", "partition-bridge", "pause"],
+    timeLimitMs: 6000,
+    faultMs: [1500, 2000],
+    quietMs: BRIEF_PAUSE_MS,
+  },
   // Some systems need several seconds to elect a leader.
-  { nemeses: ["partition-leader"], timeLimitMs: 15_000, faultMs: [6000, 6500] },
+  { nemeses: ["partition-leader"], timeLimitMs: 13_000, faultMs: [6000, 6500] },
 ];
 
 const SINGLE_NODE: Step = { nemeses: ["kill"], timeLimitMs: 7000 };
@@ -52,8 +68,9 @@ const SINGLE_NODE: Step = { nemeses: ["kill"], timeLimitMs: 7000 };
 const DEEP_WORKLOADS: readonly string[] = ["register", "cas-register"];
 /** Clients per node in those workloads. At this number, each node has a client that only reads. */
 const CLIENTS_PER_NODE = 6;
-/** Number of tours before each of the deeper runs. */
-const TOURS_PER_STEP = 2;
+/** The tours are spread over this many of the deeper runs, with at least two before each. */
+const TOUR_STEPS = 5;
+const TOURS_PER_STEP_MIN = 2;
 
 export interface SeriesSettings {
   /** Options that all runs share. */
@@ -80,12 +97,15 @@ export function planSeries(
     ...(DEEP_WORKLOADS.includes(workload) && { concurrency: CLIENTS_PER_NODE * base.nodes }),
     ...given,
   });
-  const tours = workloads.map((workload) => plan(base.nodes > 1 ? TOUR : SINGLE_NODE, workload));
+  const tours = workloads.map((workload) =>
+    plan(base.nodes === 1 ? SINGLE_NODE : workload === "durability" ? RESTARTS : TOUR, workload)
+  );
+  const toursPerStep = Math.max(TOURS_PER_STEP_MIN, Math.ceil(tours.length / TOUR_STEPS));
   const preferred = workloads.filter((workload) => DEEP_WORKLOADS.includes(workload));
   const deep = preferred.length > 0 ? preferred : workloads;
   const runs: RunOptions[] = [];
   for (const [i, step] of (base.nodes > 1 ? DEEP_STEPS : []).entries()) {
-    runs.push(...tours.splice(0, TOURS_PER_STEP), plan(step, deep[i % deep.length]!));
+    runs.push(...tours.splice(0, toursPerStep), plan(step, deep[i % deep.length]!));
   }
   return [...runs, ...tours]
     .filter(({ nemeses }) => nemeses.length > 0)

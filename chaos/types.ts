@@ -41,6 +41,8 @@ export type Feature =
   | "locks"
   | "scan"
   | "watch"
+  /** Pontoon's complete HTTP API, and its Redis and Deno KV frontends. */
+  | "frontends"
   /** The Maelstrom protocol instead of HTTP. */
   | "messages"
   /** Responses carry `Pontoon-Applied`, and ordering by it must give a valid linearization. */

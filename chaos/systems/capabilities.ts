@@ -41,6 +41,7 @@ export const CAPABILITIES = {
       "scan",
       "watch",
       "applied",
+      "frontends",
     ],
     suffers: [...PONTOON_FAULTS, "membership"],
     isLinked: true,

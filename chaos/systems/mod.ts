@@ -58,6 +58,8 @@ export interface SystemOptions {
   readonly root?: string;
   /** Additional flags for every Pontoon node. */
   readonly flags?: readonly string[];
+  /** Opens the Redis frontend of every Pontoon node. Default: false. */
+  readonly redis?: boolean;
   /** Readiness and leader paths of a `cmd:` system. */
   readonly program?: Omit<ProgramOptions, "command">;
   readonly maelstrom?: MaelstromOptions;
@@ -78,13 +80,13 @@ function namesOf(count: number): string[] {
 }
 
 function resolveSystem(options: SystemOptions): ResolvedSystem {
-  const { name, nodes, spares = 0, faulty = false, root, flags } = options;
+  const { name, nodes, spares = 0, faulty = false, root, flags, redis } = options;
   const names = namesOf(nodes);
   const onMachines = (kind: SystemKind, suffers: readonly Ability[]) =>
     faulty ? withMachines(kind, suffers) : kind;
   const plainly = (kind: SystemKind) => (layout: Layout) => ({ kind, layout });
   if (name === "pontoon" || name === "pontoon-deno-kv" || name === "pontoon-redis") {
-    const nodeKind = pontoon({ faulty, root, flags }, names);
+    const nodeKind = pontoon({ faulty, root, flags, redis }, names);
     return name === "pontoon"
       ? { kind: plainly(nodeKind), names: namesOf(nodes + spares), nodes, shape: { framed: true } }
       : {

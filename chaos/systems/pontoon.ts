@@ -2,6 +2,7 @@
 // `GET /cluster`.
 
 import { nodeScript } from "../../scripts/support/node_script.ts";
+import { freePorts } from "../../scripts/support/ports.ts";
 import type { PartitionStatus } from "../types.ts";
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, ROOT } from "./deno_command.ts";
@@ -19,6 +20,8 @@ export interface PontoonOptions {
   readonly root?: string;
   /** Additional flags for every node. */
   readonly flags?: readonly string[];
+  /** If true, every node also listens for Redis clients. */
+  readonly redis?: boolean;
 }
 
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sys=statfs"];
@@ -62,6 +65,12 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
   const { root = ROOT, faulty, flags = [] } = options;
   const path = faulty ? "chaos/faulty/node.ts" : "src/main.ts";
   const script = root === ROOT ? nodeScript(path) : `${root}${path}`;
+  const redisPorts = new Map<string, number>();
+  const redisFlags = ({ name, http }: NodeLocation) => {
+    if (!options.redis) return [];
+    if (!redisPorts.has(name)) redisPorts.set(name, freePorts(1)[0]!);
+    return ["--redis", http.replace(/\d+$/, String(redisPorts.get(name)))];
+  };
   return {
     name: "pontoon",
     features: CAPABILITIES.pontoon.features,
@@ -74,7 +83,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
       denoCommand(
         PERMISSIONS,
         script,
-        [...nodeArgs(place, layout, first, joining), ...flags],
+        [...nodeArgs(place, layout, first, joining), ...redisFlags(place), ...flags],
         root,
       ),
     status,

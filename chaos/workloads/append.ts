@@ -6,6 +6,7 @@
 
 import { appendKv } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
+import { sleep } from "../sleep.ts";
 import type { Random } from "../types.ts";
 import { appliedPosition, kvRequest, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
@@ -13,7 +14,11 @@ import type { Call, Outcome, WorkloadDefinition, WorkloadRun, WorkloadSettings }
 /** Appends after which a new list is started, to keep values and model states small. */
 const ELEMENTS_MAX = 60;
 /** Maximum number of attempts under one idempotency key. */
-const ATTEMPTS_MAX = 5;
+const ATTEMPTS_MAX = 10;
+/** Every fifth client repeats each acknowledged write, as if the response had been lost. */
+const REPEATER_EVERY = 5;
+/** Longest wait before such a repeat. Faults that start in the meantime separate the attempts. */
+const REPEAT_AFTER_MS_MAX = 1000;
 /** Maximum number of read-modify-write rounds in one call. */
 const ROUNDS_MAX = 6;
 
@@ -28,7 +33,7 @@ function get(key: string, attemptsMax?: number): Call {
   );
 }
 
-function append(key: string, element: string): Call {
+function append(key: string, element: string, repeatAfterMs?: number): Call {
   return {
     kind: "append",
     input: { f: "append", key, value: element },
@@ -38,16 +43,23 @@ function append(key: string, element: string): Call {
         if (before.kind !== "decided") return { type: "fail", error: before.error };
         const found = before.status === 200;
         const value = `${found ? before.body.value : ""}${element}`;
-        const response = await session.persist(
-          kvRequest(
-            found
-              ? { f: "cas", key, value, ifMatch: before.body.revision as number }
-              : { f: "put", key, value, ifNoneMatch: "*" },
-          ),
-          `${session.id}.${round}`,
-          ATTEMPTS_MAX,
-        );
+        const send = () =>
+          session.persist(
+            kvRequest(
+              found
+                ? { f: "cas", key, value, ifMatch: before.body.revision as number }
+                : { f: "put", key, value, ifNoneMatch: "*" },
+            ),
+            `${session.id}.${round}`,
+            ATTEMPTS_MAX,
+          );
+        let response = await send();
         if (response.kind !== "decided") return undecided(response);
+        if (repeatAfterMs !== undefined && response.status !== 412) {
+          await sleep(repeatAfterMs);
+          const repeated = await send();
+          if (repeated.kind === "decided") response = repeated;
+        }
         // Under an idempotency key, 412 is as definite as 200: this round had no effect.
         if (response.status !== 412) {
           return { type: "ok", output: null, ...appliedPosition(response) };
@@ -73,12 +85,14 @@ class AppendRun implements WorkloadRun {
     return `a${list}.${Math.floor(this.#appends[list]! / ELEMENTS_MAX)}`;
   }
 
-  next(): Call {
+  next(client: number): Call {
     const list = draw(this.#random, this.#appends.length);
     const key = this.#key(list);
     if (this.#random() < 0.35) return get(key);
     this.#appends[list]!++;
-    return append(key, `${++this.#lastElement} `);
+    const repeats = client % REPEATER_EVERY === 1;
+    const repeatAfterMs = repeats ? this.#random() * REPEAT_AFTER_MS_MAX : undefined;
+    return append(key, `${++this.#lastElement} `, repeatAfterMs);
   }
 
   after(): readonly Call[] {

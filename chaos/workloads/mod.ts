@@ -2,9 +2,11 @@
 
 import type { Feature, Workload } from "../types.ts";
 import { MAELSTROM_WORKLOADS } from "../maelstrom/workloads/mod.ts";
+import { apiWorkload } from "./api.ts";
 import { appendWorkload } from "./append.ts";
 import { bankWorkload } from "./bank.ts";
 import { counterWorkload } from "./counter.ts";
+import { durabilityWorkload } from "./durability.ts";
 import { listAppendWorkload } from "./list_append.ts";
 import { casRegister, kvWorkload, register } from "./registers.ts";
 import { lockWorkload } from "./lock.ts";
@@ -32,6 +34,8 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
   queueWorkload,
   scanWorkload,
   watchWorkload,
+  durabilityWorkload,
+  apiWorkload,
 ];
 
 /** Returns the features that `workload` needs and that `offers` lacks. */
@@ -44,8 +48,8 @@ export function missingFeatures({ needs }: Workload, offers: readonly Feature[])
 /** Returns the workloads that `offers` supports, starting with one for each feature. */
 export function rankWorkloads(offers: readonly Feature[]): readonly string[] {
   const first = [
-    ...[register, txnWorkload, casRegister, bankWorkload, counterWorkload, lockWorkload],
-    ...[appendWorkload, ttlWorkload, watchWorkload, scanWorkload, listAppendWorkload],
+    ...[register, apiWorkload, txnWorkload, durabilityWorkload, kvWorkload, counterWorkload],
+    ...[lockWorkload, appendWorkload, ttlWorkload, watchWorkload, scanWorkload, bankWorkload],
   ];
   return [...new Set([...first, ...WORKLOADS])]
     .filter((workload) => missingFeatures(workload, offers).length === 0)

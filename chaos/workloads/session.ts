@@ -41,7 +41,7 @@ export interface Decided {
  * Client without connection pooling. When a pooled connection is reset, Deno's `fetch` silently
  * resends the request, which can apply a write twice.
  */
-const CLIENT = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
+export const UNPOOLED_CLIENT = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
 
 const REFUSED: readonly number[] = [421, 429, 503];
 const PAUSE_MS = 40;
@@ -107,7 +107,7 @@ export class Session {
         headers: { "Pontoon-Timeout-Ms": String(serverTimeoutMs), ...request.headers },
         ...(request.body === undefined ? {} : { body: request.body }),
         signal: AbortSignal.timeout(clientTimeoutMs),
-        client: CLIENT,
+        client: UNPOOLED_CLIENT,
       });
       body = fieldsIn(await response.text());
     } catch (cause) {

@@ -141,6 +141,8 @@ export interface WorkloadRun {
   beside?(stopped: () => boolean): Promise<void>;
   /** Completes the background task's work. Called once, after the final reads. */
   finish?(): Promise<void>;
+  /** Closes the connections that the calls keep open. Called once, however the run ends. */
+  close?(): Promise<void>;
   /** Returns additional report files, by name. */
   files?(): Readonly<Record<string, string>>;
   /** Returns the operations for the checker. Default: all calls that did not fail. */
@@ -156,5 +158,7 @@ export interface WorkloadDefinition extends Workload {
   readonly kinds: readonly string[];
   /** Number of partitions to create, if the system is partitioned. Default: 1. */
   readonly partitions?: number;
+  /** Loads code that `start` needs and that would slow down the start of other workloads. */
+  load?(): Promise<void>;
   start(settings: WorkloadSettings): WorkloadRun;
 }

@@ -29,10 +29,12 @@ export const LONG_PATHS: readonly string[] = [
   "checker/test/verdict_test.ts",
   // These start many processes, or depend on their timing.
   "test/e2e",
+  "test/chaos/api_workload_test.ts",
   "test/chaos/campaign_test.ts",
   "test/chaos/external_systems_test.ts",
   "test/chaos/maelstrom_test.ts",
   "test/chaos/maelstrom_python_test.ts",
+  "test/chaos/nats_test.ts",
   "test/chaos/nemeses_test.ts",
   "test/chaos/netns_test.ts",
   "test/chaos/page_test.ts",

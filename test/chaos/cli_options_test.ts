@@ -38,7 +38,10 @@ Deno.test("a cmd: program defaults to a series of short runs that stops at the f
   assert(runs.reduce((sum, { timeLimitMs }) => sum + timeLimitMs, 0) <= 80_000);
   assertEquals(runsOf("--system deno-kv").runs.map(({ nemeses }) => nemeses), [["kill"]]);
   const one = parseCommand(["--system", "cmd:./store {port}", "--nodes", "1"], () => 1);
-  assertEquals((one as Command & { kind: "runs" }).runs.map(({ nemeses }) => nemeses), [["kill"]]);
+  assertEquals(
+    (one as Command & { kind: "runs" }).runs.map(({ workload, nemeses }) => [workload, nemeses]),
+    [["register", ["kill"]], ["durability", ["kill"]]],
+  );
 });
 
 Deno.test("command lines from the Maelstrom tutorial are accepted unchanged", () => {
@@ -104,7 +107,7 @@ Deno.test('"each" selects only the workloads and nemeses that the system support
     ];
   };
   const [workloads, nemeses] = plan("pontoon-redis");
-  assertEquals([...workloads!], ["register", "counter", "queue"]);
+  assertEquals([...workloads!], ["register", "counter", "queue", "durability"]);
   assert(nemeses!.has("restart") && !nemeses!.has("membership"));
   const [, ofOne] = plan("deno-kv");
   assert(ofOne!.has("kill") && !ofOne!.has("partition") && !ofOne!.has("restart"));

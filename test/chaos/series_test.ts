@@ -40,7 +40,7 @@ Deno.test("a series runs every supported workload and lists the others", async (
     const { valid, runs, output } = await series(() => ({}), ...flags);
     assertEquals(valid, true);
     const missing = WORKLOADS.filter(({ name }) => !runs.some(({ workload }) => workload === name));
-    assertEquals(missing.map(({ name }) => name), ["queue"]);
+    assertEquals(missing.map(({ name }) => name), ["queue", "api"]);
     assertStringIncludes(output, "unsupported: queue (needs queues)");
   }
 });
@@ -48,7 +48,7 @@ Deno.test("a series runs every supported workload and lists the others", async (
 Deno.test("a series stops at the first violation and lists what it did not reach", async () => {
   const { valid, runs, output } = await series(({ workload }) => ({ valid: workload !== "txn" }));
   assertEquals([valid, runs.length], [false, 2]);
-  assertStringIncludes(output, "the series stopped: cas-register, bank");
+  assertStringIncludes(output, "the series stopped: durability, kv");
 });
 
 Deno.test("a series is inconclusive if a workload never passes or the proxy is bypassed", async () => {

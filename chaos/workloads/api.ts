@@ -1,0 +1,27 @@
+// The `api` workload: the simulator's whole-API workload, on real processes. This file only declares
+// it. `api_run.ts` is loaded on demand, because it imports the SDK and the Redis command table.
+
+import type { WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
+
+let startLoaded: ((settings: WorkloadSettings) => WorkloadRun) | undefined;
+
+/** Stands in for a run that failed before its code was loaded. */
+const NOT_STARTED: WorkloadRun = {
+  next() {
+    throw new Error("Cannot run the api workload: it was not loaded");
+  },
+  after: () => [],
+};
+
+export const apiWorkload: WorkloadDefinition = {
+  name: "api",
+  summary: "Redis clients, the SDK, HTTP and Deno KV on shared keys, against one sequential model",
+  needs: ["frontends"],
+  kinds: ["redis", "sdk", "http"],
+  partitions: 3,
+  async load() {
+    const { ApiRun } = await import("./api_run.ts");
+    startLoaded = (settings) => new ApiRun(settings);
+  },
+  start: (settings) => startLoaded?.(settings) ?? NOT_STARTED,
+};

@@ -72,6 +72,14 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     replacement: "if (locks.size < 0) return true;",
   },
   {
+    name: "write-into-locked-range",
+    breaks: "a compared range has no phantoms",
+    recipe: COORDINATOR,
+    file: "src/store/txn/conflicts.ts",
+    target: "if (locks.isBlockedByRange(access))",
+    replacement: "if (locks.size < 0)",
+  },
+  {
     name: "locked-key-reaped",
     breaks: "a commit applies to the state that was prepared",
     recipe: VOTES,

@@ -118,6 +118,11 @@ export const PREPARED_TRANSACTIONS_MAX = 10_000;
  */
 export const PREPARED_SIZE_BYTES_MAX = 64 * MiB;
 /**
+ * Maximum number of range locks in one partition, each of which every write must check. At the
+ * limit, further prepares are rejected.
+ */
+export const LOCKED_RANGES_MAX = 1_024;
+/**
  * Maximum number of commit records that a partition retains until all participants have resolved
  * them. At the limit, further prepares are rejected.
  */

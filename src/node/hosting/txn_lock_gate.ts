@@ -6,9 +6,12 @@
 // proposed but not yet applied. The store rejects any conflict that the gate misses.
 
 import type { LogIndex } from "../../base/ids.ts";
+import type { KeyRange } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { type Applied, type Command, type Key, type Store, touchedBy } from "../../store/mod.ts";
+import { writesInto } from "../../store/txn/lock_table.ts";
+import { listLockedRanges } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure } from "../errors.ts";
 import type { Failure } from "../api_types.ts";
@@ -20,6 +23,8 @@ export class TxnLockGate {
   readonly #store: Store;
   /** For each key, the number of prepares that are proposed but not yet applied. */
   #pendingLocks = new Map<Key, number>();
+  /** Ranges that those prepares lock. The start of each is also in `#pendingLocks`. */
+  #pendingRanges = new Set<KeyRange>();
   /**
    * Prepares whose outcome is unknown. If they are ever applied, that happens at or before `index`.
    */
@@ -33,6 +38,7 @@ export class TxnLockGate {
   /** Forgets the pending prepares. Call when leadership is gained or lost. */
   reset(): void {
     this.#pendingLocks = new Map();
+    this.#pendingRanges = new Set();
     this.#lost = [];
   }
 
@@ -69,10 +75,16 @@ export class TxnLockGate {
   *#comingFor(command: Command): Generator<Key> {
     const coming = this.#pendingLocks;
     if (coming.size === 0) return;
+    const ranges = [...this.#pendingRanges];
     if ("key" in command) {
-      if (coming.has(command.key)) yield command.key;
+      const write = { start: command.key, isRange: false, writes: true };
+      if (coming.has(command.key) || ranges.some((one) => writesInto(write, one))) {
+        yield command.key;
+      }
     } else if (command.kind === "txn") {
-      for (const { start, end, isRange } of touchedBy(command)) {
+      for (const access of touchedBy(command)) {
+        const { start, end, isRange } = access;
+        if (ranges.some((range) => writesInto(access, range))) yield start;
         if (!isRange && coming.has(start)) yield start;
         if (!isRange) continue;
         for (const key of coming.keys()) {
@@ -90,7 +102,11 @@ export class TxnLockGate {
     const coming = this.#pendingLocks;
     const keys = [...touchedBy(command.txn)].map(({ start }) => start);
     for (const key of keys) coming.set(key, (coming.get(key) ?? 0) + 1);
+    const pendingRanges = this.#pendingRanges;
+    const ranges = listLockedRanges(command);
+    for (const range of ranges) pendingRanges.add(range);
     const leave = () => {
+      for (const range of ranges) pendingRanges.delete(range);
       for (const key of keys) {
         const left = coming.get(key)! - 1;
         if (left === 0) coming.delete(key);

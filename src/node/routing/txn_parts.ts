@@ -3,8 +3,9 @@
 
 import { assert } from "../../base/assert.ts";
 import type { PartitionId } from "../../base/ids.ts";
+import { isWithinOneTag } from "../../base/slot.ts";
+import type { KvService } from "../kv_service.ts";
 import type {
-  Key,
   TxnCommand,
   TxnCompare,
   TxnLimits,
@@ -21,22 +22,28 @@ export interface Part {
   readonly places: number[];
 }
 
-/** Returns the parts in the order of their partitions. */
+/**
+ * Returns the parts in the order of their partitions. A range without a common hash tag can have
+ * keys in any partition, so every partition compares it (invariant: range-locks).
+ */
 export function splitIntoParts(
   command: TxnCommand,
-  partitionOf: (key: Key) => PartitionId,
+  service: Pick<KvService, "partitionOf" | "dataPartitions">,
 ): Part[] {
   const parts = new Map<PartitionId, Part>();
-  const partOf = (key: Key): Part => {
-    const partition = partitionOf(key);
+  const partOf = (partition: PartitionId): Part => {
     const part = parts.get(partition) ?? { partition, compares: [], then: [], places: [] };
     parts.set(partition, part);
     return part;
   };
-  for (const compare of command.compares) partOf(compare.key).compares.push(compare);
+  for (const compare of command.compares) {
+    const isEverywhere = compare.target === "range" && !isWithinOneTag(compare.key, compare.end);
+    const partitions = isEverywhere ? service.dataPartitions() : [service.partitionOf(compare.key)];
+    for (const partition of partitions) partOf(partition).compares.push(compare);
+  }
   for (const [place, operation] of command.then.entries()) {
     assert("key" in operation, "an operation of a cross-partition transaction must have a key");
-    const part = partOf(operation.key);
+    const part = partOf(service.partitionOf(operation.key));
     part.then.push(operation);
     part.places.push(place);
   }

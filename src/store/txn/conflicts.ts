@@ -1,8 +1,8 @@
 // Lock conflict checks: which reads and writes are blocked by prepared cross-partition
 // transactions.
 //
-// A write conflicts with any lock on its key. A read conflicts with an exclusive lock, and with a
-// shared lock on a key that has expired.
+// A write conflicts with any lock on its key, or on a range that contains the key. A read conflicts
+// with an exclusive lock, and with a shared lock on a key that has expired.
 
 import type { Touched } from "../commands/operation.ts";
 import { touchedBy } from "../commands/operations.ts";
@@ -19,7 +19,7 @@ export function findConflicts(state: PartitionState, command: Command): Key[] {
     case "put":
     case "delete":
     case "touch":
-      return locks.has(command.key) ? [command.key] : [];
+      return findLockedKeys(state, [{ start: command.key, isRange: false, writes: true }]);
     case "txn":
       return findLockedKeys(state, touchedBy(command));
     case "prepare":
@@ -32,7 +32,9 @@ export function findConflicts(state: PartitionState, command: Command): Key[] {
 function findLockedKeys(state: PartitionState, touched: Iterable<Touched>): Key[] {
   const { locks } = state.transactions;
   const found = new Set<Key>();
-  for (const { start, end, isRange, writes } of touched) {
+  for (const access of touched) {
+    const { start, end, isRange, writes } = access;
+    if (locks.isBlockedByRange(access)) found.add(start);
     for (const key of isRange ? locks.within(start, end) : [start]) {
       if (writes ? locks.has(key) : isLockedForReading(state, key)) found.add(key);
     }

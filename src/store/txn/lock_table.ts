@@ -1,7 +1,10 @@
 // Lock table for two-phase commit, with shared and exclusive locks on keys (invariant:
-// lock-all-keys). It is derived from the prepared transactions, so snapshots do not store it.
+// lock-all-keys), and shared locks on ranges (invariant: range-locks). It is derived from the
+// prepared transactions, so snapshots do not store it.
 
 import { assert } from "../../base/assert.ts";
+import type { KeyRange } from "../../base/key_ranges.ts";
+import type { Touched } from "../commands/operation.ts";
 import { newTree, type Tree } from "../tree.ts";
 import type { Key } from "../types.ts";
 
@@ -13,17 +16,46 @@ interface Lock {
   readonly writes: boolean;
 }
 
+/** Returns whether an access may write a key of the range. */
+export function writesInto({ start, end, isRange, writes }: Touched, range: KeyRange): boolean {
+  if (!writes || start >= range.end) return false;
+  return isRange ? end === undefined || end > range.start : start >= range.start;
+}
+
 export class LockTable {
   #keys: Tree<Lock> = newTree();
+  /** Locked ranges, once per holder. Clones share the array, so it is never modified. */
+  #ranges: readonly KeyRange[] = [];
 
   clone(): LockTable {
     const copy = new LockTable();
     copy.#keys = this.#keys.clone();
+    copy.#ranges = this.#ranges;
     return copy;
   }
 
+  /** Number of locked keys and ranges. */
   get size(): number {
-    return this.#keys.size;
+    return this.#keys.size + this.#ranges.length;
+  }
+
+  get rangeCount(): number {
+    return this.#ranges.length;
+  }
+
+  /** Returns whether the access may write into a locked range. */
+  isBlockedByRange(touched: Touched): boolean {
+    return this.#ranges.some((range) => writesInto(touched, range));
+  }
+
+  lockRange(range: KeyRange): void {
+    this.#ranges = [...this.#ranges, range];
+  }
+
+  unlockRange({ start, end }: KeyRange): void {
+    const at = this.#ranges.findIndex((one) => one.start === start && one.end === end);
+    assert(at >= 0, "a range must be locked to be unlocked");
+    this.#ranges = this.#ranges.toSpliced(at, 1);
   }
 
   has(key: Key): boolean {

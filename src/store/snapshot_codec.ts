@@ -28,6 +28,7 @@
 //
 //   12 prepared      feature level u8 | u32 length, log entry
 //                    | veto (`txn/veto.ts`), if the entry has level `BindingVotes` or above
+//                    | lost participants, if the state has level `BatchedTransactions` or above
 //   13 committed     attempt | participants (`txn/codec.ts`) | time, ms
 //   14 abort marker  attempt
 //
@@ -234,10 +235,11 @@ function* writeItems(
     yield void writer.f64(deletedCount).f64(forgottenMs);
   }
   const { transactions } = state;
-  for (const { entry, level, veto } of transactions.prepared()) {
+  for (const { entry, level, veto, lost = [] } of transactions.prepared()) {
     begin(Item.Prepared);
     writer.u8(level).u32(entry.length).raw(entry);
     if (isBinding(entry)) writeVeto(writer, veto);
+    if (state.level >= Level.BatchedTransactions) PARTICIPANTS.write(writer, lost);
     yield;
   }
   for (const { attempt, participants, timeMs } of transactions.committed()) {
@@ -432,7 +434,10 @@ export class SnapshotDecoder {
         // The entry is copied because the caller may reuse the chunk.
         const prepared = readPrepared(reader.raw(reader.u32()).slice(), level);
         const veto = isBinding(prepared.entry) ? readVeto(reader) : undefined;
-        if (this.#transactions.prepare({ ...prepared, veto })) return;
+        const lost = this.#level >= Level.BatchedTransactions ? PARTICIPANTS.read(reader) : [];
+        if (this.#transactions.prepare({ ...prepared, veto })) {
+          return this.#transactions.fence(prepared.envelope.command.attempt, lost);
+        }
         throw new CodecError("Cannot load state: two prepared transactions conflict");
       }
       case Item.Committed: {

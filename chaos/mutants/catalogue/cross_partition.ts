@@ -80,6 +80,22 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     replacement: "if (locks.size < 0)",
   },
   {
+    name: "abandon-drops-a-committed-part",
+    breaks: "transactions are atomic",
+    recipe: COORDINATOR,
+    file: "src/store/txn/participant.ts",
+    target: "state.transactions.fence(attempt, [partition]);",
+    replacement: "state.transactions.release(attempt);",
+  },
+  {
+    name: "commit-passes-a-fence",
+    breaks: "transactions are atomic",
+    recipe: COORDINATOR,
+    file: "src/store/txn/participant.ts",
+    target: "if (commits && !overridesFence && state.transactions.isFenced(attempt)) {",
+    replacement: "if (commits && overridesFence && !state.transactions.isFenced(attempt)) {",
+  },
+  {
     name: "locked-key-reaped",
     breaks: "a commit applies to the state that was prepared",
     recipe: VOTES,
@@ -125,8 +141,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/txn_recovery.ts",
-    target: "const commits = decided ?? await",
-    replacement: "const commits = decided || await",
+    target: "const decision = decided ?? await",
+    replacement: 'const decision = decided === "committed" ? decided : await',
   },
   {
     name: "veto-taken-for-a-yes",
@@ -141,8 +157,9 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/txn_recovery.ts",
-    target: 'return fates.every((outcome) => outcome?.kind === "prepared") ? true : undefined;',
-    replacement: 'return fates.every((outcome) => outcome?.kind === "prepared");',
+    target: 'return fates.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;',
+    replacement:
+      'return fates.every((outcome) => outcome?.kind === "prepared") ? "commit" : "abort";',
   },
   {
     name: "commit-forgotten-early",

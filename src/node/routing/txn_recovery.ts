@@ -18,7 +18,8 @@
 // The decision depends only on the participants' logs, so several leaders and a slow coordinator
 // can run concurrently and still agree, and recovery needs no state of its own. Keys stay locked
 // while a participant has no quorum. If it is lost permanently, an operator frees them with
-// `AdminService.abandon`.
+// `AdminService.abandon`, which fences the parts. Recovery then commits if any participant has
+// committed, and otherwise aborts once all surviving parts are fenced (invariant: abandon-fences).
 
 import type { PartitionId } from "../../base/ids.ts";
 import { TXN_FINISHED_TOGETHER_MAX } from "../../base/limits.ts";
@@ -45,10 +46,17 @@ const REMEMBERED_MS_MAX = 60_000;
 const LOOK_INTERVAL_MS = 100;
 /** Timeout of a status query or decision sent to a participant. */
 const REQUEST_TIMEOUT_MS = 2_000;
+/** Timeout of a query to an abandoned participant, which is asked in case it has returned. */
+const LOST_TIMEOUT_MS = 250;
+
+/** `committed` means that a participant has applied the commit, and `commit` that all voted yes. */
+type Decision = "abort" | "commit" | "committed";
 
 interface Unfinished {
   readonly attempt: TxnAttemptId;
   readonly participants: readonly PartitionId[];
+  /** Abandoned participants, if the local part is fenced. */
+  readonly lost?: readonly PartitionId[] | undefined;
 }
 
 export class TxnRecovery {
@@ -72,27 +80,29 @@ export class TxnRecovery {
       if (transactions.preparedCount + transactions.committedCount === 0) continue;
       const isOld = (timeMs: number, ageMs: number) => estimatedTimeMs - timeMs >= ageMs;
       let left = TXN_FINISHED_TOGETHER_MAX;
-      for (const { envelope: { timeMs, command }, veto } of transactions.prepared()) {
+      for (const { envelope: { timeMs, command }, veto, lost } of transactions.prepared()) {
         // After a veto the transaction aborts, even if all other partitions have voted yes.
-        const decided = veto === undefined ? undefined : false;
-        if (!isOld(timeMs, LOCKED_MS_MAX) || !this.#begin(partition, command, decided)) continue;
+        const decided = veto === undefined ? undefined : "abort";
+        if (lost === undefined && !isOld(timeMs, LOCKED_MS_MAX)) continue;
+        if (!this.#begin(partition, { ...command, lost }, decided)) continue;
         if (--left === 0) break;
       }
       for (const committed of transactions.committed()) {
         if (left === 0) break;
         if (!isOld(committed.timeMs, REMEMBERED_MS_MAX)) continue;
-        if (this.#begin(partition, committed, true)) left--;
+        if (this.#begin(partition, committed, "committed")) left--;
       }
     }
   }
 
   /**
-   * Starts a recovery, or returns false if it is already in progress. `decided` is whether the
-   * attempt commits, if that is known.
+   * Starts a recovery, or returns false if it is already in progress. `decided` is the
+   * attempt's outcome, if that is known.
    */
-  #begin(partition: PartitionId, unfinished: Unfinished, decided: boolean | undefined): boolean {
+  #begin(partition: PartitionId, unfinished: Unfinished, decided: Decision | undefined): boolean {
     const { node, boot, number } = unfinished.attempt;
-    const id = `${partition} ${node} ${boot} ${number}`;
+    // A newly fenced part does not wait for a query that the lost partition will never answer.
+    const id = `${partition} ${node} ${boot} ${number} ${unfinished.lost ?? ""}`;
     if (this.#inFlight.has(id)) return false;
     this.#inFlight.add(id);
     this.#finish(partition, unfinished, decided).finally(() => this.#inFlight.delete(id));
@@ -101,14 +111,15 @@ export class TxnRecovery {
 
   async #finish(
     partition: PartitionId,
-    { attempt, participants }: Unfinished,
-    decided: boolean | undefined,
+    { attempt, participants, lost }: Unfinished,
+    decided: Decision | undefined,
   ): Promise<void> {
     const others = participants.filter((other) => other !== partition);
-    const commits = decided ?? await this.#queryDecision(attempt, others);
-    if (commits === undefined) return;
+    const decision = decided ?? await this.#queryDecision(attempt, others, lost);
+    if (decision === undefined) return;
+    const commits = decision !== "abort";
     const settled = await Promise.all(
-      participants.map((one) => this.#send(one, { kind: "settle", attempt, commits })),
+      participants.map((one) => this.#resolve(one, attempt, decision)),
     );
     this.#deps.meters.transactionsFinished++;
     // Forget only after all have resolved. Otherwise a participant that is still prepared would be
@@ -119,27 +130,53 @@ export class TxnRecovery {
     );
   }
 
+  /** Sends the decision to a participant. Returns undefined if its part may still be prepared. */
+  async #resolve(
+    partition: PartitionId,
+    attempt: TxnAttemptId,
+    decision: Decision,
+  ): Promise<CommandResult | undefined> {
+    const settle = { kind: "settle", attempt, commits: decision !== "abort" } as const;
+    const result = await this.#send(partition, settle);
+    if (result?.kind !== "prepared") return result;
+    if (decision !== "committed") return undefined;
+    return this.#send(partition, { ...settle, overridesFence: true });
+  }
+
   /**
-   * Returns whether the attempt is committed, or undefined if that is unknown. A missing response
-   * never justifies an abort (invariant: abort-needs-proof).
+   * Returns the attempt's outcome, or undefined if it is unknown. A missing response never
+   * justifies an abort (invariant: abort-needs-proof), unless its participant is `lost`.
    */
   async #queryDecision(
     attempt: TxnAttemptId,
     others: readonly PartitionId[],
-  ): Promise<boolean | undefined> {
-    const fates = await Promise.all(others.map((one) => this.#send(one, { kind: "ask", attempt })));
-    if (fates.some((outcome) => outcome?.kind === "committed")) return true;
-    if (fates.some((outcome) => outcome?.kind === "never")) return false;
-    return fates.every((outcome) => outcome?.kind === "prepared") ? true : undefined;
+    lost: readonly PartitionId[] | undefined,
+  ): Promise<Decision | undefined> {
+    const fates = await Promise.all(others.map((one) => {
+      const timeoutMs = lost?.includes(one) ? LOST_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
+      return this.#send(one, { kind: "ask", attempt, lost }, timeoutMs);
+    }));
+    if (fates.some((outcome) => outcome?.kind === "committed")) return "committed";
+    if (fates.some((outcome) => outcome?.kind === "never")) return "abort";
+    if (lost !== undefined) {
+      // The query has fenced every part that responded, so none of them can be the first to commit.
+      const areFenced = others.every((one, i) => fates[i] !== undefined || lost.includes(one));
+      return areFenced ? "abort" : undefined;
+    }
+    return fates.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;
   }
 
   /**
    * Sends a command to a participant and returns its result, or undefined if it may not have been
    * applied.
    */
-  async #send(partition: PartitionId, command: Command): Promise<CommandResult | undefined> {
+  async #send(
+    partition: PartitionId,
+    command: Command,
+    timeoutMs = REQUEST_TIMEOUT_MS,
+  ): Promise<CommandResult | undefined> {
     const envelope = encodeEnvelope({ timeMs: 0, command });
-    const options = { forward: "forward", timeoutMs: REQUEST_TIMEOUT_MS } as const;
+    const options = { forward: "forward", timeoutMs } as const;
     const response = await this.#deps.router.write(partition, envelope, true, options);
     return response.ok ? response.applied.result : undefined;
   }

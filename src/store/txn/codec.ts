@@ -77,12 +77,32 @@ export const prepare: Codec<PrepareCommand> = fields({
   txn: PART,
   allowance: ALLOWANCE,
 });
-export const settle: Codec<ResolveTxnCommand> = fields({
-  kind: constant("settle"),
-  attempt: ATTEMPT,
-  commits: BOOLEAN,
-});
-export const ask: Codec<QueryTxnCommand> = fields({ kind: constant("ask"), attempt: ATTEMPT });
+/** Layout: attempt | commits | u8 1, if it overrides a fence */
+export const settle: Codec<ResolveTxnCommand> = {
+  write(writer, { attempt, commits, overridesFence }) {
+    ATTEMPT.write(writer, attempt);
+    BOOLEAN.write(writer, commits);
+    if (overridesFence) BOOLEAN.write(writer, true);
+  },
+  read(reader) {
+    const attempt = ATTEMPT.read(reader);
+    const command = { kind: "settle", attempt, commits: BOOLEAN.read(reader) } as const;
+    if (reader.remaining === 0) return command;
+    if (BOOLEAN.read(reader)) return { ...command, overridesFence: true };
+    throw new CodecError("Cannot read settle: its fence flag is present but not set");
+  },
+};
+/** Layout: attempt | lost participants, if it fences */
+export const ask: Codec<QueryTxnCommand> = {
+  write(writer, { attempt, lost }) {
+    ATTEMPT.write(writer, attempt);
+    if (lost !== undefined) PARTICIPANTS.write(writer, lost);
+  },
+  read(reader) {
+    const command = { kind: "ask", attempt: ATTEMPT.read(reader) } as const;
+    return reader.remaining === 0 ? command : { ...command, lost: PARTICIPANTS.read(reader) };
+  },
+};
 export const forget: Codec<ForgetCommand> = fields({
   kind: constant("forget"),
   attempts: list("attempts", U16, TXN_FORGET_BATCH_MAX, ATTEMPT),

@@ -179,14 +179,4 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffe
   return joined;
 }
 
-/**
- * Returns the exclusive end of the range of latin1 keys that start with `prefix`, or undefined if
- * the range has no upper bound.
- */
-export function prefixEnd(prefix: string): string | undefined {
-  for (let i = prefix.length - 1; i >= 0; i--) {
-    const code = prefix.charCodeAt(i);
-    if (code < 0xff) return prefix.slice(0, i) + String.fromCharCode(code + 1);
-  }
-  return undefined;
-}
+export { prefixEnd } from "./key_ranges.ts";

@@ -22,3 +22,15 @@ export function mergeRanges(ranges: readonly KeyRange[]): KeyRange[] {
 export function containsKey({ start, end }: KeyRange, key: string): boolean {
   return start <= key && key < end;
 }
+
+/**
+ * Returns the exclusive end of the range of latin1 keys that start with `prefix`, or undefined if
+ * the range has no upper bound.
+ */
+export function prefixEnd(prefix: string): string | undefined {
+  for (let i = prefix.length - 1; i >= 0; i--) {
+    const code = prefix.charCodeAt(i);
+    if (code < 0xff) return prefix.slice(0, i) + String.fromCharCode(code + 1);
+  }
+  return undefined;
+}

@@ -21,6 +21,8 @@ export type ClientErrorCode =
   | "connection"
   /** The response did not come from Pontoon's API. */
   | "unexpected-answer"
+  /** A lock that guards a transaction is no longer held. */
+  | "guard-failed"
   /** The client already has `maxWatches` open watches. */
   | "too-many-watches";
 
@@ -41,7 +43,7 @@ export interface PontoonErrorInit {
  * effect.
  */
 export class PontoonError extends Error {
-  override readonly name = "PontoonError";
+  override readonly name: "PontoonError" | "GuardError" = "PontoonError";
   readonly code: string;
   readonly outcome: Outcome;
   /** Whether the same call may succeed later. */
@@ -56,5 +58,18 @@ export class PontoonError extends Error {
     this.retryable = init.retryable;
     this.status = init.status ?? 0;
     this.problem = init.problem;
+  }
+}
+
+/** Failure of a transaction whose guarding lock is no longer held. The transaction wrote nothing. */
+export class GuardError extends PontoonError {
+  override readonly name = "GuardError";
+
+  constructor() {
+    super("Cannot commit the transaction: the lock that guards it is no longer held", {
+      code: "guard-failed",
+      outcome: "none",
+      retryable: false,
+    });
   }
 }

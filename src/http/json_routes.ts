@@ -5,7 +5,11 @@
 // startup.
 
 import { assert } from "../base/assert.ts";
-import { ADMIN_BODY_SIZE_BYTES_MAX } from "../base/limits.ts";
+import {
+  ADMIN_BODY_SIZE_BYTES_MAX,
+  TXN_RANGE_COMPARES_MAX,
+  TXN_REQUEST_COMPARES_MAX,
+} from "../base/limits.ts";
 import { missingRole, type Principal } from "../auth/mod.ts";
 import { Audit, forbidden, requiredPermissions } from "./access/mod.ts";
 import type { ApiDocument } from "./openapi/docs_page.ts";
@@ -18,6 +22,8 @@ import type { RouteContext } from "./route_context.ts";
 import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/time_slices.ts";
 import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
+
+const TXN_COMPARES = { name: "if", lengthMax: TXN_REQUEST_COMPARES_MAX + TXN_RANGE_COMPARES_MAX };
 
 /** Lazily loaded modules, shared by the whole process. */
 interface Loaded {
@@ -92,7 +98,9 @@ export class JsonRoutes implements ApiDescription {
     }
     const { bodySizeBytesMax = ADMIN_BODY_SIZE_BYTES_MAX } = route;
     const body = await bodies.read(request, headers.contentLength, bodySizeBytesMax);
-    const document = await parseDocument(body, service.valueSizeBytesMax, new TimeSlices(clock));
+    const longList = route.path === "/txn" ? TXN_COMPARES : undefined;
+    const steps = new TimeSlices(clock);
+    const document = await parseDocument(body, service.valueSizeBytesMax, steps, longList);
     const rejected = principal && authorizeBody(route, document, principal);
     if (rejected !== undefined) return rejected;
     const checked = (await this.#load()).get(route);

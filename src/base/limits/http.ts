@@ -11,7 +11,9 @@ export const ITEMS_BODY_SIZE_BYTES_MAX = 4 * MiB;
 /**
  * Maximum number of comparisons in an HTTP transaction. A request with more is rejected with 400.
  */
-export const TXN_REQUEST_COMPARES_MAX = 128;
+export const TXN_REQUEST_COMPARES_MAX = 5000;
+/** Maximum number of range comparisons in addition to those. More are rejected with 400. */
+export const TXN_RANGE_COMPARES_MAX = 32;
 /**
  * Maximum number of operations in each branch of an HTTP transaction. A request with more is
  * rejected with 400.

@@ -48,6 +48,11 @@ export class Routing {
     return this.#epoch;
   }
 
+  /** Feature level of the cluster when the map was fetched. It may have risen since. */
+  get level(): number {
+    return this.#level;
+  }
+
   get hasMap(): boolean {
     return this.#epoch >= 0;
   }

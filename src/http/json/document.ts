@@ -134,8 +134,17 @@ export function checkDepth(value: unknown, depth = 0): void {
   }
 }
 
+function checkListLength(length: number, lengthMax: number): void {
+  if (length <= lengthMax) return;
+  throw new RequestError("invalid-body", `An array may have at most ${lengthMax} elements`);
+}
+
 /** Rejects a partly scanned body as soon as it cannot be a valid list of operations. */
-function checkShape(lists: readonly ArrayOffsets[], elementBytesMax: number): void {
+function checkShape(
+  lists: readonly ArrayOffsets[],
+  elementBytesMax: number,
+  lengthMax: number,
+): void {
   if (lists.length > JSON_LISTS_MAX) {
     throw new RequestError(
       "invalid-body",
@@ -149,12 +158,7 @@ function checkShape(lists: readonly ArrayOffsets[], elementBytesMax: number): vo
         `An operation has ${membersMax} fields, which is too many: see /docs`,
       );
     }
-    if (elements.length / 2 > DOCUMENT_LIST_MAX) {
-      throw new RequestError(
-        "invalid-body",
-        `An array may have at most ${DOCUMENT_LIST_MAX} elements`,
-      );
-    }
+    checkListLength(elements.length / 2, lengthMax);
     for (let i = 1; i < elements.length; i += 2) {
       if (elements[i]! - elements[i - 1]! > elementBytesMax) {
         throw new RequestError(
@@ -166,15 +170,27 @@ function checkShape(lists: readonly ArrayOffsets[], elementBytesMax: number): vo
   }
 }
 
+/** The one top-level array of a route's body that may exceed `DOCUMENT_LIST_MAX`. */
+export interface LongList {
+  readonly name: string;
+  readonly lengthMax: number;
+}
+
 /** Parses a request body. `valueSizeBytesMax` bounds the size of each top-level array element. */
 export async function parseDocument(
   body: Uint8Array,
   valueSizeBytesMax: number,
   steps: TimeSlices,
+  longList?: LongList,
 ): Promise<unknown> {
   if (body.length <= JSON_WHOLE_BYTES_MAX) return parseWhole(body);
   const elementBytesMax = ESCAPED_RATIO * valueSizeBytesMax + ELEMENT_EXTRA_BYTES;
-  const { lists } = await scanned(body, steps, ({ lists }) => checkShape(lists, elementBytesMax));
+  const lengthMax = longList?.lengthMax ?? DOCUMENT_LIST_MAX;
+  const { lists } = await scanned(
+    body,
+    steps,
+    ({ lists }) => checkShape(lists, elementBytesMax, lengthMax),
+  );
   const frame = buildFrame(body, lists);
   const document = parse(frame);
   const isObject = typeof document === "object" && document !== null && !Array.isArray(document);
@@ -184,6 +200,7 @@ export async function parseDocument(
   for (const [name, member] of Object.entries(members)) {
     if (!Array.isArray(member)) continue;
     const { elements } = lists[member[0]]!;
+    if (name !== longList?.name) checkListLength(elements.length / 2, DOCUMENT_LIST_MAX);
     const list: unknown[] = [];
     for (let i = 0; i < elements.length; i += 2) {
       const element = body.subarray(elements[i], elements[i + 1]);

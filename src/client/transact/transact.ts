@@ -1,0 +1,147 @@
+// Interactive transactions with optimistic concurrency control, as in FoundationDB. One `POST /txn`
+// commits the buffered writes if all reads are still current. After a conflict, the callback runs
+// again. The cluster holds no state of a transaction before its commit.
+
+import { Level } from "../../base/levels.ts";
+import type { CallExecutor } from "../calls/call_executor.ts";
+import type { DeadlineTimer } from "../calls/deadline_timer.ts";
+import { GRACE_MS } from "../calls/failures.ts";
+import { onAbort } from "../calls/on_abort.ts";
+import { type Key, latin1OfKey } from "../encoding/key.ts";
+import { ttlSeconds } from "../encoding/records.ts";
+import { GuardError, PontoonError } from "../error.ts";
+import { checkOptions, OPTIONS } from "../option_names.ts";
+import { runTxn } from "../run_txn.ts";
+import type { Compare } from "../txn.ts";
+import type { CallOptions } from "../types.ts";
+import { SnapshotReader, StaleRead } from "./snapshot_reader.ts";
+import { BufferedTransaction, type Transaction } from "./transaction.ts";
+
+export interface TransactOptions extends CallOptions {
+  /**
+   * Key that stores the callback's JSON result in the same commit. While the key exists, a call
+   * returns that result and does not run its callback.
+   */
+  readonly idempotencyKey?: Key;
+  /** TTL of `idempotencyKey`. The default is one day. */
+  readonly idempotencyTtlMs?: number;
+}
+
+const RECEIPT_TYPE = "application/vnd.pontoon.receipt+json";
+const RECEIPT_TTL_MS_DEFAULT = 86_400_000;
+const BACKOFF_MS_MAX = 500;
+
+type Callback<T> = (tx: Transaction) => T | Promise<T>;
+
+/** Implements `Kv.transact`. */
+export async function transact<T>(
+  caller: CallExecutor,
+  timer: DeadlineTimer,
+  callback: Callback<T>,
+  options: TransactOptions,
+): Promise<T> {
+  checkOptions(options, OPTIONS.transact);
+  if (options.idempotencyTtlMs !== undefined) ttlSeconds(options.idempotencyTtlMs);
+  const { signal, timeoutMs } = options;
+  const startedMs = performance.now();
+  const deadlineMs = caller.computeDeadline({ timeoutMs }, startedMs);
+  let conflicts = 0;
+  const stopped = () =>
+    new PontoonError(
+      signal?.aborted
+        ? "The transaction was aborted by its signal"
+        : `Deadline exceeded: the transaction did not commit, after ${conflicts} conflicts`,
+      {
+        code: signal?.aborted ? "aborted" : "deadline",
+        outcome: "none",
+        retryable: true,
+        cause: signal?.reason,
+      },
+    );
+  /** Returns the options of the next request, or throws if it is too late to send it. */
+  const remaining = (): CallOptions => {
+    const leftMs = deadlineMs - performance.now();
+    // A retry that commits just before the deadline would end with an unknown outcome.
+    const marginMs = conflicts === 0 ? 0 : Math.min(2 * GRACE_MS, (deadlineMs - startedMs) / 4);
+    if (leftMs < 1 + marginMs || signal?.aborted) throw stopped();
+    return { signal, timeoutMs: Math.floor(leftMs) };
+  };
+  /** Stops waiting for the callback at the deadline or on an abort. */
+  const bounded = (work: Promise<T>) =>
+    new Promise<T>((resolve, reject) => {
+      const stop = () => reject(stopped());
+      const alarm = timer.set(deadlineMs, stop);
+      const forget = signal && onAbort(signal, stop);
+      work.then(resolve, reject).finally(() => {
+        timer.cancel(alarm);
+        forget?.();
+      });
+    });
+  for (;; conflicts++) {
+    remaining();
+    const reader = new SnapshotReader(caller, remaining);
+    const tx = new BufferedTransaction(reader);
+    try {
+      let result: T;
+      try {
+        result = await bounded(runOnce(tx, reader, callback, options));
+      } finally {
+        tx.end();
+        await reader.finish();
+      }
+      await commit(caller, tx, reader.reads.compares(), remaining);
+      return result;
+    } catch (error) {
+      if (!(error instanceof StaleRead)) throw error;
+    }
+    const pauseMs = Math.random() * Math.min(BACKOFF_MS_MAX, 4 * 2 ** conflicts);
+    await timer.sleep(Math.min(pauseMs, deadlineMs - performance.now()), signal).catch(() => {});
+  }
+}
+
+/** Runs the callback, unless the idempotency key holds the result of an earlier commit. */
+async function runOnce<T>(
+  tx: BufferedTransaction,
+  reader: SnapshotReader,
+  callback: Callback<T>,
+  { idempotencyKey: key, idempotencyTtlMs: ttlMs = RECEIPT_TTL_MS_DEFAULT }: TransactOptions,
+): Promise<T> {
+  if (key === undefined) return await callback(tx);
+  const receipt = await reader.get(latin1OfKey(key));
+  if (receipt.contentType === RECEIPT_TYPE) return (receipt.value as { result: T }).result;
+  if (receipt.revision > 0) {
+    throw new PontoonError(`Cannot use ${key} as an idempotency key: it holds other data`, {
+      code: "idempotency-key-reused",
+      outcome: "none",
+      retryable: false,
+    });
+  }
+  const result = await callback(tx);
+  if (tx.hasWritten(key)) throw new TypeError(`Cannot write ${key}: it is the idempotency key`);
+  tx.set(key, { result }, { ttlMs, contentType: RECEIPT_TYPE });
+  return result;
+}
+
+/** Commits the buffered writes. Throws `StaleRead` only if the commit certainly had no effect. */
+async function commit(
+  caller: CallExecutor,
+  { operations, guards }: BufferedTransaction,
+  reads: readonly Compare[],
+  remaining: () => CallOptions,
+): Promise<void> {
+  // Without writes or guards, the transaction takes effect at its snapshot.
+  if (operations.length + guards.length === 0) return;
+  const holds = async (compares: readonly Compare[]) =>
+    compares.length === 0 || (await runTxn(caller, { if: compares }, remaining())).succeeded;
+  const compares = [...reads, ...guards];
+  try {
+    if ((await runTxn(caller, { if: compares, then: operations }, remaining())).succeeded) return;
+  } catch (error) {
+    // At lower levels, one partition may report a failed operation while a comparison in another
+    // partition is false.
+    const mayBeStale = error instanceof PontoonError && error.outcome === "none" &&
+      error.problem?.operation !== undefined && caller.routing.level < Level.BatchedTransactions;
+    if (!mayBeStale || await holds(compares)) throw error;
+  }
+  throw await holds(guards) ? new StaleRead() : new GuardError();
+}

@@ -1,0 +1,81 @@
+// Tests `kv.transact` against a real node with several partitions.
+
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { GuardError, PontoonError, type Transaction } from "../../src/client/mod.ts";
+import { openLocal } from "../../src/local/mod.ts";
+
+const options = { timeoutMs: 60_000 };
+
+Deno.test("interactive transactions are serializable", async (t) => {
+  await using kv = await openLocal({ partitions: 4 });
+
+  for (const shop of ["{shop}", "shop/"]) {
+    await t.step(`concurrent buyers get exactly two tickets in ${shop}`, async () => {
+      const sold = await Promise.all([0, 1, 2, 3, 4, 5].map((i) =>
+        kv.transact(async (tx) => {
+          if ((await tx.list(`${shop}ada/`)).length >= 2) return false;
+          tx.set(`${shop}ada/${i}`, i);
+          return true;
+        }, options)
+      ));
+      assertEquals([sold.filter(Boolean).length, await kv.count(`${shop}ada/`)], [2, 2]);
+    });
+  }
+
+  await t.step("a phantom ends the run even if the callback catches the error", async () => {
+    let runs = 0;
+    const seen = await kv.transact(async (tx) => {
+      const before = await tx.list("p/");
+      if (runs++ === 0) await kv.set("p/1", 1);
+      return [before.length, (await tx.list("p/").catch(() => [])).length];
+    }, options);
+    assertEquals([seen, runs], [[1, 1], 2]);
+  });
+
+  await t.step("a limited list includes own writes in both directions", async () => {
+    for (const i of [1, 2, 3, 4]) await kv.set(`l/${i}`, i);
+    let ended!: Transaction;
+    const lists = await kv.transact((tx) => {
+      ended = tx;
+      tx.delete("l/1");
+      tx.set("l/5", 5);
+      return Promise.all([false, true].map((reverse) => tx.list("l/", { limit: 2, reverse })));
+    }, options);
+    assertEquals(lists.map((list) => list.map(({ value }) => value)), [[2, 3], [5, 4]]);
+    assertThrows(() => ended.set("l/6", 6), TypeError);
+  });
+
+  await t.step("5,000 keys can be read, and a later change is noticed", async () => {
+    let runs = 0;
+    const seen = await kv.transact(async (tx) => {
+      const [first] = await Promise.all(Array.from({ length: 4999 }, (_, i) => tx.get(`w/${i}`)));
+      if (runs++ === 0) await kv.atomic().set("w/0", 1).set("w/last", 1).commit();
+      return [first, await tx.get("w/last")];
+    }, options);
+    assertEquals([seen, runs], [[1, 1], 2]);
+  });
+
+  await t.step("an idempotency key returns the first result, and rejects other data", async () => {
+    const queue = kv.queue("mail");
+    const send = (idempotencyKey: string) =>
+      kv.transact((tx) => tx.enqueue(queue, "hi"), { ...options, idempotencyKey });
+    assertEquals(await send("done/1"), await send("done/1"));
+    await assertRejects(() => send("l/2"), PontoonError, "other data");
+    assertEquals(await queue.size(), 1);
+  });
+
+  await t.step("a released lock fails its guard", async () => {
+    const lock = await kv.lock("job");
+    const count = () =>
+      kv.transact((tx) => (tx.guard(lock), tx.increment("{lock/job}count")), options);
+    await count();
+    await lock.release();
+    await assertRejects(count, GuardError);
+    assertEquals((await kv.get("{lock/job}count")).value, "1");
+  });
+
+  await t.step("an inverted range is rejected", async () => {
+    const document = { if: [{ start: "b", end: "a", others: false }] } as const;
+    assertEquals((await assertRejects(() => kv.txn(document), PontoonError)).status, 400);
+  });
+});

@@ -17,7 +17,7 @@ import type { RequestHeaders } from "./request_headers.ts";
  * Matches `Pontoon-Session: 32 HEX DIGITS;seq=N;ack=M`. An optional `;scope=all` means that M
  * applies to all partitions, and an optional `;quick` selects {@linkcode quickFingerprint}.
  */
-const SESSION =
+export const SESSION =
   /^([0-9a-f]{32}) *; *seq=([1-9]\d{0,14}) *; *ack=(0|[1-9]\d{0,14})(?: *; *scope=(all))?( *; *quick)?$/;
 /**
  * Matches visible ASCII, or a quoted string that may contain spaces and end in a batch operation's

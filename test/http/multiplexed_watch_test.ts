@@ -1,8 +1,9 @@
 // Tests of multiplexed watch streams: adding and removing watches, backpressure and authorization.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { isRequestWithin } from "../../src/http/access/permissions.ts";
 import { ROUTES } from "../../src/http/routes.ts";
+import { MultiplexedStream } from "../../src/http/watch/multiplexed_stream.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { Api, assertProblem, rawRequest } from "./harness.ts";
 
@@ -148,4 +149,17 @@ Deno.test("a token can add watches only for its own keys, and needs no prefix to
   assertEquals(within("POST", "&prefix=other/"), false);
   assertEquals(within("POST", ""), false);
   assertEquals(within("DELETE", ""), true);
+});
+
+Deno.test("a stream is aborted if one of its watches is, so that the client resumes that watch", async () => {
+  const cancelled = [];
+  const shared = new MultiplexedStream(() => cancelled.push("stream"));
+  shared.add("healthy", {
+    stream: new ReadableStream({ cancel: () => void cancelled.push("healthy") }),
+  });
+  shared.add("stalled", {
+    stream: new ReadableStream({ pull: (one) => one.error(new Error("stalled")) }),
+  });
+  await assertRejects(() => shared.stream.getReader().read(), Error, "stalled");
+  assertEquals(cancelled.sort(), ["healthy", "stream"]);
 });

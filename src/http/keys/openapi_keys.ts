@@ -21,6 +21,7 @@ import {
   WrittenSchema,
 } from "../openapi/schemas.ts";
 import { IncrementMembers } from "../txn/operations.ts";
+import { SESSION } from "../idempotency.ts";
 
 const IncrementSchema = z.strictObject(IncrementMembers).openapi("Increment");
 const IncrementedSchema = z.object({
@@ -67,8 +68,6 @@ export const RoutingHeaders = {
   "Pontoon-Timeout-Ms": z.int().min(1).max(60_000).optional(),
 };
 
-const SESSION = /^[0-9a-f]{32} *; *seq=[1-9]\d{0,14} *; *ack=(?:0|[1-9]\d{0,14})$/;
-
 const keyedHeaders = {
   ...RoutingHeaders,
   "Idempotency-Key": z.string().regex(/^(?:[\x21-\x7e]+|"[\x20-\x7e]+"(?:\/\d+)?)$/).max(
@@ -77,7 +76,7 @@ const keyedHeaders = {
     .optional(),
   "Pontoon-Session": z.string().regex(SESSION).optional().openapi({
     description:
-      "SESSION;seq=N;ack=M, where SESSION is 32 hex digits and N starts at 1. Cannot be combined with Idempotency-Key.",
+      "SESSION;seq=N;ack=M, where SESSION is 32 hex digits and N starts at 1, optionally followed by ;scope=all and ;quick. Cannot be combined with Idempotency-Key.",
   }),
 };
 

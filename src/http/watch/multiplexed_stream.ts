@@ -2,7 +2,7 @@
 // per host.
 //
 // Complete events are forwarded in each watch's order, with backpressure from the client. The
-// stream ends when its last watch ends.
+// stream ends when its last watch ends, or when any watch is aborted.
 
 import { WATCH_AHEAD_BYTES_MAX } from "../../base/limits.ts";
 import type { WatchSession } from "./watch_session.ts";
@@ -57,8 +57,11 @@ export class MultiplexedStream {
         if (done || this.#isOver) break;
         this.#controller!.enqueue(value);
       }
-    } catch {
-      // The watch aborted itself. The client finds out only when the stream ends.
+    } catch (error) {
+      // The watch aborted itself without a final event. Only the end of the stream can tell the
+      // client, which then resumes every watch from its last event.
+      if (!this.#isOver) this.#controller!.error(error);
+      this.#end();
     }
     this.#readers.delete(name);
     if (this.#readers.size > 0 || this.#isOver) return;

@@ -88,6 +88,16 @@ export interface Snapshot {
   readonly release?: () => void;
 }
 
+type Result = WriteResponse["applied"]["result"];
+
+/** Throws `KvConnectError` if the partition rejected a transaction instead of evaluating it. */
+function requireTxn(result: Result): asserts result is Extract<Result, { kind: "txn" }> {
+  if (result.kind === "idempotency-table-full") {
+    throw new KvConnectError(503, `Not applied: ${formatTableFull(result)}`);
+  }
+  if (result.kind !== "txn") throw new KvConnectError(400, `Not applied: ${result.kind}`);
+}
+
 function requireValid(holds: boolean, message: string): asserts holds {
   if (!holds) throw new KvConnectError(400, message);
 }
@@ -180,12 +190,13 @@ export class Databases {
       else: [{ kind: "get", key }],
     });
     const { result } = response.applied;
-    if (result.kind === "txn" && result.succeeded) {
+    requireTxn(result);
+    if (result.succeeded) {
       this.#shared.generations.set(database.name, next);
       return next;
     }
     // Another node won the race, so use the generation that it wrote.
-    const got = result.kind === "txn" ? result.results[0] : undefined;
+    const got = result.results[0];
     if (got?.kind === "get" && !got.omitted) {
       return await this.#claimGeneration(database, got.record);
     }
@@ -316,8 +327,13 @@ export class Databases {
       const owned = await this.open(database);
       const { generation } = owned;
       const compares = toCompares(database, write.checks, generation);
-      if (compares === undefined) return undefined;
       const { generationKey: key } = database;
+      if (compares === undefined) {
+        // No write will validate the cached generation, and the check may name a newer one.
+        const { records: [record] } = await this.#read(database, [key], []);
+        if ((await this.#current(database, record)).generation === generation) return undefined;
+        continue;
+      }
       const added = await this.#readSumTargets(database, write.mutations);
       const mutations = withSums(
         write.mutations,
@@ -353,10 +369,7 @@ export class Databases {
           `Not applied: the key of mutation ${result.operation + 1} does not hold a KvU64`,
         );
       }
-      if (result.kind === "idempotency-table-full") {
-        throw new KvConnectError(503, `Not applied: ${formatTableFull(result)}`);
-      }
-      if (result.kind !== "txn") throw new KvConnectError(400, `Not applied: ${result.kind}`);
+      requireTxn(result);
       if (result.succeeded) return encodeVersionstamp(generation, result.revision);
       const [now, ...others] = result.results.filter((got) => got.kind === "get");
       // Nothing was applied. If a replay omits the generation, the next attempt reads it again.

@@ -9,6 +9,10 @@ const TOKENS = [
   { name: "root", roles: ["read", "write", "admin"] },
   { name: "a", roles: ["read", "write"], prefixes: ["{t}a/", "{t}shared/"] },
   { name: "b", roles: ["read", "write"], prefixes: ["{t}b/", "{t}shared/"] },
+  { name: "reader", roles: ["read"] },
+  { name: "writer", roles: ["write"] },
+  { name: "operator", roles: ["admin"] },
+  { name: "limited", roles: ["read"], requestsPerSecond: 2, concurrency: 4 },
   { name: "tenant", roles: ["read", "write"], prefixes: ["in-", "{in-", "{deno/in-"] },
 ];
 

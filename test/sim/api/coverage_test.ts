@@ -4,10 +4,12 @@
 import { assertEquals } from "@std/assert";
 import { OPERATION_HELP } from "../../../src/client/txn.ts";
 import { COMMAND_TABLE } from "../../../src/redis/commands/table.ts";
+import { ROUTES } from "../../../src/http/routes.ts";
 import { SeededRandom } from "../random.ts";
 import { KeyGroup } from "./key_group.ts";
 import { KEYSPACE_STEPS } from "./keyspace.ts";
 import { parseRequest } from "./model/redis.ts";
+import { PROBES } from "./rounds/access.ts";
 
 /** Commands that have no row in the model, because `redis_user.ts` sends them itself. */
 const SENT_BY_THE_CLIENT = ["keys", "scan", "eval_ro", "evalsha_ro"];
@@ -42,4 +44,9 @@ Deno.test("the simulator sends every store operation", () => {
     for (let i = 0; i < 10; i++) for (const { op } of group.txns.txn().then!) sent.add(op);
   }
   assertEquals([...sent].sort(), Object.keys(OPERATION_HELP).sort());
+});
+
+Deno.test("the simulator checks the access rules of every route", () => {
+  const routes = ROUTES.map(({ method, path }) => `${method} ${path}`);
+  assertEquals(Object.keys(PROBES).sort(), routes.sort());
 });

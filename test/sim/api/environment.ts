@@ -34,7 +34,11 @@ export interface Environment<Node extends NamedNode = NamedNode> {
 }
 
 /** Connects an SDK client. Returns undefined if the cluster does not respond. */
-export function connectSdk(env: Environment, token?: string): Promise<Kv | undefined> {
+export function connectSdk(
+  env: Environment,
+  token?: string,
+  options: ConnectOptions = {},
+): Promise<Kv | undefined> {
   const urls = env.nodes.map((node) => env.locate(node).url);
-  return connect(urls, { ...env.sdkOptions, token }).catch(() => undefined);
+  return connect(urls, { ...env.sdkOptions, ...options, token }).catch(() => undefined);
 }

@@ -21,24 +21,27 @@ import {
   type TxnRequest,
 } from "./results.ts";
 
-const JSON_BODY = { "content-type": "application/json" };
+export const JSON_BODY = { "content-type": "application/json" };
 const ATTEMPTS_MAX = 3;
+/** Length at which the trace truncates a response. */
+const NOTED_LENGTH_MAX = 4096;
 
-interface HttpRequest {
+export interface HttpRequest {
   readonly method: string;
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
 }
 
-interface HttpResponse {
+export interface HttpResponse {
   readonly status: number;
+  readonly headers: Headers;
   readonly bytes: Uint8Array;
   readonly text: string;
 }
 
 /** Returns the length-delimited fields `number` of a protobuf message. */
-function listFields(message: Uint8Array, number: number): Uint8Array[] {
+export function listFields(message: Uint8Array, number: number): Uint8Array[] {
   return [...readFields(message)].filter((one) => one.number === number).map(({ bytes }) => bytes!);
 }
 
@@ -69,8 +72,11 @@ export class HttpUser {
       });
       const bytes = await response.bytes();
       const text = new TextDecoder().decode(bytes);
-      note(this.name, `${method} ${url} -> ${response.status} ${JSON.stringify(text)}`);
-      return { status: response.status, bytes, text };
+      note(
+        this.name,
+        `${method} ${url} -> ${response.status} ${JSON.stringify(text.slice(0, NOTED_LENGTH_MAX))}`,
+      );
+      return { status: response.status, headers: response.headers, bytes, text };
     } catch (error) {
       this.env.onError(`connection: ${error}`);
       return undefined;
@@ -86,7 +92,7 @@ export class HttpUser {
         headers: JSON_BODY,
         body: JSON.stringify(request.document),
       };
-      return await this.#call(group, [request], http, (status, body) => {
+      return await this.call(group, [request], http, (status, body) => {
         return status === 200 ? [toTxnOutcome(group, request, body)] : undefined;
       });
     }
@@ -99,7 +105,7 @@ export class HttpUser {
    * Sends and records a JSON request. A write with an idempotency key is retried while its outcome
    * is unknown. `decode` returns undefined for an error response.
    */
-  async #call(
+  async call(
     { history }: KeyGroup,
     requests: readonly TxnRequest[],
     http: HttpRequest,
@@ -113,7 +119,7 @@ export class HttpUser {
     let outcomes = requests.map((): Outcome => "none");
     for (let attempt = 0; attempt < (isKeyed ? ATTEMPTS_MAX : 1); attempt++) {
       const response = await this.send({ ...http, headers: { ...http.headers, ...key } });
-      const body = response && JSON.parse(response.text);
+      const body = response && JSON.parse(response.text || "{}");
       const latest = response &&
         (decode(response.status, body) ?? requests.map(() => this.#toOutcome(body)));
       // A rejected retry says nothing about an earlier attempt.
@@ -142,7 +148,7 @@ export class HttpUser {
       headers: Object.fromEntries(revision === undefined ? [] : [condition]),
       ...op === "put" && { body: value },
     };
-    await this.#call(group, [request], http, (status, body) => {
+    await this.call(group, [request], http, (status, body) => {
       if (status === 412) return [CONFLICT];
       if (status >= 300 && status !== 404) return undefined;
       if (op === "delete") return [succeeded(Number(status === 200))];
@@ -162,7 +168,7 @@ export class HttpUser {
       headers: JSON_BODY,
       body: JSON.stringify({ operations }),
     };
-    await this.#call(
+    await this.call(
       group,
       operations.map((one) => toRequest(one)),
       http,

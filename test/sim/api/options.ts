@@ -1,14 +1,27 @@
 // Options of the whole-API workload. Each seed enables a random subset of its features (swarm
 // testing), so that the enabled ones interact often.
 
+import type { ConnectOptions } from "../../../src/client/mod.ts";
 import type { SeededRandom } from "../random.ts";
 import { FAMILIES, type Family } from "./model/redis.ts";
 
 /** Ways of sending requests on a group of keys, by frontend. */
 export const STYLES = {
   redis: ["single", "pipeline", "multi", "watch", "eval", "blocking", "keyspace"],
-  sdk: ["key", "txn", "atomic", "batch", "list", "snapshot", "clear", "stale"],
+  sdk: [
+    "key",
+    "txn",
+    "atomic",
+    "batch",
+    "list",
+    "snapshot",
+    "clear",
+    "stale",
+    "sdk-read",
+    "sdk-write",
+  ],
   http: ["http-key", "http-txn", "http-batch", "deno-kv"],
+  httpVariants: ["http-read", "http-write", "http-malformed"],
 } as const;
 export type Style = typeof STYLES[keyof typeof STYLES][number];
 export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
@@ -16,6 +29,18 @@ export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
 /** Programs that run next to the groups and have their own checks. */
 export const SCENARIOS = ["lock", "election", "lease", "queue", "rate-limit", "log"] as const;
 export type ScenarioName = typeof SCENARIOS[number];
+
+/** Checks of one client on keys of its own, in `rounds/`. */
+export const ROUNDS = [
+  "values",
+  "collections",
+  "watches",
+  "deno-kv",
+  "coordination",
+  "status",
+  "access",
+] as const;
+export type RoundName = typeof ROUNDS[number];
 
 export interface ApiOptions {
   /** Number of groups of keys that are in use at the same time. */
@@ -30,10 +55,17 @@ export interface ApiOptions {
   /** Fraction of a family's commands that one group uses. Defaults to 1. */
   readonly commandShare?: number;
   readonly scenarios?: readonly ScenarioName[];
+  readonly rounds?: readonly RoundName[];
+  /** Whether the run ends with admin operations that change the cluster. */
+  readonly administers?: boolean;
   /** Probability that an HTTP connection breaks, for each chunk of its response. */
   readonly lossChance: number;
   /** Whether `fetch` silently resends a request whose connection broke before the response. */
   readonly resends?: boolean;
+  /** Whether the SDK has the runtime's own `fetch` and sockets, and so streams its calls. */
+  readonly streams?: boolean;
+  /** Options of the SDK clients that use the groups. */
+  readonly sdk?: Pick<ConnectOptions, "maxInFlight" | "hedgeAfterMs">;
   /** Probability that an SDK call is aborted, gets a short deadline, or has its client closed. */
   readonly interruptChance: number;
   /** Probability that a replica reports the outcome of an applied proposal as unknown. */
@@ -70,5 +102,10 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     clientPauseMsMax: random.pick([0, 0, 0, 1200]),
     probesStartups: random.chance(0.5),
     outlastsRetention: random.chance(0.02),
+    // Only some runs have tokens, and without them the access rounds do nothing.
+    rounds: ROUNDS.filter((name) => random.chance(name === "access" ? 0.5 : 0.2)),
+    administers: random.chance(0.15),
+    streams: random.chance(0.5),
+    sdk: { maxInFlight: random.pick([1, 2, 256]), ...random.chance(0.5) && { hedgeAfterMs: 1 } },
   };
 }

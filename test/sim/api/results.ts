@@ -29,6 +29,11 @@ export function toRequest(operation: TxnOperation, revision?: number): TxnReques
   return { kind: "txn", document: { ...guard, then: [operation] } };
 }
 
+/** Returns a transaction that only tests whether `key` exists. */
+export function toExistsRequest(key: string): TxnRequest {
+  return { kind: "txn", document: { if: [{ key, exists: true }], then: [] } };
+}
+
 /** Returns the outcome of a transaction that ran `then`, with one result for each operation. */
 export function succeeded(...results: Reply[]): Outcome {
   return { reply: [1, ...results.map((result) => [result])] };

@@ -2,6 +2,7 @@
 
 import type { Environment, NamedNode } from "./environment.ts";
 import { HttpUser } from "./http_user.ts";
+import { runHttpVariant } from "./http_variants.ts";
 import type { KeyGroup } from "./key_group.ts";
 import { type Style, STYLES } from "./options.ts";
 import { RedisUser } from "./redis_user.ts";
@@ -30,6 +31,7 @@ export class Users {
 
   async run(style: Style, group: KeyGroup): Promise<void> {
     if (includes(STYLES.http, style)) await this.http.run(style, group);
+    else if (includes(STYLES.httpVariants, style)) await runHttpVariant(this.http, style, group);
     else if (includes(STYLES.sdk, style)) {
       await this.sdk.connect() && await this.sdk.run(style, group);
     } else if (await this.redis.connect(this.node)) await this.redis.run(style, group);

@@ -1,0 +1,23 @@
+// The scenarios that consist of rounds (see `round.ts`).
+
+import type { Environment } from "../environment.ts";
+import type { RoundName } from "../options.ts";
+import type { Scenario } from "../scenarios.ts";
+import { checkAccess } from "./access.ts";
+import { checkCollection } from "./collections.ts";
+import { checkCoordination } from "./coordination.ts";
+import { checkDenoKv } from "./deno_kv.ts";
+import { inRounds } from "./round.ts";
+import { checkStatus } from "./status.ts";
+import { checkValues } from "./values.ts";
+import { createWatchScenario } from "./watches.ts";
+
+export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => Scenario>> = {
+  values: (env) => inRounds(env, "values", checkValues),
+  collections: (env) => inRounds(env, "collection", checkCollection),
+  watches: createWatchScenario,
+  "deno-kv": (env) => inRounds(env, "database", checkDenoKv),
+  coordination: (env) => inRounds(env, "coordination", checkCoordination),
+  status: (env) => inRounds(env, "status", checkStatus),
+  access: (env) => inRounds(env, "access", checkAccess),
+};

@@ -28,7 +28,7 @@
 //
 //   12 prepared      feature level u8 | u32 length, log entry
 //                    | veto (`txn/veto.ts`), if the entry has level `BindingVotes` or above
-//                    | lost participants, if the state has level `BatchedTransactions` or above
+//                    | lost participants, if the state has level `RangeComparisons` or above
 //   13 committed     attempt | participants (`txn/codec.ts`) | time, ms
 //   14 abort marker  attempt
 //
@@ -239,7 +239,7 @@ function* writeItems(
     begin(Item.Prepared);
     writer.u8(level).u32(entry.length).raw(entry);
     if (isBinding(entry)) writeVeto(writer, veto);
-    if (state.level >= Level.BatchedTransactions) PARTICIPANTS.write(writer, lost);
+    if (state.level >= Level.RangeComparisons) PARTICIPANTS.write(writer, lost);
     yield;
   }
   for (const { attempt, participants, timeMs } of transactions.committed()) {
@@ -434,7 +434,7 @@ export class SnapshotDecoder {
         // The entry is copied because the caller may reuse the chunk.
         const prepared = readPrepared(reader.raw(reader.u32()).slice(), level);
         const veto = isBinding(prepared.entry) ? readVeto(reader) : undefined;
-        const lost = this.#level >= Level.BatchedTransactions ? PARTICIPANTS.read(reader) : [];
+        const lost = this.#level >= Level.RangeComparisons ? PARTICIPANTS.read(reader) : [];
         if (this.#transactions.prepare({ ...prepared, veto })) {
           return this.#transactions.fence(prepared.envelope.command.attempt, lost);
         }

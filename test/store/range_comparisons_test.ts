@@ -26,7 +26,7 @@ function evaluate(driver: Driver, command: TxnCommand) {
 }
 
 Deno.test("a range comparison fails on a live key whose revision is not compared", () => {
-  const driver = new Driver(Level.BatchedTransactions);
+  const driver = new Driver(Level.RangeComparisons);
   for (const key of ["a", "b", "c", "d"]) driver.put(key);
   assertEquals(evaluate(driver, txn([range("b", "d"), read("b", 2), read("c", 3)])), true);
   assertEquals(evaluate(driver, txn([range("b", "d"), read("b", 2)])), false);
@@ -37,7 +37,7 @@ Deno.test("a range comparison fails on a live key whose revision is not compared
 });
 
 Deno.test("a range comparison ignores expired keys, and counts them as work", () => {
-  const driver = new Driver(Level.BatchedTransactions);
+  const driver = new Driver(Level.RangeComparisons);
   for (let i = 0; i < 10; i++) driver.put(`k${i}`, "v", { ttlMs: 10 });
   assertEquals(evaluate(driver, txn([range("k", "l")])), false);
   driver.advance(10);
@@ -51,7 +51,7 @@ Deno.test("a range comparison ignores expired keys, and counts them as work", ()
 Deno.test("a range comparison keeps its encoding, at the level of batched transactions", () => {
   const command = { ...txn([range("a", "bc")]), then: [] };
   const entry = encodeEnvelope({ timeMs: 0, command });
-  assertEquals(readEntryLevel(entry), Level.BatchedTransactions);
+  assertEquals(readEntryLevel(entry), Level.RangeComparisons);
   assertEquals(hexFromBytes(entry.subarray(-14)), "000100000000" + "06" + "000161" + "00026263");
   assertEquals(decodeEnvelope(entry).command, command);
 });

@@ -140,7 +140,7 @@ async function commit(
     // At lower levels, one partition may report a failed operation while a comparison in another
     // partition is false.
     const mayBeStale = error instanceof PontoonError && error.outcome === "none" &&
-      error.problem?.operation !== undefined && caller.routing.level < Level.BatchedTransactions;
+      error.problem?.operation !== undefined && caller.routing.level < Level.RangeComparisons;
     if (!mayBeStale || await holds(compares)) throw error;
   }
   throw await holds(guards) ? new StaleRead() : new GuardError();

@@ -61,6 +61,7 @@ Usage: deno task chaos [options]
                      a comma adds a run; a plus combines nemeses in one run;
                      your own program and external systems default to a series
                      of short runs that stops at the first violation
+  --series           run that series on a built-in store too
   --fault 'F: B / E' define a nemesis F: command B injects the fault and E heals
                      it; {name}, {port}, {data} … refer to the target node
   --nodes N          number of nodes                                    [3]
@@ -350,6 +351,7 @@ function parseFlags(args: readonly string[]) {
         workload: { type: "string", short: "w" },
         consistency: { type: "string" },
         nemesis: { type: "string" },
+        series: { type: "boolean" },
         fault: { type: "string", multiple: true },
         nodes: { type: "string" },
         concurrency: { type: "string" },
@@ -420,11 +422,12 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   const faults = flags.fault ?? [];
   const faultNames = faults.map(parseFaultName);
   const wanted = flags.nemesis ?? (faults.length > 0 ? faultNames.join("+") : undefined);
-  // Naming Pontoon without describing a run asks for the series, as it does for other systems.
-  const isOwnSeries = flags.system === "pontoon" &&
-    [flags.workload, flags["time-limit"], flags.mutant].every((flag) => flag === undefined);
-  const isSeries = wanted === undefined && (isForeign || isOwnSeries);
-  const recoveryTime = flags["recovery-time"] ?? (isForeign ? RECOVERY_TIME : undefined);
+  if (flags.series && (wanted !== undefined || speaks === MESSAGES)) {
+    throw new UsageError("--series cannot be used with --nemesis, --fault or a Maelstrom system");
+  }
+  const isSeries = wanted === undefined && (isForeign || flags.series === true);
+  const recoveryTime = flags["recovery-time"] ??
+    (isForeign || isSeries ? RECOVERY_TIME : undefined);
   const pacing = parsePacing(flags);
   const base = {
     system,

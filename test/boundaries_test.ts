@@ -76,6 +76,8 @@ Deno.test("findViolations() reports imports against the dependency order", () =>
   assertEquals(messages("chaos/run.ts", 'import "../test/sim/run.ts";'), [
     "only tests may import from test/: test/sim/run.ts",
   ]);
+  assertEquals(messages("chaos/workloads/api.ts", 'import "../../test/sim/run.ts";').length, 1);
+  assertEquals(messages("chaos/run.ts", 'import "../test/chaos/api/run.ts";').length, 1);
   assertEquals(messages("src/node/hosting/x.ts", 'import { A } from "../report/journal.ts";'), [
     "node/hosting/ may not import node/report/",
   ]);

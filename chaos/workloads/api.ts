@@ -1,5 +1,6 @@
 // The `api` workload: the simulator's whole-API workload, on real processes. This file only declares
-// it. `api_run.ts` is loaded on demand, because it imports the SDK and the Redis command table.
+// it. Its clients and model use Pontoon's internals, so they are test code and are loaded on demand.
+// This is the only import from `test/` that the folder boundaries allow.
 
 import type { WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
@@ -20,7 +21,7 @@ export const apiWorkload: WorkloadDefinition = {
   kinds: ["redis", "sdk", "http"],
   partitions: 3,
   async load() {
-    const { ApiRun } = await import("./api_run.ts");
+    const { ApiRun } = await import("../../test/chaos/api/run.ts");
     startLoaded = (settings) => new ApiRun(settings);
   },
   start: (settings) => startLoaded?.(settings) ?? NOT_STARTED,

@@ -22,6 +22,14 @@ Deno.test("parseCommand() plans one run by default", () => {
   assertEquals(nemeses, ["kill", "partition"]);
 });
 
+Deno.test("Pontoon gets the series only with --series", () => {
+  assertEquals(runsOf("--system pontoon --seed 1"), runsOf("--seed 1"));
+  const campaign = runsOf("--system pontoon --runs 3");
+  assertEquals([campaign.runs.length, campaign.untilFound], [3, false]);
+  const { runs, untilFound } = runsOf("--series");
+  assert(untilFound && runs.some(({ workload }) => workload === "api"));
+});
+
 Deno.test("a cmd: program defaults to a series of short runs that stops at the first violation", () => {
   const { runs, untilFound, byOffers } = parseCommand(
     ["--system", "cmd:./store {port}"],
@@ -158,6 +166,7 @@ Deno.test("parseCommand() rejects invalid values and names the flag", () => {
       ["--ready /health", "--ready requires a system of the form cmd:"],
       ["--system cmd:{port} --leader me", "--leader must be a path"],
       ["--mutant none-such", "--mutant must be a name"],
+      ["--series --nemesis kill", "--series cannot be used with --nemesis"],
       ["--system etcd --mutant ack-before-fsync", "--mutant requires --system pontoon"],
       ["--frobnicate", "--frobnicate"],
       ["extra", "extra"],

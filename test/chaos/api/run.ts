@@ -2,20 +2,20 @@
 // time. Each call of the runner is one turn of a client. The turn's requests are recorded in the
 // history of their key group, which is checked against the sequential model.
 
-import { Level } from "../../src/base/levels.ts";
-import { DenoNetwork } from "../../src/platform/deno/network.ts";
-import { type Environment, TIMEOUT_MS } from "../../test/sim/api/environment.ts";
-import { type ClockBounds, type Entry, hasReply } from "../../test/sim/api/history.ts";
-import { KeyGroup } from "../../test/sim/api/key_group.ts";
-import { ALL_FAMILIES, ALL_STYLES, STYLES } from "../../test/sim/api/options.ts";
-import { isJustified } from "../../test/sim/api/rejections.ts";
-import { Users } from "../../test/sim/api/users.ts";
-import { SeededRandom } from "../../test/sim/random.ts";
-import { readFrontends } from "../nemeses/misbehaving_clients.ts";
-import { sleep } from "../sleep.ts";
-import type { SystemNode } from "../types.ts";
-import { nameApiAnomaly } from "./api_anomalies.ts";
-import { UNPOOLED_CLIENT } from "./session.ts";
+import { Level } from "../../../src/base/levels.ts";
+import { DenoNetwork } from "../../../src/platform/deno/network.ts";
+import { type Environment, TIMEOUT_MS } from "../../sim/api/environment.ts";
+import { type ClockBounds, type Entry, hasReply } from "../../sim/api/history.ts";
+import { KeyGroup } from "../../sim/api/key_group.ts";
+import { ALL_FAMILIES, ALL_STYLES, STYLES } from "../../sim/api/options.ts";
+import { isJustified } from "../../sim/api/rejections.ts";
+import { Users } from "../../sim/api/users.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { readFrontends } from "../../../chaos/nemeses/misbehaving_clients.ts";
+import { sleep } from "../../../chaos/sleep.ts";
+import type { SystemNode } from "../../../chaos/types.ts";
+import { nameApiAnomaly } from "./anomalies.ts";
+import { UNPOOLED_CLIENT } from "../../../chaos/workloads/session.ts";
 import type {
   Call,
   Conclusion,
@@ -24,7 +24,7 @@ import type {
   Violation,
   WorkloadRun,
   WorkloadSettings,
-} from "./types.ts";
+} from "../../../chaos/workloads/types.ts";
 
 /** Limits at which a group is replaced, so that its history stays quick to check. */
 const GROUP_ENTRIES_MAX = 40;

@@ -1,13 +1,8 @@
 // Names the anomaly in an illegal history of the `api` workload by relaxation: the anomaly is the
 // first guarantee without which the history would be legal.
 
-import {
-  type ClockBounds,
-  type Entry,
-  hasReply,
-  type History,
-} from "../../test/sim/api/history.ts";
-import { describeReply, describeRequest } from "../../test/sim/api/model/specification.ts";
+import { type ClockBounds, type Entry, hasReply, type History } from "../../sim/api/history.ts";
+import { describeReply, describeRequest } from "../../sim/api/model/specification.ts";
 
 const TEXT_CHARACTERS_MAX = 240;
 

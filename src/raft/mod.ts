@@ -6,6 +6,7 @@ export { type RaftConfig } from "./config.ts";
 export { MemoryStorage } from "./memory_storage.ts";
 export { type ProposeResult, RawNode } from "./node.ts";
 export { ProgressState } from "./progress.ts";
+export { type ReadVote } from "./read_only.ts";
 export { entriesSizeBytes } from "./size.ts";
 export { type ProgressStatus } from "./status.ts";
 export { type Storage, UNKNOWN_TERM } from "./storage.ts";

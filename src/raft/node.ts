@@ -11,7 +11,7 @@ import { type Proposal, propose } from "./leader.ts";
 import { applyConfChange, validateConfChange } from "./membership.ts";
 import { greetLeader, quiesce, wake } from "./quiescence.ts";
 import { Raft } from "./raft.ts";
-import { leaderRead } from "./read_only.ts";
+import { castReadVote, leaderRead, readIndexByVote, type ReadVote } from "./read_only.ts";
 import {
   storageAppend,
   storageAppendResponse,
@@ -281,6 +281,19 @@ export class RawNode {
     message.context = context;
     raft.step(message);
     return true;
+  }
+
+  /** Returns this follower's vote for a read that has already begun, if it can cast one. */
+  castReadVote(): ReadVote | undefined {
+    return castReadVote(this.#raft);
+  }
+
+  /**
+   * Returns the read index if `vote` and this leader are a quorum, or undefined if the read needs
+   * `readIndex`. Sends nothing, and does not wake a quiesced group.
+   */
+  readIndexByVote(vote: ReadVote): LogIndex | undefined {
+    return readIndexByVote(this.#raft, vote);
   }
 
   /** Reports that a send to `id` failed. */

@@ -8,12 +8,15 @@
 //
 // Acknowledgements are cumulative: a response to round n confirms every read queued up to round n.
 //
+// A read that a follower forwards can carry the follower's acknowledgement as a `ReadVote`. If the
+// two replicas are a quorum, step 2 needs no heartbeat.
+//
 // Source: Raft dissertation §6.4.
 
-import type { LogIndex, ReplicaId } from "../base/ids.ts";
+import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Raft } from "./raft.ts";
 import { bcastHeartbeat } from "./replication.ts";
-import { type Message, MessageType, newMessage, NONE } from "./types.ts";
+import { type Message, MessageType, newMessage, NONE, Role } from "./types.ts";
 
 /** A read that waits for a quorum to confirm the leadership. */
 interface PendingRead {
@@ -57,6 +60,35 @@ export function leaderRead(raft: Raft, from: ReplicaId, context: number): boolea
     startRead(raft, from, context);
   }
   return true;
+}
+
+/**
+ * A follower's statement that it was still in `term` after a read began. A heartbeat response
+ * states the same.
+ */
+export interface ReadVote {
+  readonly from: ReplicaId;
+  readonly term: Term;
+}
+
+/**
+ * Returns this replica's vote for a read that has already begun. Only a follower that has heard from
+ * the leader of its term votes, because only such a follower would respond to a heartbeat.
+ */
+export function castReadVote(raft: Raft): ReadVote | undefined {
+  if (raft.role !== Role.Follower || raft.leader === NONE) return undefined;
+  return { from: raft.id, term: raft.term };
+}
+
+/**
+ * Returns the read index if `vote` and this leader confirm a read, or undefined if the read needs a
+ * round. A later leader needs a vote from one of the two, so none existed when `vote` was cast
+ * (invariant: forwarded-read-is-a-vote).
+ */
+export function readIndexByVote(raft: Raft, vote: ReadVote): LogIndex | undefined {
+  if (raft.role !== Role.Leader || vote.term !== raft.term) return undefined;
+  if (!raft.tracker.isQuorumOfTwo(raft.id, vote.from)) return undefined;
+  return committedInTerm(raft) ? raft.log.committed : undefined;
 }
 
 /** Starts the reads that waited for the term's first commit. Call after each commit. */

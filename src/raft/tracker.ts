@@ -140,6 +140,12 @@ export class Tracker {
     return majorityIndex(this.#scratch, voters.length);
   }
 
+  /** Returns true if replicas `a` and `b` are a quorum. They may be the same replica. */
+  isQuorumOfTwo(a: ReplicaId, b: ReplicaId): boolean {
+    const { incoming, outgoing } = this.#config;
+    return areMajority(incoming, a, b) && (outgoing.length === 0 || areMajority(outgoing, a, b));
+  }
+
   /** Returns true if a quorum has responded since the last check. */
   quorumActive(): boolean {
     const active = new Map<ReplicaId, boolean>();
@@ -175,4 +181,10 @@ export class Tracker {
       result: jointVoteResult(this.#config, this.#votes),
     };
   }
+}
+
+function areMajority(voters: readonly ReplicaId[], a: ReplicaId, b: ReplicaId): boolean {
+  let count = 0;
+  for (const id of voters) if (id === a || id === b) count++;
+  return 2 * count > voters.length;
 }

@@ -1,12 +1,12 @@
 // Batched ReadIndex for one group (Raft dissertation §6.4).
 //
 // Reads wait in a queue, then for a round to confirm leadership, and then for the state machine to
-// apply the read index. Like proposals, a batch lingers for the clients of the previous batch.
+// apply the read index. A round starts at the end of the turn, without waiting for more reads.
 //
-// *Invariant:* a read is served only by a round that started after the read arrived.
+// *Invariant:* a read is served only by a round that started after the read arrived, or by a vote
+// that was cast after the read began (invariant: forwarded-read-is-a-vote).
 
 import type { LogIndex } from "../base/ids.ts";
-import { AdaptiveBatchPolicy } from "./batching/batch_policy.ts";
 
 /**
  * Outcome of a read. `ready` means that the state machine has reached the read index and the read
@@ -27,7 +27,7 @@ interface Round {
   readonly over: () => void;
 }
 
-/** Reads confirmed by a round, waiting for the state machine to reach `index`. */
+/** Confirmed reads that are waiting for the state machine to reach `index`. */
 interface Confirmed {
   readonly index: LogIndex;
   readonly reads: QueuedRead[];
@@ -51,7 +51,6 @@ export class Reads {
   #rounds: Round[] = [];
   #confirmed: Confirmed[] = [];
   #nextContext = 1;
-  readonly #fill = new AdaptiveBatchPolicy();
   readonly #queueMax: number;
 
   constructor(queueMax: number) {
@@ -71,15 +70,16 @@ export class Reads {
     else this.#queue.push({ deadlineMs, settle });
   }
 
-  /**
-   * Returns the delay until a round is due: 0 for now, or undefined if none is needed or allowed.
-   * Call this at the end of a turn.
-   */
-  dueInMs(nowMs: number): number | undefined {
-    if (this.#isLate(nowMs)) return 0;
-    const queued = this.#queue.length;
-    if (queued === 0 || this.#rounds.length >= ROUNDS_MAX) return undefined;
-    return this.#fill.lingerMs(queued, this.pending - queued, nowMs);
+  /** Holds a read that needs no round until the state machine reaches `index`. */
+  awaitApplied(index: LogIndex, deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
+    const last = this.#confirmed.at(-1);
+    if (last?.index === index) last.reads.push({ deadlineMs, settle });
+    else this.#confirmed.push({ index, reads: [{ deadlineMs, settle }] });
+  }
+
+  /** Returns true if a round is needed and allowed. Call this at the end of a turn. */
+  isRoundDue(nowMs: number): boolean {
+    return this.#isLate(nowMs) || this.#queue.length > 0 && this.#rounds.length < ROUNDS_MAX;
   }
 
   /**
@@ -104,7 +104,6 @@ export class Reads {
       oldest.over();
     }
     const context = this.#nextContext++;
-    this.#fill.taken();
     this.#rounds.push({ context, startedMs: nowMs, reads: this.#queue, over });
     this.#queue = [];
     return context;

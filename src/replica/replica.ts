@@ -26,6 +26,7 @@ import {
   MessageType,
   NONE,
   type RawNode,
+  type ReadVote,
   type Ready,
   Role,
 } from "../raft/mod.ts";
@@ -339,6 +340,22 @@ export class Replica<Result = unknown> {
       this.#rounds.wantReads();
       this.#options.wake();
     }
+  }
+
+  /** Returns the vote with which this replica forwards a read that has already begun, if any. */
+  castReadVote(): ReadVote | undefined {
+    return this.#stopped ? undefined : this.#core.castReadVote();
+  }
+
+  /**
+   * Works like `read` for a forwarded read that began before `vote` was cast. It needs no round if
+   * the voter and this leader are a quorum (invariant: forwarded-read-is-a-vote).
+   */
+  readWithVote(vote: ReadVote, deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
+    const index = this.isLeader && this.serving ? this.#core.readIndexByVote(vote) : undefined;
+    if (index === undefined) this.read(deadlineMs, settle);
+    else if (index <= this.#appliedIndex) settle("ready");
+    else this.#reads.awaitApplied(index, deadlineMs, settle);
   }
 
   /** Proposes a membership change. Returns false if it was not accepted. */

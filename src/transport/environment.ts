@@ -49,6 +49,14 @@ export interface Caller {
   readonly clusterId: string;
 }
 
+/** The means to respond to one forwarded request without a promise. */
+export interface Responder {
+  /** Protocol version of the link on which the request arrived. */
+  readonly version: number;
+  /** Queues the response, which leaves with the current turn's flush. Call it once. */
+  respond(body: Uint8Array): void;
+}
+
 /**
  * Callbacks for incoming messages and link events. A synchronous handler may throw `CodecError` for
  * malformed input, which closes that link. Any other exception terminates the process.
@@ -62,10 +70,17 @@ export interface TransportHandlers {
    */
   onRead?(deliver: () => void): void;
   /**
-   * Executes a forwarded request, at most once. The handler owns `body`. If the promise rejects,
-   * the sender sees an unknown outcome.
+   * Executes a forwarded request, at most once. The handler either returns a promise of the response,
+   * or returns undefined and uses `responder`. If the promise rejects, the sender sees an unknown
+   * outcome. The handler owns `body`, but must copy what it keeps for long, because `body` keeps a
+   * shared block of memory alive.
    */
-  onRequest(from: NodeId, body: Uint8Array, budgetMs: number): Promise<Uint8Array>;
+  onRequest(
+    from: NodeId,
+    body: Uint8Array,
+    budgetMs: number,
+    responder: Responder,
+  ): Promise<Uint8Array> | undefined;
   /** Handles an authenticated control call. A rejection is returned to the caller as an error. */
   onControl(body: Uint8Array, caller: Caller): Promise<Uint8Array>;
   /** Handles a datagram. The handler owns `body`. */

@@ -69,6 +69,11 @@ export class InboundLink {
     return this.#wallOffsetMs;
   }
 
+  /** Monotonic time of the latest socket read. */
+  get heardMs(): number {
+    return this.#heardMs;
+  }
+
   get readBytes(): number {
     return this.#readBytes;
   }
@@ -112,11 +117,10 @@ export class InboundLink {
       case FrameType.Raft:
         return sink.onRaftFrame(this, readRaftFrame(payload, owned));
       case FrameType.Request: {
-        const request = readRequest(payload);
+        const request = readRequest(payload, owned);
         const { sentMonotonicMs, budgetMs } = request;
         const leftMs = budgetMs - this.#transit.latenessMs(sentMonotonicMs, this.#heardMs);
-        const body = owned ? request.body : request.body.slice();
-        return sink.onRequestFrame(this, { ...request, body }, leftMs);
+        return sink.onRequestFrame(this, request, leftMs);
       }
       case FrameType.Response: {
         const { sequence, result } = readResponse(payload, owned);

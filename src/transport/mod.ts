@@ -1,6 +1,6 @@
 // Entry point of the TCP peer transport. Contains only re-exports.
 
-export type { TransportEnvironment } from "./environment.ts";
+export type { Responder, TransportEnvironment } from "./environment.ts";
 export { HandshakeError } from "./handshake.ts";
 export { HANDSHAKE_TIMEOUT_MS, type ProtocolVersions } from "./parameters.ts";
 export type { CallResult } from "./requests.ts";

@@ -6,7 +6,12 @@
 
 import { InvariantError } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
-import { errorMessage, type TransportEnvironment, type TransportHandlers } from "./environment.ts";
+import {
+  errorMessage,
+  type Responder,
+  type TransportEnvironment,
+  type TransportHandlers,
+} from "./environment.ts";
 import type { InboundLink } from "./inbound_link.ts";
 import {
   BUFFERED_RESPONSE_BYTES_MAX,
@@ -84,34 +89,37 @@ export class RequestServer {
       });
       return;
     }
-    const deadlineMs = this.#environment.clock.monotonicMs() + budgetMs;
-    const response = (status: number, body: Uint8Array) => {
-      const send = () => this.#respond(nodeId, bootNonce, sequence, status, body);
-      if (send()) return true;
+    const deadlineMs = link.heardMs + budgetMs;
+    const send = (status: number, body: Uint8Array): boolean => {
+      if (this.#respond(nodeId, bootNonce, sequence, status, body)) return true;
       if (body.length > BUFFERED_RESPONSE_BYTES_MAX) return false;
-      this.#hold({ nodeId, deadlineMs, send });
+      // The copy does not keep the encoder's shared block of memory alive.
+      const kept = body.slice();
+      const retry = () => this.#respond(nodeId, bootNonce, sequence, status, kept);
+      this.#hold({ nodeId, deadlineMs, send: retry });
       return true;
     };
-    const reject = (reason: string) => response(ResponseStatus.Refused, reasonBytes(reason));
-    if (budgetMs <= 0) {
-      reject("the request expired in transit");
-      return;
-    }
-    if (gate.runningCount >= INBOUND_REQUESTS_MAX) {
-      reject("the peer is overloaded");
+    if (budgetMs <= 0 || gate.runningCount >= INBOUND_REQUESTS_MAX) {
+      const reason = budgetMs <= 0 ? "the request expired in transit" : "the peer is overloaded";
+      send(ResponseStatus.Refused, reasonBytes(reason));
       return;
     }
     gate.runningCount += 1;
-    this.#handlers.onRequest(nodeId, request.body, budgetMs).then((body) => {
-      gate.runningCount -= 1;
-      if (response(ResponseStatus.Ok, body)) return;
-      response(ResponseStatus.Failed, reasonBytes("the response could not be sent"));
-    }, (cause) => {
+    const responder: Responder = {
+      version: link.session.version,
+      respond(body) {
+        gate.runningCount -= 1;
+        if (send(ResponseStatus.Ok, body)) return;
+        send(ResponseStatus.Failed, reasonBytes("the response could not be sent"));
+      },
+    };
+    const promised = this.#handlers.onRequest(nodeId, request.body, budgetMs, responder);
+    promised?.then(responder.respond, (cause) => {
       gate.runningCount -= 1;
       if (cause instanceof InvariantError) {
         this.#environment.process.fatal("a forwarded request failed", cause);
       }
-      response(ResponseStatus.Failed, reasonBytes(errorMessage(cause)));
+      send(ResponseStatus.Failed, reasonBytes(errorMessage(cause)));
     });
   }
 

@@ -4,7 +4,7 @@
 // the peer is never reported as not sent (invariant: 503-means-not-applied).
 
 import { utf8Bytes, utf8TextOrUndefined } from "../base/bytes.ts";
-import { BytesReader } from "../base/codec.ts";
+import { BytesReader, Slab } from "../base/codec.ts";
 import { FrameType } from "./frame.ts";
 import type { FrameWriter } from "./frame_writer.ts";
 import { readTime } from "./payload.ts";
@@ -38,7 +38,6 @@ export interface RequestFrame {
   readonly sequence: number;
   readonly budgetMs: number;
   readonly sentMonotonicMs: number;
-  /** Request body, which aliases the frame's payload. */
   readonly body: Uint8Array;
 }
 
@@ -51,13 +50,17 @@ export function writeRequest(out: FrameWriter, request: RequestFrame): number {
   return offset;
 }
 
-export function readRequest(payload: Uint8Array): RequestFrame {
+/** Allocator for received bodies, most of which are decoded and dropped at once. */
+const slab = new Slab();
+
+/** Decodes a request. The body is copied unless the payload is `owned`. */
+export function readRequest(payload: Uint8Array, owned = true): RequestFrame {
   const reader = new BytesReader(payload);
   return {
     sequence: reader.integer(),
     budgetMs: readTime(reader),
     sentMonotonicMs: readTime(reader),
-    body: reader.raw(reader.remaining),
+    body: owned ? reader.raw(reader.remaining) : slab.copy(reader.raw(reader.remaining)),
   };
 }
 
@@ -82,7 +85,7 @@ export function readResponse(
   const status = reader.u8();
   const body = reader.raw(reader.remaining);
   if (status === ResponseStatus.Ok) {
-    return { sequence, result: { kind: "answered", body: owned ? body : body.slice() } };
+    return { sequence, result: { kind: "answered", body: owned ? body : slab.copy(body) } };
   }
   const kind = status === ResponseStatus.Refused ? "not-sent" : "unknown";
   return { sequence, result: { kind, reason: reasonText(body) } };

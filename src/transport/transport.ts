@@ -90,9 +90,12 @@ export class Transport {
     this.#environment = environment;
     this.#rejections = new RejectionLog(environment.clock, environment.log);
     this.#handlers = handlers;
-    this.#requestServer = new RequestServer(environment, handlers, (to, ...response) => {
-      return this.#outbound.get(to)?.respond(...response) ?? false;
-    });
+    this.#requestServer = new RequestServer(
+      environment,
+      handlers,
+      (to, bootNonce, sequence, status, body) =>
+        this.#outbound.get(to)?.respond(bootNonce, sequence, status, body) ?? false,
+    );
   }
 
   /** Starts listening and resolves to the bound address. Rejects if the address cannot be bound. */
@@ -218,6 +221,7 @@ export class Transport {
   /** Writes all queued frames. Call this at the end of a turn. */
   flush(): void {
     const dirty = this.#dirty;
+    if (dirty.length === 0) return;
     this.#dirty = [];
     for (const link of dirty) link.flush();
   }

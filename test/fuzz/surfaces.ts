@@ -11,6 +11,7 @@ import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { REDIS_READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { decodeControl } from "../../src/node/cluster/control_messages.ts";
 import {
+  decodeBatchResponse,
   decodeJsonResponse,
   decodeReadResponse,
   decodeWriteResponse,
@@ -91,6 +92,7 @@ export function surfacesOf(recording: Recording): Surface[] {
         for (
           const decode of [
             decodeWriteResponse,
+            decodeBatchResponse,
             decodeReadResponse,
             decodePageResponse,
             decodeMultiPageResponse,

@@ -2,6 +2,11 @@
 // the production encoder, and names the production decoder if the message has one.
 
 import { utf8Bytes } from "../../src/base/bytes.ts";
+import {
+  encodeBinaryBatch,
+  encodeBinaryRead,
+  encodeBinaryWrite,
+} from "../../src/node/binary_responses.ts";
 import { decodeControl, encodeControl } from "../../src/node/cluster/control_messages.ts";
 import {
   decodeBatchResponse,
@@ -22,10 +27,12 @@ import {
   encodeReportRequest,
   encodeRequest,
   encodeTransferRequest,
+  encodeVotedRead,
   encodeWriteResponse,
   openRequest,
   readCutRequest,
   readItemsRequest,
+  readVote,
   RequestKind,
 } from "../../src/node/peer_codec.ts";
 import {
@@ -293,6 +300,36 @@ export const SAMPLES = {
     decodeReadResponse,
   ),
   "read response: absent": sample({ ok: true, ...READ_AT }, encodeReadResponse, decodeReadResponse),
+
+  "voted-read request": sample(
+    { from: 3, term: 5 },
+    (vote) => encodeVotedRead(vote, encodeReadRequest(PARTITION, "k\xe9y")),
+    (bytes) => readVote(openRequest(bytes).reader),
+  ),
+  "voted-read response": sample(
+    { ok: true, ...READ_AT, record: RECORD },
+    encodeBinaryRead,
+    decodeReadResponse,
+  ),
+  "voted-read response: absent": sample(
+    { ok: true, ...READ_AT, record: undefined },
+    encodeBinaryRead,
+    decodeReadResponse,
+  ),
+  ...Object.fromEntries(
+    COMMAND_RESULTS.filter((result) => encodeBinaryWrite(writeResponse(result))).map((result) => [
+      `write response: binary ${result.kind}`,
+      sample(writeResponse(result), encodeBinaryWrite, decodeWriteResponse),
+    ]),
+  ),
+  "changes response: binary": sample(
+    COMMAND_RESULTS.slice(0, 2).map(writeResponse),
+    (results) => encodeBinaryBatch({ ok: true, count: results.length, at: (i) => results[i] }),
+    (bytes) => {
+      const response = decodeBatchResponse(bytes);
+      return Array.from({ length: response.count }, (_, i) => response.at(i));
+    },
+  ),
 
   "meta request": encodeOnly(() =>
     encodeMetaRequest(encodeCommand({ kind: "drainMember", nodeId: NODE }))

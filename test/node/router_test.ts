@@ -40,6 +40,7 @@ function routed(route: () => Route, responses: (CallResult | "late")[]) {
       member: (nodeId) => state.removed ? undefined : { nodeId },
     },
     transport: {
+      versionOf: () => 1,
       request: (_to, _body, budgetMs) => {
         const response = responses[state.sent++] ?? "late";
         if (response !== "late") return Promise.resolve(response);

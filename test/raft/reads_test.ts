@@ -159,3 +159,16 @@ Deno.test("a read in a joint configuration needs confirmation from both majoriti
   cluster.tick(1);
   assertEquals(leader.reads.length, 1);
 });
+
+Deno.test("a follower's read vote confirms a read only in its term and with a quorum", () => {
+  const cluster = new Cluster([1, 2, 3]);
+  const { raw } = cluster.elect(1);
+  const { term, committed } = raw;
+  assertEquals(raw.castReadVote(), undefined, "a leader casts no vote");
+  assertEquals(raw.readIndexByVote({ from: 2, term }), committed);
+  for (const [from, offset] of [[2, 1], [2, -1], [1, 0], [9, 0]]) {
+    assertEquals(raw.readIndexByVote({ from, term: term + offset }), undefined);
+  }
+  const ofFive = new Cluster([1, 2, 3, 4, 5]).elect(1).raw;
+  assertEquals(ofFive.readIndexByVote({ from: 2, term: ofFive.term }), undefined);
+});

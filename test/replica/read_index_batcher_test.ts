@@ -67,16 +67,14 @@ Deno.test("an unanswered round stops counting toward the limit after a timeout",
   assertEquals(asked, []);
 });
 
-Deno.test("a lingering group is woken after its delay or joins a round that another group starts", async () => {
-  const { scheduler, rounds, asked, member } = rig();
+Deno.test("a group below the limit starts its round at once, and invites the waiting groups", () => {
+  const { rounds, asked, member } = rig();
   const [a, b] = [member("a"), member("b")];
-  assertEquals(rounds.begin(a, 4), undefined);
-  assertEquals(rounds.begin(b, 1), undefined);
-  await scheduler.runFor(1);
-  assertEquals(asked, ["a", "b"]);
-  const over = rounds.begin(b)!;
-  assertEquals(typeof rounds.begin(a, 3), "function", "a is invited");
-  over();
+  rounds.want(a);
+  assertEquals(typeof rounds.begin(b), "function");
+  assertEquals(asked, ["a"]);
+  assertEquals(typeof rounds.begin(a), "function");
+  assertEquals(fillUp(rounds, member).length, 2, "both groups share one round");
 });
 
 Deno.test("a group whose invitation has expired starts a new round that counts toward the limit", () => {

@@ -10,29 +10,35 @@ function reader(reads: Reads, deadlineMs = 10_000): ReadOutcome[] {
   return outcomes;
 }
 
-/**
- * Starts a round without lingering and returns its context, or 0 if no round is needed or allowed.
- */
+/** Starts a round and returns its context, or 0 if no round is needed or allowed. */
 function round(reads: Reads, nowMs: number, over = () => {}): number {
-  return reads.dueInMs(nowMs) === undefined ? 0 : reads.beginRound(nowMs, over);
+  return reads.isRoundDue(nowMs) ? reads.beginRound(nowMs, over) : 0;
 }
 
-Deno.test("a round lingers up to 1 ms for the previous round's clients, but not for a single client", () => {
+Deno.test("a round does not wait for the previous round or for its clients", () => {
   const reads = new Reads(100);
+  assertEquals(reads.isRoundDue(0), false);
+  Array.from({ length: 10 }, () => reader(reads));
+  reads.confirmed(round(reads, 0), 5, 5);
   reader(reads);
-  assertEquals(reads.dueInMs(0), 0);
-  Array.from({ length: 9 }, () => reader(reads));
-  const first = round(reads, 0);
-  reads.confirmed(first, 5, 5);
-  Array.from({ length: 6 }, () => reader(reads));
-  assertEquals(reads.dueInMs(1), 1);
-  Array.from({ length: 3 }, () => reader(reads));
-  assertEquals(reads.dueInMs(1.5), 0);
-  round(reads, 1.5);
+  assertEquals(round(reads, 0) > 0, true);
   reader(reads);
-  // The next round waits at most 4 ms for the round in flight.
-  assertEquals(reads.dueInMs(2), 4);
-  assertEquals(reads.dueInMs(6), 0);
+  assertEquals(reads.isRoundDue(0), true);
+});
+
+Deno.test("a read that needs no round waits for its index, its deadline or the replica's end", () => {
+  const reads = new Reads(100);
+  const outcomes: string[] = [];
+  for (const [index, deadlineMs] of [[7, 100], [7, 10], [8, 100], [9, 100]]) {
+    reads.awaitApplied(index, deadlineMs, (outcome) => outcomes.push(`${index} ${outcome}`));
+  }
+  assertEquals([reads.pending, reads.isRoundDue(0)], [4, false]);
+  reads.applied(6);
+  reads.expire(10);
+  reads.lostLeadership();
+  reads.applied(8);
+  reads.stop("stopping");
+  assertEquals(outcomes, ["7 timeout", "7 ready", "8 ready", "9 stopping"]);
 });
 
 Deno.test("a read that arrives after a round started waits for the next round", () => {

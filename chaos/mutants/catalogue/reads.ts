@@ -10,10 +10,10 @@ export const READ_MUTANTS: readonly Mutant[] = [
     breaks: BREAKS,
     seenIn: "Jepsen, etcd and Consul, 2014; Jepsen, MongoDB stale reads, 2015",
     file: "src/node/hosting/data_partition.ts",
-    target: "    this.#replica.read(deadlineMs, (outcome) => {",
+    target: "    const serve = (outcome: ReadOutcome) => {",
     replacement:
       `    if (this.#replica.isLeader && this.#replica.serving) return settle(response());
-    this.#replica.read(deadlineMs, (outcome) => {`,
+    const serve = (outcome: ReadOutcome) => {`,
   },
   {
     name: "read-index-without-quorum",

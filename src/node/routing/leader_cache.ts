@@ -3,6 +3,7 @@
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { Clock } from "../../platform/ports.ts";
+import type { ReadVote } from "../../raft/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
 import type { DataPartition } from "../hosting/data_partition.ts";
@@ -45,6 +46,11 @@ export class LeaderCache {
     if (hosted === undefined) return this.#noted.get(partition);
     const { leader } = hosted.replica;
     return leader === 0 ? undefined : this.#deps.topology.nodeOf(partition, leader);
+  }
+
+  /** Returns the local replica's vote that its leader is current, for a read that has begun. */
+  castReadVote(partition: PartitionId): ReadVote | undefined {
+    return this.#deps.hosting.data(partition)?.replica.castReadVote();
   }
 
   /** Returns the node that leads the meta group, if the local meta replica knows it. */

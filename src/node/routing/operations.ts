@@ -34,6 +34,8 @@ export interface Operation<Answer> {
   readonly isPrompt?: boolean;
   /** Whether it can have an effect, so that a lost response means an unknown outcome. */
   readonly changes: boolean;
+  /** Whether it is a read that is forwarded with the local replica's vote. */
+  readonly takesVote?: boolean;
   /**
    * Passes the rejections inside a successful response through `outcome`. Called only after an
    * attempt of unknown outcome.
@@ -131,6 +133,7 @@ export class ChangesOperation implements Operation<BatchResponse> {
 export class ReadOperation<Query, Answer> implements Operation<Answer> {
   readonly changes = false;
   readonly repeatable = true;
+  readonly takesVote = true;
 
   constructor(
     readonly kind: ReadKind<Query, Answer>,

@@ -77,9 +77,8 @@ export class GroupBatching<Result> {
    * Starts a ReadIndex round for the queued reads, if it is due and the in-flight limit allows it.
    */
   read(nowMs: number): void {
-    const dueInMs = this.#reads.dueInMs(nowMs);
-    if (dueInMs === undefined) return this.#options.readRounds.leave(this.#member);
-    const over = this.#options.readRounds.begin(this.#member, dueInMs);
+    if (!this.#reads.isRoundDue(nowMs)) return this.#options.readRounds.leave(this.#member);
+    const over = this.#options.readRounds.begin(this.#member);
     if (over === undefined) return;
     const context = this.#reads.beginRound(nowMs, over);
     const requested = this.#core.role === Role.Leader && this.#core.readIndex(context);

@@ -5,7 +5,6 @@
 // node, but an unresponsive group delays the others by at most `READ_ROUND_TIMEOUT_MS`.
 
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
-import { afterLinger } from "./batch_policy.ts";
 import type { BatchMember } from "./proposal_batcher.ts";
 import { READ_ROUND_TIMEOUT_MS, READ_ROUNDS_IN_FLIGHT_MAX } from "./tuning.ts";
 
@@ -24,8 +23,8 @@ export class ReadIndexBatcher {
   readonly #wanting = new Map<BatchMember, SharedRound | undefined>();
   /** Rounds in flight, oldest first. */
   #inFlight: SharedRound[] = [];
+  /** Timer for the timeout of the oldest round. It is set only while groups wait at the limit. */
   #timer: TimerHandle | undefined;
-  #timerMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -37,28 +36,23 @@ export class ReadIndexBatcher {
   }
 
   /**
-   * Tries to start a round for `member`, which prefers to linger for `holdMs`. Returns a function
-   * that must be called when the round ends for any reason. Returns undefined if the group must
-   * wait, and calls `join` when it should try again.
+   * Tries to start a round for `member`. Returns a function that must be called when the round ends
+   * for any reason. Returns undefined if the group must wait, and calls `join` when it should
+   * try again.
    */
-  begin(member: BatchMember, holdMs = 0): (() => void) | undefined {
+  begin(member: BatchMember): (() => void) | undefined {
     const invited = this.#wanting.get(member);
     if (invited !== undefined && invited.pending > 0) {
       this.#wanting.delete(member);
       return this.#enter(invited);
     }
     const nowMs = this.#clock.monotonicMs();
-    if (holdMs > 0) {
-      this.want(member);
-      this.#wait(holdMs, nowMs);
-      return undefined;
-    }
     this.#inFlight = this.#inFlight.filter(({ startedMs }) =>
       nowMs < startedMs + READ_ROUND_TIMEOUT_MS
     );
     if (this.#inFlight.length >= READ_ROUNDS_IN_FLIGHT_MAX) {
       this.want(member);
-      this.#wait(this.#inFlight[0].startedMs + READ_ROUND_TIMEOUT_MS - nowMs, nowMs);
+      this.#wait(this.#inFlight[0].startedMs + READ_ROUND_TIMEOUT_MS - nowMs);
       return undefined;
     }
     this.#wanting.delete(member);
@@ -88,12 +82,9 @@ export class ReadIndexBatcher {
     };
   }
 
-  #wait(holdMs: number, nowMs: number): void {
-    const atMs = nowMs + holdMs;
-    if (this.#timer !== undefined && this.#timerMs <= atMs) return;
-    this.#timer?.cancel();
-    this.#timerMs = atMs;
-    this.#timer = afterLinger(this.#clock, holdMs, () => {
+  #wait(delayMs: number): void {
+    // Round up, because a fraction of a millisecond may not advance the clock.
+    this.#timer ??= this.#clock.setTimer(Math.ceil(delayMs), () => {
       this.#timer = undefined;
       this.#wakeAll();
     });

@@ -1,7 +1,7 @@
 // Tuning constants for the batching of proposals, ReadIndex rounds and commit index updates. They
 // trade latency for throughput, and none of them affects safety.
 
-// Lingering of proposal and read batches (`batch_policy.ts`).
+// Lingering of proposal batches (`batch_policy.ts`).
 
 /** Maximum wait for the previous batch to commit. After that, sending is better than waiting. */
 export const COMMIT_MS_MAX = 4;

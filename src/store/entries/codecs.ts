@@ -91,6 +91,10 @@ export function list<T>(
       count.write(writer, items.length);
       for (const one of items) item.write(writer, one);
     },
-    read: (reader) => Array.from({ length: count.read(reader) }, () => item.read(reader)),
+    read: (reader) => {
+      const items: T[] = [];
+      for (let left = count.read(reader); left > 0; left--) items.push(item.read(reader));
+      return items;
+    },
   };
 }

@@ -57,6 +57,8 @@ export interface GroupFacts {
   readonly leavers: Set<ReplicaId>;
   readonly held: Map<ReplicaId, HeldLog>;
   readonly promises: Map<ReplicaId, Commitments>;
+  /** Terms in which each replica cast a vote for a forwarded read. */
+  readonly readVotes: Map<ReplicaId, Set<Term>>;
   /** Target of the most recently observed leadership transfer. */
   transferee: ReplicaId;
 }
@@ -77,6 +79,7 @@ export function newGroupFacts(group: PartitionId): GroupFacts {
     leavers: new Set(),
     held: new Map(),
     promises: new Map(),
+    readVotes: new Map(),
     transferee: 0,
   };
 }

@@ -6,9 +6,11 @@
 
 import { bytesFromLatin1, latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
+import type { ReadVote } from "../../../src/raft/mod.ts";
 import { ChangeCursor, isBatchedEntry } from "../../../src/store/mod.ts";
 import { envelopesOf } from "../batched_entry.ts";
 import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
+import { tapReadVotes } from "./read_votes.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
@@ -30,6 +32,7 @@ export class ResultChecker {
     this.#tapProposals(watched);
     tapRounds(watched);
     tapConfirmed(watched);
+    tapReadVotes(watched);
     if (hosted.kind === "data") tapReads(watched, hosted.data);
   }
 
@@ -204,6 +207,9 @@ function tapReads(
   const { facts } = watched;
   const toLogIndex = (response: { readonly appliedIndex: number }) =>
     response.appliedIndex - data.store.revisionOffset;
+  // A read with a vote began on another node, so it may precede a later leader's commits.
+  const neededIndex = (vote: ReadVote | undefined) =>
+    vote === undefined ? facts.committedIndex : facts.commits.get(vote.term) ?? 0;
   const readLocal = data.readLocal.bind(data);
   data.readLocal = (key) => {
     const response = readLocal(key);
@@ -217,16 +223,16 @@ function tapReads(
     return response;
   };
   const read = data.read.bind(data);
-  data.read = (key, deadlineMs, settle) => {
-    const needed = facts.committedIndex;
+  data.read = (key, deadlineMs, settle, vote) => {
+    const needed = neededIndex(vote);
     read(key, deadlineMs, (response) => {
       if (response.ok) checkRead(watched, needed, toLogIndex(response));
       settle(response);
-    });
+    }, vote);
   };
   const page = data.page.bind(data);
-  data.page = (query, deadlineMs, settle) => {
-    const needed = facts.committedIndex;
+  data.page = (query, deadlineMs, settle, vote) => {
+    const needed = neededIndex(vote);
     page(query, deadlineMs, (response) => {
       // A pinned view is old by design. `list_append_workload.ts` checks that it was current when it was
       // taken.
@@ -234,6 +240,6 @@ function tapReads(
         checkRead(watched, needed, toLogIndex(response));
       }
       settle(response);
-    });
+    }, vote);
   };
 }

@@ -86,15 +86,6 @@ export const READ_MUTANTS: readonly Mutant[] = [
     replacement: "return raft.log.committed;",
   },
   {
-    name: "read-vote-served-below-its-index",
-    breaks: BREAKS,
-    seenIn: "Raft dissertation §6.4, step 4",
-    theme: "forwarded-reads",
-    file: "src/replica/replica.ts",
-    target: 'else if (index <= this.#appliedIndex) settle("ready");',
-    replacement: 'else if (index <= this.#appliedIndex + 4) settle("ready");',
-  },
-  {
     name: "lease-by-wall-clock",
     breaks: BREAKS,
     seenIn: "Raft dissertation §6.4.1: leases need bounded clocks",

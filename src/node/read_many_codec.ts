@@ -6,6 +6,8 @@
 //              | after the ranges, optionally the size limit in bytes u32
 //   next:      kind u8 = 12 | read ID f64 | items received u32
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
+//   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
+//              the log (store/entries/fields.ts)
 //   response:  the JSON header of peer_codec.ts, then per item either u8 0 (no such key), or u8 1 | key
 //              | content type: u8 length, bytes | revision f64 | create revision f64
 //              | expiry f64 (0 for none) | value (store/value.ts)
@@ -22,7 +24,14 @@ import {
   recordSizeBytes,
   writeRecordValue,
 } from "../store/mod.ts";
-import type { ManyReadQuery, ManyReadRange, ReadSet, RecordView } from "../store/types.ts";
+import { readCompare, writeCompare } from "../store/entries/fields.ts";
+import type {
+  ComparisonCheck,
+  ManyReadQuery,
+  ManyReadRange,
+  ReadSet,
+  RecordView,
+} from "../store/types.ts";
 import { encodeResponse, openResponse, RequestKind } from "./peer_codec.ts";
 import type { Failure, ReadAt, ReadManyResponse } from "./api_types.ts";
 
@@ -117,6 +126,28 @@ export function readUnchangedRequest(reader: BytesReader): ReadSet {
   });
   reader.end();
   return { appliedIndex, keys };
+}
+
+export function encodeCheckRequest(
+  partition: PartitionId,
+  { since, compares }: ComparisonCheck,
+): Uint8Array<ArrayBuffer> {
+  const writer = new BytesWriter(1024).u8(RequestKind.Check).u32(partition).f64(since);
+  writer.u16(compares.length);
+  for (const compare of compares) writeCompare(writer, compare);
+  return writer.take();
+}
+
+/** Decodes the body that follows the kind and the partition. Throws `CodecError`. */
+export function readCheckRequest(reader: BytesReader): ComparisonCheck {
+  const since = reader.integer();
+  const compares = Array.from({ length: reader.u16() }, () => {
+    const compare = readCompare(reader);
+    // The bytes may belong to a network buffer that is reused before the ReadIndex completes.
+    return compare.target === "value" ? { ...compare, value: compare.value.slice() } : compare;
+  });
+  reader.end();
+  return { since, compares };
 }
 
 /** Returns the number of items in the piece that starts at index `from`. */

@@ -78,6 +78,7 @@ export type WireChecks = [
     >
   >,
   AssertNone<Difference<Api.ValidationResponse, Wire.WireUnchangedResponse>>,
+  AssertNone<Difference<Api.CheckResponse, Wire.WireCheckResponse>>,
   AssertNone<
     Difference<
       Without<Api.EventsResponse, "events">,

@@ -4,6 +4,7 @@
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { isLiveAt } from "./comparisons.ts";
+import { isPinned } from "./lease_pins.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
 import type { StoredRecord } from "./records/records.ts";
 import type { PartitionState } from "./state.ts";
@@ -101,9 +102,14 @@ function advanceClock(state: PartitionState, timeMs: PartitionTimeMs): void {
     state.stepsMs += timeMs - state.timeMs;
   }
   state.timeMs = timeMs;
-  for (;;) {
-    const lease = state.leases.ended(state.steadyMs);
-    if (lease === undefined) return;
+  endDueLeases(state);
+}
+
+/** Revokes the leases that are past their deadline and not pinned (invariant: pinned-leases). */
+export function endDueLeases(state: PartitionState): void {
+  if ((state.leases.nextEndMs ?? Infinity) > state.steadyMs) return;
+  for (const lease of [...state.leases.due(state.steadyMs)]) {
+    if (isPinned(state, lease)) continue;
     for (const key of state.leases.end(lease)) removeKey(state, { key }, "expire");
   }
 }

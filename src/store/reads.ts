@@ -172,6 +172,7 @@ export function validateReadSet(state: PartitionState, { appliedIndex, keys }: R
 /** Evaluates a comparison other than a range comparison against the current state. */
 export function evaluateCompare(state: PartitionState, compare: TxnCompare): boolean {
   assert(compare.target !== "range", "a range comparison must be evaluated with its transaction");
+  if (compare.target === "lease") return state.leases.get(compare.lease)?.key === compare.key;
   if (compare.target === "absentSince") {
     const { key, revision } = compare;
     return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);

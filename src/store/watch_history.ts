@@ -231,7 +231,7 @@ export class WatchHistory {
    * Returns whether any of `keys` may have changed after `revision`. Conservatively returns true if
    * the history does not reach back that far, or has too many events to examine.
    */
-  mayHaveChanged(keys: ReadonlySet<Key>, revision: Revision): boolean {
+  mayHaveChanged(keys: Pick<ReadonlySet<Key>, "has">, revision: Revision): boolean {
     if (revision < this.#floorRevision) return true;
     const first = this.#firstAfter({ revision, subIndex: WHOLE_REVISION });
     if (this.#count - first > WATCH_EXAMINED_MAX) return true;

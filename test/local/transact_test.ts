@@ -74,6 +74,40 @@ Deno.test("interactive transactions are serializable", async (t) => {
     assertEquals((await kv.get("{lock/job}count")).value, "1");
   });
 
+  await t.step("a lock or an empty lease guards writes in every partition", async () => {
+    for (const held of [await kv.lock("wide"), await kv.lease("{cart}")]) {
+      const keys = Array.from({ length: 16 }, (_, i) => `g/${i}`);
+      const write = (value: number) =>
+        kv.transact(async (tx) => {
+          tx.guard(held);
+          await tx.list("g/");
+          for (const key of keys) tx.set(key, value);
+        }, options);
+      await write(1);
+      await held.release();
+      await assertRejects(() => write(2), GuardError);
+      assertEquals(await kv.transact((tx) => tx.get("g/0"), options), 1);
+    }
+  });
+
+  await t.step("reads and lists append nothing to any log", async () => {
+    const indexes = async () => {
+      const gets = Array.from({ length: 64 }, (_, i) => ({ op: "get", key: `g/${i}` } as const));
+      const found = await Promise.all(gets.map((get) => kv.txn({ then: [get] })));
+      return found.map(({ revision }) => revision);
+    };
+    await using kv = await openLocal({ partitions: 4 });
+    for (const key of ["g/0", "g/1", "{t}a"]) await kv.set(key, 1);
+    const before = await indexes();
+    await kv.transact(
+      async (
+        tx,
+      ) => [await tx.list("{t}"), await tx.get("{t}"), await tx.list("g/"), await tx.get("x")],
+      options,
+    );
+    assertEquals(await indexes(), before);
+  });
+
   await t.step("an inverted range is rejected", async () => {
     const document = { if: [{ start: "b", end: "a", others: false }] } as const;
     assertEquals((await assertRejects(() => kv.txn(document), PontoonError)).status, 400);

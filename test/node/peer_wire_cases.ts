@@ -47,10 +47,12 @@ import {
 } from "../../src/node/page_codec.ts";
 import {
   decodePiece,
+  encodeCheckRequest,
   encodeManyReadRequest,
   encodeNextRequest,
   encodePiece,
   encodeUnchangedRequest,
+  readCheckRequest,
   readManyRequest,
   readUnchangedRequest,
 } from "../../src/node/read_many_codec.ts";
@@ -441,6 +443,16 @@ export const SAMPLES = {
     readUnchangedRequest,
   ),
   "unchanged response": json({ ok: true, unchanged: true }),
+
+  "check request": partitionRequest(
+    {
+      since: 41,
+      compares: [{ target: "range", key: "a", end: "b" }, { target: "lease", key: "c", lease: 40 }],
+    },
+    encodeCheckRequest,
+    readCheckRequest,
+  ),
+  "check response": json({ ok: true, verdict: "holds", appliedIndex: 41 }),
 
   "items request": partitionRequest(
     { key: "a", after: ITEMS_POSITION, itemsMax: 100, moment: "cut" },

@@ -30,8 +30,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     seenIn: "leases that stay usable until they are reaped",
     recipe: LEASES,
     file: "src/store/mutations.ts",
-    target: "const lease = state.leases.ended(state.steadyMs);",
-    replacement: "const lease = state.leases.ended(state.steadyMs - 150);",
+    target: "for (const lease of [...state.leases.due(state.steadyMs)]) {",
+    replacement: "for (const lease of [...state.leases.due(state.steadyMs - 150)]) {",
   },
   {
     name: "replaced-key-still-leased",

@@ -42,7 +42,7 @@ export class Lease extends Renewable {
   readonly token: Revision;
   /**
    * Comparison that is true only while the lock is held. Add it to the `if` of a transaction to
-   * fence writes to keys with the lock's hash tag, such as `{lock/report}state`.
+   * fence its writes. Below feature level 20, they need the lock's hash tag: `{lock/report}state`.
    */
   readonly guard: Compare;
 

@@ -123,11 +123,10 @@ export async function enqueue(
     const then = [grantOperation(prefix, ttlMs), put];
     const document = { if: [{ prefix, exists: false }], then, else: then };
     const { succeeded, revision } = await kv.txn(document, { signal, timeoutMs });
-    const place = waiterPrefix(prefix, revision);
+    const key = waiterPrefix(prefix, revision) + suffix;
     // Renew only while the key exists, so that deleting the key revokes the lock.
-    const guard = { prefix: place, exists: true };
+    const guard = { key, exists: true };
     const heartbeat = beat(leaseRenewalTarget(kv, prefix, revision, [guard]));
-    const key = place + suffix;
     return { kv, prefix, key, token: revision, guard, isFirst: succeeded, heartbeat };
   } catch (error) {
     if (!(error instanceof PontoonError)) throw error;

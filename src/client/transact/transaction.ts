@@ -48,8 +48,8 @@ export interface Transaction {
    * throws `TypeError`. Outside its bounds, the commit throws `out-of-range`.
    */
   increment(key: Key, by?: number | bigint, options?: Omit<AtomicIncrementOptions, "lease">): void;
-  /** Makes the commit throw `GuardError` unless the lock or leadership is still held. */
-  guard(lock: { readonly key: string }): void;
+  /** Makes the commit throw `GuardError` unless the lock, leadership or lease is still held. */
+  guard(held: { readonly guard: Compare }): void;
   /** Sends a message at the commit, and returns its ID. */
   enqueue<T>(queue: MessageSink<T>, value: T): string;
 }
@@ -170,12 +170,14 @@ export class BufferedTransaction implements Transaction {
     this.#write(key, "incremented", { op: "increment", ...encodeIncrementFields(by, options) });
   }
 
-  guard(lock: { readonly key: string }): void {
+  guard(held: { readonly guard: Compare }): void {
     this.#checkOpen();
-    if (typeof lock?.key !== "string") {
-      throw new TypeError("Cannot use this guard: pass the result of kv.lock or kv.elect");
+    if (typeof held?.guard !== "object") {
+      throw new TypeError(
+        "Cannot use this guard: pass the result of kv.lock, kv.elect or kv.lease",
+      );
     }
-    this.guards.push({ key: lock.key, exists: true });
+    this.guards.push(held.guard);
   }
 
   enqueue<T>(queue: MessageSink<T>, value: T): string {

@@ -47,7 +47,7 @@ const UNPREPARED: Record<Extract<CommandResult, { kind: "unprepared" }>["reason"
   full: refused("overloaded", "a partition has too many unresolved transactions"),
   leased: refused(
     "conflict",
-    "keys with a lease can't be part of a cross-partition transaction",
+    "a cross-partition transaction cannot write keys with a lease, or read them below feature level 20",
   ),
 };
 

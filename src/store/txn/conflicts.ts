@@ -2,11 +2,13 @@
 // transactions.
 //
 // A write conflicts with any lock on its key, or on a range that contains the key. A read conflicts
-// with an exclusive lock, and with a shared lock on a key that has expired.
+// with an exclusive lock, and with a shared lock on a key that has expired. An overdue lease blocks
+// reads and prepares of all its keys (`lease_pins.ts`).
 
 import type { Touched } from "../commands/operation.ts";
 import { touchedBy } from "../commands/operations.ts";
 import { isLiveAt } from "../comparisons.ts";
+import { findFirstOverdueKey, findLeaseConflicts, isOverdueKey } from "../lease_pins.ts";
 import type { ManyRead } from "../read_many.ts";
 import type { PartitionState } from "../state.ts";
 import type { Command, Key, ManyReadQuery, ManyReadRange } from "../types.ts";
@@ -21,20 +23,27 @@ export function findConflicts(state: PartitionState, command: Command): Key[] {
     case "touch":
       return findLockedKeys(state, [{ start: command.key, isRange: false, writes: true }]);
     case "txn":
-      return findLockedKeys(state, touchedBy(command));
+      return [...findLockedKeys(state, touchedBy(command)), ...findLeaseConflicts(state, command)];
     case "prepare":
-      return findLockedKeys(state, touchedBy(command.txn));
+      return findLockedKeys(state, touchedBy(command.txn), true);
     default:
       return [];
   }
 }
 
-function findLockedKeys(state: PartitionState, touched: Iterable<Touched>): Key[] {
+function findLockedKeys(
+  state: PartitionState,
+  touched: Iterable<Touched>,
+  isPrepare = false,
+): Key[] {
   const { locks } = state.transactions;
   const found = new Set<Key>();
   for (const access of touched) {
     const { start, end, isRange, writes } = access;
     if (locks.isBlockedByRange(access)) found.add(start);
+    if (isPrepare && !isRange && isOverdueKey(state, start)) found.add(start);
+    const overdue = isRange && !writes ? findFirstOverdueKey(state, start, end) : undefined;
+    if (overdue !== undefined) found.add(overdue);
     for (const key of isRange ? locks.within(start, end) : [start]) {
       if (writes ? locks.has(key) : isLockedForReading(state, key)) found.add(key);
     }
@@ -45,7 +54,9 @@ function findLockedKeys(state: PartitionState, touched: Iterable<Touched>): Key[
 /** Returns whether a prepared transaction blocks reads of the key (invariant: lock-all-keys). */
 export function isLockedForReading(state: PartitionState, key: Key): boolean {
   const { locks } = state.transactions;
-  if (locks.size === 0 || !locks.has(key)) return false;
+  if (locks.size === 0) return false;
+  if (isOverdueKey(state, key)) return true;
+  if (!locks.has(key)) return false;
   if (locks.isWriting(key)) return true;
   // A transaction may still commit based on the expired record, so it must not read as absent
   // (invariant: locked-keys-do-not-expire).
@@ -60,7 +71,10 @@ export function findFirstLocked(
 ): Key | undefined {
   const { locks } = state.transactions;
   if (locks.size === 0) return undefined;
-  return locks.within(start, end, reverse).find((key) => isLockedForReading(state, key));
+  const locked = locks.within(start, end, reverse).find((key) => isLockedForReading(state, key));
+  const overdue = findFirstOverdueKey(state, start, end, reverse);
+  if (locked === undefined || overdue === undefined) return locked ?? overdue;
+  return locked < overdue !== reverse ? locked : overdue;
 }
 
 /** Returns the keys locked for reading that a multi-get read or found absent. */

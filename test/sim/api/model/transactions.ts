@@ -77,6 +77,7 @@ function holds({ db, stamps }: Context, compare: Compare): boolean {
     return exists === compare.exists;
   }
   if ("others" in compare) throw new Error("Cannot model a range comparison");
+  if ("lease" in compare) throw new Error("Cannot model a lease comparison");
   const { key, op = "=" } = compare as { key: string; op?: string };
   if ("exists" in compare) return db.has(key) === compare.exists;
   if ("value" in compare || "json" in compare) {

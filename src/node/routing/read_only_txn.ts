@@ -1,0 +1,182 @@
+// Read-only transactions by optimistic validation, without a log entry or range locks (invariant:
+// readers-lock-no-ranges). Every read of `kv.transact` is such a transaction.
+//
+// 1. Check: each partition evaluates its comparisons after a ReadIndex. A false one ends the
+//    transaction.
+// 2. Read: fetch the keys atomically (`optimistic_read.ts`). This is the linearization point.
+// 3. Validate: each partition confirms that its comparisons have been true since step 1.
+//
+// Compared values are never fetched, and a key that is only read may change at any time without
+// failing the validation. Within one partition, steps 1 and 2 run concurrently, and suffice if they
+// see the same applied index.
+
+import type { LogIndex, PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import { OPTIMISTIC_READ_CHANGES_MAX, TXN_ANSWER_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { listTxnKeys } from "../../store/commands/operations.ts";
+import type { Key, TxnCommand, TxnCompare, TxnOperation } from "../../store/types.ts";
+import type {
+  AtomicReadResponse,
+  CheckResponse,
+  CrossPartitionTxnResponse,
+  Failure,
+  RequestOptions,
+} from "../api_types.ts";
+import { failure } from "../errors.ts";
+import type { KvService } from "../kv_service.ts";
+import { CHECK } from "./read_kinds.ts";
+import type { Router } from "./router.ts";
+import { type Part, splitIntoParts } from "./txn_parts.ts";
+
+export interface ReadOnlyTxnDeps {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly service: Pick<
+    KvService,
+    "partitionOf" | "dataPartitions" | "levelOf" | "readMany" | "readSnapshot"
+  >;
+  readonly router: Pick<Router, "read">;
+}
+
+type Outcome = CrossPartitionTxnResponse | Failure;
+
+const NOTHING_READ: AtomicReadResponse = { ok: true, records: [], applied: new Map(), timeMs: 0 };
+
+/** Returns whether a snapshot of keys, which may fall back to locks, can decide the comparison. */
+function comparesRecord({ target }: TxnCompare): boolean {
+  return target !== "range" && target !== "lease";
+}
+
+function comparesIdentity({ target }: TxnCompare): boolean {
+  return target !== "value" && target !== "prefix" && target !== "absentSince";
+}
+
+/** Implements `KvService.evaluateReadOnly`. Never rejects. */
+export async function evaluateReadOnly(
+  deps: ReadOnlyTxnDeps,
+  command: TxnCommand,
+  options: RequestOptions,
+): Promise<Outcome | undefined> {
+  const isGet = ({ kind }: TxnOperation) => kind === "get";
+  if (!command.then.every(isGet) || !command.else.every(isGet)) return undefined;
+  const { service } = deps;
+  const parts = splitIntoParts({ ...command, then: [...command.then, ...command.else] }, service);
+  const isSupported = ({ partition }: Part) => service.levelOf(partition) >= Level.RangeComparisons;
+  if (!parts.every(isSupported)) return undefined;
+  // The other paths read `else` at the time of the comparisons, and cope with values that change.
+  const hasOtherPath = parts.length === 1 || command.compares.every(comparesRecord);
+  if (hasOtherPath && (command.else.length > 0 || !command.compares.every(comparesIdentity))) {
+    return undefined;
+  }
+  const outcome = await new Validation(deps, command, parts, options).run();
+  if (outcome === undefined) {
+    return hasOtherPath
+      ? undefined
+      : failure("unavailable", "none", "the compared keys keep changing");
+  }
+  // A log entry has other size limits, and reports them as a transaction's result.
+  const isTooLarge = !outcome.ok && outcome.code === "read-too-large";
+  return isTooLarge && parts.length === 1 ? undefined : outcome;
+}
+
+class Validation {
+  readonly #deps: ReadOnlyTxnDeps;
+  readonly #command: TxnCommand;
+  readonly #options: RequestOptions;
+  readonly #deadlineMs: number;
+  /** The transaction's partition, if it has only one. */
+  readonly #only: PartitionId | undefined;
+  /** The parts that have comparisons. */
+  readonly #parts: readonly Part[];
+  /** For each of those parts, the applied index of its last check. */
+  readonly #checked = new Map<PartitionId, LogIndex>();
+
+  constructor(
+    deps: ReadOnlyTxnDeps,
+    command: TxnCommand,
+    parts: readonly Part[],
+    options: RequestOptions,
+  ) {
+    this.#deps = deps;
+    this.#command = command;
+    this.#options = options;
+    this.#deadlineMs = deps.clock.monotonicMs() + options.timeoutMs;
+    this.#only = parts.length === 1 ? parts[0].partition : undefined;
+    this.#parts = parts.filter(({ compares }) => compares.length > 0);
+  }
+
+  /** Returns the outcome, or undefined if validation kept failing. */
+  async run(): Promise<Outcome | undefined> {
+    const { then } = this.#command;
+    const [first, early] = await Promise.all([
+      this.#check(),
+      this.#only === undefined ? undefined : this.#read(then),
+    ]);
+    if (typeof first !== "string") return first;
+    if (early !== undefined) {
+      if (!early.ok) return early;
+      const isAtomic = early.applied.entries()
+        .every(([partition, index]) => (this.#checked.get(partition) ?? index) === index);
+      if (isAtomic) return this.#respond(true, early);
+    }
+    for (let changes = 0; changes < OPTIMISTIC_READ_CHANGES_MAX; changes++) {
+      const read = await this.#read(then);
+      if (!read.ok) return read;
+      const verdict = await this.#check();
+      if (verdict === "holds") return this.#respond(true, read);
+      if (verdict !== "changed") return verdict;
+    }
+    return undefined;
+  }
+
+  #remaining(): RequestOptions {
+    const timeoutMs = Math.max(1, this.#deadlineMs - this.#deps.clock.monotonicMs());
+    return { ...this.#options, timeoutMs };
+  }
+
+  /** Checks every part. Returns the transaction's outcome unless all comparisons are true. */
+  async #check(): Promise<"holds" | "changed" | Outcome> {
+    const responses = await Promise.all(this.#parts.map(({ partition, compares }) => {
+      const query = { compares, since: this.#checked.get(partition) ?? 0 };
+      return this.#deps.router.read(CHECK, partition, query, this.#remaining());
+    }));
+    const verdicts = new Set<CheckResponse["verdict"]>();
+    for (const [i, response] of responses.entries()) {
+      if (!response.ok) continue;
+      this.#checked.set(this.#parts[i].partition, response.appliedIndex);
+      verdicts.add(response.verdict);
+    }
+    if (verdicts.has("fails")) {
+      const read = await this.#read(this.#command.else);
+      return read.ok ? this.#respond(false, read) : read;
+    }
+    const failed = responses.find((response) => !response.ok);
+    if (failed !== undefined) return failed;
+    for (const kind of ["long-value", "txn-too-large"] as const) {
+      if (verdicts.has(kind)) return { ...this.#respond(false, NOTHING_READ), result: { kind } };
+    }
+    return verdicts.has("changed") ? "changed" : "holds";
+  }
+
+  async #read(gets: readonly TxnOperation[]): Promise<AtomicReadResponse | Failure> {
+    if (gets.length === 0) return NOTHING_READ;
+    const { service } = this.#deps;
+    const keys: Key[] = listTxnKeys({ kind: "txn", compares: [], then: gets, else: [] });
+    if (this.#only === undefined) return await service.readSnapshot(keys, this.#remaining());
+    const query = { keys, ranges: [], sizeBytesMax: TXN_ANSWER_SIZE_BYTES_MAX };
+    const read = await service.readMany(this.#only, query, this.#remaining());
+    return read.ok ? { ...read, applied: new Map([[this.#only, read.appliedIndex]]) } : read;
+  }
+
+  #respond(succeeded: boolean, read: AtomicReadResponse): CrossPartitionTxnResponse {
+    const results = read.records.map((record) =>
+      record === undefined
+        ? { kind: "get", revision: 0 } as const
+        : { kind: "get", revision: record.revision, record } as const
+    );
+    // The index of a read takes precedence, because its records were current at that index.
+    const applied = new Map([...this.#checked, ...read.applied].sort(([a], [b]) => a - b));
+    const result = { kind: "txn", succeeded, revision: 0, results } as const;
+    return { ok: true, result, replayed: false, applied, timeMs: read.timeMs };
+  }
+}

@@ -1,0 +1,89 @@
+// Lease expiry under two-phase commit locks (invariants: pinned-leases, overdue-leases).
+//
+// A lease is pinned while a prepared transaction locks one of its keys, which here include the key
+// that names it. A pinned lease does not end, so a transaction that it guards commits before the
+// next holder starts. A pinned lease past its deadline is overdue. It admits no new lock, so it
+// ends when its current locks are released.
+
+import { Level } from "../base/levels.ts";
+import { touchedBy } from "./commands/operations.ts";
+import type { Lease } from "./leases.ts";
+import type { PartitionState } from "./state.ts";
+import type { Key, TxnCommand } from "./types.ts";
+
+/** Cache of the key that last pinned each lease, which saves a search for every applied entry. */
+const lastPins = new WeakMap<Lease, Key>();
+
+export function isPinned(state: PartitionState, lease: Lease): boolean {
+  const { leases, transactions: { locks } } = state;
+  if (!mayHavePins(state)) return false;
+  if (locks.has(lease.key)) return true;
+  const last = lastPins.get(lease);
+  if (last !== undefined && locks.has(last) && leases.of(last) === lease.id) return true;
+  const pin = leases.keysOf(lease).find((key) => locks.has(key));
+  if (pin !== undefined) lastPins.set(lease, pin);
+  return pin !== undefined;
+}
+
+function mayHavePins({ level, transactions }: PartitionState): boolean {
+  return level >= Level.RangeComparisons && transactions.locks.size > 0;
+}
+
+/**
+ * Returns whether a prepare must be rejected because of a leased key: it writes the key, or reads
+ * it at a level at which the lease could end under the lock.
+ */
+export function touchesUnlockableLease(state: PartitionState, part: TxnCommand): boolean {
+  const mayRead = state.level >= Level.RangeComparisons;
+  return state.leases.keyCount > 0 &&
+    touchedBy(part).some(({ start, writes }) =>
+      (writes || !mayRead) && state.leases.of(start) !== undefined
+    );
+}
+
+function hasOverdueLease(state: PartitionState): boolean {
+  return (state.leases.nextEndMs ?? Infinity) <= state.steadyMs && mayHavePins(state);
+}
+
+/** Returns whether the key is attached to an overdue lease, or names one. */
+export function isOverdueKey(state: PartitionState, key: Key): boolean {
+  if (!hasOverdueLease(state)) return false;
+  const id = state.leases.of(key);
+  return state.leases.due(state.steadyMs).some((lease) => lease.id === id || lease.key === key);
+}
+
+/** Returns the first key of [start, end), in scan order, that is attached to an overdue lease. */
+export function findFirstOverdueKey(
+  state: PartitionState,
+  start: Key,
+  end: Key | undefined,
+  reverse = false,
+): Key | undefined {
+  if (!hasOverdueLease(state)) return undefined;
+  const { leases, steadyMs } = state;
+  const keys = leases.due(steadyMs)
+    .flatMap((lease) => leases.keysOf(lease, start, end, reverse).take(1)).toArray().sort();
+  return keys.at(reverse ? -1 : 0);
+}
+
+/** Returns the keys of the operations that drop a pinned lease, or renew or join an overdue one. */
+export function findLeaseConflicts(state: PartitionState, command: TxnCommand): Key[] {
+  const { leases, steadyMs } = state;
+  if (leases.count === 0 || !mayHavePins(state)) return [];
+  const keys: Key[] = [];
+  for (const operation of [...command.then, ...command.else]) {
+    if (operation.kind === "renew" || operation.kind === "drop") {
+      const lease = leases.get(operation.lease);
+      if (lease?.key !== operation.key) continue;
+      const waits = operation.kind === "drop" ? isPinned(state, lease) : lease.endMs <= steadyMs;
+      if (waits) keys.push(lease.key);
+    } else if ("expiry" in operation && operation.expiry?.kind === "lease") {
+      const lease = leases.get(operation.expiry.lease);
+      if (lease === undefined || lease.endMs > steadyMs) continue;
+      // A lease outside the caller's prefixes must look like a missing one.
+      const isHidden = command.caller?.prefixes?.every((prefix) => !lease.key.startsWith(prefix));
+      if (!isHidden) keys.push(lease.key);
+    }
+  }
+  return keys;
+}

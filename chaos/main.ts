@@ -27,6 +27,7 @@ import { buildResults } from "./report/write.ts";
 import type { RunResults } from "./run_record.ts";
 import type { Valid } from "./verdict.ts";
 import { run, type RunHooks } from "./run.ts";
+import { clockObstacle } from "./systems/mod.ts";
 import type { Feature } from "./types.ts";
 import { findWorkload, missingFeatures } from "./workloads/mod.ts";
 
@@ -161,6 +162,7 @@ async function execute(command: Command, signal: AbortSignal): Promise<Valid> {
       run: (options, before, onOffers) =>
         runOne(options, `${out}/${runName(options)}`, signal, before, false, onOffers),
       print: console.log,
+      clockObstacle,
     });
   }
   const dir = `${out}/campaign-${seed}`;

@@ -36,8 +36,14 @@ const RESTARTS: Step = {
   quietMs: [1000, 1400],
 };
 
+/** The faults that no tour has come first, so that a system with many workloads meets them early. */
 const DEEP_STEPS: readonly Step[] = [
   { nemeses: ["lag"], timeLimitMs: 6000, faultMs: [6000, 6000], quietMs: [100, 200] },
+  // The pause outlasts the clients' timeout, so that reads which were sent after the failover are
+  // waiting for the old leader when it resumes.
+  { nemeses: ["pause-leader"], timeLimitMs: 12_000, faultMs: [3500, 3700], quietMs: [400, 600] },
+  // Resets and stalls provoke retries and late messages.
+  { nemeses: ["flaky", "stall"], timeLimitMs: 6000, faultMs: [1200, 2400], quietMs: [200, 500] },
   // If the leader is unknown, this is long enough to isolate each of three nodes once.
   {
     nemeses: ["partition-leader"],
@@ -45,13 +51,8 @@ const DEEP_STEPS: readonly Step[] = [
     faultMs: [2400, 2800],
     quietMs: BRIEF_PAUSE_MS,
   },
-  // Resets and stalls provoke retries and late messages.
-  { nemeses: ["flaky", "stall"], timeLimitMs: 6000, faultMs: [1200, 2400], quietMs: [200, 500] },
-  // The pause outlasts the clients' timeout, so that reads which were sent after the failover are
-  // waiting for the old leader when it resumes.
-  { nemeses: ["pause-leader"], timeLimitMs: 12_000, faultMs: [3500, 3700], quietMs: [400, 600] },
-  { nemeses: ["kill", "lag"], timeLimitMs: 7000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
-  { nemeses: ["kill", "partition"], timeLimitMs: 7000, quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["kill", "lag"], timeLimitMs: 6000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
+  { nemeses: ["kill", "partition"], timeLimitMs: 6000, quietMs: BRIEF_PAUSE_MS },
   {
     nemeses: ["partition-one-way", "partition-bridge", "pause"],
     timeLimitMs: 6000,
@@ -59,8 +60,16 @@ const DEEP_STEPS: readonly Step[] = [
     quietMs: BRIEF_PAUSE_MS,
   },
   // Some systems need several seconds to elect a leader.
-  { nemeses: ["partition-leader"], timeLimitMs: 13_000, faultMs: [6000, 6500] },
+  { nemeses: ["partition-leader"], timeLimitMs: 12_000, faultMs: [6000, 6500] },
 ];
+
+/** Only for registers: other workloads have expiry, which may rightly follow the wall clock. */
+const CLOCKS: Step = {
+  nemeses: ["clock-jump"],
+  timeLimitMs: 3000,
+  faultMs: [1000, 1200],
+  quietMs: [200, 400],
+};
 
 const SINGLE_NODE: Step = { nemeses: ["kill"], timeLimitMs: 7000 };
 
@@ -106,6 +115,7 @@ export function planSeries(
   const runs: RunOptions[] = [];
   for (const [i, step] of (base.nodes > 1 ? DEEP_STEPS : []).entries()) {
     runs.push(...tours.splice(0, toursPerStep), plan(step, deep[i % deep.length]!));
+    if (i === 0 && preferred.length > 0) runs.push(plan(CLOCKS, preferred[0]!));
   }
   return [...runs, ...tours]
     .filter(({ nemeses }) => nemeses.length > 0)

@@ -14,6 +14,12 @@ export interface SeriesHooks {
   /** Executes one run. `before` is a progress prefix such as "[2/10] ". */
   run(options: RunOptions, before: string, onOffers: RunHooks["onOffers"]): Promise<RunResults>;
   print(line: string): void;
+  /** Returns why the clocks of `system` cannot be skewed, if that is known before a run. */
+  clockObstacle?(system: string): string | undefined;
+}
+
+function hasClockFaults({ nemeses }: RunOptions): boolean {
+  return nemeses.includes("clock-jump");
 }
 
 /** Lists the workloads that were not run, with the reason. */
@@ -39,15 +45,25 @@ function describeOmissions(
 /**
  * Executes runs in sequence until the first violation. The series passes if no run had an error,
  * every workload passed at least once, and at least half of the runs passed. A workload without a
- * pass gets one more run, of twice the length.
+ * pass gets one more run, of twice the length. A run with clock faults counts only if it is
+ * conclusive, because libfaketime does not work with every program.
  */
 export async function runSeries(
   command: Command & { kind: "runs" },
-  { run, print }: SeriesHooks,
+  { run, print, clockObstacle }: SeriesHooks,
 ): Promise<Valid> {
-  const { replan, byOffers } = command;
-  let { runs, offers } = command;
-  if (replan === undefined) return (await run(runs[0]!, "", undefined)).valid;
+  const { byOffers } = command;
+  if (command.replan === undefined) return (await run(command.runs[0]!, "", undefined)).valid;
+  /** Reason why clock faults are left out. */
+  let noClocks = command.runs.some(hasClockFaults)
+    ? clockObstacle?.(command.runs[0]!.system)
+    : undefined;
+  const feasible = (plan: readonly RunOptions[]) =>
+    plan.filter((one) => noClocks === undefined || !hasClockFaults(one));
+  const replan = (found: readonly Feature[], net?: RunOptions["net"]) =>
+    feasible(command.replan!(found, net));
+  let runs = feasible(command.runs);
+  let { offers } = command;
   const learn = (found: readonly Feature[]) => void (runs = replan(offers = found));
   const done: RunResults[] = [];
   const hasPassed = ({ workload }: RunOptions) =>
@@ -68,6 +84,11 @@ export async function runSeries(
       done.length = 0;
       continue;
     }
+    if (hasClockFaults(options) && results.valid === "unknown" && !results.interrupted) {
+      noClocks = results.reason;
+      runs = [...runs.slice(0, done.length), ...feasible(runs.slice(done.length))];
+      continue;
+    }
     done.push(results);
     // If the system cannot be started or avoids the faults, further runs would show nothing.
     const isFutile = isBypassed ||
@@ -76,7 +97,7 @@ export async function runSeries(
     const unproven = runs.find((one) => !hasPassed(one) && !retried.has(one.workload));
     if (verdict === undefined && done.length === runs.length && unproven !== undefined) {
       retried.add(unproven.workload);
-      const seed = command.seed + runs.length;
+      const seed = runs.at(-1)!.seed + 1;
       runs = [...runs, { ...unproven, seed, timeLimitMs: 2 * unproven.timeLimitMs }];
     }
   }
@@ -95,5 +116,6 @@ export async function runSeries(
     verdict = isSound && 2 * passed >= done.length ? true : "unknown";
   }
   for (const line of describeOmissions(runs, done, offers)) print(line);
+  if (noClocks !== undefined) print(`Clock faults were not tested: ${noClocks}`);
   return verdict;
 }

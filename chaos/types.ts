@@ -277,6 +277,8 @@ export interface PowerCutLoss {
 
 /** Clock and disk fault injection. */
 export interface Machines {
+  /** Smallest clock error that `counters` is sure to report, if it can miss small ones. */
+  readonly visibleClockErrorMs?: number;
   /** Updates a node's settings. If the node is running, resolves when it has applied them. */
   steer(node: SystemNode, change: MachineChange): Promise<void>;
   counters(node: SystemNode): Promise<MachineCounters>;

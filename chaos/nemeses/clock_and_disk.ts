@@ -55,10 +55,10 @@ function describeClockError({ wallErrorMs }: MachineCounters): string | undefine
   return off ? `a clock is off by ${(wallErrorMs / 1000).toFixed(2)} s` : undefined;
 }
 
-/** Draws a jump of 0.1 to 1 s, 1 to 60 s, or one day, forwards or backwards. */
-function jumpMs(random: Random): number {
+/** Draws a jump of 0.1 to 1 s, 1 to 60 s, or one day, but at least `leastMs`, in either direction. */
+function jumpMs(random: Random, leastMs = 0): number {
   const range = pick(random, [[100, 1000], [1000, 60_000], [DAY_MS, DAY_MS]] as const);
-  return Math.round((random() < 0.5 ? -1 : 1) * between(random, range));
+  return Math.round((random() < 0.5 ? -1 : 1) * Math.max(leastMs, between(random, range)));
 }
 
 const CLOCK_JUMP: Nemesis = {
@@ -69,7 +69,11 @@ const CLOCK_JUMP: Nemesis = {
   pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
   async strike(arena) {
     const targets = await choose(arena, pick(arena.random, CHOICES));
-    const jumps = new Map(targets.map(({ name }) => [name, jumpMs(arena.random)]));
+    // One jump is large enough to verify.
+    const { visibleClockErrorMs } = arena.system.machines!;
+    const jumps = new Map(
+      targets.map(({ name }, i) => [name, jumpMs(arena.random, i === 0 ? visibleClockErrorMs : 0)]),
+    );
     const settings = ({ name }: SystemNode) => ({ wallOffsetMs: jumps.get(name)! });
     const detail = targets.map(({ name }) => `${name} ${jumps.get(name)} ms`).join(", ");
     return await injectMachineFault(arena, targets, settings, detail, describeClockError);

@@ -12,13 +12,10 @@ import type {
   SystemNode,
 } from "../types.ts";
 import type { Cluster, SystemKind } from "./cluster.ts";
+import { FaketimeCopy, findFaketime } from "./faketime.ts";
 import type { NodeLocation } from "./network_layout.ts";
 import { canMount, TmpfsDisks } from "./tmpfs_disks.ts";
 
-/** Paths of libfaketime on Debian. */
-const LIBRARIES = ["x86_64", "aarch64"].map((machine) =>
-  `/usr/lib/${machine}-linux-gnu/faketime/libfaketimeMT.so.1`
-);
 const ASK_TIMEOUT_MS = 2000;
 
 function controlFile(dataDir: string): string {
@@ -51,9 +48,8 @@ async function clockAt(url: string): Promise<number> {
 
 /** Adds to `kind` those clock and disk faults in `suffers` that this machine can inject. */
 export function withMachines(kind: SystemKind, suffers: readonly Ability[]): SystemKind {
-  const library = suffers.includes("clocks")
-    ? LIBRARIES.find((path) => existsSync(path))
-    : undefined;
+  const library = suffers.includes("clocks") ? findFaketime() : undefined;
+  let copy: FaketimeCopy | undefined;
   const disks = suffers.includes("space") && canMount() ? new TmpfsDisks() : undefined;
   return {
     ...kind,
@@ -71,11 +67,13 @@ export function withMachines(kind: SystemKind, suffers: readonly Ability[]): Sys
     async close() {
       await kind.close?.();
       disks?.close();
+      copy?.remove();
     },
     command(place, layout, joining) {
       disks?.mount(place.dataDir);
       const command = kind.command(place, layout, joining);
       if (library === undefined) return command;
+      copy ??= new FaketimeCopy(library);
       const control = controlFile(place.dataDir);
       if (!existsSync(control)) writeFileSync(control, faketimeText({}));
       return {
@@ -84,7 +82,7 @@ export function withMachines(kind: SystemKind, suffers: readonly Ability[]): Sys
           ...command.env,
           // Preload libc's allocator: jemalloc reads the time while libfaketime allocates, which
           // recurses.
-          LD_PRELOAD: `${library}:libc.so.6`,
+          LD_PRELOAD: `${copy.path}:libc.so.6`,
           FAKETIME_TIMESTAMP_FILE: control,
           FAKETIME_NO_CACHE: "1",
           FAKETIME_DONT_FAKE_MONOTONIC: "1",
@@ -97,6 +95,8 @@ export function withMachines(kind: SystemKind, suffers: readonly Ability[]): Sys
 }
 
 class OutsideMachines implements Machines {
+  // The header is rounded down, which can hide another second.
+  readonly visibleClockErrorMs = DATE_ERROR_MS_MIN + 1500;
   readonly #cluster: Cluster;
   readonly #clock: (place: NodeLocation) => Promise<number>;
   readonly #disks: TmpfsDisks | undefined;

@@ -10,7 +10,15 @@ import { Cluster, type SystemKind } from "./cluster.ts";
 import { denoKv } from "./deno_kv.ts";
 import { externalKind } from "./external/external_system.ts";
 import { EXTERNAL_SYSTEMS } from "./external/mod.ts";
-import { COMMAND_PREFIX, program, programLinks, type ProgramOptions } from "./program/command.ts";
+import {
+  COMMAND_PREFIX,
+  parseProgramCommand,
+  program,
+  programFile,
+  programLinks,
+  type ProgramOptions,
+  userFolder,
+} from "./program/command.ts";
 import {
   allLinks,
   type Layout,
@@ -20,6 +28,7 @@ import {
 } from "./network_layout.ts";
 import { isModulePath, moduleKind, modulePorts } from "./module/system.ts";
 import { withMachines } from "./external_faults.ts";
+import { faketimeObstacle } from "./faketime.ts";
 import { pontoon } from "./pontoon.ts";
 import { viaFrontend } from "./pontoon_frontends.ts";
 import { CAPABILITIES } from "./capabilities.ts";
@@ -137,6 +146,19 @@ function resolveSystem(options: SystemOptions): ResolvedSystem {
     nodes,
     shape: { peersByHttp: true },
   };
+}
+
+/** Returns why the clocks of the system `name` cannot be skewed, if that is known in advance. */
+export function clockObstacle(name: string): string | undefined {
+  if (name.startsWith("pontoon")) return undefined;
+  if (!name.startsWith(COMMAND_PREFIX)) return faketimeObstacle();
+  const { words } = parseProgramCommand(name.slice(COMMAND_PREFIX.length), true);
+  try {
+    return faketimeObstacle(programFile(words[0]!, userFolder()));
+  } catch {
+    // The name has a placeholder, or the first run will report that the program is missing.
+    return faketimeObstacle();
+  }
 }
 
 /**

@@ -31,6 +31,7 @@ async function series(resultOf: (options: RunOptions) => object, ...flags: strin
       return Promise.resolve(results as unknown as RunResults);
     },
     print: (line) => lines.push(line),
+    clockObstacle: (system) => system.includes("go-store") ? "it is a Go program" : undefined,
   });
   return { valid, runs, output: lines.join("\n") };
 }
@@ -60,6 +61,30 @@ Deno.test("a series is inconclusive if a workload never passes or the proxy is b
     seed === 3 ? { valid: "unknown", gates: [bypassCheck("n1 dialled n2")] } : {}
   );
   assertEquals([bypassed.valid, bypassed.runs.length], ["unknown", 3]);
+});
+
+Deno.test("a series injects every kind of fault before its tenth workload", async () => {
+  const { runs } = await series(() => ({}));
+  const early = runs.slice(0, runs.findIndex(({ workload }) => workload === "scan"));
+  for (
+    const name of ["lag", "kill-all", "partition-leader", "clock-jump", "pause-leader", "flaky"]
+  ) {
+    assert(early.some(({ nemeses }) => nemeses.includes(name)), name);
+  }
+});
+
+Deno.test("a series uses clock faults only where they work, and says so", async () => {
+  const isClocks = ({ nemeses }: RunOptions) => nemeses.includes("clock-jump");
+  const skipped = await series(() => ({}), "--system", "cmd:./go-store {port}");
+  assertEquals([skipped.valid, skipped.runs.some(isClocks)], [true, false]);
+  assertStringIncludes(skipped.output, "Clock faults were not tested: it is a Go program");
+  const broken = await series((run) =>
+    isClocks(run) ? { valid: "unknown", problem: "n1 exited", reason: "n1 exited" } : {}
+  );
+  assertEquals([broken.valid, broken.runs.length], [true, skipped.runs.length + 1]);
+  assertStringIncludes(broken.output, "Clock faults were not tested: n1 exited");
+  assertEquals((await series((run) => ({ valid: !isClocks(run) }))).valid, false);
+  assert(!(await series(() => ({}), "--workload", "ttl")).runs.some(isClocks));
 });
 
 Deno.test("pacing flags override the plan of a series", async () => {

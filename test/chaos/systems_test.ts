@@ -157,6 +157,36 @@ Deno.test({
   },
 });
 
+Deno.test({
+  name: "a Python program can sleep while its wall clock is offset",
+  ignore: lacks("faketime") || lacks("python3"),
+  async fn() {
+    const dir = Deno.makeTempDirSync({ prefix: "pontoon-chaos-" });
+    Deno.writeTextFileSync(
+      `${dir}/node.py`,
+      `import sys, time, http.server as h
+class Node(h.BaseHTTPRequestHandler):
+    def do_GET(self):
+        time.sleep(0.01)
+        self.send_response(200)
+        self.end_headers()
+h.HTTPServer(("127.0.0.1", int(sys.argv[1])), Node).serve_forever()
+`,
+    );
+    const name = `cmd:python3 ${dir}/node.py {port}`;
+    const system = await createSystem({ name, nodes: 1, dir, faulty: true, seed: 1 });
+    try {
+      await system.start();
+      const [node] = system.nodes;
+      await system.machines!.steer(node!, { wallOffsetMs: 86_400_000 });
+      assert((await system.machines!.counters(node!)).wallErrorMs > 86_000_000);
+    } finally {
+      await system.stop();
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
+});
+
 /** Returns the PIDs of the processes whose command line contains `text`. */
 function processesWith(text: string): number[] {
   return [...Deno.readDirSync("/proc")].filter(({ name }) => /^\d+$/.test(name)).filter(

@@ -78,9 +78,12 @@ export function findLeaderless(nodes: readonly SimNode[]): PartitionId | undefin
 /**
  * Describes keys locked by a cross-partition transaction, or returns undefined if there are none.
  */
-export function lockedKeys(nodes: readonly SimNode[]): string | undefined {
+export function lockedKeys(
+  nodes: readonly SimNode[],
+  except?: ReadonlySet<PartitionId>,
+): string | undefined {
   for (const hosted of replicasOf(nodes)) {
-    if (hosted.kind !== "data") continue;
+    if (hosted.kind !== "data" || except?.has(hosted.partition)) continue;
     const { locks } = hosted.data.store.transactions;
     if (locks.size > 0) return `partition ${hosted.partition}: ${[...locks.within("", undefined)]}`;
   }

@@ -143,6 +143,21 @@ export type Fault =
     | { readonly kind: "upgrade"; readonly node: number; readonly downMs: number }
     /** Drains a member and reactivates it later. */
     | { readonly kind: "drain"; readonly node: number; readonly durationMs: number }
+    /** Stalls a node between two steps of two-phase commit, and may then crash it. */
+    | {
+      readonly kind: "stall-commits";
+      readonly node: number;
+      /** Command at which the stall begins, once `skip` of its kind have been sent. */
+      readonly step: "prepare" | "settle" | "ask" | "forget";
+      readonly skip: number;
+      readonly durationMs: number;
+      /** Downtime after the crash. Without it, the node sends the delayed commands. */
+      readonly downMs?: number;
+    }
+    /** Drops all Raft messages of a partition. It may stay lost after the cluster has healed. */
+    | { readonly kind: "lose-partition"; readonly partition: number; readonly durationMs: number }
+    /** Abandons a partition, after which its keys need not be consistent with the others. */
+    | { readonly kind: "abandon"; readonly partition: number }
   );
 
 export type FaultKind = Fault["kind"];

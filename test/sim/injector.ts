@@ -3,6 +3,7 @@
 import type { NodeId, PartitionId } from "../../src/base/ids.ts";
 import type { MemberChange } from "../../src/node/service.ts";
 import type { Scheduler } from "./clock.ts";
+import { CommitFaults } from "./contention/commit_faults.ts";
 import type { Fault, Target } from "./faults.ts";
 import type { SimNetwork } from "./network.ts";
 import type { Recorder } from "./recorder.ts";
@@ -31,9 +32,11 @@ export class Injector {
   readonly #drained = new Set<SimNode>();
   /** Nodes whose removal was requested. */
   readonly leaving = new Set<SimNode>();
+  readonly commits: CommitFaults;
 
   constructor(scene: InjectorDeps) {
     this.#scene = scene;
+    this.commits = new CommitFaults(scene.scheduler, scene.nodes);
   }
 
   /** Injects `fault` now, unless the cluster has already been healed. */
@@ -53,6 +56,7 @@ export class Injector {
     trace.note(scheduler.nowMs, "sim", "healed");
     this.#scene.recorder?.mark("fault", undefined, "all faults healed");
     network.healAll();
+    this.commits.disarm();
     if (lost !== undefined) {
       lost.crash();
       lost.retired = true;
@@ -142,6 +146,13 @@ export class Injector {
         return this.#replace(this.#scene.nodes[fault.node], fault.downMs);
       case "drain":
         return this.#drain(this.#scene.nodes[fault.node], fault.durationMs);
+      case "stall-commits":
+        return this.commits.stall(fault);
+      case "lose-partition":
+        this.commits.lost.add(fault.partition);
+        return this.#undo(fault.durationMs, () => this.commits.lost.delete(fault.partition));
+      case "abandon":
+        return this.commits.abandon(fault.partition);
     }
   }
 

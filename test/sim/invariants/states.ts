@@ -4,7 +4,8 @@
 
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
-import { StoreMachine } from "../../../src/store/mod.ts";
+import { type Applied, StoreMachine } from "../../../src/store/mod.ts";
+import { checkCommit } from "./commits.ts";
 import { checkEntry } from "./entries.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
@@ -37,6 +38,9 @@ export function tapMachine(
       watched.report(new Violation("committed prefix never changes", message));
     }
     const result = apply(index, term, data, wanted);
+    if (known === undefined && machine instanceof StoreMachine) {
+      checkCommit(watched, machine.store, index, data, result as Applied);
+    }
     if (index % STATE_HASH_INTERVAL === 0) checkState(watched, index);
     return result;
   };

@@ -1,0 +1,81 @@
+// Faults that target two-phase commit: a node that stalls or crashes between two protocol steps,
+// and a partition that is lost and abandoned.
+
+import type { PartitionId } from "../../../src/base/ids.ts";
+import type { Replica } from "../../../src/replica/replica.ts";
+import { decodeEnvelope, isBatchedEntry } from "../../../src/store/mod.ts";
+import type { Scheduler } from "../clock.ts";
+import type { Fault } from "../faults.ts";
+import type { SimNode } from "../sim_node.ts";
+
+const STEPS: readonly string[] = ["prepare", "settle", "ask", "forget"];
+const ABANDON_OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
+
+type Send = (partition: PartitionId, envelope: Uint8Array, ...rest: never[]) => Promise<unknown>;
+
+export class CommitFaults {
+  /** Partitions whose replicas receive no Raft messages. */
+  readonly lost = new Set<PartitionId>();
+  /** Partitions for which `abandon` was ever requested. */
+  readonly abandoned = new Set<PartitionId>();
+  readonly #scheduler: Scheduler;
+  readonly #nodes: readonly SimNode[];
+  #isDisarmed = false;
+
+  constructor(scheduler: Scheduler, nodes: readonly SimNode[]) {
+    this.#scheduler = scheduler;
+    this.#nodes = nodes;
+  }
+
+  /** Cancels the stalls that have not begun, and all crashes. */
+  disarm(): void {
+    this.#isDisarmed = true;
+  }
+
+  /** Makes a replica drop its messages while its partition is lost. */
+  tap(replica: Replica): void {
+    const step = replica.step.bind(replica);
+    replica.step = (message, wallMs) => {
+      if (!this.lost.has(replica.group)) step(message, wallMs);
+    };
+  }
+
+  /** Asks a node to abandon a partition, and ignores the result. */
+  abandon(partition: PartitionId): void {
+    this.abandoned.add(partition);
+    const life = this.#nodes.find(({ life }) => life?.running?.node.api.hasMap)?.life;
+    life?.incarnation.run(() => void life.running?.node.api.abandon(partition, ABANDON_OPTIONS));
+  }
+
+  /** Delays a node's two-phase commit commands from a given one on, even within a fan-out. */
+  stall({ node: index, step, skip, durationMs, downMs }: Fault & { kind: "stall-commits" }): void {
+    const node = this.#nodes[index];
+    const { life } = node;
+    const router = life?.running?.node.api.router as unknown as Record<string, Send> | undefined;
+    if (life === undefined || router === undefined) return;
+    let left = skip;
+    let delayed: (() => void)[] | undefined;
+    const end = () => {
+      const sends = delayed!;
+      delayed = undefined;
+      if (downMs === undefined || this.#isDisarmed || node.life !== life) {
+        return life.incarnation.run(() => sends.forEach((send) => send()));
+      }
+      node.crash();
+      this.#scheduler.schedule(downMs, () => node.start());
+    };
+    for (const method of ["prepare", "write"]) {
+      const send = router[method].bind(router);
+      router[method] = (...args) => {
+        const isOver = delayed === undefined && (left < 0 || this.#isDisarmed);
+        const kind = isOver || isBatchedEntry(args[1]) ? "" : decodeEnvelope(args[1]).command.kind;
+        if (kind === step && left-- === 0) {
+          delayed = [];
+          this.#scheduler.schedule(durationMs, end);
+        }
+        if (delayed === undefined || !STEPS.includes(kind)) return send(...args);
+        return new Promise((resolve) => delayed!.push(() => resolve(send(...args))));
+      };
+    }
+  }
+}

@@ -1,0 +1,118 @@
+// The theme `contended-transactions`: bursts of conflicting cross-partition transactions, with
+// faults that are timed to hit each burst.
+
+import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import type { Fault, Target } from "../faults.ts";
+import type { SeededRandom } from "../random.ts";
+import type { SimOptions } from "../schedule.ts";
+import type { Plot } from "../themes.ts";
+import { type ContentionOptions, REQUEST_KINDS } from "./workload.ts";
+
+/** Number of requests in a run, which determines its CPU time. */
+const REQUESTS = 72;
+
+export function contendedTransactions(random: SeededRandom, drawn: SimOptions): Plot {
+  const { beginsOld: _, ...rest } = drawn;
+  const bursts = random.pick([2, 3, 4]);
+  const requests = random.pick([1, 2]);
+  const contention: ContentionOptions = {
+    burstIntervalMs: random.pick([300, 700]),
+    clients: REQUESTS / bursts / requests,
+    requests,
+    coordinators: random.pick([1, 2, 3, 6]),
+    hotKeys: random.pick([2, 3, 5]),
+    kinds: ["narrow", "narrow", ...REQUEST_KINDS.filter(() => random.chance(0.5))],
+    duplicateChance: random.pick([0, 0.2]),
+  };
+  const oldLevel = random.pick([Level.Transactions, 15, 15, NEWEST_LEVEL - 1]);
+  const options: SimOptions = {
+    ...rest,
+    nodes: 3,
+    spares: 0,
+    partitions: random.pick([2, 3, 3, 4]),
+    clients: 1,
+    operationsPerSecond: 10,
+    mix: { get: 1, put: 0.3, putIfAbsent: 0, cas: 0, delete: 0, txn: 0, ttl: 0 },
+    readers: { scanners: 0, staleReaders: 0, watchers: 0 },
+    coordinators: 0,
+    tokens: false,
+    contention,
+    networkDelayMsMean: random.pick([0.2, 1, 3]),
+    syncDelayMsMean: random.pick([0.1, 1, 3]),
+    splitChance: 0,
+    snapshotLogBytes: random.pick([8, 48, 200]) * 1024,
+    safetyMs: bursts * contention.burstIntervalMs,
+    lostNode: -1,
+    ...random.chance(0.2) && { beginsOld: true, oldLevel },
+  };
+  const faults = Array.from({ length: bursts }, (_, burst) => {
+    const atMs = burst * contention.burstIntervalMs;
+    return Array.from({ length: random.int(4) }, () => drawBurstFault(random, options, atMs));
+  }).flat();
+  // Older levels abort all parts on `abandon`, which can leave half a commit.
+  const loses = !options.beginsOld && options.partitions > 2 && random.chance(0.5);
+  const lostAtMs = (bursts - 1 - random.int(2)) * contention.burstIntervalMs;
+  return { options, faults: [...faults, ...loses ? drawLoss(random, options, lostAtMs) : []] };
+}
+
+function drawBurstFault(random: SeededRandom, options: SimOptions, burstMs: number): Fault {
+  const node = random.int(options.nodes);
+  const leader: Target = { leaderOf: 1 + random.int(options.partitions) };
+  const atMs = burstMs + random.int(random.pick([20, 100]));
+  const durationMs = random.pick([20, 200, 1200]) + random.int(200);
+  switch (random.int(12)) {
+    case 0:
+      return { atMs, kind: "crash", node: leader, downMs: 20 + random.int(300) };
+    case 1:
+      return { atMs, kind: "pause", node, durationMs };
+    case 2:
+      return {
+        atMs,
+        kind: "isolate",
+        node: leader,
+        lost: random.pick(["sent", "both"]),
+        durationMs,
+      };
+    case 3:
+      return { atMs, kind: "transfer", to: node };
+    case 4:
+      return { atMs, kind: "snapshot", node };
+    case 5:
+      return { atMs, kind: "reset", from: node, to: (node + 1) % options.nodes };
+    case 6:
+      return { atMs, kind: "slow-sync", node, delayMs: 20 + random.int(100), durationMs };
+    default: {
+      const step = random.pick(
+        ["prepare", "prepare", "settle", "settle", "settle", "ask", "forget"] as const,
+      );
+      const skip = random.int(step === "prepare" || step === "settle" ? 16 : 3);
+      const stall = { atMs: burstMs, kind: "stall-commits", node, step, skip } as const;
+      return random.chance(0.35)
+        ? { ...stall, durationMs }
+        : { ...stall, durationMs: random.pick([0, 2, 20]), downMs: 20 + random.int(400) };
+    }
+  }
+}
+
+/** Loses and abandons a partition while the coordinators of a burst are amid their commits. */
+function drawLoss(random: SeededRandom, options: SimOptions, burstMs: number): Fault[] {
+  const partition = 1 + random.int(options.partitions);
+  const atMs = burstMs + 10 + random.int(60);
+  const abandonMs = atMs + random.int(200);
+  const stalls = Array.from({ length: options.nodes }, (_, node): Fault => {
+    const durationMs = abandonMs - burstMs + random.int(400);
+    return {
+      atMs: burstMs,
+      kind: "stall-commits",
+      node,
+      step: "settle",
+      skip: random.int(8),
+      durationMs,
+    };
+  });
+  return [
+    ...stalls.filter(() => random.chance(0.6)),
+    { atMs, kind: "lose-partition", partition, durationMs: random.pick([400, 10_000]) },
+    { atMs: abandonMs, kind: "abandon", partition },
+  ];
+}

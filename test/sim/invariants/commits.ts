@@ -1,0 +1,113 @@
+// Checks that a commit applies exactly what its prepare tried (invariants: lock-all-keys,
+// range-locks, resolve-at-prepare-time).
+//
+// When a part votes yes, it runs as an ordinary transaction on a copy of the partition's records.
+// When it commits, its results and every key and range that it names must equal those of the copy.
+// The check reads only log entries, results and records, and no state of the participant.
+
+import { latin1FromBytes } from "../../../src/base/bytes.ts";
+import type { LogIndex } from "../../../src/base/ids.ts";
+import {
+  type Applied,
+  type CommandResult,
+  decodeEnvelope,
+  encodeItemChunks,
+  encodeSnapshot,
+  formatAttempt,
+  getPlainContent,
+  INDEX_ONLY_QUERY,
+  isBatchedEntry,
+  isCollectionMarker,
+  isPrepare,
+  isResolutionEntry,
+  SnapshotDecoder,
+  Store,
+  touchedBy,
+  type TxnCommand,
+} from "../../../src/store/mod.ts";
+import { describeReplica, type GroupFacts, type Watched } from "./facts.ts";
+import { Violation } from "./violation.ts";
+
+/** The expected effect of one transaction of a prepare. */
+interface Trial {
+  readonly txn: TxnCommand;
+  /** Revision of the prepare. The check does not distinguish later revisions. */
+  readonly revision: number;
+  readonly effect: string;
+}
+
+/** Trials that have not committed yet, by partition and attempt, in the order of their commits. */
+const TRIALS = new WeakMap<GroupFacts, Map<string, Trial[]>>();
+
+/** Checks an entry that `store` has just applied, before any other replica. */
+export function checkCommit(
+  watched: Watched,
+  store: Store,
+  index: LogIndex,
+  data: Uint8Array,
+  { result }: Applied,
+): void {
+  if (isBatchedEntry(data) || !isPrepare(data) && !isResolutionEntry(data)) return;
+  const trials = TRIALS.get(watched.facts) ?? new Map<string, Trial[]>();
+  TRIALS.set(watched.facts, trials);
+  const { command } = decodeEnvelope(data.slice());
+  if (command.kind === "prepare" && result.kind === "prepared") {
+    trials.set(formatAttempt(command.attempt), runTrials(store, index, [command.txn]));
+  }
+  if (command.kind !== "settle" || result.kind !== "txn") return;
+  const trial = trials.get(formatAttempt(command.attempt))?.shift();
+  if (trial === undefined) return;
+  const effect = describeEffect(store, trial.txn, result, trial.revision);
+  if (effect === trial.effect) return;
+  const message = `${describeReplica(watched)}, index ${index}: ${effect.slice(0, 1500)}, ` +
+    `but the trial gave ${trial.effect.slice(0, 1500)}`;
+  watched.report(new Violation("a commit applies what its prepare tried", message));
+}
+
+function runTrials(store: Store, index: LogIndex, txns: readonly TxnCommand[]): Trial[] {
+  const copy = copyRecords(store);
+  const revision = index + store.revisionOffset;
+  return txns.map((txn, i) => {
+    // The copy has no watch history, which some comparisons read.
+    const command = { ...txn, compares: [] };
+    const { result } = copy.applyEnvelope(index + 1 + i, { timeMs: store.timeMs, command });
+    return { txn, revision, effect: describeEffect(copy, txn, result, revision) };
+  });
+}
+
+const EMPTY = new Store().freeze();
+
+/** Returns a writable copy of a store, without its locks, history and cached results. */
+function copyRecords(store: Store): Store {
+  const state = store.freeze();
+  const { dedupe, history, transactions } = EMPTY;
+  const copy = new Store();
+  const decoder = new SnapshotDecoder(copy, 0);
+  const chunks = encodeSnapshot({ ...state, dedupe, history, transactions });
+  for (let next = chunks.next(); !next.done; next = chunks.next()) decoder.push(next.value);
+  decoder.finish();
+  state.records.release();
+  return copy;
+}
+
+/** Formats the result of a transaction and all records that it names, including expired ones. */
+function describeEffect(store: Store, txn: TxnCommand, result: CommandResult, revision: number) {
+  const records = touchedBy(txn).flatMap(({ start, end, isRange }) => {
+    const range = { ...INDEX_ONLY_QUERY, start, end: isRange ? end : `${start}\0` };
+    return Iterator.from(store.recordsIn(range)).toArray();
+  }).map((record) => {
+    const lists = store.lists(record.key);
+    return {
+      record,
+      items: lists && Array.from(encodeItemChunks(lists), latin1FromBytes).join(""),
+    };
+  });
+  return JSON.stringify({ result, records }, (name, value) => {
+    if (name === "revision" || name === "createRevision") return value > revision ? "new" : value;
+    if (name !== "record" || !value) return value;
+    const { key, contentType, createRevision, expiresAtMs } = value;
+    const content = isCollectionMarker(value.value) ? "" : getPlainContent(value);
+    const text = typeof content === "string" ? content : latin1FromBytes(content);
+    return { key, text, contentType, revision: value.revision, createRevision, expiresAtMs };
+  });
+}

@@ -75,6 +75,14 @@ export class KeyGroup {
     return this.families.every((family) => family === "string" || family === "bitmap");
   }
 
+  /**
+   * Whether a key can get a new revision while no request is in flight, because it expires or
+   * because a large sorted set is garbage collected.
+   */
+  get changesInBackground(): boolean {
+    return this.#shortTtlMsMax > 0 || this.families.some((one) => one === "zset" || one === "lex");
+  }
+
   key(): string {
     return this.#random.pick(this.keys);
   }

@@ -55,6 +55,8 @@ export const LONG_PATHS: readonly string[] = [
   "test/store/records_test.ts",
   "test/wal/crash_test.ts",
   "test/sim/api/against_redis_test.ts",
+  "test/sim/api/redis/coverage_test.ts",
+  "test/sim/api/redis/transcripts_test.ts",
   "test/sim/batch_test.ts",
   "test/sim/full_memory_test.ts",
   "test/sim/redis_large_collections_test.ts",

@@ -1,38 +1,24 @@
 // Tests the model itself: the replies of a real Redis server to random commands must satisfy it.
 
 import { assertEquals } from "@std/assert";
-import { freePorts } from "../../../scripts/support/ports.ts";
-import { DenoNetwork } from "../../../src/platform/deno/mod.ts";
-import { TestClient } from "../../redis/client.ts";
 import { lacks } from "../../support/needs.ts";
 import { testSeed } from "../../support/seed.ts";
 import { SeededRandom } from "../random.ts";
 import { KeyGroup } from "./key_group.ts";
 import { MODEL_COMMANDS, normalizeReply, parseRequest } from "./model/redis.ts";
+import { startRealServer } from "./redis/real_server.ts";
 
 const GROUPS = 800;
 const COMMANDS = 50;
 /** Bounds that hold however slowly the test runs. */
 const CLOCK = { lagMs: 1000, lingerMs: 1000, stableFromMs: 0 };
 
-async function connect(port: number): Promise<TestClient> {
-  for (;;) {
-    try {
-      return new TestClient(await new DenoNetwork().dial(`127.0.0.1:${port}`, 1000));
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
-  }
-}
-
 Deno.test({
   name: "the replies of a real Redis server satisfy the model",
   ignore: lacks("redis-server"),
   async fn() {
-    const [port] = freePorts(1);
-    const args = ["--port", String(port), "--bind", "127.0.0.1", "--save", ""];
-    const server = new Deno.Command("redis-server", { args, stdout: "null" }).spawn();
-    const client = await connect(port);
+    await using server = startRealServer();
+    const client = await server.connect();
     try {
       const random = new SeededRandom(testSeed());
       const untested = new Set(MODEL_COMMANDS.keys());
@@ -55,8 +41,6 @@ Deno.test({
       assertEquals([...untested], []);
     } finally {
       client.close();
-      server.kill();
-      await server.status;
     }
   },
 });

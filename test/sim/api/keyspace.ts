@@ -4,6 +4,9 @@
 import { assertEquals } from "@std/assert";
 import type { RedisUser } from "./redis_user.ts";
 
+/** With shrunk batch sizes, a flush takes a log entry for every key or two. */
+const TIMEOUT_MS = 60_000;
+
 /** Requests and their replies. The key `foo` is in slot 12182. */
 export const KEYSPACE_STEPS: readonly (readonly [request: string, reply: unknown])[] = [
   ["SELECT 1", "OK"],
@@ -24,7 +27,7 @@ export const KEYSPACE_STEPS: readonly (readonly [request: string, reply: unknown
 /** Runs the steps, which delete all keys, until a limit causes a rejection. */
 export async function checkKeyspace(user: RedisUser): Promise<void> {
   for (const [request, expected] of KEYSPACE_STEPS) {
-    const [reply] = await user.send([request.split(" ")]);
+    const [reply] = await user.send([request.split(" ")], TIMEOUT_MS);
     if (reply instanceof Error) return user.env.onError(reply.message);
     assertEquals(reply, expected, request);
   }

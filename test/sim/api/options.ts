@@ -4,6 +4,7 @@
 import type { ConnectOptions } from "../../../src/client/mod.ts";
 import type { SeededRandom } from "../random.ts";
 import { FAMILIES, type Family } from "./model/redis.ts";
+import { drawRedisRounds, type RedisRoundName } from "./redis/rounds.ts";
 
 /** Ways of sending requests on a group of keys, by frontend. */
 export const STYLES = {
@@ -55,6 +56,7 @@ export interface ApiOptions {
   /** Fraction of a family's commands that one group uses. Defaults to 1. */
   readonly commandShare?: number;
   readonly scenarios?: readonly ScenarioName[];
+  readonly redisRounds?: readonly RedisRoundName[];
   readonly rounds?: readonly RoundName[];
   /** Whether the run ends with admin operations that change the cluster. */
   readonly administers?: boolean;
@@ -95,6 +97,7 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     ]),
     commandShare: random.pick([1, 0.4, 0.2]),
     scenarios: SCENARIOS.filter(() => random.chance(0.2)),
+    redisRounds: drawRedisRounds(random.stream("redis-rounds")),
     lossChance: random.pick([0, 0.02, 0.1]),
     resends: random.chance(0.3),
     interruptChance: random.pick([0, 0, 0.05]),

@@ -1,0 +1,12 @@
+// Tells the Redis errors that a fault or a limit causes from those that a command itself returns.
+
+/** Errors that come from the cluster or its limits, and guarantee that nothing was applied. */
+const REJECTED =
+  /^(TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|UNBLOCKED|EXECABORT) |nothing was done|no replica|Cannot combine|exceeds? the|too (many|much|large)|more than|feature level/;
+
+/** Returns the outcome of a failed request, or undefined for any other reply. */
+export function classifyFailure(reply: unknown): "none" | "unknown" | undefined {
+  if (!(reply instanceof Error)) return undefined;
+  if (/^(UNKNOWN |connection closed)/.test(reply.message)) return "unknown";
+  return REJECTED.test(reply.message) ? "none" : undefined;
+}

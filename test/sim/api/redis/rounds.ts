@@ -1,0 +1,57 @@
+// Plays the Redis rounds that a seed enables: a few under faults, and each on the healed cluster.
+
+import type { Environment } from "../environment.ts";
+import type { Scenario } from "../scenarios.ts";
+import { checkBlocking, checkLongPipeline, checkScan, checkTranscript } from "./data_rounds.ts";
+import { checkNotifications, checkPubSub, checkTracking } from "./push_rounds.ts";
+import { Interrupted, Round } from "./round.ts";
+import { checkAccess, checkClients, checkServer, checkTopology } from "./server_rounds.ts";
+
+/** Probability that a step plays a round, which gives about six rounds in a run. */
+const ROUND_CHANCE = 0.1;
+
+const CHECKS = {
+  commands: (round: Round) => checkTranscript(round, "commands"),
+  scripts: (round: Round) => checkTranscript(round, "scripts"),
+  collections: (round: Round) => checkTranscript(round, "collections"),
+  connection: (round: Round) => checkTranscript(round, "connection"),
+  pipeline: checkLongPipeline,
+  scan: checkScan,
+  blocking: checkBlocking,
+  pubsub: checkPubSub,
+  notifications: checkNotifications,
+  tracking: checkTracking,
+  server: checkServer,
+  clients: checkClients,
+  topology: checkTopology,
+  access: checkAccess,
+} as const;
+export type RedisRoundName = keyof typeof CHECKS;
+export const REDIS_ROUNDS = Object.keys(CHECKS) as readonly RedisRoundName[];
+
+/** Draws the rounds of a seed. The transcripts of commands and collections check the most code. */
+export function drawRedisRounds(random: Environment["random"]): RedisRoundName[] {
+  const chances: Partial<Record<RedisRoundName, number>> = { commands: 0.6, collections: 0.3 };
+  return REDIS_ROUNDS.filter((name) => random.chance(chances[name] ?? 0.2));
+}
+
+export function createRedisRounds(env: Environment, kinds: readonly RedisRoundName[]): Scenario {
+  let count = 0;
+  const play = async (kind: RedisRoundName, isHealed: boolean) => {
+    using round = new Round(env, `redis-${kind}-${++count}.`, isHealed);
+    try {
+      await CHECKS[kind](round);
+      env.note(round.name, "is complete");
+    } catch (error) {
+      if (!(error instanceof Interrupted)) throw error;
+    }
+  };
+  return {
+    async step() {
+      if (env.random.chance(ROUND_CHANCE)) await play(env.random.pick(kinds), false);
+    },
+    async conclude() {
+      for (const kind of kinds) await play(kind, true);
+    },
+  };
+}

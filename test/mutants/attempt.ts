@@ -5,6 +5,7 @@
 import { runSchedule } from "../sim/run.ts";
 import { drawSchedule, type SimSchedule } from "../sim/schedule.ts";
 import { shrink } from "../sim/shrink.ts";
+import { isThemeName } from "../sim/themes.ts";
 import type { Kill } from "./types.ts";
 
 /** The work to run: first the schedules, then the seeds of `theme`, then the other seeds. */
@@ -28,11 +29,16 @@ const SHRINK_MS_MAX = 8000;
 /** Yields the schedules in order. It regenerates them in each pass instead of storing thousands. */
 function* inOrder({ schedules, seeds, theme }: Attempt): Generator<SimSchedule> {
   yield* schedules;
-  for (const wanted of theme === undefined ? [true] : [true, false]) {
-    for (let seed = 1; seed <= seeds; seed++) {
-      const schedule = drawSchedule(seed);
-      if (theme === undefined || (schedule.theme === theme) === wanted) yield schedule;
-    }
+  const all = Array.from({ length: seeds }, (_, i) => i + 1);
+  if (theme !== undefined && isThemeName(theme)) {
+    const own = all.filter((seed) => drawSchedule(seed).theme === theme);
+    for (const seed of own) yield drawSchedule(seed);
+    // No seed draws a theme such as `whole-api` unless it is requested.
+    for (const seed of own.length === 0 ? all : []) yield drawSchedule(seed, { theme });
+  }
+  for (const seed of all) {
+    const schedule = drawSchedule(seed);
+    if (theme === undefined || schedule.theme !== theme) yield schedule;
   }
 }
 

@@ -52,4 +52,24 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
       "    return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);",
     replacement: "    return getRecord(state, key) === undefined && revision >= 0;",
   },
+  {
+    name: "pipeline-planned-while-it-is-answered",
+    breaks: "every pipelined command is executed and gets its reply",
+    seenIn: "iterating over a list from which elements are being removed",
+    theme: "whole-api",
+    file: "src/redis/execution/pipeline.ts",
+    target: "this.#groupByPartition([...this.#items])",
+    replacement: "this.#groupByPartition(this.#items)",
+  },
+  {
+    name: "omitted-record-taken-for-absent",
+    breaks: "a read of an existing key returns its value",
+    seenIn: "replayed results that do not retain the records that they read",
+    theme: "whole-api",
+    file: "src/redis/execution/partition_batcher.ts",
+    target: "await restoreOmitted(this.#options, this.#partition, command.then, outcome)",
+    replacement: `outcome.results.map((one) =>
+        one.kind === "get" && one.omitted ? { kind: one.kind, revision: 0, record: undefined } : one
+      )`,
+  },
 ];

@@ -2,7 +2,7 @@
 // clients expect.
 
 import type { PartitionId } from "../base/ids.ts";
-import type { RecordView, TxnOperation, TxnOperationResult } from "../store/types.ts";
+import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../store/types.ts";
 import { recordOf } from "./commands/read_helpers.ts";
 import type { KeyspaceResult } from "./execution/keyspace_results.ts";
 import type { Keyspace } from "./execution/keyspace.ts";
@@ -21,6 +21,20 @@ export function withType(
 ): TxnOperationResult {
   const isStructure = record !== undefined && kindOf(record.contentType) !== undefined;
   return isStructure && isNoNumber(result) ? WRONG_TYPE : result;
+}
+
+/**
+ * Returns whether a key is incremented and then replaced or deleted. `mapWrongTypeErrors` would find
+ * the wrong record, so such operations must be executed speculatively.
+ */
+export function discardsWhatItIncrements(operations: readonly TxnOperation[]): boolean {
+  let incremented: Set<Key> | undefined;
+  return operations.some((operation) => {
+    if (operation.kind === "increment") (incremented ??= new Set()).add(operation.key);
+    const discards = operation.kind === "put" || operation.kind === "delete" ||
+      operation.kind === "touch" && operation.expiry.kind === "at";
+    return discards && incremented?.has(operation.key);
+  });
 }
 
 /**

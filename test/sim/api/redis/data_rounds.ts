@@ -26,11 +26,27 @@ export async function checkTranscript(round: Round, topic: Topic): Promise<void>
   });
 }
 
+/** Reads a value in the same batch as a write. A replayed result is too small to retain the value. */
+export async function checkBatchedReads(round: Round): Promise<void> {
+  const { name, env: { random } } = round;
+  const session = await round.connect();
+  let value = "x".padStart(random.pick([400, 5000, 5000]), "\0");
+  await session.expect([`SETRANGE ${name} ${value.length - 1} x`, value.length]);
+  for (let i = 0; i < 10; i++) {
+    const read = (): [string, unknown] =>
+      random.pick([[`GETRANGE ${name} -3 -1`, value.slice(-3)], [`STRLEN ${name}`, value.length]]);
+    const before = read();
+    value += i;
+    await session.expect(before, [`APPEND ${name} ${i}`, value.length], read());
+  }
+  await session.expect([`DEL ${name}`, 1]);
+}
+
 /** Pipelines writes between reads whose replies are long enough to cause backpressure. */
 export async function checkLongPipeline(round: Round): Promise<void> {
   const { name, env: { random } } = round;
   const session = await round.connect();
-  const length = random.pick([300, 100_000]);
+  const length = random.pick([300, 100_000, 100_000, 100_000]);
   await session.expect([`SETRANGE ${name} ${length - 1} x`, length]);
   const value = "x".padStart(length, "\0");
   const keys = [..."abcd"].map((letter) => name + letter);

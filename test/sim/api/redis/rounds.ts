@@ -2,13 +2,19 @@
 
 import type { Environment } from "../environment.ts";
 import type { Scenario } from "../scenarios.ts";
-import { checkBlocking, checkLongPipeline, checkScan, checkTranscript } from "./data_rounds.ts";
+import {
+  checkBatchedReads,
+  checkBlocking,
+  checkLongPipeline,
+  checkScan,
+  checkTranscript,
+} from "./data_rounds.ts";
 import { checkNotifications, checkPubSub, checkTracking } from "./push_rounds.ts";
 import { Interrupted, Round } from "./round.ts";
 import { checkAccess, checkClients, checkServer, checkTopology } from "./server_rounds.ts";
 
-/** Probability that a step plays a round, which gives about six rounds in a run. */
-const ROUND_CHANCE = 0.1;
+/** Probability that a step plays a round. */
+const ROUND_CHANCE = 0.2;
 
 const CHECKS = {
   commands: (round: Round) => checkTranscript(round, "commands"),
@@ -16,6 +22,7 @@ const CHECKS = {
   collections: (round: Round) => checkTranscript(round, "collections"),
   connection: (round: Round) => checkTranscript(round, "connection"),
   pipeline: checkLongPipeline,
+  "batched-reads": checkBatchedReads,
   scan: checkScan,
   blocking: checkBlocking,
   pubsub: checkPubSub,
@@ -29,9 +36,13 @@ const CHECKS = {
 export type RedisRoundName = keyof typeof CHECKS;
 export const REDIS_ROUNDS = Object.keys(CHECKS) as readonly RedisRoundName[];
 
-/** Draws the rounds of a seed. The transcripts of commands and collections check the most code. */
+/** Draws the rounds of a seed. Those that check the most code or need a fault are more likely. */
 export function drawRedisRounds(random: Environment["random"]): RedisRoundName[] {
-  const chances: Partial<Record<RedisRoundName, number>> = { commands: 0.6, collections: 0.3 };
+  const chances: Partial<Record<RedisRoundName, number>> = {
+    commands: 0.6,
+    collections: 0.3,
+    "batched-reads": 0.4,
+  };
   return REDIS_ROUNDS.filter((name) => random.chance(chances[name] ?? 0.2));
 }
 

@@ -2,11 +2,22 @@
 
 import { assertEquals } from "@std/assert";
 import { EDITS_TYPE } from "../../src/backup/mod.ts";
+import { EditCursor } from "../../src/store/collections/edits.ts";
 import { editsFromJson } from "../../src/store/mod.ts";
 import { Api, rawRequest } from "./harness.ts";
 
 const LIST = "application/x-redis-list+json";
 const APPEND = editsFromJson(LIST, '["c"]', false)!.edits;
+
+/** Returns the edit of one list. */
+function onlyList(edits: Uint8Array, list: number) {
+  const cursor = new EditCursor(edits);
+  for (let start = 0; cursor.next(); start = cursor.end) {
+    for (let i = 0; i < cursor.inserted; i++) cursor.nextItem();
+    if (cursor.list === list) return edits.slice(start, cursor.end);
+  }
+  throw new Error(`no edit of list ${list}`);
+}
 
 async function setUp() {
   const api = new Api();
@@ -93,6 +104,17 @@ Deno.test("only well-formed items in key order are stored", async () => {
     for (const [i, body] of malformed.entries()) {
       assertEquals(await edit(body), null, `${kind} ${i}`);
     }
-    assertEquals(typeof await edit(editsFromJson(type, added, false)!.edits), "number", kind);
+    const { edits } = editsFromJson(type, added, false)!;
+    // An edit of only one of two linked lists makes them disagree.
+    const removeFirst = (list: number) => Uint8Array.of(list, 2, 1, 0);
+    const oneSided = kind === "zset"
+      ? [onlyList(edits, 0), removeFirst(1)]
+      : kind === "stream"
+      ? [2, 3].flatMap((list) => [onlyList(edits, list), removeFirst(list)])
+      : [];
+    for (const [i, body] of oneSided.entries()) {
+      assertEquals(await edit(body), null, `${kind}, one-sided ${i}`);
+    }
+    assertEquals(typeof await edit(edits), "number", kind);
   }
 });

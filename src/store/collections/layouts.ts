@@ -94,6 +94,14 @@ const SORTED_SET: Layout = {
     list === 0
       ? valueAt === end && valueAt - keyAt >= 8 && !Number.isNaN(scoreAt(bytes, keyAt))
       : list === 1 && end - valueAt === 8 && !Number.isNaN(scoreAt(bytes, valueAt)),
+  linked: {
+    lists: [0, 1],
+    // List 1 may have extra members (invariant: sorted-set-indexes).
+    agree(list, [key, value], lookup) {
+      const [score, member] = list === 0 ? [key.slice(0, 8), key.slice(8)] : [value, key];
+      return lookup(0, score + member) === undefined || lookup(1, member) === score;
+    },
+  },
   slackBytes: 6,
   paged: [0],
   hasKeys: true,

@@ -40,6 +40,16 @@ export function writeEach(
   });
 }
 
+/** Returns the value of the item with this key in a list, if there is one. */
+export type Lookup = (list: number, key: string) => string | undefined;
+
+/** Two lists that index the same members. */
+export interface LinkedLists {
+  readonly lists: readonly number[];
+  /** Returns whether the lists agree about the member that an item describes or used to describe. */
+  agree(list: number, item: Pair, lookup: Lookup): boolean;
+}
+
 /** Conversion between the item lists and the JSON of one content type. */
 export interface Layout {
   /** Lists that pagination visits, in order. The other lists are derived from them. */
@@ -48,6 +58,7 @@ export interface Layout {
   readonly hasKeys: boolean;
   /** Maximum amount by which an item of list 0 can exceed its size in JSON. */
   readonly slackBytes: number;
+  readonly linked?: LinkedLists;
   /** Returns whether an item has the layout of the list with this number. */
   isItem(list: number, item: Item): boolean;
   /**
@@ -437,7 +448,18 @@ function isItem(list: number, { bytes, keyAt, valueAt, end }: Item): boolean {
   }
 }
 
+/** Returns whether an entry is pending for a consumer in both list 2 and list 3, or in neither. */
+function agree(list: number, [key, value]: Pair, lookup: Lookup): boolean {
+  const reader = new StreamItemReader(key);
+  const group = lengthPrefixed(reader.text());
+  const consumer = list === 2 ? value.slice(2 * NUMBER_SIZE_BYTES) : reader.text();
+  const id = key.slice(-ID_SIZE_BYTES);
+  const isPending = lookup(2, group + id)?.slice(2 * NUMBER_SIZE_BYTES) === consumer;
+  return isPending === (lookup(3, group + lengthPrefixed(consumer) + id) !== undefined);
+}
+
 export const STREAM: Layout = {
+  linked: { lists: [2, 3], agree },
   paged: [1, 0, 2],
   hasKeys: true,
   slackBytes: 16,

@@ -1,8 +1,9 @@
 // Tests `kv recover` after the permanent loss of two of three nodes.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
+import { connect } from "../../src/client/mod.ts";
 import { run } from "./terminal.ts";
 
 const KEYS = 60;
@@ -16,6 +17,14 @@ Deno.test("recover validates --lost and restores the surviving node's data into 
   const kv = (args: string[], stdin?: string) =>
     run([...args, "-e", left.http, "--timeout", "5s"], { stdin });
   assertEquals((await kv(["import", "-"], lines.join("\n"))).code, 0);
+  let token: number;
+  {
+    await using client = await connect([left.http]);
+    // Without a floor, the new cluster's few writes would leave its tokens below this one.
+    await client.admin.raiseRevisions(1_000_000);
+    await using lease = await client.lock("fence");
+    token = lease.token;
+  }
   const file = `${cluster.dir}/left.kvb`;
 
   const alive = await kv(["recover", file, "--lost", "n2,n3"]);
@@ -36,4 +45,8 @@ Deno.test("recover validates --lost and restores the surviving node's data into 
   assertMatch(recovered.out, new RegExp(`restored ${KEYS} keys; the cluster's content hash`));
   const found = await run(["get", "k7", "-e", next.nodes[0].http]);
   assertEquals(found.out.trim(), "7");
+  await using client = await connect([next.nodes[0].http]);
+  await using lease = await client.lock("fence");
+  assert(lease.token > token, `token ${lease.token} after ${token}`);
+  assert((await client.get("k7")).revision > token);
 });

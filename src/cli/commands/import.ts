@@ -93,8 +93,11 @@ export async function importKeys(
   let whole: ImportState = { endBytes: offset, count: run.count, lines: state?.lines };
   let endBytes = offset;
   let lines = state?.lines ?? 0;
+  let isFlushing = false;
   const flush = async () => {
+    isFlushing = true;
     await run.flush();
+    isFlushing = false;
     const { count, openKey: begun } = run;
     if (begun === undefined) whole = { endBytes, count, lines };
     if (resumable) writeState(stateFile, { ...whole, begun });
@@ -109,8 +112,9 @@ export async function importKeys(
     }
     await flush();
   } catch (error) {
-    // Import the lines that precede an invalid line.
-    if (!run.filler.isEmpty) await flush();
+    // Import the lines that precede an invalid line. After a failed write, another flush would
+    // move the checkpoint past that write.
+    if (!isFlushing && !run.filler.isEmpty) await flush();
     progress.clear();
     if (resumable && run.count > 0) context.note("kv: import incomplete; continue with --resume");
     throw error;

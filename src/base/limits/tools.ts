@@ -64,6 +64,12 @@ export const FOLLOW_BATCH_COUNT_MAX = 8000;
 export const FOLLOW_BATCH_SIZE_BYTES_MAX = 4 * MiB;
 /** Number of the target's keys that are looked up in the source to recognize an earlier copy. */
 export const FOLLOW_SAMPLE_SIZE = 1000;
+/** Maximum number of keys in which an earlier version's copy may differ. Beyond it, follow stops. */
+export const FOLLOW_DIFFERENCES_MAX = 1_000_000;
+/** Maximum number of edited collections that the cutover compares. Beyond it, it compares all keys. */
+export const FOLLOW_EDITED_MAX = 10_000;
+/** Maximum difference between a key's deadlines in both clusters. Beyond it, the key is rewritten. */
+export const FOLLOW_TTL_TOLERANCE_MS = 5000;
 /** Size at which a request with edits ends, so that it takes a few ms to apply. */
 export const FOLLOW_EDITS_SIZE_BYTES = 128 * KiB;
 /** Maximum number of concurrent requests to the target. Further requests wait. */

@@ -12,7 +12,7 @@ export function addFollowCommand(program: Command, run: Run): void {
       "Copies every key to a new cluster with any number of nodes and partitions, then replicates changes.",
     )
     .option("--finish", "cut over; stop writing to the old cluster first")
-    .option("--force", "resume after a failed --finish, undoing later writes to the new cluster")
+    .option("--force", "undo other clients' writes to the new cluster instead of stopping")
     .option("--state <file>", "checkpoint file", "follow.state")
     .option(
       "--to-token-file <file>",
@@ -23,6 +23,7 @@ export function addFollowCommand(program: Command, run: Run): void {
       `
 The command copies values byte for byte, compares both clusters by checksums, and then applies
 changes and shows the lag. It runs until Ctrl-C and resumes from its checkpoint when restarted.
+It stops with exit code 4 if another client has written to the new cluster.
 
 To cut over, stop your writers, run the same command with --finish, and point your clients at the
 new cluster. It exits with 0 only if the new cluster matches the old one. If the old cluster is

@@ -2,7 +2,7 @@
 // is a single number and no transaction is split.
 
 import { setTimeout } from "node:timers/promises";
-import { FOLLOW_REPLICA_PAUSES_MAX } from "../../base/limits.ts";
+import { FOLLOW_REPLICA_PAUSES_MAX, FOLLOW_TTL_TOLERANCE_MS } from "../../base/limits.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { storedLength } from "../../store/value.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
@@ -26,6 +26,11 @@ export type TimedEvent = WatchEvent & Timed;
 export function timedAt(timeMs: number): <T extends { expiresAtMs?: number }>(of: T) => T & Timed {
   const offsetMs = performance.now() - timeMs;
   return (of) => ({ ...of, deadlineMs: of.expiresAtMs && of.expiresAtMs + offsetMs });
+}
+
+/** Returns whether two deadlines differ by no more than the delays of requests explain. */
+export function isSameDeadline(aMs: number | undefined, bMs: number | undefined): boolean {
+  return aMs === bMs || Math.abs(aMs! - bMs!) <= FOLLOW_TTL_TOLERANCE_MS;
 }
 
 export function sizeOfChange({ key, value = "" }: Pick<WatchEvent, "key" | "value">): number {

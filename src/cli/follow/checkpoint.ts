@@ -17,6 +17,8 @@ export interface PartitionProgress {
   isCopied: boolean;
   /** Whether checksums have matched, and every later write to the target has been read back. */
   isVerified: boolean;
+  /** Whether a key with a TTL has been seen. Only such a key can have a lease. */
+  hasTtls?: boolean;
 }
 
 export interface Checkpoint {
@@ -33,8 +35,10 @@ export interface Checkpoint {
   damaged: number[];
   /** Recovery point: the target has every write acknowledged before this Unix time. */
   completeMs?: number;
-  /** Whether `--finish` has failed with a recovery point, so that clients may have switched. */
-  mayBeInUse?: boolean;
+  /** Fingerprints of the writes that may have been sent since `audited` (`write_intents.ts`). */
+  intents?: string[];
+  /** Large collections written since the first copy. Beyond `FOLLOW_EDITED_MAX` it is incomplete. */
+  edited?: string[];
 }
 
 /** The checkpoint of versions that followed a watch cursor and knew the clusters only by address. */
@@ -42,10 +46,12 @@ export interface CursorCheckpoint {
   readonly version?: undefined;
   readonly from: string;
   readonly to: string;
+  /** Watch cursor of the source, up to which changes have been applied. */
+  readonly cursor: string;
 }
 
 export function newCheckpoint(
-  identity: Pick<Checkpoint, "from" | "to" | "sourceId" | "targetId">,
+  identity: Pick<Checkpoint, "from" | "to" | "sourceId" | "targetId" | "audited">,
   partitions: readonly number[],
   isCopied: boolean,
 ): Checkpoint {
@@ -54,7 +60,6 @@ export function newCheckpoint(
     version: VERSION,
     ...identity,
     partitions: Object.fromEntries(progress),
-    audited: {},
     damaged: [],
   };
 }

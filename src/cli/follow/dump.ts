@@ -15,7 +15,7 @@ import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot, SLOT_COUNT } from "../../base/slot.ts";
 import type { RecordView } from "../../store/types.ts";
 import type { BackupSource } from "../backup/source.ts";
-import { type Timed, timedAt } from "./change_feed.ts";
+import { isSameDeadline, type Timed, timedAt } from "./change_feed.ts";
 
 export interface DumpedRecord extends RecordView, Timed {
   /** The item chunks of a large collection. Empty for any other value. */
@@ -30,10 +30,11 @@ export async function* readDump(
   api: BackupSource,
   partition: number,
   onBegin?: (applied: number) => void,
+  want: "records" | "leased" = "records",
 ): AsyncGenerator<DumpedRecord[], void> {
   let timed = timedAt(0);
   const pending = new Map<string, Uint8Array[]>();
-  for await (const { block: { type, payload } } of api.copy(partition, { want: "records" })) {
+  for await (const { block: { type, payload } } of api.copy(partition, { want })) {
     if (type === BlockType.Begin) {
       const { applied, timeMs } = decodeBegin(payload);
       timed = timedAt(timeMs);
@@ -57,13 +58,16 @@ export async function* readDump(
 export class SlotChecksums {
   /** Sums of the keys without a TTL, followed by those of the keys with one. */
   readonly #sums = new Array<Hash128 | undefined>(2 * SLOT_COUNT);
+  /** The deadlines of each slot's keys with a TTL, in key order. They cannot be hashed, being inexact. */
+  readonly #deadlinesMs = new Array<number[] | undefined>(SLOT_COUNT);
   /** The last key of each slot, for messages. */
   readonly examples = new Map<number, string>();
 
   add(record: DumpedRecord): void {
-    const { key, chunks, expiresAtMs } = record;
+    const { key, chunks, deadlineMs } = record;
     const slot = hashSlot(key);
-    const at = expiresAtMs === undefined ? slot : SLOT_COUNT + slot;
+    if (deadlineMs !== undefined) (this.#deadlinesMs[slot] ??= []).push(deadlineMs);
+    const at = deadlineMs === undefined ? slot : SLOT_COUNT + slot;
     const sum = this.#sums[at] ??= new Uint32Array(4);
     addHash(sum, recordHash(record));
     chunks.forEach((edits, number) => addHash(sum, pieceHash({ key, number, edits })));
@@ -73,6 +77,9 @@ export class SlotChecksums {
   /** Returns which keys of a slot differ. "expiring" means that only keys with a TTL do. */
   compare(other: SlotChecksums, slot: number): "lasting" | "expiring" | undefined {
     const differs = (at: number) => this.#sums[at]?.join() !== other.#sums[at]?.join();
-    return differs(slot) ? "lasting" : differs(SLOT_COUNT + slot) ? "expiring" : undefined;
+    if (differs(slot)) return "lasting";
+    const isSame = !differs(SLOT_COUNT + slot) && (this.#deadlinesMs[slot] ?? [])
+      .every((deadlineMs, i) => isSameDeadline(deadlineMs, other.#deadlinesMs[slot]![i]));
+    return isSame ? undefined : "expiring";
   }
 }

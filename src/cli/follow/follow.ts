@@ -7,7 +7,7 @@ import { type Kv, type Lease, PontoonError } from "../../client/mod.ts";
 import { BackupSource, isTransient } from "../backup/source.ts";
 import { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
-import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
+import { formatCount } from "../format.ts";
 import { Progress } from "../progress.ts";
 import { raiseRevisionsAbove } from "../revision_floor.ts";
 import {
@@ -19,6 +19,8 @@ import {
   removeCheckpoint,
   writeCheckpoint,
 } from "./checkpoint.ts";
+import { isSameCollection } from "./compare.ts";
+import { KEYS_SHOWN_MAX, listKeys } from "./key_list.ts";
 import { LagDisplay } from "./lag_display.ts";
 import { Replicator, type Side } from "./replicator.ts";
 import { chooseStart, otherMigrationError } from "./start.ts";
@@ -38,7 +40,6 @@ const RETRY_MS_MAX = 5000;
 const STOP_GRACE_MS = 5000;
 /** Time for which the source must be idle, so that a slow writer is noticed too. */
 const IDLE_MS = 100;
-const KEYS_SHOWN_MAX = 5;
 /** Lock held in the target. Two concurrent runs could overwrite newer values with older ones. */
 const LOCK = "kv follow";
 const LOCK_TTL_MS = 10_000;
@@ -69,18 +70,13 @@ export async function follow(
       openCluster(sourceContext).catch((cause) => {
         if (stored === undefined || !isTransient(cause)) throw cause;
         if (stored.from !== from || stored.to !== to) throw otherMigrationError(file, stored);
-        if (finish && stored.version !== undefined) {
-          writeCheckpoint(file, { ...stored, mayBeInUse: true });
-        }
         throw unreachableError(stored, cause);
       }),
       openCluster(targetContext),
     ]);
-    const state = await chooseStart(stored, { file, from, to, finish, source, target });
+    const state = await chooseStart(stored, { file, from, to, finish, force, source, target });
     {
-      await using migration = await Migration.open(context, { source, target, state, file });
-      if (state.mayBeInUse && !force) await migration.checkUnused();
-      state.mayBeInUse = undefined;
+      await using migration = await Migration.open(context, { source, target, state, file, force });
       if (!finish) return await migration.follow();
       await migration.finish();
     }
@@ -113,18 +109,12 @@ function mayPass(error: unknown): boolean {
   return error.retryable || error.outcome === "unknown";
 }
 
-/** Formats the first few keys, which have one character per byte. */
-function listKeys(keys: readonly string[]): string {
-  const texts = keys.slice(0, KEYS_SHOWN_MAX).map(bytesFromLatin1)
-    .map((bytes) => keyText(tryDecodeUtf8(bytes) ?? bytes));
-  return texts.join(", ") + (keys.length > KEYS_SHOWN_MAX ? " and others" : "");
-}
-
 interface MigrationDeps {
   readonly source: Cluster;
   readonly target: Cluster;
   readonly state: Checkpoint;
   readonly file: string;
+  readonly force: boolean;
 }
 
 class Migration implements AsyncDisposable {
@@ -146,7 +136,7 @@ class Migration implements AsyncDisposable {
   }
 
   private constructor(context: Context, deps: MigrationDeps, kv: Kv) {
-    const { source, target, state, file } = deps;
+    const { source, target, state, file, force } = deps;
     this.#context = context;
     this.#deps = deps;
     const display = this.#display = new LagDisplay(context);
@@ -162,13 +152,19 @@ class Migration implements AsyncDisposable {
     const { timeoutMs } = context;
     const note = (line: string) => display.note(line);
     const calls = { interrupted: aborting.signal, timeoutMs, note };
-    const writer = this.#writer = new TargetWriter(calls, kv, target.api, state);
+    const writer = this.#writer = new TargetWriter({
+      context: calls,
+      kv,
+      api: target.api,
+      state,
+      force,
+      save: () => writeCheckpoint(file, state),
+    });
     this.#replicator = new Replicator({
       source,
       target,
       writer,
       state,
-      save: () => writeCheckpoint(file, state),
       ensureLock: () => this.#ensureLock(),
     });
   }
@@ -195,19 +191,6 @@ class Migration implements AsyncDisposable {
     });
   }
 
-  /** Throws `Exit` if the target has been written since the checkpoint. A repair would undo that. */
-  async checkUnused(): Promise<void> {
-    const unread = await this.#writer.audit(true);
-    const key = this.#writer.lastDamagedKey;
-    if (unread.length === 0 && key === undefined) return;
-    const example = key === undefined ? "" : `, such as to ${listKeys([key])}`;
-    throw new Exit(
-      EXIT.conflict,
-      `Cannot resume: the new cluster has received writes since --finish failed${example}. ` +
-        "If clients have switched to it, delete the state file. To undo their writes, add --force",
-    );
-  }
-
   async #raiseRevisions(): Promise<void> {
     const { source, target } = this.#deps;
     const heads = await source.api.heads();
@@ -219,7 +202,7 @@ class Migration implements AsyncDisposable {
     const { state } = this.#deps;
     // The floor is raised now, because a lost source allows no cutover.
     await this.#retry(() => this.#raiseRevisions());
-    // Changes that a killed run had applied must be replayed before any other step audits them.
+    // Changes that a killed run had applied must be replayed before the target is compared.
     await this.#retry(() => this.#catchUp());
     const loops = [this.#followChanges(), this.#maintain()];
     const results = await Promise.allSettled(
@@ -340,9 +323,6 @@ class Migration implements AsyncDisposable {
       await this.#finish();
     } catch (error) {
       if (this.#context.interrupted.aborted || !mayPass(error)) throw error;
-      const { file } = this.#deps;
-      const saved = readCheckpoint(file);
-      if (saved?.version !== undefined) writeCheckpoint(file, { ...saved, mayBeInUse: true });
       throw new Exit(
         EXIT.error,
         "Cannot finish: a node is unreachable or a partition has no leader, so its latest changes " +
@@ -355,6 +335,7 @@ class Migration implements AsyncDisposable {
     await this.#raiseRevisions();
     await this.#replicator.catchUp();
     let verifications = 0;
+    let isChecked = false;
     for (let rounds = 1;; rounds++) {
       while (!this.#replicator.isVerified) {
         if (verifications++ === 2 * FOLLOW_VERIFICATIONS_MAX) throw this.#unrepairedError();
@@ -365,7 +346,12 @@ class Migration implements AsyncDisposable {
       await this.#replicator.catchUp((key) => {
         if (changed.size <= KEYS_SHOWN_MAX) changed.add(key);
       });
-      if (changed.size === 0 && this.#replicator.isVerified) return;
+      if (changed.size > 0) isChecked = false;
+      else if (this.#replicator.isVerified) {
+        if (isChecked) return;
+        await this.#checkBeyondAudit();
+        isChecked = true;
+      }
       if (changed.size === 0 || rounds < FOLLOW_FINAL_ROUNDS_MAX) continue;
       throw new Exit(
         EXIT.conflict,
@@ -374,6 +360,19 @@ class Migration implements AsyncDisposable {
         }. Stop its writers and try again`,
       );
     }
+  }
+
+  /** Handles what the audit cannot see: renewals of leases, and the results of edits. */
+  async #checkBeyondAudit(): Promise<void> {
+    const { source, target } = this.#deps;
+    const { signal } = this.#stopping;
+    const clients = {
+      source: await source.context.kv(),
+      target: await target.context.kv(),
+      signal,
+    };
+    await this.#replicator.compareEdited((key) => isSameCollection(clients, bytesFromLatin1(key)));
+    await this.#replicator.refreshLeased();
   }
 
   #unrepairedError(): Exit {

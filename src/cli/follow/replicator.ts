@@ -9,23 +9,33 @@
 // that dump while the source keeps changing.
 //
 // Every fault has the same remedy. A gap in the history, a resumed copy, an edit with an unknown
-// outcome and another client's write all mark slots as damaged, and `verify` repairs them.
+// outcome and, with `--force`, another client's write all mark slots as damaged, and `verify`
+// repairs them.
 
 import {
   FOLLOW_BATCH_COUNT_MAX,
   FOLLOW_BATCH_SIZE_BYTES_MAX,
   FOLLOW_DUMP_CONCURRENCY,
+  FOLLOW_EDITED_MAX,
   FOLLOW_PINNED_SIZE_BYTES_MAX,
   FOLLOW_POLL_CONCURRENCY,
+  FOLLOW_REQUESTS_MAX,
   FOLLOW_STEP_SIZE_BYTES,
 } from "../../base/limits.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
-import { plainLength } from "../../store/value.ts";
-import { type BackupSource, hasSlot, type SlotRanges, type SourceMap } from "../backup/source.ts";
+import type { WatchEvent } from "../../store/types.ts";
+import { isCollectionMarker, plainLength } from "../../store/value.ts";
+import {
+  type BackupSource,
+  hasSlot,
+  isTransient,
+  type SlotRanges,
+  type SourceMap,
+} from "../backup/source.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { ChangeFeed } from "./change_feed.ts";
-import { type Checkpoint, isCopyComplete, type PartitionProgress } from "./checkpoint.ts";
+import type { Checkpoint, PartitionProgress } from "./checkpoint.ts";
 import { forEachLimited } from "./concurrency.ts";
 import { type DumpedRecord, readDump, SlotChecksums } from "./dump.ts";
 import type { TargetWriter } from "./target_writer.ts";
@@ -41,8 +51,6 @@ export interface ReplicatorDeps {
   readonly target: Side;
   readonly writer: TargetWriter;
   readonly state: Checkpoint;
-  /** Stores `state` durably. */
-  save(): void;
   /** Resolves once this process holds the target's lock. */
   ensureLock(): Promise<void>;
 }
@@ -91,12 +99,15 @@ export class Replicator {
   caughtUpMs = Date.now();
   readonly #deps: ReplicatorDeps;
   readonly #partitions: readonly Partition[];
+  /** The keys of `state.edited`. */
+  readonly #edited: Set<string>;
   /** The last step that writes to the target. Steps run one after the other. */
   #writing: Promise<unknown> = Promise.resolve();
 
   constructor(deps: ReplicatorDeps) {
     this.#deps = deps;
     const { source, target, state } = deps;
+    this.#edited = new Set(state.edited);
     this.#partitions = source.map.partitions.map(({ partition: id, slots }) => {
       const progress = state.partitions[id];
       const { position } = progress;
@@ -125,23 +136,49 @@ export class Replicator {
 
   /** Runs `write` with exclusive access to the target, audits the target and saves the state. */
   #step(write: () => Promise<void> | void, afterAudit?: () => void): Promise<void> {
-    const { writer, state, save, ensureLock } = this.#deps;
+    const { writer, ensureLock } = this.#deps;
     const step = async () => {
       await ensureLock();
       await write();
-      // Until the first copy is complete, a verification of everything is still to come.
-      const unread = await writer.audit(isCopyComplete(state));
-      for (const partition of this.#partitions) {
-        if (!partition.targets.some((target) => unread.includes(target))) continue;
-        partition.progress.isVerified = false;
-        partition.auditGaps++;
-      }
+      await this.#audit();
       afterAudit?.();
-      state.audited = writer.audited;
-      state.damaged = [...writer.damaged];
-      save();
+      writer.save();
     };
     return this.#writing = this.#writing.then(step, step);
+  }
+
+  /** Audits the target. A step also does so before it writes, to spare other clients' writes. */
+  async #audit(): Promise<void> {
+    const unread = await this.#deps.writer.audit();
+    for (const partition of this.#partitions) {
+      if (!partition.targets.some((target) => unread.includes(target))) continue;
+      partition.progress.isVerified = false;
+      partition.auditGaps++;
+    }
+  }
+
+  /** Runs a step that writes dumped records. */
+  #put(partition: Partition, records: readonly DumpedRecord[], then?: () => void): Promise<void> {
+    return this.#step(async () => {
+      await this.#audit();
+      this.#noteForCutover(partition, records);
+      await this.#deps.writer.put(records);
+      then?.();
+    });
+  }
+
+  /** Notes the writes that the cutover must check, because the audit cannot. */
+  #noteForCutover(
+    { progress }: Partition,
+    writes: readonly Pick<WatchEvent, "key" | "value" | "expiresAtMs">[],
+  ): void {
+    for (const { key, value, expiresAtMs } of writes) {
+      if (expiresAtMs !== undefined) progress.hasTtls = true;
+      if (!progress.isCopied || !isCollectionMarker(value) || this.#edited.has(key)) continue;
+      if (this.#edited.size > FOLLOW_EDITED_MAX) continue;
+      this.#edited.add(key);
+      (this.#deps.state.edited ??= []).push(key);
+    }
   }
 
   /** Continues a partition from a dump at `applied`, without the changes before it. */
@@ -198,8 +235,12 @@ export class Replicator {
     onWrite?: (key: string) => void,
   ): Promise<void> {
     const ends = partitions.map(({ id, feed }) => Math.min(feed!.revision, limits.get(id)!));
-    const events = partitions.flatMap(({ feed }, i) => feed!.peek(ends[i]))
-      .filter(({ key }) => !isWaiterKey(key));
+    const events = partitions.flatMap((partition, i) => {
+      const events = partition.feed!.peek(ends[i]).filter(({ key }) => !isWaiterKey(key));
+      this.#noteForCutover(partition, events);
+      return events;
+    });
+    if (events.length > 0) await this.#audit();
     await this.#deps.writer.apply(events);
     for (const { kind, key } of events) if (kind !== "expire") onWrite?.(key);
     partitions.forEach((partition, i) => {
@@ -252,10 +293,7 @@ export class Replicator {
       });
       await this.#pinned([partition], async () => {
         for await (const batch of inBatches(dump, ({ key }) => key > copiedTo)) {
-          await this.#step(async () => {
-            await this.#deps.writer.put(batch);
-            progress.copiedTo = batch.at(-1)!.key;
-          });
+          await this.#put(partition, batch, () => progress.copiedTo = batch.at(-1)!.key);
           onKeys(batch.length);
         }
         await this.#step(() => {}, () => {
@@ -303,6 +341,7 @@ export class Replicator {
       const index = { applied: 0 };
       for await (const records of this.#dumpSource(partition, index)) {
         for (const record of records) wanted.add(record);
+        partition.progress.hasTtls ||= records.some(({ deadlineMs }) => deadlineMs !== undefined);
       }
       await this.#advance(partition, index.applied);
     }
@@ -357,18 +396,54 @@ export class Replicator {
     let started: Awaited<ReturnType<typeof begin>> | undefined;
     for await (const batch of inBatches(this.#dumpSource(partition, index), isWanted)) {
       started ??= await begin();
-      await this.#step(() => writer.put(batch));
+      await this.#put(partition, batch);
     }
     const { before, damagedSince } = started ?? await begin();
     for (const { partition: id, slots: ranges } of target.map.partitions) {
       if (!slots.values().some((slot) => hasSlot(ranges, slot))) continue;
       const isStale = (record: DumpedRecord) => isWanted(record) && record.revision <= before[id];
       for await (const batch of inBatches(readDump(target.api, id), isStale)) {
-        await this.#step(() => writer.delete(batch.map(({ key }) => key)));
+        await this.#step(async () => {
+          await this.#audit();
+          await writer.delete(batch.map(({ key }) => key));
+        });
       }
     }
     await this.#step(() => {}, () => {
       for (const slot of slots.difference(damagedSince)) writer.damaged.delete(slot);
+    });
+  }
+
+  // The cutover. These methods expect an idle source, and no concurrent `catchUp`.
+
+  /** Compares the collections written since the first copy, and marks those that differ. */
+  async compareEdited(isSame: (key: string) => Promise<boolean>): Promise<void> {
+    const { writer, state } = this.#deps;
+    if (this.#edited.size > FOLLOW_EDITED_MAX) {
+      for (const { progress } of this.#partitions) progress.isVerified = false;
+    } else {
+      await forEachLimited(this.#edited, FOLLOW_REQUESTS_MAX, async (key) => {
+        if (!await isSame(key)) writer.damage(key);
+      });
+    }
+    this.#edited.clear();
+    state.edited = [];
+  }
+
+  /** Copies the leased keys again, because a renewal extends their TTLs without a change. */
+  async refreshLeased(): Promise<void> {
+    const { api } = this.#deps.source;
+    const partitions = this.#partitions.filter(({ progress }) => progress.hasTtls);
+    await forEachLimited(partitions, FOLLOW_DUMP_CONCURRENCY, async (partition) => {
+      const batches = inBatches(readDump(api, partition.id, undefined, "leased"), () => true);
+      const first = await batches.next().catch((error) => {
+        if (!(error instanceof Exit) || isTransient(error)) throw error;
+        // The source is too old for this dump, so `verify` compares all of its deadlines.
+        partition.progress.isVerified = false;
+      });
+      for (let next = first; next?.done === false; next = await batches.next()) {
+        await this.#put(partition, next.value);
+      }
     });
   }
 }

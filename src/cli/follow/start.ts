@@ -5,13 +5,16 @@ import { FOLLOW_SAMPLE_SIZE } from "../../base/limits.ts";
 import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
-import type { SourceMap } from "../backup/source.ts";
+import type { BackupSource, SourceMap } from "../backup/source.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
+import { findUnexplainedKeys } from "./compare.ts";
+import { listKeys, targetInUseError } from "./key_list.ts";
 
 interface Cluster {
   readonly context: Context;
+  readonly api: BackupSource;
   readonly map: SourceMap;
 }
 
@@ -20,6 +23,7 @@ export interface StartInput {
   readonly from: string;
   readonly to: string;
   readonly finish: boolean;
+  readonly force: boolean;
   readonly source: Cluster;
   readonly target: Cluster;
 }
@@ -36,7 +40,7 @@ export function otherMigrationError(
 /** Returns the checkpoint to start from. Throws `Exit` if the target must not be written. */
 export async function chooseStart(
   stored: Checkpoint | CursorCheckpoint | undefined,
-  { file, from, to, finish, source, target }: StartInput,
+  { file, from, to, finish, force, source, target }: StartInput,
 ): Promise<Checkpoint> {
   const [sourceId, targetId] = [source.map.clusterId, target.map.clusterId];
   if (sourceId === targetId) throw usage(`${from} and ${to} are the same cluster`);
@@ -49,8 +53,10 @@ export async function chooseStart(
     throw otherMigrationError(file, stored);
   }
   const partitions = source.map.partitions.map(({ partition }) => partition);
+  // The audit covers every write that the following checks may miss.
+  const audited = Object.fromEntries(await target.api.heads());
   const begin = (isCopied: boolean) =>
-    newCheckpoint({ from, to, sourceId, targetId }, partitions, isCopied);
+    newCheckpoint({ from, to, sourceId, targetId, audited }, partitions, isCopied);
   const sample = await sampleKeys(await target.context.kv());
   if (stored === undefined) {
     if (sample.length === 0) return begin(false);
@@ -58,10 +64,11 @@ export async function chooseStart(
   }
   const advice = `To start again, empty the new cluster and delete ${file}`;
   if (stored.version === undefined) {
-    // The old checkpoint identifies neither cluster. Verification rewrites whatever differs.
+    // The old checkpoint identifies neither cluster, and does not say what its run has written.
     if (sample.length === 0) return begin(finish);
     const found = await (await source.context.kv()).getMany(sample);
     if (2 * found.filter(({ revision }) => revision > 0).length >= sample.length) {
+      if (!force) await checkUnused(source, target, stored.cursor);
       return begin(true);
     }
     throw new Exit(
@@ -82,6 +89,22 @@ export async function chooseStart(
   }
   source.context.note(`kv: ${replaced}; copying again`);
   return begin(false);
+}
+
+/** Throws `Exit` unless the source's changes after `cursor` explain every difference. */
+async function checkUnused(source: Cluster, target: Cluster, cursor: string): Promise<void> {
+  const clients = {
+    source: await source.context.kv(),
+    target: await target.context.kv(),
+    signal: source.context.interrupted,
+  };
+  const keys = await findUnexplainedKeys(clients, cursor, () => source.api.heads());
+  if (keys.length === 0) return;
+  throw targetInUseError(
+    `the old cluster's history does not explain why these keys differ in the new one: ${
+      listKeys(keys)
+    }`,
+  );
 }
 
 /** Returns the first keys of a cluster, other than the waiters of locks and elections. */

@@ -2,12 +2,12 @@
 //
 // The audit reads back every write to the target since the previous audit, and compares it with
 // what this writer sent. A verified slot therefore stays verified without another scan. A slot is
-// marked as damaged if a write is missing, altered or another client's, or if an edit does not fit.
+// marked as damaged if a write is missing or altered, or if an edit does not fit. Another client's
+// write stops the migration, unless the user has chosen to undo such writes.
 //
 // Puts and deletes can be repeated, but edits cannot. An edit therefore requires that its
 // collection is unchanged since the last audit, apart from this process's own writes.
 
-import { recordHash } from "../../backup/mod.ts";
 import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
 import {
   FOLLOW_EDITS_SIZE_BYTES,
@@ -22,16 +22,24 @@ import { decodeListsChange } from "../../store/collections/change.ts";
 import { CollectionTable } from "../../store/collections/collection_table.ts";
 import { insertsByKey } from "../../store/collections/edits.ts";
 import { itemsAfter } from "../../store/collections/layouts.ts";
-import type { ItemsPosition, WatchEvent } from "../../store/types.ts";
+import type { ItemsPosition } from "../../store/types.ts";
 import { type InlineValue, isCollectionMarker, plainValue } from "../../store/value.ts";
 import { type BackupSource, isTransient } from "../backup/source.ts";
 import { bulkCallOptions, BulkWriter } from "../bulk_writer.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { tryDecodeUtf8 } from "../format.ts";
-import { ChangeFeed, type Timed, type TimedEvent } from "./change_feed.ts";
+import { ChangeFeed, isSameDeadline, type Timed, type TimedEvent } from "./change_feed.ts";
+import type { Checkpoint } from "./checkpoint.ts";
 import { forEachLimited } from "./concurrency.ts";
-import type { DumpedRecord } from "./dump.ts";
+import { type DumpedRecord, readDump } from "./dump.ts";
+import { listKeys, targetInUseError } from "./key_list.ts";
+import {
+  fingerprint,
+  fingerprintChange,
+  type TargetChange,
+  WriteIntents,
+} from "./write_intents.ts";
 
 /** Limits on one page of a collection that is written whole. */
 const PAGE = { itemsMax: ITEMS_PAGE_MAX, sizeBytesMax: 256 * 1024 };
@@ -51,26 +59,32 @@ type Write =
   | Timed & { readonly kind: "put"; readonly value: InlineValue; readonly contentType: string }
   | CollectionWrite;
 
-/** What the audit expects as a key's last change: a collection's revision, or a fingerprint. */
-type Expected = number | string;
-
-const DELETED = "deleted";
-
-function fingerprint(key: string, value: InlineValue, contentType: string, expires: boolean) {
-  return `${recordHash({ key, value, contentType }).join()} ${expires}`;
+/** What the audit expects as a key's last change. */
+interface Expected extends Timed {
+  readonly fingerprint: string;
+  /** The revision, if the key is a large collection. */
+  readonly revision?: number;
 }
 
-/** Returns the form of a change in the target that is compared with `Expected`. */
-function observe(event: WatchEvent): Expected {
-  const { kind, key, value = "", contentType = "", expiresAtMs, revision } = event;
-  if (kind !== "put") return DELETED;
-  if (isCollectionMarker(value)) return revision;
-  return fingerprint(key, value, contentType, expiresAtMs !== undefined);
+export interface TargetWriterDeps {
+  readonly context: Pick<Context, "interrupted" | "timeoutMs" | "note">;
+  readonly kv: Kv;
+  readonly api: BackupSource;
+  readonly state: Checkpoint;
+  /** Whether other clients' writes are undone instead of stopping the migration. */
+  readonly force: boolean;
+  /** Stores `state` durably. */
+  save(): void;
 }
 
 function remainingMs({ deadlineMs }: Timed): number | undefined {
   if (deadlineMs === undefined) return undefined;
   return Math.min(TTL_MS_MAX, Math.max(1, Math.ceil(deadlineMs - performance.now())));
+}
+
+/** Returns the expiry of a write that is sent now. A key that has expired gets the minimum TTL. */
+function expiryAsSent({ deadlineMs }: Timed): Timed {
+  return { deadlineMs: deadlineMs && Math.max(deadlineMs, performance.now()) };
 }
 
 export class TargetWriter {
@@ -85,20 +99,30 @@ export class TargetWriter {
   readonly #api: BackupSource;
   /** The last write of each key since the previous audit. */
   readonly #written = new Map<string, Expected>();
+  readonly #deps: TargetWriterDeps;
+  /** The writes that may have been sent since the previous audit. */
+  #intents: WriteIntents;
+  #isFirstAudit = true;
   #tracked = new Set<number>();
   #hasWarned = false;
 
-  constructor(
-    context: Pick<Context, "interrupted" | "timeoutMs" | "note">,
-    kv: Kv,
-    api: BackupSource,
-    start: { readonly audited: Record<number, number>; readonly damaged: readonly number[] },
-  ) {
+  constructor(deps: TargetWriterDeps) {
+    const { context, kv, api, state } = this.#deps = deps;
     this.#context = context;
     this.#kv = kv;
     this.#api = api;
-    this.audited = start.audited;
-    this.damaged = new Set(start.damaged);
+    this.audited = state.audited;
+    this.damaged = new Set(state.damaged);
+    this.#intents = new WriteIntents(state.intents);
+  }
+
+  /** Stores the checkpoint, with the state of this writer. */
+  save(): void {
+    const { state, save } = this.#deps;
+    state.audited = this.audited;
+    state.damaged = [...this.damaged];
+    state.intents = [...this.#intents];
+    save();
   }
 
   /** Writes dumped records, replacing existing keys. */
@@ -122,7 +146,7 @@ export class TargetWriter {
     try {
       await this.#apply(events);
     } catch (error) {
-      for (const { key, value } of events) if (isCollectionMarker(value)) this.#damage(key);
+      for (const { key, value } of events) if (isCollectionMarker(value)) this.damage(key);
       throw error;
     }
   }
@@ -153,25 +177,38 @@ export class TargetWriter {
   }
 
   async #flush(writes: ReadonlyMap<string, Write>): Promise<void> {
+    if (writes.size === 0) return;
     const bulk = new BulkWriter(this.#kv, this.#context);
+    const sent = new Map<string, Expected>();
     const collections: [string, CollectionWrite][] = [];
     for (const [key, write] of writes) {
-      if (write.kind === "collection") collections.push([key, write]);
-      else if (write.kind === "delete") {
-        this.#written.set(key, DELETED);
+      if (write.kind === "collection") {
+        collections.push([key, write]);
+        if (write.isNew) this.#intendRewrite(key);
+        else {for (const edits of packEdits(write.edits)) {
+            this.#intents.add(fingerprint.edit(key, edits));
+          }}
+      } else if (write.kind === "delete") {
+        sent.set(key, { fingerprint: fingerprint.delete(key), deadlineMs: undefined });
         bulk.add({ op: "delete", key: bytesFromLatin1(key) }, key.length);
       } else {
         const { contentType } = write;
         const plain = plainValue(write.value);
         const ttlMs = remainingMs(write);
-        this.#written.set(key, fingerprint(key, plain, contentType, ttlMs !== undefined));
+        sent.set(key, {
+          fingerprint: fingerprint.put(key, plain, contentType, ttlMs !== undefined),
+          ...expiryAsSent(write),
+        });
         const bytes = bytesFromLatin1(plain);
         // Send UTF-8 as a string, because base64 is a third larger.
         const value = tryDecodeUtf8(bytes) ?? bytes;
         bulk.add({ op: "put", key: bytesFromLatin1(key), value, contentType, ttlMs }, bytes.length);
       }
     }
+    for (const { fingerprint } of sent.values()) this.#intents.add(fingerprint);
+    this.save();
     await bulk.flush();
+    for (const [key, expected] of sent) this.#written.set(key, expected);
     await forEachLimited(
       collections,
       FOLLOW_REQUESTS_MAX,
@@ -182,7 +219,20 @@ export class TargetWriter {
     );
   }
 
-  #damage(key: string): void {
+  #intendRewrite(key: string): void {
+    this.#intents.add(fingerprint.delete(key));
+    this.#intents.add(fingerprint.rewrite(key));
+  }
+
+  /** Records an acknowledged write of a collection. */
+  #acknowledge(key: string, revision: number, expiry: Timed): void {
+    const own = fingerprint.revision(key, revision);
+    this.#intents.add(own);
+    this.#written.set(key, { fingerprint: own, revision, ...expiryAsSent(expiry) });
+  }
+
+  /** Marks the slot of a key as damaged. */
+  damage(key: string): void {
     this.damaged.add(hashSlot(key));
     this.#tracked.add(hashSlot(key));
     this.lastDamagedKey = key;
@@ -195,8 +245,7 @@ export class TargetWriter {
 
   /** Returns the highest revision that a collection has if no unknown write has changed it. */
   #knownRevision(key: string): number {
-    const own = this.#written.get(key);
-    return typeof own === "number" ? own : this.audited[this.#partitionOf(key)];
+    return this.#written.get(key)?.revision ?? this.audited[this.#partitionOf(key)];
   }
 
   #partitionOf(key: string): number {
@@ -213,8 +262,9 @@ export class TargetWriter {
         ttlMs: remainingMs(write),
         edits,
       }).catch((error) => this.#warnOfRejectedEdits(error));
-      if (revision === undefined) return this.#damage(key);
-      this.#written.set(key, revision);
+      if (revision === undefined) return this.damage(key);
+      this.#intents.remove(fingerprint.edit(key, edits));
+      this.#acknowledge(key, revision, write);
     }
   }
 
@@ -232,31 +282,44 @@ export class TargetWriter {
     name: string,
     contentType: string,
     expiry: Timed,
-    pages: Iterable<string | Uint8Array> | AsyncIterable<string>,
+    pages: Iterable<string | Uint8Array>,
   ): Promise<void> {
+    const isWhole = await this.#writePages(name, contentType, expiry, pages);
+    if (!isWhole) this.damage(name);
+    // Every request has been answered, so any other change is another client's.
+    this.#intents.remove(fingerprint.rewrite(name));
+  }
+
+  /** Replaces a collection. Returns false if it has changed between two requests. */
+  async #writePages(
+    name: string,
+    contentType: string,
+    expiry: Timed,
+    pages: Iterable<string | Uint8Array>,
+  ): Promise<boolean> {
     const key = bytesFromLatin1(name);
     const options = bulkCallOptions(this.#context);
     await this.#kv.delete(key, options);
     let ifRevision = 0;
-    for await (const page of pages) {
+    for (const page of pages) {
       const added = await this.#kv.addItems(key, page, { ...options, contentType, ifRevision });
-      if (!added.ok) return this.#damage(name);
-      ifRevision = added.revision;
+      if (!added.ok) return false;
+      this.#acknowledge(name, ifRevision = added.revision, { deadlineMs: undefined });
     }
-    if (ifRevision === 0) return this.#damage(name);
+    if (ifRevision === 0) return false;
     // The TTL comes last, so that the collection cannot expire between two pages.
     const ttlMs = remainingMs(expiry);
     if (ttlMs !== undefined) {
       const touched = await this.#kv.touch(key, ttlMs, { ...options, ifRevision });
-      if (!touched.ok || !touched.found) return this.#damage(name);
-      ifRevision = touched.revision;
+      if (!touched.ok || !touched.found) return false;
+      this.#acknowledge(name, touched.revision, expiry);
     }
-    this.#written.set(name, ifRevision);
+    return true;
   }
 
   /** Replays a move by copying, because its keys may be in different partitions of the target. */
   async #copyCollection(from: string, to: string, contentType: string, expiry: Timed) {
-    if (this.damaged.has(hashSlot(from))) return this.#damage(to);
+    if (this.damaged.has(hashSlot(from))) return this.damage(to);
     const knownRevision = this.#knownRevision(from);
     const options = { ...bulkCallOptions(this.#context), json: "text" } as const;
     const pages: string[] = [];
@@ -266,39 +329,83 @@ export class TargetWriter {
       pages.push(page.value);
       isComplete = page.next === null;
     }
-    if (!isComplete) return this.#damage(to);
+    if (!isComplete) return this.damage(to);
+    this.#intendRewrite(to);
+    this.save();
     await this.#replaceCollection(to, contentType, expiry, pages);
   }
 
   /**
    * Reads back the target's writes since the last audit, and returns the partitions whose history
-   * no longer has them. Without `reads`, it skips the writes. No write may be in flight.
+   * no longer has them. Throws `Exit` if another client has written. No write may be in flight.
    */
-  async audit(reads: boolean): Promise<number[]> {
+  async audit(): Promise<number[]> {
     const heads = await this.#api.heads();
     const unread: number[] = [];
-    const seen = new Map<string, Expected>();
+    const last = new Map<string, Expected>();
+    const foreign = new Set<string>();
+    const unclaimed = new WriteIntents(this.#intents);
+    const inspect = (change: TargetChange & Timed) => {
+      const { key, kind, deadlineMs } = change;
+      if (kind === "expire" || isWaiterKey(key)) return;
+      const found = fingerprintChange(change);
+      last.set(key, { fingerprint: found, deadlineMs });
+      if (unclaimed.has(found)) return;
+      // An unacknowledged edit must not be replayed, so its collection is repaired instead.
+      if (unclaimed.claimUnacknowledged(change)) this.damage(key);
+      else foreign.add(key);
+    };
     await forEachLimited(heads, FOLLOW_REQUESTS_MAX, async ([partition, head]) => {
       const position = this.audited[partition];
       if (head === position) return;
       // An index that has fallen means that the target has lost writes.
-      if (!reads || !(head > position)) return void unread.push(partition);
+      if (!(head > position)) return void unread.push(partition);
       const feed = new ChangeFeed(this.#api, partition, position);
       await feed.fill(head, Infinity);
-      if (feed.isGone) return void unread.push(partition);
-      for (const event of feed.peek(head)) {
-        if (event.kind !== "expire" && !isWaiterKey(event.key)) seen.set(event.key, observe(event));
-      }
+      if (feed.isGone) unread.push(partition);
+      else feed.peek(head).forEach(inspect);
     });
-    for (const key of seen.keys()) if (!this.#written.has(key)) this.#damage(key);
+    // Without the history, a dump still shows every write other than a delete.
+    for (const partition of unread) {
+      for await (const records of readDump(this.#api, partition)) {
+        for (const record of records) {
+          if (record.revision > this.audited[partition]) inspect({ ...record, kind: "put" });
+        }
+        if (foreign.size > 0 && !this.#deps.force) break;
+      }
+    }
+    if (!this.#deps.force) this.#rejectForeignWrites(foreign, unread);
+    for (const key of foreign) this.damage(key);
     for (const [key, expected] of this.#written) {
       // Deleting an absent key leaves no change.
-      if ((seen.get(key) ?? DELETED) === expected) continue;
-      if (!unread.includes(this.#partitionOf(key))) this.#damage(key);
+      const found = last.get(key) ??
+        { fingerprint: fingerprint.delete(key), deadlineMs: undefined };
+      if (
+        found.fingerprint === expected.fingerprint &&
+        isSameDeadline(found.deadlineMs, expected.deadlineMs)
+      ) continue;
+      if (!unread.includes(this.#partitionOf(key))) this.damage(key);
     }
     this.#written.clear();
+    this.#intents = new WriteIntents();
+    this.#isFirstAudit = false;
     this.audited = Object.fromEntries(heads);
     return unread;
+  }
+
+  /** Throws `Exit` if another client has written. The next run then audits the same writes. */
+  #rejectForeignWrites(keys: ReadonlySet<string>, unread: readonly number[]): void {
+    if (keys.size > 0) {
+      this.save();
+      throw targetInUseError(
+        `another client has written to the new cluster: ${listKeys([...keys].sort())}`,
+      );
+    }
+    if (unread.length > 0 && this.#isFirstAudit && this.#intents.isEmpty) {
+      throw targetInUseError(
+        "the new cluster's history does not reach back to the last run, so another client may have deleted keys",
+      );
+    }
   }
 }
 

@@ -343,11 +343,14 @@ export class BackupRoutes {
 
 function parseCopyQuery(parameters: ReadonlyMap<string, string>): CopyQuery {
   const want = parameters.get("want") ?? "records";
-  if (want !== "records" && want !== "hash") {
-    throw new RequestError("invalid-parameter", `want=${want}: must be records or hash`);
+  if (want !== "records" && want !== "hash" && want !== "leased") {
+    throw new RequestError("invalid-parameter", `want=${want}: must be records, hash or leased`);
   }
   const after64 = parameters.get("after64");
   if (after64 === undefined) return { want };
+  if (want === "leased") {
+    throw new RequestError("invalid-parameter", "after64 does not apply to want=leased");
+  }
   const after = decodeBase64Url(after64);
   if (after === undefined) {
     throw new RequestError("invalid-parameter", "after64 is not valid base64url");

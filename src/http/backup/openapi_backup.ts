@@ -31,8 +31,9 @@ export const backupDescriptions = {
     request: {
       params,
       query: z.object({
-        want: z.enum(["records", "hash"]).optional().openapi({
-          description: "`hash` returns only the begin and end blocks. Default: `records`.",
+        want: z.enum(["records", "hash", "leased"]).optional().openapi({
+          description:
+            "`hash` returns only the begin and end blocks, and `leased` only the leased keys. Default: `records`.",
         }),
         leaderless: z.boolean().optional().openapi({
           description:

@@ -8,9 +8,27 @@ import { HISTORY_BYTES_MAX } from "../../../src/base/limits.ts";
 import { readState, writeState } from "../../../src/cli/resume_file.ts";
 import { Folder } from "../../backup/loopback_cluster.ts";
 import { run } from "../terminal.ts";
-import { assertSameContents, readContents, start, startSite, untilCaughtUp } from "./support.ts";
+import {
+  assertSameContents,
+  readContents,
+  type Site,
+  start,
+  startSite,
+  untilCaughtUp,
+} from "./support.ts";
 
 const items = (count: number) => Array.from({ length: count }, (_, i) => `${i}-${"x".repeat(40)}`);
+
+/** Writes to `key` until its partition's history has dropped all earlier changes. */
+async function overflowHistory({ kv }: Site, key: string) {
+  const value = new Uint8Array(2 ** 19);
+  for (let i = 0; i < value.length; i += 2 ** 16) {
+    crypto.getRandomValues(value.subarray(i, i + 2 ** 16));
+  }
+  for (let size = 0; size <= HISTORY_BYTES_MAX; size += value.length) {
+    await kv.set(key, value);
+  }
+}
 
 Deno.test("follow", async (t) => {
   await using source = await startSite({ nodes: 1, partitions: 2 });
@@ -26,8 +44,37 @@ Deno.test("follow", async (t) => {
     assertEquals(code, 0, err);
     return err;
   };
-  const finish = async () => {
-    const { code, err } = await run([...follow, "--finish"]);
+  /** Applies changes, but leaves the checkpoint of a run that is killed before its audit. */
+  const catchUpAsIfKilled = async () => {
+    let killed: object | undefined;
+    const { renameSync } = Deno;
+    Deno.renameSync = (from, to) => {
+      renameSync(from, to);
+      const state = readState<{ intents?: string[] }>(String(to));
+      if (state?.intents?.length) killed ??= state;
+    };
+    await catchUp().finally(() => Deno.renameSync = renameSync);
+    writeState(file, killed);
+  };
+  /** Asserts that a run, with or without `--finish`, stops and leaves the target as it is. */
+  const assertRefuses = async (message: RegExp) => {
+    const before = await readContents(target);
+    for (const flags of [[], ["--finish"]]) {
+      const { code, err } = await run([...follow, ...flags]);
+      assertEquals(code, 4, err);
+      assertMatch(err, message);
+    }
+    assertSameContents(await readContents(target), before);
+  };
+  /** Hides the target's writes so far from the audit. */
+  const skipAudit = async () => {
+    const { partitions } = await (await fetch(`http://${target.url}/cluster/moment`)).json();
+    const state = readState<{ audited: Record<number, number> }>(file)!;
+    for (const { partition, applied } of partitions) state.audited[partition] = applied;
+    writeState(file, state);
+  };
+  const finish = async (...flags: string[]) => {
+    const { code, err } = await run([...follow, "--finish", ...flags]);
     assertEquals(code, 0, err);
     assertSameContents(await readContents(target), await readContents(source));
     return err;
@@ -56,6 +103,9 @@ Deno.test("follow", async (t) => {
         await source.kv.addItems("set", [member], { contentType, ifRevision: revision });
       }
       await source.redis.call("EXPIRE", "set", 7200);
+      await source.redis.call("ZADD", "board", ...items(1000).flatMap((item, i) => [i, item]));
+      await source.redis.call("ZINCRBY", "board", 2.5, items(1)[0]);
+      await source.redis.call("ZREMRANGEBYRANK", "board", 10, 20);
     });
     assertEquals(err.match(/comparing checksums/g)?.length, 1, err);
     await source.redis.call("LPOP", "list");
@@ -73,7 +123,7 @@ Deno.test("follow", async (t) => {
     assert(lease !== undefined);
   });
 
-  await step("repairs what another client has changed in the target", async () => {
+  await step("undoes what another client has changed in the target only with --force", async () => {
     await catchUp();
     await target.kv.delete("k1");
     await target.kv.set("k2", "altered");
@@ -81,7 +131,76 @@ Deno.test("follow", async (t) => {
     await target.kv.set("extra", 1);
     await target.redis.call("LSET", "list", 5, "altered");
     await source.redis.call("RPUSH", "list", "later");
+    await source.kv.set("k2", "newer");
+    await assertRefuses(/written to the new cluster: extra, k1, k2, k3, list\./);
+    await finish("--force");
+  });
+
+  await step("stops while it is running if another client writes to the target", async () => {
+    await using following = start(follow);
+    await untilCaughtUp(following, file);
+    await target.kv.set("k2", "switched");
+    await source.kv.set("k2", "late");
+    const { code, err } = await following.ended;
+    assertEquals(code, 4);
+    assertMatch(err, /written to the new cluster: k2\./);
+    assertEquals((await target.kv.get("k2")).value, "switched");
+  });
+
+  await step("notices writes that the target's history no longer has", async () => {
+    await catchUp();
+    await overflowHistory(target, "{k4}");
+    await assertRefuses(/written to the new cluster: \{k4\}\./);
+    await target.kv.delete("{k4}");
+    await assertRefuses(/another client may have deleted keys/);
+    await finish("--force");
+  });
+
+  await step("tells a killed run's writes from another client's", async () => {
+    await catchUp();
+    await source.redis.call("LPOP", "list");
+    await source.redis.call("RPUSH", "fresh", ...items(1000));
+    await source.kv.set("k2", "replayed");
+    await source.kv.delete("k6");
+    await catchUpAsIfKilled();
+    await catchUp();
+    assertSameContents(await readContents(target), await readContents(source));
+
+    await target.kv.clear({ prefix: "" });
+    await Deno.remove(file);
+    await catchUp();
+    await source.redis.call("LPOP", "list");
+    await catchUpAsIfKilled();
+    await target.redis.call("LPOP", "list");
+    await assertRefuses(/written to the new cluster: list\./);
+  });
+
+  await step("compares the deadlines of TTLs", async () => {
+    await source.kv.set("timed", 1, { ttlMs: 7_200_000 });
+    await catchUp();
+    await target.kv.touch("timed", 72_000_000);
+    await skipAudit();
+    const state = readState<{ partitions: Record<number, { isVerified: boolean }> }>(file)!;
+    for (const progress of Object.values(state.partitions)) progress.isVerified = false;
+    writeState(file, state);
     await finish();
+  });
+
+  await step("compares the items of edited collections at the cutover", async () => {
+    await catchUp();
+    await target.redis.call("LSET", "list", 7, "altered");
+    await skipAudit();
+    await source.redis.call("RPUSH", "list", "edited");
+    await finish();
+  });
+
+  await step("copies a leased key whose first copy has expired", async () => {
+    await using lease = await source.kv.lease("{lease}", { ttlMs: 60_000 });
+    await source.kv.atomic().set("{lease}member", 1, { lease }).commit();
+    await catchUp();
+    await target.kv.touch("{lease}member", 1);
+    await skipAudit();
+    assertNotMatch(await finish(), /comparing checksums/);
   });
 
   await step("does not apply an edit twice after losing its latest checkpoint", async () => {
@@ -90,32 +209,28 @@ Deno.test("follow", async (t) => {
     await source.redis.call("RPUSH", "list", "once");
     await catchUp();
     writeState(file, earlier);
-    await finish();
+    await assertRefuses(/written to the new cluster: list\./);
+    await finish("--force");
   });
 
   await step("recovers from a gap in the source's history", async () => {
     await catchUp();
     await source.kv.delete("k4");
-    const value = new Uint8Array(2 ** 19);
-    for (let i = 0; i < value.length; i += 2 ** 16) {
-      crypto.getRandomValues(value.subarray(i, i + 2 ** 16));
-    }
-    for (let size = 0; size <= HISTORY_BYTES_MAX; size += value.length) {
-      await source.kv.set("{k4}", value);
-    }
+    await overflowHistory(source, "{k4}");
     await source.kv.delete("{k4}");
     assertMatch(await finish(), /comparing checksums/);
   });
 
   await step("resumes a first copy, and repairs the part that has changed since", async () => {
     await catchUp();
+    await target.kv.clear({ start: "k50" });
+    await skipAudit();
     const state = readState<{ partitions: Record<number, object> }>(file)!;
     for (const progress of Object.values(state.partitions)) {
       Object.assign(progress, { isCopied: false, isVerified: false, copiedTo: "k5" });
     }
     await Deno.remove(file);
     writeState(`${file}.copying`, { ...state, completeMs: undefined });
-    await target.kv.clear({ start: "k50" });
     await source.kv.delete("k10");
     const { revision } = await target.kv.get("k20");
     assertMatch((await run([...follow, "--finish"])).err, /the first copy is incomplete/);
@@ -149,6 +264,26 @@ Deno.test("follow", async (t) => {
     assertEquals((await run([...follow, "--finish"])).code, 4);
     assertEquals((await target.kv.get("unrelated")).value, 1);
     for (const key of ["k7", "k8"]) await target.kv.set(key, "stale");
+    await assertRefuses(
+      /does not explain why these keys differ in the new one: board, fresh, k0, /,
+    );
+    await finish("--force");
+  });
+
+  await step("resumes from a watch cursor if later changes explain every difference", async () => {
+    const json = { contentType: "application/json" };
+    await source.kv.set("spaced", '{\n  "a": "b c"\n}\n', json);
+    await catchUp();
+    await target.kv.set("spaced", '{   "a": "b c" }', json);
+    const { cursor } = await source.kv.changes({ prefix: "" });
+    writeState(file, { from: source.url, to: target.url, cursor, at: new Date().toISOString() });
+    await source.kv.set("k7", "newer");
+    await source.kv.delete("k8");
+    await source.redis.call("LPOP", "list");
+    const { value } = await target.kv.get("k9");
+    await target.kv.set("k9", "switched");
+    await assertRefuses(/differ in the new one: k9\./);
+    await target.kv.set("k9", value);
     await finish();
   });
 
@@ -173,7 +308,7 @@ Deno.test("follow", async (t) => {
     await source.cluster.ready();
     const rejected = await run(follow);
     assertEquals(rejected.code, 4);
-    assertMatch(rejected.err, /received writes since --finish failed, such as to switched/);
+    assertMatch(rejected.err, /written to the new cluster: switched/);
     assertEquals((await target.kv.get("switched")).value, 1);
     assertEquals((await run([...follow, "--finish", "--force"])).code, 0);
     assertEquals((await target.kv.get("switched")).revision, 0);

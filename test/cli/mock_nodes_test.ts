@@ -1,0 +1,81 @@
+// Tests commands against nodes that are too old, that reject writes or whose clock estimate lags.
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { BlockType, encodeBlock, writeChanges } from "../../src/backup/mod.ts";
+import { BytesWriter } from "../../src/base/codec.ts";
+import { BackupSource } from "../../src/cli/backup/source.ts";
+import { Context } from "../../src/cli/context.ts";
+import type { Io } from "../../src/cli/io.ts";
+import { connect } from "../../src/client/mod.ts";
+import { problem } from "../../src/http/problem.ts";
+import { Folder, LoopbackCluster, seen } from "../backup/loopback_cluster.ts";
+import { run } from "./terminal.ts";
+
+function serve(handle: (request: Request) => Response | Promise<Response>) {
+  const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, handle);
+  return { url: `127.0.0.1:${server.addr.port}`, [Symbol.asyncDispose]: () => server.shutdown() };
+}
+
+Deno.test("drain --check tells a node that is too old from one that must not be stopped", async () => {
+  let respond = () => problem("no-such-route", "There is no such route");
+  await using node = serve(() => respond());
+  const old = await run(["drain", "--check", "-e", node.url]);
+  assertEquals(old.code, 1);
+  assertMatch(old.err, /is too old to say whether it may be stopped/);
+  respond = () => Response.json({ stoppable: false, reason: "no majority" }, { status: 503 });
+  const needed = await run(["drain", "--check", "-e", node.url]);
+  assertEquals(needed.code, 5);
+  assertMatch(needed.err, /should not be stopped now: no majority/);
+});
+
+Deno.test("import does not move its checkpoint past a write that failed", async () => {
+  await using cluster = new LoopbackCluster("1".repeat(32));
+  using folder = new Folder();
+  const file = folder.file("keys.ndjson");
+  // The list has no last part, so the import must delete it.
+  const contentType = "application/x-redis-list+json";
+  const lines = [
+    { key: "list", value: '["a"]', encoding: "json", contentType, part: 1, more: true },
+    { key: "plain", value: "b" },
+  ];
+  Deno.writeTextFileSync(file, lines.map((line) => JSON.stringify(line)).join("\n"));
+  let hasRefused = false;
+  cluster.cut = () => {
+    if (hasRefused || !seen(cluster).has("list")) return undefined;
+    hasRefused = true;
+    return "refuse";
+  };
+  const command = ["import", file, "-e", cluster.url];
+  assertMatch((await run(command)).err, /not here, not now/);
+  const resumed = await run([...command, "--resume"]);
+  assertEquals(resumed.code, 0, resumed.err);
+  await using kv = await connect([cluster.url]);
+  assertEquals([(await kv.get("list")).revision, (await kv.get("plain")).value], [0, "b"]);
+});
+
+Deno.test("changes from a follower whose time lags have at least the time of the last cut", async () => {
+  await using cluster = new LoopbackCluster("1".repeat(32));
+  const [partition] = cluster.node.partitions;
+  const position = { revision: 1, subIndex: 0 };
+  await using node = serve((request) => {
+    const { pathname } = new URL(request.url);
+    if (pathname === "/cluster/moment") {
+      return Response.json({ partitions: [{ partition, applied: 1, timeMs: 90_000 }] });
+    }
+    if (!pathname.endsWith("/changes")) return Response.json(cluster.node.cluster());
+    const writer = new BytesWriter();
+    writeChanges(writer, { from: position, to: position, timeMs: 1000, wallMs: 0, events: [] });
+    const payload = writer.take();
+    return new Response(
+      encodeBlock({ type: BlockType.Changes, partition, run: 0, sequence: 0, payload }),
+    );
+  });
+  cluster.node.http = node.url;
+  const io = { env: () => undefined, onSignal: () => () => {} } as unknown as Io;
+  const context = new Context(io, { endpoints: node.url });
+  const source = new BackupSource(context);
+  await source.map();
+  await source.heads();
+  assertEquals((await source.changes(partition, position)).timeMs, 90_000);
+  await context.close();
+});

@@ -1,13 +1,13 @@
 // Client for the checker's worker thread, which keeps the runner responsive during a check.
 
 import type { Finding, HistoryToCheck } from "./check.ts";
-import type { RecordedRun } from "./workloads/types.ts";
+import type { RecordedRun, WorkloadSettings } from "./workloads/types.ts";
 
 /** The partial history of a run in progress, for online checking. */
 export interface PartialCheck {
   readonly evidence: RecordedRun;
-  readonly keys: number;
-  readonly promisesApplied: boolean;
+  /** The run's own settings, on which the workload's checks depend. */
+  readonly settings: Omit<WorkloadSettings, "nodes" | "random" | "now">;
 }
 
 export type CheckRequest =

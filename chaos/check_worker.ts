@@ -14,20 +14,20 @@ interface WorkerScope {
 const scope = globalThis as unknown as WorkerScope;
 
 async function handleRequest(request: CheckRequest): Promise<CheckResponse> {
-  const { keys, promisesApplied } = "glimpse" in request
-    ? request.glimpse
-    : { keys: 1, promisesApplied: request.history.promisesApplied };
+  const settings = "glimpse" in request
+    ? request.glimpse.settings
+    : { keys: 1, promisesApplied: request.history.promisesApplied, hasIdempotency: false };
   const run = findWorkload(request.workload).start({
-    keys,
+    ...settings,
     nodes: () => [],
     random: seededRandom(1),
-    promisesApplied,
-    hasIdempotency: false,
     now: () => 0,
   });
   if ("history" in request) return checkHistory(request.history, run.model!);
   return {
-    isViolated: isViolation(await checkRun(run, request.glimpse.evidence, promisesApplied)),
+    isViolated: isViolation(
+      await checkRun(run, request.glimpse.evidence, settings.promisesApplied),
+    ),
   };
 }
 

@@ -17,6 +17,7 @@ import { runBackgroundLoad } from "./background_load.ts";
 import { checkCoverage } from "./coverage_checks.ts";
 import { HistoryFile } from "./history_file.ts";
 import { type CheckResult, checkRunInWorker, isViolation } from "./check.ts";
+import type { PartialCheck } from "./check_thread.ts";
 import { untilViolation } from "./online_check.ts";
 import { findMutant, MutatedCheckout } from "./mutants/mutated_checkout.ts";
 import {
@@ -270,16 +271,19 @@ class Run implements RunView {
     this.#promisesApplied = system.features.has("applied");
     const random = seededRandom(options.seed);
     this.#originMs = performance.now();
-    const run = this.#workload.start({
+    const settings = {
       keys: options.keys,
-      nodes: () => system.nodes,
-      random,
       promisesApplied: this.#promisesApplied,
       hasIdempotency: repeats && system.features.has("idempotency"),
       leases: system.leases,
       tellsNew,
       negativeBalances: options.negativeBalances,
       maelstrom: options.maelstrom ?? DEFAULTS,
+    };
+    const run = this.#workload.start({
+      ...settings,
+      nodes: () => system.nodes,
+      random,
       now: () => this.#now(),
     });
     this.#run = run;
@@ -287,7 +291,7 @@ class Run implements RunView {
     let watching = true;
     const watched = this.#observer.watch(() => !watching);
     try {
-      await this.#runWorkload(system, run, nemeses);
+      await this.#runWorkload(system, run, settings, nemeses);
     } finally {
       watching = false;
       await run.close?.();
@@ -300,6 +304,7 @@ class Run implements RunView {
   async #runWorkload(
     system: System,
     run: WorkloadRun,
+    settings: PartialCheck["settings"],
     nemeses: readonly Nemesis[],
   ): Promise<void> {
     const { options } = this;
@@ -361,7 +366,7 @@ class Run implements RunView {
       orStop(bounded(clients.drive(), "the clients", stopped)),
       orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
       orStop(bounded(broken, "the final heal", stopped)),
-      run.model && this.#checkOnline(stopped),
+      run.model && this.#checkOnline(settings, stopped),
     ]);
     for (const part of parts) if (part.status === "rejected") throw part.reason;
     if (this.#signal?.aborted || this.#isViolated) return;
@@ -405,13 +410,9 @@ class Run implements RunView {
   }
 
   /** Runs online checking, which ends the run at the first violation. */
-  async #checkOnline(stopped: () => boolean): Promise<void> {
-    const { workload, keys } = this.options;
-    this.#isViolated = await untilViolation(workload, () => ({
-      evidence: this.#evidence(),
-      keys,
-      promisesApplied: this.#promisesApplied,
-    }), stopped);
+  async #checkOnline(settings: PartialCheck["settings"], stopped: () => boolean): Promise<void> {
+    const glimpse = () => ({ evidence: this.#evidence(), settings });
+    this.#isViolated = await untilViolation(this.options.workload, glimpse, stopped);
   }
 
   /** Returns the calls, faults and elections recorded so far. */

@@ -1,12 +1,14 @@
 // Network partition nemesis, with Jepsen's usual shapes. Each shape is a function from node names
 // to the directed links to cut.
 
-import { pick, shuffled } from "../random.ts";
+import { pick, seededRandom, shuffled } from "../random.ts";
+import { sleep } from "../sleep.ts";
 import type {
   ActiveFault,
   Link,
   LinkCounters,
   LinkEffect,
+  Links,
   Nemesis,
   NemesisContext,
   Random,
@@ -134,6 +136,27 @@ export async function injectLinkFault(
   };
 }
 
+/** Shapes that isolate no node completely, and so may cut only links that carry no traffic. */
+const PARTIAL_SHAPES: readonly string[] = ["bridge", "one-way"];
+const TRAFFIC_SAMPLE_MS = 150;
+const ALTERNATIVES = 12;
+
+/**
+ * Returns the first of `cuts` whose links carry traffic, or else the first. In a system with a
+ * leader, the links between followers are often idle.
+ */
+export async function findBusyCut(
+  controls: Pick<Links, "counters">,
+  cuts: readonly Cut[],
+): Promise<Cut> {
+  const sample = () =>
+    Promise.all(cuts.map(async ({ links }) => (await controls.counters(links)).forwardedBytes));
+  const before = await sample();
+  await sleep(TRAFFIC_SAMPLE_MS);
+  const after = await sample();
+  return cuts.find((_, i) => after[i]! > before[i]!) ?? cuts[0]!;
+}
+
 async function injectPartition(
   arena: NemesisContext,
   shape: string,
@@ -141,7 +164,16 @@ async function injectPartition(
   const { system, random } = arena;
   const names = nodeNames(inTurn(arena, "links"));
   const leader = (await system.leader())?.name ?? names[0]!;
-  const { links, detail } = SHAPES[shape]!({ names, leader, random });
+  const draw = (source: Random) => SHAPES[shape]!({ names, leader, random: source });
+  const first = draw(random);
+  // Only the proxy counts the traffic of healthy links. The alternatives leave `random` alone.
+  const { links, detail } =
+    PARTIAL_SHAPES.includes(shape) && system.links?.net === "proxy" && !system.links.isWhole
+      ? await findBusyCut(system.links, [
+        first,
+        ...Array.from({ length: ALTERNATIVES }, (_, i) => draw(seededRandom(i + 1))),
+      ])
+      : first;
   return await injectLinkFault(arena, links, { kind: "blackhole" }, `${shape}: ${detail}`);
 }
 

@@ -31,6 +31,8 @@ const SETTLE_MS = 4000;
 const VOTE_AGE_MS = 1500;
 /** Time for which a key is still read after its deadline, to catch expiry that is seconds late. */
 const READ_AFTER_DEADLINE_MS = 4400;
+/** Number of takes that are made at a higher rate, so that a short, slow run has enough of them. */
+const EARLY_TAKES = 25;
 
 interface Lease {
   readonly key: string;
@@ -48,6 +50,7 @@ class TtlRun implements WorkloadRun {
   readonly #leases: Lease[] = [];
   readonly #leasesMax: number;
   #lastValue = 0;
+  #takes = 0;
 
   constructor({ keys, random, now, leases = LEASES }: WorkloadSettings) {
     this.#times = leases;
@@ -78,7 +81,8 @@ class TtlRun implements WorkloadRun {
       });
     }
     const { key } = lease;
-    if (dice > 0.97) {
+    if (dice > (this.#takes < EARLY_TAKES ? 0.88 : 0.97)) {
+      this.#takes++;
       // Try to take the key, as if it were an expired lock. It is no longer tracked after this.
       this.#leases.splice(this.#leases.indexOf(lease), 1);
       return kvCall({ f: "put", key, value: ++this.#lastValue, ifNoneMatch: "*" }, {

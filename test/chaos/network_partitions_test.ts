@@ -1,8 +1,9 @@
 // Tests of the partition shapes as connectivity graphs.
 
 import { assert, assertEquals } from "@std/assert";
-import { type Cut, SHAPES } from "../../chaos/nemeses/network_partitions.ts";
+import { type Cut, findBusyCut, SHAPES } from "../../chaos/nemeses/network_partitions.ts";
 import { seededRandom } from "../../chaos/random.ts";
+import type { LinkCounters } from "../../chaos/types.ts";
 import { testSeed } from "../support/seed.ts";
 
 const SEED = testSeed();
@@ -92,4 +93,18 @@ Deno.test("one-way cuts either the outgoing or the incoming links of one node", 
     const tos = new Set(cut.links.map(({ to }) => to));
     assertEquals(Math.min(froms.size, tos.size), 1);
   });
+});
+
+Deno.test("a partial partition avoids links that carry no traffic", async () => {
+  const cuts = [["n2", "n3"], ["n1", "n3"]].map(([from, to]) => ({
+    links: [{ from, to }],
+    detail: from,
+  }));
+  let bytes = 100;
+  const choose = async (busy: string) =>
+    (await findBusyCut({
+      counters: ([{ from }]) =>
+        Promise.resolve({ forwardedBytes: from === busy ? bytes++ : 7 } as LinkCounters),
+    }, cuts)).detail;
+  assertEquals(await Promise.all([choose("n1"), choose("none")]), ["n1", "n2"]);
 });

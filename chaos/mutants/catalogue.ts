@@ -19,6 +19,7 @@ import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
 import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
+import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
 import type { Mutant } from "./types.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -37,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_CACHE_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...CROSS_PARTITION_MUTANTS,
+  ...TRANSACT_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,
   ...MAINTENANCE_MUTANTS,

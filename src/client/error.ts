@@ -61,12 +61,12 @@ export class PontoonError extends Error {
   }
 }
 
-/** Failure of a transaction whose guarding lock is no longer held. The transaction wrote nothing. */
+/** Failure of a transaction whose guarding lock or lease is no longer held. It wrote nothing. */
 export class GuardError extends PontoonError {
   override readonly name = "GuardError";
 
   constructor() {
-    super("Cannot commit the transaction: the lock that guards it is no longer held", {
+    super("Cannot commit the transaction: the lock or lease that guards it is no longer held", {
       code: "guard-failed",
       outcome: "none",
       retryable: false,

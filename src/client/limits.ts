@@ -57,8 +57,10 @@ export const WATCH_WAITING_EVENTS_MAX = 1000;
  * `WATCH_WAITING_EVENTS_MAX`.
  */
 export const WATCH_WAITING_LENGTH_MAX = 4 * 1024 * 1024;
-/** Maximum number of keys that a transaction reads, which a node accepts as comparisons. */
+/** Maximum number of keys that a transaction reads, apart from its idempotency key. */
 export const TRANSACT_KEYS_MAX = 5000;
+/** Maximum number of distinct guards of a transaction. More throw `RangeError`. */
+export const TRANSACT_GUARDS_MAX = 32;
 /** Maximum number of separate ranges that a transaction lists. More throw `RangeError`. */
 export const TRANSACT_RANGES_MAX = 32;
 /** Maximum number of operations in one request of a transaction, and thus of its writes. */

@@ -5,6 +5,7 @@
 // and after is therefore true in between.
 
 import { containsKey, type KeyRange, mergeRanges } from "../base/key_ranges.ts";
+import { isLiveAt } from "./comparisons.ts";
 import { evaluateTxn } from "./extended_txn.ts";
 import { txnLimits } from "./commands/limits.ts";
 import type { PartitionState } from "./state.ts";
@@ -35,6 +36,8 @@ function mayHaveChanged(state: PartitionState, query: ComparisonCheck): boolean 
     const record = state.records.get(key);
     const ignoresUpdates = target === "exists" || target === "createRevision";
     if (record === undefined) absent.add(key);
+    // The history does not tell when an expired record stopped being live.
+    else if (!isLiveAt(record, state.timeMs)) return true;
     else if ((ignoresUpdates ? record.createRevision : record.revision) > since) return true;
   }
   if (absent.size + compared.length === 0) return false;

@@ -1,7 +1,8 @@
 // Tests `kv.transact` against a real node with several partitions.
 
-import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { GuardError, PontoonError, type Transaction } from "../../src/client/mod.ts";
+import { randomBytes } from "node:crypto";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { connect, GuardError, PontoonError, type Transaction } from "../../src/client/mod.ts";
 import { openLocal } from "../../src/local/mod.ts";
 
 const options = { timeoutMs: 60_000 };
@@ -106,6 +107,66 @@ Deno.test("interactive transactions are serializable", async (t) => {
       options,
     );
     assertEquals(await indexes(), before);
+  });
+
+  await t.step("the guard of POST /lock fences a cross-partition transaction", async () => {
+    const post = async (path: string, body: object) => {
+      const headers = { "content-type": "application/json" };
+      return await (await fetch(kv.url + path, {
+        method: "POST",
+        headers,
+        body: JSON.stringify(body),
+      })).json();
+    };
+    const { guard, token } = await post("/lock", { name: "http", ttl: 600 });
+    const then = Array.from({ length: 16 }, (_, i) => ({ op: "increment", key: `h/${i}` }));
+    assertEquals((await post("/txn", { if: [guard], then })).succeeded, true);
+    await post("/lock/release", { name: "http", token });
+    assertEquals((await post("/txn", { if: [guard], then })).succeeded, false);
+    assertEquals((await kv.get("h/0")).value, "1");
+  });
+
+  await t.step("guards and the idempotency key do not count as reads", async () => {
+    await using lease = await kv.lease("{many}", { ttlMs: 600_000 });
+    const read = (length: number) =>
+      kv.transact(async (tx) => {
+        tx.guard(lease);
+        await Promise.all(Array.from({ length }, (_, i) => tx.get(`m/${i}`)));
+        return length;
+      }, { ...options, idempotencyKey: `done/many-${length}` });
+    assertEquals(await read(5000), 5000);
+    await assertRejects(() => read(5001), RangeError, "at most 5000 keys");
+  });
+
+  await t.step("a large read set is not revalidated for keys that have not changed", async () => {
+    let compared = 0;
+    await using counted = await connect(kv.url, {
+      fetch(url, init) {
+        if (typeof init?.body === "string") compared += init.body.split("revision").length - 1;
+        return fetch(url, init);
+      },
+    });
+    await kv.set("s/gone", 1);
+    let runs = 0;
+    const seen = await counted.transact(async (tx) => {
+      const first = await tx.get("s/first");
+      for (let i = 0; i < 150 && runs === 0; i++) {
+        await kv.set(`noise/${i % 16}`, i);
+        await tx.get(`s/${i}`);
+      }
+      if (runs++ === 0) await kv.atomic().set("s/first", 1).delete("s/gone").commit();
+      return [first, await tx.get("s/gone")];
+    }, options);
+    assertEquals([seen, runs], [[1, undefined], 2]);
+    // Validating before every read would send over 11,000 comparisons.
+    assert(compared > 0 && compared < 2000, `${compared} comparisons`);
+  });
+
+  await t.step("concurrent gets may exceed the size of one response", async () => {
+    const keys = Array.from({ length: 200 }, (_, i) => `{big}${i}`);
+    for (const key of keys.slice(0, 13)) await kv.set(key, randomBytes(1 << 20), options);
+    const values = await kv.transact((tx) => Promise.all(keys.map((key) => tx.get(key))), options);
+    assertEquals(values.filter(Boolean).length, 13);
   });
 
   await t.step("an inverted range is rejected", async () => {

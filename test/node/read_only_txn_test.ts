@@ -30,6 +30,8 @@ function setUp(aroundRead = () => {}, level = Level.RangeComparisons) {
       aroundRead(drivers, calls++);
       return Promise.resolve(read);
     },
+    validateReadSet: (partition, seen) =>
+      Promise.resolve({ ok: true, unchanged: drivers[partition].store.isUnchanged(seen) }),
     readSnapshot: (keys, options) => readAndValidate(deps, keys, options),
   };
   const read = (_kind, partition, query) => {
@@ -37,14 +39,14 @@ function setUp(aroundRead = () => {}, level = Level.RangeComparisons) {
     return Promise.resolve({ ok: true, verdict: store.check(query), appliedIndex });
   };
   const deps = { clock: { monotonicMs: () => 0 }, service, router: { read } };
-  const run = async (compares, then, otherwise = []) => {
+  const run = async (compares, then, otherwise = [], since = undefined) => {
     const command = { kind: "txn", compares, then: gets(then), else: gets(otherwise) };
-    const response = await evaluateReadOnly(deps, command, OPTIONS);
+    const response = await evaluateReadOnly(deps, command, OPTIONS, since);
     if (!response?.ok) return response && [response.code, response.outcome];
     const { succeeded, results } = response.result;
     return [succeeded, ...results.map(({ record }) => record?.value)];
   };
-  return { run, reads: () => calls / 2 };
+  return { drivers, run, reads: () => calls / 2 };
 }
 
 const LISTED = [range("0", "2"), revision("0a", 1), revision("1a", 1)];
@@ -104,4 +106,23 @@ Deno.test("a range that keeps changing never falls back to locks, but plain keys
 Deno.test("below level 20, no check is sent to a leader that may not know it", async () => {
   const { run } = setUp(undefined, Level.RevisionFloor);
   assertEquals(await run([revision("0a", 1)], ["1a"]), undefined);
+});
+
+Deno.test("a read with `since` succeeds only if its keys had the same state at that index", async () => {
+  const { drivers: [first], run } = setUp();
+  first.put("0deleted");
+  first.put("0expired", "v", { ttlMs: 10 });
+  const since = { 0: first.index };
+  first.apply({ kind: "delete", key: "0deleted" });
+  first.put("0created");
+  first.advance(10);
+  const read = (...keys) => run([], keys, [], since);
+  assertEquals(await read("0a", "0absent"), [true, "v0", undefined]);
+  for (const key of ["0deleted", "0expired", "0created", "1a", "1absent"]) {
+    assertEquals(await read("0a", key), [false], key);
+  }
+  first.apply({ kind: "trimHistory", sizeBytes: 0, limit: 100 });
+  assertEquals([await read("0a"), await read("0absent")], [[true, "v0"], [false]]);
+  const old = setUp(undefined, Level.RevisionFloor);
+  assertEquals(await old.run([], ["0a"], [], since), ["feature-level", "none"]);
 });

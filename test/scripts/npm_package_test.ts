@@ -33,9 +33,16 @@ require("pontoon").openLocal("local data").then(async (kv) => {
 });
 `;
 const TYPED_PROGRAM = `
-import { type LocalKv, openLocal } from "pontoon";
+import { type LocalKv, openLocal, type Transaction } from "pontoon";
 const kv: LocalKv = await openLocal({ partitions: 1, timeoutMs: 1000 });
 await kv.set(kv.url, kv.dir);
+const lease = await kv.lease("{a}");
+const stock: number | undefined = await kv.transact((tx: Transaction) => {
+  tx.guard(lease);
+  // @ts-expect-error: a key is no guard.
+  tx.guard("{a}");
+  return tx.get<number>("stock");
+}, { idempotencyKey: "done" });
 // @ts-expect-error: the option is misspelled.
 await openLocal({ directory: "data" });
 `;

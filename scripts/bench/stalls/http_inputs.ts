@@ -62,6 +62,15 @@ function operations(target: string, member: string): HttpInput[] {
   ];
 }
 
+function comparisons(
+  label: string,
+  largestSize: number,
+  element: (i: number) => string,
+  ...fixtures: string[]
+): HttpInput {
+  return post("/txn", label, largestSize, (size) => `{"if":${list(size, element)}}`, { fixtures });
+}
+
 function calls(label: string, call: string, ...fixtures: string[]): HttpInput {
   const largestSize = Math.floor(4 * MiB / (call.length + 1)) - 10;
   return post("/calls", label, largestSize, (size) => `{"calls":${list(size, () => call)}}`, {
@@ -148,7 +157,14 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   "GET /watch": [get("/watch?prefix=")],
   "POST /watch": [get("/watch?stream=none&name=n&prefix=")],
   "DELETE /watch": [get("/watch?stream=none&name=n")],
-  "POST /txn": operations("/txn", "then"),
+  "POST /txn": [
+    ...operations("/txn", "then"),
+    comparisons("revisions", 5100, (i) => `{"key":"n${i}","revision":0}`),
+    comparisons("values", 5100, (i) => `{"key":"n${i}","op":"!=","value":""}`),
+    comparisons("leases", 5100, (i) => `{"key":"n${i}","lease":1}`),
+    comparisons("malformed comparisons", 5100, () => '{"x":0}'),
+    comparisons("ranges", 32, (i) => `{"start":"k${i}","end":"l","others":false}`, "keys"),
+  ],
   "POST /batch": operations("/batch", "operations"),
   "POST /calls": [
     calls("malformed calls", "0"),

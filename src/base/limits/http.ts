@@ -9,9 +9,15 @@ import { KiB, MiB } from "./units.ts";
  */
 export const ITEMS_BODY_SIZE_BYTES_MAX = 4 * MiB;
 /**
- * Maximum number of comparisons in an HTTP transaction. A request with more is rejected with 400.
+ * Maximum number of comparisons in an HTTP transaction: the 5,000 reads of `kv.transact`, and room
+ * for its guards and idempotency key. A request with more is rejected with 400.
  */
-export const TXN_REQUEST_COMPARES_MAX = 5000;
+export const TXN_REQUEST_COMPARES_MAX = 5100;
+/**
+ * Maximum number of comparisons and operations that are validated in one step, which takes a few
+ * milliseconds if all are invalid. A longer transaction is validated in time slices.
+ */
+export const TXN_VALIDATED_AT_ONCE_MAX = 32;
 /** Maximum number of range comparisons in addition to those. More are rejected with 400. */
 export const TXN_RANGE_COMPARES_MAX = 32;
 /**

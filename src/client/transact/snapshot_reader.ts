@@ -4,15 +4,18 @@
 // so far, which moves the run's snapshot forward to that request. As in the lazy snapshot algorithm
 // (LSA), a large read set is validated only if a new key may have changed since the snapshot.
 
-import type { KeyRange } from "../../base/key_ranges.ts";
+import { type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
+import { Level } from "../../base/levels.ts";
+import { hashTag } from "../../base/slot.ts";
 import { TRANSACT_KEYS_MAX, TRANSACT_OPERATIONS_MAX, TRANSACT_RANGES_MAX } from "../limits.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { encodeKeyFields, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
+import { PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
-import { runTxn } from "../run_txn.ts";
-import type { Compare } from "../txn.ts";
-import type { CallOptions, Entry } from "../types.ts";
+import type { TxnDocument } from "../txn.ts";
+import type { CallOptions, Entry, ListSelector } from "../types.ts";
 import { ABSENT, type KeyRead, ReadSet } from "./read_set.ts";
+import { sendTxn } from "./send_txn.ts";
 
 /** Size of a read set up to which validating it costs less than a possible second request. */
 const EAGER_VALIDATION_KEYS = 32;
@@ -30,6 +33,21 @@ function toKeyRead(entry: Entry | null | undefined): KeyRead {
   throw new TypeError(`Cannot read ${entry.key} in a transaction: the collection is too large`);
 }
 
+/** Converts a range to a selector. A prefix with a hash tag confines the scan to one partition. */
+function toSelector({ start, end }: KeyRange): ListSelector {
+  const bounds = { start: keyOfLatin1(start), end: keyOfLatin1(end) };
+  // The longest prefix is used, because it must lie within the token's prefixes.
+  let length = 0;
+  while (length < start.length && (prefixEnd(start.slice(0, length + 1)) ?? end) >= end) length++;
+  const prefix = start.slice(0, length);
+  return hashTag(prefix) === undefined ? bounds : { ...bounds, prefix: keyOfLatin1(prefix) };
+}
+
+function isResponseTooLarge(error: unknown): boolean {
+  return error instanceof PontoonError &&
+    (error.code === "txn-too-large" || error.code === "read-too-large");
+}
+
 export class SnapshotReader {
   readonly reads: ReadSet = new ReadSet();
   readonly #caller: CallExecutor;
@@ -39,6 +57,8 @@ export class SnapshotReader {
   #last: Promise<unknown> = Promise.resolve();
   /** Keys of the request that has not started yet. */
   #next: { readonly keys: Set<string>; readonly done: Promise<void> } | undefined;
+  /** Number of keys that were read on behalf of the SDK, and do not count against the limit. */
+  #ownKeyCount = 0;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(caller: CallExecutor, options: () => CallOptions) {
@@ -50,6 +70,12 @@ export class SnapshotReader {
   async finish(): Promise<void> {
     await this.#last;
     if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  /** Reads the idempotency key. */
+  getReceipt(key: string): Promise<KeyRead> {
+    this.#ownKeyCount++;
+    return this.get(key);
   }
 
   async get(key: string): Promise<KeyRead> {
@@ -77,12 +103,13 @@ export class SnapshotReader {
     select: (found: ReadonlyMap<string, KeyRead>) => { result: T; covered: KeyRange },
   ): Promise<T> {
     return this.#inTurn(async () => {
-      const selector = { start: keyOfLatin1(range.start), end: keyOfLatin1(range.end) };
+      const selector = toSelector(range);
       const bounds = { limit: Math.min(limit, TRANSACT_KEYS_MAX + 1), reverse };
       const entries = new PagedList(this.#caller, selector, { ...this.#options(), ...bounds });
       const found = new Map<string, KeyRead>();
       for await (const entry of entries) found.set(latin1OfKey(entry.key), toKeyRead(entry));
-      this.#checkKeyCount(found.size);
+      // The scan may have ended at its limit, so the result may be incomplete.
+      this.#checkKeyCount(found.size + this.#ownKeyCount);
       const { result, covered } = select(found);
       for (const [key, read] of found) {
         if (key < covered.start || key >= covered.end) continue;
@@ -108,48 +135,54 @@ export class SnapshotReader {
   }
 
   #checkKeyCount(count: number): void {
-    if (count <= TRANSACT_KEYS_MAX) return;
+    if (count - this.#ownKeyCount <= TRANSACT_KEYS_MAX) return;
     throw new RangeError(`A transaction can read at most ${TRANSACT_KEYS_MAX} keys`);
   }
 
   async #readKeys(unread: readonly string[]): Promise<void> {
     this.#checkKeyCount(this.reads.keyCount + unread.length);
-    for (let at = 0; at < unread.length; at += TRANSACT_OPERATIONS_MAX) {
-      const keys = unread.slice(at, at + TRANSACT_OPERATIONS_MAX);
-      const isLazy = this.reads.keyCount > EAGER_VALIDATION_KEYS;
-      let found = isLazy ? await this.#fetch([], keys) : undefined;
-      if (!found?.every((read, i) => this.#predatesSnapshot(keys[i], read))) {
-        found = await this.#validateAndFetch(keys);
+    let batchSize = TRANSACT_OPERATIONS_MAX;
+    for (let at = 0; at < unread.length;) {
+      const keys = unread.slice(at, at + batchSize);
+      try {
+        const found = await this.#fetchUnchanged(keys) ?? await this.#validateAndFetch(keys);
+        for (const [i, key] of keys.entries()) this.reads.add(key, found[i]);
+        at += keys.length;
+      } catch (error) {
+        if (keys.length === 1 || !isResponseTooLarge(error)) throw error;
+        batchSize = Math.ceil(keys.length / 2);
       }
-      for (const [i, key] of keys.entries()) this.reads.add(key, found![i]);
     }
   }
 
-  /** Returns whether a key that was just read had the same state at the run's snapshot. */
-  #predatesSnapshot(key: string, { revision }: KeyRead): boolean {
-    const partition = this.#caller.routing.partitionOf(key);
-    // An absent key may have been deleted by any entry that the partition has applied.
-    const changedBy = revision || this.#caller.appliedAt(partition) || Infinity;
-    return changedBy <= (this.#indexes.get(partition) ?? 0);
+  /**
+   * Reads keys that have not changed since `#indexes`. Those indexes precede the snapshot and the
+   * read follows it, so the keys had the same state at the snapshot.
+   */
+  async #fetchUnchanged(keys: readonly string[]): Promise<KeyRead[] | undefined> {
+    const { routing } = this.#caller;
+    const isLazy = this.reads.keyCount > EAGER_VALIDATION_KEYS;
+    if (!isLazy || routing.level < Level.RangeComparisons) return undefined;
+    const partitions = keys.map((key) => routing.partitionOf(key));
+    const since = Object.fromEntries(partitions.map((one) => [one, this.#indexes.get(one) ?? 0]));
+    return await this.#fetch({ since }, keys);
   }
 
   /** Reads keys at a time at which the read set is current, which becomes the run's snapshot. */
   async #validateAndFetch(keys: readonly string[]): Promise<KeyRead[]> {
     const caller = this.#caller;
     const indexes = new Map(caller.routing.partitions.map((one) => [one, caller.appliedAt(one)]));
-    const found = await this.#fetch(this.reads.compares(), keys);
+    const found = await this.#fetch({ if: this.reads.compares() }, keys);
+    if (found === undefined) throw new StaleRead();
     this.#indexes = indexes;
     return found;
   }
 
-  async #fetch(compares: readonly Compare[], keys: readonly string[]): Promise<KeyRead[]> {
+  /** Reads keys, or returns undefined if the condition is false. */
+  async #fetch(condition: TxnDocument, keys: readonly string[]): Promise<KeyRead[] | undefined> {
     const then = keys.map((key) => ({ op: "get", ...encodeKeyFields(key) }) as const);
-    const result = await runTxn(this.#caller, { if: compares, then }, this.#options());
-    if (!result.succeeded) throw new StaleRead();
-    if (result.revision > 0 && keys.length > 0) {
-      // `#predatesSnapshot` needs the index even if a proxy has removed the header that carries it.
-      this.#caller.noteApplied(this.#caller.routing.partitionOf(keys[0]), result.revision);
-    }
+    const result = await sendTxn(this.#caller, { ...condition, then }, this.#options());
+    if (!result.succeeded) return undefined;
     return result.results.map((one) => toKeyRead(one.op === "get" ? one.entry : undefined));
   }
 }

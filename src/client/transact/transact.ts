@@ -11,9 +11,9 @@ import { type Key, latin1OfKey } from "../encoding/key.ts";
 import { ttlSeconds } from "../encoding/records.ts";
 import { GuardError, PontoonError } from "../error.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
-import { runTxn } from "../run_txn.ts";
 import type { Compare } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
+import { sendTxn } from "./send_txn.ts";
 import { SnapshotReader, StaleRead } from "./snapshot_reader.ts";
 import { BufferedTransaction, type Transaction } from "./transaction.ts";
 
@@ -107,7 +107,7 @@ async function runOnce<T>(
   { idempotencyKey: key, idempotencyTtlMs: ttlMs = RECEIPT_TTL_MS_DEFAULT }: TransactOptions,
 ): Promise<T> {
   if (key === undefined) return await callback(tx);
-  const receipt = await reader.get(latin1OfKey(key));
+  const receipt = await reader.getReceipt(latin1OfKey(key));
   if (receipt.contentType === RECEIPT_TYPE) return (receipt.value as { result: T }).result;
   if (receipt.revision > 0) {
     throw new PontoonError(`Cannot use ${key} as an idempotency key: it holds other data`, {
@@ -132,10 +132,10 @@ async function commit(
   // Without writes or guards, the transaction takes effect at its snapshot.
   if (operations.length + guards.length === 0) return;
   const holds = async (compares: readonly Compare[]) =>
-    compares.length === 0 || (await runTxn(caller, { if: compares }, remaining())).succeeded;
+    compares.length === 0 || (await sendTxn(caller, { if: compares }, remaining())).succeeded;
   const compares = [...reads, ...guards];
   try {
-    if ((await runTxn(caller, { if: compares, then: operations }, remaining())).succeeded) return;
+    if ((await sendTxn(caller, { if: compares, then: operations }, remaining())).succeeded) return;
   } catch (error) {
     // At lower levels, one partition may report a failed operation while a comparison in another
     // partition is false.

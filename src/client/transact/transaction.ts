@@ -2,7 +2,7 @@
 // overlays them on the reads of `snapshot_reader.ts`.
 
 import { containsKey, type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
-import { TRANSACT_OPERATIONS_MAX } from "../limits.ts";
+import { TRANSACT_GUARDS_MAX, TRANSACT_OPERATIONS_MAX } from "../limits.ts";
 import type { AtomicIncrementOptions, AtomicSetOptions } from "../atomic.ts";
 import {
   encodeKeyFields,
@@ -176,6 +176,10 @@ export class BufferedTransaction implements Transaction {
       throw new TypeError(
         "Cannot use this guard: pass the result of kv.lock, kv.elect or kv.lease",
       );
+    }
+    if (this.guards.includes(held.guard)) return;
+    if (this.guards.length >= TRANSACT_GUARDS_MAX) {
+      throw new RangeError(`A transaction can have at most ${TRANSACT_GUARDS_MAX} guards`);
     }
     this.guards.push(held.guard);
   }

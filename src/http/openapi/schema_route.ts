@@ -30,7 +30,7 @@ export interface SchemaRoute {
 }
 
 /** Formats the first five schema violations with their paths. */
-function describe(issues: readonly z.core.$ZodIssue[]): string {
+export function describeIssues(issues: readonly z.core.$ZodIssue[]): string {
   return issues.slice(0, 5)
     .map(({ path, message }) => path.length === 0 ? message : `${path.join(".")}: ${message}`)
     .join("; ");
@@ -51,7 +51,7 @@ export function schemaRoute<Schema extends z.ZodType>(
       const checked = schema.safeParse(document);
       return checked.success
         ? run(checked.data, request)
-        : Promise.resolve(problem("invalid-body", describe(checked.error.issues)));
+        : Promise.resolve(problem("invalid-body", describeIssues(checked.error.issues)));
     },
   };
 }

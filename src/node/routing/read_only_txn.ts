@@ -23,7 +23,7 @@ import type {
   Failure,
   RequestOptions,
 } from "../api_types.ts";
-import { failure } from "../errors.ts";
+import { failure, featureLevelError } from "../errors.ts";
 import type { KvService } from "../kv_service.ts";
 import { CHECK } from "./read_kinds.ts";
 import type { Router } from "./router.ts";
@@ -56,13 +56,19 @@ export async function evaluateReadOnly(
   deps: ReadOnlyTxnDeps,
   command: TxnCommand,
   options: RequestOptions,
+  since?: Readonly<Record<string, number>>,
 ): Promise<Outcome | undefined> {
   const isGet = ({ kind }: TxnOperation) => kind === "get";
   if (!command.then.every(isGet) || !command.else.every(isGet)) return undefined;
   const { service } = deps;
   const parts = splitIntoParts({ ...command, then: [...command.then, ...command.else] }, service);
-  const isSupported = ({ partition }: Part) => service.levelOf(partition) >= Level.RangeComparisons;
-  if (!parts.every(isSupported)) return undefined;
+  const level = Math.min(...parts.map(({ partition }) => service.levelOf(partition)));
+  if (level < Level.RangeComparisons) {
+    return since && featureLevelError(Level.RangeComparisons, level);
+  }
+  if (since !== undefined) {
+    return await new Validation(deps, command, parts, options).runSince(since);
+  }
   // The other paths read `else` at the time of the comparisons, and cope with values that change.
   const hasOtherPath = parts.length === 1 || command.compares.every(comparesRecord);
   if (hasOtherPath && (command.else.length > 0 || !command.compares.every(comparesIdentity))) {
@@ -87,7 +93,7 @@ class Validation {
   /** The transaction's partition, if it has only one. */
   readonly #only: PartitionId | undefined;
   /** The parts that have comparisons. */
-  readonly #parts: readonly Part[];
+  #parts: readonly Part[];
   /** For each of those parts, the applied index of its last check. */
   readonly #checked = new Map<PartitionId, LogIndex>();
 
@@ -127,6 +133,28 @@ class Validation {
       if (verdict !== "changed") return verdict;
     }
     return undefined;
+  }
+
+  /**
+   * Reads the keys, and succeeds if none has changed since the given applied indexes. The revision
+   * proves that for an existing key, and step 3 for an absent key.
+   */
+  async runSince(since: Readonly<Record<string, number>>): Promise<Outcome> {
+    const { service } = this.#deps;
+    const read = await this.#read(this.#command.then);
+    if (!read.ok) return read;
+    const changed = () => this.#respond(false, { ...read, records: [] });
+    const compares: TxnCompare[] = [];
+    for (const [i, key] of listTxnKeys(this.#command).entries()) {
+      const revision: number | undefined = read.records[i]?.revision;
+      if ((revision ?? 1) > (since[service.partitionOf(key)] ?? 0)) return changed();
+      if (revision === undefined) compares.push({ target: "exists", key, exists: false });
+    }
+    this.#parts = splitIntoParts({ kind: "txn", compares, then: [], else: [] }, service);
+    for (const { partition } of this.#parts) this.#checked.set(partition, since[partition]);
+    const verdict = await this.#check();
+    if (verdict === "holds") return this.#respond(true, read);
+    return verdict === "changed" || verdict.ok ? changed() : verdict;
   }
 
   #remaining(): RequestOptions {

@@ -18,6 +18,7 @@ import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
 import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
+import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
 import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
 import type { Mutant } from "./types.ts";
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_CACHE_MUTANTS,
   ...COLLECTION_MUTANTS,
   ...CROSS_PARTITION_MUTANTS,
+  ...TXN_BATCH_MUTANTS,
   ...TRANSACT_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,

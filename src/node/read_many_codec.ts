@@ -3,7 +3,8 @@
 //
 //   request:   kind u8 = 11 | partition u32 | keys: u16 count, keys | ranges: u8 count, then per range
 //              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
-//              | after the ranges, optionally the size limit in bytes u32
+//              | after the ranges, optionally the size limit in bytes u32, and then
+//                optionally u8 1, if the read must not wait for locks
 //   next:      kind u8 = 12 | read ID f64 | items received u32
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
 //   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
@@ -15,7 +16,7 @@
 
 import { type BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
-import { READ_MANY_PIECE_BYTES } from "../base/limits.ts";
+import { READ_MANY_PIECE_BYTES, READ_SIZE_BYTES_MAX } from "../base/limits.ts";
 import {
   copiedValue,
   readStoredBytes,
@@ -69,7 +70,7 @@ function readKey(reader: BytesReader): string {
 
 export function encodeManyReadRequest(
   partition: PartitionId,
-  { keys, ranges, sizeBytesMax }: ManyReadQuery,
+  { keys, ranges, sizeBytesMax, failsFast }: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
@@ -79,7 +80,8 @@ export function encodeManyReadRequest(
     writeKey(writer, start);
     writeKey(writer, end ?? "");
   }
-  if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
+  if (failsFast) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(1);
+  else if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
   return writer.take();
 }
 
@@ -96,8 +98,9 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
     return { start, end: flags & HAS_END ? end : undefined, limit, reverse };
   });
   const bound = reader.remaining === 0 ? {} : { sizeBytesMax: reader.u32() };
+  const failsFast = reader.remaining > 0 && reader.boolean();
   reader.end();
-  return { keys, ranges, ...bound };
+  return { keys, ranges, ...bound, ...(failsFast ? { failsFast } : {}) };
 }
 
 export function encodeNextRequest(read: number, received: number): Uint8Array<ArrayBuffer> {

@@ -2,10 +2,13 @@
 
 export * from "./types.ts";
 export {
+  allowLockWait,
+  allowsLockWait,
   decodeEnvelope,
   encodeChanges,
   encodeEnvelope,
   FINGERPRINT_SIZE_BYTES,
+  FIRST_CHANGE_OFFSET,
   isPrepare,
   isResolutionEntry,
   type PartHead,

@@ -65,7 +65,7 @@ import {
   readEventsRequest,
 } from "../../src/node/watch_codec.ts";
 import { encodeCommand } from "../../src/partition/mod.ts";
-import { encodeChanges, encodeEnvelope } from "../../src/store/mod.ts";
+import { allowLockWait, encodeChanges, encodeEnvelope } from "../../src/store/mod.ts";
 
 const PARTITION = 7;
 const NODE = "00112233445566778899aabbccddeeff";
@@ -155,6 +155,7 @@ const COMMAND_RESULTS = [
   { kind: "never" },
   { kind: "vetoed", veto: VETO, usage: USAGE },
   { kind: "unprepared", reason: "void" },
+  { kind: "objected", verdicts: ["accepted", "false", "deferred", "alone"] },
   { kind: "settled" },
   { kind: "abandoned", count: 1 },
   { kind: "idempotency-stale" },
@@ -289,6 +290,21 @@ export const SAMPLES = {
     `write response: ${result.kind}`,
     sample(writeResponse(result), encodeWriteResponse, decodeWriteResponse),
   ])),
+  "write request: waits for locks": encodeOnly(() => {
+    const envelope = encodeEnvelope({ ...PUT, timeMs: 0 });
+    allowLockWait(envelope);
+    return encodeRequest(RequestKind.Write, PARTITION, envelope);
+  }),
+  "write response: ticket": sample(
+    { ...FAILURE, ticket: 5000 },
+    encodeWriteResponse,
+    decodeWriteResponse,
+  ),
+  "read-many request: fails fast": partitionRequest(
+    { keys: ["a"], ranges: [], sizeBytesMax: 1000, failsFast: true },
+    encodeManyReadRequest,
+    readManyRequest,
+  ),
   "write response: failure": sample(FAILURE, encodeWriteResponse, decodeWriteResponse),
 
   "read request": partitionRequest(

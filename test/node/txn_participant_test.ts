@@ -6,6 +6,7 @@ import { Level } from "../../src/base/levels.ts";
 import { busy } from "../../src/node/errors.ts";
 import { TxnParticipant } from "../../src/node/hosting/txn_participant.ts";
 import { TxnLockGate } from "../../src/node/hosting/txn_lock_gate.ts";
+import { TxnLockQueue } from "../../src/node/hosting/txn_lock_queue.ts";
 import { encodeEnvelope, stampEnvelope } from "../../src/store/mod.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { Driver, put } from "../store/support.ts";
@@ -15,11 +16,13 @@ function rig() {
   const driver = new Driver(Level.Transactions);
   const barrier = { isActive: false };
   const replica = { appliedIndex: 0, appliedTerm: 1, term: 1, core: { lastIndex: 0 } };
+  const clock = {
+    monotonicMs: () => scheduler.nowMs,
+    setTimer: (delayMs, callback) => scheduler.schedule(delayMs, callback),
+  };
   const participant = new TxnParticipant({
-    clock: {
-      monotonicMs: () => scheduler.nowMs,
-      setTimer: (delayMs, callback) => scheduler.schedule(delayMs, callback),
-    },
+    clock,
+    queue: new TxnLockQueue(clock, driver.store),
     store: driver.store,
     gate: new TxnLockGate(replica, driver.store),
     standstill: barrier,

@@ -173,7 +173,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "acknowledged-by-votes",
     breaks: "an acknowledged transaction is visible on all its partitions",
     recipe: COORDINATOR,
-    file: "src/node/routing/txn_coordinator.ts",
+    file: "src/node/routing/txn_attempts.ts",
     target: "const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());",
     replacement: "const leftMs = Math.min(0, deadlineMs - clock.monotonicMs());",
   },

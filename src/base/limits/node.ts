@@ -163,6 +163,21 @@ export const SNAPSHOT_TRANSFERS_MAX = 2;
 export const STATE_HASH_STEPS_AT_ONCE = 8;
 /** Number of stale entries in `#holders` that are tolerated before a cleanup. */
 export const TXN_LEFT_OVER_MAX = 1_000;
+/**
+ * Maximum number of prepares, and separately of reads and writes, in a partition's lock queue.
+ * Further requests get `busy`, and their senders retry.
+ */
+export const LOCK_QUEUE_WAITERS_MAX = 1000;
+/** Size of the waiting requests of each kind at which a lock queue is full. */
+export const LOCK_QUEUE_SIZE_BYTES_MAX = 8 * MiB;
+/** Maximum number of transactions in one batch. The rest wait for the next batch. */
+export const TXN_BATCH_MEMBERS_MAX = 128;
+/** Maximum estimated size of a batch. A larger transaction runs alone. */
+export const TXN_BATCH_SIZE_BYTES_MAX = 256 * KiB;
+/** Maximum number of transactions that wait for a batch at one node. Further ones run alone. */
+export const TXN_COMBINER_WAITING_MAX = 4096;
+/** Maximum estimated size of those transactions. */
+export const TXN_COMBINER_SIZE_BYTES_MAX = 16 * MiB;
 /** Maximum number of unresolved transactions that are tracked. */
 export const TXN_SYNC_KNOWN_MAX = 1000;
 /** Maximum number of events in a node's event log. Beyond it, the oldest event is dropped. */

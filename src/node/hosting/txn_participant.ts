@@ -1,11 +1,12 @@
 // Participant side of two-phase commit (`routing/txn_coordinator.ts`). Runs on a partition's leader and
 // proposes `prepare` entries.
 //
-// Lock conflicts are resolved with wait-die, which prevents deadlock (invariant: wait-die). A
-// transaction that is at least as old as every holder and waiter of its locked keys waits for up to
-// `WAITING_MS_MAX`. Any other transaction is rejected with `busy`, and its coordinator retries it
-// with the original start time. A waiter also reserves its keys against younger transactions, so
-// that it does not starve.
+// A prepare with a ticket waits for its locks in the lock queue (`txn_lock_queue.ts`). Below
+// feature level `BatchedTransactions` there are no tickets, and wait-die prevents deadlock
+// (invariant: wait-die). A transaction that is at least as old as every holder and waiter of its
+// locked keys waits for up to `PREPARE_WAIT_MS_MAX`. Any other transaction is rejected with `busy`,
+// and its coordinator retries it with the original start time. A waiter also reserves its keys
+// against younger transactions, so that it does not starve.
 //
 // A prepare carries the transaction's age instead of its start time, so no clocks are compared
 // between nodes. The ages of holders and waiters are kept in memory only. Losing them causes extra
@@ -28,12 +29,14 @@ import type { PrepareCommand } from "../../store/types.ts";
 import { busy, failure, proposalFailure } from "../errors.ts";
 import type { Failure, WriteResponse } from "../api_types.ts";
 import type { TxnLockGate } from "./txn_lock_gate.ts";
+import { PREPARE_WAIT_MS_MAX, type TxnLockQueue } from "./txn_lock_queue.ts";
 import type { WriteBarrier } from "./write_barrier.ts";
 
 export interface BallotDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly store: Pick<Store, "transactions" | "holds">;
   readonly gate: TxnLockGate;
+  readonly queue: TxnLockQueue;
   readonly standstill: Pick<WriteBarrier, "isActive">;
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   refusal(envelope: Uint8Array): Failure | undefined;
@@ -47,11 +50,6 @@ export interface BallotDeps {
 
 /** Interval at which a waiting prepare rechecks its locks. */
 const LOOK_INTERVAL_MS = 1;
-/**
- * Maximum wait for locks. It is below the one second after which other participants start
- * recovering the transaction.
- */
-const WAITING_MS_MAX = 600;
 
 /**
  * Rejection of a prepare during a consistent cut. Queuing it would block the cut: its other
@@ -97,6 +95,7 @@ export class TxnParticipant {
     const own = envelope.slice();
     const { command, timeMs: ageMs } = decodeEnvelope(own);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
+    if (command.ticket !== undefined) return this.#enqueue(own, command, deadlineMs, settle);
     const nowMs = this.#deps.clock.monotonicMs();
     this.#ask({
       envelope: own,
@@ -104,31 +103,71 @@ export class TxnParticipant {
       keys: [...touchedBy(command.txn)].map(({ start }) => start),
       txnStartMs: nowMs - ageMs,
       deadlineMs,
-      waitsUntilMs: Math.min(deadlineMs, nowMs + WAITING_MS_MAX),
+      waitsUntilMs: Math.min(deadlineMs, nowMs + PREPARE_WAIT_MS_MAX),
       settle,
     });
   }
 
+  #enqueue(
+    envelope: Uint8Array,
+    command: PrepareCommand,
+    deadlineMs: number,
+    settle: Vote["settle"],
+  ): void {
+    const { gate, queue } = this.#deps;
+    const rejection = this.#checkAdmission(envelope);
+    if (rejection !== undefined) return settle(rejection);
+    let hasWaited = false;
+    const attempt = (): Failure | undefined => {
+      const locked = gate.checkLocks([command]);
+      if (locked !== undefined) return locked;
+      const rejection = hasWaited ? this.#checkAdmission(envelope) : undefined;
+      if (rejection === undefined) this.#propose(envelope, command, deadlineMs, settle);
+      else settle(rejection);
+    };
+    const accesses = [...touchedBy(command.txn)];
+    const sizeBytes = envelope.length;
+    queue.submitPrepare(command, { accesses, sizeBytes, deadlineMs, attempt, reject: settle });
+    hasWaited = true;
+  }
+
+  #checkAdmission(envelope: Uint8Array): Failure | undefined {
+    return this.#deps.standstill.isActive ? HELD_UP : this.#deps.refusal(envelope);
+  }
+
+  #propose(
+    entry: Uint8Array,
+    command: PrepareCommand,
+    deadlineMs: number,
+    settle: Vote["settle"],
+  ): void {
+    const leaveGate = this.#deps.gate.enter(command);
+    const leaveQueue = this.#deps.queue.enter(command);
+    this.#deps.propose(entry, deadlineMs, (outcome) => {
+      leaveGate(outcome.kind !== "unknown");
+      leaveQueue();
+      if (outcome.kind !== "applied" || outcome.result === undefined) {
+        return settle(proposalFailure(outcome));
+      }
+      settle(this.#deps.answerOf(outcome.result));
+    });
+  }
+
+  /** Proposes a prepare without a ticket, or applies wait-die. */
   #ask(vote: Vote): void {
     const { envelope, command, keys, txnStartMs, deadlineMs, settle } = vote;
-    const { gate, standstill } = this.#deps;
-    if (standstill.isActive) return settle(HELD_UP);
-    const rejection = this.#deps.refusal(envelope);
+    const { gate, queue } = this.#deps;
+    const rejection = this.#checkAdmission(envelope);
     if (rejection !== undefined) return settle(rejection);
     const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < txnStartMs);
     const locked = awaited.length > 0 ? busy(awaited) : gate.checkLocks([command]);
     if (locked !== undefined) return this.#waitOrDie(vote, locked);
+    if (queue.isReserved(command)) return settle(busy(keys));
     const entry = this.#entryFor(vote);
     if ("ok" in entry) return this.#waitOrDie(vote, entry);
-    const leave = gate.enter(command);
     this.#forgetHolders();
     for (const key of keys) this.#holders.set(key, txnStartMs);
-    this.#deps.propose(entry, deadlineMs, (outcome) => {
-      leave(outcome.kind !== "unknown");
-      if (outcome.kind !== "applied" || outcome.result === undefined) {
-        return settle(proposalFailure(outcome));
-      }
-      const response = this.#deps.answerOf(outcome.result);
+    this.#propose(entry, command, deadlineMs, (response) => {
       if (!response.ok && response.code === "busy") this.#waitOrDie(vote, response);
       else settle(response);
     });

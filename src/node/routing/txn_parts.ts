@@ -98,3 +98,12 @@ export function withoutExcessDocuments(needs: readonly TxnUsage[], whole: TxnLim
     return { workSizeBytes, answerSizeBytes: answerSizeBytes - droppedBytes };
   }).reverse();
 }
+
+/** Returns a part of `command` as the transaction that its partition prepares. */
+export function txnFor(
+  { compares, then }: Part,
+  { onFailure }: TxnCommand,
+  limits: TxnLimits,
+): TxnCommand {
+  return { kind: "txn", compares, then, else: [], onFailure, limits };
+}

@@ -4,7 +4,13 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { isVeto } from "../../store/txn/veto.ts";
-import type { CommandResult, TxnOperationResult, TxnUsage, Veto } from "../../store/types.ts";
+import type {
+  CommandResult,
+  MemberVerdict,
+  TxnOperationResult,
+  TxnUsage,
+  Veto,
+} from "../../store/types.ts";
 import { failure } from "../errors.ts";
 import type { CrossPartitionTxnResponse, Failure, WriteResponse } from "../api_types.ts";
 import { NO_USAGE, type Part } from "./txn_parts.ts";
@@ -19,6 +25,12 @@ export type Vote =
   /** The part cannot commit for a reason that counts only if no comparison is false. */
   | { readonly kind: "refused"; readonly answer: WriteResponse | Failure }
   | VetoVote
+  /** A batch is not prepared, because of the members that are not `accepted`. */
+  | {
+    readonly kind: "objected";
+    readonly verdicts: readonly MemberVerdict[];
+    readonly answer: WriteResponse;
+  }
   /** The part is not prepared, but another attempt may succeed. */
   | { readonly kind: "busy"; readonly failure: Failure }
   | { readonly kind: "unknown"; readonly failure: Failure };
@@ -67,6 +79,8 @@ export function parseVote(response: WriteResponse | Failure): Vote {
       return { kind: "yes", usage: result.usage ?? NO_USAGE };
     case "vetoed":
       return { kind: "veto", veto: result.veto, answer: response, usage: result.usage };
+    case "objected":
+      return { kind: "objected", verdicts: result.verdicts, answer: response };
     case "unprepared":
       return UNPREPARED[result.reason];
     case "txn":

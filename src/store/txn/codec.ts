@@ -18,9 +18,16 @@ import {
   U16,
   U32,
 } from "../entries/codecs.ts";
+import {
+  idempotencyKindOf,
+  readIdempotency,
+  writeIdempotency,
+} from "../entries/idempotency_codec.ts";
 import type {
   AbandonCommand,
+  BatchMember,
   ForgetCommand,
+  Idempotency,
   PrepareCommand,
   QueryTxnCommand,
   ResolveTxnCommand,
@@ -64,19 +71,72 @@ function checkSpan(txn: TxnCommand): void {
 
 const USAGE: Codec<TxnUsage> = fields({ workSizeBytes: U32, answerSizeBytes: U32 });
 
-/** Optional last field of a `prepare`. Entries below feature level `BindingVotes` end before it. */
+/** Optional field of a `prepare`. Entries below feature level `BindingVotes` end before it. */
 const ALLOWANCE: Codec<TxnUsage | undefined> = {
   write: (writer, allowance) => allowance && USAGE.write(writer, allowance),
   read: (reader) => reader.remaining === 0 ? undefined : USAGE.read(reader),
 };
 
-export const prepare: Codec<PrepareCommand> = fields({
+const SINGLE: Codec<PrepareCommand> = fields<Omit<PrepareCommand, "ticket" | "members">>({
   kind: constant("prepare"),
   attempt: ATTEMPT,
   participants: PARTICIPANTS,
   txn: PART,
   allowance: ALLOWANCE,
 });
+
+/** Layout: u8 kind, as in an envelope's header | identity, if there is one */
+const IDEMPOTENCY: Codec<Idempotency | undefined> = {
+  write(writer, idempotency) {
+    writer.u8(idempotencyKindOf(idempotency));
+    if (idempotency !== undefined) writeIdempotency(writer, idempotency);
+  },
+  read: (reader) => readIdempotency(reader, reader.u8()),
+};
+
+const MEMBERS = list(
+  "members",
+  U16,
+  0xffff,
+  fields<BatchMember>({
+    idempotency: IDEMPOTENCY,
+    compareCount: U16,
+    operationCount: U16,
+    continues: BOOLEAN,
+  }),
+);
+
+function checkMembers({ txn, members }: PrepareCommand): void {
+  if (members === undefined) return;
+  const sum = (name: "compareCount" | "operationCount") =>
+    members.reduce((count, member) => count + member[name], 0);
+  const addsUp = members.length > 0 && txn.else.length === 0 &&
+    sum("compareCount") === txn.compares.length && sum("operationCount") === txn.then.length;
+  if (!addsUp) throw new CodecError("Cannot prepare batch: its members do not add up to its part");
+}
+
+/** Layout: the fields of `SINGLE` | ticket, if any | members, if it is a batch */
+export const prepare: Codec<PrepareCommand> = {
+  write(writer, command) {
+    const { allowance, ticket, members } = command;
+    if (ticket === undefined ? members !== undefined : allowance === undefined) {
+      throw new CodecError("Cannot prepare: members need a ticket, and a ticket an allowance");
+    }
+    checkMembers(command);
+    SINGLE.write(writer, command);
+    if (ticket !== undefined) INTEGER.write(writer, ticket);
+    if (members !== undefined) MEMBERS.write(writer, members);
+  },
+  read(reader) {
+    const single = SINGLE.read(reader);
+    if (reader.remaining === 0) return single;
+    const ticket = INTEGER.read(reader);
+    if (reader.remaining === 0) return { ...single, ticket };
+    const batch = { ...single, ticket, members: MEMBERS.read(reader) };
+    checkMembers(batch);
+    return batch;
+  },
+};
 /** Layout: attempt | commits | u8 1, if it overrides a fence */
 export const settle: Codec<ResolveTxnCommand> = {
   write(writer, { attempt, commits, overridesFence }) {

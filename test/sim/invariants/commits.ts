@@ -20,15 +20,17 @@ import {
   isCollectionMarker,
   isPrepare,
   isResolutionEntry,
+  type PrepareCommand,
   SnapshotDecoder,
   Store,
   touchedBy,
   type TxnCommand,
 } from "../../../src/store/mod.ts";
+import { splitMembers } from "../../../src/store/txn/batch.ts";
 import { describeReplica, type GroupFacts, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
-/** The expected effect of one transaction of a prepare. */
+/** The expected effect of a prepare. */
 interface Trial {
   readonly txn: TxnCommand;
   /** Revision of the prepare. The check does not distinguish later revisions. */
@@ -36,8 +38,8 @@ interface Trial {
   readonly effect: string;
 }
 
-/** Trials that have not committed yet, by partition and attempt, in the order of their commits. */
-const TRIALS = new WeakMap<GroupFacts, Map<string, Trial[]>>();
+/** Trials that have not committed yet, by partition and attempt. */
+const TRIALS = new WeakMap<GroupFacts, Map<string, Trial>>();
 
 /** Checks an entry that `store` has just applied, before any other replica. */
 export function checkCommit(
@@ -48,14 +50,15 @@ export function checkCommit(
   { result }: Applied,
 ): void {
   if (isBatchedEntry(data) || !isPrepare(data) && !isResolutionEntry(data)) return;
-  const trials = TRIALS.get(watched.facts) ?? new Map<string, Trial[]>();
+  const trials = TRIALS.get(watched.facts) ?? new Map<string, Trial>();
   TRIALS.set(watched.facts, trials);
   const { command } = decodeEnvelope(data.slice());
   if (command.kind === "prepare" && result.kind === "prepared") {
-    trials.set(formatAttempt(command.attempt), runTrials(store, index, [command.txn]));
+    trials.set(formatAttempt(command.attempt), runTrial(store, index, command));
   }
   if (command.kind !== "settle" || result.kind !== "txn") return;
-  const trial = trials.get(formatAttempt(command.attempt))?.shift();
+  const trial = trials.get(formatAttempt(command.attempt));
+  trials.delete(formatAttempt(command.attempt));
   if (trial === undefined) return;
   const effect = describeEffect(store, trial.txn, result, trial.revision);
   if (effect === trial.effect) return;
@@ -64,15 +67,21 @@ export function checkCommit(
   watched.report(new Violation("a commit applies what its prepare tried", message));
 }
 
-function runTrials(store: Store, index: LogIndex, txns: readonly TxnCommand[]): Trial[] {
+/** Runs a part, or the members of a batch in order. One `settle` commits all members. */
+function runTrial(store: Store, index: LogIndex, prepare: PrepareCommand): Trial {
   const copy = copyRecords(store);
   const revision = index + store.revisionOffset;
-  return txns.map((txn, i) => {
+  const outcomes = (prepare.members ? splitMembers(prepare) : [prepare]).map(({ txn }, i) => {
     // The copy has no watch history, which some comparisons read.
     const command = { ...txn, compares: [] };
-    const { result } = copy.applyEnvelope(index + 1 + i, { timeMs: store.timeMs, command });
-    return { txn, revision, effect: describeEffect(copy, txn, result, revision) };
+    return copy.applyEnvelope(index + 1 + i, { timeMs: store.timeMs, command }).result;
   });
+  const result = outcomes.reduce((all, one) => {
+    if (all.kind !== "txn") return all;
+    return one.kind === "txn" ? { ...one, results: [...all.results, ...one.results] } : one;
+  });
+  const { txn } = prepare;
+  return { txn, revision, effect: describeEffect(copy, txn, result, revision) };
 }
 
 const EMPTY = new Store().freeze();

@@ -1,0 +1,239 @@
+// Lock queue on a partition's leader: prepares, reads and writes wait here for locked keys, and are
+// woken when locks are released. The queue is not replicated. Losing it causes only retries.
+//
+// Prepares are served in the order of their tickets. A prepare waits only for lower tickets, and is
+// rejected if a higher ticket holds one of its keys, so there is no deadlock (invariant:
+// ticket-order). The rejection reports this queue's clock, and the coordinator retries above it.
+//
+// Plain reads and writes hold no locks, so they go first whenever their keys are free. While they
+// wait, they reserve their keys against later prepares (invariant: plain-requests-first).
+
+import { LOCK_QUEUE_SIZE_BYTES_MAX, LOCK_QUEUE_WAITERS_MAX } from "../../base/limits.ts";
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import type { Touched } from "../../store/commands/operation.ts";
+import { type Key, type Store, touchedBy } from "../../store/mod.ts";
+import { Claims } from "../../store/txn/claims.ts";
+import type { PrepareCommand } from "../../store/types.ts";
+import type { Failure } from "../api_types.ts";
+import { busy } from "../errors.ts";
+import { TicketClock } from "../ticket_clock.ts";
+
+/**
+ * Maximum wait of a prepare. It is below the one second after which other participants start
+ * recovering the transaction.
+ */
+export const PREPARE_WAIT_MS_MAX = 600;
+/** Maximum wait of a read or write. Its router then retries, and notices a new leader. */
+const PLAIN_WAIT_MS_MAX = 250;
+
+/** A request that may have to wait for locks. */
+export interface LockRequest {
+  /** Keys and ranges that the request is known to access. */
+  readonly accesses: readonly Touched[];
+  /** Memory that the request retains while it waits. */
+  readonly sizeBytes: number;
+  readonly deadlineMs: number;
+  /** Serves the request, or returns the lock conflict that prevents it. */
+  attempt(): Failure | undefined;
+  reject(failure: Failure): void;
+}
+
+interface Waiter {
+  readonly request: LockRequest;
+  /** Undefined for a read or write. */
+  readonly prepare: PrepareCommand | undefined;
+  ticket: number;
+  accesses: readonly Touched[];
+  conflict: Failure;
+  timer?: TimerHandle;
+}
+
+/** Compares ticketed prepares. Every leader has the same total order. */
+function compareTickets(a: PrepareCommand, b: PrepareCommand): number {
+  const [x, y] = [a.attempt, b.attempt];
+  return a.ticket! - b.ticket! || Number(x.node > y.node) - Number(x.node < y.node) ||
+    x.boot - y.boot || x.number - y.number;
+}
+
+function compareWaiters(a: Waiter, b: Waiter): number {
+  return a.prepare && b.prepare ? compareTickets(a.prepare, b.prepare) : a.ticket - b.ticket;
+}
+
+/** Waiters of one kind. Each kind has its own limits, so prepares cannot crowd out the rest. */
+class Waiters {
+  readonly all = new Set<Waiter>();
+  readonly claims = new Claims();
+  sizeBytes = 0;
+
+  get isFull(): boolean {
+    return this.all.size >= LOCK_QUEUE_WAITERS_MAX || this.sizeBytes >= LOCK_QUEUE_SIZE_BYTES_MAX;
+  }
+}
+
+export class TxnLockQueue {
+  readonly #clock: Pick<Clock, "monotonicMs" | "setTimer">;
+  readonly #store: Pick<Store, "transactions">;
+  readonly #tickets: TicketClock;
+  readonly #prepares = new Waiters();
+  readonly #plain = new Waiters();
+  /** Prepares that are proposed but not yet applied, and their accesses. */
+  readonly #proposed = new Set<PrepareCommand>();
+  readonly #proposedClaims = new Claims();
+  #isWakeDue = false;
+
+  constructor(clock: Pick<Clock, "monotonicMs" | "setTimer">, store: Pick<Store, "transactions">) {
+    this.#clock = clock;
+    this.#store = store;
+    this.#tickets = new TicketClock(clock);
+  }
+
+  /** Returns whether a waiting read or write has reserved a key that the prepare needs. */
+  isReserved({ txn }: PrepareCommand): boolean {
+    return this.#plain.all.size > 0 && this.#plain.claims.blocksAny([...touchedBy(txn)]);
+  }
+
+  /** Counts a proposed prepare as a lock holder. Call the result when the proposal completes. */
+  enter(prepare: PrepareCommand): () => void {
+    const accesses = [...touchedBy(prepare.txn)];
+    this.#proposed.add(prepare);
+    this.#proposedClaims.add(accesses);
+    return () => {
+      this.#proposed.delete(prepare);
+      this.#proposedClaims.remove(accesses);
+      this.wakeSoon();
+    };
+  }
+
+  /** Attempts a ticketed prepare when it is its turn, or rejects it. */
+  submitPrepare(prepare: PrepareCommand, request: LockRequest): void {
+    const { accesses } = request;
+    const ticket = prepare.ticket!;
+    this.#tickets.observe(ticket);
+    const conflict = this.#attemptPrepare(request, this.#prepares.claims, this.#plain.claims);
+    if (conflict === undefined) return;
+    const waiter = { request, prepare, ticket, accesses, conflict };
+    const claims = new Claims(accesses);
+    // A holder without a ticket follows wait-die, and may itself be waiting for this transaction.
+    const mustYield = this.#holders().some((holder) =>
+      (holder.ticket === undefined || compareTickets(holder, prepare) > 0) &&
+      touchedBy(holder.txn).some((access) => claims.blocks(access))
+    );
+    if (mustYield) return this.#reject(waiter);
+    this.#add(waiter, PREPARE_WAIT_MS_MAX);
+    // The conflict may be with a waiter that this prepare precedes.
+    this.wakeSoon();
+  }
+
+  #attemptPrepare(request: LockRequest, ...ahead: Claims[]): Failure | undefined {
+    const taken = request.accesses.filter((access) =>
+      this.#proposedClaims.blocks(access) || ahead.some((claims) => claims.blocks(access))
+    );
+    return taken.length > 0 ? busy(taken.map(({ start }) => start)) : request.attempt();
+  }
+
+  *#holders(): Generator<PrepareCommand, void> {
+    yield* this.#proposed;
+    for (const { envelope } of this.#store.transactions.prepared()) yield envelope.command;
+  }
+
+  /** Queues a read or write that has met `conflict`. */
+  waitForLocks(conflict: Failure, request: LockRequest): void {
+    const accesses = [...request.accesses, ...findUnclaimed(request.accesses, conflict)];
+    const waiter = { request, prepare: undefined, ticket: this.#lastTicket(), accesses, conflict };
+    this.#add(waiter, PLAIN_WAIT_MS_MAX);
+  }
+
+  /** Returns a position behind every prepare that holds locks or waits here. */
+  #lastTicket(): number {
+    // A new leader has not seen the tickets of the prepares that it inherited.
+    for (const { ticket = 0 } of this.#holders()) this.#tickets.observe(ticket);
+    return this.#tickets.read() + 0.5;
+  }
+
+  #waitersOf({ prepare }: Waiter): Waiters {
+    return prepare === undefined ? this.#plain : this.#prepares;
+  }
+
+  #add(waiter: Waiter, waitMsMax: number): void {
+    const waiters = this.#waitersOf(waiter);
+    // A conflict without keys is not resolved by a release.
+    if (waiters.isFull || !waiter.conflict.keys?.length) return this.#reject(waiter);
+    waiters.all.add(waiter);
+    waiters.claims.add(waiter.accesses);
+    waiters.sizeBytes += waiter.request.sizeBytes;
+    // The rest of the time is left for the proposal, or for the rejection to reach the sender.
+    const leftMs = waiter.request.deadlineMs - this.#clock.monotonicMs();
+    waiter.timer = this.#clock.setTimer(Math.max(0, Math.min(waitMsMax, leftMs / 2)), () => {
+      this.#remove(waiter);
+      this.#reject(waiter);
+      this.wakeSoon();
+    });
+  }
+
+  #remove(waiter: Waiter): void {
+    const waiters = this.#waitersOf(waiter);
+    if (!waiters.all.delete(waiter)) return;
+    waiters.claims.remove(waiter.accesses);
+    waiters.sizeBytes -= waiter.request.sizeBytes;
+    waiter.timer?.cancel();
+  }
+
+  #reject({ request, prepare, conflict }: Waiter): void {
+    request.reject(prepare ? { ...conflict, ticket: Math.ceil(this.#lastTicket()) } : conflict);
+  }
+
+  /**
+   * Serves the waiters whose keys are free. Call when locks may have been released. It runs in a
+   * microtask, because the replica may be in the middle of applying entries.
+   */
+  wakeSoon(): void {
+    if (this.#isWakeDue || this.#prepares.all.size + this.#plain.all.size === 0) return;
+    this.#isWakeDue = true;
+    Promise.resolve().then(() => {
+      this.#isWakeDue = false;
+      for (const waiter of [...this.#plain.all]) this.#wakePlain(waiter);
+      this.#wakePrepares();
+    });
+  }
+
+  #wakePlain(waiter: Waiter): void {
+    if (!this.#plain.all.has(waiter)) return;
+    const conflict = waiter.request.attempt();
+    if (conflict === undefined) return this.#remove(waiter);
+    waiter.conflict = conflict;
+    const added = findUnclaimed(waiter.accesses, conflict);
+    if (added.length === 0) return;
+    // The holder of a newly found key may have a later ticket, and must not wait for this waiter.
+    waiter.ticket = this.#lastTicket();
+    waiter.accesses = [...waiter.accesses, ...added];
+    this.#plain.claims.add(added);
+  }
+
+  #wakePrepares(): void {
+    if (this.#prepares.all.size === 0) return;
+    const ahead = new Claims();
+    for (const waiter of [...this.#prepares.all, ...this.#plain.all].sort(compareWaiters)) {
+      if (!this.#waitersOf(waiter).all.has(waiter)) continue;
+      const conflict = waiter.prepare
+        ? this.#attemptPrepare(waiter.request, ahead)
+        : waiter.conflict;
+      if (conflict === undefined) this.#remove(waiter);
+      else ahead.add(waiter.accesses);
+    }
+  }
+
+  /** Rejects all waiters. Call when leadership changes or the replica stops. */
+  rejectAll(failure: Failure): void {
+    for (const waiter of [...this.#plain.all, ...this.#prepares.all]) {
+      this.#remove(waiter);
+      waiter.request.reject(failure);
+    }
+  }
+}
+
+/** Returns exclusive claims on the keys of `conflict` that `accesses` do not claim that way. */
+function findUnclaimed(accesses: readonly Touched[], { keys = [] }: Failure): Touched[] {
+  const claimed = new Set<Key>(accesses.flatMap(({ start, writes }) => writes ? start : []));
+  return keys.filter((key) => !claimed.has(key))
+    .map((start) => ({ start, isRange: false, writes: true }));
+}

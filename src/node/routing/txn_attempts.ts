@@ -1,0 +1,234 @@
+// The steps of one two-phase commit attempt as its coordinator sends them: prepare, settle and
+// forget. Single transactions (`txn_coordinator.ts`) and batches (`txn_batches.ts`) share them.
+
+import { CodecError } from "../../base/codec.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
+import { TXN_FORGET_BATCH_MAX } from "../../base/limits.ts";
+import type { Clock, Random } from "../../platform/ports.ts";
+import { type Command, encodeEnvelope } from "../../store/mod.ts";
+import type {
+  Envelope,
+  Idempotency,
+  TxnAttemptId,
+  TxnCommand,
+  TxnUsage,
+} from "../../store/types.ts";
+import type { Failure, WriteResponse } from "../api_types.ts";
+import { failure } from "../errors.ts";
+import { TicketClock } from "../ticket_clock.ts";
+import type { Router } from "./router.ts";
+import type { Part } from "./txn_parts.ts";
+import { holdsLocks, parseVote, refused, type Vote } from "./votes.ts";
+
+export interface AttemptDeps {
+  readonly clock: Clock;
+  readonly random: Pick<Random, "float">;
+  readonly nodeId: NodeId;
+  readonly bootNonce: number;
+  readonly router: Pick<Router, "prepare" | "write">;
+  /** Returns why nothing can be sent to the partition's leader now, if there is a reason. */
+  refusal(partition: PartitionId): Failure | undefined;
+}
+
+/**
+ * Bounds of the backoff between attempts. It doubles with each attempt, and the actual delay is a
+ * random fraction of it.
+ */
+const PAUSE_MS_MIN = 4;
+const PAUSE_MS_MAX = 64;
+/** Number of rejected attempts after which a ticket gets a lead, and the maximum lead. */
+const RETRIES_WITHOUT_LEAD = 1;
+const TICKET_LEAD_MS_MAX = 400;
+/**
+ * How long a decision is resent to a participant, regardless of the client's deadline. After that,
+ * recovery delivers it.
+ */
+const SETTLE_MS = 5_000;
+/** Delay for batching `forget` commands, counted from the first commit of the batch. */
+const FORGET_AFTER_MS = 1_000;
+
+/** The state of one call, shared by its attempts. */
+export interface Call {
+  readonly command: TxnCommand;
+  readonly parts: readonly Part[];
+  readonly idempotency: Idempotency | undefined;
+  readonly txnStartMs: number;
+  readonly deadlineMs: number;
+  /** The allowance of each part in the next attempt; undefined below level `BindingVotes`. */
+  allowances: readonly TxnUsage[] | undefined;
+  /** Whether its prepares have tickets, which requires level `BatchedTransactions`. */
+  hasTickets: boolean;
+  /**
+   * Set once the JSON values of large collections did not all fit. Each allowance is then a limit.
+   */
+  omitsDocuments: boolean;
+  /** Set once an attempt may have committed. No later rejection overrides it. */
+  unknown: Failure | undefined;
+}
+
+/** The number of times that a transaction or batch has backed off since its first attempt. */
+export class Retries {
+  count = 0;
+
+  constructor(readonly startMs: number) {}
+}
+
+export class TxnAttempts {
+  readonly #deps: AttemptDeps;
+  readonly #tickets: TicketClock;
+  #last = 0;
+  /** Commits that all participants have resolved and that can be forgotten, by partition. */
+  #settled = new Map<PartitionId, TxnAttemptId[]>();
+  #forgetAtMs = Infinity;
+
+  constructor(deps: AttemptDeps) {
+    this.#deps = deps;
+    this.#tickets = new TicketClock(deps.clock);
+  }
+
+  nextId(): TxnAttemptId {
+    return { node: this.#deps.nodeId, boot: this.#deps.bootNonce, number: ++this.#last };
+  }
+
+  /**
+   * Returns the ticket of the next attempt. A distant coordinator's tickets are outdated when they
+   * arrive, and always meet a later holder, so repeated rejections give the ticket a growing lead.
+   */
+  nextTicket({ count, startMs }: Retries): number {
+    const ageMs = Math.ceil(this.#deps.clock.monotonicMs() - startMs);
+    const leadMs = count > RETRIES_WITHOUT_LEAD ? Math.min(ageMs, TICKET_LEAD_MS_MAX) : 0;
+    return this.#tickets.read() + leadMs;
+  }
+
+  /** Waits before the next attempt. */
+  backOff(retries: Retries, deadlineMs: number): Promise<void> {
+    const { clock, random } = this.#deps;
+    const pauseMs = Math.min(PAUSE_MS_MIN * 2 ** retries.count++, PAUSE_MS_MAX);
+    const restMs = Math.min(random.float() * pauseMs, deadlineMs - clock.monotonicMs());
+    return new Promise((resolve) => clock.setTimer(Math.max(1, restMs), resolve));
+  }
+
+  async requestVote(partition: PartitionId, prepare: Envelope, deadlineMs: number): Promise<Vote> {
+    const { clock, refusal, router } = this.#deps;
+    const rejection = refusal(partition);
+    if (rejection !== undefined) return { kind: "refused", answer: rejection };
+    let envelope: Uint8Array;
+    try {
+      envelope = encodeEnvelope(prepare);
+    } catch (cause) {
+      if (!(cause instanceof CodecError)) throw cause;
+      return refused("conflict", cause.message);
+    }
+    const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    const response = await router.prepare(partition, envelope, { forward: "forward", timeoutMs });
+    if (!response.ok && Number.isSafeInteger(response.ticket)) {
+      this.#tickets.observe(response.ticket!);
+    }
+    return parseVote(response);
+  }
+
+  send(
+    partition: PartitionId,
+    command: Command,
+    timeoutMs = SETTLE_MS,
+  ): Promise<WriteResponse | Failure> {
+    const envelope = encodeEnvelope({ timeMs: 0, command });
+    const options = { forward: "forward", timeoutMs } as const;
+    return this.#deps.router.write(partition, envelope, true, options);
+  }
+
+  /** Releases the locks of each part once its vote has arrived; an earlier abort would be lost. */
+  async abort(
+    attempt: TxnAttemptId,
+    participants: readonly PartitionId[],
+    votes: readonly (Vote | Promise<Vote>)[],
+  ): Promise<void> {
+    await Promise.all(participants.map(async (partition, i) => {
+      if (!holdsLocks(await votes[i])) return;
+      await this.send(partition, { kind: "settle", attempt, commits: false });
+    }));
+  }
+
+  /**
+   * Aborts as soon as a vote satisfies `isNo`, so that no locks are held while other parts still
+   * wait in a queue. Returns a function that aborts unless that has happened, and awaits the abort.
+   */
+  abortOn(
+    isNo: (vote: Vote) => boolean,
+    attempt: TxnAttemptId,
+    participants: readonly PartitionId[],
+    votes: readonly Promise<Vote>[],
+  ): () => Promise<void> {
+    let aborting: Promise<void> | undefined;
+    const abort = () => aborting ??= this.abort(attempt, participants, votes);
+    for (const vote of votes) vote.then((one) => isNo(one) ? abort() : undefined);
+    return abort;
+  }
+
+  /** Commits the attempt. Returns each participant's results, or why they are unknown. */
+  async commit(
+    attempt: TxnAttemptId,
+    participants: readonly PartitionId[],
+    deadlineMs: number,
+  ): Promise<WriteResponse[] | Failure> {
+    const settle = { kind: "settle", attempt, commits: true } as const;
+    const settling = Promise.all(
+      participants.map((partition) => this.send(partition, settle)),
+    ).then((responses) => {
+      // A fenced part is still prepared, and needs the others' commit records to commit.
+      const isResolved = responses.every((one) => one.ok && one.applied.result.kind !== "prepared");
+      if (isResolved) this.#forgetLater(attempt, participants);
+      return responses;
+    });
+    const responses = await this.within(deadlineMs, settling);
+    const results = responses?.filter((response) =>
+      response.ok && response.applied.result.kind === "txn"
+    );
+    if (results?.length === participants.length) return results as WriteResponse[];
+    // Recovery may have resolved a part first, in which case only the idempotency table has its
+    // results.
+    const detail = responses === undefined
+      ? "the transaction is committed, but not all partitions applied it in time"
+      : responses.some((one) => one.ok && one.applied.result.kind === "prepared")
+      ? "a partition of the transaction was abandoned during its commit"
+      : "the transaction is committed, but its results were lost";
+    return failure("timeout", "unknown", detail);
+  }
+
+  /** Returns the result of `awaited`, or undefined if the deadline passes first. */
+  async within<T>(deadlineMs: number, awaited: Promise<T>): Promise<T | undefined> {
+    const { clock } = this.#deps;
+    const late = Promise.withResolvers<undefined>();
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    const timer = clock.setTimer(leftMs, () => late.resolve(undefined));
+    const result = await Promise.race([awaited, late.promise]);
+    timer.cancel();
+    return result;
+  }
+
+  #forgetLater(attempt: TxnAttemptId, participants: readonly PartitionId[]): void {
+    for (const partition of participants) {
+      const attempts = this.#settled.get(partition) ?? [];
+      this.#settled.set(partition, attempts);
+      attempts.push(attempt);
+      if (attempts.length === TXN_FORGET_BATCH_MAX) this.#forget(partition);
+    }
+    if (this.#forgetAtMs === Infinity) {
+      this.#forgetAtMs = this.#deps.clock.monotonicMs() + FORGET_AFTER_MS;
+    }
+  }
+
+  /** Sends a partition's batch of `forget` commands. If that fails, recovery sends them later. */
+  #forget(partition: PartitionId): void {
+    const attempts = this.#settled.get(partition);
+    this.#settled.delete(partition);
+    if (attempts !== undefined) this.send(partition, { kind: "forget", attempts });
+  }
+
+  /** Sends the pending `forget` commands when they are due. Call on every tick. */
+  tick(): void {
+    if (this.#deps.clock.monotonicMs() < this.#forgetAtMs) return;
+    this.#forgetAtMs = Infinity;
+    for (const partition of [...this.#settled.keys()]) this.#forget(partition);
+  }
+}

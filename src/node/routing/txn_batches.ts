@@ -1,0 +1,249 @@
+// Coordinator side of batched two-phase commit. Conflicting transactions wait in the combiner
+// (`txn_combiner.ts`), and then share one attempt as its members (`store/txn/batch.ts`).
+//
+// If every participant accepts every member, the batch commits, and each member gets its own slice
+// of the results. Otherwise the attempt aborts, and is repeated without the members that a
+// participant objected to:
+//
+// - `false`: a comparison is false. That is the member's result.
+// - `deferred`: the member depends on an earlier one, and goes to the front of the queue.
+// - `alone`: the member needs the full protocol, and runs as a single transaction. So do the
+//   members of a partition that rejects the batch, which thus never causes an error for the others.
+//
+// A repeated attempt never gains members, so each turn ends (invariant: batch-order).
+
+import { assert } from "../../base/assert.ts";
+import type { PartitionId } from "../../base/ids.ts";
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import { touchedBy } from "../../store/mod.ts";
+import { joinMembers, mayJoinBatch } from "../../store/txn/batch.ts";
+import type { MemberVerdict, TxnCommand, TxnLimits } from "../../store/types.ts";
+import type { CrossPartitionTxnResponse, Failure, WriteResponse } from "../api_types.ts";
+import { failure } from "../errors.ts";
+import { type Call, Retries, type TxnAttempts } from "./txn_attempts.ts";
+import { type Combinable, TxnCombiner } from "./txn_combiner.ts";
+import { allot, NO_USAGE, type Part, txnFor } from "./txn_parts.ts";
+import { mergeResults, toTxnRejection, type Vote } from "./votes.ts";
+
+type Answer = CrossPartitionTxnResponse | Failure;
+
+export interface BatchDeps {
+  readonly clock: Clock;
+  readonly attempts: TxnAttempts;
+  readonly limits: TxnLimits;
+  /** Runs the call as a single transaction, until its deadline. */
+  runAlone(call: Call): Promise<Answer>;
+}
+
+/**
+ * Share of its time after which a waiting transaction no longer starts. An attempt that times out
+ * leaves its locks to recovery, which would make the queue longer still.
+ */
+const WAIT_SHARE_MAX = 0.8;
+/** Estimated size of a comparison or operation, apart from its strings and bytes. */
+const ITEM_OVERHEAD_BYTES = 64;
+
+const CONTENDED = failure(
+  "unavailable",
+  "none",
+  "other transactions used the same keys until the deadline",
+);
+const IN_FLIGHT = failure("timeout", "unknown", "the transaction's batch did not finish in time");
+
+interface Member extends Combinable {
+  readonly call: Call;
+  readonly resolve: (answer: Answer | Promise<Answer>) => void;
+  isDone: boolean;
+  /** Whether it belongs to an attempt that may commit. */
+  isInFlight: boolean;
+  timer?: TimerHandle;
+}
+
+/** The members that have a part in one partition, in the order of the batch. */
+interface Share {
+  readonly partition: PartitionId;
+  readonly parts: { readonly member: Member; readonly part: Part }[];
+}
+
+export class TxnBatches {
+  readonly #deps: BatchDeps;
+  readonly #combiner: TxnCombiner<Member>;
+
+  constructor(deps: BatchDeps) {
+    this.#deps = deps;
+    this.#combiner = new TxnCombiner(deps.clock, (members) => this.#runTurn(members));
+  }
+
+  /** Runs the call in a batch if it conflicts with others at this node, and otherwise alone. */
+  run(call: Call): Promise<Answer> {
+    const { clock, runAlone } = this.#deps;
+    const { command, deadlineMs } = call;
+    if (!mayJoinBatch(command)) return runAlone(call);
+    return new Promise((resolve) => {
+      const accesses = [...touchedBy({ ...command, else: [] })];
+      const sizeBytes = estimateSize(command);
+      const member: Member = {
+        call,
+        resolve,
+        accesses,
+        sizeBytes,
+        isDone: false,
+        isInFlight: false,
+      };
+      const admission = this.#combiner.add(member);
+      if (admission === "refused") resolve(runAlone(call));
+      if (admission !== "queued") return;
+      member.timer = clock.setTimer(
+        Math.max(0, deadlineMs - clock.monotonicMs()),
+        () => finish(member, member.isInFlight ? IN_FLIGHT : CONTENDED),
+      );
+    });
+  }
+
+  tick(): void {
+    this.#combiner.tick();
+  }
+
+  /** Runs the members' turn, and returns the deferred members. */
+  async #runTurn(batch: readonly Member[]): Promise<readonly Member[]> {
+    const { clock, attempts } = this.#deps;
+    const retries = new Retries(clock.monotonicMs());
+    const deferred = new Set<Member>();
+    for (;;) {
+      const nowMs = clock.monotonicMs();
+      for (const member of batch) {
+        const { txnStartMs, deadlineMs } = member.call;
+        const isLate = nowMs - txnStartMs > WAIT_SHARE_MAX * (deadlineMs - txnStartMs);
+        if (isLate && member.timer !== undefined) finish(member, CONTENDED);
+      }
+      const members = batch.filter((member) => !member.isDone && !deferred.has(member));
+      if (members.length === 1) await this.#runAlone(members[0]);
+      if (members.length <= 1) return batch.filter((member) => deferred.has(member));
+      const deadlineMs = Math.max(...members.map(({ call }) => call.deadlineMs));
+      const isBusy = await this.#attempt(members, deferred, retries, deadlineMs);
+      if (isBusy) await attempts.backOff(retries, deadlineMs);
+    }
+  }
+
+  async #runAlone(member: Member): Promise<void> {
+    if (member.isDone) return;
+    const answer = this.#deps.runAlone(member.call);
+    finish(member, answer);
+    await answer;
+  }
+
+  /** Makes one attempt. Returns whether it met locks, so that the next one should back off. */
+  async #attempt(
+    members: readonly Member[],
+    deferred: Set<Member>,
+    retries: Retries,
+    deadlineMs: number,
+  ): Promise<boolean> {
+    const { attempts, limits } = this.#deps;
+    const shares = groupByPartition(members);
+    const participants = shares.map(({ partition }) => partition);
+    const attempt = attempts.nextId();
+    const ticket = attempts.nextTicket(retries);
+    // All members together get the limits of one transaction (invariant: batch-work-budget).
+    const [allowance] = allot(shares.map(() => NO_USAGE), limits)!;
+    for (const member of members) member.isInFlight = true;
+    const pending = shares.map(({ partition, parts }) => {
+      const own = parts.map(({ member: { call }, part }) => ({
+        idempotency: call.idempotency,
+        txn: txnFor(part, call.command, limits),
+      }));
+      const head = { kind: "prepare", attempt, participants, allowance, ticket } as const;
+      const command = { ...head, ...joinMembers(own, limits) };
+      return attempts.requestVote(partition, { timeMs: 0, command }, deadlineMs);
+    });
+    const isNo = ({ kind }: Vote) => kind !== "yes" && kind !== "unknown";
+    const abort = attempts.abortOn(isNo, attempt, participants, pending);
+    for (const vote of pending) {
+      vote.then((one) => isNo(one) && members.forEach((member) => member.isInFlight = false));
+    }
+    const votes = await Promise.all(pending);
+    if (votes.some(isNo)) {
+      this.#dropObjected(shares, votes, deferred);
+      await attempts.within(deadlineMs, abort());
+      return votes.some(({ kind }) => kind === "busy" || kind === "unknown");
+    }
+    // Without a no vote, recovery may commit this attempt (invariant: abort-needs-proof).
+    const outcome = votes.find((vote) => vote.kind === "unknown")?.failure ??
+      await attempts.commit(attempt, participants, deadlineMs);
+    if (Array.isArray(outcome)) distributeResults(shares, outcome);
+    else for (const member of members) this.#retryUnknown(member, outcome);
+    return false;
+  }
+
+  /** Takes the members that a participant objected to out of an aborted batch. */
+  #dropObjected(shares: readonly Share[], votes: readonly Vote[], deferred: Set<Member>): void {
+    const alone = new Set<Member>();
+    for (const [i, vote] of votes.entries()) {
+      if (vote.kind === "yes" || vote.kind === "busy" || vote.kind === "unknown") continue;
+      for (const [at, { member }] of shares[i].parts.entries()) {
+        const verdict: MemberVerdict = vote.kind === "objected" ? vote.verdicts[at] : "alone";
+        if (verdict === "deferred") deferred.add(member);
+        else if (verdict === "false") finish(member, toFalseComparison(member, vote));
+        else if (verdict !== "accepted") alone.add(member);
+      }
+    }
+    for (const member of alone) this.#runAlone(member);
+  }
+
+  /** Retries a member that may have committed, if its idempotency key makes that safe. */
+  #retryUnknown(member: Member, unknown: Failure): void {
+    member.call.unknown = unknown;
+    if (member.call.idempotency === undefined) finish(member, unknown);
+    else this.#runAlone(member);
+  }
+}
+
+/** Gives the member its response, unless it already has one. */
+function finish(member: Member, answer: Answer | Promise<Answer>): void {
+  member.isDone = true;
+  member.timer?.cancel();
+  member.resolve(answer);
+}
+
+function estimateSize({ compares, then, else: otherwise }: TxnCommand): number {
+  let sizeBytes = 0;
+  for (const item of [...compares, ...then, ...otherwise]) {
+    sizeBytes += ITEM_OVERHEAD_BYTES;
+    for (const field of Object.values(item)) sizeBytes += field?.length ?? field?.zstd?.length ?? 0;
+  }
+  return sizeBytes;
+}
+
+function groupByPartition(members: readonly Member[]): Share[] {
+  const parts = members.flatMap((member) => member.call.parts.map((part) => ({ member, part })));
+  return [...Map.groupBy(parts, ({ part }) => part.partition)]
+    .map(([partition, parts]) => ({ partition, parts }))
+    .sort((a, b) => a.partition - b.partition);
+}
+
+function toFalseComparison({ call }: Member, vote: Vote): CrossPartitionTxnResponse {
+  assert(vote.kind === "objected", "only an objection has verdicts");
+  const result = { kind: "txn", succeeded: false, revision: 0, results: [] } as const;
+  const { answer } = vote;
+  return toTxnRejection(call.parts, { ...answer, applied: { ...answer.applied, result } });
+}
+
+/** Gives each member of a committed batch its own results and revisions, and nothing else. */
+function distributeResults(shares: readonly Share[], responses: readonly WriteResponse[]): void {
+  const slices = shares.flatMap(({ parts }, i) => {
+    const { result } = responses[i].applied;
+    assert(result.kind === "txn", "a committed batch must apply successfully");
+    let at = 0;
+    return parts.map(({ member, part }, place) => {
+      const revision = result.revision - (parts.length - 1 - place);
+      const results = result.results.slice(at, at += part.then.length);
+      const own = { ...result, revision, results };
+      const applied = { result: own, appliedIndex: revision, replayed: false };
+      return { member, response: { ...responses[i], applied } };
+    });
+  });
+  // Both a member's parts and its slices are in the order of their partitions.
+  for (const [member, own] of Map.groupBy(slices, ({ member }) => member)) {
+    finish(member, mergeResults(member.call.parts, own.map(({ response }) => response)));
+  }
+}

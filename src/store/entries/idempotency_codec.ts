@@ -1,0 +1,56 @@
+// Codec for the identity of a request in a log entry. `envelope.ts` has the layout.
+
+import { assert } from "../../base/assert.ts";
+import { bytesFromHex, hexFromBytes } from "../../base/bytes.ts";
+import { type BytesReader, type BytesWriter, CodecError } from "../../base/codec.ts";
+import { IDEMPOTENCY_KEY_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { readOwner, writeOwner } from "../owners.ts";
+import type { Idempotency } from "../types.ts";
+import { checkLength } from "./fields.ts";
+
+/** Amount added to the idempotency kind if an owner follows. */
+const WITH_OWNER = 2;
+/** Size of a request fingerprint. */
+export const FINGERPRINT_SIZE_BYTES = 16;
+
+export function idempotencyKindOf(idempotency: Idempotency | undefined): number {
+  if (idempotency === undefined) return 0;
+  return (idempotency.kind === "key" ? 1 : 2) + (idempotency.owner ? WITH_OWNER : 0);
+}
+
+export function writeIdempotency(writer: BytesWriter, idempotency: Idempotency): void {
+  assert(
+    idempotency.fingerprint.length === FINGERPRINT_SIZE_BYTES,
+    "a fingerprint must have 16 bytes",
+  );
+  writer.raw(idempotency.fingerprint);
+  if (idempotency.kind === "key") {
+    checkLength("idempotency key", idempotency.key.length, IDEMPOTENCY_KEY_SIZE_BYTES_MAX);
+    writer.u8(idempotency.key.length).latin1(idempotency.key);
+  } else {
+    const id = bytesFromHex(idempotency.sessionId);
+    assert(id !== undefined && id.length === 16, "a session ID must have 32 hex digits");
+    writer.raw(id).integer(idempotency.sequence).integer(idempotency.acknowledgedThrough);
+  }
+  if (idempotency.owner) writeOwner(writer, idempotency.owner);
+}
+
+export function readIdempotency(reader: BytesReader, kind: number): Idempotency | undefined {
+  if (kind === 0) return undefined;
+  if (kind === 1 + WITH_OWNER || kind === 2 + WITH_OWNER) {
+    const idempotency = readIdempotency(reader, kind - WITH_OWNER)!;
+    const owner = readOwner(reader);
+    if (owner === "") throw new CodecError("Cannot read idempotency: its owner is empty");
+    return { ...idempotency, owner };
+  }
+  const fingerprint = reader.raw(FINGERPRINT_SIZE_BYTES);
+  if (kind === 1) return { kind: "key", fingerprint, key: reader.latin1(reader.u8()) };
+  if (kind !== 2) throw new CodecError(`Cannot read idempotency kind ${kind}`);
+  return {
+    kind: "session",
+    fingerprint,
+    sessionId: hexFromBytes(reader.raw(16)),
+    sequence: reader.integer(),
+    acknowledgedThrough: reader.integer(),
+  };
+}

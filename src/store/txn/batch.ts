@@ -1,0 +1,199 @@
+// Batched two-phase commit in the state machine: several transactions of one coordinator, the
+// members, share one `prepare` and one `settle`.
+//
+// The prepare's `txn` is the concatenation of the members' parts, so locks, status queries, fences
+// and snapshots treat a batch as one transaction (invariant: batch-is-atomic). Only the vote and
+// the commit distinguish the members:
+//
+// - The vote tries the members in order, each on the writes of its accepted predecessors. If any
+//   member is not accepted, nothing is locked, and the result has a verdict for each member.
+// - The commit applies the members in the same order, each at its own revision.
+//
+// A batch has no vetoes. A member that needs more than a yes or a false comparison is sent back to
+// run alone (invariant: batch-verdicts).
+
+import { assert } from "../../base/assert.ts";
+import { touchedBy } from "../commands/operations.ts";
+import { Overlay, type Table } from "../commands/overlay.ts";
+import { runExtendedTxn, type TxnOutcome } from "../commands/run_txn.ts";
+import { newComparer } from "../extended_txn.ts";
+import type { PartitionState } from "../state.ts";
+import type {
+  BatchMember,
+  CommandResult,
+  Idempotency,
+  Key,
+  MemberVerdict,
+  PrepareCommand,
+  RecordView,
+  TxnCommand,
+  TxnLimits,
+  TxnUsage,
+} from "../types.ts";
+
+/** One transaction's part in one partition. */
+export interface MemberPart {
+  readonly idempotency?: Idempotency | undefined;
+  readonly txn: TxnCommand;
+}
+
+/** Concatenates the members' parts into the fields of one `prepare`. */
+export function joinMembers(
+  parts: readonly MemberPart[],
+  limits: TxnLimits,
+): Pick<PrepareCommand, "txn" | "members"> {
+  const compares = parts.flatMap(({ txn }) => txn.compares);
+  const then = parts.flatMap(({ txn }) => txn.then);
+  const members = parts.map(({ idempotency, txn }): BatchMember => ({
+    idempotency,
+    compareCount: txn.compares.length,
+    operationCount: txn.then.length,
+    continues: txn.onFailure === "continue",
+  }));
+  return { txn: { kind: "txn", compares, then, else: [], limits }, members };
+}
+
+/** Inverts {@linkcode joinMembers}. */
+export function splitMembers({ txn, members = [] }: PrepareCommand): MemberPart[] {
+  let compareAt = 0;
+  let operationAt = 0;
+  return members.map(({ idempotency, compareCount, operationCount, continues }) => ({
+    idempotency,
+    txn: {
+      ...txn,
+      compares: txn.compares.slice(compareAt, compareAt += compareCount),
+      then: txn.then.slice(operationAt, operationAt += operationCount),
+      onFailure: continues ? "continue" : "undo",
+    },
+  }));
+}
+
+/**
+ * Returns whether the transaction may be a member. A trial cannot see earlier members' edits of a
+ * large collection, and other comparisons depend on more than the key that they name.
+ */
+export function mayJoinBatch({ compares, then }: TxnCommand): boolean {
+  return then.every(({ kind }) => kind !== "edit") &&
+    compares.every(({ target }) => KEY_COMPARISONS.has(target));
+}
+
+const KEY_COMPARISONS = new Set(["exists", "value", "revision", "createRevision", "absentSince"]);
+
+/** Returns the identity of a request, without its owner, which may differ between attempts. */
+export function formatRequest(idempotency: Idempotency): string {
+  return idempotency.kind === "key"
+    ? `key ${idempotency.key}`
+    : `session ${idempotency.sessionId} ${idempotency.sequence}`;
+}
+
+/** Returns each member's verdict, and caches false comparisons. The keys must not be locked. */
+export function tryMembers(state: PartitionState, command: PrepareCommand): MemberVerdict[] {
+  assert(command.allowance !== undefined, "a batch must have an allowance");
+  const trial = new BatchTrial(state, command.allowance);
+  return splitMembers(command).map((member) => trial.judge(member));
+}
+
+/** The state of a batch's vote between two members. */
+class BatchTrial {
+  readonly #state: PartitionState;
+  readonly #allowance: TxnUsage;
+  /** Records that accepted members have written, or undefined for the keys that they removed. */
+  readonly #written = new Map<Key, RecordView | undefined>();
+  readonly #table: Table;
+  readonly #requests = new Set<string>();
+  /** Work of all trials so far, including failed trials (invariant: batch-work-budget). */
+  #workBytes = 0;
+  #answerBytes = 0;
+
+  constructor(state: PartitionState, allowance: TxnUsage) {
+    this.#state = state;
+    this.#allowance = allowance;
+    this.#table = {
+      get: (key) => this.#written.has(key) ? this.#written.get(key) : state.records.get(key),
+      range: () => assert(false, "a member must not read a range") as never,
+    };
+  }
+
+  judge(member: MemberPart): MemberVerdict {
+    const state = this.#state;
+    const { idempotency, txn } = member;
+    if (idempotency !== undefined) {
+      // Otherwise a retry beside its original would apply twice (invariant: one-request-per-batch).
+      const request = formatRequest(idempotency);
+      if (this.#requests.has(request)) return "deferred";
+      this.#requests.add(request);
+      const found = state.dedupe.begin(idempotency, state.steadyMs, state.level);
+      if (found.kind !== "new") return "alone";
+      if (state.transactions.lockedByOtherAttempt(idempotency, txn).length > 0) return "alone";
+    }
+    const keys = [...touchedBy(txn)].map(({ start }) => start);
+    const isSpecial = (key: Key) =>
+      state.leases.of(key) !== undefined || state.records.lists(key) !== undefined;
+    if (!mayJoinBatch(txn) || keys.some(isSpecial)) return "alone";
+    if (this.#workBytes > this.#allowance.workSizeBytes) return "deferred";
+    return this.#evaluate(member, keys.some((key) => this.#written.has(key)));
+  }
+
+  /** Runs a member's trial. `isDependent` is whether a predecessor has written one of its keys. */
+  #evaluate({ idempotency, txn }: MemberPart, isDependent: boolean): MemberVerdict {
+    const state = this.#state;
+    const isFirst = this.#workBytes + this.#answerBytes === 0;
+    // Comparisons read the committed state, so a false one is final whatever becomes of the batch.
+    const checked = this.#run({ ...txn, then: [] }, state.records).result;
+    if (checked.kind !== "txn") return isFirst ? "alone" : "deferred";
+    if (!checked.succeeded) {
+      if (idempotency !== undefined) {
+        state.dedupe.cacheResult(idempotency, state.index, checked, state.steadyMs, state.level);
+      }
+      return "false";
+    }
+    if (txn.compares.some(({ key }) => this.#written.has(key))) return "deferred";
+    const { result, changes, usage } = this.#run({ ...txn, compares: [] }, this.#table);
+    if (result.kind === "txn-too-large") return isFirst ? "alone" : "deferred";
+    if (result.kind !== "txn") return isDependent ? "deferred" : "alone";
+    this.#answerBytes += usage.answerSizeBytes;
+    for (const change of changes) {
+      this.#written.set(change.key, "removed" in change ? undefined : change);
+    }
+    return "accepted";
+  }
+
+  /** Evaluates `txn` within what is left of the batch's allowance. */
+  #run(txn: TxnCommand, table: Table): TxnOutcome {
+    const state = this.#state;
+    assert(txn.limits !== undefined, "a decoded extended transaction must have limits");
+    const limits = {
+      ...txn.limits,
+      workSizeBytesMax: this.#allowance.workSizeBytes - this.#workBytes,
+      answerSizeBytesMax: this.#allowance.answerSizeBytes - this.#answerBytes,
+    };
+    const { timeMs, index, leases, stepsMs, level } = state;
+    const overlay = new Overlay(table, timeMs, index, leases, stepsMs, undefined, level);
+    const outcome = runExtendedTxn({ ...txn, limits }, overlay, newComparer(state, txn.compares));
+    this.#workBytes += outcome.usage.workSizeBytes;
+    return outcome;
+  }
+}
+
+/**
+ * Commits the members in order with `commit`, each at its own revision (invariant:
+ * revision-per-member). The result lists the operation results of all members, and has the revision
+ * of the last member.
+ */
+export function commitMembers(
+  state: PartitionState,
+  command: PrepareCommand,
+  commit: (member: MemberPart) => CommandResult,
+): CommandResult {
+  const results = splitMembers(command).flatMap((member, i) => {
+    if (i > 0) {
+      state.revisionOffset++;
+      state.index++;
+      state.subIndex = 0;
+    }
+    const result = commit(member);
+    assert(result.kind === "txn", "a committed member must apply successfully");
+    return result.results;
+  });
+  return { kind: "txn", succeeded: true, revision: state.index, results };
+}

@@ -1,0 +1,250 @@
+// Tests of how a coordinator batches conflicting transactions, with real stores and virtual time.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { TXN_BATCH_MEMBERS_MAX } from "../../src/base/limits.ts";
+import { busy, failure, featureLevelError } from "../../src/node/errors.ts";
+import { TxnCombiner } from "../../src/node/routing/txn_combiner.ts";
+import { TxnCoordinator } from "../../src/node/routing/txn_coordinator.ts";
+import { TxnRecovery } from "../../src/node/routing/txn_recovery.ts";
+import { decodeEnvelope } from "../../src/store/mod.ts";
+import { Scheduler } from "../sim/clock.ts";
+import { bareKey, Driver } from "../store/support.ts";
+
+const add = (key, amount = 1) => ({
+  kind: "increment",
+  key,
+  amount: BigInt(amount),
+  min: 0n,
+  contentType: "text/plain",
+});
+const exists = (key) => ({ target: "exists", key, exists: true });
+const LOST = failure("timeout", "unknown", "the link was lost");
+
+/** A coordinator and three partitions, 1 ms away. A key's first digit is its partition. */
+class Rig {
+  scheduler = new Scheduler();
+  drivers = [0, 1, 2].map(() => new Driver(Level.BatchedTransactions));
+  /** May respond in place of a partition. `apply` delivers the command. */
+  intercept = (_partition, _command, _apply) => undefined;
+  /** The prepares that partition 0 has received. */
+  prepares = [];
+  clock = {
+    monotonicMs: () => this.scheduler.nowMs,
+    setTimer: (delayMs, callback) => this.scheduler.schedule(delayMs, callback),
+  };
+  send = async (partition, envelope) => {
+    const { command, idempotency } = decodeEnvelope(envelope);
+    await new Promise((resolve) => this.clock.setTimer(1, resolve));
+    if (partition === 0 && command.kind === "prepare") this.prepares.push(command);
+    const apply = () => {
+      const applied = this.drivers[partition].apply(command, 0, idempotency);
+      const { kind, keys } = applied.result;
+      return kind === "busy" ? busy(keys) : { ok: true, partition, applied };
+    };
+    return this.intercept(partition, command, apply) ?? apply();
+  };
+  coordinator = new TxnCoordinator({
+    clock: this.clock,
+    random: { float: () => 0.5 },
+    nodeId: "a",
+    bootNonce: 1,
+    valueSizeBytesMax: 1 << 20,
+    service: {
+      partitionOf: (key) => Number(key[0]),
+      dataPartitions: () => [0, 1, 2],
+      levelOf: () => Level.BatchedTransactions,
+    },
+    router: { prepare: this.send, write: this.send },
+    refusal: () => undefined,
+  });
+
+  start(then, { compares = [], idempotency, timeoutMs = 3000 } = {}) {
+    const command = { kind: "txn", compares, then, else: [] };
+    return this.coordinator.transact(command, idempotency, { forward: "forward", timeoutMs });
+  }
+
+  /** Runs until the calls have ended, and returns their values or errors. */
+  async finish(calls) {
+    for (let i = 0; i < 40; i++) {
+      await this.scheduler.runFor(100);
+      this.coordinator.tick();
+    }
+    return (await Promise.all(calls)).map(({ ok, outcome, result }) => {
+      if (!ok) return outcome;
+      return result.error ?? (result.succeeded && result.results.map(({ value }) => value).join());
+    });
+  }
+
+  /** Runs one pass of transaction recovery on the leaders of partitions 0 and 1. */
+  async recover() {
+    const all = () =>
+      [0, 1].map((partition) => ({
+        kind: "data",
+        partition,
+        replica: { isLeader: true },
+        data: { store: this.drivers[partition].store, estimatedTimeMs: 5000 },
+      }));
+    const router = { write: this.send };
+    new TxnRecovery({ clock: this.clock, hosting: { all }, router, meters: {} }).tick();
+    await this.scheduler.runFor(100);
+  }
+
+  get sizes() {
+    return this.prepares.map(({ members }) => members?.length ?? 1);
+  }
+
+  value(key) {
+    return this.drivers[key[0]].store.get(key)?.value;
+  }
+}
+
+Deno.test("conflicting transactions share a batch, and each gets only its own results", async () => {
+  const rig = new Rig();
+  const calls = [
+    rig.start([add("0hot"), add("1a", 10)]),
+    rig.start([add("2b", 20), add("0hot")]),
+    rig.start([add("1c", 30), add("0hot"), add("2b", 1)]),
+    rig.start([add("0hot"), add("1c", 2)]),
+    rig.start([add("0cold"), add("1cold")]),
+  ];
+  assertEquals(await rig.finish(calls), ["1,10", "20,2", "30,3,21", "4,32", "1,1"]);
+  assertEquals(rig.sizes, [1, 1, 3]);
+  const { applied, result } = await calls[1];
+  assertEquals([...applied], [[0, result.results[1].revision], [2, result.results[0].revision]]);
+});
+
+Deno.test("transactions that only compare a common key do not wait for each other", async () => {
+  const rig = new Rig();
+  rig.drivers[0].put("0open");
+  await rig.finish(
+    [1, 2, 3].map((n) => rig.start([add(`1k${n}`)], { compares: [exists("0open")] })),
+  );
+  assertEquals(rig.sizes, [1, 1, 1]);
+});
+
+Deno.test("a batch is limited, and the rest follow in order", async () => {
+  const rig = new Rig();
+  const count = TXN_BATCH_MEMBERS_MAX + 3;
+  const calls = Array.from({ length: count }, () => rig.start([add("0hot"), add("1hot")]));
+  assertEquals(await rig.finish(calls), calls.map((_, i) => `${i + 1},${i + 1}`));
+  assertEquals(rig.sizes, [1, TXN_BATCH_MEMBERS_MAX, 2]);
+});
+
+Deno.test("members that fail do not affect the others, and stock is never oversold", async () => {
+  const rig = new Rig();
+  rig.drivers[0].put("0stock", "3");
+  const buy = (options?) => rig.start([add("0stock", -1), add("1sold")], options);
+  const calls = [buy(), buy({ compares: [exists("2open")] }), buy(), buy(), buy()];
+  assertEquals(await rig.finish(calls), ["2,1", false, "1,2", "0,3", "out-of-range"]);
+  assertEquals(rig.drivers.map(({ store }) => store.transactions.locks.size), [0, 0, 0]);
+});
+
+Deno.test("a failed operation is not reported if a comparison elsewhere is false", async () => {
+  const rig = new Rig();
+  let isFirst = true;
+  rig.intercept = (partition, { members }) =>
+    partition === 1 && members && isFirst ? (isFirst = false, busy(["1open"])) : undefined;
+  const calls = [
+    rig.start([add("0hot"), add("2x")]),
+    rig.start([add("0hot"), add("2x")]),
+    rig.start([add("0stock", -1), add("0hot")], { compares: [exists("1open")] }),
+  ];
+  assertEquals(await rig.finish(calls), ["1,1", "2,2", false]);
+});
+
+Deno.test("a retry that waits beside its original is applied once", async () => {
+  const rig = new Rig();
+  const run = (key) => rig.start([add("0hot"), add("1hot")], { idempotency: bareKey(key) });
+  assertEquals(await rig.finish([..."abbc"].map(run)), ["1,1", "2,2", "2,2", "3,3"]);
+});
+
+Deno.test("a partition that rejects a batch fails only the members that need it", async () => {
+  const rig = new Rig();
+  rig.intercept = (partition) => partition === 2 ? failure("no-leader", "none", "") : undefined;
+  const calls = ["1a", "2b", "1c", "1d"].map((key) => rig.start([add("0hot"), add(key)]));
+  assertEquals(await rig.finish(calls), ["1,1", "none", "2,1", "3,1"]);
+});
+
+Deno.test("a silent partition does not keep other transactions waiting at the coordinator", async () => {
+  const rig = new Rig();
+  rig.intercept = (partition, { kind }) =>
+    partition === 2 && kind === "settle" ? new Promise(() => {}) : undefined;
+  const calls = [
+    rig.start([add("0hot"), add("2lost")]),
+    rig.start([add("0hot"), add("1k")], { timeoutMs: 1000 }),
+    rig.start([add("0hot"), add("1k")], { timeoutMs: 100 }),
+  ];
+  assertEquals(await rig.finish(calls), ["unknown", "2,1", "none"]);
+});
+
+Deno.test("a lost vote leaves the batch to recovery, and its members' outcomes unknown", async () => {
+  const rig = new Rig();
+  rig.intercept = (partition, { members }, apply) =>
+    partition === 1 && members ? (apply(), LOST) : undefined;
+  const run = (options?) => rig.start([add("0hot"), add("1hot")], options);
+  const calls = [run(), run(), run({ idempotency: bareKey("r") })];
+  await rig.scheduler.runFor(100);
+  await rig.recover();
+  assertEquals(await rig.finish(calls), ["1,1", "unknown", "3,3"]);
+  assertEquals([rig.value("0hot"), rig.value("1hot")], ["3", "3"]);
+});
+
+Deno.test("a member whose deadline passes during the commit has an unknown outcome", async () => {
+  const rig = new Rig();
+  rig.intercept = (_, { members }, apply) =>
+    members && new Promise((resolve) => rig.clock.setTimer(200, () => resolve(apply())));
+  const run = (timeoutMs) => rig.start([add("0hot"), add("1hot")], { timeoutMs });
+  assertEquals(await rig.finish([3000, 100, 3000].map(run)), ["1,1", "unknown", "3,3"]);
+});
+
+Deno.test("a batch that one partition has committed survives the loss of another", async () => {
+  const rig = new Rig();
+  rig.drivers[0].put("0from", "100");
+  rig.intercept = (partition, { kind, attempt }) =>
+    kind === "settle" && attempt.number > 1 && partition > 0 ? LOST : undefined;
+  const calls = ["1to", "1to", "1to", "2to"].map((to) =>
+    rig.start([add("0from", -10), add(to, 10)])
+  );
+  await rig.finish(calls);
+  for (const driver of rig.drivers.slice(0, 2)) driver.apply({ kind: "abandon", partition: 2 });
+  rig.intercept = (partition) => partition === 2 ? LOST : undefined;
+  await rig.recover();
+  assertEquals([rig.value("0from"), rig.value("1to")], ["60", "30"]);
+  assertEquals(rig.drivers[1].store.transactions.locks.size, 0);
+});
+
+Deno.test("a leader that has not learned the feature level gets prepares without tickets", async () => {
+  const rig = new Rig();
+  rig.intercept = (partition, { ticket }) =>
+    partition === 1 && ticket !== undefined ? featureLevelError(22, 21) : undefined;
+  await rig.finish([1, 2, 3].map(() => rig.start([add("0hot"), add("1hot")])));
+  assertEquals([rig.value("0hot"), rig.value("1hot")], ["3", "3"]);
+});
+
+Deno.test("a rejected prepare is retried with the ticket that the leader reported", async () => {
+  const rig = new Rig();
+  rig.intercept = (_, { ticket }) => ticket < 1e9 ? { ...busy(["0k"]), ticket: 1e9 } : undefined;
+  assertEquals(await rig.finish([rig.start([add("0k"), add("1k")])]), ["1,1"]);
+  assertEquals(rig.prepares.length, 2);
+});
+
+Deno.test("no transaction overtakes a waiting one with which it conflicts", async () => {
+  const turns = [];
+  const combiner = new TxnCombiner(
+    { monotonicMs: () => 0 },
+    (batch) =>
+      new Promise((end) => turns.push({ names: batch.map(({ name }) => name).join(), batch, end })),
+  );
+  const submit = (name) => {
+    const accesses = [...name].map((start) => ({ start, isRange: false, writes: true }));
+    return combiner.add({ name, accesses, sizeBytes: 1, isDone: false });
+  };
+  const end = async (turn, deferred = []) => (turns[turn].end(deferred), await 0, await 0);
+  assertEquals(["a", "ab", "b", "c"].map(submit), ["started", "queued", "queued", "started"]);
+  await end(0);
+  submit("ba");
+  await end(2, [turns[2].batch[1]]);
+  assertEquals(turns.map(({ names }) => names), ["a", "c", "ab,b", "b,ba"]);
+  assert(combiner.add({ accesses: [], sizeBytes: 1e9 }) === "refused");
+});

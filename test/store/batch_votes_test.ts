@@ -1,0 +1,174 @@
+// Tests of how a participant votes on a batch of transactions, and commits it.
+
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import fc from "fast-check";
+import { utf8Bytes } from "../../src/base/bytes.ts";
+import { CodecError } from "../../src/base/codec.ts";
+import { Level, readEntryLevel } from "../../src/base/levels.ts";
+import { decodeEnvelope, encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
+import { joinMembers, splitMembers } from "../../src/store/txn/batch.ts";
+import { bareKey, Driver, inSession, put, testSeed } from "./support.ts";
+
+const newDriver = () => new Driver(Level.BatchedTransactions);
+const attempt = (number) => ({ node: "n", boot: 1, number });
+const add = (key, amount) => ({
+  kind: "increment",
+  key,
+  amount: BigInt(amount),
+  min: 0n,
+  contentType: "text/plain",
+});
+const append = (key) => ({ kind: "append", key, bytes: utf8Bytes("x"), contentType: "text/plain" });
+const exists = (key, exists = true) => ({ target: "exists", key, exists });
+const member = (then, compares = [], idempotency?) => ({
+  idempotency,
+  txn: { kind: "txn", compares, then, else: [], limits: txnLimits() },
+});
+
+function batch(number, members, workSizeBytes = 1e6, answerSizeBytes = 1e6) {
+  const allowance = { workSizeBytes, answerSizeBytes };
+  const head = { kind: "prepare", attempt: attempt(number), participants: [1, 2], allowance };
+  return { ...head, ticket: number, ...joinMembers(members, txnLimits()) };
+}
+
+/** Returns `prepared`, `busy`, or the verdicts. */
+function vote(driver, ...args) {
+  const { result } = driver.apply(batch(...args));
+  return result.verdicts ?? result.kind;
+}
+
+const commit = (driver, number) =>
+  driver.apply({ kind: "settle", attempt: attempt(number), commits: true });
+
+Deno.test("a batch survives encoding, and one whose members do not add up is rejected", () => {
+  const owned = { ...inSession(1, 2), owner: "12345678" };
+  const command = batch(7, [member([add("a", 1)], [exists("b")], owned), member([put("c")])]);
+  const entry = encodeEnvelope({ timeMs: 0, command });
+  assertEquals(readEntryLevel(entry), Level.BatchedTransactions);
+  const decoded = decodeEnvelope(entry).command;
+  assertEquals([decoded.ticket, decoded.members], [7, command.members]);
+  assertEquals(splitMembers(decoded).map(({ txn }) => txn.then[0].key), ["a", "c"]);
+  for (const wrong of [{ members: command.members.slice(1) }, { ticket: undefined }]) {
+    assertThrows(
+      () => encodeEnvelope({ timeMs: 0, command: { ...command, ...wrong } }),
+      CodecError,
+    );
+  }
+});
+
+Deno.test("one entry commits all members, each at its own revision", () => {
+  const driver = newDriver();
+  const members = [1, 2, 3].map((n) => member([add("k", n)], [], bareKey(`r${n}`)));
+  assertEquals(vote(driver, 1, members), "prepared");
+  driver.reload();
+  assertEquals(driver.put("k").result.kind, "busy");
+  const { result, appliedIndex } = commit(driver, 1);
+  const expected = [["1", 3], ["3", 4], ["6", 5]];
+  assertEquals(result.results.map(({ value, revision }) => [value, revision]), expected);
+  assertEquals([appliedIndex, driver.store.transactions.locks.size], [5, 0]);
+  const events = driver.store.eventsAfter({ revision: 2, subIndex: 0 }, 10);
+  assertEquals(events.map(({ revision, subIndex }) => [revision, subIndex]), [[3, 0], [4, 0], [
+    5,
+    0,
+  ]]);
+  driver.reload();
+  assertEquals(driver.put("other").result.revision, 6);
+  const replay = driver.apply(members[1].txn, 0, members[1].idempotency);
+  assertEquals([replay.replayed, replay.appliedIndex], [true, 4]);
+  assertEquals(replay.result.results, [result.results[1]]);
+});
+
+Deno.test("a batch with an objection locks nothing", () => {
+  const driver = newDriver();
+  const members = [member([add("a", 1)]), member([add("b", -1)])];
+  assertEquals(vote(driver, 1, members), ["accepted", "alone"]);
+  assertEquals(driver.store.transactions.locks.size, 0);
+  assertEquals(driver.apply({ kind: "ask", attempt: attempt(1) }).result.kind, "never");
+});
+
+Deno.test("a member that fails only behind an earlier member is deferred", () => {
+  const driver = newDriver();
+  driver.put("stock", "1");
+  const buy = (name) => member([add("stock", -1)], [], bareKey(name));
+  assertEquals(vote(driver, 1, [buy("a"), buy("b")]), ["accepted", "deferred"]);
+  assertEquals(vote(driver, 2, [buy("b"), member([add("other", 1)])]), "prepared");
+});
+
+Deno.test("a member that compares an earlier member's write is deferred", () => {
+  const create = member([put("k")], [exists("k", false)]);
+  assertEquals(vote(newDriver(), 1, [create, create]), ["accepted", "deferred"]);
+});
+
+Deno.test("a false comparison is final, so a delayed attempt cannot commit", () => {
+  const driver = newDriver();
+  const guarded = member([put("x")], [exists("open")], bareKey("r"));
+  assertEquals(vote(driver, 1, [member([put("open")]), guarded]), ["accepted", "false"]);
+  driver.put("open");
+  assertEquals(driver.apply(guarded.txn, 0, guarded.idempotency).result.succeeded, false);
+});
+
+Deno.test("a request is accepted at most once, within a batch and across batches", () => {
+  const driver = newDriver();
+  const write = member([add("k", 1)], [], bareKey("write"));
+  assertEquals(vote(driver, 1, [write, write]), ["accepted", "deferred"]);
+  const read = member([], [exists("absent", false)], bareKey("read"));
+  assertEquals(vote(driver, 2, [write, read]), "prepared");
+  // The lock on the compared key is shared, so only the identity excludes the retry.
+  assertEquals(vote(driver, 3, [read]), ["alone"]);
+  commit(driver, 2);
+  assertEquals(vote(driver, 4, [write]), ["alone"]);
+});
+
+Deno.test("all members share one allowance, and failed trials count against it", () => {
+  const driver = newDriver();
+  driver.put("big", "x".repeat(10_000));
+  const failing = member([append("big"), add("stock", -1)]);
+  const verdicts = vote(driver, 1, Array(20).fill(failing), 50_000);
+  assertEquals([verdicts[0], verdicts.at(-1)], ["alone", "deferred"]);
+  assert(verdicts.filter((one) => one === "alone").length <= 5, `${verdicts}`);
+  assertEquals(vote(driver, 2, [member([append("big")])], 100), ["alone"]);
+  const read = member([{ kind: "get", key: "big" }]);
+  assertEquals(vote(driver, 3, [read, read], 1e6, 15_000), ["accepted", "deferred"]);
+});
+
+Deno.test("members with leased keys or ranges run alone", () => {
+  const driver = newDriver();
+  const leased = { ...put("leased"), expiry: { kind: "lease", lease: 0 } };
+  driver.apply(member([{ kind: "grant", key: "leased", ttlMs: 100 }, leased]).txn);
+  const range = member([], [{ target: "range", key: "r", end: "s" }]);
+  assertEquals(vote(driver, 1, [member([put("leased")]), range]), ["alone", "alone"]);
+});
+
+Deno.test("a committed batch has the effect of its members in sequence", () => {
+  const key = fc.constantFrom("a", "b", "c");
+  const operation = fc.oneof(
+    fc.tuple(key, fc.integer({ min: -2, max: 3 })).map(([key, by]) => add(key, by)),
+    fc.tuple(key, fc.option(fc.constant(5), { nil: undefined }))
+      .map(([key, ttlMs]) => put(key, "1", { ttlMs })),
+    key.map(append),
+    key.map((key) => ({ kind: "get", key })),
+    key.map((key) => ({ kind: "delete", key })),
+  );
+  const anyMember = fc.tuple(
+    fc.array(operation, { minLength: 1, maxLength: 3 }),
+    fc.array(fc.tuple(key, fc.boolean()).map(([key, is]) => exists(key, is)), { maxLength: 1 }),
+    fc.constantFrom("undo", "continue"),
+  ).map(([then, compares, onFailure]) => ({ txn: { ...member(then, compares).txn, onFailure } }));
+  const property = fc.property(fc.array(anyMember, { minLength: 1, maxLength: 8 }), (members) => {
+    const [batched, serial] = [newDriver(), newDriver()];
+    for (const driver of [batched, serial]) driver.put("a", "2", { ttlMs: 5 });
+    let number = 0;
+    for (let verdicts; (verdicts = vote(batched, ++number, members)) !== "prepared";) {
+      members = members.filter((_, i) => verdicts[i] === "accepted");
+      if (members.length === 0) return;
+    }
+    serial.index = batched.index;
+    const results = members.flatMap(({ txn }) => serial.apply(txn).result.results);
+    for (const driver of [batched, serial]) driver.timeMs = 10;
+    const plain = (value) => JSON.parse(JSON.stringify(value));
+    assertEquals(plain(commit(batched, number).result.results), plain(results));
+    serial.advance(10);
+    for (const key of "abc") assertEquals(batched.store.get(key), serial.store.get(key));
+  });
+  fc.assert(property, { seed: testSeed(), numRuns: 200 });
+});

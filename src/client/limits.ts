@@ -65,3 +65,5 @@ export const TRANSACT_GUARDS_MAX = 32;
 export const TRANSACT_RANGES_MAX = 32;
 /** Maximum number of operations in one request of a transaction, and thus of its writes. */
 export const TRANSACT_OPERATIONS_MAX = 1000;
+/** Maximum number of comparisons, or of operations, that nodes of earlier releases accept. */
+export const TRANSACT_ITEMS_MAX_RELEASED = 128;

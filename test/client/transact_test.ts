@@ -132,6 +132,8 @@ Deno.test("an older node's rejection of a list is reported as a missing feature 
   const error = await assertRejects(() => kv.transact((tx) => tx.list("p/")), PontoonError);
   assertEquals([error.code, error.outcome], ["feature-level", "none"]);
   assertStringIncludes(error.message, "Cannot list keys in a transaction");
+  const readMany = (tx) => Promise.all(Array.from({ length: 129 }, (_, i) => tx.get(`k${i}`)));
+  await assertRejects(() => kv.transact(readMany), PontoonError, "more than 128 keys");
   assertEquals(await failureOf(kv.transact((tx) => tx.get("k"))), ["invalid-body", "none"]);
 });
 

@@ -4,17 +4,17 @@
 import { Level } from "../../base/levels.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
 import { PontoonError } from "../error.ts";
-import { TRANSACT_OPERATIONS_MAX } from "../limits.ts";
+import { TRANSACT_ITEMS_MAX_RELEASED } from "../limits.ts";
 import { runTxn } from "../run_txn.ts";
 import type { TxnDocument, TxnResult } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
 
 /** Describes the part of a request that earlier releases do not accept, if there is one. */
-function findNewFeature({ if: compares = [] }: TxnDocument): string | undefined {
+function findNewFeature({ if: compares = [], then = [] }: TxnDocument): string | undefined {
   if (compares.some((compare) => "others" in compare)) return "list keys";
   if (compares.some((compare) => "lease" in compare)) return "use a lease as a guard";
-  if (compares.length <= TRANSACT_OPERATIONS_MAX) return undefined;
-  return `read more than ${TRANSACT_OPERATIONS_MAX} keys`;
+  if (Math.max(compares.length, then.length) <= TRANSACT_ITEMS_MAX_RELEASED) return undefined;
+  return `read or write more than ${TRANSACT_ITEMS_MAX_RELEASED} keys`;
 }
 
 export async function sendTxn(

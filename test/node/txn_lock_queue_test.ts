@@ -124,6 +124,20 @@ for (const ticket of [1000, undefined]) {
   });
 }
 
+Deno.test("neither a backlog of prepares nor a lagging clock delays a waiting write", async () => {
+  const { prepare, write, commit, run } = rig();
+  prepare("x1", 1000, "x");
+  prepare("y1", 1001, "y");
+  prepare("x2", 1002, "x");
+  prepare("y2", 1003, "y");
+  prepare("unrelated", 2000, "u");
+  await run();
+  write("write", "xyz");
+  prepare("lagging", 5, "z");
+  assertEquals(await commit("x1"), ["lagging busy"]);
+  assertEquals(await commit("y1"), ["write", "x2", "y2"]);
+});
+
 Deno.test("waiters are bounded in time and number, and prepares cannot crowd out writes", async () => {
   const { prepare, write, run } = rig();
   prepare("holder", 1, "x");

@@ -135,6 +135,13 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
       "      this.#wakePrepares();\n      for (const waiter of [...this.#plain.all]) this.#wakePlain(waiter);",
   },
   {
+    ...QUEUE,
+    name: "lagging-ticket-overtakes-a-write",
+    breaks: "transactions do not starve reads and writes",
+    target: "plain.ticket > prepare.ticket! &&",
+    replacement: "plain.ticket < 0 &&",
+  },
+  {
     ...BATCHES,
     name: "ticket-kept-for-an-older-leader",
     breaks: "transactions commit while the feature level rises",

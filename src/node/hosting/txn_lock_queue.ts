@@ -72,7 +72,7 @@ class Waiters {
 
 export class TxnLockQueue {
   readonly #clock: Pick<Clock, "monotonicMs" | "setTimer">;
-  readonly #store: Pick<Store, "transactions">;
+  readonly #store: Pick<Store, "transactions" | "timeMs">;
   readonly #tickets: TicketClock;
   readonly #prepares = new Waiters();
   readonly #plain = new Waiters();
@@ -81,7 +81,10 @@ export class TxnLockQueue {
   readonly #proposedClaims = new Claims();
   #isWakeDue = false;
 
-  constructor(clock: Pick<Clock, "monotonicMs" | "setTimer">, store: Pick<Store, "transactions">) {
+  constructor(
+    clock: Pick<Clock, "monotonicMs" | "setTimer">,
+    store: Pick<Store, "transactions" | "timeMs">,
+  ) {
     this.#clock = clock;
     this.#store = store;
     this.#tickets = new TicketClock(clock);
@@ -112,13 +115,7 @@ export class TxnLockQueue {
     const conflict = this.#attemptPrepare(request, this.#prepares.claims, this.#plain.claims);
     if (conflict === undefined) return;
     const waiter = { request, prepare, ticket, accesses, conflict };
-    const claims = new Claims(accesses);
-    // A holder without a ticket follows wait-die, and may itself be waiting for this transaction.
-    const mustYield = this.#holders().some((holder) =>
-      (holder.ticket === undefined || compareTickets(holder, prepare) > 0) &&
-      touchedBy(holder.txn).some((access) => claims.blocks(access))
-    );
-    if (mustYield) return this.#reject(waiter);
+    if (this.#mustYield(prepare, accesses)) return this.#reject(waiter);
     this.#add(waiter, PREPARE_WAIT_MS_MAX);
     // The conflict may be with a waiter that this prepare precedes.
     this.wakeSoon();
@@ -131,23 +128,45 @@ export class TxnLockQueue {
     return taken.length > 0 ? busy(taken.map(({ start }) => start)) : request.attempt();
   }
 
-  *#holders(): Generator<PrepareCommand, void> {
-    yield* this.#proposed;
-    for (const { envelope } of this.#store.transactions.prepared()) yield envelope.command;
+  /** Returns whether a later holder, or a read or write that waits for one, uses the same keys. */
+  #mustYield(prepare: PrepareCommand, accesses: readonly Touched[]): boolean {
+    const claims = new Claims(accesses);
+    // A holder without a ticket follows wait-die, and may itself be waiting for this transaction.
+    const isLater = (holder: PrepareCommand) =>
+      holder.ticket === undefined || compareTickets(holder, prepare) > 0;
+    // Otherwise a coordinator whose clock lags could overtake a reservation indefinitely.
+    const overtakes = (plain: Waiter) =>
+      plain.ticket > prepare.ticket! && claims.blocksAny(plain.accesses);
+    return this.#findHolders(claims).some(isLater) || this.#plain.all.values().some(overtakes);
+  }
+
+  /**
+   * Returns the conflicting holders that may still wait in another partition's queue. It observes
+   * their tickets, which a new leader has not seen yet.
+   */
+  #findHolders(claims: Claims): PrepareCommand[] {
+    const recent = [...this.#proposed];
+    const sinceMs = this.#store.timeMs - 2 * PREPARE_WAIT_MS_MAX;
+    for (const { envelope } of this.#store.transactions.prepared()) {
+      if (envelope.timeMs >= sinceMs) recent.push(envelope.command);
+    }
+    const holders = recent.filter(({ txn }) => touchedBy(txn).some((one) => claims.blocks(one)));
+    for (const { ticket = 0 } of holders) this.#tickets.observe(ticket);
+    return holders;
   }
 
   /** Queues a read or write that has met `conflict`. */
   waitForLocks(conflict: Failure, request: LockRequest): void {
+    if (this.#plain.isFull) return request.reject(conflict);
     const accesses = [...request.accesses, ...findUnclaimed(request.accesses, conflict)];
-    const waiter = { request, prepare: undefined, ticket: this.#lastTicket(), accesses, conflict };
-    this.#add(waiter, PLAIN_WAIT_MS_MAX);
+    const ticket = this.#findPosition(accesses);
+    this.#add({ request, prepare: undefined, ticket, accesses, conflict }, PLAIN_WAIT_MS_MAX);
   }
 
-  /** Returns a position behind every prepare that holds locks or waits here. */
-  #lastTicket(): number {
-    // A new leader has not seen the tickets of the prepares that it inherited.
-    for (const { ticket = 0 } of this.#holders()) this.#tickets.observe(ticket);
-    return this.#tickets.read() + 0.5;
+  /** Returns the position directly behind the holders of the keys, ahead of later prepares. */
+  #findPosition(accesses: readonly Touched[]): number {
+    const holders = this.#findHolders(new Claims(accesses));
+    return holders.reduce((last, { ticket = 0 }) => Math.max(last, ticket), 0) + 0.5;
   }
 
   #waitersOf({ prepare }: Waiter): Waiters {
@@ -179,7 +198,7 @@ export class TxnLockQueue {
   }
 
   #reject({ request, prepare, conflict }: Waiter): void {
-    request.reject(prepare ? { ...conflict, ticket: Math.ceil(this.#lastTicket()) } : conflict);
+    request.reject(prepare ? { ...conflict, ticket: this.#tickets.read() + 1 } : conflict);
   }
 
   /**
@@ -204,7 +223,7 @@ export class TxnLockQueue {
     const added = findUnclaimed(waiter.accesses, conflict);
     if (added.length === 0) return;
     // The holder of a newly found key may have a later ticket, and must not wait for this waiter.
-    waiter.ticket = this.#lastTicket();
+    waiter.ticket = Math.max(waiter.ticket, this.#findPosition(added));
     waiter.accesses = [...waiter.accesses, ...added];
     this.#plain.claims.add(added);
   }

@@ -129,6 +129,14 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
   );
   await post(node, "/txn", { then: spread });
   await vetoSpread(node, tag, spread);
+  // Conflicting cross-partition transactions are batched.
+  const counted = spread.map(({ key }) => ({ op: "increment", key }));
+  await Promise.all(
+    Array.from(
+      { length: 20 },
+      (_, i) => post(node, "/txn", { then: counted }, { "idempotency-key": `${tag}-batched-${i}` }),
+    ),
+  );
   await fillLong(node, tag);
   const cleared = await fetch(`http://${node.http}/keys?prefix=${tag}-old`, {
     method: "DELETE",

@@ -20,6 +20,7 @@ export const STYLES = {
     "stale",
     "sdk-read",
     "sdk-write",
+    "transact",
   ],
   http: ["http-key", "http-txn", "http-batch", "deno-kv"],
   httpVariants: ["http-read", "http-write", "http-malformed"],
@@ -28,7 +29,18 @@ export type Style = typeof STYLES[keyof typeof STYLES][number];
 export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
 
 /** Programs that run next to the groups and have their own checks. */
-export const SCENARIOS = ["lock", "election", "lease", "queue", "rate-limit", "log"] as const;
+export const SCENARIOS = [
+  "lock",
+  "election",
+  "lease",
+  "queue",
+  "rate-limit",
+  "log",
+  "quota",
+  "bank",
+  "orders",
+  "fencing",
+] as const;
 export type ScenarioName = typeof SCENARIOS[number];
 
 /** Checks of one client on keys of its own, in `rounds/`. */
@@ -40,6 +52,7 @@ export const ROUNDS = [
   "coordination",
   "status",
   "access",
+  "transact",
 ] as const;
 export type RoundName = typeof ROUNDS[number];
 
@@ -84,7 +97,7 @@ export const ALL_FAMILIES = Object.keys(FAMILIES) as Family[];
 
 export function drawApiOptions(random: SeededRandom): ApiOptions {
   const share = random.pick([0.25, 0.5]);
-  const atomic = random.pick<Style>(["multi", "watch", "eval", "txn"]);
+  const atomic = random.pick<Style>(["multi", "watch", "eval", "txn", "transact"]);
   return {
     groups: 2 + random.int(2),
     clients: 2 + random.int(2),

@@ -1,49 +1,12 @@
 // Programs that use the SDK's coordination features, each with the checks of its guarantees.
 // Several clients run the steps of one scenario concurrently. A step may throw a `PontoonError`.
 
-import { type Kv, type Lease, PontoonError } from "../../../src/client/mod.ts";
+import type { Kv, Lease } from "../../../src/client/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
 import type { ScenarioName } from "./options.ts";
-
-export interface Scenario {
-  step(kv: Kv): Promise<void>;
-  /** Checks the final state, after all steps have ended. */
-  conclude(kv: Kv): Promise<void>;
-}
-
-/** TTL of locks and leases, short enough that faults make holders lose them. */
-export const LEASE_TTL_MS = 600;
-
-async function listValues<T>(kv: Kv, prefix: string): Promise<T[]> {
-  return (await Array.fromAsync(kv.list<T>({ prefix }))).map(({ value }) => value);
-}
-
-/** Tracks which of a series of numbered writes must have been applied, and which may have been. */
-class Ledger {
-  readonly outcomes: ("applied" | "none" | "unknown")[] = [];
-
-  async record(write: (number: number) => Promise<unknown>): Promise<void> {
-    const number = this.outcomes.push("unknown") - 1;
-    try {
-      await write(number);
-      this.outcomes[number] = "applied";
-    } catch (error) {
-      if (error instanceof PontoonError) this.outcomes[number] = error.outcome;
-      throw error;
-    }
-  }
-
-  check(found: readonly number[]): void {
-    this.outcomes.forEach((outcome, number) => {
-      const isFound = found.includes(number);
-      assert(
-        outcome !== (isFound ? "none" : "applied"),
-        `write ${number} (${outcome}): found is ${isFound}`,
-      );
-    });
-  }
-}
+import { LEASE_TTL_MS, Ledger, listValues, type Scenario } from "./scenario.ts";
+import { bank, fencing, orders, quota } from "./transact_scenarios.ts";
 
 /** Holders exclude each other, and guarded writes arrive in the order of their fencing tokens. */
 function mutex(env: Environment, kind: "lock" | "election"): Scenario {
@@ -181,4 +144,8 @@ export const SCENARIO_FACTORIES: Readonly<Record<ScenarioName, (env: Environment
   queue,
   "rate-limit": rateLimit,
   log,
+  quota,
+  bank,
+  orders,
+  fencing,
 };

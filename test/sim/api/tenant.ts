@@ -2,9 +2,11 @@
 // cursors that it edits at random. No response may contain a foreign key's name or value, and the
 // foreign keys must be unchanged at the end.
 
+import { assert } from "@std/assert";
+import { GuardError, type Kv, PontoonError, type Transaction } from "../../../src/client/mod.ts";
 import { decodeBase64Url, encodeBase64Url } from "../../../src/http/base64url.ts";
 import { connectSdk, type Environment } from "./environment.ts";
-import { HttpUser } from "./http_user.ts";
+import { HttpUser, JSON_BODY } from "./http_user.ts";
 import { RedisUser } from "./redis_user.ts";
 
 /** Token of `../tokens.ts` that may access the groups whose names start with `in-`. */
@@ -24,6 +26,7 @@ export class Tenant {
   readonly #env: Environment;
   readonly #http: HttpUser;
   readonly #redis: RedisUser;
+  #kv: Kv | undefined;
   #hasForeignKeys = false;
 
   constructor(env: Environment) {
@@ -45,6 +48,7 @@ export class Tenant {
     await this.#send(random.pick(["GET", "PUT", "DELETE"]), `/key/${key}`);
     await this.#send("GET", `/keys?${bounds}`);
     await this.#send("DELETE", `/keys?prefix=${random.pick(["", "in", "ex-", "out-"])}`);
+    await this.#transact(key);
     for (const query of ["/keys?prefix=in-own/&limit=1", "/keys?prefix=in-own/&limit=1&reverse"]) {
       const { cursor, watchCursor } = JSON.parse(await this.#send("GET", query));
       for (let i = 0; cursor && i < 4; i++) {
@@ -58,6 +62,38 @@ export class Tenant {
         );
       }
     }
+  }
+
+  /** Sends range comparisons and transactions that name foreign keys, and so must be rejected. */
+  async #transact(key: string): Promise<void> {
+    const { random } = this.#env;
+    // Every range here contains a foreign key, or is inverted and starts at one.
+    const [start, end] = random.pick([["in-", "out-"], ["ex-", "in-own"], [key, "in-own"], [
+      "in",
+      "in.",
+    ]]);
+    const body = JSON.stringify({ if: [{ start, end, others: false }], then: [] });
+    const response = await this.#http.send({
+      method: "POST",
+      path: "/txn",
+      headers: JSON_BODY,
+      body,
+    });
+    assert(response?.status !== 200, `the tenant compared [${start}, ${end})`);
+    if ((this.#kv ??= await connectSdk(this.#env, TENANT)) === undefined) return;
+    const step = random.pick<(tx: Transaction) => unknown>([
+      (tx) => tx.get(key),
+      (tx) => tx.list({ start, end: "~" }),
+      (tx) => tx.set(key, "x"),
+      (tx) => tx.guard({ guard: { key, exists: true } }),
+    ]);
+    const succeeds = await this.#kv.transact(async (tx) => {
+      tx.set("in-written", await tx.get(OWN_KEYS[0]) ?? "");
+      await step(tx);
+    }).then(() => true, (error) => {
+      if (!(error instanceof PontoonError) || error instanceof GuardError) throw error;
+    });
+    assert(!succeeds, `the tenant committed ${step}`);
   }
 
   async #createKeys(): Promise<void> {
@@ -96,6 +132,7 @@ export class Tenant {
 
   async conclude(): Promise<void> {
     this.#redis.close();
+    await this.#kv?.close();
     if (!this.#hasForeignKeys) return;
     await using kv = (await connectSdk(this.#env))!;
     for (const key of FOREIGN_KEYS) {

@@ -24,7 +24,7 @@ export class TxnGenerator {
       Array.from({ length: random.int(max + 1) }, make);
     const otherwise = () => this.#group.isTagged ? this.#operation() : undefined;
     return {
-      if: some(2, () => this.#compare()),
+      if: random.chance(0.15) ? this.#compareRange() : some(2, () => this.#compare()),
       then: [this.#operation(), ...some(3, () => this.#operation())],
       // Across partitions, `else` cannot write and reads later than the comparisons.
       else: some(2, otherwise).filter((operation) => operation !== undefined),
@@ -45,6 +45,20 @@ export class TxnGenerator {
         ? [{ key, op, value: group.recentValue() }, { key, op, json: random.int(4) }]
         : [],
     ]);
+  }
+
+  /** Returns a range comparison, and revision comparisons that name most keys of the group. */
+  #compareRange(): Compare[] {
+    const [group, random] = [this.#group, this.#random];
+    const start = random.pick([group.prefix, group.key()]);
+    const end = `${random.pick([group.prefix, start])}~`;
+    const named = group.allKeys.filter(() => random.chance(0.7)).map((key): Compare => {
+      // A key counts as named whatever the operator.
+      return random.chance(0.7)
+        ? { key, op: "!=", revision: Number.MAX_SAFE_INTEGER }
+        : { key, revision: group.pickRevisions(key).revision };
+    });
+    return [{ start, end, others: false }, ...named];
   }
 
   #operation(): TxnOperation {

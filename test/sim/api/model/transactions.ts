@@ -69,14 +69,20 @@ function satisfies<T>(actual: T, op: string, operand: T): boolean {
   return (actual === operand) === (op === "=");
 }
 
-function holds({ db, stamps }: Context, compare: Compare): boolean {
+function holds({ db, stamps }: Context, compare: Compare, all: readonly Compare[]): boolean {
   if ("prefix" in compare) {
     const exists = Object.keys(db.data).some((key) =>
       key.startsWith(compare.prefix) && db.has(key)
     );
     return exists === compare.exists;
   }
-  if ("others" in compare) throw new Error("Cannot model a range comparison");
+  if ("others" in compare) {
+    const { start, end } = compare as { start: string; end: string };
+    const isCompared = (key: string) => all.some((one) => "revision" in one && one.key === key);
+    return Object.keys(db.data).every((key) =>
+      key < start || key >= end || !db.has(key) || isCompared(key)
+    );
+  }
   if ("lease" in compare) throw new Error("Cannot model a lease comparison");
   const { key, op = "=" } = compare as { key: string; op?: string };
   if ("exists" in compare) return db.has(key) === compare.exists;
@@ -193,7 +199,7 @@ export const ABORTED = "!aborted";
 /** Executes a transaction. The reply is 1 if `then` ran or 0 otherwise, followed by the results. */
 export function executeTransaction(context: Context, document: TxnDocument): Expected {
   const { db } = context;
-  const succeeded = (document.if ?? []).every((compare) => holds(context, compare));
+  const succeeded = (document.if ?? []).every((compare, _, all) => holds(context, compare, all));
   const before = { ...db.data };
   const handlers: Record<string, (context: Context, operation: never) => Expected> = OPERATIONS;
   const results = ((succeeded ? document.then : document.else) ?? []).map((operation) =>

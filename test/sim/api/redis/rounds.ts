@@ -1,7 +1,7 @@
 // Plays the Redis rounds that a seed enables: a few under faults, and each on the healed cluster.
 
 import type { Environment } from "../environment.ts";
-import type { Scenario } from "../scenarios.ts";
+import type { Scenario } from "../scenario.ts";
 import {
   checkBatchedReads,
   checkBlocking,

@@ -2,13 +2,14 @@
 
 import type { Environment } from "../environment.ts";
 import type { RoundName } from "../options.ts";
-import type { Scenario } from "../scenarios.ts";
+import type { Scenario } from "../scenario.ts";
 import { checkAccess } from "./access.ts";
 import { checkCollection } from "./collections.ts";
 import { checkCoordination } from "./coordination.ts";
 import { checkDenoKv } from "./deno_kv.ts";
 import { inRounds } from "./round.ts";
 import { checkStatus } from "./status.ts";
+import { checkTransact } from "./transact.ts";
 import { checkValues } from "./values.ts";
 import { createWatchScenario } from "./watches.ts";
 
@@ -20,4 +21,5 @@ export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => S
   coordination: (env) => inRounds(env, "coordination", checkCoordination),
   status: (env) => inRounds(env, "status", checkStatus),
   access: (env) => inRounds(env, "access", checkAccess),
+  transact: (env) => inRounds(env, "transact", checkTransact),
 };

@@ -6,7 +6,7 @@ import { assert } from "@std/assert";
 import { type Kv, PontoonError } from "../../../../src/client/mod.ts";
 import type { Environment, NamedNode } from "../environment.ts";
 import { type HttpRequest, type HttpResponse, HttpUser, JSON_BODY } from "../http_user.ts";
-import type { Scenario } from "../scenarios.ts";
+import type { Scenario } from "../scenario.ts";
 
 /** Probability that a step of a scenario plays a round, which gives about five rounds in a run. */
 const ROUND_CHANCE = 0.06;

@@ -6,7 +6,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Kv } from "../../../../src/client/mod.ts";
 import type { KvWatch, WatchSelector } from "../../../../src/client/types.ts";
 import { connectSdk, type Environment, TIMEOUT_MS } from "../environment.ts";
-import type { Scenario } from "../scenarios.ts";
+import type { Scenario } from "../scenario.ts";
 import {
   CATCH_UP_MS_MAX,
   endRound,

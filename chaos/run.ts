@@ -275,6 +275,7 @@ class Run implements RunView {
       keys: options.keys,
       promisesApplied: this.#promisesApplied,
       hasIdempotency: repeats && system.features.has("idempotency"),
+      hasSdk: system.features.has("frontends"),
       leases: system.leases,
       tellsNew,
       negativeBalances: options.negativeBalances,

@@ -65,6 +65,7 @@ const CHECKED_PROPERTIES: Readonly<Record<string, string>> = {
   bank: "strictly serializable",
   txn: "strictly serializable",
   "list-append": "strictly serializable",
+  predicate: "strictly serializable",
   ttl: "correct",
   lock: "correct",
   counter: "correct",

@@ -1,10 +1,11 @@
 // The `bank` workload, as in Jepsen. Each bank is a key group. A transfer updates two balances in
 // one transaction, on condition that neither has changed since it was read. In addition to the
-// model check, every read must see the same total.
+// model check, every read must see the same total. On Pontoon, all calls go through `kv.transact`.
 
 import type { TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
+import { SdkClients } from "./sdk_calls.ts";
 import { type GroupTxn, isTagged, keyIn, kvTxnByGroup, txnCall } from "./txn_calls.ts";
 import type {
   Call,
@@ -31,19 +32,19 @@ function accounts(bank: string): readonly string[] {
   return Array.from({ length: ACCOUNTS }, (_, i) => keyIn(bank, `account${i}`));
 }
 
-function open(group: string, persists: boolean): Call {
+function open(group: string): GroupTxn {
   const keys = accounts(group);
-  return txnCall("open", {
+  return {
     f: "txn",
     group,
     if: keys.map((key) => ({ target: "exists", key, exists: false })),
     then: keys.map((key) => ({ kind: "put", key, value: BALANCE })),
-  }, persists);
+  };
 }
 
-function readAll(group: string, persists: boolean): Call {
+function readAll(group: string): GroupTxn {
   const then = accounts(group).map((key) => ({ kind: "get", key }) as const);
-  return txnCall("read", { f: "txn", group, then }, persists);
+  return { f: "txn", group, then };
 }
 
 /** Builds a transfer. If its condition fails, the response contains the two current balances. */
@@ -52,13 +53,13 @@ function transfer(
   from: readonly [key: string, balance: Balance],
   to: readonly [key: string, balance: Balance],
   amount: number,
-  persists: boolean,
-): Call {
-  return txnCall("transfer", {
+  comparesRevisions: boolean,
+): GroupTxn {
+  return {
     f: "txn",
     group,
     if: [from, to].map(([key, { amount, revision }]) =>
-      isTagged(group)
+      comparesRevisions
         ? { target: "revision", key, operator: "=", revision }
         : { target: "value", key, operator: "=", value: amount }
     ),
@@ -67,7 +68,7 @@ function transfer(
       { kind: "put", key: to[0], value: to[1].amount + amount },
     ],
     else: [from, to].map(([key]) => ({ kind: "get", key })),
-  }, persists);
+  };
 }
 
 class BankRun implements WorkloadRun {
@@ -77,13 +78,17 @@ class BankRun implements WorkloadRun {
   readonly #random: Random;
   readonly #persists: boolean;
   readonly #mayOverdraw: boolean;
+  readonly #sdk: SdkClients | undefined;
   /** Last observed balances, which may be stale. */
   readonly #balances = new Map<string, Balance>();
 
-  constructor({ keys, random, hasIdempotency, negativeBalances = false }: WorkloadSettings) {
+  constructor(
+    { keys, random, hasIdempotency, hasSdk, negativeBalances = false }: WorkloadSettings,
+  ) {
+    this.#sdk = hasSdk ? new SdkClients() : undefined;
     this.#mayOverdraw = negativeBalances;
     this.#banks = Array.from({ length: keys }, (_, i) => `bank${i}`);
-    this.before = this.#banks.map((bank) => open(bank, hasIdempotency));
+    this.before = this.#banks.map((bank) => this.#call("open", open(bank), hasIdempotency));
     this.#persists = hasIdempotency;
     this.#random = random;
   }
@@ -91,7 +96,7 @@ class BankRun implements WorkloadRun {
   next(): Call {
     const random = this.#random;
     const bank = pick(random, this.#banks);
-    if (random() < 0.3) return readAll(bank, false);
+    if (random() < 0.3) return this.#read(bank);
     const keys = accounts(bank);
     const one = draw(random, ACCOUNTS);
     const from = keys[one]!;
@@ -99,9 +104,20 @@ class BankRun implements WorkloadRun {
     const amount = 1 + draw(random, this.#mayOverdraw ? OVERDRAFT_TRANSFER_MAX : TRANSFER_MAX);
     const source = this.#balances.get(from);
     const target = this.#balances.get(to);
-    if (source === undefined || target === undefined) return readAll(bank, false);
-    if (source.amount < amount && !this.#mayOverdraw) return readAll(bank, false);
-    return transfer(bank, [from, source], [to, target], amount, this.#persists);
+    if (source === undefined || target === undefined) return this.#read(bank);
+    if (source.amount < amount && !this.#mayOverdraw) return this.#read(bank);
+    // An interactive transaction does not expose revisions.
+    const comparesRevisions = isTagged(bank) && this.#sdk === undefined;
+    const input = transfer(bank, [from, source], [to, target], amount, comparesRevisions);
+    return this.#call("transfer", input, this.#persists);
+  }
+
+  #call(kind: string, input: GroupTxn, persists: boolean): Call {
+    return this.#sdk?.txnCall(kind, input, persists) ?? txnCall(kind, input, persists);
+  }
+
+  #read(bank: string): Call {
+    return this.#call("read", readAll(bank), false);
   }
 
   saw(call: Call, outcome: Outcome): void {
@@ -125,11 +141,15 @@ class BankRun implements WorkloadRun {
   }
 
   look({ input }: Call): Call {
-    return readAll((input as unknown as GroupTxn).group, false);
+    return this.#read((input as unknown as GroupTxn).group);
   }
 
   after(): readonly Call[] {
-    return this.#banks.map((bank) => readAll(bank, true));
+    return this.#banks.map((bank) => this.#call("read", readAll(bank), this.#sdk === undefined));
+  }
+
+  async close(): Promise<void> {
+    await this.#sdk?.close();
   }
 
   flaws({ calls }: RecordedRun): readonly Violation[] {
@@ -158,5 +178,6 @@ export const bankWorkload: WorkloadDefinition = {
     "conditional transfers between accounts, within and across partitions; the total is conserved",
   needs: ["txn"],
   kinds: ["read", "transfer"],
+  partitions: 3,
   start: (settings) => new BankRun(settings),
 };

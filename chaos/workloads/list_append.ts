@@ -4,7 +4,7 @@
 //
 // The store has no append operation. A call reads its keys in one transaction and writes the longer
 // lists in a second, on condition that no key has changed. The call then takes effect atomically at
-// the second transaction.
+// the second transaction. On Pontoon, `kv.transact` does both.
 
 import type { Json, TxnOutput, TxnStepResult } from "../../checker/mod.ts";
 import { draw } from "../random.ts";
@@ -12,6 +12,7 @@ import type { Random } from "../types.ts";
 import { appliedPosition, undecided } from "./kv_calls.ts";
 import { cyclesIn, type ListStep, listTransactions } from "./list_append_checker.ts";
 import { Rotation } from "./key_rotation.ts";
+import { SdkClients } from "./sdk_calls.ts";
 import { isTagged, keyIn, txnOutput, txnRequest } from "./txn_calls.ts";
 import type {
   Call,
@@ -87,12 +88,24 @@ function transact(
   };
 }
 
-function readAll(group: string, readsMax?: number): Call {
-  const steps = Array.from(
-    { length: KEYS },
-    (_, i): ListStep => ["r", keyIn(group, `l${i}`), null],
-  );
-  return transact(group, steps, false, readsMax);
+/** Builds the call that equals `transact`, with one read or write of the SDK for each step. */
+function transactInSdk(
+  sdk: SdkClients,
+  group: string,
+  steps: readonly ListStep[],
+  persists: boolean,
+): Call {
+  const appends = steps.some(([f]) => f === "append");
+  const input = { f: "txn", group, value: steps };
+  return sdk.call(appends ? "append" : "read", input, persists && appends, async (tx) => {
+    const output: ListStep[] = [];
+    for (const [f, key, element] of steps) {
+      const list = await tx.get<number[]>(key) ?? [];
+      if (f === "append") tx.set(key, [...list, element]);
+      output.push([f, key, f === "r" ? list : element]);
+    }
+    return output;
+  });
 }
 
 class ListAppendRun implements WorkloadRun {
@@ -100,9 +113,11 @@ class ListAppendRun implements WorkloadRun {
   readonly #groups: Rotation;
   readonly #random: Random;
   readonly #persists: boolean;
+  readonly #sdk: SdkClients | undefined;
   #lastElement = 0;
 
-  constructor({ keys, random, hasIdempotency }: WorkloadSettings) {
+  constructor({ keys, random, hasIdempotency, hasSdk }: WorkloadSettings) {
+    this.#sdk = hasSdk ? new SdkClients() : undefined;
     this.#persists = hasIdempotency;
     this.#random = random;
     this.#groups = new Rotation(keys, APPENDS_MAX, random);
@@ -117,15 +132,33 @@ class ListAppendRun implements WorkloadRun {
       place.uses++;
       return ["append", key, ++this.#lastElement];
     });
-    return transact(group, steps, this.#persists && this.#random() < 0.5);
+    return this.#call(group, steps, this.#persists && this.#random() < 0.5);
+  }
+
+  #call(group: string, steps: readonly ListStep[], persists: boolean, readsMax?: number): Call {
+    return this.#sdk === undefined
+      ? transact(group, steps, persists, readsMax)
+      : transactInSdk(this.#sdk, group, steps, persists);
+  }
+
+  #readAll(group: string, readsMax?: number): Call {
+    const steps = Array.from(
+      { length: KEYS },
+      (_, i): ListStep => ["r", keyIn(group, `l${i}`), null],
+    );
+    return this.#call(group, steps, false, readsMax);
+  }
+
+  async close(): Promise<void> {
+    await this.#sdk?.close();
   }
 
   look({ input }: Call): Call {
-    return readAll((input as { readonly group: string }).group);
+    return this.#readAll((input as { readonly group: string }).group);
   }
 
   after(): readonly Call[] {
-    return Array.from({ length: this.#groups.begun }, (_, i) => readAll(`${GROUP}${i}`, 50));
+    return Array.from({ length: this.#groups.begun }, (_, i) => this.#readAll(`${GROUP}${i}`, 50));
   }
 
   flaws({ calls }: RecordedRun): readonly Violation[] {
@@ -139,5 +172,6 @@ export const listAppendWorkload: WorkloadDefinition = {
     "transactions that read and append to lists, within and across partitions, checked for cycles",
   needs: ["txn"],
   kinds: ["read", "append"],
+  partitions: 3,
   start: (settings) => new ListAppendRun(settings),
 };

@@ -10,6 +10,7 @@ import { durabilityWorkload } from "./durability.ts";
 import { listAppendWorkload } from "./list_append.ts";
 import { casRegister, kvWorkload, register } from "./registers.ts";
 import { lockWorkload } from "./lock.ts";
+import { predicateWorkload } from "./predicate.ts";
 import { queueWorkload } from "./queue.ts";
 import { scanWorkload } from "./scan.ts";
 import { setWorkload } from "./set.ts";
@@ -28,6 +29,7 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
   bankWorkload,
   txnWorkload,
   listAppendWorkload,
+  predicateWorkload,
   ttlWorkload,
   lockWorkload,
   counterWorkload,

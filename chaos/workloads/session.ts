@@ -80,6 +80,15 @@ export class Session {
     return this.#attempts;
   }
 
+  get isStopped(): boolean {
+    return this.#options.stopped();
+  }
+
+  /** Counts an attempt and returns its node. */
+  nextNode(): SystemNode {
+    return this.#options.pick(this.#attempts++);
+  }
+
   /** Sends one Maelstrom message and waits for its response or a timeout. */
   async message(
     body: Readonly<Record<string, Json>>,
@@ -96,8 +105,8 @@ export class Session {
 
   /** Sends a request once. */
   async attempt(request: Request): Promise<RequestResult> {
-    const { pick, serverTimeoutMs, clientTimeoutMs } = this.#options;
-    const node = pick(this.#attempts++);
+    const { serverTimeoutMs, clientTimeoutMs } = this.#options;
+    const node = this.nextNode();
     const undecided = request.reads ? "refused" : "unknown";
     let response: Response;
     let body: Record<string, Json> | undefined;

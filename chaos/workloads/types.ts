@@ -62,6 +62,8 @@ export interface WorkloadSettings {
   readonly promisesApplied: boolean;
   /** True if writes can be retried under an idempotency key. */
   readonly hasIdempotency: boolean;
+  /** True if the system is Pontoon, so that its SDK can run transactions. Default: false. */
+  readonly hasSdk?: boolean;
   /** True if a write's status shows whether the key is new. Default: true. */
   readonly tellsNew?: boolean;
   readonly leases?: TtlBehaviour | undefined;

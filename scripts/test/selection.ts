@@ -30,6 +30,7 @@ export const LONG_PATHS: readonly string[] = [
   // These start many processes, or depend on their timing.
   "test/e2e",
   "test/chaos/api_workload_test.ts",
+  "test/chaos/transact_workloads_test.ts",
   "test/chaos/campaign_test.ts",
   "test/chaos/external_systems_test.ts",
   "test/chaos/maelstrom_test.ts",

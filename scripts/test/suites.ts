@@ -44,6 +44,7 @@ const PROCESSES = { gate: false, alone: true, shares: false, timeoutMs: 240_000 
 export const SUITES: readonly Suite[] = [
   { path: "test/chaos/campaign_test.ts", ...PROCESSES },
   { path: "test/chaos/api_workload_test.ts", ...PROCESSES },
+  { path: "test/chaos/transact_workloads_test.ts", ...PROCESSES },
   { path: "test/chaos/nats_test.ts", ...PROCESSES },
   { path: "test/chaos/nemeses_test.ts", ...PROCESSES },
   { path: "test/scripts/cluster_signals_test.ts", ...PROCESSES },

@@ -41,8 +41,8 @@ Deno.test("a series runs every supported workload and lists the others", async (
     const { valid, runs, output } = await series(() => ({}), ...flags);
     assertEquals(valid, true);
     const missing = WORKLOADS.filter(({ name }) => !runs.some(({ workload }) => workload === name));
-    assertEquals(missing.map(({ name }) => name), ["queue", "api"]);
-    assertStringIncludes(output, "unsupported: queue (needs queues)");
+    assertEquals(missing.map(({ name }) => name), ["predicate", "queue", "api"]);
+    assertStringIncludes(output, "unsupported: predicate (needs frontends), queue (needs queues)");
   }
 });
 

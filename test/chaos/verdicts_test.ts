@@ -329,6 +329,21 @@ Deno.test("the checker finds the same counterexample in a worker, and worker err
   assertStringIncludes(failed.problem ?? "", "the checker's worker failed");
 });
 
+Deno.test("predicate: two purchases of the last ticket are a violation", async () => {
+  const check = (found: number[], final: number[]) => {
+    const calls = callsOf([
+      ["buy", { f: "buy", group: "shop0", value: 1 }, ok([])],
+      ["buy", { f: "buy", group: "shop0", value: 2 }, ok([1])],
+      ["buy", { f: "buy", group: "shop0", value: 3 }, ok(found)],
+      ["read", { f: "read", group: "shop0" }, ok(final)],
+    ]);
+    return checkRun(runOf("predicate"), { calls, faults: [], elections: [] }, false);
+  };
+  const [legal, illegal] = [await check([1, 2], [1, 2]), await check([1], [1, 2, 3])];
+  assertEquals([legal.verdict?.verdict, legal.flaws], ["linearizable", []]);
+  assertEquals([illegal.verdict?.verdict, illegal.flaws[0]?.anomaly], ["illegal", "phantom"]);
+});
+
 Deno.test("list-append: a read that misses a completed append is a violation", async () => {
   const append = [["append", "{list0}l0", 1]];
   const read = [["r", "{list0}l0", null]];

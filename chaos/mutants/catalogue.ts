@@ -14,6 +14,7 @@ import { COLLECTION_MUTANTS } from "./catalogue/collections.ts";
 import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
 import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
+import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
@@ -43,5 +44,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACT_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,
+  ...REDIS_CONTENTION_MUTANTS,
   ...MAINTENANCE_MUTANTS,
 ];

@@ -90,6 +90,8 @@ export class Client {
    * Callback that unblocks the current command with a reply; undefined unless a command is blocked.
    */
   endWait: ((reply: Reply) => void) | undefined;
+  /** Whether this client represents a forwarded command that its own node can execute instead. */
+  isOffloaded = false;
   lastCommand = "";
   lastUsedMs: number;
 

@@ -111,6 +111,33 @@ export const REDIS_QUEUED_SIZE_BYTES_MAX = TXN_SIZE_BYTES_MAX;
  */
 export const REDIS_CONFLICTS_MAX = 100;
 /**
+ * Number of consecutive conflicts after which a follower offloads a partition's Redis commands to
+ * the leader. The first conflict often shows only that the local replica was behind.
+ */
+export const REDIS_OFFLOAD_CONFLICTS_MIN = 2;
+/**
+ * Time after a conflict for which Redis commands are offloaded or share a lane. They then run in
+ * their own queue again, which costs a few aborted commits if the contention persists.
+ */
+export const REDIS_CONTENDED_MS = 1_000;
+/**
+ * Maximum number of keys that a node assigns to shared lanes. Beyond it, the oldest assignments
+ * end.
+ */
+export const REDIS_CONTENDED_KEYS_MAX = 4_096;
+/**
+ * Maximum number of commands that a shared lane commits together, within
+ * `REDIS_BATCH_SIZE_BYTES_MAX`. Further commands go into the next transaction.
+ */
+export const REDIS_LANE_BATCH_COMMANDS_MAX = 128;
+/**
+ * Maximum time for one attempt of a shared lane to read and commit, which normally takes about five
+ * round trips. Beyond it, the lane closes and its waiting commands return to their connections.
+ */
+export const REDIS_LANE_STALL_MS = 400;
+/** Maximum number of lanes that may return one command. It then stays in its connection's queue. */
+export const REDIS_LANE_RETURNS_MAX = 3;
+/**
  * Maximum number of members of a large collection that one Redis command reads, which takes about
  * 20 ms of the event loop. Beyond it, the command gets an error (invariant:
  * bounded-collection-access).

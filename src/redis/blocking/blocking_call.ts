@@ -75,6 +75,8 @@ async function attempt(
     const drafted = await context.draft(client, routeKeys(call, edit.keys)!, {
       ...fromCollectionAccess(edit),
       errand: { call, noteWords: (words) => call.words = words },
+      // The leader would try all keys of the command, not only this run.
+      offload: { isAllowed: () => keys.length === blockingCall.keys.length && !client.isLeaving },
     });
     if (!drafted.ok) return context.failureToReply(client, drafted, keys[0]);
     const { reply } = drafted;

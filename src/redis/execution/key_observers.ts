@@ -16,8 +16,11 @@ function enforce(denial: Failure | undefined): void {
 
 /** Returns a draft that fails without effect if it leaves `scope`, or runs after a revocation. */
 export function withScopeCheck(draft: SpeculativeCommand, scope: Scope): SpeculativeCommand {
+  const { offload } = draft;
   return {
     ...draft,
+    // The leader receives the principal but not the token, so it cannot notice a revocation.
+    offload: offload && { ...offload, isAllowed: () => !scope.isRevoked && offload.isAllowed() },
     execute: (dryRun) => {
       enforce(scope.checkRole("lookup"));
       return dryRun.observe(

@@ -54,6 +54,12 @@ export let {
   REDIS_DOCUMENT_SIZE_BYTES_MAX,
   REDIS_KEPT_SIZE_BYTES_MAX,
   REDIS_TRY_MS_MAX,
+  REDIS_OFFLOAD_CONFLICTS_MIN,
+  REDIS_CONTENDED_MS,
+  REDIS_CONTENDED_KEYS_MAX,
+  REDIS_LANE_BATCH_COMMANDS_MAX,
+  REDIS_LANE_STALL_MS,
+  REDIS_LANE_RETURNS_MAX,
 } = real as Required<LimitOverrides>;
 
 /** Applies `overrides` and restores the production values of all other limits. */
@@ -106,5 +112,11 @@ export function setLimits(overrides: LimitOverrides): void {
     REDIS_DOCUMENT_SIZE_BYTES_MAX,
     REDIS_KEPT_SIZE_BYTES_MAX,
     REDIS_TRY_MS_MAX,
+    REDIS_OFFLOAD_CONFLICTS_MIN,
+    REDIS_CONTENDED_MS,
+    REDIS_CONTENDED_KEYS_MAX,
+    REDIS_LANE_BATCH_COMMANDS_MAX,
+    REDIS_LANE_STALL_MS,
+    REDIS_LANE_RETURNS_MAX,
   } = { ...real, ...overrides });
 }

@@ -52,6 +52,12 @@ export const SMALL_VALUES = {
   REDIS_DOCUMENT_SIZE_BYTES_MAX: [1, 24, 64, 512],
   REDIS_KEPT_SIZE_BYTES_MAX: [64, 1024],
   REDIS_TRY_MS_MAX: [0],
+  REDIS_OFFLOAD_CONFLICTS_MIN: [1],
+  REDIS_CONTENDED_MS: [5, 50],
+  REDIS_CONTENDED_KEYS_MAX: [1, 3],
+  REDIS_LANE_BATCH_COMMANDS_MAX: [1, 2],
+  REDIS_LANE_STALL_MS: [2, 10, 30],
+  REDIS_LANE_RETURNS_MAX: [1],
 } as const;
 
 /** Values that replace the production limits in one run. */

@@ -1,0 +1,107 @@
+// Mutants of the Redis frontend's handling of contention: leader offload and shared lanes.
+
+import { killedBy, type Mutant } from "../types.ts";
+
+const offload = killedBy("test/redis/leader_offload_test.ts");
+const lanes = killedBy("test/redis/shared_lanes_test.ts");
+
+export const REDIS_CONTENTION_MUTANTS: readonly Mutant[] = [
+  {
+    name: "offloaded-command-repeated-after-a-lost-response",
+    breaks: "a command is executed at most once",
+    recipe: offload("lost"),
+    file: "src/redis/execution/leader_offload.ts",
+    target: 'result.outcome === "none" && DECLINING_CODES.has(result.code)',
+    replacement: "DECLINING_CODES.has(result.code)",
+  },
+  {
+    name: "declined-command-is-dropped",
+    breaks: "a command that the leader declines runs on its own node",
+    recipe: offload("frontend"),
+    file: "src/redis/execution/leader_offload.ts",
+    target: "return commands.map(() => RETURNED);",
+    replacement: "return [{ ok: true, reply: null }];",
+  },
+  {
+    name: "command-offloaded-past-backpressure",
+    breaks: "a connection's commands take effect in order",
+    recipe: offload("backpressure"),
+    file: "src/redis/execution/pipeline.ts",
+    target: "isAllowed: () => !mustWait() && !this.#isBacklogFull,",
+    replacement: "isAllowed: () => !this.#isBacklogFull,",
+  },
+  {
+    name: "diverted-command-runs-after-its-predecessor-failed",
+    breaks: "no command takes effect without its predecessor",
+    recipe: offload("lost"),
+    file: "src/redis/execution/diversion.ts",
+    target: "if (!result.ok && !isCausedByRequest(result)) failure ??= result;",
+    replacement: "if (!result.ok && isCausedByRequest(result)) failure ??= result;",
+  },
+  {
+    name: "only-contended-commands-are-diverted",
+    breaks: "a connection's commands take effect in order",
+    recipe: offload("sequence"),
+    file: "src/redis/execution/optimistic_executor.ts",
+    target:
+      "    const leaving = this.#waiting.filter(({ owner }) => owners.has(owner));\n    this.#waiting = this.#waiting.filter(({ owner }) => !owners.has(owner));",
+    replacement:
+      "    const leaving = contended.filter(({ owner }) => owners.has(owner));\n    this.#waiting = this.#waiting.filter((one) => !leaving.includes(one));",
+  },
+  {
+    name: "offloaded-reply-measured-after-the-commit",
+    breaks: "a command that gets an error has had no effect",
+    recipe: offload("long"),
+    file: "src/redis/execution/forwarding.ts",
+    target: "withReplyLimit(draft, call.client));",
+    replacement: "place < -1 ? withReplyLimit(draft, call.client) : draft);",
+  },
+  {
+    name: "revoked-token-is-offloaded",
+    breaks: "a revoked token starts no command",
+    recipe: killedBy("test/auth/redis_contention_test.ts")("revoked"),
+    file: "src/redis/execution/key_observers.ts",
+    target: "!scope.isRevoked && offload.isAllowed()",
+    replacement: "offload.isAllowed()",
+  },
+  {
+    name: "lane-returns-committing-commands",
+    breaks: "a command is executed at most once",
+    recipe: lanes("committing"),
+    file: "src/redis/execution/optimistic_executor.ts",
+    target: "this.#waiting.splice(this.#committingCount)",
+    replacement: "this.#waiting.splice(0 * this.#committingCount)",
+  },
+  {
+    name: "closed-lane-executes-returned-commands",
+    breaks: "a command is executed at most once",
+    recipe: lanes("later"),
+    file: "src/redis/execution/optimistic_executor.ts",
+    target: "        if (this.#isClosed) return ABANDONED;\n        const tried",
+    replacement: "        const tried",
+  },
+  {
+    name: "lane-returns-commands-of-an-unknown-commit",
+    breaks: "a command is executed at most once",
+    recipe: lanes("unknown"),
+    file: "src/redis/execution/optimistic_executor.ts",
+    target: 'if ("failure" in done && done.failure.outcome === "unknown") {',
+    replacement: 'if ("failure" in done && done.failure.outcome === "unknown" && count === 1) {',
+  },
+  {
+    name: "lane-shares-a-rejection",
+    breaks: "one connection's failure does not fail another's command",
+    recipe: lanes("rejected"),
+    file: "src/redis/execution/optimistic_executor.ts",
+    target: "if (this.#sharing !== undefined && count > 1) return fault;",
+    replacement: "if (this.#sharing !== undefined && count < 1) return fault;",
+  },
+  {
+    name: "lane-admits-a-lost-partition",
+    breaks: "a lost partition does not stall commands that do not use it",
+    recipe: lanes("suspect"),
+    file: "src/redis/execution/shared_lanes.ts",
+    target: "if (suspect === undefined) return lane;",
+    replacement: "if (suspect === undefined || lane.isBusy || !lane.isClosed) return lane;",
+  },
+];

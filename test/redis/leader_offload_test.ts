@@ -1,0 +1,152 @@
+// Tests how a follower offloads the commands of a contended partition to the leader.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { REDIS_CONTENDED_MS } from "../../src/base/limits.ts";
+import { failureOf } from "../http/fake_node.ts";
+import { replies } from "./client.ts";
+import { codes, Follower, waitFor } from "./contention_harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
+
+async function openContended() {
+  const leader = await TestRedisServer.open({ clock: new ManualClock() });
+  const follower = await Follower.open(leader);
+  const client = await follower.server.client();
+  await follower.contend(client);
+  const dispose = async () => {
+    await follower[Symbol.asyncDispose]();
+    await leader[Symbol.asyncDispose]();
+  };
+  return { leader, follower, client, [Symbol.asyncDispose]: dispose };
+}
+
+Deno.test("a follower offloads writes after conflicts, and stops when the time is over", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
+  assertEquals(await replies(client, "rpush l a", "llen l", "llen contended"), [1, 1, 1]);
+  assertEquals(follower.sentCount, 1);
+  follower.clock.advance(REDIS_CONTENDED_MS);
+  assertEquals(await client.call("RPUSH", "l", "b"), 2);
+  assertEquals(follower.sentCount, 1);
+});
+
+Deno.test("a follower offloads nothing while the leader may run an older release", async () => {
+  await using test = await openContended();
+  test.leader.node.level = Level.MultiPartitionScans;
+  await test.follower.contend(test.client);
+  assertEquals(await test.client.call("RPUSH", "contended", "b"), 3);
+  assertEquals(test.follower.sentCount, 0);
+});
+
+Deno.test("offloaded and local commands of a pipeline keep their sequence", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
+  follower.clock.advance(REDIS_CONTENDED_MS);
+  follower.provoke();
+  assertEquals(
+    await replies(client, "del l", "rpush l a", "llen l", "del l", "rpush l b c", "lrange l 0 -1"),
+    [0, 1, 1, 1, 2, ["b", "c"]],
+  );
+  assertEquals(follower.sentCount, 2);
+});
+
+Deno.test("each connection has one command at the leader, and connections do not wait for each other", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
+  const other = await follower.server.client();
+  const gate = Promise.withResolvers<void>();
+  follower.transport = (deliver) =>
+    follower.sentCount === 1 ? gate.promise.then(deliver) : deliver();
+  const held = replies(client, "rpush l a", "rpush l b");
+  await waitFor(() => follower.sentCount > 0);
+  assertEquals(await other.call("RPUSH", "l", "other"), 1);
+  assertEquals(follower.sentCount, 2);
+  gate.resolve();
+  assertEquals(await held, [2, 3]);
+});
+
+Deno.test("a lost response is reported as unknown, and stops only that connection's pipeline", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
+  follower.transport = async (deliver) => {
+    const response = await deliver();
+    return follower.sentCount === 1 ? failureOf("unavailable", "unknown") : response;
+  };
+  const pushes = await client.pipeline([["RPUSH", "l", "a"], ["RPUSH", "l", "b"], ["DEL", "l"]]);
+  assertEquals(codes(pushes), ["UNKNOWN", "TRYAGAIN", "TRYAGAIN"]);
+  assertEquals(await client.call("LRANGE", "l", 0, -1), ["a"]);
+});
+
+Deno.test("commands run locally if the leader's node has no Redis frontend", async () => {
+  await using test = await openContended();
+  test.follower.transport = () => Promise.resolve(failureOf("unavailable"));
+  assertEquals(await replies(test.client, "rpush l a", "rpush l b", "lpop l"), [1, 2, "a"]);
+  assertEquals(test.follower.sentCount, 1);
+});
+
+Deno.test("scripts, transactions, subcommands and blocking commands are offloaded with their database", async () => {
+  await using test = await openContended();
+  const { leader, follower, client } = test;
+  const digest = await client.call("SCRIPT", "LOAD", "return redis.call('RPUSH', KEYS[1], 's')");
+  await client.call("SELECT", 3);
+  assertEquals(await client.call("EVALSHA", String(digest), 1, "l"), 1);
+  assertEquals((await replies(client, "multi", "rpush l m", "llen l", "exec")).at(-1), [2, 2]);
+  assertEquals(await client.call("BLPOP", "l", 0), ["l", "s"]);
+  assertEquals(await client.call("XGROUP", "CREATE", "x", "g", "$", "MKSTREAM"), "OK");
+  assertEquals(follower.sentCount, 4);
+  const blocked = client.call("BLPOP", "empty", 0);
+  await waitFor(() => follower.sentCount > 4);
+  const local = await leader.client();
+  assertEquals(
+    await replies(local, "exists l", "select 3", "lrange l 0 -1", "rpush empty e"),
+    [0, "OK", ["m"], 1],
+  );
+  assertEquals(await blocked, ["empty", "e"]);
+});
+
+Deno.test("an offloaded transaction is aborted by a watched key", async () => {
+  await using test = await openContended();
+  const { leader, follower, client } = test;
+  const local = await leader.client();
+  await client.call("WATCH", "contended");
+  follower.transport = async (deliver) => (await local.call("LPUSH", "contended", "y"), deliver());
+  assertEquals((await replies(client, "multi", "rpush l a", "exec")).at(-1), null);
+  assertEquals([follower.sentCount, await local.call("EXISTS", "l")], [1, 0]);
+});
+
+Deno.test("commands that use the state of their connection or node run there, once", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
+  await replies(client, "multi", "rpush l a", "select 2", "exec");
+  assertEquals(await replies(client, "llen l", "select 0", "llen l"), [0, "OK", 1]);
+  const parts = await replies(client, "multi", "rpush l b", "keys l", "rpush l c", "exec");
+  assertEquals(parts.at(-1), [2, ["l"], 3]);
+  assertEquals(follower.sentCount, 0);
+  const subscriber = await follower.server.client();
+  await subscriber.call("SUBSCRIBE", "news");
+  const script = "return {redis.call('RPUSH', KEYS[1], 'd'), redis.pcall('PUBLISH', 'news', 'x')}";
+  assertEquals(await client.call("EVAL", script, 1, "l"), [4, 1]);
+  assertEquals([follower.sentCount, await client.call("LLEN", "l")], [1, 4]);
+});
+
+Deno.test("a command whose reply is too long to forward takes effect locally, once", async () => {
+  await using test = await openContended();
+  await test.client.call("SET", "big", "x".repeat(1_000_000));
+  const reads = Array(13).fill("get big");
+  const reply = (await replies(test.client, "multi", "rpush l a", ...reads, "exec")).at(-1);
+  assert(Array.isArray(reply), String(reply));
+  assertEquals([reply[0], reply.length, test.follower.sentCount], [1, 14, 1]);
+});
+
+Deno.test("no command is offloaded ahead of one that waits for backpressure", async () => {
+  await using test = await openContended();
+  const { client } = test;
+  await client.call("SET", "big", "x".repeat(600_000));
+  const round = [["GETEX", "big"], ["GET", "big"], ["RPUSH", "l", "a"], ["LLEN", "l"]];
+  const all = await client.pipeline([round, round, round].flatMap((one) => [...one, one[2]]));
+  assertEquals(all.filter((one) => typeof one === "number"), [1, 1, 2, 3, 3, 4, 5, 5, 6]);
+  const read = "redis.call('RPUSH', KEYS[1], 'b') return redis.call('GET', KEYS[2])";
+  const evals = [["EVAL", read, 2, "m", "big"], ["EVAL", read, 2, "m", "big"]];
+  const mixed = await client.pipeline([...evals, ["DEL", "m"], ["RPUSH", "m", "c"]]);
+  assertEquals(mixed.slice(2), [1, 1]);
+});

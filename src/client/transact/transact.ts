@@ -7,7 +7,7 @@ import type { CallExecutor } from "../calls/call_executor.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import { GRACE_MS } from "../calls/failures.ts";
 import { onAbort } from "../calls/on_abort.ts";
-import { type Key, latin1OfKey } from "../encoding/key.ts";
+import { latin1OfKey } from "../encoding/key.ts";
 import { ttlSeconds } from "../encoding/records.ts";
 import { GuardError, PontoonError } from "../error.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
@@ -15,17 +15,8 @@ import type { Compare } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
 import { sendTxn } from "./send_txn.ts";
 import { SnapshotReader, StaleRead } from "./snapshot_reader.ts";
-import { BufferedTransaction, type Transaction } from "./transaction.ts";
-
-export interface TransactOptions extends CallOptions {
-  /**
-   * Key that stores the callback's JSON result in the same commit. While the key exists, a call
-   * returns that result and does not run its callback.
-   */
-  readonly idempotencyKey?: Key;
-  /** TTL of `idempotencyKey`. The default is one day. */
-  readonly idempotencyTtlMs?: number;
-}
+import { BufferedTransaction } from "./transaction.ts";
+import type { Transaction, TransactOptions } from "./types.ts";
 
 const RECEIPT_TYPE = "application/vnd.pontoon.receipt+json";
 const RECEIPT_TTL_MS_DEFAULT = 86_400_000;

@@ -11,11 +11,15 @@ const SERVICE_MS = 500;
 /** Bound on the extension of a run, as a multiple of its recovery time or time limit. */
 const EXTENSION_FACTOR = 2;
 
+type ClockOptions =
+  & Pick<RunOptions, "timeLimitMs" | "recoveryMs" | "schedule">
+  & Partial<Pick<RunOptions, "nemeses">>;
+
 export class RunClock {
-  readonly #options: Pick<RunOptions, "timeLimitMs" | "recoveryMs" | "schedule">;
+  readonly #options: ClockOptions;
   readonly #calls: readonly RecordedCall[];
   readonly #now: () => number;
-  /** Nemeses of a sequential schedule that have not had their first turn. */
+  /** Nemeses that have not had their first turn, and for which the run waits. */
   readonly #pending: Set<string>;
   #endMs = Infinity;
   #hardEndMs = Infinity;
@@ -24,7 +28,7 @@ export class RunClock {
 
   /** @param calls the growing history, with times on the clock `now` */
   constructor(
-    options: Pick<RunOptions, "timeLimitMs" | "recoveryMs" | "schedule">,
+    options: ClockOptions,
     nemeses: readonly Pick<Nemesis, "name">[],
     calls: readonly RecordedCall[],
     now: () => number,
@@ -32,9 +36,11 @@ export class RunClock {
     this.#options = options;
     this.#calls = calls;
     this.#now = now;
-    this.#pending = new Set(
-      options.schedule === "sequential" ? nemeses.map(({ name }) => name) : [],
-    );
+    // A run that adapts to a slow system waits for the nemeses that its coverage checks require.
+    const isAwaited = (name: string) =>
+      options.schedule === "sequential" ||
+      (!!options.recoveryMs && options.nemeses?.includes(name));
+    this.#pending = new Set(nemeses.map(({ name }) => name).filter(isAwaited));
   }
 
   start(): void {

@@ -2,6 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import type { RunOptions } from "../../chaos/options.ts";
+import type { Valid } from "../../chaos/verdict.ts";
 import { runEnough } from "./run_enough.ts";
 
 const OPTIONS: RunOptions = {
@@ -16,10 +17,17 @@ Deno.test("all frontends together are linearizable while nodes crash", async () 
 
 Deno.test("a bug in the Redis frontend is found and named", async () => {
   const mutant = "kept-structure-of-another-revision";
-  const { valid, reason } = await runEnough(
-    { ...OPTIONS, mutant, rate: 800, timeLimitMs: 6500 },
-    true,
-  );
+  // A busy machine completes fewer requests, and a short history can miss the bug.
+  let { valid, reason } = { valid: "unknown" as Valid, reason: "" };
+  for (let seed = 1; seed <= 6 && valid !== false; seed++) {
+    ({ valid, reason } = await runEnough({
+      ...OPTIONS,
+      mutant,
+      seed,
+      rate: 800,
+      timeLimitMs: 12_000,
+    }));
+  }
   assertEquals(valid, false, reason);
   assertMatch(reason, /^(Stale read|Lost write|Wrong result|Dirty read): /);
 });

@@ -111,6 +111,19 @@ Deno.test("the wait for a slow recovery extends the run", async () => {
   assert(clock.isOver);
 });
 
+Deno.test("a run that adapts to slow systems lasts until each named nemesis had a turn", () => {
+  for (const recoveryMs of [0, 60_000]) {
+    let nowMs = 0;
+    const options = { timeLimitMs: 1000, recoveryMs, nemeses: ["kill", "all"] };
+    const clock = new RunClock(options, [{ name: "kill" }, { name: "pause" }], [], () => nowMs);
+    clock.start();
+    nowMs = 2000;
+    assertEquals(clock.isOver, recoveryMs === 0);
+    clock.faultEnded("kill");
+    assert(clock.isOver);
+  }
+});
+
 Deno.test("a value that crosses a complete partition proves a bypass", () => {
   const call = (node: string, atMs: number, input: object, output: object) => ({
     node,

@@ -149,8 +149,10 @@ Deno.test("a lane takes no command on a suspect partition until the partition re
   tap.beforeRead = (keys) => keys.includes("far:a") ? gate.promise : undefined;
   const held = transact(a, enqueue("a"));
   await waitFor(() => tap.reads.length > 0);
-  assertEquals(await transact(b, enqueue("b")), [[1, 1]]);
-  gate.resolve();
+  let passed: unknown;
+  void transact(b, enqueue("b")).then((reply) => passed = reply);
+  await waitFor(() => passed !== undefined).finally(gate.resolve);
+  assertEquals(passed, [[1, 1]]);
   await held;
   node.readMany = readMany;
   await tap.contend(admin);

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { CodecError } from "../../src/base/codec.ts";
 import { Level, readEntryLevel } from "../../src/base/levels.ts";
-import { decodeEnvelope, encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
+import { decodeEnvelope, editsFromJson, encodeEnvelope, txnLimits } from "../../src/store/mod.ts";
 import { joinMembers, splitMembers } from "../../src/store/txn/batch.ts";
 import { bareKey, Driver, inSession, put, testSeed } from "./support.ts";
 
@@ -137,6 +137,19 @@ Deno.test("members with leased keys or ranges run alone", () => {
   driver.apply(member([{ kind: "grant", key: "leased", ttlMs: 100 }, leased]).txn);
   const range = member([], [{ target: "range", key: "r", end: "s" }]);
   assertEquals(vote(driver, 1, [member([put("leased")]), range]), ["alone", "alone"]);
+});
+
+Deno.test("members that create or touch a large collection run alone", () => {
+  const driver = newDriver();
+  const contentType = "application/x-redis-list+json";
+  const { edits } = editsFromJson(contentType, '["item"]', true);
+  const create = member(
+    [{ kind: "edit", key: "list", contentType, isNew: true, edits }],
+    [{ target: "revision", key: "list", operator: "=", revision: 0 }],
+  );
+  assertEquals(vote(driver, 1, [create]), ["alone"]);
+  driver.apply(create.txn);
+  assertEquals(vote(driver, 2, [member([{ kind: "get", key: "list" }])]), ["alone"]);
 });
 
 Deno.test("a committed batch has the effect of its members in sequence", () => {

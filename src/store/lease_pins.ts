@@ -66,17 +66,22 @@ export function findFirstOverdueKey(
   return keys.at(reverse ? -1 : 0);
 }
 
-/** Returns the keys of the operations that drop a pinned lease, or renew or join an overdue one. */
+/**
+ * Returns the keys of the operations that drop a pinned lease, or renew or join an overdue one. A
+ * drop also conflicts on the keys that pin its lease. The leader reserves those while the drop
+ * waits, so that overlapping guards cannot starve it (invariant: plain-requests-first).
+ */
 export function findLeaseConflicts(state: PartitionState, command: TxnCommand): Key[] {
   const { leases, steadyMs } = state;
   if (leases.count === 0 || !mayHavePins(state)) return [];
   const keys: Key[] = [];
+  const dropped = new Set<Lease>();
   for (const operation of [...command.then, ...command.else]) {
     if (operation.kind === "renew" || operation.kind === "drop") {
       const lease = leases.get(operation.lease);
       if (lease?.key !== operation.key) continue;
-      const waits = operation.kind === "drop" ? isPinned(state, lease) : lease.endMs <= steadyMs;
-      if (waits) keys.push(lease.key);
+      if (operation.kind === "drop") dropped.add(lease);
+      else if (lease.endMs <= steadyMs) keys.push(lease.key);
     } else if ("expiry" in operation && operation.expiry?.kind === "lease") {
       const lease = leases.get(operation.expiry.lease);
       if (lease === undefined || lease.endMs > steadyMs) continue;
@@ -84,6 +89,11 @@ export function findLeaseConflicts(state: PartitionState, command: TxnCommand): 
       const isHidden = command.caller?.prefixes?.every((prefix) => !lease.key.startsWith(prefix));
       if (!isHidden) keys.push(lease.key);
     }
+  }
+  for (const lease of dropped) {
+    if (!isPinned(state, lease)) continue;
+    keys.push(lease.key);
+    for (const key of leases.keysOf(lease)) if (state.transactions.locks.has(key)) keys.push(key);
   }
   return keys;
 }

@@ -128,3 +128,13 @@ Deno.test("below level 20, leased keys cannot be locked and locks do not delay a
   driver.advance(100);
   assertEquals(driver.store.size, 0);
 });
+
+Deno.test("a blocked drop names the keys that pin the lease, so that the leader reserves them", () => {
+  const { driver, lease, held, prepare } = setUp();
+  const operation = { kind: "drop", key: "name", lease };
+  const drop = txn([operation, operation]);
+  prepare(1, [held]);
+  assertEquals(driver.store.lockedFor(drop), ["name"]);
+  prepare(2, [exists("k0"), exists("k2")]);
+  assertEquals(driver.store.lockedFor(drop), ["name", "k0", "k2"]);
+});

@@ -40,8 +40,8 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     seenIn: "invariant pinned-leases",
     recipe: pins("dropped"),
     file: "src/store/lease_pins.ts",
-    target: "? isPinned(state, lease) :",
-    replacement: "? false :",
+    target: "if (!isPinned(state, lease)) continue;",
+    replacement: "if (lease) continue;",
   },
   {
     name: "overdue-lease-guards-again",

@@ -126,3 +126,10 @@ Deno.test("a read with `since` succeeds only if its keys had the same state at t
   const old = setUp(undefined, Level.RevisionFloor);
   assertEquals(await old.run([], ["0a"], [], since), ["feature-level", "none"]);
 });
+
+Deno.test("an index that the partition has not reached proves nothing about its keys", async () => {
+  const { drivers: [first], run } = setUp();
+  const since = { 0: first.index + 100 };
+  first.put("0a", "changed");
+  for (const key of ["0a", "0absent"]) assertEquals(await run([], [key], [], since), [false], key);
+});

@@ -144,6 +144,10 @@ class Validation {
     const read = await this.#read(this.#command.then);
     if (!read.ok) return read;
     const changed = () => this.#respond(false, { ...read, records: [] });
+    // A client may have seen such an index before the cluster was replaced or restored.
+    if (read.applied.entries().some(([partition, index]) => since[partition] > index)) {
+      return changed();
+    }
     const compares: TxnCompare[] = [];
     for (const [i, key] of listTxnKeys(this.#command).entries()) {
       const revision: number | undefined = read.records[i]?.revision;

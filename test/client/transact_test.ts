@@ -186,3 +186,25 @@ Deno.test("a token can compare only ranges and leases inside its prefixes", asyn
   await readSince("a/1");
   assertEquals(await failureOf(readSince("b/1")), ["forbidden", "none"]);
 });
+
+Deno.test("a list requests no further page after the deadline", async () => {
+  const cluster = onePartition();
+  await using kv = await cluster.connect(PATIENT);
+  for (const part of [0, 1, 2]) {
+    const then = Array.from(
+      { length: 700 },
+      (_, i) => ({ op: "put", key: `p/${part}/${i}`, json: i }),
+    );
+    await kv.txn({ then });
+  }
+  const isPage = ({ target }) => target.startsWith("/keys?");
+  const now = performance.now.bind(performance);
+  // The first page takes longer than the transaction's timeout.
+  performance.now = () => now() + (cluster.seen.some(isPage) ? PATIENT.timeoutMs : 0);
+  try {
+    assertEquals(await failureOf(kv.transact((tx) => tx.list("p/"))), ["deadline", "none"]);
+  } finally {
+    delete performance.now;
+  }
+  assertEquals(cluster.seen.filter(isPage).length, 1);
+});

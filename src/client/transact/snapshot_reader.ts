@@ -104,8 +104,16 @@ export class SnapshotReader {
   ): Promise<T> {
     return this.#inTurn(async () => {
       const selector = toSelector(range);
-      const bounds = { limit: Math.min(limit, TRANSACT_KEYS_MAX + 1), reverse };
-      const entries = new PagedList(this.#caller, selector, { ...this.#options(), ...bounds });
+      const remaining = this.#options;
+      const entries = new PagedList(this.#caller, selector, {
+        limit: Math.min(limit, TRANSACT_KEYS_MAX + 1),
+        reverse,
+        signal: remaining().signal,
+        // Each page gets only the time that is left.
+        get timeoutMs() {
+          return remaining().timeoutMs;
+        },
+      });
       const found = new Map<string, KeyRead>();
       for await (const entry of entries) found.set(latin1OfKey(entry.key), toKeyRead(entry));
       // The scan may have ended at its limit, so the result may be incomplete.

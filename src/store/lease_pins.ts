@@ -47,9 +47,7 @@ function hasOverdueLease(state: PartitionState): boolean {
 
 /** Returns whether the key is attached to an overdue lease, or names one. */
 export function isOverdueKey(state: PartitionState, key: Key): boolean {
-  if (!hasOverdueLease(state)) return false;
-  const id = state.leases.of(key);
-  return state.leases.due(state.steadyMs).some((lease) => lease.id === id || lease.key === key);
+  return hasOverdueLease(state) && state.leases.findEndMs(key) <= state.steadyMs;
 }
 
 /** Returns the first key of [start, end), in scan order, that is attached to an overdue lease. */

@@ -138,3 +138,22 @@ Deno.test("a blocked drop names the keys that pin the lease, so that the leader 
   prepare(2, [exists("k0"), exists("k2")]);
   assertEquals(driver.store.lockedFor(drop), ["name", "k0", "k2"]);
 });
+
+Deno.test("a key that names several leases is blocked exactly while one of them is overdue", () => {
+  const { driver, lease, run, prepare, settle } = setUp();
+  for (const key of ["name", "nam", "name2"]) run(txn([{ kind: "grant", key, ttlMs: 1000 }]));
+  const blocked = () =>
+    ["nam", "name", "name2", "k0", "x"].filter((key) => driver.store.isLockedForReading(key));
+  prepare(1, [exists("k1")]);
+  prepare(2, [], [put("y")]);
+  driver.advance(60);
+  run(txn([{ kind: "renew", key: "name", lease }]));
+  driver.advance(120);
+  assertEquals(blocked(), []);
+  driver.advance(180);
+  assertEquals(blocked(), ["name", "k0"]);
+  driver.reload();
+  assertEquals(blocked(), ["name", "k0"]);
+  settle(1);
+  assertEquals(blocked(), []);
+});

@@ -48,9 +48,9 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     breaks: "a lease that is not renewed ends",
     seenIn: "invariant overdue-leases",
     recipe: pins("admits"),
-    file: "src/store/lease_pins.ts",
-    target: "lease.id === id || lease.key === key",
-    replacement: "lease.id === id && lease.key === key",
+    file: "src/store/leases.ts",
+    target: "Math.min(named?.key === key",
+    replacement: "Math.max(named?.key === key",
   },
   {
     name: "second-list-hides-phantom",

@@ -12,9 +12,6 @@ import {
   type Update,
 } from "./types.ts";
 
-/** Maximum number of updates to select. One slot is reserved for the recipient's own status. */
-const PICKED_MAX = GOSSIP_UPDATES_PER_MESSAGE_MAX - 1;
-
 /** Returns true if update `a` overrides update `b` for the same node. */
 function overrides(a: Pick<Update, "incarnation" | "status">, b: typeof a): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
@@ -110,14 +107,16 @@ export class MemberTable {
   /** Selects the updates to piggyback: the least-sent updates first, then one older record. */
   pick(): Update[] {
     const limit = RETRANSMIT_MULTIPLIER * Math.ceil(Math.log2(this.size + 1));
-    const fresh = [...this.#sendCounts].sort((a, b) => a[1] - b[1]).slice(0, PICKED_MAX);
+    // One slot is reserved for the recipient's own status.
+    const pickedMax = GOSSIP_UPDATES_PER_MESSAGE_MAX - 1;
+    const fresh = [...this.#sendCounts].sort((a, b) => a[1] - b[1]).slice(0, pickedMax);
     const picked: Update[] = [];
     for (const [nodeId, times] of fresh) {
       picked.push(this.#members.get(nodeId)!);
       if (times + 1 >= limit) this.#sendCounts.delete(nodeId);
       else this.#sendCounts.set(nodeId, times + 1);
     }
-    if (picked.length < PICKED_MAX) this.#addFiller(picked);
+    if (picked.length < pickedMax) this.#addFiller(picked);
     return picked;
   }
 

@@ -8,10 +8,9 @@ import type { Failure, NodeService, RequestOptions } from "../node/service.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
 import type { KeyRange } from "../redis_data/databases.ts";
 
-const PAGE: Omit<PageQuery, "start" | "end"> = {
+const PAGE: Omit<PageQuery, "start" | "end" | "limit"> = {
   reverse: false,
   want: "keys",
-  limit: TXN_OPERATIONS_MAX_FORMAT_1,
   sizeBytesMax: 1024 * 1024,
 };
 
@@ -23,7 +22,8 @@ export async function flushPartition(
   options: RequestOptions,
   outcome: RequestOutcome,
 ): Promise<Failure | undefined> {
-  const queries: PageQuery[] = ranges.map((range) => ({ ...PAGE, ...range }));
+  const limit = TXN_OPERATIONS_MAX_FORMAT_1;
+  const queries: PageQuery[] = ranges.map((range) => ({ ...PAGE, ...range, limit }));
   for (let query = queries.shift(); query !== undefined;) {
     const page = await service.scanPage(partition, query, undefined, options);
     if (!page.ok) return page;

@@ -6,6 +6,7 @@
 // *Invariant:* a read is served only by a round that started after the read arrived, or by a vote
 // that was cast after the read began (invariant: forwarded-read-is-a-vote).
 
+import { GROUP_READ_ROUNDS_KEPT_MAX, GROUP_READ_ROUNDS_MAX } from "../base/limits.ts";
 import type { LogIndex } from "../base/ids.ts";
 
 /**
@@ -35,14 +36,6 @@ interface Confirmed {
 
 /** Time without a response after which another round starts, in case messages were lost. */
 const ROUND_RETRY_MS = 100;
-
-/**
- * Maximum number of rounds in flight. A few hide the round-trip time, but many would defeat
- * batching.
- */
-const ROUNDS_MAX = 3;
-/** Maximum number of rounds including retries. It allows for a round trip of over one second. */
-const ROUNDS_KEPT_MAX = 16;
 
 /** The queue of reads, the rounds in flight, and confirmed reads waiting for apply. */
 export class Reads {
@@ -79,7 +72,8 @@ export class Reads {
 
   /** Returns true if a round is needed and allowed. Call this at the end of a turn. */
   isRoundDue(nowMs: number): boolean {
-    return this.#isLate(nowMs) || this.#queue.length > 0 && this.#rounds.length < ROUNDS_MAX;
+    return this.#isLate(nowMs) ||
+      this.#queue.length > 0 && this.#rounds.length < GROUP_READ_ROUNDS_MAX;
   }
 
   /**
@@ -96,7 +90,7 @@ export class Reads {
    * round completes or is abandoned.
    */
   beginRound(nowMs: number, over: () => void): number {
-    if (this.#rounds.length >= ROUNDS_KEPT_MAX) {
+    if (this.#rounds.length >= GROUP_READ_ROUNDS_KEPT_MAX) {
       const [oldest, next] = this.#rounds;
       // Merging is safe, because the oldest round's reads also arrived before the next round
       // started.

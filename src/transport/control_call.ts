@@ -3,7 +3,7 @@
 
 import { concatBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
-import { PEER_CALL_SIZE_BYTES_MAX } from "../base/limits.ts";
+import { HANDSHAKE_FRAME_BYTES_MAX, PEER_CALL_SIZE_BYTES_MAX } from "../base/limits.ts";
 import type { Address, Connection, TimerHandle } from "../platform/ports.ts";
 import { type Caller, errorMessage, type TransportEnvironment } from "./environment.ts";
 import { FrameReader, FrameType } from "./frame.ts";
@@ -16,7 +16,7 @@ import {
   type Session,
   supportedVersions,
 } from "./handshake.ts";
-import { DIAL_TIMEOUT_MS, HANDSHAKE_FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT_MS } from "./parameters.ts";
+import { DIAL_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "./parameters.ts";
 import { reasonBytes, reasonText, ResponseStatus } from "./requests.ts";
 
 const CALL_BUFFER_BYTES = 8 * 1024;

@@ -7,6 +7,7 @@
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import {
+  HANDSHAKE_FRAME_BYTES_MAX,
   PEER_FRAME_SIZE_BYTES_MAX,
   PEER_QUEUE_BYTES_MAX,
   RAFT_FRAME_BYTES,
@@ -28,7 +29,6 @@ import {
   BACKOFF_MS_MAX,
   BACKOFF_MS_MIN,
   DIAL_TIMEOUT_MS,
-  HANDSHAKE_FRAME_BYTES_MAX,
   KEEPALIVE_TIMEOUT_MS,
   LINK_STABLE_MS,
   REJECTED_BACKOFF_MS,

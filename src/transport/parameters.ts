@@ -1,18 +1,8 @@
-// Limits and timeouts for peer links. The assertions at the end check the relations between them.
-// Frame and queue sizes that other modules also use are in `src/base/limits.ts`.
+// Versions and timeouts of peer links. The assertions at the end check the relations between them.
+// Their size and count limits are in `src/base/limits.ts`.
 
 import { assert } from "../base/assert.ts";
 import { Level, NEWEST_LEVEL } from "../base/levels.ts";
-import {
-  PEER_CALL_SIZE_BYTES_MAX,
-  PEER_FRAME_SIZE_BYTES_MAX,
-  PEER_LARGE_PAYLOAD_BYTES,
-  PEER_QUEUE_BYTES_MAX,
-  SNAPSHOT_CHUNK_BYTES,
-} from "../base/limits.ts";
-
-const KiB = 1024;
-const MiB = 1024 * KiB;
 
 /**
  * Inclusive range of supported peer protocol versions. The newest version is also the feature level
@@ -69,30 +59,6 @@ export const KEEPALIVE_STALL_MS = 300;
 /** Minimum delay between scans for expired requests, so that close deadlines share one scan. */
 export const REQUEST_SWEEP_MS = 20;
 
-/** Maximum frame size before the peer has authenticated. */
-export const HANDSHAKE_FRAME_BYTES_MAX = 1 * KiB;
-/** Maximum number of concurrent inbound handshakes. Further connections are closed immediately. */
-export const INBOUND_HANDSHAKES_MAX = 64;
-/**
- * Maximum number of inbound links and calls. Further connections are closed immediately. A cluster
- * has at most a few hundred nodes.
- */
-export const INBOUND_LINKS_MAX = 1_024;
-/** Maximum number of concurrent requests from one peer. Further requests are rejected. */
-export const INBOUND_REQUESTS_MAX = 10_000;
-/**
- * Maximum number and size of responses that are buffered while the link to the requester is down.
- */
-export const BUFFERED_RESPONSES_MAX = 1_000;
-export const BUFFERED_RESPONSE_BYTES_MAX = 4 * KiB;
-
-/**
- * Send queue size above which datagrams are dropped, so that snapshots do not delay Raft messages.
- */
-export const DATAGRAM_QUEUE_BYTES_MAX = 2 * MiB;
-/** Maximum size of an inbound link's read buffer. */
-export const RECEIVE_BUFFER_BYTES = 256 * KiB;
-
 assert(
   KEEPALIVE_TIMEOUT_MS + KEEPALIVE_INTERVAL_MS <= 1_000,
   "a blackhole must be noticed within a second",
@@ -107,7 +73,3 @@ assert(
   "at least one protocol version must be supported",
 );
 assert(BACKOFF_MS_MIN < BACKOFF_MS_MAX, "back-off must grow");
-assert(RECEIVE_BUFFER_BYTES >= 2 * PEER_LARGE_PAYLOAD_BYTES, "a small frame must fit the buffer");
-assert(DATAGRAM_QUEUE_BYTES_MAX < PEER_QUEUE_BYTES_MAX, "snapshots may not fill a queue");
-assert(DATAGRAM_QUEUE_BYTES_MAX >= 4 * SNAPSHOT_CHUNK_BYTES, "a window of chunks must fit");
-assert(PEER_CALL_SIZE_BYTES_MAX < PEER_FRAME_SIZE_BYTES_MAX, "a call must fit a frame");

@@ -4,6 +4,11 @@
 // Responses are sent on this node's outbound link to the requester. Small responses are buffered
 // while that link is down.
 
+import {
+  BUFFERED_RESPONSE_BYTES_MAX,
+  BUFFERED_RESPONSES_MAX,
+  INBOUND_REQUESTS_MAX,
+} from "../base/limits.ts";
 import { InvariantError } from "../base/assert.ts";
 import type { NodeId } from "../base/ids.ts";
 import {
@@ -13,11 +18,6 @@ import {
   type TransportHandlers,
 } from "./environment.ts";
 import type { InboundLink } from "./inbound_link.ts";
-import {
-  BUFFERED_RESPONSE_BYTES_MAX,
-  BUFFERED_RESPONSES_MAX,
-  INBOUND_REQUESTS_MAX,
-} from "./parameters.ts";
 import { reasonBytes, type RequestFrame, ResponseStatus } from "./requests.ts";
 
 /**

@@ -6,7 +6,14 @@
 
 import { assert } from "../base/assert.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
-import { PEER_FRAME_SIZE_BYTES_MAX } from "../base/limits.ts";
+import {
+  DATAGRAM_QUEUE_BYTES_MAX,
+  HANDSHAKE_FRAME_BYTES_MAX,
+  INBOUND_HANDSHAKES_MAX,
+  INBOUND_LINKS_MAX,
+  PEER_FRAME_SIZE_BYTES_MAX,
+  RECEIVE_BUFFER_BYTES,
+} from "../base/limits.ts";
 import type { Address, Connection, Listener, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
 import { callAddress, serveCall } from "./control_call.ts";
@@ -26,16 +33,7 @@ import {
 } from "./handshake.ts";
 import { InboundLink, type InboundSink } from "./inbound_link.ts";
 import { type OutboundEvents, OutboundLink } from "./outbound_link.ts";
-import {
-  DATAGRAM_QUEUE_BYTES_MAX,
-  HANDSHAKE_FRAME_BYTES_MAX,
-  INBOUND_HANDSHAKES_MAX,
-  INBOUND_LINKS_MAX,
-  KEEPALIVE_INTERVAL_MS,
-  KEEPALIVE_STALL_MS,
-  RECEIVE_BUFFER_BYTES,
-  REQUEST_SWEEP_MS,
-} from "./parameters.ts";
+import { KEEPALIVE_INTERVAL_MS, KEEPALIVE_STALL_MS, REQUEST_SWEEP_MS } from "./parameters.ts";
 import { isName } from "./payload.ts";
 import { RejectionLog } from "./rejection_log.ts";
 import { RequestServer } from "./request_server.ts";

@@ -70,7 +70,7 @@ export function createSegmentSync(
  * reached.
  */
 function fillSync(file: DiskFile, capacityBytes: number): number {
-  const zeros = ZEROS.subarray(0, capacityBytes);
+  const zeros = ZEROS.subarray(0, Math.min(capacityBytes, WAL_PREALLOCATION_SLICE_BYTES));
   let filled = SEGMENT_HEADER_BYTES;
   try {
     while (filled < capacityBytes) {
@@ -216,7 +216,7 @@ export class SegmentPreallocator {
    */
   async #fill(file: DiskFile, capacityBytes: number): Promise<number> {
     let filled = SEGMENT_HEADER_BYTES;
-    const zeros = ZEROS.subarray(0, capacityBytes);
+    const zeros = ZEROS.subarray(0, Math.min(capacityBytes, WAL_PREALLOCATION_SLICE_BYTES));
     while (filled < capacityBytes && !this.#hurried) {
       const slice = zeros.subarray(0, Math.min(zeros.length, capacityBytes - filled));
       try {

@@ -1,13 +1,10 @@
 // Tests the peer transport on a simulated network: delivery, reconnection, keepalive, queue limits
 // and control calls.
 
+import { DATAGRAM_QUEUE_BYTES_MAX, INBOUND_HANDSHAKES_MAX } from "../../src/base/limits.ts";
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { PEER_QUEUE_BYTES_MAX } from "../../src/base/limits.ts";
 import { MessageType, newMessage } from "../../src/raft/mod.ts";
-import {
-  DATAGRAM_QUEUE_BYTES_MAX,
-  INBOUND_HANDSHAKES_MAX,
-} from "../../src/transport/parameters.ts";
 import { TestBench } from "./harness.ts";
 
 const body = (...bytes: number[]) => new Uint8Array(bytes);

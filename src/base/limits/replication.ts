@@ -128,3 +128,38 @@ export const WAL_PREALLOCATION_SLICE_BYTES = 256 * KiB;
 export const WAL_READ_WINDOW_BYTES = 1024 * KiB;
 /** Initial window size. It is small because often only a segment's first batch is read. */
 export const WAL_READ_FIRST_WINDOW_BYTES = 16 * KiB;
+/** Maximum frame size before the peer has authenticated. */
+export const HANDSHAKE_FRAME_BYTES_MAX = 1 * KiB;
+/** Maximum number of concurrent inbound handshakes. Further connections are closed immediately. */
+export const INBOUND_HANDSHAKES_MAX = 64;
+/**
+ * Maximum number of inbound links and calls. Further connections are closed immediately. A cluster
+ * has at most a few hundred nodes.
+ */
+export const INBOUND_LINKS_MAX = 1_024;
+/** Maximum number of concurrent requests from one peer. Further requests are rejected. */
+export const INBOUND_REQUESTS_MAX = 10_000;
+/**
+ * Maximum number of responses that are buffered while the link to the requester is down.
+ */
+export const BUFFERED_RESPONSES_MAX = 1_000;
+/** Maximum size of a response that is buffered while the link to the requester is down. */
+export const BUFFERED_RESPONSE_BYTES_MAX = 4 * KiB;
+/**
+ * Send queue size above which datagrams are dropped, so that snapshots do not delay Raft messages.
+ */
+export const DATAGRAM_QUEUE_BYTES_MAX = 2 * MiB;
+/** Maximum size of an inbound link's read buffer. */
+export const RECEIVE_BUFFER_BYTES = 256 * KiB;
+/**
+ * Maximum number of a group's ReadIndex rounds in flight. A few hide the round-trip time, but many
+ * would defeat batching. Further reads wait for the next round.
+ */
+export const GROUP_READ_ROUNDS_MAX = 3;
+/**
+ * Maximum number of a group's ReadIndex rounds including retries. It allows for a round trip of over
+ * one second.
+ */
+export const GROUP_READ_ROUNDS_KEPT_MAX = 16;
+/** Like `GROUP_READ_ROUNDS_MAX`, for the rounds that all groups of a node share. */
+export const READ_ROUNDS_IN_FLIGHT_MAX = 3;

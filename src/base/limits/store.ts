@@ -328,3 +328,5 @@ export const STORE_SNAPSHOT_CHUNK_BYTES = 128 * KiB;
  * Maximum entries per node. With a million random keys, 64 was fastest and used no extra memory.
  */
 export const TREE_NODE_SIZE = 64;
+/** Minimum number of bytes that trimming the watch history must free to justify a log entry. */
+export const HISTORIC_BYTES_MIN = 16 * KiB;

@@ -31,13 +31,16 @@ const COUNT_DEFAULT = 10;
 const CURSOR = /^\d{1,20}$/;
 
 const EVERYWHERE: KeyRange = { start: "", end: undefined };
-const ALL: PageQuery = {
-  ...EVERYWHERE,
-  reverse: false,
-  want: "keys",
-  limit: Number.MAX_SAFE_INTEGER,
-  sizeBytesMax: REDIS_SCAN_PAGE_SIZE_BYTES,
-};
+
+function queryKeys(range: KeyRange): PageQuery {
+  return {
+    ...range,
+    reverse: false,
+    want: "keys",
+    limit: Number.MAX_SAFE_INTEGER,
+    sizeBytesMax: REDIS_SCAN_PAGE_SIZE_BYTES,
+  };
+}
 
 /** Reads one scan page. Throws `CommandError` if the read fails. */
 async function page(call: Call, partition: PartitionId, query: PageQuery): Promise<PageResponse> {
@@ -128,7 +131,7 @@ async function scan(call: Call): Promise<Reply> {
     const after = partition === position.partition ? position.after : undefined;
     for (const range of ranges) {
       if (after !== undefined && range.end !== undefined && after >= range.end) continue;
-      const first = { ...ALL, ...range, want: type === undefined ? "keys" : "records" } as const;
+      const first = { ...queryKeys(range), want: type === undefined ? "keys" : "records" } as const;
       let query: PageQuery | undefined = after !== undefined && after >= range.start
         ? pageAfter(first, after)
         : first;
@@ -173,7 +176,7 @@ async function* scanPages(
   // On the leader, page reads resolve without yielding to the event loop, so yield explicitly.
   const slices = new TimeSlices(call.context.clock);
   for (const range of ranges) {
-    let query: PageQuery | undefined = { ...ALL, ...range, want };
+    let query: PageQuery | undefined = { ...queryKeys(range), want };
     while (query !== undefined) {
       if (slices.isOver) await slices.rest();
       const result: PageResponse = await page(call, partition, query);
@@ -249,7 +252,7 @@ async function randomIn(
   partition: PartitionId,
   range: KeyRange,
 ): Promise<Key | undefined> {
-  const one: PageQuery = { ...ALL, ...range, limit: 1 };
+  const one: PageQuery = { ...queryKeys(range), limit: 1 };
   const random = () => call.context.random.float();
   const first = (await page(call, partition, one)).records[0]?.key;
   const last = (await page(call, partition, { ...one, reverse: true })).records[0]?.key;

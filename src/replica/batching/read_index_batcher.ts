@@ -4,9 +4,10 @@
 // Reads that arrive later wait for the next round. The number of rounds in flight is limited per
 // node, but an unresponsive group delays the others by at most `READ_ROUND_TIMEOUT_MS`.
 
+import { READ_ROUNDS_IN_FLIGHT_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { BatchMember } from "./proposal_batcher.ts";
-import { READ_ROUND_TIMEOUT_MS, READ_ROUNDS_IN_FLIGHT_MAX } from "./tuning.ts";
+import { READ_ROUND_TIMEOUT_MS } from "./tuning.ts";
 
 /** The ReadIndex rounds that groups started in one turn. */
 interface SharedRound {

@@ -36,11 +36,6 @@ export const EMPTY_ROUNDS = 3;
 // ReadIndex rounds (`read_index_batcher.ts`).
 
 /**
- * Maximum number of node-wide rounds in flight. A few hide the round-trip time, but many would
- * defeat batching.
- */
-export const READ_ROUNDS_IN_FLIGHT_MAX = 3;
-/**
  * Age at which a round stops counting toward the limit, because one of its groups has unreachable
  * or distant followers.
  */

@@ -217,7 +217,11 @@ export class CountedBTree {
       this.#sizeBytes += sizeBytes;
       return new Uint8Array(sizeBytes);
     }
-    const page = sparePages.pop() ?? new Uint8Array(COLLECTION_LEAF_SIZE_BYTES);
+    // The pool is shared by the process, in which the simulator varies the leaf size.
+    let page = sparePages.pop();
+    if (page?.length !== COLLECTION_LEAF_SIZE_BYTES) {
+      page = new Uint8Array(COLLECTION_LEAF_SIZE_BYTES);
+    }
     this.#made.push(page);
     return page;
   }

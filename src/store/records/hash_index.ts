@@ -7,8 +7,8 @@
 
 import { HASH_SEGMENT_ENTRIES_MAX, HASH_SEGMENT_ENTRIES_MIN } from "../../base/limits.ts";
 
-/** Usual capacity of each half after a split, so that it grows once before it splits again. */
-const HALF_ENTRIES = HASH_SEGMENT_ENTRIES_MAX * 5 / 8;
+/** Usual relative capacity of each half after a split, so that it grows once before the next. */
+const HALF_SHARE = 5 / 8;
 /** Maximum load factor of a segment. */
 const FILL_MAX = 0.85;
 /** Maximum number of hash bits that index the directory. Only deliberate collisions need more. */
@@ -278,7 +278,8 @@ export class HashIndex {
     }
     const [low, high] = counts.map((count) =>
       newSegment(
-        count < HALF_ENTRIES * FILL_MAX ? HALF_ENTRIES : HASH_SEGMENT_ENTRIES_MAX,
+        HASH_SEGMENT_ENTRIES_MAX *
+          (count < HASH_SEGMENT_ENTRIES_MAX * HALF_SHARE * FILL_MAX ? HALF_SHARE : 1),
         depth + 1,
       )
     );

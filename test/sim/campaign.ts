@@ -1,6 +1,8 @@
 // Runs a resumable campaign over a range of seeds: reports progress, saves totals and shrinks
 // failures.
 
+import { parseLimits } from "./limits/ranges.ts";
+import { takeReached } from "./reach/recorder.ts";
 import { WorkerPool } from "./worker_pool.ts";
 import { runSchedule, type RunSummary } from "./run.ts";
 import { drawSchedule, type FixedFlags, type SimSchedule, toOverrides } from "./schedule.ts";
@@ -8,11 +10,14 @@ import { ENDS } from "./run_process.ts";
 import { shrink } from "./shrink.ts";
 import { writeReport } from "./report.ts";
 
+/** Flags that apply to every seed of a campaign. `limit` has the syntax of `parseLimits`. */
+export type CampaignFlags = FixedFlags & { readonly limit?: string };
+
 /** Campaign progress, stored in `campaign.json` in the output directory. */
 export interface CampaignState {
   readonly firstSeed: number;
   readonly lastSeed: number;
-  readonly fixed: FixedFlags;
+  readonly fixed: CampaignFlags;
   nextSeed: number;
   simulatedMs: number;
   wallMs: number;
@@ -20,10 +25,29 @@ export interface CampaignState {
   unknown: number;
   undecided: number;
   readonly failures: { readonly seed: number; readonly invariant: string }[];
+  /** Number of seeds that reached each probe, for `deno task sim:reach`. */
+  reached?: Record<string, number>;
 }
 
 /** Runs one schedule at a time. */
-export type Runner = (schedule: SimSchedule) => Promise<RunSummary>;
+export type Runner = (
+  schedule: SimSchedule,
+) => Promise<RunSummary & { readonly reached?: readonly string[] }>;
+
+/** Runs a schedule in this process, and adds the probes that it reached. */
+export const runHere: Runner = async (schedule) => {
+  // Discard the probes of earlier reruns, such as those of shrinking.
+  takeReached();
+  return { ...await runSchedule(schedule), reached: takeReached() };
+};
+
+/** Generates the schedule for `seed` under a campaign's flags. */
+export function drawWithFlags(seed: number, fixed: CampaignFlags): SimSchedule {
+  const schedule = drawSchedule(seed, toOverrides(fixed));
+  if (fixed.limit === undefined) return schedule;
+  const limits = { ...schedule.options.limits, ...parseLimits(fixed.limit) };
+  return { ...schedule, options: { ...schedule.options, limits } };
+}
 
 export interface CampaignOptions {
   /** Directory for reports and state. If undefined, nothing is written. */
@@ -48,7 +72,7 @@ const MESSAGE_LENGTH = 1500;
 export function newCampaign(
   firstSeed: number,
   lastSeed: number,
-  fixed: FixedFlags,
+  fixed: CampaignFlags,
 ): CampaignState {
   return {
     firstSeed,
@@ -84,18 +108,17 @@ export function loadCampaign(folder: string): CampaignState {
 export async function runCampaign(
   state: CampaignState,
   options: CampaignOptions,
-  runners: readonly Runner[] = [runSchedule],
+  runners: readonly Runner[] = [runHere],
 ): Promise<boolean> {
   const startedMs = performance.now();
   const earlierMs = state.wallMs;
   const earlierFailures = state.failures.length;
   const endMs = startedMs + options.minutes * 60_000;
   let reportedMs = startedMs;
-  const overrides = toOverrides(state.fixed);
   const schedulesLeft = function* (): Generator<SimSchedule, undefined> {
     for (let seed = state.nextSeed; seed <= state.lastSeed; seed++) {
       if (performance.now() >= endMs || options.stopped()) return;
-      yield drawSchedule(seed, overrides);
+      yield drawWithFlags(seed, state.fixed);
     }
   };
   const openMax = runners.length === 1 ? 1 : runners.length * AHEAD_MAX;
@@ -106,12 +129,16 @@ export async function runCampaign(
     state.operations += result.operations + result.unknown;
     state.unknown += result.unknown;
     if (result.undecided) state.undecided++;
+    for (const name of result.reached ?? []) {
+      state.reached ??= {};
+      state.reached[name] = (state.reached[name] ?? 0) + 1;
+    }
     state.wallMs = earlierMs + performance.now() - startedMs;
     if (result.failure !== undefined) {
       state.failures.push({ seed: result.seed, invariant: result.failure.invariant });
       if (state.failures.length - earlierFailures >= options.failuresMax) crew.stop();
       const replay = replayLine(result.seed, state.fixed);
-      await reportFailure(drawSchedule(result.seed, overrides), result, replay, options);
+      await reportFailure(drawWithFlags(result.seed, state.fixed), result, replay, options);
     }
     const done = state.nextSeed > state.lastSeed;
     if (performance.now() - reportedMs > PROGRESS_MS || done) {
@@ -156,7 +183,7 @@ function duration(seconds: number): string {
 }
 
 /** Returns the command that replays `seed`. */
-export function replayLine(seed: number, fixed: FixedFlags): string {
+export function replayLine(seed: number, fixed: CampaignFlags): string {
   const flags = Object.entries(fixed).map(([name, value]) => ` --${name} ${value}`);
   return `deno task sim --seed ${seed}${flags.join("")}`;
 }

@@ -4,8 +4,10 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { TextLineStream } from "@std/streams";
 import {
+  type CampaignFlags,
   type CampaignOptions,
   type CampaignState,
+  drawWithFlags,
   loadCampaign,
   newCampaign,
   replayLine,
@@ -13,10 +15,11 @@ import {
   runCampaign,
 } from "./campaign.ts";
 import { defaultJobs } from "./launch.ts";
+import { parseLimits } from "./limits/ranges.ts";
 import { writeReport } from "./report.ts";
 import { runSchedule } from "./run.ts";
 import { RunProcess } from "./run_process.ts";
-import { drawSchedule, type FixedFlags, type SimSchedule, toOverrides } from "./schedule.ts";
+import type { SimSchedule } from "./schedule.ts";
 import { isThemeName } from "./themes.ts";
 
 const HELP = `Usage: deno task sim [options]
@@ -32,6 +35,8 @@ Runs the deterministic simulator on a range of seeds and reports the seeds that 
   --nodes N         Use N nodes for every seed
   --partitions N    Use N partitions for every seed
   --theme NAME      Use this fault theme for every seed (see test/sim/themes.ts)
+  --limit NAME[=N]  Shrink these comma-separated limits in every seed, by default to the smallest
+                    value in test/sim/limits/ranges.ts; meant for the whole-API themes
   --rate N          Run N operations per simulated second, with no readers or lock clients
   --shrink          Minimize the schedule of a failing seed
   --out DIR         Directory for failure reports and campaign state [out/sim]
@@ -76,6 +81,7 @@ function readFlags() {
         partitions: { type: "string" },
         rate: { type: "string" },
         theme: { type: "string" },
+        limit: { type: "string" },
         shrink: { type: "boolean", default: false },
         out: { type: "string" },
         resume: { type: "string" },
@@ -99,12 +105,18 @@ function parseInteger(name: string, text: string, least: number, most: number): 
   return value;
 }
 
-function parseFixedFlags({ nodes, partitions, rate, theme }: Flags): FixedFlags {
+function parseFixedFlags({ nodes, partitions, rate, theme, limit }: Flags): CampaignFlags {
+  try {
+    if (limit !== undefined) parseLimits(limit);
+  } catch (cause) {
+    throw new UsageError(`Invalid --limit ${limit}: ${messageOf(cause)}`);
+  }
   if (theme !== undefined && !isThemeName(theme)) {
     throw new UsageError(`Invalid --theme ${theme}: expected a theme name from test/sim/themes.ts`);
   }
   return {
     ...(theme === undefined ? {} : { theme }),
+    ...(limit === undefined ? {} : { limit }),
     ...(nodes === undefined ? {} : { nodes: parseInteger("nodes", nodes, 3, 24) }),
     ...(partitions === undefined
       ? {}
@@ -174,7 +186,7 @@ async function run(flags: Flags): Promise<boolean> {
   if (flags.seed !== undefined) {
     const seed = parseInteger("seed", flags.seed, 0, Number.MAX_SAFE_INTEGER);
     const fixed = parseFixedFlags(flags);
-    const schedule = drawSchedule(seed, toOverrides(fixed));
+    const schedule = drawWithFlags(seed, fixed);
     return await runOne(schedule, flags, options, replayLine(seed, fixed));
   }
   const state: CampaignState = flags.resume === undefined

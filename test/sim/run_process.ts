@@ -24,6 +24,7 @@ export class RunProcess {
   readonly #script: string;
   readonly #runMsMax: number;
   #child: Child | undefined;
+  #isIdle = true;
 
   constructor({ script = SCRIPT, runMsMax = RUN_MS_MAX } = {}) {
     this.#script = script;
@@ -38,6 +39,7 @@ export class RunProcess {
     this.#child ??= this.#start();
     const { process, orders, answers } = this.#child;
     let isLate = false;
+    this.#isIdle = false;
     const timer = setTimeout(() => {
       isLate = true;
       process.kill("SIGKILL");
@@ -45,6 +47,7 @@ export class RunProcess {
     try {
       await orders.write(new TextEncoder().encode(JSON.stringify(schedule) + "\n"));
       const { value } = await answers.read();
+      this.#isIdle = value !== undefined;
       if (value !== undefined) return JSON.parse(value);
     } catch {
       // The exit status reported below is more informative than this error.
@@ -69,13 +72,14 @@ export class RunProcess {
     };
   }
 
-  /** Kills the child process and waits for it to exit. */
+  /** Ends the child process and waits for it to exit. */
   async end(): Promise<void> {
     const child = this.#child;
     this.#child = undefined;
     if (child === undefined) return;
     try {
-      child.process.kill("SIGKILL");
+      // A process writes its coverage only if it exits by itself, which it does when stdin closes.
+      if (!this.#isIdle || !Deno.env.has("DENO_COVERAGE_DIR")) child.process.kill("SIGKILL");
     } catch {
       // The process has already exited.
     }

@@ -2,7 +2,7 @@
 // result per line. It exits when stdin closes, which happens if the parent dies.
 
 import { TextLineStream } from "@std/streams";
-import { runSchedule } from "./run.ts";
+import { runHere } from "./campaign.ts";
 
 // A terminal signals the entire process group. Leave the handling to the parent.
 for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, () => {});
@@ -11,7 +11,7 @@ const print = console.log;
 console.log = console.error;
 
 async function answer(order: string): Promise<void> {
-  const result = await runSchedule(JSON.parse(order));
+  const result = await runHere(JSON.parse(order));
   print(JSON.stringify({ ...result, lines: undefined, recorder: undefined, calls: undefined }));
 }
 

@@ -53,6 +53,7 @@ export const ROUNDS = [
   "status",
   "access",
   "transact",
+  "bounds",
 ] as const;
 export type RoundName = typeof ROUNDS[number];
 

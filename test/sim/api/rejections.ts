@@ -1,7 +1,7 @@
 // Decides which errors a valid request may get. Without this check, a product that rejected every
 // request would be linearizable.
 
-import type { LimitOverrides } from "../limits/ranges.ts";
+import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
 
 /** Errors that a fault can cause, as Redis replies or as `code (status): detail`. */
 const TRANSIENT = new RegExp(
@@ -10,15 +10,50 @@ const TRANSIENT = new RegExp(
     "no replica|rounds of reads|Cannot combine",
 );
 
-/** Errors that even an idle cluster may return, and the limits that must have been shrunk. */
-const CAUSED_BY_LIMITS: readonly (readonly [error: RegExp, limits: RegExp])[] = [
-  [/too.large|too much|more than|exceed|too many/, /^(TXN|READ|REDIS)_/],
-  [/idempotency.table/, /^IDEMPOTENCY_/],
-  [
-    /overloaded|^TRYAGAIN|unavailable|busy|^UNKNOWN .*replay/,
-    /FLIGHT|QUEUE|UNCOMMITTED|HELD|PREPARED|COMMITS|CLEARINGS/,
-  ],
-];
+const TXN_TOO_LARGE =
+  "txn-too-large|read, write or return too many bytes|fits in one log entry|reads or writes too much";
+/** The SDK retries this error, so the later writes of a batch start just before its deadline. */
+const TABLE_FULL = "idempotency.table|^deadline .* 1 attempt, .* the attempt timed out";
+const LEADER_OVERLOADED = "leader has too many requests in flight";
+const UNRESOLVED = "too many unresolved transactions";
+const TOO_MANY_SCANS = "too many snapshot scans are open";
+const WATCH_ABORTED = "EXEC was aborted by WATCH";
+
+/**
+ * The error that each shrunk limit may cause, even on an idle cluster. Each is a regular expression
+ * in which `#` stands for the limit's value. Other limits must not be noticeable.
+ */
+const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
+  CLEARINGS_MAX: "too many range deletions",
+  COMMITS_REMEMBERED_MAX: UNRESOLVED,
+  // Without the history, a node cannot prove that a watched key stayed absent.
+  HISTORY_BYTES_MAX: WATCH_ABORTED,
+  HISTORY_EVENTS_MAX: WATCH_ABORTED,
+  IDEMPOTENCY_BYTES_MAX: TABLE_FULL,
+  IDEMPOTENCY_OUTCOMES_MAX: TABLE_FULL,
+  IDEMPOTENCY_SESSIONS_MAX: TABLE_FULL,
+  IDEMPOTENCY_SESSIONS_MAX_SHARED: TABLE_FULL,
+  LEASED_KEYS_MAX: "^too-many-leases",
+  LEASES_MAX: "^too-many-leases",
+  LOCKED_RANGES_MAX: UNRESOLVED,
+  MOMENTS_PER_TOKEN_MAX: TOO_MANY_SCANS,
+  PINNED_VIEWS_MAX: TOO_MANY_SCANS,
+  PINNED_VIEWS_RETAINED_BYTES_MAX: "the snapshot is no longer available",
+  PREPARED_SIZE_BYTES_MAX: UNRESOLVED,
+  PREPARED_TRANSACTIONS_MAX: UNRESOLVED,
+  PROPOSAL_QUEUE_BYTES_MAX: LEADER_OVERLOADED,
+  // `WATCH` reads its keys, and its failure discards the transaction.
+  READ_SIZE_BYTES_MAX: "the keys and values exceed \\d+ bytes|^EXECABORT .* previous errors",
+  REDIS_CONFLICTS_MAX: "too many conflicts",
+  REQUESTS_IN_FLIGHT_MAX: "has too many requests in flight",
+  TOGETHER_HELD_MAX: "leader has too many large responses in flight",
+  TXN_ANSWER_SIZE_BYTES_MAX: TXN_TOO_LARGE,
+  TXN_OPERATIONS_MAX: "and write at most #;",
+  TXN_RANGE_KEYS_MAX:
+    "ranges contain more than # keys|range-too-large|fits in one log entry|reads or writes too much",
+  TXN_WORK_SIZE_BYTES_MAX: TXN_TOO_LARGE,
+  UNCOMMITTED_SIZE_BYTES_MAX: LEADER_OVERLOADED,
+};
 
 export interface ClusterCondition {
   readonly limits: LimitOverrides;
@@ -30,8 +65,8 @@ export interface ClusterCondition {
 export function isJustified(message: string, cluster: ClusterCondition): boolean {
   if (!cluster.isIdle && TRANSIENT.test(message)) return true;
   if (cluster.isUpgrading && /feature.level/.test(message)) return true;
-  const shrunk = Object.keys(cluster.limits);
-  return CAUSED_BY_LIMITS.some(([error, limits]) =>
-    error.test(message) && shrunk.some((name) => limits.test(name))
-  );
+  return Object.entries(cluster.limits).some(([name, value]) => {
+    const error = CAUSED_BY_LIMIT[name as ShrinkableLimit];
+    return error !== undefined && new RegExp(error.replace("#", `${value}`)).test(message);
+  });
 }

@@ -1,17 +1,23 @@
-// `deno task sim:reach` runs a simulator campaign under V8's block coverage and prints the line
-// coverage of `src/` by folder. `--unreached FOLDER` also lists the lines that no seed ran, and
-// `--keep DIRECTORY` accumulates coverage over several runs of the same source. All other
-// arguments go to `deno task sim`, which reports failing seeds and determines the exit code.
+// Entry point of `deno task sim:reach`, which runs a campaign and reports what it reached.
 
-import { fileURLToPath } from "node:url";
-import { simArguments } from "../launch.ts";
+import { SIZE_LIMITS } from "../limits/names.ts";
+import { UNREACHABLE } from "../limits/unshrunk.ts";
+import { printUnreached, sumByFolder } from "./coverage.ts";
+import { GATE_CAMPAIGN, recordFloors } from "./floors.ts";
+import { measureReach, type Reach } from "./measure.ts";
+import { BUG_PROBES } from "./probes.ts";
 
-const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
-const BACKUP_AND_MIGRATION =
-  /^src\/(backup\/|http\/backup\/|cli\/(backup|follow|import)\/|cli\/commands\/(backup|export))/;
+const HELP = `Usage: deno task sim:reach [options of a deno task sim campaign]
 
-/** Whether each line of a file ran, by line number. */
-type Lines = Map<number, boolean>;
+Runs a campaign, then prints the line coverage of src/ by folder, and the number of seeds that
+reached each limit and each fixed bug. The exit code is that of the campaign.
+
+  --unreached FOLDER  Also list the lines of this folder that no seed ran
+  --record            Run the seeds of reach_test.ts instead, and rewrite its floors.json`;
+
+/** Flags of `deno task sim` that do not start a new campaign on the unmodified source. */
+const UNSUPPORTED = /^--(help|seed|schedule|resume|mutant)(=|$)/;
+const EXIT_USAGE = 64;
 
 /** Removes the option `name` from `args` and returns its value. */
 function takeOption(args: string[], name: string): string | undefined {
@@ -22,86 +28,45 @@ function takeOption(args: string[], name: string): string | undefined {
   return value;
 }
 
-function* listSources(folder: string): Generator<string> {
-  for (const { name, isDirectory } of Deno.readDirSync(ROOT + folder)) {
-    if (isDirectory) yield* listSources(`${folder}/${name}`);
-    else if (/(?<!\.generated)\.ts$/.test(name)) yield `${folder}/${name}`;
-  }
-}
-
-/** Returns the code lines of a file that no run loaded. A file with only types has none. */
-function readUnloaded(path: string): Lines {
-  const text = Deno.readTextFileSync(ROOT + path);
-  const lines: Lines = new Map();
-  if (!/^(export )?(async |abstract )?(const|let|function|class)\b/m.test(text)) return lines;
-  text.split("\n").forEach((line, i) => {
-    if (!/^\s*($|\/\/|\/?\*)/.test(line)) lines.set(i + 1, false);
-  });
-  return lines;
-}
-
-async function readCoverage(directory: string): Promise<Map<string, Lines>> {
-  const { success, stdout } = await new Deno.Command(Deno.execPath(), {
-    args: ["coverage", "--lcov", `--include=${RegExp.escape(`${ROOT}src/`)}`, directory],
-    cwd: ROOT,
-    stderr: "inherit",
-  }).output();
-  if (!success) throw new Error(`Cannot read the coverage in ${directory}`);
-  const loaded = new Map<string, Lines>();
-  for (const record of new TextDecoder().decode(stdout).split("end_of_record")) {
-    const path = /^SF:(.*)$/m.exec(record)?.[1].slice(ROOT.length);
-    if (path === undefined) continue;
-    const counts = [...record.matchAll(/^DA:(\d+),(\d+)/gm)];
-    loaded.set(path, new Map(counts.map(([, line, count]) => [Number(line), count !== "0"])));
-  }
-  const paths = [...listSources("src")].sort();
-  return new Map(paths.map((path) => [path, loaded.get(path) ?? readUnloaded(path)]));
-}
-
-function printTable(files: Map<string, Lines>): void {
-  const folders = new Set([...files.keys()].flatMap((path) => /^src\/\w+\//.exec(path) ?? []));
-  const rows: [string, RegExp][] = [
-    ...[...folders].map((folder): [string, RegExp] => [folder, new RegExp(`^${folder}`)]),
-    ["backup and migration", BACKUP_AND_MIGRATION],
-    ["total", /^/],
-  ];
-  for (const [name, pattern] of rows) {
-    const lines = [...files].flatMap(([path, own]) => pattern.test(path) ? [...own.values()] : []);
-    const reached = lines.filter(Boolean).length;
-    const percent = (100 * reached / Math.max(1, lines.length)).toFixed(1);
-    console.log(`${name.padEnd(22)}${percent.padStart(6)} %  ${reached} of ${lines.length} lines`);
-  }
-}
-
-function printUnreached(files: Map<string, Lines>, folder: string): void {
-  const prefix = folder.startsWith("src/") ? folder : `src/${folder}`;
-  for (const [path, lines] of files) {
-    if (!path.startsWith(prefix)) continue;
-    const ranges: number[][] = [];
-    let isInRange = false;
-    for (const [line, isReached] of lines) {
-      if (!isReached && isInRange) ranges.at(-1)![1] = line;
-      else if (!isReached) ranges.push([line]);
-      isInRange = !isReached;
+function printReach({ seeds, reached, lines, stale }: Reach): void {
+  for (const names of [SIZE_LIMITS, BUG_PROBES.map(({ name }) => name)]) {
+    for (const name of names) {
+      const count = reached.get(name) ?? 0;
+      const reason = count === 0 && UNREACHABLE.has(name) ? `: ${UNREACHABLE.get(name)}` : "";
+      console.log(`${name.padEnd(40)}reached in ${count} of ${seeds} seeds${reason}`);
     }
-    if (ranges.length > 0) console.log(`${path}: ${ranges.map((r) => r.join("-")).join(" ")}`);
+    const missed = names.filter((name) => !reached.has(name));
+    const unexplained = missed.filter((name) => !UNREACHABLE.has(name));
+    console.log(
+      `${names.length - missed.length} of ${names.length} reached; ` +
+        `${missed.length - unexplained.length} have a reason; ${unexplained.length} were missed` +
+        `${unexplained.length > 0 ? `: ${unexplained.join(" ")}` : ""}\n`,
+    );
   }
+  for (const { name, percent, reached, total } of sumByFolder(lines)) {
+    console.log(
+      `${name.padEnd(22)}${percent.toFixed(1).padStart(6)} %  ${reached} of ${total} lines`,
+    );
+  }
+  for (const description of stale) console.error(`Cannot place probe ${description}`);
 }
 
 const args = [...Deno.args];
-const unreached = takeOption(args, "--unreached");
-const kept = takeOption(args, "--keep");
-const directory = kept ?? Deno.makeTempDirSync({ prefix: "pontoon-reach-" });
-try {
-  const { code } = await new Deno.Command(Deno.execPath(), {
-    args: [...simArguments(ROOT, "test/sim/main.ts"), ...args],
-    cwd: ROOT,
-    env: { DENO_COVERAGE_DIR: directory },
-  }).spawn().status;
-  Deno.exitCode = code;
-  const files = await readCoverage(directory);
-  printTable(files);
-  if (unreached !== undefined) printUnreached(files, unreached);
-} finally {
-  if (kept === undefined) Deno.removeSync(directory, { recursive: true });
+if (args.some((arg) => UNSUPPORTED.test(arg))) {
+  console.log(HELP);
+  Deno.exit(args.includes("--help") ? 0 : EXIT_USAGE);
 }
+// The campaign handles an interrupt, after which the seeds so far are reported.
+Deno.addSignalListener("SIGINT", () => {});
+const unreached = takeOption(args, "--unreached");
+const out = takeOption(args, "--out") ?? "out/sim";
+const records = args.includes("--record");
+const others = args.filter((arg) => arg !== "--record");
+const reach = await measureReach(
+  records ? [...GATE_CAMPAIGN, ...others] : others,
+  out,
+);
+printReach(reach);
+if (unreached !== undefined) printUnreached(reach.lines, unreached);
+if (records && reach.code === 0) recordFloors(reach);
+Deno.exit(reach.code);

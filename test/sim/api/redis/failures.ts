@@ -2,7 +2,7 @@
 
 /** Errors that come from the cluster or its limits, and guarantee that nothing was applied. */
 const REJECTED =
-  /^(TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|UNBLOCKED|EXECABORT) |nothing was done|no replica|Cannot combine|exceeds? the|too (many|much|large)|more than|feature level/;
+  /^(TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|UNBLOCKED|EXECABORT) |nothing was done|no replica|Cannot combine|exceeds? (the|\d+ bytes)|too (many|much|large)|more than|feature level/;
 
 /** Returns the outcome of a failed request, or undefined for any other reply. */
 export function classifyFailure(reply: unknown): "none" | "unknown" | undefined {

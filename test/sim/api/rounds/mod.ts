@@ -4,6 +4,7 @@ import type { Environment } from "../environment.ts";
 import type { RoundName } from "../options.ts";
 import type { Scenario } from "../scenario.ts";
 import { checkAccess } from "./access.ts";
+import { checkBounds } from "./bounds.ts";
 import { checkCollection } from "./collections.ts";
 import { checkCoordination } from "./coordination.ts";
 import { checkDenoKv } from "./deno_kv.ts";
@@ -22,4 +23,5 @@ export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => S
   status: (env) => inRounds(env, "status", checkStatus),
   access: (env) => inRounds(env, "access", checkAccess),
   transact: (env) => inRounds(env, "transact", checkTransact),
+  bounds: (env) => inRounds(env, "bounds", checkBounds),
 };

@@ -1,0 +1,56 @@
+// The floors that `reach_test.ts` enforces on a fixed set of seeds. Any change to the product or
+// the workload changes what those seeds do, so the floors leave a margin.
+
+import { sumByFolder } from "./coverage.ts";
+import type { Reach } from "./measure.ts";
+
+export const GATE_CAMPAIGN = ["--theme", "whole-api", "--seeds", "1..30", "--stop-after", "30"];
+
+/** Percentage points by which a folder's line coverage may fall. */
+const MARGIN_POINTS = 5;
+/**
+ * Number of seeds that must reach a probe for it to be required. Seeds that behave differently miss
+ * such a probe with a probability of less than 0.01 %.
+ */
+const REQUIRED_FROM_SEEDS = 8;
+/** Fraction of the recorded number of probes, rare ones included, that must still be reached. */
+const PROBES_SHARE = 0.8;
+const FILE = new URL("floors.json", import.meta.url);
+
+export interface Floors {
+  /** Lowest line coverage of each folder, in percent. */
+  readonly folders: Readonly<Record<string, number>>;
+  /** Lowest number of limits and bug probes that are reached. */
+  readonly probeCount: number;
+  /** Limits and bug probes that some seed must reach. */
+  readonly probes: readonly string[];
+}
+
+export function readFloors(): Floors {
+  return JSON.parse(Deno.readTextFileSync(FILE));
+}
+
+export function recordFloors({ lines, reached }: Reach): void {
+  const floors: Floors = {
+    folders: Object.fromEntries(
+      sumByFolder(lines).map(({ name, percent }) => {
+        return [name, Math.max(0, Math.floor(percent - MARGIN_POINTS))];
+      }),
+    ),
+    probeCount: Math.floor(reached.size * PROBES_SHARE),
+    probes: [...reached.keys()].filter((name) => reached.get(name)! >= REQUIRED_FROM_SEEDS).sort(),
+  };
+  Deno.writeTextFileSync(FILE, JSON.stringify(floors, null, 2) + "\n");
+}
+
+/** Describes each way in which `reach` falls short of `floors`. */
+export function findShortfalls({ lines, reached, stale }: Reach, floors: Floors): string[] {
+  const { folders, probes, probeCount } = floors;
+  return [
+    ...stale,
+    ...sumByFolder(lines).filter(({ name, percent }) => percent < (folders[name] ?? 0))
+      .map(({ name, percent }) => `${name}: ${percent.toFixed(1)} % is below ${folders[name]} %`),
+    ...probes.filter((name) => !reached.has(name)).map((name) => `${name} was never reached`),
+    ...reached.size < probeCount ? [`${reached.size} probes are fewer than ${probeCount}`] : [],
+  ];
+}

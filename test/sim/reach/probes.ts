@@ -1,0 +1,369 @@
+// Probes that quote the source, for fixed bugs and for the limits that `instrument.ts` cannot
+// observe by itself because the source passes them on under another name.
+
+import type { LimitName } from "../limits/names.ts";
+
+export interface Probe {
+  readonly name: string;
+  readonly file: string;
+  /** Fragment that occurs once in the file. The probe runs before the statement that contains it. */
+  readonly before: string;
+  /** Condition without side effects, in the statement's scope. `LIMIT` is the limit's value. */
+  readonly when?: string;
+}
+
+type Place = readonly [file: string, before: string, when?: string];
+
+const calledFrom = (file: string) => `new Error().stack.includes("${file}")`;
+
+const SEMAPHORE = ["snapshot/semaphore.ts", "await new Promise<void>"] as const;
+const SCAN_PAGE: Place = [
+  "store/scan_page.ts",
+  "if (count >= limit ||",
+  "sizeBytesMax === LIMIT && sizeBytes >= LIMIT",
+];
+const INFLIGHTS = ["raft/inflights.ts", "return this.#count >= this.#maxMessages"] as const;
+const BATCH_READS = ["http/batch/batch_reads.ts", "return fits ? responses : undefined;"] as const;
+const LOG_CACHE = ["replica/log_cache.ts", "if (heldBytes <= bytesMax) return;"] as const;
+const WAL_READ: Place = [
+  "wal/segment_reader.ts",
+  "if (this.#freshWindows || this.#bytes.length",
+  "this.#windowBytes === LIMIT && wanted === LIMIT",
+];
+const TABLE = ["store/idempotency_table.ts", "if (isFull) return of;"] as const;
+const SESSIONS = ["store/idempotency_table.ts", "if (isFull() && isShared)"] as const;
+const HISTORY = ["store/watch_history.ts", "events.length >= bounds.eventsMax ||"] as const;
+
+const LIMITS: { readonly [Name in LimitName]?: Place } = {
+  ANSWERS_SIZE_BYTES_MAX: [
+    "node/response_budget.ts",
+    "if (this.#waiting.size >= ANSWERS_WAITING_MAX)",
+  ],
+  APPEND_INFLIGHT_BYTES_MAX: [...INFLIGHTS, "this.#bytes >= LIMIT"],
+  APPEND_INFLIGHT_MAX: [...INFLIGHTS, "this.#count >= LIMIT"],
+  APPEND_SIZE_BYTES_MAX: [
+    "raft/replication.ts",
+    "if (entries.length === 0 && !evenIfEmpty)",
+    "entries.length > 0 && entries.at(-1).index < raft.log.lastIndex()",
+  ],
+  BATCH_READS_SIZE_BYTES: [
+    "http/batch/batch_reads.ts",
+    "if (plainBytes <= sizeBytesMax)",
+    "sizeBytesMax === LIMIT && (responses === undefined || plainBytes > LIMIT)",
+  ],
+  BATCH_READS_SIZE_BYTES_LONG: [...BATCH_READS, "sizeBytesMax === LIMIT && !fits"],
+  CLEAR_BATCH_KEYS: [
+    "store/range_deletions.ts",
+    "return { doomed, next: examined <",
+    "examined === LIMIT",
+  ],
+  COLLECTION_LEAF_SIZE_BYTES: [
+    "store/collections/counted_btree.ts",
+    "if (size === COLLECTION_LEAF_SIZE_BYTES)",
+    "size === LIMIT",
+  ],
+  COLLECTION_LEAF_SIZE_BYTES_MIN: [
+    "store/collections/counted_btree.ts",
+    "size += Math.min(size, COLLECTION_LEAF_STEP_BYTES);",
+    "size === LIMIT",
+  ],
+  COMMITTED_SIZE_PER_READY_BYTES_MAX: [
+    "raft/log.ts",
+    "this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes ||",
+    "this.#applyingBytes >= LIMIT",
+  ],
+  COMPRESSION_SAMPLE_BYTES: [
+    "node/compression.ts",
+    "if (!this.#gains(value.subarray(middle",
+    "middle + LIMIT < value.length",
+  ],
+  DISK_FREE_BYTES_MIN: ["wal/wal.ts", "const needed = this.#spaceLow ?", "this.#spaceLow"],
+  EXPIRE_BATCH_KEYS: [
+    "store/apply.ts",
+    'return { kind: "expired", count: doomed.length };',
+    "doomed.length === LIMIT",
+  ],
+  GOSSIP_UPDATES_PER_MESSAGE_MAX: [
+    "gossip/member_table.ts",
+    "const fresh = [...this.#sendCounts]",
+    "this.#sendCounts.size >= LIMIT",
+  ],
+  IDEMPOTENCY_BYTES_MAX: [
+    ...TABLE,
+    "isFull && exceedsShare(isBare ? own.keysBytes : own.placesBytes, isBare ? total.keysBytes : total.placesBytes, LIMIT)",
+  ],
+  IDEMPOTENCY_OUTCOMES_MAX: [
+    ...TABLE,
+    "isFull && exceedsShare(isBare ? own.keys : own.places, isBare ? total.keys : total.places, LIMIT)",
+  ],
+  IDEMPOTENCY_PURGES_PER_ENTRY_MAX: [
+    "store/idempotency_table.ts",
+    "if (first === undefined || first.timeMs > timeMs) return;",
+    "i === LIMIT - 1 && limit === LIMIT && first?.timeMs <= timeMs",
+  ],
+  IDEMPOTENCY_PURGES_WHEN_FULL_MAX: [
+    "store/idempotency_table.ts",
+    "if (first === undefined || first.timeMs > timeMs) return;",
+    "i === LIMIT - 1 && limit === LIMIT && first?.timeMs <= timeMs",
+  ],
+  IDEMPOTENCY_SESSIONS_MAX: [...SESSIONS, "!isShared && isFull()"],
+  IDEMPOTENCY_SESSIONS_MAX_SHARED: [...SESSIONS, "isShared && isFull()"],
+  INDEX_LEAF_SLOTS_MIN: [
+    "store/records/ordered_index.ts",
+    "if (count > INDEX_LEAF_SLOTS_MIN)",
+    "count <= LIMIT && this.#leaves.length > 1",
+  ],
+  INDEX_LOADER_HASHES_MIN: [
+    "store/records/hash_index_loader.ts",
+    "this.#wanted = Math.min(2 * this.#wanted",
+    "this.#wanted === LIMIT",
+  ],
+  IN_FLIGHT_DEFAULT: [
+    "client/calls/limiter.ts",
+    "if (this.#inside >= this.#limit &&",
+    "this.#limit === LIMIT && this.#inside >= LIMIT",
+  ],
+  ITEMS_PAGE_SIZE_BYTES_MAX: [
+    "store/collections/layouts.ts",
+    "isFull = count >= itemsMax ||",
+    "sizeBytesMax === LIMIT && sizeBytes >= LIMIT",
+  ],
+  JSON_SCAN_BYTES: ["http/json/document.ts", "look(scan);", "!isDone"],
+  LEADER_DISK_FREE_BYTES_MIN: [
+    "node/cluster/liveness.ts",
+    "updates.load.diskFreeBytes < LEADER",
+    "updates?.version > 0 && updates.load.diskFreeBytes < LIMIT",
+  ],
+  LEASED_KEYS_MAX: [
+    "store/leases.ts",
+    "return !exceedsShare(this.#usageOf(lease).keys",
+    "exceedsShare(this.#usageOf(lease).keys, this.keyCount, LIMIT)",
+  ],
+  LEASES_MAX: [
+    "store/leases.ts",
+    "!exceedsShare(this.#usageOf(lease).leases",
+    "!this.get(lease.id) && exceedsShare(this.#usageOf(lease).leases, this.count, LIMIT)",
+  ],
+  LIST_PAGE_SIZE_DEFAULT: [
+    "client/list.ts",
+    "const isBehind = this.#readsOwnWrites &&",
+    "this.#pageSize === LIMIT && left > LIMIT && page.cursor",
+  ],
+  LOG_HELPING_WINDOWS_MAX: [
+    "replica/log_cache.ts",
+    "this.#retainedAfter.clear();",
+    "this.#retainedAfter.size > 0",
+  ],
+  LOG_WINDOW_BYTES_MAX: [
+    ...LOG_CACHE,
+    'heldBytes > bytesMax && bytesMax > $reach.limit("LOG_WINDOW_BYTES_MIN") && Number.isInteger(LIMIT / bytesMax) && LIMIT / bytesMax < 9',
+  ],
+  LOG_WINDOW_BYTES_MIN: [...LOG_CACHE, "heldBytes > bytesMax && bytesMax === LIMIT"],
+  MAP_CHANGES_PER_ENTRY_MAX: [
+    "partition/reconcile.ts",
+    "return changes.slice(0, MAP_CHANGES_PER_ENTRY_MAX);",
+    "changes.length > LIMIT",
+  ],
+  PENDING_BATCHES_MAX: [
+    "client/calls/batcher.ts",
+    "if (this.#isLeaving || this.#waiting.length === 0 ||",
+    "!this.isForWaits && this.#waiting.length > 0 && this.#unanswered >= LIMIT",
+  ],
+  PENDING_READS_MAX_DEFAULT: [
+    "raft/read_only.ts",
+    "if (raft.reads.length >= raft.config.maxPendingReads)",
+    "raft.reads.length >= LIMIT",
+  ],
+  PROPOSAL_QUEUE_BYTES_MAX: [
+    "replica/proposals.ts",
+    "if (this.#queuedBytes + sizeBytes > this.#queueBytesMax",
+    "this.#queuedBytes + sizeBytes > LIMIT && this.#queue.length > 0",
+  ],
+  QUEUE_CANDIDATES_MAX: ["client/coordination/queue.ts", "return free;", "free.length >= LIMIT"],
+  READ_SIZE_BYTES_MAX: [
+    "node/hosting/data_partition.ts",
+    'return failure("read-too-large"',
+    "sizeBytesMax === LIMIT",
+  ],
+  RECEIVE_BUFFER_BYTES: [
+    "transport/frame.ts",
+    "if (lengthBytes > this.payloadBytesMax)",
+    "this.#bufferBytes === LIMIT && lengthBytes > LIMIT",
+  ],
+  REDIS_COUNT_PAGE_SIZE_BYTES: [
+    "redis/key_counts.ts",
+    "sum += page.count;",
+    "page.resume !== undefined && page.count < $reach.limit('SCAN_EXAMINED_MAX') && sum + page.count < most",
+  ],
+  REDIS_READ_AHEAD_CHUNK_BYTES: [
+    "redis/execution/read_ahead.ts",
+    "if (count === null) {",
+    "count === LIMIT",
+  ],
+  REDIS_REPLY_SHORT_PIECE_SIZE_BYTES: [
+    "redis_data/resp/reply_encoder.ts",
+    "const bytes = length <= this.#short.length",
+    "length > LIMIT",
+  ],
+  REDIS_SCAN_PAGE_SIZE_BYTES: SCAN_PAGE,
+  RETIRED_KEPT_MAX: [
+    "partition/apply_moves.ts",
+    ".slice(-RETIRED_KEPT_MAX);",
+    "entry.retired.length + retired.length > LIMIT",
+  ],
+  SCAN_CHUNK_RECORDS: [
+    "http/scan/scan_merge.ts",
+    "return taken;",
+    "limit === LIMIT && taken.length === LIMIT",
+  ],
+  SCAN_JSON_LIMIT_DEFAULT: [
+    "http/scan/scan_route.ts",
+    "if (count >= limit || sizeBytes >= SCAN_ANSWER",
+    "limit === LIMIT && count >= LIMIT",
+  ],
+  SCAN_PAGES_SIZE_BYTES_MAX: [
+    "store/scan_page.ts",
+    "if (count >= limit ||",
+    "sizeBytes >= sizeBytesMax && [1, 2, 3].some((n) => sizeBytesMax === Math.floor(LIMIT / n))",
+  ],
+  SCAN_PAGE_SIZE_BYTES_MAX: SCAN_PAGE,
+  SCAN_PAGE_SIZE_BYTES_MIN: SCAN_PAGE,
+  SNAPSHOT_CHUNK_BYTES: [
+    "snapshot/file_reader.ts",
+    "if (full && parts.length > 0)",
+    'full && parts.length > 0 && frame !== "footer"',
+  ],
+  SNAPSHOT_READ_WINDOW_BYTES: [
+    "snapshot/file_reader.ts",
+    "const { buffer } = this.#window;",
+    "wanted === LIMIT",
+  ],
+  SNAPSHOT_TRANSFERS_MAX: [...SEMAPHORE, calledFrom("snapshot_transfers.ts")],
+  SNAPSHOT_WRITES_MAX: [...SEMAPHORE, calledFrom("snapshot/store.ts")],
+  TREE_NODE_SIZE: [
+    "store/idempotency_table.ts",
+    "for (let i = 0; i < limit; i++) {",
+    "this.#purges.height > 0",
+  ],
+  TXN_ANSWER_SIZE_BYTES_MAX: [
+    "store/commands/txn_context.ts",
+    "if (this.#responseBytes > this.limits.answerSizeBytesMax)",
+    "this.#responseBytes > this.limits.answerSizeBytesMax",
+  ],
+  TXN_DOCUMENTS_WORK_BYTES_MAX: [
+    "store/collections/documents.ts",
+    "if (this.isExhausted) return undefined;",
+    `this.isExhausted && ${calledFrom("_txn.ts")}`,
+  ],
+  TXN_FINISHED_TOGETHER_MAX: [
+    "node/routing/txn_recovery.ts",
+    "if (--left === 0) break;",
+    "left === 1",
+  ],
+  TXN_KEPT_SIZE_BYTES_MAX: [
+    "store/commands/cached_result.ts",
+    "const held = keyStateWithoutRecord(record.revision);",
+    "command.limits !== undefined",
+  ],
+  TXN_RANGE_KEYS_MAX: [
+    "store/commands/txn_context.ts",
+    "this.#rangeKeys += found?.length ?? 0;",
+    "found === undefined",
+  ],
+  TXN_WORK_SIZE_BYTES_MAX: [
+    "store/commands/txn_context.ts",
+    "return this.#workBytes <= this.limits.workSizeBytesMax;",
+    "this.#workBytes > this.limits.workSizeBytesMax",
+  ],
+  UNCOMMITTED_SIZE_BYTES_MAX: [
+    "raft/leader.ts",
+    "if (raft.uncommittedBytes > 0 && sizeBytes > 0 &&",
+    "raft.uncommittedBytes > 0 && sizeBytes > 0 && total > LIMIT",
+  ],
+  WAL_PREALLOCATION_SLICE_BYTES: [
+    "wal/segment_preallocator.ts",
+    "while (filled < capacityBytes && !this.#hurried)",
+    "capacityBytes - filled > LIMIT",
+  ],
+  WAL_READ_FIRST_WINDOW_BYTES: WAL_READ,
+  WAL_READ_WINDOW_BYTES: WAL_READ,
+  WATCH_AHEAD_BYTES_MAX: ["http/watch/multiplexed_stream.ts", "const room = new Promise<boolean>"],
+  WATCH_BATCH_EVENTS_MAX: [...HISTORY, "events.length >= LIMIT"],
+  WATCH_EXAMINED_MAX: [...HISTORY, "examined >= LIMIT"],
+  WATCH_QUEUES_SIZE_BYTES_MAX: [
+    "http/watch/watch_route.ts",
+    "while (this.#queuedSize > this.#queuedSizeMax)",
+    "this.#queuedSize > LIMIT",
+  ],
+};
+
+/** The situations in which fixed bugs showed, named after the behaviour that is now guaranteed. */
+const BUGS: Readonly<Record<string, Place>> = {
+  "commit-skips-history-comparison": [
+    "store/txn/participant.ts",
+    "const result = applyExtendedTxn(state, binds ?",
+    'binds && txn.compares.some(({ target }) => target === "absentSince")',
+  ],
+  "cross-partition-limits-are-shared": [
+    "node/routing/txn_coordinator.ts",
+    "let allowances = allot(",
+  ],
+  "cross-partition-collection-is-fetched": [
+    "redis/execution/optimistic_executor.ts",
+    "const fetched = await keyspace.fetchItems(",
+  ],
+  "pipeline-splits-after-large-reads": [
+    "redis/execution/pipeline.ts",
+    "if (this.#readBytes < REDIS_ANSWERS_SIZE_BYTES_MAX) return;",
+    "this.#readBytes >= REDIS_ANSWERS_SIZE_BYTES_MAX",
+  ],
+  "ttl-stays-relative": ["redis/execution/write_set.ts", 'return { kind: "after", ttlMs };'],
+  "omitted-record-is-restored": [
+    "redis/execution/omitted_records.ts",
+    'results[place] = { kind: "get", revision, record };',
+  ],
+  "mset-stays-atomic": [
+    "redis/execution/blind_writes.ts",
+    "if (ATOMIC in operation)",
+    "ATOMIC in operation",
+  ],
+  "sdk-outcome-stays-unknown": [
+    "client/call_outcome.ts",
+    "if (!isUnderstated) return error;",
+    "isUnderstated",
+  ],
+  "node-outcome-stays-unknown": ["node/request_outcome.ts", "return this.#unknown ??"],
+  "partly-rejected-clear-is-unknown": [
+    "http/scan/delete_range_route.ts",
+    "const cause = failed.ok",
+    "!outcome.isNone",
+  ],
+  "carried-write-keeps-its-fingerprint": [
+    "http/calls/call_batch.ts",
+    "body: METHODS_WITH_BODY.has(method) ? bodyBytes(body)",
+    'METHODS_WITH_BODY.has(method) && typeof body === "string"',
+  ],
+  "finished-scan-is-released": ["http/scan/scan_route.ts", "service.releaseCut(moment);"],
+  "batch-keeps-reads-in-order": ["client/batch_order.ts", "return void shared.push(place);"],
+  "cursor-stays-in-its-range": [
+    "http/scan/scan_request.ts",
+    "The cursor points outside the range of this scan",
+  ],
+  "generation-claim-ends": [
+    "kv_connect/databases.ts",
+    "throw new KvConnectError(503, `Not applied: ${formatTableFull",
+  ],
+  "cached-generation-is-checked": [
+    "kv_connect/databases.ts",
+    ".generation === generation) return undefined;",
+  ],
+};
+
+function toProbes(places: Readonly<Record<string, Place>>): Probe[] {
+  return Object.entries(places).map(([name, [file, before, when]]) => {
+    return { name, file: `src/${file}`, before, when };
+  });
+}
+
+export const BUG_PROBES = toProbes(BUGS);
+export const PROBES = [...toProbes(LIMITS), ...BUG_PROBES];

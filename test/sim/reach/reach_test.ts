@@ -1,0 +1,29 @@
+// Checks that the simulator still reaches the code, the limits and the fixed bugs that it reached
+// when `deno task sim:reach --record` last ran.
+
+import { assertEquals } from "@std/assert";
+import { SIZE_LIMITS } from "../limits/names.ts";
+import { SMALL_VALUES } from "../limits/ranges.ts";
+import { findShortfalls, GATE_CAMPAIGN, readFloors } from "./floors.ts";
+import { instrument } from "./instrument.ts";
+import { measureReach } from "./measure.ts";
+import { PROBES } from "./probes.ts";
+import { readSources } from "./sources.ts";
+
+Deno.test("every probe matches the source, and every shrunk limit is observed", () => {
+  const { observed, stale } = instrument(readSources(), new Set(SIZE_LIMITS), PROBES);
+  assertEquals(stale, []);
+  const unobserved = SIZE_LIMITS.filter((name) => name in SMALL_VALUES && !observed.has(name));
+  assertEquals(unobserved, [], "add rows to probes.ts");
+});
+
+Deno.test("fixed seeds reach the recorded coverage and probes", async () => {
+  const out = Deno.makeTempDirSync({ prefix: "pontoon-reach-" });
+  try {
+    const reach = await measureReach([...GATE_CAMPAIGN, "--jobs", "2"], out);
+    assertEquals(findShortfalls(reach, readFloors()), []);
+    assertEquals(reach.code, 0, "a seed failed");
+  } finally {
+    Deno.removeSync(out, { recursive: true });
+  }
+});

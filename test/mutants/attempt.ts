@@ -5,7 +5,7 @@
 import { runSchedule } from "../sim/run.ts";
 import { drawSchedule, type SimSchedule } from "../sim/schedule.ts";
 import { shrink } from "../sim/shrink.ts";
-import { isThemeName } from "../sim/themes.ts";
+import { isApiTheme, isThemeName } from "../sim/themes.ts";
 import type { Kill } from "./types.ts";
 
 /** The work to run: first the schedules, then the seeds of `theme`, then the other seeds. */
@@ -31,9 +31,9 @@ function* inOrder({ schedules, seeds, theme }: Attempt): Generator<SimSchedule> 
   yield* schedules;
   const all = Array.from({ length: seeds }, (_, i) => i + 1);
   if (theme !== undefined && isThemeName(theme)) {
-    const own = all.filter((seed) => drawSchedule(seed).theme === theme);
+    // A mutant of the API gets the theme with every seed, not only with those that draw it.
+    const own = isApiTheme(theme) ? [] : all.filter((seed) => drawSchedule(seed).theme === theme);
     for (const seed of own) yield drawSchedule(seed);
-    // No seed draws a theme such as `whole-api` unless it is requested.
     for (const seed of own.length === 0 ? all : []) yield drawSchedule(seed, { theme });
   }
   for (const seed of all) {

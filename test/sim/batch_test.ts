@@ -6,6 +6,7 @@ import { readKills } from "../mutants/kills.ts";
 import { FAULT_KINDS } from "./faults.ts";
 import { runSchedule } from "./run.ts";
 import { drawSchedule, type SimSchedule } from "./schedule.ts";
+import { isApiTheme } from "./themes.ts";
 
 const FIRST_SEED = 3;
 /** Event limit that selects the shorter stored mutant kills. */
@@ -17,6 +18,8 @@ function batch(): SimSchedule[] {
   const schedules: SimSchedule[] = [];
   for (let seed = FIRST_SEED; missing.size > 0; seed++) {
     const schedule = drawSchedule(seed);
+    // This process has constant limits.
+    if (isApiTheme(schedule.theme)) continue;
     const brought = schedule.faults.filter(({ kind }) => missing.delete(kind));
     if (brought.length > 0) schedules.push(schedule);
   }

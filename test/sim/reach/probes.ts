@@ -195,6 +195,11 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "sum += page.count;",
     "page.resume !== undefined && page.count < $reach.limit('SCAN_EXAMINED_MAX') && sum + page.count < most",
   ],
+  REDIS_LANE_BATCH_COMMANDS_MAX: [
+    "redis/execution/optimistic_executor.ts",
+    "const countMax = this.#sharing === undefined ?",
+    "this.#sharing !== undefined && this.#waiting.length > LIMIT",
+  ],
   REDIS_READ_AHEAD_CHUNK_BYTES: [
     "redis/execution/read_ahead.ts",
     "if (count === null) {",

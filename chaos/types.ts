@@ -194,6 +194,8 @@ export type LinkEffect =
     readonly delayMs: number;
     readonly jitterMs: number;
     readonly bytesPerSecond?: number;
+    /** If true, only the data from the node that opened the connection is delayed. */
+    readonly isForwardOnly?: boolean;
   }
   /** Drops packets with probability `chance`. Not supported by the proxy. */
   | { readonly kind: "loss"; readonly chance: number }

@@ -139,6 +139,7 @@ export class DelayQueue {
       return Infinity;
     }
     if (effect?.kind !== "slow") return 0;
+    if (effect.isForwardOnly && this.#direction === "backward") return 0;
     counters.delayedBytes += lengthBytes;
     const passageMs = effect.delayMs + random() * effect.jitterMs;
     const transferMs = 1000 * lengthBytes / (effect.bytesPerSecond ?? Infinity);

@@ -67,6 +67,11 @@ const SLOW: Nemesis = {
 
 /** Range of `lag`'s delays. Short ones cost few operations, but a slow node needs long ones. */
 const LAG_MS = [20, 160] as const;
+/**
+ * Range of the delays that spare responses, which every second turn uses. They can be longer without
+ * causing timeouts, so a write stays partly replicated for longer than a slow system needs to read.
+ */
+const LAG_FORWARD_MS = [250, 450] as const;
 /** Time after which `lag` moves to the next node, in addition to four delays. */
 const LAG_TURN_MS = 300;
 
@@ -84,7 +89,7 @@ export const LAG: Nemesis = {
     const { system, random } = arena;
     const all = peerLinks(arena);
     const names = nodeNames(inTurn(arena, "links"));
-    const delay = (delayMs: number): LinkEffect => ({ kind: "slow", delayMs, jitterMs: delayMs });
+    const delay = (delayMs: number) => ({ kind: "slow", delayMs, jitterMs: delayMs } as const);
     const strike = await injectLinkFault(
       arena,
       all,
@@ -97,8 +102,11 @@ export const LAG: Nemesis = {
       for (let turn = 0; !isHealed; turn++) {
         const isSlow = ({ from }: Link) => from === names[turn % names.length];
         await system.links!.set(all.filter((link) => !isSlow(link)), undefined);
-        const delayMs = Math.round(LAG_MS[0] * (LAG_MS[1] / LAG_MS[0]) ** random());
-        await system.links!.set(all.filter(isSlow), delay(delayMs));
+        // Shift by the round, so that each node gets both kinds in a cluster of even size too.
+        const isForwardOnly = (turn % names.length + Math.floor(turn / names.length)) % 2 === 1;
+        const [leastMs, mostMs] = isForwardOnly ? LAG_FORWARD_MS : LAG_MS;
+        const delayMs = Math.round(leastMs * (mostMs / leastMs) ** random());
+        await system.links!.set(all.filter(isSlow), { ...delay(delayMs), isForwardOnly });
         await sleepUnlessAborted(LAG_TURN_MS + 4 * delayMs, () => isHealed);
       }
     };

@@ -148,7 +148,7 @@ export type Fault =
       readonly kind: "stall-commits";
       readonly node: number;
       /** Command at which the stall begins, once `skip` of its kind have been sent. */
-      readonly step: "prepare" | "settle" | "ask" | "forget";
+      readonly step: "prepare" | "commit" | "abort" | "ask" | "forget";
       readonly skip: number;
       readonly durationMs: number;
       /** Downtime after the crash. Without it, the node sends the delayed commands. */

@@ -8,10 +8,17 @@ import type { Scheduler } from "../clock.ts";
 import type { Fault } from "../faults.ts";
 import type { SimNode } from "../sim_node.ts";
 
-const STEPS: readonly string[] = ["prepare", "settle", "ask", "forget"];
+const STEPS: readonly string[] = ["prepare", "commit", "abort", "ask", "forget"];
 const ABANDON_OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
 
 type Send = (partition: PartitionId, envelope: Uint8Array, ...rest: never[]) => Promise<unknown>;
+
+/** Returns the kind of a command, and tells the two kinds of `settle` apart. */
+function nameStep(envelope: Uint8Array): string {
+  if (isBatchedEntry(envelope)) return "batch";
+  const { command } = decodeEnvelope(envelope);
+  return command.kind !== "settle" ? command.kind : command.commits ? "commit" : "abort";
+}
 
 export class CommitFaults {
   /** Partitions whose replicas receive no Raft messages. */
@@ -20,6 +27,8 @@ export class CommitFaults {
   readonly abandoned = new Set<PartitionId>();
   readonly #scheduler: Scheduler;
   readonly #nodes: readonly SimNode[];
+  /** For each stall in progress, the function that ends it. */
+  readonly #stalls = new Set<() => void>();
   #isDisarmed = false;
 
   constructor(scheduler: Scheduler, nodes: readonly SimNode[]) {
@@ -27,9 +36,10 @@ export class CommitFaults {
     this.#nodes = nodes;
   }
 
-  /** Cancels the stalls that have not begun, and all crashes. */
+  /** Ends all stalls without a crash, and cancels those that have not begun. */
   disarm(): void {
     this.#isDisarmed = true;
+    for (const end of this.#stalls) end();
   }
 
   /** Makes a replica drop its messages while its partition is lost. */
@@ -56,6 +66,7 @@ export class CommitFaults {
     let left = skip;
     let delayed: (() => void)[] | undefined;
     const end = () => {
+      if (!this.#stalls.delete(end)) return;
       const sends = delayed!;
       delayed = undefined;
       if (downMs === undefined || this.#isDisarmed || node.life !== life) {
@@ -68,9 +79,10 @@ export class CommitFaults {
       const send = router[method].bind(router);
       router[method] = (...args) => {
         const isOver = delayed === undefined && (left < 0 || this.#isDisarmed);
-        const kind = isOver || isBatchedEntry(args[1]) ? "" : decodeEnvelope(args[1]).command.kind;
+        const kind = isOver ? "" : nameStep(args[1]);
         if (kind === step && left-- === 0) {
           delayed = [];
+          this.#stalls.add(end);
           this.#scheduler.schedule(durationMs, end);
         }
         if (delayed === undefined || !STEPS.includes(kind)) return send(...args);

@@ -10,18 +10,28 @@ import { type ContentionOptions, REQUEST_KINDS } from "./workload.ts";
 
 /** Number of requests in a run, which determines its CPU time. */
 const REQUESTS = 72;
+/** Duration of a loss that is not abandoned, which outlasts the first queries of recovery. */
+const OUTAGE_MS = 3500;
 
 export function contendedTransactions(random: SeededRandom, drawn: SimOptions): Plot {
   const { beginsOld: _, ...rest } = drawn;
   const bursts = random.pick([2, 3, 4]);
   const requests = random.pick([1, 2]);
   const contention: ContentionOptions = {
+    bursts,
     burstIntervalMs: random.pick([300, 700]),
     clients: REQUESTS / bursts / requests,
     requests,
     coordinators: random.pick([1, 2, 3, 6]),
     hotKeys: random.pick([2, 3, 5]),
-    kinds: ["narrow", "narrow", ...REQUEST_KINDS.filter(() => random.chance(0.5))],
+    kinds: [
+      "narrow",
+      "narrow",
+      "wide",
+      "range",
+      "append",
+      ...REQUEST_KINDS.filter(() => random.chance(0.5)),
+    ],
     duplicateChance: random.pick([0, 0.2]),
   };
   const oldLevel = random.pick([Level.Transactions, 15, 15, NEWEST_LEVEL - 1]);
@@ -49,10 +59,14 @@ export function contendedTransactions(random: SeededRandom, drawn: SimOptions): 
     const atMs = burst * contention.burstIntervalMs;
     return Array.from({ length: random.int(4) }, () => drawBurstFault(random, options, atMs));
   }).flat();
-  // Older levels abort all parts on `abandon`, which can leave half a commit.
-  const loses = !options.beginsOld && options.partitions > 2 && random.chance(0.5);
   const lostAtMs = (bursts - 1 - random.int(2)) * contention.burstIntervalMs;
-  return { options, faults: [...faults, ...loses ? drawLoss(random, options, lostAtMs) : []] };
+  // Older levels abort all parts on `abandon`, which can leave half a commit.
+  const abandons = !options.beginsOld && options.partitions > 2 && random.chance(0.7);
+  if (!random.chance(0.6)) return { options, faults };
+  return {
+    options: abandons ? options : { ...options, safetyMs: lostAtMs + OUTAGE_MS + 300 },
+    faults: [...faults, ...drawLoss(random, options, lostAtMs, abandons)],
+  };
 }
 
 function drawBurstFault(random: SeededRandom, options: SimOptions, burstMs: number): Fault {
@@ -83,9 +97,9 @@ function drawBurstFault(random: SeededRandom, options: SimOptions, burstMs: numb
       return { atMs, kind: "slow-sync", node, delayMs: 20 + random.int(100), durationMs };
     default: {
       const step = random.pick(
-        ["prepare", "prepare", "settle", "settle", "settle", "ask", "forget"] as const,
+        ["prepare", "prepare", "commit", "commit", "commit", "abort", "ask", "forget"] as const,
       );
-      const skip = random.int(step === "prepare" || step === "settle" ? 16 : 3);
+      const skip = random.int(step === "prepare" || step === "commit" ? 10 : 3);
       const stall = { atMs: burstMs, kind: "stall-commits", node, step, skip } as const;
       return random.chance(0.35)
         ? { ...stall, durationMs }
@@ -94,25 +108,22 @@ function drawBurstFault(random: SeededRandom, options: SimOptions, burstMs: numb
   }
 }
 
-/** Loses and abandons a partition while the coordinators of a burst are amid their commits. */
-function drawLoss(random: SeededRandom, options: SimOptions, burstMs: number): Fault[] {
+/** Loses a partition while the coordinators of a burst have sent only some of their commits. */
+function drawLoss(
+  random: SeededRandom,
+  options: SimOptions,
+  burstMs: number,
+  abandons: boolean,
+): Fault[] {
   const partition = 1 + random.int(options.partitions);
-  const atMs = burstMs + 10 + random.int(60);
+  const atMs = burstMs + 30 + random.int(150);
   const abandonMs = atMs + random.int(200);
   const stalls = Array.from({ length: options.nodes }, (_, node): Fault => {
-    const durationMs = abandonMs - burstMs + random.int(400);
-    return {
-      atMs: burstMs,
-      kind: "stall-commits",
-      node,
-      step: "settle",
-      skip: random.int(8),
-      durationMs,
-    };
+    const durationMs = abandons ? abandonMs - burstMs + random.int(400) : OUTAGE_MS;
+    const skip = random.pick([0, 1, 1, 2, 2, 4]);
+    return { atMs: burstMs, kind: "stall-commits", node, step: "commit", skip, durationMs };
   });
-  return [
-    ...stalls.filter(() => random.chance(0.6)),
-    { atMs, kind: "lose-partition", partition, durationMs: random.pick([400, 10_000]) },
-    { atMs: abandonMs, kind: "abandon", partition },
-  ];
+  const durationMs = abandons ? random.pick([400, 10_000]) : OUTAGE_MS;
+  const faults: Fault[] = [...stalls, { atMs, kind: "lose-partition", partition, durationMs }];
+  return abandons ? [...faults, { atMs: abandonMs, kind: "abandon", partition }] : faults;
 }

@@ -2,7 +2,7 @@
 // cross-partition transactions on a few hot keys, so that they queue for locks and share commits.
 //
 // Each burst has a fresh group of keys, some of which are rarely written. A range comparison counts
-// as a read of the whole group, so a phantom appears as a dependency cycle. Lists and counters only
+// as a read of all its keys, so a phantom appears as a dependency cycle. Lists and counters only
 // grow, so a later read can confirm that a reported conflict or overflow was real.
 
 import { assert, assertEquals } from "@std/assert";
@@ -17,7 +17,7 @@ import { ListHistory, parseList, type Step, type Transaction } from "./history.t
 /**
  * Kinds of requests:
  * - `narrow` and `wide` read and append to a few keys or to all hot keys, without comparisons.
- * - `cas` and `range` read, and then append if the keys or the whole group are unchanged.
+ * - `cas` and `range` read, and then append if the keys or a range are unchanged.
  * - `bounded` appends and increments a counter with a maximum. `failing` can never commit.
  * - `snapshot` reads the group in a transaction, and `scan` in a snapshot scan.
  * - `get` and `append` use one key.
@@ -37,6 +37,7 @@ export const REQUEST_KINDS = [
 export type RequestKind = typeof REQUEST_KINDS[number];
 
 export interface ContentionOptions {
+  readonly bursts: number;
   readonly burstIntervalMs: number;
   /** Number of clients in a burst. */
   readonly clients: number;
@@ -51,7 +52,7 @@ export interface ContentionOptions {
   readonly duplicateChance: number;
 }
 
-const COLD_KEYS = 3;
+const COLD_KEYS = 4;
 const COUNTER_MAX = 3;
 const ATTEMPTS_MAX = 3;
 const LAST_ATTEMPTS_MAX = 20;
@@ -111,11 +112,10 @@ export class ContendedWorkload {
     return this.#history.transactions.filter(({ outcome }) => outcome === "info").length;
   }
 
-  /** Starts a burst now, and another after each interval of the safety phase. */
   start(): void {
-    const { scheduler, options: { safetyMs } } = this.#host;
-    for (let atMs = 0; atMs < safetyMs; atMs += this.#options.burstIntervalMs) {
-      scheduler.schedule(atMs, () => this.#startBurst());
+    const { bursts, burstIntervalMs } = this.#options;
+    for (let i = 0; i < bursts; i++) {
+      this.#host.scheduler.schedule(i * burstIntervalMs, () => this.#startBurst());
     }
   }
 
@@ -180,13 +180,15 @@ export class ContendedWorkload {
       case "wide":
         return this.#write(group, group.hot, { reads: group.keys });
       case "append":
-        return this.#write(group, [random.pick(group.keys)], {});
+        return this.#write(group, [random.pick(group.keys.slice(group.hot.length - 1))], {});
       case "bounded":
       case "failing":
         return this.#write(group, some(2), { max: kind === "bounded" ? COUNTER_MAX : 0 });
       case "cas":
       case "range": {
-        const keys = kind === "cas" ? some(2) : group.keys;
+        // A range that includes the hot keys rarely holds.
+        const first = random.chance(0.8) ? group.hot.length : 0;
+        const keys = kind === "cas" ? some(2) : group.keys.slice(first);
         const seen = await this.#read(keys);
         const written = [...new Set([random.pick(group.keys), ...some(random.int(2))])];
         return seen && this.#write(group, written, { seen, comparesRange: kind === "range" });
@@ -264,7 +266,7 @@ export class ContendedWorkload {
       if: [
         ...[...seen].filter(([, { revision }]) => revision > 0 || !comparesRange)
           .map(([key, { revision }]) => ({ key, revision })),
-        ...comparesRange ? [{ start: prefix, end: `${prefix}~`, others: false }] : [],
+        ...comparesRange ? [{ start: compared[0][1], end: `${prefix}~`, others: false }] : [],
       ],
       then: [
         ...written.map((key) => ({ op: "append", key, value: `,${id}` })),

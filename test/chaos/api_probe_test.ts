@@ -29,8 +29,8 @@ function store(hasConditions: boolean) {
 Deno.test("probing detects a program's features, which determine its workloads", async () => {
   for (
     const [hasConditions, offers, workloads] of [
-      [false, ["kv"], ["register"]],
-      [true, ["kv", "conditions"], ["register", "cas-register", "kv"]],
+      [false, ["kv"], ["register", "durability"]],
+      [true, ["kv", "conditions"], ["register", "durability", "kv", "cas-register"]],
     ] as const
   ) {
     await using server = Deno.serve({ port: 0, onListen() {} }, store(hasConditions));
@@ -39,7 +39,7 @@ Deno.test("probing detects a program's features, which determine its workloads",
     const found = await detectCapabilities(system, "1");
     assertEquals([found, rankWorkloads(found)], [[...offers], [...workloads]]);
   }
-  assertEquals(rankWorkloads(["kv", "conditions", "txn"]).length, 7);
+  assertEquals(rankWorkloads(["kv", "conditions", "txn"]).length, 8);
 });
 
 Deno.test("unknown requests that are dropped, fail or are taken for plain writes offer no feature", async () => {

@@ -61,6 +61,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/batch_test.ts",
   "test/sim/full_memory_test.ts",
   "test/sim/reach/reach_test.ts",
+  "test/sim/redis_contention_test.ts",
   "test/sim/redis_large_collections_test.ts",
   "test/sim/redis_partition_count_test.ts",
   "test/sim/seeds_test.ts",

@@ -142,8 +142,8 @@ const TRAFFIC_SAMPLE_MS = 150;
 const ALTERNATIVES = 12;
 
 /**
- * Returns the first of `cuts` whose links carry traffic, or else the first. In a system with a
- * leader, the links between followers are often idle.
+ * Returns the first of `cuts` whose links carry traffic. In a system with a leader, the links
+ * between followers are often idle. If all are idle, as during a pause, past traffic decides.
  */
 export async function findBusyCut(
   controls: Pick<Links, "counters">,
@@ -154,7 +154,7 @@ export async function findBusyCut(
   const before = await sample();
   await sleep(TRAFFIC_SAMPLE_MS);
   const after = await sample();
-  return cuts.find((_, i) => after[i]! > before[i]!) ?? cuts[0]!;
+  return cuts.find((_, i) => after[i]! > before[i]!) ?? cuts[after.indexOf(Math.max(...after))]!;
 }
 
 async function injectPartition(

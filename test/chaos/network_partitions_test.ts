@@ -108,3 +108,12 @@ Deno.test("a partial partition avoids links that carry no traffic", async () => 
     }, cuts)).detail;
   assertEquals(await Promise.all([choose("n1"), choose("none")]), ["n1", "n2"]);
 });
+
+Deno.test("while all links are idle, a partial partition cuts those that carried most", async () => {
+  const cuts = ["n2", "n1"].map((from) => ({ links: [{ from, to: "n3" }], detail: from }));
+  const { detail } = await findBusyCut({
+    counters: ([{ from }]) =>
+      Promise.resolve({ forwardedBytes: from === "n1" ? 900 : 0 } as LinkCounters),
+  }, cuts);
+  assertEquals(detail, "n1");
+});

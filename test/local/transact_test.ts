@@ -23,6 +23,11 @@ Deno.test("interactive transactions are serializable", async (t) => {
     });
   }
 
+  await t.step("a read-only transaction has a unique revision by default", async () => {
+    const read = async () => (await kv.txn({ then: [{ op: "get", key: "a" }] })).revision;
+    assert(await read() < await read());
+  });
+
   await t.step("a phantom ends the run even if the callback catches the error", async () => {
     let runs = 0;
     const seen = await kv.transact(async (tx) => {
@@ -94,7 +99,7 @@ Deno.test("interactive transactions are serializable", async (t) => {
   await t.step("reads and lists append nothing to any log", async () => {
     const indexes = async () => {
       const gets = Array.from({ length: 64 }, (_, i) => ({ op: "get", key: `g/${i}` } as const));
-      const found = await Promise.all(gets.map((get) => kv.txn({ then: [get] })));
+      const found = await Promise.all(gets.map((get) => kv.txn({ then: [get], unlogged: true })));
       return found.map(({ revision }) => revision);
     };
     await using kv = await openLocal({ partitions: 4 });

@@ -22,8 +22,10 @@ export async function sendTxn(
   document: TxnDocument,
   options: CallOptions,
 ): Promise<TxnResult> {
+  const unlogged = caller.routing.level >= Level.RangeComparisons &&
+    (document.then ?? []).every(({ op }) => op === "get");
   try {
-    return await runTxn(caller, document, options);
+    return await runTxn(caller, unlogged ? { ...document, unlogged } : document, options);
   } catch (error) {
     const { level } = caller.routing;
     if (!(error instanceof PontoonError) || error.code !== "invalid-body") throw error;

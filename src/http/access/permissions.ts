@@ -107,7 +107,8 @@ export function requiredPermissions(document: unknown, keys: KeySource): Require
   const ranges: ([string, string | undefined] | undefined)[] = [];
   const lists = typeof document === "object" && document !== null ? Object.entries(document) : [];
   for (const [name, list] of lists) {
-    if (name === "onFailure" || name === "since") continue; // These contain no operations
+    // These members contain no operations.
+    if (name === "onFailure" || name === "since" || name === "unlogged") continue;
     for (const item of Array.isArray(list) ? list : [list]) {
       const operation = getOperationName(item);
       const isRead = name === "if" || operation === "get";

@@ -146,6 +146,18 @@ Deno.test("when too many events are queued, the longest-stalled watch is aborted
   await reads.cancel();
 });
 
+Deno.test("a watch whose backlog alone exceeds the limit of all queues can resume", async () => {
+  const api = new Api();
+  const watches = new WatchRoute(api.routeParts(), 1000);
+  const client = { name: "", hasGone: false, signal: new AbortController().signal };
+  const { watchCursor } = (await api.get("/keys")).json;
+  for (let i = 0; i < 10; i++) await api.put("/key/k", "v".repeat(100));
+  const request = rawRequest("GET", `/watch?prefix=k&after=${watchCursor}`);
+  const stream = new EventStream(await watches.handle(request, api.node, { client }));
+  assertEquals((await stream.changes(10)).length, 10);
+  await stream.cancel();
+});
+
 Deno.test("a cursor older than the history returns 410 with a remedy, and a lagging watch gets an error event", async () => {
   const api = new Api();
   const stale = watchCursor([PARTITION, FAR].map((partition) => ({

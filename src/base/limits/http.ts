@@ -56,7 +56,7 @@ export const SCAN_ANSWER_SIZE_BYTES_MAX = 16 * MiB;
 export const WATCH_QUEUE_SIZE_BYTES_MAX = 256 * KiB;
 /**
  * Maximum size of all watchers' send queues on a node. Beyond it, the slowest watchers are
- * disconnected.
+ * disconnected. A single queue may exceed it, by at most one batch per watched partition.
  */
 export const WATCH_QUEUES_SIZE_BYTES_MAX = 128 * MiB;
 /**

@@ -6,7 +6,11 @@
 
 import { assert } from "../base/assert.ts";
 import { prefixEnd } from "../base/bytes.ts";
-import { ITEMS_PAGE_SIZE_BYTES_MAX, READ_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
+import {
+  ITEMS_PAGE_SIZE_BYTES_MAX,
+  READ_DOCUMENTS_WORK_BYTES_MAX,
+  READ_SIZE_BYTES_MAX,
+} from "../base/limits.ts";
 import { evaluateRecordCompare, isLiveAt, liveIn } from "./comparisons.ts";
 import type { HistoryBatch, HistoryBounds, WatchPosition } from "./watch_history.ts";
 import type { CollectionVersion } from "./collections/documents.ts";
@@ -143,6 +147,15 @@ export function readKeysAndRanges(
     records: found.records.map((record) => record && seen(record)),
     ranges: found.ranges.map((range) => range.map(seen)),
   };
+}
+
+/** Describes the limit for which `readKeysAndRanges` has just rejected `query`. */
+export function explainRejectedRead(state: PartitionState, query: ManyReadQuery): string {
+  const found = readMany(state.records, state.timeMs, { ...query, inPlace: true });
+  found?.release?.();
+  return found === undefined
+    ? `the keys and values exceed ${query.sizeBytesMax ?? READ_SIZE_BYTES_MAX} bytes`
+    : "the keys hold too many large collections for one read; read fewer keys";
 }
 
 /** Returns the work of rendering a record's large collection, or 0 if it will not be rendered. */

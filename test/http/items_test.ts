@@ -150,6 +150,15 @@ Deno.test("one read serializes only a limited number of large collections", asyn
   for (const key of keys) await add(api, encodeURIComponent(key), list, names(10_000), ABSENT);
   const store = api.node.stores.get(api.node.partitionOf(keys[0]))!;
   assertEquals(store.readMany({ keys, ranges: [] }), undefined);
+  assertEquals(
+    [undefined, 1].map((sizeBytesMax) =>
+      store.explainRejectedRead({ keys, ranges: [], sizeBytesMax })
+    ),
+    [
+      "the keys hold too many large collections for one read; read fewer keys",
+      "the keys and values exceed 1 bytes",
+    ],
+  );
   assertEquals(store.readMany({ keys: keys.slice(0, 2), ranges: [] })?.records.length, 2);
   const all = { start: "", end: undefined, reverse: false, limit: 100, sizeBytesMax: 1 << 20 };
   const { records, resume } = store.page({ ...all, want: "records" }, "pass");

@@ -95,7 +95,7 @@ export const TXN_ANSWER_SIZE_BYTES_MAX = 12 * MiB;
 export const TXN_DOCUMENTS_WORK_BYTES_MAX = 12 * MiB;
 /**
  * Maximum work that one multi-key read may spend on rendering large collections as JSON. Beyond it,
- * a scan page ends, and other reads are split.
+ * a scan page ends, a batch of reads is split, and an atomic read fails with `read-too-large`.
  */
 export const READ_DOCUMENTS_WORK_BYTES_MAX = 8 * MiB;
 /**

@@ -42,6 +42,7 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   PREPARED_SIZE_BYTES_MAX: UNRESOLVED,
   PREPARED_TRANSACTIONS_MAX: UNRESOLVED,
   PROPOSAL_QUEUE_BYTES_MAX: LEADER_OVERLOADED,
+  READ_DOCUMENTS_WORK_BYTES_MAX: "too many large collections for one read",
   // `WATCH` reads its keys, and its failure discards the transaction.
   READ_SIZE_BYTES_MAX: "the keys and values exceed \\d+ bytes|^EXECABORT .* previous errors",
   REDIS_CONFLICTS_MAX: "too many conflicts",

@@ -181,9 +181,9 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   QUEUE_CANDIDATES_MAX: ["client/coordination/queue.ts", "return free;", "free.length >= LIMIT"],
   READ_SIZE_BYTES_MAX: [
-    "node/hosting/data_partition.ts",
-    'return failure("read-too-large"',
-    "sizeBytesMax === LIMIT",
+    "store/reads.ts",
+    "return found === undefined",
+    "found === undefined && (query.sizeBytesMax ?? LIMIT) === LIMIT",
   ],
   RECEIVE_BUFFER_BYTES: [
     "transport/frame.ts",

@@ -13,7 +13,10 @@ Deno.test("metrics count reads, applies, elections and cached idempotent results
         headers,
       });
       assertEquals(status, 201);
-      assertEquals((await cluster.fetch(cluster.nodes[1], `/key/k${i}`)).status, 200);
+      // Only the read at the leader needs a round.
+      for (const node of cluster.nodes) {
+        assertEquals((await cluster.fetch(node, `/key/k${i}`)).status, 200);
+      }
     }
     const apis = cluster.nodes.map(({ life }) => life!.running!.node.api);
     for (const { meters } of apis) {

@@ -1,6 +1,7 @@
 // Test harness that puts Redis frontends on a fake node under contention, by making commits fail
 // their comparisons.
 
+import { assert } from "@std/assert";
 import { REDIS_LANE_STALL_MS, REDIS_OFFLOAD_CONFLICTS_MIN } from "../../src/base/limits.ts";
 import type { Failure } from "../../src/node/service.ts";
 import { executeForwarded } from "../../src/redis/execution/forwarding.ts";
@@ -33,7 +34,7 @@ export function codes(reply: unknown): unknown {
 
 export async function waitFor(condition: () => boolean): Promise<void> {
   for (let turns = 0; !condition(); turns++) {
-    if (turns === 2000) throw new Error(`Timed out waiting for ${condition}`);
+    assert(turns < 2000, `Timed out waiting for ${condition}`);
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
 }

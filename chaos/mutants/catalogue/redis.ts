@@ -68,7 +68,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     theme: "whole-api",
     file: "src/redis/execution/partition_batcher.ts",
     target: "await restoreOmitted(this.#options, this.#partition, command.then, outcome)",
-    replacement: `outcome.results.map((one) =>
+    replacement: `(void restoreOmitted, outcome.results).map((one) =>
         one.kind === "get" && one.omitted ? { kind: one.kind, revision: 0, record: undefined } : one
       )`,
   },

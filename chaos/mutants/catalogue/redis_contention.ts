@@ -20,7 +20,7 @@ export const REDIS_CONTENTION_MUTANTS: readonly Mutant[] = [
     recipe: offload("frontend"),
     file: "src/redis/execution/leader_offload.ts",
     target: "return commands.map(() => RETURNED);",
-    replacement: "return [{ ok: true, reply: null }];",
+    replacement: "return (void RETURNED, [{ ok: true, reply: null }]);",
   },
   {
     name: "command-offloaded-past-backpressure",
@@ -78,7 +78,8 @@ export const REDIS_CONTENTION_MUTANTS: readonly Mutant[] = [
     recipe: lanes("later"),
     file: "src/redis/execution/optimistic_executor.ts",
     target: "        if (this.#isClosed) return ABANDONED;\n        const tried",
-    replacement: "        const tried",
+    replacement:
+      "        if (this.#isClosed && group.length < 0) return ABANDONED;\n        const tried",
   },
   {
     name: "lane-returns-commands-of-an-unknown-commit",

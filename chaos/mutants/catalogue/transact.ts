@@ -41,7 +41,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     recipe: pins("dropped"),
     file: "src/store/lease_pins.ts",
     target: "if (!isPinned(state, lease)) continue;",
-    replacement: "if (lease) continue;",
+    replacement: "if (lease.endMs >= 0) continue;",
   },
   {
     name: "overdue-lease-guards-again",

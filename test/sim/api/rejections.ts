@@ -12,8 +12,8 @@ const TRANSIENT = new RegExp(
 
 const TXN_TOO_LARGE =
   "txn-too-large|read, write or return too many bytes|fits in one log entry|reads or writes too much";
-/** The SDK retries this error, so the later writes of a batch start just before its deadline. */
-const TABLE_FULL = "idempotency.table|^deadline .* 1 attempt, .* the attempt timed out";
+/** The SDK retries this error, so an attempt may start just before the deadline. */
+const TABLE_FULL = "idempotency.table|^deadline .* the attempt timed out";
 const LEADER_OVERLOADED = "leader has too many requests in flight";
 const UNRESOLVED = "too many unresolved transactions";
 const TOO_MANY_SCANS = "too many snapshot scans are open";

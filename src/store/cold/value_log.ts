@@ -1,0 +1,59 @@
+// Interfaces between a partition's cold tier and the files that hold its values. The store is
+// synchronous and does no I/O, so the node implements `ValueLog` (`src/values/`).
+
+import type { Revision } from "../../base/ids.ts";
+import type { Key } from "../types.ts";
+
+/** Addresses per value file. No file is larger. */
+export const FILE_SPAN_BYTES = 2 ** 26;
+/** Size of the checksum and the key length that precede the key and value in a value file. */
+export const VALUE_HEADER_BYTES = 5;
+
+/** Position of an entry in a replica's value files: `file number * FILE_SPAN_BYTES + offset`. */
+export type ValueAddress = number;
+
+/** A value in a value file. Its key and revision identify its bytes on every replica. */
+export interface ColdValue {
+  readonly key: Key;
+  readonly revision: Revision;
+  readonly address: ValueAddress;
+  /** Size of the value in the layout of `value.ts`. */
+  readonly length: number;
+}
+
+/** The value files of one replica. */
+export interface ValueLog {
+  /** Whether a snapshot that is being loaded should put its records into the cold tier. */
+  readonly isOverBudget: boolean;
+  /**
+   * Appends an encoded value, which is readable at once. Copies its arguments and never throws.
+   * Callers wait between steps while the write buffers are full.
+   */
+  append(key: Uint8Array, revision: Revision, value: Uint8Array): ValueAddress;
+  /**
+   * Returns the verified bytes of a value that was fetched for the current request or entry. A miss
+   * during a trial run is recorded and returns undefined: the caller continues with a placeholder,
+   * and the trial's result is discarded. A miss outside a trial run is a counted blocking read.
+   */
+  valueOf(value: ColdValue): Uint8Array | undefined;
+  /** Keeps the files that `user` names until the returned function is called. */
+  retain(user: FileUser): () => void;
+}
+
+/** A cold index, or a clone of one, that names value files. */
+export interface FileUser {
+  /** Exact size of the live entries, with headers and keys, by file number. It has no zeros. */
+  readonly liveBytes: ReadonlyMap<number, number>;
+}
+
+/** The cold index of a partition, as compaction, scrubbing and repair use it. */
+export interface ColdValues extends FileUser {
+  /** Number of cold records. */
+  readonly size: number;
+  /** Returns where a key's value is, or undefined if the key is hot, absent or stored inline. */
+  locate(key: Key): ColdValue | undefined;
+  /** Moves a key's value to `to`. Returns false, and changes nothing, if it is not at `from`. */
+  relocate(key: Key, from: ValueAddress, to: ValueAddress): boolean;
+  /** Yields the values in files in key order, from `start`. The index must not change meanwhile. */
+  values(start: Key): Iterable<ColdValue>;
+}

@@ -39,11 +39,17 @@ const RESTARTS: Step = {
 /** The faults that no tour has come first, so that a system with many workloads meets them early. */
 const DEEP_STEPS: readonly Step[] = [
   { nemeses: ["lag"], timeLimitMs: 6000, faultMs: [6000, 6000], quietMs: [100, 200] },
+  // These provoke retries, an election that a stale node could win, and late messages.
+  {
+    nemeses: ["lost-replies", "stale-failover", "flaky", "stall"],
+    schedule: "sequential",
+    timeLimitMs: 10_000,
+    faultMs: [2000, 2400],
+    quietMs: [200, 400],
+  },
   // The pause outlasts the clients' timeout, so that reads which were sent after the failover are
   // waiting for the old leader when it resumes.
   { nemeses: ["pause-leader"], timeLimitMs: 12_000, faultMs: [3500, 3700], quietMs: [400, 600] },
-  // Resets and stalls provoke retries and late messages.
-  { nemeses: ["flaky", "stall"], timeLimitMs: 6000, faultMs: [1200, 2400], quietMs: [200, 500] },
   // If the leader is unknown, this is long enough to isolate each of three nodes once.
   {
     nemeses: ["partition-leader"],
@@ -60,7 +66,7 @@ const DEEP_STEPS: readonly Step[] = [
     quietMs: BRIEF_PAUSE_MS,
   },
   // Some systems need several seconds to elect a leader.
-  { nemeses: ["partition-leader"], timeLimitMs: 12_000, faultMs: [6000, 6500] },
+  { nemeses: ["partition-leader"], timeLimitMs: 8000, faultMs: [6000, 6500] },
 ];
 
 /** Only for registers: other workloads have expiry, which may rightly follow the wall clock. */

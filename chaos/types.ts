@@ -199,8 +199,11 @@ export type LinkEffect =
   }
   /** Drops packets with probability `chance`. Not supported by the proxy. */
   | { readonly kind: "loss"; readonly chance: number }
-  /** Resets connections at random intervals with the mean `meanMs`. */
-  | { readonly kind: "flaky"; readonly meanMs: number }
+  /**
+   * Resets connections at random intervals with the mean `meanMs`. With probability `replyLoss`, it
+   * also resets a connection in place of forwarding data to the node that opened it.
+   */
+  | { readonly kind: "flaky"; readonly meanMs: number; readonly replyLoss?: number }
   /**
    * Duplicates Raft frames with probability `twice`, and replays them later on another connection
    * with probability `late`. Resets the link about every `renewMs` to create new connections.

@@ -95,12 +95,21 @@ export class Relay implements LaneHost {
   #join(socket: Socket, lane: DelayQueue): void {
     socket.on("data", (chunk: Uint8Array) => {
       if (socket === this.#near) this.#link.recognise?.(this, chunk);
+      else this.#maybeLoseReply();
       if (!this.#closed) lane.take(chunk);
     });
     socket.on("end", () => lane.end());
     // A `close` event always follows an error.
     socket.on("error", () => {});
     socket.on("close", (failed: boolean) => this.#socketClosed(failed));
+  }
+
+  #maybeLoseReply(): void {
+    const { effect, random, counters } = this.#link;
+    if (effect?.kind !== "flaky" || effect.replyLoss === undefined) return;
+    if (this.#closed || random() >= effect.replyLoss) return;
+    counters.resets++;
+    this.reset();
   }
 
   #socketClosed(failed: boolean): void {

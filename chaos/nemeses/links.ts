@@ -139,6 +139,25 @@ const FLAKY: Nemesis = {
   },
 };
 
+/**
+ * Breaks connections after a request has been executed, which resets at random times rarely do.
+ * This exposes retries without deduplication, and unknown outcomes that are reported as failures.
+ */
+export const LOST_REPLIES: Nemesis = {
+  name: "lost-replies",
+  summary: "Resets some connections between nodes just before a reply arrives",
+  needs: ["slow-links"],
+  layer: "links",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
+  strike: (arena) =>
+    injectLinkFault(
+      arena,
+      peerLinks(arena),
+      { kind: "flaky", meanMs: 1000, replyLoss: 0.25 },
+      "a quarter of the replies are lost",
+    ),
+};
+
 const STALL: Nemesis = {
   name: "stall",
   summary: "Holds all traffic on some links, then delivers it in order",

@@ -3,12 +3,13 @@
 import type { Ability, Nemesis } from "../types.ts";
 import { commandNemesis } from "./custom_command.ts";
 import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
-import { LAG, LINK_NEMESES } from "./links.ts";
+import { LAG, LINK_NEMESES, LOST_REPLIES } from "./links.ts";
 import { MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
 import { PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
 import { POWER_NEMESES } from "./power.ts";
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
+import { STALE_FAILOVER } from "./stale_failover.ts";
 import { REPLACE_NEMESES } from "./disk_replacement.ts";
 
 export { runNemeses } from "./schedule.ts";
@@ -32,6 +33,8 @@ export const NEMESES: readonly Nemesis[] = [
   ...DAMAGE_SINGLES,
   ...PARTITION_SINGLES,
   LAG,
+  LOST_REPLIES,
+  STALE_FAILOVER,
 ];
 
 /** Valid values of `--nemesis`. */

@@ -233,6 +233,16 @@ Deno.test("a slow link adds at least its delay in each direction", async () => {
   assertEquals((await bench.links.counters([PLAIN])).delayedBytes, 20_000);
 });
 
+Deno.test("a lost reply resets the connection after the request has arrived", async () => {
+  await using bench = await startBench();
+  using connection = await bench.dial(PLAIN);
+  await bench.links.set([PLAIN], { kind: "flaky", meanMs: 1e8, replyLoss: 1 });
+  await send(connection, "hello");
+  await assertRejects(() => receive(connection, 5), Deno.errors.ConnectionReset);
+  const { resets, forwardedBytes } = await bench.links.counters([PLAIN]);
+  assertEquals({ resets, forwardedBytes }, { resets: 1, forwardedBytes: 5 });
+});
+
 for (const effect of [{ kind: "reset" }, { kind: "flaky", meanMs: 20 }] as LinkEffect[]) {
   Deno.test(`the ${effect.kind} effect resets connections`, async () => {
     await using bench = await startBench();

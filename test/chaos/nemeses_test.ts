@@ -24,6 +24,7 @@ const PAUSE_MS = 40;
 const NAMES = [
   ...["pause-leader", "power-cut", "failing-sync", "damage-flip", "transfer", "move"],
   ...["partition-leader", "slow", "flaky", "repeat", "clients"],
+  ...["lost-replies", "stale-failover"],
   ...["clock-jump", "clock-strobe", "full-disk", "slow-disk", "swizzle"],
 ];
 

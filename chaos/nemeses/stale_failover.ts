@@ -1,0 +1,51 @@
+// The `stale-failover` nemesis: forces an election in which one candidate has missed acknowledged
+// writes. A system that promotes that node without catching it up loses those writes.
+
+import { sleepUnlessAborted } from "../sleep.ts";
+import type { Nemesis } from "../types.ts";
+import { between, injectLinkFault } from "./network_partitions.ts";
+import { inTurn, nodeNames } from "./targets.ts";
+
+/** Time for which the follower misses writes. */
+const BEHIND_MS = 900;
+
+export const STALE_FAILOVER: Nemesis = {
+  name: "stale-failover",
+  summary: "Isolates a follower, then reconnects it and isolates the leader instead",
+  needs: ["links"],
+  layer: "links",
+  pace: { quietMs: [500, 1500], faultMs: [2500, 4000] },
+  async strike(arena) {
+    const { links: controls } = arena.system;
+    const names = nodeNames(inTurn(arena, "links"));
+    const leader = (await arena.system.leader())?.name ?? names[0]!;
+    const [follower, ...others] = names.filter((name) => name !== leader);
+    if (follower === undefined) return undefined;
+    const [followerLinks, leaderLinks] = [between([follower], others), between([leader], others)];
+    const strike = await injectLinkFault(
+      arena,
+      [...between([follower], [leader]), ...followerLinks],
+      { kind: "blackhole" },
+      `${follower} is isolated, then ${leader}`,
+    );
+    if (strike === undefined) return undefined;
+    let isHealed = false;
+    const swap = async () => {
+      await sleepUnlessAborted(BEHIND_MS, () => isHealed);
+      if (isHealed) return;
+      await controls!.set(leaderLinks, { kind: "blackhole" });
+      await controls!.set(followerLinks, undefined);
+    };
+    // If the links cannot be controlled, `heal` reports it.
+    const swapping = swap().catch(() => {});
+    return {
+      ...strike,
+      async heal() {
+        isHealed = true;
+        await swapping;
+        await controls!.set(leaderLinks, undefined);
+        await strike.heal();
+      },
+    };
+  },
+};

@@ -175,6 +175,7 @@ function handleHeartbeatResponse(raft: Raft, progress: Progress, message: Messag
 function handleSnapshotStatus(progress: Progress, message: Message): void {
   if (progress.state !== ProgressState.Snapshot) return;
   // Resume probing after the snapshot's index only if the snapshot was delivered.
+  progress.pendingSnapshot = Math.max(progress.pendingSnapshot, message.index);
   if (message.reject) progress.pendingSnapshot = 0;
   progress.becomeProbe();
   // On success, wait for the follower's append response. On failure, retry after the next

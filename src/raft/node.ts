@@ -301,9 +301,13 @@ export class RawNode {
     this.#raft.step(newMessage(MessageType.Unreachable, this.#raft.id, id));
   }
 
-  /** Reports whether a snapshot reached `id`. Must be called after every Snapshot message. */
-  reportSnapshot(id: ReplicaId, delivered: boolean): void {
+  /**
+   * Reports whether a snapshot reached `id`. Must be called after every Snapshot message. `index`
+   * is the index of the delivered snapshot, if it is newer than the one in that message.
+   */
+  reportSnapshot(id: ReplicaId, delivered: boolean, index: LogIndex = 0): void {
     const message = newMessage(MessageType.SnapshotStatus, this.#raft.id, id);
+    message.index = index;
     message.reject = !delivered;
     this.#raft.step(message);
   }

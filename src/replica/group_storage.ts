@@ -12,10 +12,15 @@ import type {
   GroupLog,
   GroupSnapshots,
   LogAppend,
+  SnapshotContent,
   SnapshotFile,
   SnapshotPoint,
 } from "./storage_interfaces.ts";
-import type { SnapshotFile as StoredSnapshotFile, SnapshotStore } from "../snapshot/mod.ts";
+import {
+  type SnapshotFile as StoredSnapshotFile,
+  type SnapshotStore,
+  SnapshotStream,
+} from "../snapshot/mod.ts";
 import type { SnapshotMarker, Wal } from "../wal/mod.ts";
 
 /** Initial snapshot point of a replica that receives its entire state from the leader. */
@@ -99,9 +104,10 @@ export class SharedGroupLog implements GroupLog {
     this.#wal.recordConfiguration(this.#group, index, encodeConfiguration(configuration));
   }
 
-  snapshotTaken(point: SnapshotPoint): void {
+  snapshotTaken(point: SnapshotPoint, onDurable: () => void): void {
     this.#wal.snapshotTaken(this.#group, toSnapshotMarker(point), () => {
       this.#snapshots.removeOlder(this.#group, point.index);
+      onDurable();
     });
   }
 
@@ -128,10 +134,22 @@ export class SharedGroupSnapshots implements GroupSnapshots {
     return toSnapshotFile(this.#store.find(this.#group, index));
   }
 
-  async write(point: SnapshotPoint, chunks: Iterator<Uint8Array>): Promise<SnapshotFile> {
+  async write(point: SnapshotPoint, content: SnapshotContent): Promise<SnapshotFile> {
     const metadata = { group: this.#group, ...toSnapshotMarker(point) };
-    const file = await this.#store.write({ metadata, chunks: () => chunks });
+    const file = await this.#store.write({ metadata, ...content });
     return toSnapshotFile(file)!;
+  }
+
+  stream(
+    point: SnapshotPoint,
+    sizeBytes: number,
+    chunks: () => AsyncIterable<Uint8Array>,
+  ): SnapshotStream {
+    return new SnapshotStream(
+      { group: this.#group, ...toSnapshotMarker(point) },
+      sizeBytes,
+      chunks,
+    );
   }
 
   read(file: SnapshotFile): AsyncIterable<Uint8Array> {
@@ -156,5 +174,5 @@ export class SharedGroupSnapshots implements GroupSnapshots {
 
 function toSnapshotFile(file: StoredSnapshotFile | undefined): SnapshotFile | undefined {
   if (file === undefined) return undefined;
-  return { point: toSnapshotPoint(file.metadata), sizeBytes: file.sizeBytes };
+  return { point: toSnapshotPoint(file.metadata), kind: file.kind, sizeBytes: file.sizeBytes };
 }

@@ -16,7 +16,7 @@ import {
 } from "../raft/mod.ts";
 import { NO_BYTES } from "../base/bytes.ts";
 import { isMember } from "./configuration.ts";
-import type { GroupSnapshots, SnapshotPoint } from "./storage_interfaces.ts";
+import type { SnapshotPoint } from "./storage_interfaces.ts";
 
 /** Fraction of `bytesMax` that remains after an eviction. The slack makes evictions infrequent. */
 const KEPT_SHARE = 1 / 2;
@@ -41,7 +41,8 @@ export class LogCacheStorage implements Storage {
   readonly #memory = new MemoryStorage();
   readonly #hardState: HardState;
   readonly #confState: ConfState;
-  readonly #snapshots: GroupSnapshots;
+  /** Returns the position of the snapshot that a follower would be sent now, if there is one. */
+  readonly #findOffer: (to: ReplicaId) => SnapshotPoint | undefined;
   readonly #onSnapshotWanted: () => void;
   /**
    * Followers that need a snapshot, each with the index after which entries must be retained: the
@@ -52,12 +53,12 @@ export class LogCacheStorage implements Storage {
 
   constructor(
     recovered: RecoveredLog,
-    snapshots: GroupSnapshots,
+    findOffer: (to: ReplicaId) => SnapshotPoint | undefined,
     onSnapshotWanted: () => void,
   ) {
     this.#hardState = recovered.hardState;
     this.#confState = recovered.snapshot.configuration.confState;
-    this.#snapshots = snapshots;
+    this.#findOffer = findOffer;
     this.#onSnapshotWanted = onSnapshotWanted;
     if (recovered.snapshot.index > 0) {
       this.applySnapshot(toSnapshotMetadata(recovered.snapshot));
@@ -86,18 +87,28 @@ export class LogCacheStorage implements Storage {
   }
 
   snapshot(to: ReplicaId): Snapshot | null {
-    const latest = this.#snapshots.latest;
+    const point = this.#findOffer(to);
     if (
-      latest === undefined || latest.point.index < this.#memory.firstIndex() - 1 ||
+      point === undefined || point.index < this.#memory.firstIndex() - 1 ||
       // A replica ignores a snapshot whose configuration does not include it.
-      !isMember(latest.point.configuration.confState, to)
+      !isMember(point.configuration.confState, to)
     ) {
       this.#retainedAfter.set(to, this.#memory.firstIndex() - 1);
       this.#onSnapshotWanted();
       return null;
     }
-    this.#retainedAfter.set(to, latest.point.index);
-    return { data: NO_BYTES, metadata: toSnapshotMetadata(latest.point) };
+    this.#retainedAfter.set(to, point.index);
+    return { data: NO_BYTES, metadata: toSnapshotMetadata(point) };
+  }
+
+  /** Retains the entries after the snapshot at `index`, whose transfer to `to` begins now. */
+  retainAfter(to: ReplicaId, index: LogIndex): void {
+    this.#retainedAfter.set(to, index);
+  }
+
+  /** Size of the entries in memory. */
+  get heldBytes(): number {
+    return this.#memory.heldBytes;
   }
 
   append(entries: readonly Entry[]): void {

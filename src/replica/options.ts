@@ -3,6 +3,7 @@
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
 import type { Clock, Log, Random } from "../platform/ports.ts";
 import type { GroupLog, GroupSnapshots, ReplicaLinks } from "./storage_interfaces.ts";
+import type { ColdTier } from "./cold_tier.ts";
 import type { StateMachine } from "./state_machine.ts";
 import type { CommitUpdateFlusher } from "./batching/commit_piggyback.ts";
 import type { ProposalBatcher } from "./batching/proposal_batcher.ts";
@@ -19,6 +20,8 @@ export interface ReplicaOptions<Result> {
   readonly group: PartitionId;
   readonly id: ReplicaId;
   readonly machine: StateMachine<Result>;
+  /** The machine's values on disk, if it can have any. */
+  readonly tier?: ColdTier;
   readonly log: GroupLog;
   readonly snapshots: GroupSnapshots;
   readonly links: ReplicaLinks;

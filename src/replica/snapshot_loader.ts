@@ -1,10 +1,8 @@
 // Loads snapshot files into the state machine one at a time, with pauses that leave most of the
-// event loop to other groups. Apply requests are buffered during a load, so that no entry is
-// applied before the state that precedes it.
+// event loop to other groups. The replica applies no entry during a load.
 
-import { assert } from "../base/assert.ts";
 import type { Clock } from "../platform/ports.ts";
-import type { Message } from "../raft/mod.ts";
+import type { ColdTier } from "./cold_tier.ts";
 import type { GroupSnapshots, SnapshotFile } from "./storage_interfaces.ts";
 import type { StateMachine } from "./state_machine.ts";
 
@@ -18,67 +16,47 @@ export class SnapshotLoader {
   readonly #machine: StateMachine<unknown>;
   readonly #snapshots: GroupSnapshots;
   readonly #onFatal: (reason: string, cause: unknown) => never;
-  /** Buffered apply requests, or undefined while the state machine is usable. */
-  #held: Message[] | undefined;
+  readonly #tier: ColdTier | undefined;
   #pending = 0;
   #chain: Promise<void> = Promise.resolve();
   #stopped = false;
 
-  /**
-   * Creates a loader. `onFatal` terminates the process if a load fails. If `damaged` is true, the
-   * machine has no state yet, and apply requests are buffered until a snapshot is loaded.
-   */
+  /** Creates a loader. `onFatal` terminates the process if a load fails. */
   constructor(
     machine: StateMachine<unknown>,
     snapshots: GroupSnapshots,
     clock: Clock,
     onFatal: (reason: string, cause: unknown) => never,
-    damaged: boolean,
+    tier?: ColdTier,
   ) {
     this.#machine = machine;
     this.#snapshots = snapshots;
     this.#clock = clock;
     this.#onFatal = onFatal;
-    if (damaged) this.#held = [];
+    this.#tier = tier;
   }
 
-  /** Whether apply requests must be buffered. */
-  get holds(): boolean {
-    return this.#held !== undefined;
-  }
-
-  hold(order: Message): void {
-    assert(
-      this.#held !== undefined,
-      "apply requests may be buffered only while a snapshot is pending",
-    );
-    this.#held.push(order);
+  /** Whether a load is queued or running. */
+  get isLoading(): boolean {
+    return this.#pending > 0;
   }
 
   /**
-   * Loads `file` and then calls `loaded`. If `isLast` is true, no other load is pending and the
-   * callback must call `release`.
+   * Loads `file` once `named` has resolved, which means that the log durably names it, and then
+   * calls `loaded`. If `isLast` is true, no other load is pending.
    */
-  load(file: SnapshotFile, loaded: (isLast: boolean) => void): void {
-    this.#held ??= [];
+  load(file: SnapshotFile, loaded: (isLast: boolean) => void, named?: Promise<void>): void {
     this.#pending++;
     this.#chain = this.#chain.then(async () => {
+      if (named !== undefined) await named;
       // Skip this file if a newer file is already queued.
       if (this.#pending === 1 && !this.#stopped) await this.#read(file);
       this.#pending--;
       if (!this.#stopped) loaded(this.#pending === 0);
-    }).catch((cause) => this.#onFatal(`cannot load snapshot ${file.point.index}`, cause));
-  }
-
-  /** Stops buffering and returns the buffered apply requests in order. */
-  release(): readonly Message[] {
-    assert(
-      this.#held !== undefined && this.#pending === 0,
-      "release() requires all loads to be complete",
-    );
-    const released = this.#held;
-    this.#held = undefined;
-    return released;
+    }).catch((cause) => {
+      // A removed replica loses its files.
+      if (!this.#stopped) this.#onFatal(`cannot load snapshot ${file.point.index}`, cause);
+    });
   }
 
   /** Cancels the load in progress without calling its callback. */
@@ -87,18 +65,53 @@ export class SnapshotLoader {
   }
 
   async #read(file: SnapshotFile): Promise<void> {
-    const loader = this.#machine.beginLoad(file.sizeBytes);
+    this.#tier?.dropState();
+    const source = { machine: this.#machine, snapshots: this.#snapshots, tier: this.#tier };
     let workedMs = 0;
-    for await (const chunk of this.#snapshots.read(file)) {
-      if (this.#stopped) return;
+    await loadSnapshot(source, file, async (push) => {
+      if (this.#stopped) return false;
       const startedMs = this.#clock.monotonicMs();
-      loader.push(chunk);
+      push();
       workedMs += this.#clock.monotonicMs() - startedMs;
-      if (workedMs < SLICE_MS) continue;
-      const pauseMs = PAUSE_RATIO * workedMs;
-      await new Promise<void>((resolve) => this.#clock.setTimer(pauseMs, resolve));
-      workedMs = 0;
+      if (workedMs >= SLICE_MS) {
+        const pauseMs = PAUSE_RATIO * workedMs;
+        await new Promise<void>((resolve) => this.#clock.setTimer(pauseMs, resolve));
+        workedMs = 0;
+      }
+      return !this.#stopped;
+    });
+  }
+}
+
+interface LoadSource {
+  readonly machine: StateMachine<unknown>;
+  readonly snapshots: GroupSnapshots;
+  readonly tier: ColdTier | undefined;
+}
+
+/**
+ * Replaces the machine's state with that of `file`. `pace` runs the loading of each chunk, and
+ * abandons the load by resolving to false. A load that fails or is abandoned leaves nothing behind.
+ */
+export async function loadSnapshot(
+  { machine, snapshots, tier }: LoadSource,
+  file: SnapshotFile,
+  pace?: (push: () => void) => Promise<boolean>,
+): Promise<void> {
+  const loader = machine.beginLoad(file.sizeBytes, file.kind);
+  let isFinished = false;
+  try {
+    for await (const chunk of snapshots.read(file)) {
+      if (pace === undefined) loader.push(chunk);
+      else if (!await pace(() => loader.push(chunk))) return;
+      const room = tier?.loaded(chunk.length);
+      if (room !== undefined) await room;
     }
-    if (!this.#stopped) loader.finish();
+    if (pace !== undefined && !await pace(() => {})) return;
+    loader.finish();
+    isFinished = true;
+  } finally {
+    if (!isFinished) loader.abort?.();
+    tier?.loadEnded();
   }
 }

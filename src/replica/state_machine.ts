@@ -1,6 +1,7 @@
 // Interface of the deterministic state machine that a replica drives.
 
 import type { LogIndex, Term } from "../base/ids.ts";
+import type { SnapshotKind } from "../snapshot/mod.ts";
 
 /**
  * Immutable view of a state machine. It is cheap to create and is read lazily while the machine
@@ -19,6 +20,8 @@ export interface MachineLoader {
   push(chunk: Uint8Array): void;
   /** Replaces the machine's state with the loaded state. Throws if the snapshot is incomplete. */
   finish(): void;
+  /** Frees the partly loaded state. Call this unless `finish` succeeded. */
+  abort?(): void;
 }
 
 /** Results of a batched entry, indexed by the position of each change. */
@@ -44,7 +47,7 @@ export interface StateMachine<Result = unknown> {
   ): Result | SharedResults<Result>;
   image(): StateSnapshot;
   /** Starts loading a snapshot of approximately `sizeBytes`. */
-  beginLoad(sizeBytes: number): MachineLoader;
+  beginLoad(sizeBytes: number, kind: SnapshotKind): MachineLoader;
   /** Returns a hash that is equal on all replicas with the same applied index. */
   stateHash(): string;
 }

@@ -3,6 +3,7 @@
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Entry, HardState, Message } from "../raft/mod.ts";
+import type { SnapshotKind, SnapshotStream } from "../snapshot/mod.ts";
 import type { AppliedConfiguration } from "./configuration.ts";
 
 /** Log position and configuration that a snapshot represents. */
@@ -40,8 +41,11 @@ export interface GroupLog {
    * Records that a configuration took effect at `index`. It becomes durable with the next batch.
    */
   recordConfiguration(index: LogIndex, configuration: AppliedConfiguration): void;
-  /** Records a durable snapshot file, which releases the entries up to `point.index`. */
-  snapshotTaken(point: SnapshotPoint): void;
+  /**
+   * Records a durable snapshot file, which releases the entries up to `point.index`. `onDurable`
+   * runs after the record is synced.
+   */
+  snapshotTaken(point: SnapshotPoint, onDurable: () => void): void;
   /** Size of the group's entries since its last snapshot. It determines when the next is due. */
   readonly bytesSinceSnapshot: number;
 }
@@ -49,7 +53,22 @@ export interface GroupLog {
 /** A durable snapshot file of one group. */
 export interface SnapshotFile {
   readonly point: SnapshotPoint;
+  readonly kind: SnapshotKind;
   readonly sizeBytes: number;
+}
+
+/** Content of a snapshot file that is to be written. */
+export interface SnapshotContent {
+  readonly kind: SnapshotKind;
+  chunks(): Iterator<Uint8Array>;
+  /** Returns true once the file is no longer wanted, which fails the write. */
+  isAbandoned(): boolean;
+}
+
+/** A snapshot for a follower, with the Raft message that follows it. */
+export interface OutgoingSnapshot {
+  readonly source: SnapshotFile | SnapshotStream;
+  readonly message: Message;
 }
 
 /** One group's snapshot files. */
@@ -59,9 +78,15 @@ export interface GroupSnapshots {
   /** Returns the snapshot at exactly `index`, if there is one. */
   find(index: LogIndex): SnapshotFile | undefined;
   /**
-   * Writes `chunks` in slices, yielding to the event loop, and resolves once the file is durable.
+   * Writes `content` in slices, yielding to the event loop, and resolves once the file is durable.
    */
-  write(point: SnapshotPoint, chunks: Iterator<Uint8Array>): Promise<SnapshotFile>;
+  write(point: SnapshotPoint, content: SnapshotContent): Promise<SnapshotFile>;
+  /** Creates a stream that encodes `chunks` as an image file of about `sizeBytes`. */
+  stream(
+    point: SnapshotPoint,
+    sizeBytes: number,
+    chunks: () => AsyncIterable<Uint8Array>,
+  ): SnapshotStream;
   /** Reads the verified chunks of a snapshot asynchronously. */
   read(file: SnapshotFile): AsyncIterable<Uint8Array>;
 }
@@ -71,8 +96,8 @@ export interface ReplicaLinks {
   /** Sends a message on a best-effort basis. Returns false if it was definitely not sent. */
   send(to: ReplicaId, message: Message): boolean;
   /**
-   * Transfers a snapshot file and then `message`. Resolves to true once the receiver has stored the
-   * file durably.
+   * Queues a snapshot transfer. `begin` chooses the snapshot when the transfer starts, or cancels it
+   * by returning undefined. Resolves to true once the receiver has stored the file durably.
    */
-  sendSnapshot(to: ReplicaId, file: SnapshotFile, message: Message): Promise<boolean>;
+  sendSnapshot(to: ReplicaId, begin: () => OutgoingSnapshot | undefined): Promise<boolean>;
 }

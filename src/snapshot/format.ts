@@ -1,6 +1,8 @@
 // Binary format of a snapshot file: a header, a sequence of frames and a footer. Integers are
 // little-endian, and every byte is covered by a checksum.
 //
+// Version 1 holds an image and version 2 a checkpoint. Their framing is the same.
+//
 // Header:
 //
 // | offset | bytes | field                                                              |
@@ -33,9 +35,11 @@
 import { crc32 } from "node:zlib";
 import { NO_BYTES } from "../base/bytes.ts";
 import { SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
-import type { SnapshotMetadata } from "./types.ts";
+import type { SnapshotKind, SnapshotMetadata } from "./types.ts";
 
-export const SNAPSHOT_FORMAT_VERSION = 1;
+const VERSION_BY_KIND = { image: 1, checkpoint: 2 } as const;
+/** Newest version that this program reads. */
+export const SNAPSHOT_FORMAT_VERSION = VERSION_BY_KIND.checkpoint;
 export const HEADER_FIXED_BYTES = 40;
 export const FRAME_HEADER_BYTES = 8;
 export const FOOTER_BYTES = 32;
@@ -62,6 +66,7 @@ function getU64(view: DataView, offset: number): number {
 
 export interface Header {
   readonly metadata: SnapshotMetadata;
+  readonly kind: SnapshotKind;
   readonly sizeBytes: number;
   readonly seed: number;
 }
@@ -73,12 +78,15 @@ type HeaderReading =
   | { readonly kind: "newer"; readonly version: number }
   | { readonly kind: "damaged" };
 
-export function encodeHeader(metadata: SnapshotMetadata): Uint8Array<ArrayBuffer> {
+export function encodeHeader(
+  metadata: SnapshotMetadata,
+  kind: SnapshotKind = "image",
+): Uint8Array<ArrayBuffer> {
   const { group, index, term, confState } = metadata;
   const bytes = new Uint8Array(HEADER_FIXED_BYTES + confState.length + 4);
   const view = viewOf(bytes);
   bytes.set(MAGIC);
-  view.setUint32(8, SNAPSHOT_FORMAT_VERSION, true);
+  view.setUint32(8, VERSION_BY_KIND[kind], true);
   view.setUint32(12, crc32(bytes.subarray(0, 12)), true);
   view.setUint32(16, group, true);
   view.setUint32(20, confState.length, true);
@@ -98,7 +106,7 @@ export function decodeHeader(bytes: Uint8Array): HeaderReading {
   const version = view.getUint32(8, true);
   if (version > SNAPSHOT_FORMAT_VERSION) return { kind: "newer", version };
   const confStateBytes = view.getUint32(20, true);
-  if (version !== SNAPSHOT_FORMAT_VERSION || confStateBytes > CONF_STATE_BYTES_MAX) {
+  if (version < VERSION_BY_KIND.image || confStateBytes > CONF_STATE_BYTES_MAX) {
     return { kind: "damaged" };
   }
   const end = HEADER_FIXED_BYTES + confStateBytes;
@@ -111,7 +119,8 @@ export function decodeHeader(bytes: Uint8Array): HeaderReading {
     term: getU64(view, 32),
     confState: bytes.slice(HEADER_FIXED_BYTES, end),
   };
-  return { kind: "ok", header: { metadata, sizeBytes: end + 4, seed } };
+  const kind = version === VERSION_BY_KIND.image ? "image" : "checkpoint";
+  return { kind: "ok", header: { metadata, kind, sizeBytes: end + 4, seed } };
 }
 
 /** Running frame count, size and checksum of a file that is being written or verified. */
@@ -126,6 +135,11 @@ export class FrameChain {
 
   constructor(seed: number) {
     this.seed = seed;
+  }
+
+  /** Starts the chain that follows an encoded header. */
+  static after(header: Uint8Array): FrameChain {
+    return new FrameChain(viewOf(header).getUint32(header.length - 4, true));
   }
 
   /** Writes a frame's header and data at `offset` of `into`. */

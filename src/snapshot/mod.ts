@@ -4,6 +4,7 @@
 export { Semaphore } from "./semaphore.ts";
 export * from "./types.ts";
 export { SnapshotStore } from "./store.ts";
+export { SnapshotStream } from "./stream.ts";
 export { SnapshotReceiver } from "./receiver.ts";
 export { type SendOutcome, SnapshotSender } from "./sender.ts";
 export type { ToReceiver, ToSender, TransferMessage } from "./transfer.ts";

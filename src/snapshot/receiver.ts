@@ -4,7 +4,7 @@
 // installs the file once the footer matches. A file that fails any check never gets its final name.
 
 import type { PartitionId } from "../base/ids.ts";
-import { SNAPSHOTS_RECEIVING_MAX } from "../base/limits.ts";
+import { SNAPSHOT_SYNC_EVERY_BYTES, SNAPSHOTS_RECEIVING_MAX } from "../base/limits.ts";
 import { type Clock, DiskError, type DiskFile } from "../platform/ports.ts";
 import { SnapshotFileReader } from "./file_reader.ts";
 import {
@@ -34,6 +34,8 @@ interface ReceiverOptions {
   readonly clock: Clock;
   /** Returns true if this node has a replica that can use the snapshot. */
   readonly isWanted: (metadata: SnapshotMetadata) => boolean;
+  /** Whether loading a snapshot may write its values to disk again, which doubles the space. */
+  readonly spills?: boolean;
   /** Called once a received file is durable, with the `context` from the sender's offer. */
   readonly onInstalled: (file: SnapshotFile, context: Uint8Array) => void;
 }
@@ -47,6 +49,9 @@ interface Incoming {
   file: DiskFile;
   chain: FrameChain;
   lastMs: number;
+  unsyncedBytes: number;
+  /** Sync in flight. The file stays open until it ends, because a failed sync is fatal. */
+  syncing?: Promise<void>;
 }
 
 export class SnapshotReceiver {
@@ -98,7 +103,14 @@ export class SnapshotReceiver {
   #drop(incoming: Incoming): void {
     const { group } = incoming.offer.metadata;
     if (this.#incoming.get(group) === incoming) this.#incoming.delete(group);
-    incoming.file.close();
+    if (incoming.syncing === undefined) incoming.file.close();
+    else incoming.syncing.then(() => incoming.file.close());
+  }
+
+  async #sync(incoming: Incoming): Promise<void> {
+    incoming.unsyncedBytes = 0;
+    await (incoming.syncing = this.#options.store.sync(incoming.file));
+    incoming.syncing = undefined;
   }
 
   async #onOffer(from: string, offer: Offer, reply: Incoming["reply"]): Promise<void> {
@@ -118,8 +130,15 @@ export class SnapshotReceiver {
     if (!this.#hasCapacity()) return reject("busy");
     const path = store.partPath(metadata);
     store.removeParts(metadata.group, path);
-    if (store.disk.freeBytes() < offer.sizeBytes) return reject("no-space");
-    const { offset, chain } = await this.#resume(path, metadata);
+    const neededBytes = offer.sizeBytes * (this.#options.spills ? 2 : 1);
+    if (store.disk.freeBytes() + this.#partBytes(path) < neededBytes) return reject("no-space");
+    // Verifying a large file again takes longer than the interval between repeated offers.
+    const isRepeated = earlier?.path === path &&
+      earlier.chain.seed === FrameChain.after(encodeHeader(metadata)).seed &&
+      this.#partBytes(path) === earlier.state.expected;
+    const { offset, chain } = isRepeated
+      ? { offset: earlier.state.expected, chain: earlier.chain }
+      : await this.#resume(path, metadata);
     const incoming: Incoming = {
       from,
       offer,
@@ -129,9 +148,21 @@ export class SnapshotReceiver {
       file: store.disk.open(path),
       chain,
       lastMs: clock.monotonicMs(),
+      unsyncedBytes: 0,
     };
     this.#incoming.set(metadata.group, incoming);
     reply(incoming.state.accept());
+  }
+
+  #partBytes(path: string): number {
+    const { disk } = this.#options.store;
+    if (!disk.exists(path)) return 0;
+    const part = disk.open(path);
+    try {
+      return part.sizeSync();
+    } finally {
+      part.close();
+    }
   }
 
   #hasCapacity(): boolean {
@@ -149,7 +180,7 @@ export class SnapshotReceiver {
   ): Promise<{ offset: number; chain: FrameChain }> {
     const { disk } = this.#options.store;
     const header = encodeHeader(metadata);
-    const seed = new DataView(header.buffer).getUint32(header.length - 4, true);
+    const { seed } = FrameChain.after(header);
     if (disk.exists(path)) {
       try {
         const reader = new SnapshotFileReader(disk, path);
@@ -189,15 +220,22 @@ export class SnapshotReceiver {
     // A transfer that was dropped during the write has a closed file, which cannot be synced.
     if (this.#incoming.get(group) !== incoming) return;
     incoming.state.advance(piece.bytes.length);
-    if (piece.last) await this.#install(incoming);
-    else incoming.reply(incoming.state.accept());
+    if (piece.last) return await this.#install(incoming);
+    // A single sync of a large file would outlast the sender's timeout and delay WAL syncs.
+    incoming.unsyncedBytes += piece.bytes.length;
+    if (incoming.unsyncedBytes >= SNAPSHOT_SYNC_EVERY_BYTES) await this.#sync(incoming);
+    incoming.reply(incoming.state.accept());
   }
 
   async #install(incoming: Incoming): Promise<void> {
     const { store, onInstalled } = this.#options;
-    const { offer, path, file } = incoming;
-    await store.sync(file);
-    const installed = await store.install(path, offer.metadata, incoming.state.expected);
+    const { offer, path } = incoming;
+    await this.#sync(incoming);
+    const installed = await store.install(path, {
+      metadata: offer.metadata,
+      kind: "image",
+      sizeBytes: incoming.state.expected,
+    });
     this.#drop(incoming);
     onInstalled(installed, offer.context);
     incoming.reply({ kind: "done", transfer: offer.transfer });

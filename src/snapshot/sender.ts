@@ -2,9 +2,9 @@
 // sliding window and a rate limit, and reports a single outcome. The caller supplies the transport
 // through `send`.
 
-import { SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
 import type { Clock, Disk, TimerHandle } from "../platform/ports.ts";
-import { SnapshotFileReader } from "./file_reader.ts";
+import { FilePieces, type PieceSource } from "./pieces.ts";
+import { SnapshotStream } from "./stream.ts";
 import { type SendLimits, SendState, type ToReceiver, type ToSender } from "./transfer.ts";
 import { SnapshotError, type SnapshotFile } from "./types.ts";
 
@@ -24,7 +24,7 @@ const LINK_BUSY_PAUSE_MS = 20;
 interface SenderOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly file: SnapshotFile;
+  readonly file: SnapshotFile | SnapshotStream;
   /** Transfer ID, unique for each pair of nodes. */
   readonly transfer: number;
   /** Opaque data passed to the receiver's `onInstalled` callback. */
@@ -79,10 +79,12 @@ export class SnapshotSender {
   async run(): Promise<SendOutcome> {
     const { disk, file, transfer, context, clock, send } = this.#options;
     const { metadata, sizeBytes } = file;
-    let reader: SnapshotFileReader | undefined;
+    let opened: FilePieces | undefined;
     let offerDueMs = clock.monotonicMs();
     try {
-      reader = new SnapshotFileReader(disk, file.path);
+      const source = file instanceof SnapshotStream
+        ? file
+        : opened = new FilePieces(disk, file.path);
       for (;;) {
         const nowMs = clock.monotonicMs();
         const step = this.#state.step(nowMs);
@@ -95,36 +97,31 @@ export class SnapshotSender {
           await this.#sleep(Math.min(offerDueMs, this.#state.replyDueMs) - nowMs);
         } else if (step.kind === "pause") await this.#sleep(step.untilMs - nowMs);
         else if (step.kind === "wait") await this.#sleep(this.#state.replyDueMs - nowMs);
-        else reader = await this.#sendPiece(reader, step.offset);
+        else await this.#sendPiece(source, step.offset);
       }
     } catch (error) {
       const damaged = error instanceof SnapshotError && error.code === "damaged";
       return { delivered: false, reason: String(error), damaged };
     } finally {
-      reader?.close();
+      opened?.close();
     }
   }
 
-  /** Sends the piece at `offset`. Returns the reader, which is reopened if it had to rewind. */
-  async #sendPiece(current: SnapshotFileReader, offset: number): Promise<SnapshotFileReader> {
-    const { disk, file, transfer, clock, send } = this.#options;
-    let reader = current;
-    if (reader.offset > offset) {
-      reader.close();
-      reader = new SnapshotFileReader(disk, file.path);
+  async #sendPiece(source: PieceSource, offset: number): Promise<void> {
+    const { transfer, clock, send } = this.#options;
+    const piece = await source.pieceAt(offset);
+    if (piece === "seeking") return await this.#sleep(0);
+    if (piece === "misaligned") {
+      const reason = `the receiver requested offset ${offset}, which is not a frame boundary`;
+      return this.#state.fail(reason);
     }
-    if (!await reader.skipTo(offset)) {
-      this.#state.fail(`the receiver requested offset ${offset}, which is not a frame boundary`);
-      return reader;
-    }
-    const { bytes, last } = await reader.piece(SNAPSHOT_CHUNK_BYTES);
+    const { bytes, last } = piece;
     while (!send({ kind: "piece", transfer, offset, bytes, last })) {
       await this.#sleep(LINK_BUSY_PAUSE_MS);
-      if (this.#state.step(clock.monotonicMs()).kind === "ended") return reader;
+      if (this.#state.step(clock.monotonicMs()).kind === "ended") return;
     }
     this.#sentBytes = offset + bytes.length;
     this.#state.sent(offset, bytes.length, last, clock.monotonicMs());
-    return reader;
   }
 
   /** Waits for `delayMs`, or until a reply or cancellation arrives. */

@@ -84,7 +84,7 @@ export class SnapshotStore {
       const header = readHeaderSync(file, path);
       if (!hasFooterSync(file, header)) return undefined;
       if (`${this.#folder}/${this.#name(header.metadata)}.snap` !== path) return undefined;
-      return { metadata: header.metadata, path, sizeBytes: file.sizeSync() };
+      return { metadata: header.metadata, kind: header.kind, path, sizeBytes: file.sizeSync() };
     } catch (error) {
       if (error instanceof SnapshotError && error.code === "damaged") return undefined;
       throw error;
@@ -124,8 +124,10 @@ export class SnapshotStore {
    * Writes a snapshot in the background and resolves once it is durable under its final name. The
    * caller then records it in the WAL, and may call `removeOlder` once that record is durable.
    *
+   * A file of the same index is replaced atomically.
+   *
    * @throws `DiskError` with code `no-space`, or `SnapshotError` with code `abandoned` if the store
-   * is closed or the group is already writing a snapshot.
+   * is closed, the source is abandoned or the group is already writing a snapshot.
    */
   async write(source: SnapshotSource): Promise<SnapshotFile> {
     const { group } = source.metadata;
@@ -142,7 +144,9 @@ export class SnapshotStore {
   }
 
   async #write(source: SnapshotSource): Promise<SnapshotFile> {
-    const temporary = `${this.#folder}/${this.#name(source.metadata)}.tmp`;
+    const { metadata, kind = "image" } = source;
+    const temporary = `${this.#folder}/${this.#name(metadata)}.tmp`;
+    const isAbandoned = () => this.#closed || source.isAbandoned?.() === true;
     const { disk, clock } = this.#options;
     const startedMs = clock.monotonicMs();
     let written = false;
@@ -152,12 +156,12 @@ export class SnapshotStore {
         clock,
         bytesPerSecondMax: this.#options.writeBytesPerSecondMax ?? WRITE_BYTES_PER_SECOND_MAX,
       }, () => this.sync(file));
-      const sizeBytes = await writer.write(source, () => this.#closed);
-      if (sizeBytes === undefined) {
-        throw new SnapshotError("abandoned", "Cannot finish the snapshot: the node is stopping");
+      const sizeBytes = await writer.write(source, isAbandoned);
+      if (sizeBytes === undefined || isAbandoned()) {
+        throw new SnapshotError("abandoned", "Cannot finish the snapshot: it is no longer needed");
       }
       written = true;
-      const installed = await this.install(temporary, source.metadata, sizeBytes);
+      const installed = await this.install(temporary, { metadata, kind, sizeBytes });
       this.#options.onWritten?.(clock.monotonicMs() - startedMs);
       return installed;
     } finally {
@@ -167,15 +171,11 @@ export class SnapshotStore {
   }
 
   /** Durably renames a complete, synced file to its final name and registers it. */
-  async install(
-    temporary: string,
-    metadata: SnapshotMetadata,
-    sizeBytes: number,
-  ): Promise<SnapshotFile> {
-    const path = `${this.#folder}/${this.#name(metadata)}.snap`;
+  async install(temporary: string, content: Omit<SnapshotFile, "path">): Promise<SnapshotFile> {
+    const path = `${this.#folder}/${this.#name(content.metadata)}.snap`;
     this.#options.disk.rename(temporary, path);
     await this.#orFatal(this.#options.disk.syncDirectory(this.#folder));
-    const file = { metadata, path, sizeBytes };
+    const file = { ...content, path };
     this.#add(file);
     return file;
   }
@@ -279,6 +279,19 @@ export class SnapshotStore {
         disk.remove(`${this.#folder}/${name}`);
       }
     }
+  }
+
+  /**
+   * Deletes the group's checkpoints other than the one at `index`, which the WAL names. Their value
+   * files do not survive recovery (invariant: recovery-trusts-named-checkpoint).
+   */
+  removeOtherCheckpoints(group: PartitionId, index: LogIndex): void {
+    const files = this.#files.get(group) ?? [];
+    const stale = files.filter((file) =>
+      file.kind === "checkpoint" && file.metadata.index !== index
+    );
+    this.#files.set(group, files.filter((file) => !stale.includes(file)));
+    for (const { path } of stale) this.#options.disk.remove(path);
   }
 
   /** Deletes all files of a group whose replica was removed. */

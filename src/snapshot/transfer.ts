@@ -135,6 +135,8 @@ export class SendState {
   /** Records that the piece at `offset` was passed to the link. */
   sent(offset: number, lengthBytes: number, last: boolean, nowMs: number): void {
     if (offset !== this.#next) return; // the transfer was rewound during the read
+    // The receiver owed no reply while the sender was producing this piece.
+    if (offset === this.#acknowledged) this.#lastReplyMs = nowMs;
     this.#next = offset + lengthBytes;
     this.#sentLast = last;
     const costMs = 1000 * lengthBytes / this.#limits.bytesPerSecondMax;

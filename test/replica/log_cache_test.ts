@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { EntryType } from "../../src/raft/mod.ts";
-import type { GroupSnapshots, SnapshotFile } from "../../src/replica/storage_interfaces.ts";
+import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
 import { LogCacheStorage } from "../../src/replica/log_cache.ts";
 
 const FOLLOWER = 2;
@@ -28,14 +28,8 @@ class Fixture {
   constructor() {
     const point = this.#point(0);
     const hardState = { term: 1, vote: 1, commit: 0 };
-    const latest = () => this.#latest;
-    const snapshots = {
-      get latest() {
-        return latest();
-      },
-    } as GroupSnapshots;
     const recovered = { hardState, snapshot: point, entries: [] };
-    this.storage = new LogCacheStorage(recovered, snapshots, () => this.wanted++);
+    this.storage = new LogCacheStorage(recovered, () => this.#latest?.point, () => this.wanted++);
   }
 
   #point(index: number) {
@@ -44,7 +38,7 @@ class Fixture {
   }
 
   snapshotAt(index: number): void {
-    this.#latest = { point: this.#point(index), sizeBytes: 1 };
+    this.#latest = { point: this.#point(index), kind: "image", sizeBytes: 1 };
   }
 
   /** Appends and applies entries one at a time, up to index `last`. */

@@ -81,7 +81,7 @@ Deno.test("snapshot loading runs in short slices and pauses for two thirds of th
   const fail = (reason: string): never => {
     throw new Error(reason);
   };
-  const loading = new SnapshotLoader(machine, snapshots, clock, fail, false);
+  const loading = new SnapshotLoader(machine, snapshots, clock, fail);
   const file = { point: { index: 5 } } as SnapshotFile;
   await new Promise<void>((resolve) => loading.load(file, () => resolve()));
   assertEquals(pushed, CHUNKS);

@@ -83,10 +83,9 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     seenIn: "Jepsen, Redis-Raft 1b3fbf6, on snapshots and log compaction",
     theme: "power-cuts",
     file: "src/replica/snapshotting.ts",
-    target: `    await this.#options.snapshots.write(point, image.chunks());
-    if (!this.#replica.stopped()) this.#options.log.snapshotTaken(point);`,
-    replacement: `    this.#options.log.snapshotTaken(point);
-    await this.#options.snapshots.write(point, image.chunks());`,
+    target: "      await snapshots.write(point, { kind,",
+    replacement: `      log.snapshotTaken(point, () => {});
+      await snapshots.write(point, { kind,`,
   },
   {
     name: "snapshot-loaded-after-its-entries",
@@ -94,7 +93,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     seenIn: "etcd-raft: applies wait while a snapshot is restored",
     theme: "late-snapshots",
     file: "src/replica/replica.ts",
-    target: "if (this.#loading.holds) this.#loading.hold(message);",
-    replacement: "if (this.#loading.holds && this.#stopped) this.#loading.hold(message);",
+    target: "return this.#loading.isLoading || this.#lacksState ||",
+    replacement: "return this.#lacksState ||",
   },
 ];

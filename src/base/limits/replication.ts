@@ -24,6 +24,13 @@ export const APPEND_INFLIGHT_BYTES_MAX = 16 * MiB;
 /** Maximum size of a leader's uncommitted entries. Beyond it, proposals are rejected with 503. */
 export const UNCOMMITTED_SIZE_BYTES_MAX = 64 * MiB;
 /**
+ * Maximum size of the entries that a follower holds while its apply waits for values or a snapshot.
+ * Beyond it, the follower drops appends.
+ */
+export const UNAPPLIED_SIZE_BYTES_MAX = 32 * MiB;
+/** Time for which a leader keeps the clone of an interrupted snapshot stream, for a resume. */
+export const SNAPSHOT_RESUME_MS = 30_000;
+/**
  * Maximum size of the committed entries that are applied in one step, so that a long catch-up does
  * not stall the event loop.
  */

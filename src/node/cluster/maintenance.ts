@@ -24,6 +24,11 @@ const SNAPSHOT_COST_BYTES = 1024 * 1024;
  * its size.
  */
 const EARLY_SNAPSHOTS_SHARE = 1 / 8;
+/**
+ * WAL size limit as a fraction of the checkpoints' size. A higher value writes fewer checkpoints,
+ * but a restart holds the entire WAL in memory.
+ */
+const LOG_PER_CHECKPOINT_SHARE = 2 / 3;
 /** Interval between attempts to transfer leadership while the disk is full. */
 const DISK_HANDOVER_INTERVAL_MS = 2000;
 
@@ -65,7 +70,7 @@ export class Maintenance {
     }
     for (const hosted of hosting.all()) {
       const { partition, replicaId } = hosted;
-      if (hosted.kind !== "damaged" && hosted.replica.awaitingSnapshot) {
+      if (hosted.kind !== "damaged" && hosted.replica.needsSnapshot) {
         const leader = topology.nodeOf(partition, hosted.replica.leader);
         const body = encodeReplicaRequest(RequestKind.SnapshotRequest, partition, replicaId);
         if (leader !== undefined) transport.request(leader, body, HELP_TIMEOUT_MS);
@@ -75,7 +80,7 @@ export class Maintenance {
 
   /**
    * Triggers snapshots of the groups that pin the oldest WAL segment, as a group with few writes
-   * does until its next snapshot. This happens when the WAL reaches `LOG_SIZE_BYTES_MAX`, or
+   * does until its next snapshot. This happens when the WAL reaches its size limit, or
    * earlier if the snapshots are cheap.
    */
   #releaseOldSegments(): void {
@@ -89,8 +94,22 @@ export class Maintenance {
       (sum, { snapshotSizeBytesMax }) => sum + SNAPSHOT_COST_BYTES + snapshotSizeBytesMax,
       0,
     );
-    if (sizeBytes < LOG_SIZE_BYTES_MAX && costBytes > sizeBytes * EARLY_SNAPSHOTS_SHARE) return;
+    if (sizeBytes < this.#logSizeBytesMax() && costBytes > sizeBytes * EARLY_SNAPSHOTS_SHARE) {
+      return;
+    }
     for (const replica of replicas) replica.wantSnapshot();
+  }
+
+  /**
+   * Returns the WAL size that forces snapshots. It grows with the checkpoints, because otherwise a
+   * large cold index would be rewritten for every `LOG_SIZE_BYTES_MAX` of writes.
+   */
+  #logSizeBytesMax(): number {
+    let checkpointBytes = 0;
+    for (const { snapshots: { latest } } of this.#deps.hosting.all()) {
+      if (latest?.kind === "checkpoint") checkpointBytes += latest.sizeBytes;
+    }
+    return Math.max(LOG_SIZE_BYTES_MAX, checkpointBytes * LOG_PER_CHECKPOINT_SHARE);
   }
 
   /**

@@ -3,7 +3,8 @@
 
 import type { PartitionId, ReplicaId } from "../../base/ids.ts";
 import type { Message } from "../../raft/mod.ts";
-import type { ReplicaLinks, SnapshotFile } from "../../replica/storage_interfaces.ts";
+import type { OutgoingSnapshot, ReplicaLinks } from "../../replica/storage_interfaces.ts";
+import { SnapshotStream } from "../../snapshot/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
 import type { Topology } from "../topology.ts";
 import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
@@ -31,10 +32,16 @@ export class GroupTransport implements ReplicaLinks {
     return nodeId !== undefined && transport.sendRaft(nodeId, this.#group, message);
   }
 
-  sendSnapshot(to: ReplicaId, file: SnapshotFile, message: Message): Promise<boolean> {
+  sendSnapshot(to: ReplicaId, begin: () => OutgoingSnapshot | undefined): Promise<boolean> {
     const { topology, snapshots, snapshotTransfers } = this.#deps;
     const nodeId = topology.nodeOf(this.#group, to);
     if (nodeId === undefined) return Promise.resolve(false);
-    return snapshotTransfers.send(nodeId, this.#group, snapshots.storedFile(file), message);
+    return snapshotTransfers.send(nodeId, this.#group, () => {
+      const outgoing = begin();
+      if (outgoing === undefined) return undefined;
+      const { source, message } = outgoing;
+      const file = source instanceof SnapshotStream ? source : snapshots.storedFile(source);
+      return { file, message };
+    });
   }
 }

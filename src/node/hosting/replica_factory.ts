@@ -28,6 +28,7 @@ import { ProposalBatcher } from "../../replica/batching/proposal_batcher.ts";
 import { ReadIndexBatcher } from "../../replica/batching/read_index_batcher.ts";
 import { Replica } from "../../replica/replica.ts";
 import type { Scheduler } from "../../replica/scheduler.ts";
+import { loadSnapshot } from "../../replica/snapshot_loader.ts";
 import type { LogCacheLimits } from "../../replica/log_cache.ts";
 import type { SnapshotStore } from "../../snapshot/mod.ts";
 import { type Applied, StoreMachine } from "../../store/mod.ts";
@@ -137,9 +138,7 @@ export class ReplicaFactory {
     const file = snapshots.find(snapshot.index);
     if (file === undefined) return false;
     try {
-      const loader = machine.beginLoad(file.sizeBytes);
-      for await (const chunk of snapshots.read(file)) loader.push(chunk);
-      loader.finish();
+      await loadSnapshot({ machine, snapshots, tier: undefined }, file);
       return true;
     } catch (cause) {
       this.#deps.platform.log.log("error", "snapshot is damaged: a new one will be fetched", {

@@ -1,0 +1,81 @@
+// Decides when a replica with cold values may apply its next entry. Only that replica's apply
+// waits: its votes, appends and heartbeats continue.
+//
+// Eviction and compaction run during a wait, so a finished wait proves nothing. The replica asks
+// again in the step that applies the entry (invariant: values-before-apply).
+
+import type { Clock, TimerHandle } from "../platform/ports.ts";
+import type { Entry } from "../raft/mod.ts";
+import type { ColdTier } from "./cold_tier.ts";
+
+/** Delay before a value that could not be read is tried again. A peer may have returned by then. */
+const RETRY_MS = 1000;
+
+interface ApplyGateEvents {
+  /** Called when a wait is over. */
+  resume(): void;
+  /** Called each time that a value of the next entry could not be read or repaired. */
+  onUnreadable(cause: unknown): void;
+}
+
+export class ApplyGate {
+  readonly #tier: ColdTier;
+  readonly #clock: Clock;
+  readonly #events: ApplyGateEvents;
+  #wait: Promise<void> | undefined;
+  #retry: TimerHandle | undefined;
+  /** Whether the current batch has already waited for eviction. */
+  #hasYielded = false;
+
+  constructor(tier: ColdTier, clock: Clock, events: ApplyGateEvents) {
+    this.#tier = tier;
+    this.#clock = clock;
+    this.#events = events;
+  }
+
+  get isWaiting(): boolean {
+    return this.#wait !== undefined;
+  }
+
+  /** Returns true if a batch may start now. Otherwise starts a wait for eviction. */
+  admitsBatch(): boolean {
+    if (this.#hasYielded) return true;
+    this.#hasYielded = true;
+    return this.#admits(this.#tier.waitForEviction());
+  }
+
+  /** Returns true if `entries[position]` may be applied now. Otherwise starts a fetch. */
+  admitsEntry(entries: readonly Entry[], position: number): boolean {
+    return this.#admits(this.#tier.prefetch(entries, position));
+  }
+
+  endBatch(entries: readonly Entry[]): void {
+    this.#hasYielded = false;
+    let sizeBytes = 0;
+    for (const { data } of entries) sizeBytes += data.length;
+    this.#tier.applied(sizeBytes);
+  }
+
+  /** Ends the wait without an event, because the state is being replaced or the replica stops. */
+  cancel(): void {
+    this.#wait = undefined;
+    this.#retry?.cancel();
+    this.#tier.applied(0);
+  }
+
+  #admits(wait: Promise<void> | undefined): boolean {
+    if (wait === undefined) return true;
+    this.#wait = wait;
+    const resume = () => {
+      if (this.#wait !== wait) return;
+      this.#wait = undefined;
+      this.#events.resume();
+    };
+    wait.then(resume, (cause) => {
+      if (this.#wait !== wait) return;
+      this.#retry = this.#clock.setTimer(RETRY_MS, resume);
+      this.#events.onUnreadable(cause);
+    });
+    return false;
+  }
+}

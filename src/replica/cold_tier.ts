@@ -1,0 +1,56 @@
+// Interface through which a replica uses a state machine whose values may be on disk. The state
+// machine stays synchronous, so everything that waits for the disk goes through this interface.
+
+import type { Entry } from "../raft/mod.ts";
+import type { StateSnapshot } from "./state_machine.ts";
+
+/** Immutable view of the state that refers to value files instead of containing their values. */
+export interface Checkpoint extends StateSnapshot {
+  /** Numbers of the value files that it refers to. */
+  readonly files: ReadonlySet<number>;
+}
+
+/** Immutable, self-contained view of the state, whose values are read as it is consumed. */
+export interface StreamedImage {
+  /** Estimated size of the chunks. */
+  readonly sizeBytes: number;
+  /** Yields the encoded state. Every call starts at the beginning and yields the same bytes. */
+  chunks(): AsyncIterable<Uint8Array>;
+  /** Releases the view. Its chunks must not be read afterwards. */
+  release(): void;
+}
+
+export interface ColdTier {
+  /** Whether any record is cold. */
+  readonly hasColdRecords: boolean;
+  /**
+   * Returns undefined if every value that `entries[position]` reads is in memory now. Otherwise
+   * fetches them, with those of some later entries, and the caller must ask again afterwards.
+   * Rejects if a value of that entry cannot be read.
+   */
+  prefetch(entries: readonly Entry[], position: number): Promise<void> | undefined;
+  /** Runs `apply` with the prefetched values. */
+  withValues<T>(apply: () => T): T;
+  /** Frees the prefetched values, and reports the size of the entries that were applied. */
+  applied(sizeBytes: number): void;
+  /** Returns a bounded wait if eviction has fallen behind, and otherwise undefined. */
+  waitForEviction(): Promise<void> | undefined;
+  /**
+   * Reports that a snapshot load consumed `sizeBytes` more. Returns a wait if the write buffers
+   * are full.
+   */
+  loaded(sizeBytes: number): Promise<void> | undefined;
+  /** Reports that a snapshot load finished or was abandoned. */
+  loadEnded(): void;
+  checkpoint(): Checkpoint;
+  image(): StreamedImage;
+  /** Makes every value that was appended so far durable. */
+  sync(): Promise<void>;
+  /** Reports the value files of the snapshot that the log now durably names. */
+  snapshotDurable(files: ReadonlySet<number>): void;
+  /** Frees the state and files that a received snapshot is about to replace. */
+  dropState(): void;
+}
+
+/** Value files of a self-contained snapshot. */
+export const NO_FILES: ReadonlySet<number> = new Set();

@@ -1,0 +1,7 @@
+// Append-only, checksummed files for the values of the cold tier, with keys kept in memory as in
+// Bitcask. Start with `value_store.ts`. The byte layout is in `format.ts`.
+
+export { FetchScope } from "./fetch_scope.ts";
+export { ReplicaValues } from "./replica_values.ts";
+export * from "./types.ts";
+export { ValueStore } from "./value_store.ts";

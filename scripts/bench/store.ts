@@ -160,7 +160,9 @@ function main(): void {
 
   const scanMs = performance.now();
   let scanned = 0;
-  for (const record of store.scan("", undefined)) scanned += record.revision > 0 ? 1 : 0;
+  for (const record of frozen.records.range("", undefined)) {
+    scanned += record.view().revision > 0 ? 1 : 0;
+  }
   report("scan", scanned / (performance.now() - scanMs), "keys/ms");
 
   rows.push(...loadedElsewhere(chunks, hash));

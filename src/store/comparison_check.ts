@@ -5,6 +5,7 @@
 // and after is therefore true in between.
 
 import { containsKey, type KeyRange, mergeRanges } from "../base/key_ranges.ts";
+import { loadComparedValues, readsTooMuch } from "./cold/value_reads.ts";
 import { isLiveAt } from "./comparisons.ts";
 import { evaluateTxn } from "./extended_txn.ts";
 import { txnLimits } from "./commands/limits.ts";
@@ -14,6 +15,8 @@ import type { ComparisonCheck, Key, Verdict } from "./types.ts";
 /** Evaluates the comparisons. The caller must first check them for lock conflicts. */
 export function checkComparisons(state: PartitionState, query: ComparisonCheck): Verdict {
   const command = { kind: "txn", compares: query.compares, then: [], else: [] } as const;
+  if (readsTooMuch(state, command, state.timeMs)) return "txn-too-large";
+  loadComparedValues(state, command);
   const { result } = evaluateTxn(state, command, txnLimits(state.documentSizeBytesMax));
   if (result.kind !== "txn") return result.kind === "long-value" ? result.kind : "txn-too-large";
   if (!result.succeeded) return "fails";

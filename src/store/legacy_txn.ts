@@ -5,11 +5,12 @@
 // logs contain it, so its behaviour must not change.
 
 import { TXN_RANGE_KEYS_MAX, VALUE_SIZE_BYTES_MAX_DEFAULT } from "../base/limits.ts";
+import { holdsCollection } from "./cold/cold_record.ts";
 import { compareCollection } from "./commands/run_txn.ts";
 import { newOverlay, newRenderer } from "./extended_txn.ts";
 import type { CollectionRenderer } from "./collections/documents.ts";
 import { getLiveOrReap, putKey, removeKey } from "./mutations.ts";
-import { evaluateCompare, getRecord, liveInRange } from "./reads.ts";
+import { evaluateCompare, findLive, getRecord, liveInRange } from "./reads.ts";
 import type { PartitionState } from "./state.ts";
 import type {
   CommandResult,
@@ -40,7 +41,7 @@ export function applyLegacyTxn(state: PartitionState, command: TxnCommand): Comm
 }
 
 function comparesCollection(state: PartitionState, { target, key }: TxnCompare): boolean {
-  return target === "value" && isCollectionMarker(getRecord(state, key)?.value);
+  return target === "value" && holdsCollection(findLive(state, key));
 }
 
 /**

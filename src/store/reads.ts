@@ -3,6 +3,10 @@
 //
 // Reads hide expired records, give leased keys the expiry of their lease, and render large
 // collections as JSON. The caller is responsible for linearizability, usually through ReadIndex.
+//
+// A returned record owns its value unless its function says otherwise. During a trial run, a cold
+// value that is not in memory reads as a placeholder of the same size, so the read finds all its
+// misses in one pass.
 
 import { assert } from "../base/assert.ts";
 import { prefixEnd } from "../base/bytes.ts";
@@ -21,7 +25,7 @@ import {
   renderCollectionJson,
 } from "./collections/layouts.ts";
 import { type Page, type PageQuery, readPage } from "./scan_page.ts";
-import { type ManyRead, readMany } from "./read_many.ts";
+import { findMany, type ManyRead, readMany } from "./read_many.ts";
 import { plainRecord } from "./records/record_page.ts";
 import type { StoredRecord } from "./records/records.ts";
 import { findFirstLocked, isLockedForReading } from "./txn/conflicts.ts";
@@ -44,6 +48,12 @@ export interface ItemsRead {
   readonly record: RecordView | undefined;
   /** Position at which the next page starts, or undefined after the last page. */
   readonly next?: ItemsPosition;
+}
+
+/** Returns the live record of `key` in place, without its lease's expiry. It reads no value. */
+export function findLive(state: PartitionState, key: Key): StoredRecord | undefined {
+  const record = state.records.get(key);
+  return record !== undefined && isLiveAt(record, state.timeMs) ? record : undefined;
 }
 
 /** Returns the live record of `key`. The value of a large collection is its marker. */
@@ -71,22 +81,6 @@ export function readItems(state: PartitionState, { key, after, itemsMax }: Items
   return page === undefined
     ? { record }
     : { record: { ...record, value: page.document }, next: page.next };
-}
-
-/**
- * Returns the live records of [start, end) in either order. An undefined `end` means no bound.
- * The call clones the state, so the iteration does not see later entries.
- */
-export function scanRange(
-  state: PartitionState,
-  start: Key,
-  end: Key | undefined,
-  reverse = false,
-): Iterable<RecordView> {
-  const leases = state.leases.clone();
-  const stepsMs = state.stepsMs;
-  return liveIn(state.records.clone().range(start, end, reverse), state.timeMs)
-    .map((record) => leases.withLeaseExpiry(record.view(), stepsMs));
 }
 
 /**
@@ -151,8 +145,7 @@ export function readKeysAndRanges(
 
 /** Describes the limit for which `readKeysAndRanges` has just rejected `query`. */
 export function explainRejectedRead(state: PartitionState, query: ManyReadQuery): string {
-  const found = readMany(state.records, state.timeMs, { ...query, inPlace: true });
-  found?.release?.();
+  const found = findMany(state.records, state.timeMs, query);
   return found === undefined
     ? `the keys and values exceed ${query.sizeBytesMax ?? READ_SIZE_BYTES_MAX} bytes`
     : "the keys hold too many large collections for one read; read fewer keys";
@@ -175,7 +168,7 @@ export function validateReadSet(state: PartitionState, { appliedIndex, keys }: R
   const missing = new Set<Key>();
   for (const { key, revision } of keys) {
     if (isLockedForReading(state, key)) return false;
-    if ((getRecord(state, key)?.revision ?? 0) !== revision) return false;
+    if ((findLive(state, key)?.revision ?? 0) !== revision) return false;
     if (revision === 0) missing.add(key);
   }
   const seenAt: number = appliedIndex; // (invariant: revision-offset)
@@ -188,10 +181,10 @@ export function evaluateCompare(state: PartitionState, compare: TxnCompare): boo
   if (compare.target === "lease") return state.leases.get(compare.lease)?.key === compare.key;
   if (compare.target === "absentSince") {
     const { key, revision } = compare;
-    return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);
+    return findLive(state, key) === undefined && !state.history.mayHavePut(key, revision);
   }
   if (compare.target !== "prefix") {
-    return evaluateRecordCompare(compare, getRecord(state, compare.key));
+    return evaluateRecordCompare(compare, findLive(state, compare.key));
   }
   const live = liveInRange(state, compare.key, prefixEnd(compare.key));
   return !live.next().done === compare.exists;

@@ -39,12 +39,18 @@
 // At level `Owners` and above, items 3 to 6 and 9 have an owner (`owners.ts`) after their type.
 //
 // Level `RevisionFloor` appends the revision offset to the header.
+//
+// The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
+// with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.
 
 import { assert } from "../base/assert.ts";
 import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, checkSafeInteger, CodecError } from "../base/codec.ts";
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
 import { STORE_SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
+import { ColdRecord, withFetches } from "./cold/cold_record.ts";
+import { ColdIndexDecoder, encodeColdIndex } from "./cold/index_codec.ts";
+import type { ValueFetch } from "./cold/value_log.ts";
 import { RangeDeletions } from "./range_deletions.ts";
 import {
   type CachedResult,
@@ -67,7 +73,7 @@ import type { Store } from "./store.ts";
 import { isBinding, ParticipantState, readPrepared } from "./txn/participant_state.ts";
 import { ATTEMPT, PARTICIPANTS } from "./txn/codec.ts";
 import { readVeto, writeVeto } from "./txn/veto.ts";
-import { encodedLengthAt, hashedLengthAt } from "./value.ts";
+import { encodedLengthAt, hashedLengthAt, writeCommandValue, writeHashedValue } from "./value.ts";
 
 /** Initial size of the chunk buffer. Most states that are hashed frequently are small. */
 const FIRST_BYTES = 4 * 1024;
@@ -124,35 +130,58 @@ const RECORD_SIZE_BYTES_MIN = 27;
 const CHANGE_KINDS = ["put", "delete", "expire", "current"] as const;
 const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
 
+/** A full image holds every value. A checkpoint refers to the replica's value files. */
+export type SnapshotKind = "image" | "checkpoint";
+
 /**
- * Yields the snapshot chunks of `state`, which must be frozen (see {@linkcode Store.freeze}).
- * Chunks for "hashed" use omit the zstd frames of compressed values and cannot be loaded.
+ * Yields the chunks of a full image of `state`, which must be frozen (see {@linkcode Store.freeze}).
+ * It does not prefetch, so each cold value is a blocking read.
  */
 export function* encodeSnapshot(
   state: StoreState,
   use: "loaded" | "hashed" = "loaded",
 ): Generator<Uint8Array<ArrayBuffer>> {
+  for (const step of encodeSnapshotSteps(state, use)) if (step instanceof Uint8Array) yield step;
+}
+
+/** Yields the chunks of a checkpoint of the frozen `state`. It reads no cold value. */
+export function* encodeCheckpoint(state: StoreState): Generator<Uint8Array<ArrayBuffer>> {
+  yield* encodeColdIndex(state.records.cold, state.records.hotCount);
+  for (const step of encodeSnapshotSteps(state, "hot")) if (step instanceof Uint8Array) yield step;
+}
+
+/**
+ * Yields the chunks of the frozen `state`, and asks for cold values before it reads them. Chunks
+ * for "hashed" use omit the zstd frames of compressed values and cannot be loaded. Chunks for "hot"
+ * use omit the cold records.
+ */
+export function* encodeSnapshotSteps(
+  state: StoreState,
+  use: "loaded" | "hashed" | "hot" = "loaded",
+): Generator<Uint8Array<ArrayBuffer> | ValueFetch, void> {
   const writer = new BytesWriter(FIRST_BYTES);
   const counts = new Array<number>(Item.Items + 1).fill(0);
   const { floor } = state.history;
   writer.u8(Item.Header).u8(state.level).f64(state.timeMs).f64(floor.revision).f64(floor.subIndex);
   if (state.level >= Level.Leases) writer.f64(state.steps.sumMs).f64(state.steps.term);
   if (state.level >= Level.RevisionFloor) writer.f64(state.revisionOffset);
-  for (const _ of writeItems(writer, state, counts, use === "hashed")) {
-    if (writer.length >= STORE_SNAPSHOT_CHUNK_BYTES) yield writer.take();
+  for (const fetch of writeItems(writer, state, counts, use)) {
+    if (fetch) yield fetch;
+    else if (writer.length >= STORE_SNAPSHOT_CHUNK_BYTES) yield writer.take();
   }
   writer.u8(Item.End);
   for (const item of countedItems(state.level)) writer.f64(counts[item]);
   yield writer.take();
 }
 
-/** Writes all items between the header and the end, and yields after each item. */
+/** Writes all items between the header and the end, and yields after each item or to fetch. */
 function* writeItems(
   writer: BytesWriter,
   state: StoreState,
   counts: number[],
-  hashed: boolean,
-): Generator<void> {
+  use: "loaded" | "hashed" | "hot",
+): Generator<ValueFetch | void> {
+  const hashed = use === "hashed";
   const { records, dedupe, history } = state;
   const { heap } = records;
   const begin = (item: Item) => {
@@ -178,13 +207,21 @@ function* writeItems(
     const length = hashed ? hashedLengthAt(page.bytes, valueAt) : page.valueLength(valueAt);
     writer.range(page.bytes, valueAt, valueAt + length);
   };
-  for (const place of records.addresses("", undefined)) {
-    const page = heap.pageOf(place);
-    const at = heap.offsetOf(place);
-    begin(Item.Record);
-    writeKey(page, at);
-    writer.f64(page.revision(at)).f64(page.createRevision(at)).f64(page.expiry(at));
-    yield writeTypedValue(page, at);
+  const entries = use === "hot" || records.size === records.hotCount
+    ? records.addresses("", undefined)
+    : withFetches(records.entries("", undefined));
+  for (const entry of entries) {
+    if (typeof entry === "number") {
+      const page = heap.pageOf(entry);
+      const at = heap.offsetOf(entry);
+      begin(Item.Record);
+      writeKey(page, at);
+      writer.f64(page.revision(at)).f64(page.createRevision(at)).f64(page.expiry(at));
+      yield writeTypedValue(page, at);
+    } else if (entry instanceof ColdRecord) {
+      begin(Item.Record);
+      yield writeColdRecord(writer, entry, hashed);
+    } else yield entry;
   }
   for (const session of dedupe.sessions()) {
     const id = beginOwned(Item.Session, session.id);
@@ -260,6 +297,15 @@ function* writeItems(
   }
 }
 
+function writeColdRecord(writer: BytesWriter, record: ColdRecord, hashed: boolean): void {
+  const { key, contentType, commandValue } = record;
+  writer.u16(key.length).latin1(key);
+  writer.f64(record.revision).f64(record.createRevision).f64(record.expiresAtMs ?? 0);
+  writer.u8(contentType.length).latin1(contentType);
+  if (hashed) writeHashedValue(writer, commandValue);
+  else writeCommandValue(writer, commandValue);
+}
+
 function sessionIdBytes(id: string): Uint8Array {
   const bytes = bytesFromHex(id);
   assert(bytes?.length === SESSION_ID_SIZE_BYTES, "a session ID must have 32 hex digits");
@@ -288,9 +334,11 @@ const NO_PUT: EncodedPut = {
 /** Streaming snapshot decoder, which rebuilds a state from its chunks in order. */
 export class SnapshotDecoder {
   readonly #target: Store;
-  readonly #records = new Records();
+  readonly #records: Records;
+  /** Decoder of the cold index, if the snapshot is a checkpoint. */
+  readonly #coldDecoder: ColdIndexDecoder | undefined;
   readonly #dedupe = new IdempotencyTable();
-  readonly #history = new WatchHistory(this.#records.heap);
+  readonly #history: WatchHistory;
   readonly #leases = new Leases();
   readonly #clearings = new RangeDeletions();
   readonly #transactions = new ParticipantState();
@@ -308,11 +356,33 @@ export class SnapshotDecoder {
    * Size hint for the snapshot. It is used once, with the first chunk, to presize the hash index.
    */
   #sizeBytes: number;
+  /** Whether the records of the current chunk go to the cold tier. */
+  #spills = false;
+  #hasSpilled = false;
+  /** Whether the state was installed or discarded. */
+  #isOver = false;
 
-  /** `finish()` installs the state in `target`. An approximate `sizeBytes` speeds up loading. */
-  constructor(target: Store, sizeBytes = 0) {
+  /**
+   * `finish()` installs the state in `target`, and `abort()` discards it. An approximate
+   * `sizeBytes` speeds up loading. An image spills while the target's values are over budget.
+   */
+  constructor(target: Store, sizeBytes = 0, kind: SnapshotKind = "image") {
     this.#target = target;
     this.#sizeBytes = sizeBytes;
+    this.#records = new Records(undefined, target.values);
+    this.#history = new WatchHistory(this.#records.heap);
+    if (kind === "checkpoint") this.#coldDecoder = new ColdIndexDecoder(this.#records.cold);
+  }
+
+  /** Memory of the records that are loaded but not yet installed. */
+  get sizeBytes(): number {
+    return this.#isOver ? 0 : this.#records.sizeBytes;
+  }
+
+  /** Discards the loaded state and releases its value files. Does nothing after `finish`. */
+  abort(): void {
+    if (!this.#isOver) this.#records.release();
+    this.#isOver = true;
   }
 
   /**
@@ -320,20 +390,33 @@ export class SnapshotDecoder {
    * produce.
    */
   push(chunk: Uint8Array): void {
+    assert(!this.#isOver, "a finished or aborted load must take no chunks");
+    const records = this.#records;
+    const cold = this.#coldDecoder;
+    if (cold?.isComplete === false) return this.#pushCold(cold, chunk);
     this.#view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
+    this.#spills = cold === undefined && records.cold?.log.isOverBudget === true;
     const reader = new BytesReader(chunk);
     while (reader.remaining > 0) this.#item(reader, chunk, reader.u8());
-    if (this.#sizeBytes > chunk.length) {
-      this.#records.reserve(this.#records.size * this.#sizeBytes / chunk.length);
+    if (this.#sizeBytes > chunk.length && !this.#hasSpilled) {
+      const estimate = records.hotCount * this.#sizeBytes / chunk.length;
+      records.reserve(Math.min(estimate, cold?.hotCount ?? Infinity));
     }
     this.#sizeBytes = 0;
   }
 
+  #pushCold(cold: ColdIndexDecoder, chunk: Uint8Array): void {
+    cold.push(chunk);
+    this.#records.valueSizeBytesMax = cold.valueSizeBytesMax;
+  }
+
   /** Installs the state. Throws `CodecError`, leaving the target unchanged, if it is incomplete. */
   finish(): void {
+    assert(!this.#isOver, "a load must not finish twice, or after an abort");
     if (this.#lastItem !== Item.End) {
       throw new CodecError("Cannot load state: the snapshot is truncated");
     }
+    this.#isOver = true;
     this.#target.replace({
       level: this.#level,
       timeMs: this.#timeMs,
@@ -493,7 +576,7 @@ export class SnapshotDecoder {
       if (revisionAt + 8 > chunk.length) throw cutOff();
       put.revision = checkSafeInteger(view.getFloat64(revisionAt));
       at = this.#rest(put, revisionAt + 8);
-      if (this.#records.append(put) === 0) {
+      if (!this.#addRecord(put)) {
         throw new CodecError("Cannot load state: keys are not in ascending order");
       }
       if (chunk[at] !== Item.Record) break;
@@ -501,6 +584,24 @@ export class SnapshotDecoder {
       at++;
     }
     reader.skip(at - reader.offset);
+  }
+
+  /** Adds a record to one tier. Returns false if its key is out of order. */
+  #addRecord(put: EncodedPut): boolean {
+    const records = this.#records;
+    // The changes follow the records, so the last change is still the history's floor.
+    const mayName = put.revision >= this.#lastChange.revision;
+    const spills = this.#spills && !mayName && this.#level >= Level.Tiering;
+    if ((spills || this.#hasSpilled) && !records.endsBefore(put)) return false;
+    if (spills && records.appendCold(put)) {
+      // The hash index may have been sized for the entire snapshot.
+      if (!this.#hasSpilled) records.reserve(records.hotCount);
+      return this.#hasSpilled = true;
+    }
+    if (this.#coldDecoder !== undefined && records.isCold(put.bytes, put.keyAt, put.keyLength)) {
+      throw new CodecError("Cannot load state: a key is both hot and cold");
+    }
+    return records.append(put, mayName) !== 0;
   }
 
   /**
@@ -559,6 +660,9 @@ export class SnapshotDecoder {
           `Cannot load state: found ${counts[item]} items where ${written} were written`,
         );
       }
+    }
+    if (this.#coldDecoder !== undefined && this.#coldDecoder.hotCount !== counts[Item.Record]) {
+      throw new CodecError("Cannot load state: the manifest has a different number of hot records");
     }
     const { sessionCount, outcomeCount, purgeCount } = this.#dedupe;
     if (

@@ -5,7 +5,8 @@
 // is not cryptographic.
 
 import { crc32 } from "node:zlib";
-import { encodeSnapshot } from "./snapshot_codec.ts";
+import type { ValueFetch } from "./cold/value_log.ts";
+import { encodeSnapshotSteps } from "./snapshot_codec.ts";
 import type { StoreState } from "./state.ts";
 
 /**
@@ -20,11 +21,15 @@ export function stateHash(state: StoreState): string {
   }
 }
 
-/** Computes `stateHash` incrementally, and yields about every 0.1 ms. */
-export function* stateHashSteps(state: StoreState): Generator<void, string> {
+/** Computes `stateHash` incrementally, and yields about every 0.1 ms or to fetch cold values. */
+export function* stateHashSteps(state: StoreState): Generator<ValueFetch | undefined, string> {
   let checksum = 0;
   let mixed = 0x9747b28c;
-  for (const chunk of encodeSnapshot(state, "hashed")) {
+  for (const chunk of encodeSnapshotSteps(state, "hashed")) {
+    if (!(chunk instanceof Uint8Array)) {
+      yield chunk;
+      continue;
+    }
     checksum = crc32(chunk, checksum);
     mixed = mix(mixed, chunk);
     yield;

@@ -136,6 +136,12 @@ export function writeCommandValue(writer: BytesWriter, value: CommandValue): voi
   }
 }
 
+/** Writes the part of a value that the state hash covers. See `hashedLengthAt`. */
+export function writeHashedValue(writer: BytesWriter, value: CommandValue): void {
+  if (value instanceof Uint8Array) writeCommandValue(writer, value);
+  else writer.u8(ZSTD).u32(value.plainLength).u32(value.plainChecksum);
+}
+
 function checkCodec(codec: number): void {
   if (codec !== ZSTD) {
     throw new CodecError(`Cannot read value: unknown codec ${codec}`);
@@ -198,6 +204,11 @@ function setU32(into: Uint8Array, at: number, value: number): void {
   into[at + 1] = value >>> 16;
   into[at + 2] = value >>> 8;
   into[at + 3] = value;
+}
+
+/** Returns the size of the codec byte and the lengths that precede a value's payload. */
+export function valueHeadLength(isCompressed: boolean): number {
+  return isCompressed ? 13 : 5;
 }
 
 /** Returns the encoded size of a value, including its codec byte and lengths. */

@@ -11,6 +11,7 @@ import { PARTITION } from "../http/fake_node.ts";
 import { run as runCommand } from "../cli/terminal.ts";
 import { Folder, LoopbackCluster, seen } from "./loopback_cluster.ts";
 import { randomFrom } from "./support.ts";
+import { scanStore } from "../store/scan.ts";
 
 const TTL_MS = 3_600_000;
 
@@ -402,7 +403,7 @@ async function addItems(cluster: LoopbackCluster, key: string, kind: string, ite
 /** Returns all values by key, with collections as JSON text. */
 function documents(cluster: LoopbackCluster): Record<string, unknown> {
   const found = [...cluster.node.stores.values()].flatMap((store) =>
-    [...store.scan("", undefined)].map(({ key }) => [key, store.read(key)?.value])
+    [...scanStore(store)].map(({ key }) => [key, store.read(key)?.value])
   );
   return Object.fromEntries(found);
 }

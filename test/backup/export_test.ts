@@ -4,6 +4,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { run } from "../cli/terminal.ts";
 import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
+import { scanStore } from "../store/scan.ts";
 
 /** Enough keys to need more than one export page. */
 const KEYS = 2500;
@@ -48,7 +49,7 @@ function beforeSecondPage(cluster: LoopbackCluster, act: () => void): void {
 
 function change(cluster: LoopbackCluster): void {
   for (const store of cluster.node.stores.values()) {
-    for (const { key } of [...store.scan("", undefined)]) {
+    for (const { key } of [...scanStore(store)]) {
       cluster.node.applyAt(key, { kind: "put", key, value: new Uint8Array([50]), contentType: "" });
     }
   }

@@ -6,6 +6,7 @@ import { problem } from "../../src/http/problem.ts";
 import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
 import { FakeNode } from "../http/fake_node.ts";
+import { scanStore } from "../store/scan.ts";
 
 class LoopbackNode extends FakeNode {
   readonly #clusterId: string;
@@ -115,7 +116,7 @@ export class LoopbackCluster implements AsyncDisposable {
 /** Returns the cluster's client-visible contents, excluding revisions. */
 export function seen(cluster: LoopbackCluster): Map<string, unknown> {
   const records = [...cluster.node.stores.values()].flatMap((store) =>
-    [...store.scan("", undefined)]
+    [...scanStore(store)]
       .map(({ key, value, contentType, expiresAtMs }): [string, unknown] => {
         const ttlMs = expiresAtMs === undefined ? undefined : expiresAtMs - store.timeMs;
         return [key, { value, contentType, ttlMs }];

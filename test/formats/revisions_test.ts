@@ -3,10 +3,11 @@
 
 import { assertEquals } from "@std/assert";
 import { replayRecordedLog } from "./recorded_log.ts";
+import { scanStore } from "../store/scan.ts";
 
 Deno.test("a revision floor and the protection of stamped keys survive log and snapshot replay", () => {
   for (const store of replayRecordedLog("revisions_v19.jsonl")) {
-    assertEquals(Array.from(store.scan("", undefined), ({ key, value }) => [key, value]), [
+    assertEquals(Array.from(scanStore(store), ({ key, value }) => [key, value]), [
       ["{q}0000000000000001", "level 18"],
       ["{q}0000010000000001", "above the floor"],
       ["{q}0000010000000004", "after the snapshot"],

@@ -24,6 +24,7 @@ import {
   put,
   testSeed,
 } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 interface Change {
   readonly timeMs: number;
@@ -105,7 +106,7 @@ Deno.test("writes have the same effects in batched entries as in separate entrie
         return Array.from({ length: shown.length }, (_, place) => shown.at(place));
       });
       assertEquals(JSON.parse(JSON.stringify(results)), inEntries(expected, entries));
-      const recordsOf = ({ store }: Driver) => [...store.scan("", undefined)];
+      const recordsOf = ({ store }: Driver) => [...scanStore(store)];
       assertEquals(
         JSON.parse(JSON.stringify(recordsOf(many))),
         inEntries(recordsOf(single), entries),

@@ -13,6 +13,7 @@ import {
   type TxnOperation,
 } from "../../src/store/mod.ts";
 import { bareKey, Driver, inSession, put } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 const contentType = "text/plain";
 
@@ -66,11 +67,11 @@ Deno.test("encoding rejects a transaction with too many operations or comparison
 Deno.test("a failed operation rolls back the transaction, or only reports its error with `continue`", () => {
   const driver = new Driver();
   driver.put("word", "one");
-  const before = [...driver.store.scan("", undefined)];
+  const before = [...scanStore(driver.store)];
   const operations = [increment("n"), increment("word"), increment("n")];
   const undone = driver.apply(txn(operations));
   assertEquals(undone.result, { kind: "txn-failed", operation: 1, error: "not-a-number" });
-  assertEquals([...driver.store.scan("", undefined)], before);
+  assertEquals([...scanStore(driver.store)], before);
   assertEquals(driver.lastEvents(), []);
   const { result } = driver.apply(txn(operations, { onFailure: "continue" }));
   assert(result.kind === "txn");

@@ -14,6 +14,7 @@ import {
 import { IdempotencyTable } from "../../src/store/idempotency_table.ts";
 import type { Command, CommandResult, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, type PutExtra } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 // ------------------------------------------------------------------- sessions and idempotency keys
 
@@ -310,11 +311,11 @@ Deno.test("logical-expiry: reads, conditions, comparisons and scans treat an exp
     return txn.result.kind === "txn" && txn.result.succeeded;
   };
   assertEquals(succeeded(), true);
-  assertEquals([...driver.store.scan("", undefined)].length, 2);
+  assertEquals([...scanStore(driver.store)].length, 2);
   driver.advance(1100);
   assertEquals(succeeded(), false);
   assertEquals(driver.store.get("a"), undefined);
-  assertEquals([...driver.store.scan("", undefined)].map((record) => record.key), ["b"]);
+  assertEquals([...scanStore(driver.store)].map((record) => record.key), ["b"]);
   const range = driver.apply({
     kind: "txn",
     compares: [],
@@ -369,7 +370,7 @@ Deno.test("logical-expiry: expired keys are reaped in bounded batches, oldest fi
   for (let i = 0; i < count; i++) driver.put(`k${i}`, "v", { ttlMs: 1 + (i * 7919) % count }, 0);
   driver.advance(count);
   assertEquals(driver.store.size, count);
-  assertEquals([...driver.store.scan("", undefined)], []);
+  assertEquals([...scanStore(driver.store)], []);
   let last = 0;
   for (let left = count; left > 0; left -= limit) {
     const { result } = driver.apply({ kind: "expire", limit });

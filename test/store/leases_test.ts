@@ -8,6 +8,7 @@ import { LEASED_KEYS_MAX, LEASES_MAX } from "../../src/base/limits.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import type { TxnCommand, TxnOperation } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 const contentType = "text/plain";
 const MINUTE_MS = 60_000;
@@ -73,7 +74,7 @@ Deno.test("a plain put detaches its key from the lease, but an append does not",
   driver.put("a", "mine");
   driver.apply(txn({ kind: "append", key: "b", bytes: utf8Bytes("w"), contentType }));
   driver.advance(1100);
-  assertEquals([...driver.store.scan("", undefined)].map(({ key }) => key), ["a"]);
+  assertEquals([...scanStore(driver.store)].map(({ key }) => key), ["a"]);
 });
 
 Deno.test("a new leader's clock step expires neither leases nor cached results", () => {

@@ -7,6 +7,7 @@ import { Level } from "../../src/base/levels.ts";
 import type { Command, Idempotency, WatchEvent } from "../../src/store/mod.ts";
 import { Model } from "./model.ts";
 import { anyCommand, Driver, inSession, testSeed } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 // Keys, revisions and times come from small sets, so that commands interact.
 const key = fc.constantFrom("a", "b", "c", "d", "\x00", "\xff", "ab", "b\x80");
@@ -85,8 +86,8 @@ Deno.test("Store matches the reference model on random logs", () => {
       counts[label] = (counts[label] ?? 0) + 1;
 
       const scanned = model.scan(start, end);
-      assertEquals([...driver.store.scan(start, end)], scanned);
-      assertEquals([...driver.store.scan(start, end, true)], scanned.reverse());
+      assertEquals([...scanStore(driver.store, start, end)], scanned);
+      assertEquals([...scanStore(driver.store, start, end, true)], scanned.reverse());
       assertEquals(driver.store.get(start), model.live(start));
       assertEquals(driver.store.nextExpiryMs(), model.nextExpiryMs());
       assertEquals(driver.store.timeMs, model.timeMs);
@@ -140,8 +141,8 @@ Deno.test("Store.freeze() is isolated from entries that are applied later", () =
       for (const one of log) driver.apply(one.command, driver.timeMs, one.idempotency);
     };
     run(before);
-    const scan = driver.store.scan("", undefined);
-    const records = [...driver.store.scan("", undefined)];
+    const scan = scanStore(driver.store);
+    const records = [...scanStore(driver.store)];
     const frozen = driver.store.freeze();
     const twin = new Driver(Level.Leases);
     for (const one of before) twin.apply(one.command, twin.timeMs, one.idempotency);

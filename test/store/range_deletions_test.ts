@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../src/base/limits.ts";
 import { bareKey, Driver, testSeed } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 const key = fc.tuple(fc.nat(3), fc.nat(3)).map(([a, b]) => `${a}${b}`);
 
@@ -35,7 +36,7 @@ Deno.test("a range deletion removes exactly the keys written before it, across s
         driver.term++;
       }
       while (driver.store.isClearing) driver.apply({ kind: "clearStep", limit: 3 });
-      const left = [...driver.store.scan("", undefined)];
+      const left = [...scanStore(driver.store)];
       assertEquals(left.map((record) => record.key), [...staying.keys()].sort());
       assertEquals(driver.store.clearing(id)?.deletedCount, doomed.size);
     },

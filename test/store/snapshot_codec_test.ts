@@ -7,6 +7,7 @@ import { READABLE_LEVEL } from "../../src/base/levels.ts";
 import { InvariantError } from "../../src/base/assert.ts";
 import { SnapshotDecoder, Store } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put, testSeed } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 /** Builds a state with records, TTLs, sessions, idempotency keys and history events. */
 function variedDriver(keys: number): Driver {
@@ -40,7 +41,7 @@ Deno.test("ImageLoader rebuilds an equal state, which applies later entries iden
   assertEquals(imageOf(copy), imageOf(driver.store));
   assertEquals(copy.nextExpiryMs(), driver.store.nextExpiryMs());
   assertEquals([copy.size, copy.timeMs], [driver.store.size, driver.store.timeMs]);
-  assertEquals([...copy.scan("", undefined)], [...driver.store.scan("", undefined)]);
+  assertEquals([...scanStore(copy)], [...scanStore(driver.store)]);
   const twin = new Driver();
   twin.store = copy;
   twin.index = driver.index;

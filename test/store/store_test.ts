@@ -9,6 +9,7 @@ import { Level } from "../../src/base/levels.ts";
 import { HISTORY_EVENTS_MAX } from "../../src/base/limits.ts";
 import type { Condition, TxnCompare } from "../../src/store/mod.ts";
 import { Driver, put } from "./support.ts";
+import { scanStore } from "./scan.ts";
 
 const absent: Condition = { kind: "absent" };
 const present: Condition = { kind: "present" };
@@ -157,12 +158,12 @@ Deno.test("absentSince distinguishes a key that stayed absent from one that was 
   assertEquals(holds("lock", driver.index), true);
 });
 
-Deno.test("Store.scan() returns [start, end) in byte order, or its reverse", () => {
+Deno.test("a scan returns [start, end) in byte order, or its reverse", () => {
   const driver = new Driver();
   const keys = ["\x00", "a", "aa", "b", "\x7f", "\x80", "\xff", "\xff\xff"];
   for (const key of [...keys].reverse()) driver.put(key);
   const scan = (start: string, end?: string, reverse?: boolean) =>
-    [...driver.store.scan(start, end, reverse)].map((record) => record.key);
+    [...scanStore(driver.store, start, end, reverse)].map((record) => record.key);
   assertEquals(scan(""), keys);
   assertEquals(scan("", undefined, true), [...keys].reverse());
   assertEquals(scan("aa", "\x80"), ["aa", "b", "\x7f"]);
@@ -170,13 +171,13 @@ Deno.test("Store.scan() returns [start, end) in byte order, or its reverse", () 
   assertEquals(scan("aa", "aaa", true), ["aa"]);
   assertEquals(scan("b", "b"), []);
   assertEquals(scan("c", "b", true), []);
-  assertEquals([...new Driver().store.scan("", "z", true)], []);
+  assertEquals([...scanStore(new Driver().store, "", "z", true)], []);
 });
 
-Deno.test("Store.scan() sees the state at the time of the call, not of the first iteration", () => {
+Deno.test("a scan of a frozen store sees the state at the time of the call, not of the first iteration", () => {
   const driver = new Driver();
   driver.put("a", "1");
-  const scan = driver.store.scan("", undefined);
+  const scan = scanStore(driver.store);
   driver.put("a", "2");
   driver.put("b", "2");
   assertEquals([...scan].map((record) => record.value), ["1"]);

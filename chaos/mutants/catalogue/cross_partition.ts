@@ -35,7 +35,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     seenIn: "validation that checks the history but not expiry",
     recipe: LOOKS,
     file: "src/store/reads.ts",
-    target: "if ((getRecord(state, key)?.revision ?? 0) !== revision) return false;",
+    target: "if ((findLive(state, key)?.revision ?? 0) !== revision) return false;",
     replacement: "if ((state.records.get(key)?.revision ?? 0) !== revision) return false;",
   },
   {

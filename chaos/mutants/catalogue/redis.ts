@@ -49,8 +49,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     recipe: "deno test -A test/redis/watch_test.ts",
     file: "src/store/reads.ts",
     target:
-      "    return getRecord(state, key) === undefined && !state.history.mayHavePut(key, revision);",
-    replacement: "    return getRecord(state, key) === undefined && revision >= 0;",
+      "    return findLive(state, key) === undefined && !state.history.mayHavePut(key, revision);",
+    replacement: "    return findLive(state, key) === undefined && revision >= 0;",
   },
   {
     name: "pipeline-planned-while-it-is-answered",

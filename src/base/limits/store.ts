@@ -84,6 +84,12 @@ export const TXN_RANGE_KEYS_MAX = 10_000;
  */
 export const TXN_WORK_SIZE_BYTES_MAX = 32 * MiB;
 /**
+ * Maximum size of the stored values that one transaction may name for reading, which must all be in
+ * memory while it is applied. Beyond it, the transaction fails with `txn-too-large`. Logs of
+ * feature level `Tiering` replay with this value, so it must not change.
+ */
+export const TXN_READ_SIZE_BYTES_MAX = 32 * MiB;
+/**
  * Maximum size of the records in the response of one extended transaction, which must fit in one
  * peer frame. Beyond it, the transaction fails with `txn-too-large`.
  */
@@ -316,6 +322,12 @@ export const INDEX_LOADER_HASHES_MIN = 1 << 12;
 export const INDEX_LEAF_SLOTS = 512;
 /** Size below which a leaf is merged with a neighbour, if the result is at most 3/4 full. */
 export const INDEX_LEAF_SLOTS_MIN = INDEX_LEAF_SLOTS / 4;
+/** Size above which a leaf of the cold index is split. A look-up scans one leaf. */
+export const COLD_LEAF_SIZE_BYTES = 4 * KiB;
+/** Maximum number of records whose cold values an image or a state hash fetches at once. */
+export const COLD_RUN_RECORDS_MAX = 1024;
+/** Size of the cold records at which such a run ends, after the record that reaches it. */
+export const COLD_RUN_SIZE_BYTES_MAX = 1 * MiB;
 /** Minimum page size, with which a small partition starts. */
 export const HEAP_PAGE_SIZE_BYTES_MIN = 16 * KiB;
 /** Maximum number of pages pooled for reuse. The pool absorbs bursts of freeing and allocating. */

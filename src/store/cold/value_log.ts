@@ -21,6 +21,14 @@ export interface ColdValue {
   readonly length: number;
 }
 
+/**
+ * Step of an image or a state hash that asks for values. The driver fetches them, and runs the next
+ * step inside their scope. Later steps do not read them.
+ */
+export interface ValueFetch {
+  readonly fetch: ColdValue[];
+}
+
 /** The value files of one replica. */
 export interface ValueLog {
   /** Whether a snapshot that is being loaded should put its records into the cold tier. */
@@ -34,6 +42,7 @@ export interface ValueLog {
    * Returns the verified bytes of a value that was fetched for the current request or entry. A miss
    * during a trial run is recorded and returns undefined: the caller continues with a placeholder,
    * and the trial's result is discarded. A miss outside a trial run is a counted blocking read.
+   * The bytes must never change, because a record may keep them after their scope has ended.
    */
   valueOf(value: ColdValue): Uint8Array | undefined;
   /** Keeps the files that `user` names until the returned function is called. */

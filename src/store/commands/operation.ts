@@ -21,6 +21,13 @@ export interface OperationRow<Operation extends TxnOperation> {
   readonly level?: Of<Operation, number>;
   /** Whether the operation may store a value, in which case it is rejected while memory is full. */
   readonly stores: Of<Operation, boolean>;
+  /**
+   * Returns the key whose stored value `run` may read, if any. Replicas fetch only these cold values
+   * before they apply an entry, and they count against `TXN_READ_SIZE_BYTES_MAX`.
+   */
+  readonly readsValue: (operation: Operation) => Key | undefined;
+  /** Returns the key to which the operation writes a copy of the value that it reads. */
+  readonly copiesTo?: (operation: Operation) => Key;
   /** Returns the keys that the operation names, including range bounds. Defaults to its `key`. */
   readonly keys?: (operation: Operation) => readonly Key[];
   /** Returns the keys and ranges that the operation accesses. Defaults to writing its `keys`. */
@@ -39,6 +46,14 @@ export interface OperationRow<Operation extends TxnOperation> {
    * apply-never-throws).
    */
   run(work: TxnContext, operation: Operation): OperationReturn;
+}
+
+export function ownKey({ key }: { readonly key: Key }): Key {
+  return key;
+}
+
+export function noKey(): undefined {
+  return undefined;
 }
 
 // Expiry layout: u8 0 keep, 1 none, 2 after + f64, 3 at + f64, 4 lease + f64 (level `Leases`).

@@ -4,6 +4,7 @@
 
 import type { Revision } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
+import { ColdRecord, holdsCollection } from "../cold/cold_record.ts";
 import { type Lease, Leases } from "../leases.ts";
 import type { ListsChange } from "../collections/change.ts";
 import type { CollectionVersion } from "../collections/documents.ts";
@@ -98,9 +99,13 @@ export class Overlay {
   get(key: Key): RecordView | undefined {
     const record = this.#written.has(key) ? this.#written.get(key) : this.#table.get(key);
     if (record === undefined || !this.#isLive(record)) return undefined;
-    return this.#leases.of(key) === undefined
-      ? record
-      : this.#leases.withLeaseExpiry(plainRecord(record), this.#stepsMs);
+    if (this.#leases.of(key) === undefined) return record;
+    if (!(record instanceof ColdRecord)) {
+      return this.#leases.withLeaseExpiry(plainRecord(record), this.#stepsMs);
+    }
+    // A copy would read the value. Each look-up creates its own cold record, so it can be changed.
+    record.expiresAtMs = this.#leases.withLeaseExpiry(record.view(""), this.#stepsMs).expiresAtMs;
+    return record;
   }
 
   /** Returns the error that prevents writing `key`, or a new key, with this expiry, if any. */
@@ -129,7 +134,7 @@ export class Overlay {
   /** Buffers edits of a large collection. Returns undefined if they do not fit its items. */
   edit(operation: EditOperation, live: RecordView | undefined): Revision | undefined {
     const { key, contentType, isNew, edits, expiry = { kind: "keep" } } = operation;
-    if (!isNew && !(isCollectionMarker(live?.value) && live.contentType === contentType)) {
+    if (!isNew && !(holdsCollection(live) && live.contentType === contentType)) {
       return undefined;
     }
     const lists = isNew ? new CountedLists([]) : this.#listsOf(key);

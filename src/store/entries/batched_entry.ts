@@ -262,6 +262,10 @@ export class ChangeCursor {
     return this.bytes[this.start + 1] === KIND_PUT;
   }
 
+  get isTouch(): boolean {
+    return this.bytes[this.start + 1] === KIND_TOUCH;
+  }
+
   get timeMs(): number {
     return f64At(this.bytes, this.start + TIME_OFFSET);
   }

@@ -24,6 +24,7 @@ export class Compactor {
   #from: RecordPage | undefined;
   #number = 0;
   #at = 0;
+  #serial = 0;
   #pagesSeen = 0;
 
   constructor(heap: RecordHeap, places: CowUint32Array) {
@@ -70,6 +71,7 @@ export class Compactor {
       return false;
     }
     this.#from = heap.pageNumbered(this.#number);
+    this.#serial = this.#from.serial;
     return true;
   }
 
@@ -77,8 +79,8 @@ export class Compactor {
   #step(from: RecordPage): number {
     const heap = this.#heap;
     const at = this.#at;
-    // The heap frees the page when its last record is moved, and may reuse the page number.
-    if (heap.pageNumbered(this.#number) !== from || at >= from.used) {
+    // The heap frees the page when its last record is moved, and may reuse the page and its number.
+    if (heap.pageNumbered(this.#number).serial !== this.#serial || at >= from.used) {
       this.#from = undefined;
       return 0;
     }
@@ -87,7 +89,7 @@ export class Compactor {
     const place = heap.placeIn(this.#number, at);
     const slot = from.slot(at);
     if (from.removal(at) === undefined && this.#places.get(slot) === place) {
-      const moved = heap.reserve(end - at, "moved");
+      const moved = heap.reserve(end - at, from.isResident ? "resident" : "moved");
       copyRange(from.bytes, at, end, heap.page.bytes, heap.at);
       this.#places.set(slot, moved);
       heap.hold(moved);

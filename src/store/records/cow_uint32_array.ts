@@ -2,16 +2,17 @@
 // side copies a segment when it first writes to it.
 
 const SEGMENT_BITS = 10;
-const SEGMENT_WORDS = 1 << SEGMENT_BITS;
+export const SEGMENT_WORDS = 1 << SEGMENT_BITS;
 const SEGMENT_MASK = SEGMENT_WORDS - 1;
 
 /** Copy-on-write array whose unset words read as 0. */
 export class CowUint32Array {
-  #segments: Uint32Array[] = [];
+  #segments: (Uint32Array | undefined)[] = [];
   /**
    * Whether this array is the sole owner of each segment. Only owned segments are written in place.
    */
   #owned: boolean[] = [];
+  #segmentCount = 0;
 
   /** Returns a copy that is isolated from later changes on either side. */
   clone(): CowUint32Array {
@@ -19,12 +20,13 @@ export class CowUint32Array {
     copy.#segments = this.#segments.slice();
     copy.#owned = new Array(this.#segments.length).fill(false);
     this.#owned = copy.#owned.slice();
+    copy.#segmentCount = this.#segmentCount;
     return copy;
   }
 
   /** Memory used, including shared segments. */
   get sizeBytes(): number {
-    return this.#segments.length * SEGMENT_WORDS * 4;
+    return this.#segmentCount * SEGMENT_WORDS * 4;
   }
 
   get(index: number): number {
@@ -36,11 +38,19 @@ export class CowUint32Array {
   set(index: number, word: number): void {
     const at = index >>> SEGMENT_BITS;
     if (!this.#owned[at]) this.#own(at);
-    this.#segments[at][index & SEGMENT_MASK] = word;
+    this.#segments[at]![index & SEGMENT_MASK] = word;
+  }
+
+  /** Frees an existing segment, whose words then read as 0. */
+  clearSegment(at: number): void {
+    this.#segments[at] = undefined;
+    this.#owned[at] = false;
+    this.#segmentCount--;
   }
 
   #own(at: number): void {
     const shared = this.#segments[at];
+    if (shared === undefined) this.#segmentCount++;
     this.#segments[at] = shared === undefined ? new Uint32Array(SEGMENT_WORDS) : shared.slice();
     this.#owned[at] = true;
   }

@@ -175,7 +175,7 @@ export class HashIndex {
       if (words[COUNT] < Math.floor(entries * FILL_MAX)) {
         return insertIntoSegment(words, hash, slot);
       }
-      if (entries < HASH_SEGMENT_ENTRIES_MAX) this.#resize(segment, words, entries);
+      if (entries < HASH_SEGMENT_ENTRIES_MAX) this.#resize(segment, words, entries * 2);
       else if (words[DEPTH] < DEPTH_MAX) this.#split(segment, words);
       else {
         words[INCOMPLETE] = 1;
@@ -246,6 +246,15 @@ export class HashIndex {
     words[HEAD_WORDS + 2 * hole + 1] = 0;
   }
 
+  /** Halves the segment of `hash` if it is less than a quarter full. */
+  shrink(hash: number): void {
+    const segment = this.#segmentOf(hash);
+    const words = this.#segments[segment];
+    const half = (words.length - HEAD_WORDS) >>> 2;
+    if (half < HASH_SEGMENT_ENTRIES_MIN || 2 * words[COUNT] >= half) return;
+    this.#resize(segment, words, half);
+  }
+
   #own(segment: number): Uint32Array {
     if (!this.#owned[segment]) {
       this.#segments[segment] = this.#segments[segment].slice();
@@ -255,11 +264,12 @@ export class HashIndex {
   }
 
   #resize(segment: number, words: Uint32Array, entries: number): void {
-    const grown = newSegment(Math.min(entries * 2, HASH_SEGMENT_ENTRIES_MAX), words[DEPTH]);
+    const resized = newSegment(Math.min(entries, HASH_SEGMENT_ENTRIES_MAX), words[DEPTH]);
+    resized[INCOMPLETE] = words[INCOMPLETE];
     for (let i = HEAD_WORDS; i < words.length; i += 2) {
-      if (words[i + 1] !== 0) insertIntoSegment(grown, words[i], words[i + 1] - 1);
+      if (words[i + 1] !== 0) insertIntoSegment(resized, words[i], words[i + 1] - 1);
     }
-    this.#segments[segment] = grown;
+    this.#segments[segment] = resized;
   }
 
   /** Splits a full segment in two by the next hash bit. */

@@ -133,6 +133,14 @@ export class OrderedIndex {
     return this.#size === 0 ? undefined : this.#leaves[0][SLOTS];
   }
 
+  /** Returns whether `key` is greater than all sort keys. */
+  endsBefore(key: KeyView): boolean {
+    const leaf = this.#leaves.at(-1);
+    if (leaf === undefined) return true;
+    this.#sortKeyOf(leaf[SLOTS + leaf[COUNT] - 1], other);
+    return key.compare(other) > 0;
+  }
+
   // -------------------------------------------------------------------------------------- changing
 
   /** Appends a slot. Returns false, and adds nothing, unless its key is greater than all others. */

@@ -1,7 +1,7 @@
 // The theme `contended-transactions`: bursts of conflicting cross-partition transactions, with
 // faults that are timed to hit each burst.
 
-import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { Level } from "../../../src/base/levels.ts";
 import type { Fault, Target } from "../faults.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
@@ -34,7 +34,7 @@ export function contendedTransactions(random: SeededRandom, drawn: SimOptions): 
     ],
     duplicateChance: random.pick([0, 0.2]),
   };
-  const oldLevel = random.pick([Level.Transactions, 15, 15, NEWEST_LEVEL - 1]);
+  const oldLevel = random.pick([Level.Transactions, 15, 15, Level.BatchedTransactions - 1]);
   const options: SimOptions = {
     ...rest,
     nodes: 3,

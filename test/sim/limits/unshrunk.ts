@@ -102,7 +102,14 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "REDIS_SCRIPT_MEMORY_BYTES_MAX",
   ],
   [
+    "simulated nodes have no cold tier",
+    "COLD_LEAF_SIZE_BYTES",
+    "COLD_RUN_RECORDS_MAX",
+    "COLD_RUN_SIZE_BYTES_MAX",
+  ],
+  [
     "no workload exceeds it yet",
+    "TXN_READ_SIZE_BYTES_MAX",
     "CACHE_SIZE_BYTES_MAX_DEFAULT",
     "DASHBOARD_STREAMS_MAX",
     "JSON_VALUES_MAX",

@@ -4,13 +4,14 @@ import { Level } from "../../../base/levels.ts";
 import { readContentType, readKey, writeContentType, writeKey } from "../../entries/fields.ts";
 import { insertsItems } from "../../collections/edits.ts";
 import type { EditOperation, MoveOperation } from "../../types.ts";
-import { KEEP, type OperationRow, readExpiry, writeExpiry } from "../operation.ts";
+import { KEEP, noKey, type OperationRow, ownKey, readExpiry, writeExpiry } from "../operation.ts";
 import { failed } from "../txn_context.ts";
 
 /** Layout: new u8 | expiry | key | content type | u32 length, edits (`collections/edits.ts`) */
 export const edit: OperationRow<EditOperation> = {
   level: Level.LargeCollections,
   stores: ({ edits }) => insertsItems(edits),
+  readsValue: noKey,
   write(writer, { key, contentType, isNew, edits, expiry = KEEP }) {
     writer.u8(isNew ? 1 : 0);
     writeExpiry(writer, expiry);
@@ -37,6 +38,8 @@ export const edit: OperationRow<EditOperation> = {
 export const move: OperationRow<MoveOperation> = {
   level: Level.LargeCollections,
   stores: false,
+  readsValue: ({ from }) => from,
+  copiesTo: ownKey,
   keys: ({ key, from }) => [key, from],
   isLocal: true,
   write(writer, { key, from }) {

@@ -5,12 +5,13 @@ import { CodecError } from "../../../base/codec.ts";
 import { Level } from "../../../base/levels.ts";
 import { readKey, writeKey } from "../../entries/fields.ts";
 import type { DropOperation, GrantOperation, RenewOperation } from "../../types.ts";
-import type { OperationRow } from "../operation.ts";
+import { noKey, type OperationRow } from "../operation.ts";
 import { failed } from "../txn_context.ts";
 
 const common = {
   level: Level.Leases,
   stores: false,
+  readsValue: noKey,
   touches: () => [],
   isLocal: true,
 } as const;

@@ -24,6 +24,7 @@ import {
 import {
   KEEP,
   type OperationRow,
+  ownKey,
   readExpiry,
   readInt64,
   readUint64,
@@ -43,6 +44,7 @@ const INT64_TEXT_LENGTH_MAX = 20;
  */
 export const increment: OperationRow<IncrementOperation> = {
   stores: true,
+  readsValue: ownKey,
   write(writer, operation) {
     const { amount, initial = 0n, min = INT64_MIN, max = INT64_MAX, beyond } = operation;
     if (min > max) {
@@ -95,6 +97,7 @@ function unsigned64(
 ): OperationRow<Unsigned64Operation> {
   return {
     stores: true,
+    readsValue: ownKey,
     write(writer, { key, operand, contentType, expiry = KEEP }) {
       if (operand < 0n || operand > UINT64_MAX) {
         throw new CodecError(`Cannot encode ${operand}: it is not an unsigned 64-bit integer`);
@@ -140,6 +143,7 @@ function writeBytes(writer: BytesWriter, operation: AppendOperation | SpliceOper
 /** Layout: expiry | key | content type | u32 length, bytes */
 export const append: OperationRow<AppendOperation> = {
   stores: true,
+  readsValue: ownKey,
   write(writer, operation) {
     writeExpiry(writer, operation.expiry ?? KEEP);
     writeBytes(writer, operation);
@@ -156,6 +160,7 @@ export const append: OperationRow<AppendOperation> = {
 /** Layout: expiry | offset u32 | key | content type | u32 length, bytes */
 export const splice: OperationRow<SpliceOperation> = {
   stores: true,
+  readsValue: ownKey,
   write(writer, operation) {
     const { offset } = operation;
     if (!Number.isInteger(offset) || offset < 0 || offset > 0xffffffff) {

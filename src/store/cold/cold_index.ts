@@ -1,0 +1,414 @@
+// Index of a partition's cold records: a two-level copy-on-write B+ tree with prefix-compressed
+// leaves (`leaf.ts`). It holds keys and metadata, and the addresses of the values in value files.
+//
+// Expiry has no index per key, which would double the memory. A tree orders the leaves by their
+// earliest expiry instead, and `due` merges the leaves that it reaches.
+
+import { assert } from "../../base/assert.ts";
+import { latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
+import { Heap } from "../../base/heap.ts";
+import { COLD_LEAF_SIZE_BYTES } from "../../base/limits.ts";
+import { KeyView } from "../records/key_view.ts";
+import { compareKeys, newTreeSet, type TreeSet } from "../tree.ts";
+import type { Key, PartitionTimeMs } from "../types.ts";
+import { encodedLengthAt, isCollectionMarkerAt, valueHeadLength, ZSTD } from "../value.ts";
+import { ColdRecord } from "./cold_record.ts";
+import {
+  COLD_KEY_SIZE_BYTES_MAX,
+  EntryBody,
+  Leaf,
+  readExpiry,
+  readKey,
+  skipEntry,
+  sought,
+} from "./leaf.ts";
+import {
+  type ColdValue,
+  type ColdValues,
+  FILE_SPAN_BYTES,
+  VALUE_HEADER_BYTES,
+  type ValueAddress,
+  type ValueLog,
+} from "./value_log.ts";
+
+/** Maximum number of content types in one index. Records of further types stay hot. */
+const TYPES_MAX = 255;
+
+/** A record that is about to become cold. */
+export interface SpilledRecord {
+  readonly contentType: string;
+  readonly revision: number;
+  readonly createRevision: number;
+  readonly expiresAtMs: PartitionTimeMs | undefined;
+  /** Buffer and offset of the value in the layout of `value.ts`. */
+  readonly bytes: Uint8Array;
+  readonly valueAt: number;
+}
+
+/** Everything in a cold index except its leaves. */
+export interface ColdManifest {
+  readonly size: number;
+  readonly types: readonly string[];
+  readonly liveBytes: ReadonlyMap<number, number>;
+}
+
+/** A leaf that has an expiry. */
+interface DueLeaf {
+  readonly dueMs: PartitionTimeMs;
+  readonly fence: string;
+}
+
+/** The next expired record of a leaf. */
+interface DueCursor {
+  readonly leaf: Leaf;
+  readonly at: number;
+  readonly dueMs: PartitionTimeMs;
+  readonly fence: string;
+}
+
+function compareDue(a: DueLeaf, b: DueLeaf): number {
+  return a.dueMs - b.dueMs || compareKeys(a.fence, b.fence);
+}
+
+/** Returns the size of an entry in its value file. */
+export function measureFileEntry(keyLength: number, body: EntryBody): number {
+  return VALUE_HEADER_BYTES + keyLength + valueHeadLength(body.isCompressed) + body.storedLength;
+}
+
+/** Scratch objects that all indexes share. Each operation finishes before the next starts. */
+const body = new EntryBody();
+const added = new EntryBody();
+const probe = new KeyView();
+
+export class ColdIndex implements ColdValues, ColdManifest {
+  readonly log: ValueLog;
+  readonly liveBytes: Map<number, number>;
+  /** Content types by number. The array is replaced when it grows, so clones share it. */
+  types: readonly string[];
+  size: number;
+  /** Memory of the leaves, including leaves that are shared with clones. */
+  sizeBytes: number;
+  /** Leaves in key order. The first has an empty fence, and only a sole leaf can be empty. */
+  #leaves: Leaf[];
+  readonly #dueLeaves: TreeSet<DueLeaf>;
+  /** Token of the leaves that no clone shares. */
+  #owner: object = {};
+  readonly #origin: ColdIndex | undefined;
+  #releaseFiles: (() => void) | undefined;
+  /** Position of the leaf that the most recent `#seek` searched. */
+  #position = 0;
+
+  /** Creates an empty index, or a copy-on-write copy of `from`. Either must be released. */
+  constructor(log: ValueLog, from?: ColdIndex) {
+    this.log = log;
+    this.liveBytes = new Map(from?.liveBytes);
+    this.types = from?.types ?? [];
+    this.size = from?.size ?? 0;
+    this.#leaves = from ? from.#leaves.slice() : [new Leaf("", this.#owner)];
+    this.sizeBytes = from?.sizeBytes ?? this.#leaves[0].sizeBytes;
+    this.#dueLeaves = from ? from.#dueLeaves.clone() : newTreeSet(compareDue);
+    this.#origin = from;
+    if (from) from.#owner = {};
+    this.#releaseFiles = log.retain(this);
+  }
+
+  /** Gives up the value files and the leaves. The index must not be used afterwards. */
+  release(): void {
+    this.#releaseFiles?.();
+    this.#releaseFiles = undefined;
+    this.#leaves = [];
+  }
+
+  /** Size of the live entries in all value files. */
+  get fileBytes(): number {
+    let sizeBytes = 0;
+    for (const liveBytes of this.liveBytes.values()) sizeBytes += liveBytes;
+    return sizeBytes;
+  }
+
+  /** Size of the leaves, and of the entries in value files, that only this clone retains. */
+  get outlivedBytes(): number {
+    const origin = this.#origin ?? this;
+    const present = origin.#leaves;
+    let sizeBytes = 0;
+    let i = 0;
+    for (const leaf of this.#leaves) {
+      while (i < present.length && present[i] !== leaf && present[i].fence < leaf.fence) i++;
+      if (present[i] === leaf) i++;
+      else sizeBytes += leaf.sizeBytes;
+    }
+    for (const [file, liveBytes] of this.liveBytes) {
+      if (present.length === 0 || !origin.liveBytes.has(file)) sizeBytes += liveBytes;
+    }
+    return sizeBytes;
+  }
+
+  // --------------------------------------------------------------------------------------- reading
+
+  #findLeaf(key: KeyView): number {
+    const leaves = this.#leaves;
+    let low = 0;
+    let high = leaves.length;
+    while (high - low > 1) {
+      const middle = (low + high) >>> 1;
+      if (key.compareText(leaves[middle].fence) >= 0) low = middle;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Searches for `key`, sets `#position` and `sought`, and returns whether the key exists. */
+  #seek(key: KeyView): boolean {
+    this.#position = this.#findLeaf(key);
+    return this.#leaves[this.#position].seek(key);
+  }
+
+  has(key: KeyView): boolean {
+    return this.size > 0 && this.#seek(key);
+  }
+
+  /** Returns whether `key` is greater than all keys of the index. */
+  endsBefore(key: KeyView): boolean {
+    if (this.size === 0) return true;
+    this.#seek(key);
+    const last = this.#leaves.length - 1;
+    return this.#position === last && sought.at === this.#leaves[last].used;
+  }
+
+  get(key: Key): ColdRecord | undefined {
+    if (this.size === 0) return undefined;
+    probe.takeKey(key);
+    if (!this.#seek(probe)) return undefined;
+    return this.#readRecord(this.#leaves[this.#position], sought.at, key);
+  }
+
+  locate(key: Key): ColdValue | undefined {
+    return this.get(key)?.location;
+  }
+
+  #readRecord(leaf: Leaf, at: number, key: Key): ColdRecord {
+    body.read(leaf.bytes, at);
+    return new ColdRecord(key, body, this.types[body.type], this.log);
+  }
+
+  /** Yields the records of [start, end) in either order. The index must not change meanwhile. */
+  range(start: Key, end: Key | undefined, reverse = false): Generator<ColdRecord, void> {
+    return reverse ? this.#descend(start, end) : this.#ascend(start, end);
+  }
+
+  *#ascend(start: Key, end: Key | undefined): Generator<ColdRecord, void> {
+    probe.takeKey(start);
+    this.#seek(probe);
+    // The first entry in the range shares its omitted prefix with `start`.
+    const buffer = new Uint8Array(COLD_KEY_SIZE_BYTES_MAX);
+    writeLatin1(buffer, 0, start.slice(0, COLD_KEY_SIZE_BYTES_MAX));
+    for (let i = this.#position, { at } = sought; i < this.#leaves.length; i++, at = 0) {
+      const leaf = this.#leaves[i];
+      for (; at < leaf.used; at = skipEntry(leaf.bytes, at)) {
+        const key = latin1FromRange(buffer, 0, readKey(leaf.bytes, at, buffer));
+        if (end !== undefined && key >= end) return;
+        yield this.#readRecord(leaf, at, key);
+      }
+    }
+  }
+
+  *#descend(start: Key, end: Key | undefined): Generator<ColdRecord, void> {
+    let i = this.#leaves.length - 1;
+    let endAt = Infinity;
+    if (end !== undefined) {
+      probe.takeKey(end);
+      this.#seek(probe);
+      i = this.#position;
+      endAt = sought.at;
+    }
+    for (; i >= 0; i--, endAt = Infinity) {
+      const leaf = this.#leaves[i];
+      for (const [at, key] of leaf.entriesBefore(Math.min(endAt, leaf.used))) {
+        if (key < start) return;
+        yield this.#readRecord(leaf, at, key);
+      }
+    }
+  }
+
+  *values(start: Key): Generator<ColdValue, void> {
+    for (const { location } of this.#ascend(start, undefined)) {
+      if (location !== undefined) yield location;
+    }
+  }
+
+  /** Earliest expiry of any record, or undefined if none has one. */
+  get nextDueMs(): PartitionTimeMs | undefined {
+    return this.#dueLeaves.minKey()?.dueMs;
+  }
+
+  /** Yields the records that have expired at `timeMs`, by expiry and key. Nothing may change. */
+  *due(timeMs: PartitionTimeMs): Generator<ColdRecord, void> {
+    const cursors = new Heap<DueCursor>((a, b) => compareDue(a, b) < 0);
+    const advance = (leaf: Leaf, afterMs: PartitionTimeMs, afterAt: number) => {
+      const at = leaf.findNextDue(afterMs, afterAt);
+      const dueMs = at < 0 ? Infinity : readExpiry(leaf.bytes, at);
+      if (dueMs <= timeMs) cursors.push({ leaf, at, dueMs, fence: leaf.fence });
+    };
+    const unopened = this.#dueLeaves.keys();
+    for (let next: DueLeaf | undefined = unopened.next().value;;) {
+      const first = cursors.first;
+      if (next && next.dueMs <= timeMs && (first === undefined || compareDue(next, first) < 0)) {
+        probe.takeKey(next.fence);
+        advance(this.#leaves[this.#findLeaf(probe)], next.dueMs, -1);
+        next = unopened.next().value;
+      } else if (first === undefined) return;
+      else {
+        const { leaf, at, dueMs } = first;
+        const key = leaf.keyAt(at);
+        yield this.#readRecord(leaf, at, key.start(key.length));
+        cursors.shift();
+        advance(leaf, dueMs, at);
+      }
+    }
+  }
+
+  // -------------------------------------------------------------------------------------- changing
+
+  /**
+   * Adds a record whose key is absent, and appends its value to the log. Returns false, and changes
+   * nothing, for a record that must stay hot: a large collection, a long key or one type too many.
+   */
+  add(key: KeyView, record: SpilledRecord): boolean {
+    const { bytes, valueAt, revision } = record;
+    if (key.length > COLD_KEY_SIZE_BYTES_MAX || isCollectionMarkerAt(bytes, valueAt)) return false;
+    let type = this.types.indexOf(record.contentType);
+    if (type < 0) {
+      if (this.types.length === TYPES_MAX) return false;
+      type = this.types.length;
+      this.types = [...this.types, record.contentType];
+    }
+    const valueEnd = valueAt + encodedLengthAt(bytes, valueAt);
+    added.type = type;
+    added.revision = revision;
+    added.createRevision = record.createRevision;
+    added.expiresAtMs = record.expiresAtMs ?? Infinity;
+    added.isCompressed = bytes[valueAt] === ZSTD;
+    added.bytes = bytes;
+    added.valueAt = valueAt + valueHeadLength(added.isCompressed);
+    added.storedLength = valueEnd - added.valueAt;
+    if (!added.isInline) {
+      const keyBytes = key.bytes.subarray(key.at, key.at + key.length);
+      added.address = this.log.append(keyBytes, revision, bytes.subarray(valueAt, valueEnd));
+      this.#countLive(added.address, measureFileEntry(key.length, added));
+    }
+    assert(!this.#seek(key), "a key must not be both hot and cold");
+    const leaf = this.#beginChange(this.#position);
+    // Splitting at an appended key leaves full leaves behind ascending keys.
+    const isLast = this.#position === this.#leaves.length - 1 && sought.at === leaf.used;
+    const splitAt = isLast ? leaf.used : undefined;
+    leaf.insert(key, added);
+    this.size++;
+    this.#setDue(leaf, Math.min(leaf.dueMs, added.expiresAtMs));
+    this.#endChange(this.#position, splitAt);
+    return true;
+  }
+
+  /** Removes a key without reading its value. Returns false if it is absent. */
+  remove(key: KeyView): boolean {
+    if (!this.has(key)) return false;
+    const position = this.#position;
+    const leaf = this.#beginChange(position);
+    body.read(leaf.bytes, sought.at);
+    if (!body.isInline) this.#countLive(body.address, -measureFileEntry(key.length, body));
+    leaf.remove(sought.at);
+    this.size--;
+    if (body.expiresAtMs === leaf.dueMs) this.#setDue(leaf, leaf.findEarliestExpiry(leaf.dueMs));
+    this.#endChange(position);
+    if (leaf.used < COLD_LEAF_SIZE_BYTES / 4 && !this.#join(position - 1)) this.#join(position);
+    return true;
+  }
+
+  relocate(key: Key, from: ValueAddress, to: ValueAddress): boolean {
+    probe.takeKey(key);
+    if (!this.has(probe)) return false;
+    body.read(this.#leaves[this.#position].bytes, sought.at);
+    if (body.isInline || body.address !== from) return false;
+    const sizeBytes = measureFileEntry(key.length, body);
+    this.#countLive(to, sizeBytes);
+    this.#countLive(from, -sizeBytes);
+    this.#beginChange(this.#position).setAddress(sought.at, body.valueAt, to);
+    this.#endChange(this.#position);
+    return true;
+  }
+
+  #countLive(address: ValueAddress, changeBytes: number): void {
+    const file = Math.floor(address / FILE_SPAN_BYTES);
+    const liveBytes = (this.liveBytes.get(file) ?? 0) + changeBytes;
+    if (liveBytes === 0) this.liveBytes.delete(file);
+    else this.liveBytes.set(file, liveBytes);
+  }
+
+  /** Returns a leaf that may be changed in place. Its memory is not counted until `#endChange`. */
+  #beginChange(position: number): Leaf {
+    const leaf = this.#leaves[position];
+    this.sizeBytes -= leaf.sizeBytes;
+    return leaf.owner === this.#owner ? leaf : this.#leaves[position] = leaf.copy(this.#owner);
+  }
+
+  /** Counts a changed leaf's memory, and splits the leaf if it is too large. */
+  #endChange(position: number, splitAt?: number): void {
+    const leaf = this.#leaves[position];
+    const at = leaf.used > COLD_LEAF_SIZE_BYTES ? splitAt ?? leaf.findMiddle() : 0;
+    if (at > 0 && at < leaf.used) {
+      const upper = leaf.split(at);
+      this.#leaves.splice(position + 1, 0, upper);
+      this.sizeBytes += upper.sizeBytes;
+      this.#setDue(upper, upper.findEarliestExpiry(leaf.dueMs));
+      this.#setDue(leaf, leaf.findEarliestExpiry(leaf.dueMs));
+    }
+    this.sizeBytes += leaf.sizeBytes;
+  }
+
+  /** Merges a leaf with the next, if either is empty or the result is at most 3/4 full. */
+  #join(position: number): boolean {
+    if (position < 0 || position + 1 === this.#leaves.length) return false;
+    const { used } = this.#leaves[position];
+    const upper = this.#leaves[position + 1];
+    const fits = used + upper.used <= COLD_LEAF_SIZE_BYTES * 3 / 4;
+    if (!fits && used > 0 && upper.used > 0) return false;
+    const leaf = this.#beginChange(position);
+    leaf.absorb(upper);
+    this.#leaves.splice(position + 1, 1);
+    this.sizeBytes -= upper.sizeBytes;
+    this.#dueLeaves.delete(upper);
+    this.#setDue(leaf, Math.min(leaf.dueMs, upper.dueMs));
+    this.#endChange(position);
+    return true;
+  }
+
+  #setDue(leaf: Leaf, dueMs: PartitionTimeMs): void {
+    if (dueMs === leaf.dueMs) return;
+    if (leaf.dueMs !== Infinity) this.#dueLeaves.delete(leaf);
+    leaf.dueMs = dueMs;
+    if (dueMs !== Infinity) this.#dueLeaves.set({ dueMs, fence: leaf.fence }, undefined);
+  }
+
+  // ----------------------------------------------------------------------------------- checkpoints
+
+  /** Returns the entries of each leaf, as views that are valid until the index changes. */
+  leafBytes(): IteratorObject<Uint8Array> {
+    return this.#leaves.values().filter(({ used }) => used > 0)
+      .map(({ bytes, used }) => bytes.subarray(0, used));
+  }
+
+  /** Starts restoring an empty index. From now on it retains the manifest's files. */
+  restoreManifest({ size, types, liveBytes }: ColdManifest): void {
+    this.size = size;
+    this.types = types;
+    for (const [file, sizeBytes] of liveBytes) this.liveBytes.set(file, sizeBytes);
+  }
+
+  /** Appends a validated leaf and takes over `bytes`. The first leaf's fence must be empty. */
+  restoreLeaf(fence: string, bytes: Uint8Array, dueMs: PartitionTimeMs): void {
+    if (fence === "") this.sizeBytes -= this.#leaves.pop()!.sizeBytes;
+    const leaf = new Leaf(fence, this.#owner, bytes);
+    this.#leaves.push(leaf);
+    this.sizeBytes += leaf.sizeBytes;
+    this.#setDue(leaf, dueMs);
+  }
+}

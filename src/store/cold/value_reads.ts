@@ -1,0 +1,147 @@
+// Predicts which stored values an entry reads, from metadata alone. A replica fetches the cold ones
+// before it applies the entry, and a transaction that names too many fails in either tier
+// (invariant: bounded-value-reads).
+
+import { Level } from "../../base/levels.ts";
+import { TXN_READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { getOperationRow } from "../commands/operations.ts";
+import { isLiveAt } from "../comparisons.ts";
+import { isBatchedEntry, openBatchCursor } from "../entries/batched_entry.ts";
+import { decodeEnvelope } from "../entries/envelope.ts";
+import type { PartitionState } from "../state.ts";
+import { isBinding } from "../txn/participant_state.ts";
+import type { Command, Envelope, Key, PartitionTimeMs, TxnCommand } from "../types.ts";
+import type { ColdValue } from "./value_log.ts";
+
+/** A read of a key's value. */
+interface ValueRead {
+  readonly key: Key;
+  /** Key to which the value is then written in full, if any. */
+  readonly copiedTo?: Key | undefined;
+}
+
+/** Returns the value reads of a transaction's comparisons and of both branches. */
+function listTxnReads({ compares, then, else: otherwise }: TxnCommand): ValueRead[] {
+  const reads: ValueRead[] = [];
+  for (const { target, key } of compares) if (target === "value") reads.push({ key });
+  for (const operation of [...then, ...otherwise]) {
+    const { readsValue, copiesTo } = getOperationRow(operation);
+    const key = readsValue(operation);
+    if (key !== undefined) reads.push({ key, copiedTo: copiesTo?.(operation) });
+  }
+  return reads;
+}
+
+/**
+ * Returns whether a transaction names more than `TXN_READ_SIZE_BYTES_MAX` of stored values. A value
+ * counts once, and again for each further copy. Call this before time advances to the entry's
+ * `timeMs`, so that it sees the same records as the prefetch did.
+ */
+export function readsTooMuch(
+  { level, records, timeMs: stateMs }: PartitionState,
+  txn: TxnCommand,
+  timeMs: PartitionTimeMs,
+): boolean {
+  const count = txn.compares.length + txn.then.length + txn.else.length;
+  if (level < Level.Tiering || count * records.valueSizeBytesMax <= TXN_READ_SIZE_BYTES_MAX) {
+    return false;
+  }
+  const stored = new Map<Key, number>();
+  /** Size of the largest value that may have been copied to each key. */
+  const copied = new Map<Key, number>();
+  let totalBytes = 0;
+  for (const { key, copiedTo } of listTxnReads(txn)) {
+    const isFirst = !stored.has(key);
+    if (isFirst) {
+      const record = records.get(key);
+      const isLive = record !== undefined && isLiveAt(record, Math.max(stateMs, timeMs));
+      stored.set(key, isLive ? record.sizeBytes - key.length : 0);
+    }
+    if (copiedTo !== undefined) {
+      const sizeBytes = Math.max(stored.get(key)!, copied.get(key) ?? 0);
+      copied.set(copiedTo, Math.max(sizeBytes, copied.get(copiedTo) ?? 0));
+      totalBytes += sizeBytes;
+    } else if (isFirst) totalBytes += stored.get(key)!;
+  }
+  return totalBytes > TXN_READ_SIZE_BYTES_MAX;
+}
+
+/** Returns the value reads of a command, and the time that decides which records are live. */
+function listReads(
+  state: PartitionState,
+  { command, timeMs }: Envelope,
+): { readonly reads: readonly ValueRead[]; readonly timeMs: PartitionTimeMs } | undefined {
+  const nowMs = Math.max(state.timeMs, timeMs);
+  switch (command.kind) {
+    case "touch":
+      return { reads: [{ key: command.key, copiedTo: command.key }], timeMs: nowMs };
+    case "txn":
+    case "prepare": {
+      const txn = command.kind === "txn" ? command : command.txn;
+      if (readsTooMuch(state, txn, timeMs)) return undefined;
+      return { reads: listTxnReads(txn), timeMs: nowMs };
+    }
+    case "settle": {
+      const prepared = command.commits ? state.transactions.find(command.attempt) : undefined;
+      if (prepared === undefined || prepared.veto !== undefined) return undefined;
+      // A commit runs at the time of its prepare, whose locks have kept the values unchanged.
+      const { timeMs, command: { txn } } = prepared.envelope;
+      const run = isBinding(prepared.entry) ? { ...txn, compares: [] } : txn;
+      return { reads: listTxnReads(run), timeMs };
+    }
+    case "put":
+    case "delete":
+    case "expire":
+    case "time":
+    case "level":
+    case "clear":
+    case "clearStep":
+    case "ask":
+    case "forget":
+    case "abandon":
+    case "trimHistory":
+    case "raiseRevisions":
+      return undefined;
+    default:
+      return command satisfies never;
+  }
+}
+
+/** Returns the cold values that applying the entry next may read, each once. */
+export function findValuesReadBy(state: PartitionState, data: Uint8Array): ColdValue[] {
+  const { cold } = state.records;
+  if (cold === undefined || cold.liveBytes.size === 0) return [];
+  const found = new Map<Key, ColdValue>();
+  // Earlier writes of the entry make keys hot or absent, so they never add a read.
+  for (const envelope of isBatchedEntry(data) ? listTouches(data) : [data]) {
+    const listed = listReads(state, decodeEnvelope(envelope));
+    for (const { key } of listed?.reads ?? []) {
+      const record = found.has(key) ? undefined : cold.get(key);
+      if (record?.location && isLiveAt(record, listed!.timeMs)) found.set(key, record.location);
+    }
+  }
+  return [...found.values()];
+}
+
+function* listTouches(entry: Uint8Array): Generator<Uint8Array> {
+  const change = openBatchCursor(entry);
+  while (change.next()) if (change.isTouch) yield change.envelope;
+}
+
+/** Returns whether the command would bring a value from a file back into memory. */
+export function copiesColdValue(state: PartitionState, command: Command): boolean {
+  const { cold } = state.records;
+  if (cold === undefined || cold.liveBytes.size === 0 || command.kind === "settle") return false;
+  const reads = listReads(state, { command, timeMs: 0 })?.reads ?? [];
+  return reads.some(({ key, copiedTo }) => copiedTo !== undefined && cold.locate(key));
+}
+
+/** Reads the cold values that comparisons name, so that one trial run finds all its misses. */
+export function loadComparedValues(state: PartitionState, txn: TxnCommand): void {
+  const { cold } = state.records;
+  if (cold === undefined || cold.liveBytes.size === 0) return;
+  for (const { key } of listTxnReads(txn)) {
+    const record = cold.get(key);
+    if (record !== undefined && isLiveAt(record, state.timeMs)) record.load();
+  }
+}

@@ -76,7 +76,10 @@ export interface DiskFile {
   writeSync(bytes: Uint8Array, offset: number): void;
   /** Reads up to `into.length` bytes at `offset`. Returns the number read, or 0 at end of file. */
   readSync(into: Uint8Array, offset: number): number;
-  /** Works like `readSync`, but does not block the event loop. Use it for bulk reads. */
+  /**
+   * Works like `readSync`, but does not block the event loop. Use it for bulk reads. Reads and syncs
+   * of one `DiskFile` may run in sequence, so parallel reads need a `DiskFile` each.
+   */
   read(into: Uint8Array, offset: number): Promise<number>;
   /**
    * Works like `writeSync`, but does not block the event loop. Use it for bulk writes. The caller
@@ -90,6 +93,7 @@ export interface DiskFile {
   sizeSync(): number;
   /** Truncates the file to `sizeBytes`, or extends it with zeros. */
   truncateSync(sizeBytes: number): void;
+  /** Closes the file. Calls in flight still complete, and later calls fail. Idempotent. */
   close(): void;
 }
 

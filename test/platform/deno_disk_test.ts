@@ -198,3 +198,68 @@ Deno.test(
     });
   }),
 );
+
+Deno.test(
+  "DenoFile keeps concurrent writes, reads and syncs apart, and finishes them after close()",
+  withDisk(async (disk, root) => {
+    const file = disk.open("a", { create: true });
+    const block = (i) => new Uint8Array(4096).fill(i);
+    file.writeSync(block(0xff), 0);
+    const first = new Uint8Array(8192);
+    const calls = [];
+    for (let i = 32; i > 0; i--) {
+      calls.push(file.write(block(i), i * 4096));
+      if (i % 8 === 0) calls.push(file.sync(), file.read(first.subarray(0, 4096), 0));
+    }
+    file.close();
+    const successor = disk.open("b", { create: true });
+    await Promise.all(calls);
+    assertEquals(first.subarray(0, 4096), block(0xff));
+    const content = Deno.readFileSync(`${root}/a`);
+    for (let i = 1; i <= 32; i++) assertEquals(content.slice(i * 4096, (i + 1) * 4096), block(i));
+    assertEquals(successor.sizeSync(), 0);
+    successor.close();
+  }),
+);
+
+Deno.test(
+  "a closed DenoFile never reaches the file that reuses its descriptor",
+  withDisk(async (disk) => {
+    const closed = disk.open("a", { create: true });
+    closed.close();
+    const successor = disk.open("b", { create: true });
+    const bytes = Uint8Array.of(1);
+    assertThrows(() => closed.writeSync(bytes, 0), DiskError, "closed");
+    assertThrows(() => closed.readSync(bytes, 0), DiskError, "closed");
+    assertThrows(() => closed.truncateSync(1), DiskError, "closed");
+    await assertRejects(() => closed.read(bytes, 0), DiskError, "closed");
+    await assertRejects(() => closed.sync(), DiskError, "closed");
+    assertEquals(successor.sizeSync(), 0);
+    successor.close();
+  }),
+);
+
+Deno.test(
+  "DenoFile.write() uses one handle between syncs, also after a failed write",
+  withDisk(async (disk, root) => {
+    const file = disk.open("a", { create: true });
+    const handles = new Set();
+    const recording = (write) =>
+      function (bytes) {
+        handles.add(this);
+        return bytes[0] === 0 ? Promise.reject(new Error("injected")) : write.call(this, bytes);
+      };
+    await withFileMethod("write", recording, async () => {
+      await file.write(Uint8Array.of(1), 0);
+      disk.rename("a", "b");
+      const [failed, next] = [file.write(Uint8Array.of(0), 5), file.write(Uint8Array.of(2), 1)];
+      await assertRejects(() => failed, DiskError, "injected");
+      await next;
+    });
+    await file.sync();
+    assertEquals(handles.size, 1);
+    assertThrows(() => [...handles][0].statSync(), Deno.errors.BadResource);
+    file.close();
+    assertEquals([...Deno.readFileSync(`${root}/b`)], [1, 2]);
+  }),
+);

@@ -1,14 +1,13 @@
-// LRU cache of the descriptors of a node's value files. A descriptor in use is never closed.
+// LRU pool of the descriptors of a node's value files. Each descriptor has one user at a time,
+// because the calls on one descriptor run in sequence: a read would wait for other reads and syncs.
 
 import { VALUE_FILES_OPEN_MAX } from "../base/limits/values.ts";
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from "../platform/ports.ts";
 import type { ValueFile } from "./value_file.ts";
 
 export interface Descriptor {
+  readonly file: ValueFile;
   readonly handle: DiskFile;
-  users: number;
-  /** Value of a counter at the last use. */
-  usedAt: number;
 }
 
 export function isOutOfDescriptors(error: unknown): boolean {
@@ -17,46 +16,42 @@ export function isOutOfDescriptors(error: unknown): boolean {
 
 export class OpenFiles {
   readonly #disk: Disk;
-  readonly #open = new Map<ValueFile, Descriptor>();
-  #uses = 0;
+  /** Idle descriptors, least recently used first. */
+  readonly #idle = new Set<Descriptor>();
+  /** The same descriptors in the same order, by file. */
+  readonly #idleByFile = new WeakMap<ValueFile, Descriptor[]>();
   #isClosed = false;
+  /** Number of open descriptors. */
+  size = 0;
 
   constructor(disk: Disk) {
     this.#disk = disk;
   }
 
-  get size(): number {
-    return this.#open.size;
-  }
-
-  /** Returns the file's descriptor, which the caller must `release`. Throws `DiskError`. */
+  /** Returns a descriptor of the file, which the caller must `release`. Throws `DiskError`. */
   acquire(file: ValueFile, options?: OpenOptions): Descriptor {
-    let descriptor = this.#open.get(file);
-    if (descriptor === undefined) {
-      this.#shrink(VALUE_FILES_OPEN_MAX - 1);
-      descriptor = { handle: this.#openHandle(file, options), users: 0, usedAt: 0 };
-      this.#open.set(file, descriptor);
+    const idle = this.#idleByFile.get(file)?.pop();
+    if (idle !== undefined) {
+      this.#idle.delete(idle);
+      return idle;
     }
-    descriptor.users++;
-    descriptor.usedAt = ++this.#uses;
-    return descriptor;
+    this.#shrink(VALUE_FILES_OPEN_MAX - 1);
+    const handle = this.#open(file, options);
+    this.size++;
+    return { file, handle };
   }
 
   release(descriptor: Descriptor): void {
-    descriptor.users--;
+    this.#idle.add(descriptor);
+    const ofFile = this.#idleByFile.get(descriptor.file);
+    if (ofFile === undefined) this.#idleByFile.set(descriptor.file, [descriptor]);
+    else ofFile.push(descriptor);
     this.#shrink(this.#isClosed ? 0 : VALUE_FILES_OPEN_MAX);
   }
 
-  /** Closes the file's descriptor, unless it is in use. */
+  /** Closes the idle descriptors of a file. */
   closeIdle(file: ValueFile): void {
-    const descriptor = this.#open.get(file);
-    if (descriptor === undefined || descriptor.users > 0) return;
-    this.#open.delete(file);
-    try {
-      descriptor.handle.close();
-    } catch {
-      // An idle descriptor has no unsynced data that anything needs, so nothing is lost.
-    }
+    for (const descriptor of this.#idleByFile.get(file)?.splice(0) ?? []) this.#close(descriptor);
   }
 
   /** Closes each descriptor as soon as it is idle. */
@@ -65,27 +60,31 @@ export class OpenFiles {
     this.#shrink(0);
   }
 
-  #openHandle(file: ValueFile, options: OpenOptions | undefined): DiskFile {
+  #open(file: ValueFile, options: OpenOptions | undefined): DiskFile {
     try {
       return this.#disk.open(file.path, options);
     } catch (error) {
       if (!isOutOfDescriptors(error)) throw error;
-      this.#shrink(this.#open.size >> 1);
+      this.#shrink(this.size >> 1);
       return this.#disk.open(file.path, options);
     }
   }
 
   #shrink(size: number): void {
-    while (this.#open.size > size) {
-      let oldest: ValueFile | undefined;
-      let oldestAt = Infinity;
-      this.#open.forEach(({ users, usedAt }, file) => {
-        if (users > 0 || usedAt >= oldestAt) return;
-        oldest = file;
-        oldestAt = usedAt;
-      });
-      if (oldest === undefined) return;
-      this.closeIdle(oldest);
+    if (this.size <= size) return;
+    for (const { file } of this.#idle) {
+      this.#close(this.#idleByFile.get(file)!.shift()!);
+      if (this.size <= size) return;
+    }
+  }
+
+  #close(descriptor: Descriptor): void {
+    this.#idle.delete(descriptor);
+    this.size--;
+    try {
+      descriptor.handle.close();
+    } catch {
+      // An idle descriptor has no unsynced data that anything needs, so nothing is lost.
     }
   }
 }

@@ -18,8 +18,8 @@ export const VALUE_SYNC_EVERY_BYTES = 8 * MiB;
 /** Delay before a write, or an open for lack of descriptors, is retried. */
 export const VALUE_RETRY_MS = 250;
 /**
- * Maximum number of open value files on a node. At the limit, the least recently used idle file is
- * closed. At most half of them have unsynced data.
+ * Maximum number of open handles to value files on a node. At the limit, the least recently used idle
+ * handle is closed. At most half of them have unsynced data.
  */
 export const VALUE_FILES_OPEN_MAX = 256;
 /** Maximum number of value reads in flight on a node. Further reads wait, in priority order. */

@@ -82,3 +82,21 @@ Deno.test("LMOVE across partitions appends to a large collection that has shrunk
     assertEquals(await user.call("LMOVE", from, to, "LEFT", "RIGHT"), "job");
     assertEquals(await user.call("LRANGE", to, 0, -1), [...members(50), "job"]);
   }));
+
+Deno.test("a forwarded EXEC runs its connection commands on the connection's node", () =>
+  withIdleCluster({ nodes: 4, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
+    const owner = await RedisUser.connect(cluster, cluster.nodes[0]);
+    await owner.call("RPUSH", "list", ...members(300));
+    await owner.pipeline([["SELECT", 3], ["SET", "where", "three"], ["SELECT", 0]]);
+    for (const [i, node] of cluster.nodes.entries()) {
+      const user = await RedisUser.connect(cluster, node);
+      await user.call("CLIENT", "SETNAME", node.name);
+      const requests = [["RPUSH", "list", "a"], ["CLIENT", "GETNAME"], ["SELECT", 3]];
+      await user.call("WATCH", "list");
+      await owner.call("RPUSH", "list", "b");
+      assertEquals(await user.transaction(requests), null, node.name);
+      assertEquals(await user.call("GET", "where"), null, node.name);
+      assertEquals(await user.transaction(requests), [302 + 2 * i, node.name, "OK"]);
+      assertEquals(await user.call("GET", "where"), "three", node.name);
+    }
+  }));

@@ -98,3 +98,15 @@ Deno.test("a rejection of the first watch does not affect the others", async () 
   await kv.set("a", 1);
   assertEquals(await keysOf(right, 1), ["a"]);
 });
+
+Deno.test("a watch joins its stream although the runtime resends the request", async () => {
+  const cluster = newCluster();
+  const fetch: typeof cluster.fetch = async (input, init) => {
+    const isJoin = init?.method === "POST" && String(input).includes("/watch?");
+    if (isJoin) await cluster.fetch(input, init);
+    return await cluster.fetch(input, init);
+  };
+  await using kv = await cluster.connect({ fetch });
+  await watchTen(kv);
+  assertEquals(calls(cluster), { GET: 1, POST: 18 });
+});

@@ -247,11 +247,14 @@ class Stream {
       );
       if (response.status === 204) return inbox;
       const error = await readRejection(response);
+      // Names are never reused, so the runtime has silently resent a request that succeeded.
+      if (error.message.includes(`already has a watch named ${name}`)) return inbox;
       this.#drop(name);
       if (error.status === 404) return undefined;
       throw error;
     } catch (error) {
-      this.#drop(name);
+      // If the connection failed, the node may have added the watch.
+      this.#leave(name);
       throw error;
     }
   }

@@ -5,7 +5,9 @@ import { latin1FromBytes, utf8Bytes } from "../../../../src/base/bytes.ts";
 import type { Key } from "../../../../src/client/encoding/key.ts";
 import type { Entry } from "../../../../src/client/types.ts";
 import { encodeBase64Url } from "../../../../src/http/base64url.ts";
+import { SMALL_VALUES } from "../../limits/ranges.ts";
 import type { SeededRandom } from "../../random.ts";
+import { limit } from "../../reach/recorder.ts";
 import { TIMEOUT_MS } from "../environment.ts";
 import { NodeClient, type Round } from "./round.ts";
 
@@ -138,7 +140,12 @@ export async function checkValues(round: Round): Promise<void> {
 
   // A retry counts only the keys that were left.
   const { deletedCount } = await kv.clear({ prefix }, { timeoutMs: TIMEOUT_MS });
-  assert(deletedCount <= keys.length, "too many keys were deleted");
+  // A partition forgets the count if enough other deletions start before it responds.
+  const mayBeForgotten = limit("CLEARINGS_MAX") <= Math.max(...SMALL_VALUES.CLEARINGS_MAX);
+  assert(
+    deletedCount === undefined ? mayBeForgotten : deletedCount <= keys.length,
+    `${deletedCount} of ${keys.length} keys were deleted`,
+  );
   assertEquals(await kv.count({ prefix }), 0);
   // A shrunk history may have dropped the changes, so this check comes last.
   const { changes, complete } = await kv.changes({ prefix }, { after });

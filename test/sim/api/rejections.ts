@@ -7,7 +7,7 @@ import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
 const TRANSIENT = new RegExp(
   "^(TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|UNBLOCKED|UNKNOWN) |\\((429|503|504)\\)|" +
     "^(connection|deadline|aborted|closed|not-leader|history-gone|body-incomplete|lease-lost)\\b|" +
-    "no replica|rounds of reads|Cannot combine",
+    "no replica",
 );
 
 const TXN_TOO_LARGE =
@@ -24,6 +24,7 @@ const WATCH_ABORTED = "EXEC was aborted by WATCH";
  * in which `#` stands for the limit's value. Other limits must not be noticeable.
  */
 const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
+  CACHE_SIZE_BYTES_MAX_DEFAULT: "^copy-too-large",
   CLEARINGS_MAX: "too many range deletions",
   COMMITS_REMEMBERED_MAX: UNRESOLVED,
   // Without the history, a node cannot prove that a watched key stayed absent.
@@ -45,7 +46,10 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   READ_DOCUMENTS_WORK_BYTES_MAX: "too many large collections for one read",
   // `WATCH` reads its keys, and its failure discards the transaction.
   READ_SIZE_BYTES_MAX: "the keys and values exceed \\d+ bytes|^EXECABORT .* previous errors",
+  REDIS_BACKLOG_SIZE_BYTES_MAX: "replies queued behind an earlier command",
   REDIS_CONFLICTS_MAX: "too many conflicts",
+  REDIS_FORWARDED_SIZE_BYTES_MAX: "Cannot (forward|combine) more than",
+  REDIS_READ_ROUNDS_MAX: "rounds of reads",
   REQUESTS_IN_FLIGHT_MAX: "has too many requests in flight",
   TOGETHER_HELD_MAX: "leader has too many large responses in flight",
   TXN_ANSWER_SIZE_BYTES_MAX: TXN_TOO_LARGE,

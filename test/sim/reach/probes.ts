@@ -52,6 +52,11 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "sizeBytesMax === LIMIT && (responses === undefined || plainBytes > LIMIT)",
   ],
   BATCH_READS_SIZE_BYTES_LONG: [...BATCH_READS, "sizeBytesMax === LIMIT && !fits"],
+  CACHE_SIZE_BYTES_MAX_DEFAULT: [
+    "client/cache/prefix_cache.ts",
+    '{ code: "copy-too-large"',
+    "this.#sizeBytesMax === LIMIT",
+  ],
   CLEAR_BATCH_KEYS: [
     "store/range_deletions.ts",
     "return { doomed, next: examined <",

@@ -1,14 +1,16 @@
 // Sends requests that exceed a limit by one. Each must get that limit's own error and store nothing.
 
 import { assert, assertEquals } from "@std/assert";
+import { PontoonError } from "../../../../src/client/mod.ts";
 import type { LimitName } from "../../limits/names.ts";
 import { limit, probe } from "../../reach/recorder.ts";
 import { type HttpRequest, HttpUser, JSON_BODY } from "../http_user.ts";
 import { RedisUser } from "../redis_user.ts";
+import { openConnections, openStreams, openWatches, type Program, transact } from "./capacities.ts";
 import { NodeClient, type Round } from "./round.ts";
 
-/** One HTTP request, or a Redis pipeline. */
-type Request = HttpRequest | string[][];
+/** One HTTP request, a Redis pipeline, or a program. */
+type Request = HttpRequest | string[][] | Program;
 
 type Bound = readonly [
   /** Regular expression of the error, in which `#` stands for the limit's value. */
@@ -83,11 +85,27 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
     "invalid-body",
     (n) => longTxn({ then: [Object.fromEntries(times(n, (i) => [`a${i}`, 0]))] }),
   ],
+  JSON_VALUES_MAX: [
+    "limit of # values",
+    (n, key) =>
+      post(`/key/${key}/items`, `[${"0,".repeat(n)}0]`, {
+        "content-type": "application/x-redis-stream+json",
+      }),
+  ],
+  KV_CONNECT_BODY_SIZE_BYTES_MAX: [BODY, (n, key) => post(`/kv/${key}`, new Uint8Array(n))],
   KEY_SIZE_BYTES_MAX: ["the limit is #", (n) => put(text(n), {})],
   POST_BODY_SIZE_BYTES_MAX: [BODY, (n, key) => post(`/key/${key}/increment`, "{}".padEnd(n))],
   REVISION_FLOOR_MAX: ["<=#", (n) => post("/cluster/revisions", `{"floor":${n}}`)],
   SCAN_LIMIT_MAX: ["must be 1 to #", (n) => ({ method: "GET", path: `/keys?limit=${n}` })],
   TXN_BODY_SIZE_BYTES_MAX: [BODY, (n) => post("/txn", new Uint8Array(n))],
+  TXN_RANGE_COMPARES_MAX: [
+    "and # ranges",
+    (n, key) =>
+      txn({
+        if: times(n, () => ({ start: key, end: `${key}~`, others: false })),
+        then: [write(key)],
+      }),
+  ],
   TXN_REQUEST_COMPARES_MAX: [
     "at most # keys",
     (n, key) => txn({ if: times(n, () => ({ key, revision: 0 })), then: [write(key)] }),
@@ -96,6 +114,32 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
   TXN_REQUEST_OPERATIONS_MAX: [AT_MOST, (n, key) => txn({ then: times(n, () => write(key)) })],
   VALUE_SIZE_BYTES_MAX_DEFAULT: [BODY, (n, key) => put(key, {}, text(n))],
 
+  DASHBOARD_STREAMS_MAX: ["[Tt]oo many", (n) => openStreams(n, "/dashboard/events")],
+  WATCHES_MAX: ["too many are open", (n, key) => openStreams(n, `/watch?key=${key}`), 24],
+
+  LIST_PAGE_SIZE_MAX: [
+    "between 1 and #",
+    (n, prefix) => ({ round }) => Array.fromAsync(round.kv.list({ prefix }, { pageSize: n })),
+  ],
+  TRANSACT_GUARDS_MAX: [
+    "at most # guards",
+    (n, key) => transact(n, (tx) => tx.guard({ guard: { key, exists: false } })),
+  ],
+  TRANSACT_KEYS_MAX: [
+    "at most # keys",
+    (n, key) => transact(n, (tx, i) => tx.get(`${key}/${i}`)),
+    200,
+  ],
+  TRANSACT_OPERATIONS_MAX: ["at most # writes", (n, key) => transact(n, (tx) => tx.set(key, 1))],
+  TRANSACT_RANGES_MAX: [
+    "at most # ranges",
+    (n, key) => transact(n, (tx, i) => tx.list(`{${key}}${i}/`)),
+    8,
+  ],
+  WATCHES_DEFAULT: ["# watches are already open", openWatches],
+
+  REDIS_CLIENTS_MAX: ["max number of clients", (n) => openConnections(n, "PING\r\n"), 64],
+  REDIS_INLINE_SIZE_BYTES_MAX: ["too big inline request", (n) => openConnections(1, text(n))],
   REDIS_BITFIELD_OPERATIONS_MAX: [
     "at most # subcommands",
     (n, key) => [["BITFIELD", key, ...times(n, () => ["SET", "u1", "0", "1"]).flat()]],
@@ -158,16 +202,24 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
 };
 
 /** Sends a request. Returns its first error, or undefined if it succeeded. */
-async function findError(
-  { env, name }: Round,
-  { node }: NodeClient,
-  request: Request,
-): Promise<string | undefined> {
+async function findError(client: NodeClient, request: Request): Promise<string | undefined> {
+  const { round: { env, name }, node } = client;
+  if (typeof request === "function") {
+    try {
+      return void await request(client);
+    } catch (error) {
+      const { code, status, message } = error as PontoonError;
+      return error instanceof PontoonError ? `${code} (${status}): ${message}` : message;
+    }
+  }
   if (!Array.isArray(request)) {
     const response = await new HttpUser(env, name, undefined, node).send(request);
     if (response === undefined) return "connection: no response";
     if (response.status < 400) return undefined;
-    const { code, detail } = JSON.parse(response.text);
+    // KV Connect reports errors as plain text.
+    const { code, detail = response.text } = request.path.startsWith("/kv/")
+      ? { code: "kv" }
+      : JSON.parse(response.text);
     return `${code} (${response.status}): ${detail}`;
   }
   const redis = new RedisUser(env, name);
@@ -186,7 +238,7 @@ export async function checkBounds(round: Round): Promise<void> {
   for (const [name, [error, request, valueMax = Infinity]] of Object.entries(BOUNDS)) {
     const value = limit(name);
     if (value > valueMax) continue;
-    const message = await findError(round, client, request(value + 1, key));
+    const message = await findError(client, request(value + 1, key));
     assert(message !== undefined, `a request that exceeds ${name} succeeded`);
     const isOwn = new RegExp(error.replaceAll("#", `${value}`)).test(message);
     probe(name, isOwn);

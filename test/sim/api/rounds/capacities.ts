@@ -1,0 +1,45 @@
+// Programs that exceed a limit on open resources or on the arguments of an SDK call, for
+// `bounds.ts`. Each uses `count` of something, releases all of it, and throws the limit's error.
+
+import type { Transaction } from "../../../../src/client/mod.ts";
+import { connectSdk } from "../environment.ts";
+import { Interrupted, Round as RedisRound } from "../redis/round.ts";
+import type { NodeClient } from "./round.ts";
+
+export type Program = (client: NodeClient) => Promise<unknown>;
+
+export function openStreams(count: number, path: string): Program {
+  return async (client) => {
+    using streams = new DisposableStack();
+    for (let i = 0; i < count; i++) streams.use(await client.open({ method: "GET", path }));
+  };
+}
+
+export function openWatches(count: number, key: string): Program {
+  return async ({ round }) => {
+    await using kv = (await connectSdk(round.env))!;
+    for (let i = 0; i < count; i++) kv.watch({ key }).ready.catch(() => {});
+  };
+}
+
+/** Sends `bytes` on each of `count` Redis connections, which stay open together. */
+export function openConnections(count: number, bytes: string): Program {
+  return async ({ round: { env, name }, node }) => {
+    using round = new RedisRound(env, name, true);
+    for (let i = 0; i < count; i++) {
+      const session = await round.connect({ node, token: null }).catch((error) => {
+        throw error instanceof Interrupted ? new Error("connection: refused") : error;
+      });
+      const [reply] = await session.exchange(bytes, 1);
+      if (reply instanceof Error && !reply.message.startsWith("NOAUTH")) throw reply;
+    }
+  };
+}
+
+/** Runs a transaction that takes `count` steps at once. */
+export function transact(count: number, step: (tx: Transaction, i: number) => unknown): Program {
+  return ({ round: { kv } }) =>
+    kv.transact(async (tx) => {
+      await Promise.all(Array.from({ length: count }, (_, i) => step(tx, i)));
+    });
+}

@@ -43,10 +43,11 @@ export class KeyGroup {
   constructor(
     name: string,
     random: SeededRandom,
-    options: Partial<Pick<ApiOptions, "families" | "commandShare" | "styles">>,
+    options: Partial<Pick<ApiOptions, "families" | "commandShare" | "styles" | "expiresWrites">>,
     nowMs: () => number,
   ) {
-    const { families = ALL_FAMILIES, commandShare = 1, styles = [] } = options;
+    const { families = ALL_FAMILIES, commandShare = 1, styles = [], expiresWrites = false } =
+      options;
     this.#random = random;
     const drawn = Array.from({ length: random.chance(0.3) ? 2 : 1 }, () => random.pick(families));
     // Ranges of names need equal scores, which other families would change.
@@ -61,7 +62,7 @@ export class KeyGroup {
     this.#paddingMax = random.pick([0, 0, 30, 200, 1200]);
     this.#shortTtlMsMax = random.pick([0, 0, 0, 0, 60, 600]);
     this.history = new History(this.allKeys, nowMs);
-    this.redis = new RedisGenerator(this, random.stream("redis"), commandShare);
+    this.redis = new RedisGenerator(this, random.stream("redis"), commandShare, expiresWrites);
     this.txns = new TxnGenerator(this, random.stream("txn"));
   }
 

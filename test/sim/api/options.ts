@@ -69,6 +69,8 @@ export interface ApiOptions {
   readonly families?: readonly Family[];
   /** Fraction of a family's commands that one group uses. Defaults to 1. */
   readonly commandShare?: number;
+  /** Whether Redis clients often follow a command with a `PEXPIRE` of its key, as caches do. */
+  readonly expiresWrites?: boolean;
   readonly scenarios?: readonly ScenarioName[];
   readonly redisRounds?: readonly RedisRoundName[];
   readonly rounds?: readonly RoundName[];
@@ -90,6 +92,12 @@ export interface ApiOptions {
   readonly clientPauseMsMax?: number;
   /** Whether clients send requests to each node as soon as it listens. */
   readonly probesStartups?: boolean;
+  /** Whether leaders often drop their watch histories. */
+  readonly dropsHistories?: boolean;
+  /** Whether the revision floor is raised repeatedly. */
+  readonly raisesRevisions?: boolean;
+  /** Whether a node restarts after the cluster has been idle, and then gets the first requests. */
+  readonly restartsWhenIdle?: boolean;
   /** Whether the run ends by idling until all sessions and pinned views must have expired. */
   readonly outlastsRetention?: boolean;
 }
@@ -124,5 +132,9 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     administers: random.chance(0.15),
     streams: random.chance(0.5),
     sdk: { maxInFlight: random.pick([1, 2, 256]), ...random.chance(0.5) && { hedgeAfterMs: 1 } },
+    expiresWrites: random.chance(0.3),
+    dropsHistories: random.chance(0.2),
+    raisesRevisions: random.chance(0.15),
+    restartsWhenIdle: random.chance(0.3),
   };
 }

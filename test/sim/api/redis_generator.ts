@@ -20,10 +20,12 @@ export class RedisGenerator {
   readonly #templates: readonly string[];
   readonly #blocking: readonly string[];
   readonly #placeholders: ReadonlyMap<string, () => string | number>;
+  readonly #expiresWrites: boolean;
   #streamIds = 0;
 
   /** @param share fraction of the templates to use */
-  constructor(group: KeyGroup, random: SeededRandom, share: number) {
+  constructor(group: KeyGroup, random: SeededRandom, share: number, expiresWrites = false) {
+    this.#expiresWrites = expiresWrites;
     this.#group = group;
     this.#random = random;
     const list = (rows: readonly ModelCommand[]) => rows.flatMap(({ templates }) => templates);
@@ -67,7 +69,12 @@ export class RedisGenerator {
   }
 
   commands(): Words[] {
-    return Array.from({ length: 1 + this.#random.int(4) }, () => this.command());
+    const commands = Array.from({ length: 1 + this.#random.int(4) }, () => this.command());
+    const key = commands.at(-1)!.find((word) => this.#group.keys.includes(word));
+    if (this.#expiresWrites && key !== undefined && this.#random.chance(0.5)) {
+      commands.push(this.command("PEXPIRE k ms").with(1, key));
+    }
+    return commands;
   }
 
   get hasBlockingCommands(): boolean {

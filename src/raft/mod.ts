@@ -9,6 +9,6 @@ export { ProgressState } from "./progress.ts";
 export { type ReadVote } from "./read_only.ts";
 export { entriesSizeBytes } from "./size.ts";
 export { type ProgressStatus } from "./status.ts";
-export { type Storage, UNKNOWN_TERM } from "./storage.ts";
+export { type CompactedEntries, type Storage, UNKNOWN_TERM } from "./storage.ts";
 export { type Config } from "./tracker.ts";
 export * from "./types.ts";

@@ -18,6 +18,7 @@ import {
   storageApply,
   storageApplyResponse,
 } from "./ready.ts";
+import { maybeSendAppend } from "./replication.ts";
 import { entriesSizeBytes } from "./size.ts";
 import { type Status, statusOf } from "./status.ts";
 import type { Config } from "./tracker.ts";
@@ -294,6 +295,13 @@ export class RawNode {
    */
   readIndexByVote(vote: ReadVote): LogIndex | undefined {
     return readIndexByVote(this.#raft, vote);
+  }
+
+  /** Reports that `Storage.compactedEntries` has a new answer for `id`. */
+  resumeAppends(id: ReplicaId): void {
+    const raft = this.#raft;
+    const progress = raft.role === Role.Leader ? raft.tracker.progress(id) : undefined;
+    while (progress !== undefined && maybeSendAppend(raft, progress, false));
   }
 
   /** Reports that a send to `id` failed. */

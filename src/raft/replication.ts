@@ -10,7 +10,7 @@ import type { Raft } from "./raft.ts";
 import { releasePostponedReads } from "./read_only.ts";
 import { payloadSizeBytes } from "./size.ts";
 import { UNKNOWN_TERM } from "./storage.ts";
-import { type Message, MessageType, newMessage, NO_ENTRIES } from "./types.ts";
+import { type Entry, type Message, MessageType, newMessage, NO_ENTRIES } from "./types.ts";
 
 /** Sends each follower its missing entries, or an empty append, subject to flow control. */
 export function bcastAppend(raft: Raft): void {
@@ -28,14 +28,21 @@ export function bcastAppend(raft: Raft): void {
 export function maybeSendAppend(raft: Raft, progress: Progress, evenIfEmpty: boolean): boolean {
   if (progress.paused()) return false;
   const prevIndex = progress.next - 1;
-  const prevTerm = raft.log.term(prevIndex);
-  if (prevTerm === UNKNOWN_TERM) return maybeSendSnapshot(raft, progress);
-
   // Only empty appends are sent while the window is full. Their responses free the window even if
   // every in-flight append was lost.
-  const entries = progress.state === ProgressState.Replicate && progress.inflights.full()
-    ? NO_ENTRIES
-    : raft.log.entriesFrom(progress.next, raft.config.maxMessageBytes);
+  const isFull = progress.state === ProgressState.Replicate && progress.inflights.full();
+  const { storage, maxMessageBytes } = raft.config;
+  let prevTerm = raft.log.term(prevIndex);
+  let entries: readonly Entry[] | null = NO_ENTRIES;
+  if (prevTerm === UNKNOWN_TERM) {
+    if (!progress.recentActive) return false;
+    const { id, match, next } = progress;
+    const compacted = storage.compactedEntries?.(id, match, next, maxMessageBytes) ?? null;
+    if (compacted === null) return maybeSendSnapshot(raft, progress);
+    if (compacted === "pending") return false;
+    prevTerm = compacted.prevTerm;
+    if (!isFull) entries = compacted.entries;
+  } else if (!isFull) entries = raft.log.entriesFrom(progress.next, maxMessageBytes);
   if (entries === null) return maybeSendSnapshot(raft, progress);
   if (entries.length === 0 && !evenIfEmpty) return false;
 

@@ -7,6 +7,12 @@ import type { ConfState, Entry, HardState, Snapshot } from "./types.ts";
 /** Value that `Storage.term` returns for an index outside the stored log. */
 export const UNKNOWN_TERM: Term = -1;
 
+/** Consecutive entries before `firstIndex()`, and the term of the entry that precedes them. */
+export interface CompactedEntries {
+  readonly prevTerm: Term;
+  readonly entries: readonly Entry[];
+}
+
 /**
  * The durable part of a replica's log.
  *
@@ -34,7 +40,19 @@ export interface Storage {
   /**
    * Returns a snapshot to send to replica `to`, or null if none is available yet, in which case the
    * core retries after the next heartbeat. The snapshot's index must be at least
-   * `firstIndex() - 1`. Its configuration must include `to`, or the replica ignores it.
+   * `firstIndex() - 1`, unless `compactedEntries` can supply the entries in between. Its
+   * configuration must include `to`, or the replica ignores it.
    */
   snapshot(to: ReplicaId): Snapshot | null;
+  /**
+   * Returns compacted entries from `next` for replica `to`, which has acknowledged up to `match`.
+   * Returns null if the replica needs a snapshot. After "pending" or an empty list, the application
+   * calls `RawNode.resumeAppends` once it has more. This optional extension is not in etcd-raft.
+   */
+  compactedEntries?(
+    to: ReplicaId,
+    match: LogIndex,
+    next: LogIndex,
+    maxBytes: number,
+  ): CompactedEntries | "pending" | null;
 }

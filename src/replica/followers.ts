@@ -1,16 +1,11 @@
 // Queries on a Raft leader's view of its followers.
 
-import type { LogIndex, ReplicaId } from "../base/ids.ts";
+import type { ReplicaId } from "../base/ids.ts";
 import type { RawNode } from "../raft/mod.ts";
 
 /** Returns true if replica `id` has responded since the last quorum check, or is quiesced. */
 export function isRecentlyActive(leader: RawNode, id: ReplicaId): boolean {
   return leader.status().progress.some((one) => one.id === id && one.recentActive);
-}
-
-/** Returns the match index of replica `id`, or undefined if it is not a member. */
-export function findMatchIndex(leader: RawNode, id: ReplicaId): LogIndex | undefined {
-  return leader.status().progress.find((one) => one.id === id)?.match;
 }
 
 /**

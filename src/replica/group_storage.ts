@@ -21,7 +21,7 @@ import {
   type SnapshotStore,
   SnapshotStream,
 } from "../snapshot/mod.ts";
-import type { SnapshotMarker, Wal } from "../wal/mod.ts";
+import type { Entry, EntryRequest, SnapshotMarker, Wal } from "../wal/mod.ts";
 
 /** Initial snapshot point of a replica that receives its entire state from the leader. */
 export const NO_SNAPSHOT: SnapshotPoint = {
@@ -113,6 +113,22 @@ export class SharedGroupLog implements GroupLog {
 
   get bytesSinceSnapshot(): number {
     return this.#wal.bytesSinceSnapshot(this.#group);
+  }
+
+  readEntries(request: EntryRequest): Promise<readonly Entry[]> {
+    return this.#wal.readEntries(this.#group, request);
+  }
+
+  hold(index: LogIndex | undefined): void {
+    this.#wal.hold(this.#group, index);
+  }
+
+  get holdCount(): number {
+    return this.#wal.holdCount;
+  }
+
+  get isHoldOverBudget(): boolean {
+    return this.#wal.isHoldOverBudget(this.#group);
   }
 }
 

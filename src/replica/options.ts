@@ -8,7 +8,6 @@ import type { StateMachine } from "./state_machine.ts";
 import type { CommitUpdateFlusher } from "./batching/commit_piggyback.ts";
 import type { ProposalBatcher } from "./batching/proposal_batcher.ts";
 import type { ReadIndexBatcher } from "./batching/read_index_batcher.ts";
-import type { LogCacheLimits } from "./log_cache.ts";
 
 /**
  * Reason for stopping a replica. `stopping` means that the node is shutting down. `not-leader`
@@ -40,8 +39,10 @@ export interface ReplicaOptions<Result> {
   readonly notices: CommitUpdateFlusher;
   /** Amount of log written since the last snapshot that triggers a new snapshot. */
   readonly snapshotLogBytes: number;
-  /** Returns the memory limits for applied entries that are cached for lagging followers. */
-  readonly windowLimits: () => LogCacheLimits;
+  /** Returns the memory limit for applied entries that are cached for lagging followers. */
+  readonly windowBytes: () => number;
+  /** Returns the approximate size of a full snapshot of the current state. */
+  readonly dataBytes: () => number;
   /** Decodes the map epoch from a membership change's context, if it has one. */
   readonly epochOf: (context: Uint8Array) => LogIndex | undefined;
   /** Terminates the process when a snapshot cannot be loaded. */

@@ -4,6 +4,7 @@
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Entry, HardState, Message } from "../raft/mod.ts";
 import type { SnapshotKind, SnapshotStream } from "../snapshot/mod.ts";
+import type { EntryRequest } from "../wal/mod.ts";
 import type { AppliedConfiguration } from "./configuration.ts";
 
 /** Log position and configuration that a snapshot represents. */
@@ -48,6 +49,14 @@ export interface GroupLog {
   snapshotTaken(point: SnapshotPoint, onDurable: () => void): void;
   /** Size of the group's entries since its last snapshot. It determines when the next is due. */
   readonly bytesSinceSnapshot: number;
+  /** Reads entries from disk, even before the snapshot. Resolves with none if they are lost. */
+  readEntries(request: EntryRequest): Promise<readonly Entry[]>;
+  /** Asks to retain the entries from `index` for a live follower, or ends that request. */
+  hold(index: LogIndex | undefined): void;
+  /** Number of the node's groups with a hold. */
+  readonly holdCount: number;
+  /** Whether the held entries may be deleted unless writes slow down. */
+  readonly isHoldOverBudget: boolean;
 }
 
 /** A durable snapshot file of one group. */

@@ -104,6 +104,7 @@ export const GroupStateFlag = { damaged: 1, configuration: 2, snapshot: 4 } as c
 
 const SEGMENT_MAGIC = [0x50, 0x4f, 0x4e, 0x54, 0x4f, 0x57, 0x41, 0x4c];
 const SEGMENT_NAME = /^(\d{16})\.wal$/;
+const RETAINED_NAME = /^(\d{16})\.retained$/;
 const TWO_32 = 2 ** 32;
 
 export function segmentName(sequence: number): string {
@@ -113,6 +114,17 @@ export function segmentName(sequence: number): string {
 /** Parses the sequence number from a file name. Returns undefined if it is not a segment. */
 export function segmentSequence(name: string): number | undefined {
   const match = SEGMENT_NAME.exec(name);
+  return match === null ? undefined : Number(match[1]);
+}
+
+/** Returns the name of a segment that is kept only for lagging followers. */
+export function retainedName(sequence: number): string {
+  return `${String(sequence).padStart(16, "0")}.retained`;
+}
+
+/** Works like `segmentSequence` for the name of a retained segment. */
+export function retainedSequence(name: string): number | undefined {
+  const match = RETAINED_NAME.exec(name);
   return match === null ? undefined : Number(match[1]);
 }
 

@@ -136,6 +136,11 @@ export class LogState {
     return pins;
   }
 
+  /** Returns the group's highest index in `segment`, if this process wrote or recovered it. */
+  highestIndex(segment: number, group: PartitionId): LogIndex | undefined {
+    return this.#highest.get(segment)?.get(group);
+  }
+
   forgetSegment(segment: number): void {
     this.#highest.delete(segment);
   }

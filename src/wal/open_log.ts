@@ -23,6 +23,7 @@ import { MarkFile } from "./durable_mark.ts";
 import { DurableMarkUpdater } from "./durable_mark_updater.ts";
 import { type PendingBatch, type Scan, scanLog } from "./recovery.ts";
 import { planReplay, Replay } from "./replay.ts";
+import { deleteRetained } from "./retained_segments.ts";
 import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
 import type { SegmentEntry } from "./segment_purger.ts";
 import type { EntryVisitor, Recovered, RecoveredGroup } from "./types.ts";
@@ -67,6 +68,7 @@ export function openLog(options: OpenLogOptions): OpenedLog {
   disk.syncDirectorySync("");
   // Free the space used by an earlier attempt's temporary file.
   disk.remove(`${folder}/${TEMPORARY_NAME}`);
+  if (options.isShortOfRoom) deleteRetained(disk, folder);
   const scan = scanLog(disk, folder);
   try {
     const opened = rewriteTail(scan, { ...options, folder }, {

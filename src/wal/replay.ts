@@ -15,7 +15,7 @@ import {
 import type { Run } from "./group_state.ts";
 import type { LogState } from "./log_state.ts";
 import { SegmentReader } from "./segment_reader.ts";
-import type { EntryVisitor } from "./types.ts";
+import type { Entry, EntryVisitor } from "./types.ts";
 
 /** Time after which replay yields to the event loop. */
 const SLICE_MS = 8;
@@ -108,26 +108,11 @@ export class Replay {
 
   #frame(reader: SegmentReader, offset: number, runs: ReadonlyMap<PartitionId, GroupRun>): void {
     const { view } = reader;
-    let at = reader.at(offset);
+    const at = reader.at(offset);
     const group = view.getUint32(at + 12, true);
     const run = runs.get(group);
     if (run === undefined || offset < run.start || offset >= run.end) return;
-    at += FRAME_HEADER_BYTES;
-    const count = view.getUint32(at + 4, true);
-    let index = getU64(view, at + 32);
-    at += APPEND_FIXED_BYTES;
-    for (let i = 0; i < count; i++, index++) {
-      const length = view.getUint32(at, true);
-      if (index >= run.first && index <= run.last) {
-        this.#visitor(group, {
-          term: getU64(view, at + 8),
-          index,
-          type: view.getUint8(at + 4),
-          data: new Uint8Array(view.buffer, view.byteOffset + at + ENTRY_HEADER_BYTES, length),
-        });
-      }
-      at += ENTRY_HEADER_BYTES + length;
-    }
+    visitEntries(view, at, run.first, run.last + 1, (entry) => this.#visitor(group, entry));
   }
 
   #maybeYield(): Promise<void> | void {
@@ -138,5 +123,31 @@ export class Replay {
         resolve();
       });
     });
+  }
+}
+
+/** Visits the entries `[from, to)` of the verified Append frame at `offset`. They alias `view`. */
+export function visitEntries(
+  view: DataView,
+  offset: number,
+  from: LogIndex,
+  to: LogIndex,
+  visit: (entry: Entry) => void,
+): void {
+  let at = offset + FRAME_HEADER_BYTES;
+  const count = view.getUint32(at + 4, true);
+  let index = getU64(view, at + 32);
+  at += APPEND_FIXED_BYTES;
+  for (let i = 0; i < count; i++, index++) {
+    const length = view.getUint32(at, true);
+    if (index >= from && index < to) {
+      visit({
+        term: getU64(view, at + 8),
+        index,
+        type: view.getUint8(at + 4),
+        data: new Uint8Array(view.buffer, view.byteOffset + at + ENTRY_HEADER_BYTES, length),
+      });
+    }
+    at += ENTRY_HEADER_BYTES + length;
   }
 }

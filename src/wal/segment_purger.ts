@@ -1,11 +1,12 @@
-// Deletes WAL segments that no group needs. Segments are deleted oldest first, and each deletion is
-// durable before the next starts, so a gap in the sequence always indicates data loss.
+// Removes the segments that recovery no longer needs from the WAL, and hands them to
+// `retained_segments.ts`. Segments are removed oldest first, and each removal is durable before the
+// next starts, so a gap in the sequence always indicates data loss.
 
 import type { PartitionId } from "../base/ids.ts";
 import type { Disk } from "../platform/ports.ts";
-import { segmentName } from "./format.ts";
 import type { LogState } from "./log_state.ts";
 import type { OpenSegment } from "./log_writer.ts";
+import type { RetainedSegments } from "./retained_segments.ts";
 import type { LogPosition } from "./types.ts";
 
 export interface SegmentEntry {
@@ -17,6 +18,7 @@ export class SegmentPurger {
   readonly #disk: Disk;
   readonly #folder: string;
   readonly #state: LogState;
+  readonly #retained: RetainedSegments;
   readonly #onFailure: (cause: unknown) => void;
   /** All segments, oldest first. The last segment is being written. */
   #segments: SegmentEntry[];
@@ -29,13 +31,19 @@ export class SegmentPurger {
     folder: string,
     segments: readonly SegmentEntry[],
     state: LogState,
+    retained: RetainedSegments,
     onFailure: (cause: unknown) => void,
   ) {
     this.#disk = disk;
     this.#folder = folder;
     this.#segments = [...segments];
     this.#state = state;
+    this.#retained = retained;
     this.#onFailure = onFailure;
+  }
+
+  get segments(): readonly SegmentEntry[] {
+    return this.#segments;
   }
 
   sizeBytes(end: LogPosition): number {
@@ -75,17 +83,27 @@ export class SegmentPurger {
       if (sequence >= current || this.#state.pins(sequence).length > 0) break;
       count++;
     }
-    if (count === 0) return;
-    const removable = this.#segments.splice(0, count);
-    for (const { sequence } of removable) this.#state.forgetSegment(sequence);
-    this.#removing = this.#remove(removable).catch(this.#onFailure).finally(() => {
+    if (count > 0) this.#start(this.#segments.splice(0, count));
+  }
+
+  /** Deletes excess retained segments in the background. */
+  trimRetained(): void {
+    if (this.#removing === undefined && this.#retained.hasExcess) this.#start([]);
+  }
+
+  #start(segments: readonly SegmentEntry[]): void {
+    this.#removing = this.#remove(segments).catch(this.#onFailure).finally(() => {
       this.#removing = undefined;
     });
   }
 
   async #remove(segments: readonly SegmentEntry[]): Promise<void> {
-    for (const { sequence } of segments) {
-      this.#disk.remove(`${this.#folder}/${segmentName(sequence)}`);
+    for (const segment of segments) {
+      this.#retained.release(segment);
+      await this.#disk.syncDirectory(this.#folder);
+    }
+    while (this.#retained.hasExcess) {
+      this.#retained.deleteOldest();
       await this.#disk.syncDirectory(this.#folder);
     }
   }

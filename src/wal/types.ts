@@ -43,6 +43,16 @@ export interface GroupAppend {
   readonly snapshot?: SnapshotMarker | null;
 }
 
+/** Request for the first of the entries `[from, to)`, which must all be committed and durable. */
+export interface EntryRequest {
+  readonly from: LogIndex;
+  readonly to: LogIndex;
+  /** Approximate limit on the size of the result. */
+  readonly sizeBytesMax: number;
+  /** Size of the entire range above which the caller wants no entries. */
+  readonly backlogBytesMax: number;
+}
+
 /** A byte position in the log. Segment 0 sorts before all real segments. */
 export interface LogPosition {
   readonly segment: number;

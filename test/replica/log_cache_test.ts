@@ -1,53 +1,130 @@
-// Tests eviction from the in-memory log cache, and retention for followers that need a snapshot.
+// Tests eviction from the in-memory log cache, and the catch-up of followers that are behind it.
 
-import { assertEquals } from "@std/assert";
-import { EntryType } from "../../src/raft/mod.ts";
-import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
+import { assert, assertEquals } from "@std/assert";
+import {
+  ConfChangeType,
+  EntryType,
+  type Message,
+  MessageType,
+  newMessage,
+  RawNode,
+} from "../../src/raft/mod.ts";
+import { CatchUp } from "../../src/replica/catch_up.ts";
 import { LogCacheStorage } from "../../src/replica/log_cache.ts";
+import type { SnapshotFile } from "../../src/replica/storage_interfaces.ts";
+import type { EntryRequest } from "../../src/wal/mod.ts";
 
 const FOLLOWER = 2;
 const ENTRY_BYTES = 840;
-/** Accounted size of one entry, including its overhead. */
-const HELD_BYTES = 1000;
-const LIMITS = { bytesMax: 10 * HELD_BYTES, helpingBytesMax: 100 * HELD_BYTES };
+/** Accounted size of ten entries, including their overhead. */
+const CACHE_BYTES = 10_000;
 const CONF_STATE = {
-  voters: [1, FOLLOWER, 3],
-  learners: [],
+  voters: [1],
+  learners: [FOLLOWER],
   votersOutgoing: [],
   learnersNext: [],
   autoLeave: false,
 };
 
-/** Log cache of a leader with one follower, whose match index is `match`. */
-class Fixture {
-  match: number | undefined = 0;
-  wanted = 0;
-  #latest: SnapshotFile | undefined;
-  readonly storage: LogCacheStorage;
+function point(index: number) {
+  return { index, term: 1, configuration: { confState: CONF_STATE, confIndex: 0, confEpoch: 0 } };
+}
 
-  constructor() {
-    const point = this.#point(0);
-    const hardState = { term: 1, vote: 1, commit: 0 };
-    const recovered = { hardState, snapshot: point, entries: [] };
-    this.storage = new LogCacheStorage(recovered, () => this.#latest?.point, () => this.wanted++);
+/** A leader of term 2 with one learner. Its WAL has the entries from `firstOnDisk`. */
+class Leader {
+  nowMs = 0;
+  wanted = 0;
+  firstOnDisk = 2;
+  sent: Message[] = [];
+  readonly reads: EntryRequest[] = [];
+  readonly snapshots: { latest?: SnapshotFile } = {};
+  readonly log = {
+    held: undefined as number | undefined,
+    holdCount: 1,
+    isHoldOverBudget: false,
+    bytesSinceSnapshot: 1000,
+    hold: (index: number | undefined) => void (this.log.held = index),
+    readEntries: (request: EntryRequest) => {
+      this.reads.push(request);
+      const { from, to } = request;
+      const length = from < this.firstOnDisk ? 0 : Math.min(to - from, 20);
+      return Promise.resolve(Array.from({ length }, (_, i) => this.#entry(from + i)));
+    },
+  };
+  readonly catchUp: CatchUp;
+  readonly storage: LogCacheStorage;
+  readonly core: RawNode;
+
+  constructor(readonly entryBytes = ENTRY_BYTES) {
+    const { log, snapshots } = this;
+    const clock = { monotonicMs: () => this.nowMs };
+    const options = { log, snapshots, clock, wake() {}, dataBytes: () => 2048 * 100_000 };
+    this.catchUp = new CatchUp(options as unknown as ConstructorParameters<typeof CatchUp>[0], {
+      core: () => this.core,
+      findOffer: () => snapshots.latest?.point,
+      wantSnapshot: () => this.wanted++,
+    });
+    const hardState = { term: 1, vote: 1, commit: 1 };
+    const recovered = { hardState, snapshot: point(1), entries: [] };
+    this.storage = new LogCacheStorage(recovered, this.catchUp);
+    const { storage } = this;
+    this.core = new RawNode({
+      id: 1,
+      electionTicks: 10,
+      heartbeatTicks: 1,
+      storage,
+      maxMessageBytes: 1 << 20,
+      maxInflightMessages: 64,
+      random: () => 0,
+    });
+    this.core.campaign();
+    this.#drain();
   }
 
-  #point(index: number) {
-    const configuration = { confState: CONF_STATE, confIndex: 0, confEpoch: 0 };
-    return { index, term: 1, configuration };
+  #entry(index: number) {
+    return { index, term: 2, type: EntryType.Normal, data: new Uint8Array(this.entryBytes) };
+  }
+
+  #drain(): void {
+    while (this.core.hasReady()) {
+      const { entries, messages } = this.core.ready();
+      this.storage.append(entries);
+      this.catchUp.appended(entries);
+      this.sent.push(...messages);
+      this.core.advance();
+    }
+    this.storage.trim(this.core.applied, CACHE_BYTES);
   }
 
   snapshotAt(index: number): void {
-    this.#latest = { point: this.#point(index), kind: "image", sizeBytes: 1 };
+    this.snapshots.latest = { point: { ...point(index), term: 2 }, kind: "image", sizeBytes: 1 };
   }
 
-  /** Appends and applies entries one at a time, up to index `last`. */
   growTo(last: number): void {
-    for (let index = this.storage.lastIndex() + 1; index <= last; index++) {
-      const data = new Uint8Array(ENTRY_BYTES);
-      this.storage.append([{ index, term: 1, type: EntryType.Normal, data }]);
-      this.storage.trim(index, LIMITS, (id) => id === FOLLOWER ? this.match : undefined);
+    while (this.core.lastIndex < last) {
+      this.core.propose(new Uint8Array(this.entryBytes));
+      this.#drain();
     }
+  }
+
+  /** Delivers a response from the follower, and returns the messages that it causes. */
+  async receive(type: MessageType, fields: Partial<Message> = {}): Promise<Message[]> {
+    this.sent = [];
+    const message = { ...newMessage(type, 1, FOLLOWER), term: 2, ...fields };
+    this.core.step(message.reject ? this.catchUp.backOff(message) : message);
+    for (let i = 0; i < 200; i++) await Promise.resolve();
+    this.#drain();
+    this.catchUp.tick();
+    return this.sent;
+  }
+
+  /** Lets the follower fall behind at index 2 and receive a snapshot at index 50. */
+  async sendSnapshot(): Promise<void> {
+    this.growTo(50);
+    this.firstOnDisk = 10;
+    this.snapshotAt(50);
+    const [message] = await this.receive(MessageType.HeartbeatResponse);
+    assertEquals(message.snapshot?.metadata.index, 50);
   }
 
   get kept(): number {
@@ -55,47 +132,117 @@ class Fixture {
   }
 }
 
+const sentIndexes = (messages: Message[]) =>
+  messages.flatMap(({ entries }) => entries.map(({ index }) => index));
+const range = (first: number, last: number) =>
+  Array.from({ length: last - first + 1 }, (_, i) => first + i);
+
 Deno.test("trim() keeps the cache within bytesMax when no follower needs a snapshot", () => {
-  const log = new Fixture();
-  log.growTo(1000);
-  assertEquals(log.kept <= 10, true);
+  const leader = new Leader();
+  leader.growTo(1000);
+  assertEquals(leader.kept <= 10, true);
+  assertEquals(leader.reads, []);
 });
 
-Deno.test("trim() retains the entries after a snapshot until its recipient has caught up", () => {
-  const log = new Fixture();
-  log.growTo(50);
-  assertEquals(log.storage.snapshot(FOLLOWER), null);
-  assertEquals(log.wanted, 1);
-  log.growTo(70); // while the snapshot is written
-  log.snapshotAt(50);
-  assertEquals(log.storage.snapshot(FOLLOWER)?.metadata.index, 50);
-  log.growTo(100); // while the snapshot is sent
-  assertEquals(log.storage.firstIndex(), 51);
-  assertEquals(log.storage.term(50), 1);
-  log.match = 50;
-  log.growTo(110);
-  assertEquals(log.storage.firstIndex(), 51);
-  log.match = 108;
-  log.growTo(111);
-  assertEquals(log.kept <= 10, true);
+Deno.test("the entries after a snapshot stay on disk until its recipient has caught up", async () => {
+  const leader = new Leader();
+  leader.growTo(50);
+  leader.firstOnDisk = 10;
+  assertEquals(await leader.receive(MessageType.HeartbeatResponse), []);
+  assertEquals(leader.wanted, 1);
+  leader.growTo(70); // while the snapshot is written
+  leader.snapshotAt(50);
+  const [message] = await leader.receive(MessageType.HeartbeatResponse);
+  assertEquals(message.snapshot?.metadata.index, 50);
+  leader.growTo(200); // while the snapshot is sent
+  assertEquals([leader.log.held, leader.kept <= 10], [50, true]);
+  leader.firstOnDisk = 51;
+  leader.snapshotAt(190);
+  leader.core.reportSnapshot(FOLLOWER, true);
+  const appends = await leader.receive(MessageType.AppendResponse, { index: 50 });
+  assertEquals(sentIndexes(appends), range(51, 200));
+  assert(appends.every(({ type, logTerm }) => type === MessageType.Append && logTerm === 2));
+  await leader.receive(MessageType.AppendResponse, { index: 120 });
+  assertEquals(leader.log.held, 120);
+  await leader.receive(MessageType.AppendResponse, { index: 200 });
+  assertEquals(leader.log.held, undefined);
 });
 
-Deno.test("trim() stops retaining entries beyond helpingBytesMax or for a lost or removed follower", () => {
-  for (
-    const end of [
-      (log: Fixture) => log.growTo(400),
-      (log: Fixture) => log.storage.stopRetaining(FOLLOWER),
-      (log: Fixture) => log.match = undefined,
-    ]
-  ) {
-    const log = new Fixture();
-    log.growTo(50);
-    log.snapshotAt(50);
-    log.storage.snapshot(FOLLOWER);
-    log.growTo(100);
-    assertEquals(log.storage.firstIndex(), 51);
-    end(log);
-    log.growTo(log.storage.lastIndex() + 1);
-    assertEquals(log.kept <= 11, true, `${log.kept} entries are cached`);
+Deno.test("a lost, silent, stalled or removed follower holds no entries and slows no writes", async () => {
+  const ends: ((leader: Leader) => unknown)[] = [
+    (leader) => leader.catchUp.forget(FOLLOWER),
+    (leader) => {
+      const changes = [{ type: ConfChangeType.Remove, replicaId: FOLLOWER }];
+      const change = { kind: "v2", transition: 0, changes, context: new Uint8Array() } as const;
+      leader.core.applyConfChange(change, 100);
+    },
+    (leader) => {
+      const { status } = leader.core;
+      leader.core.status = () => {
+        const own = status.call(leader.core);
+        return { ...own, progress: own.progress.map((one) => ({ ...one, recentActive: false })) };
+      };
+      leader.nowMs += 6000;
+    },
+    (leader) => leader.nowMs += 131_000,
+    (leader) => {
+      leader.core.reportSnapshot(FOLLOWER, false);
+      leader.nowMs += 31_000;
+    },
+  ];
+  for (const end of ends) {
+    const leader = new Leader();
+    await leader.sendSnapshot();
+    leader.log.isHoldOverBudget = true;
+    leader.catchUp.tick();
+    leader.growTo(100);
+    assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [50, true]);
+    end(leader);
+    leader.catchUp.tick();
+    leader.growTo(2000);
+    assertEquals([leader.log.held, leader.catchUp.rejectsWrites], [undefined, false]);
   }
+});
+
+Deno.test("writes slow down but continue while the held entries exceed the budget", async () => {
+  const leader = new Leader(100_000);
+  await leader.sendSnapshot();
+  leader.log.isHoldOverBudget = true;
+  for (; leader.nowMs < 60_000; leader.nowMs += 50) {
+    leader.catchUp.tick();
+    while (!leader.catchUp.rejectsWrites) leader.growTo(leader.core.lastIndex + 1);
+  }
+  const written = leader.core.lastIndex - 50;
+  assert(written > 590 && written < 630, `${written} entries`);
+});
+
+Deno.test("read-ahead stops at its limit until the follower acknowledges entries", async () => {
+  const leader = new Leader(100_000);
+  leader.growTo(400);
+  await leader.receive(MessageType.HeartbeatResponse);
+  const first = sentIndexes(await leader.receive(MessageType.AppendResponse, { index: 5 }));
+  assertEquals(first, range(6, first.at(-1)!));
+  assert(first.length > 50 && first.length < 160, `${first.length} entries`);
+  const next = sentIndexes(await leader.receive(MessageType.AppendResponse, { index: 90 }));
+  assertEquals(next[0], first.at(-1)! + 1);
+});
+
+Deno.test("a long divergent suffix before the cache takes few round trips to find", async () => {
+  const leader = new Leader();
+  leader.growTo(1000);
+  // The follower's entries after index 450 are from term 1. It is first probed at index 900.
+  leader.snapshotAt(900);
+  leader.firstOnDisk = 10;
+  leader.snapshots.latest = { ...leader.snapshots.latest!, sizeBytes: 1e9 };
+  await leader.receive(MessageType.HeartbeatResponse);
+  leader.core.reportSnapshot(FOLLOWER, true);
+  let [probe] = await leader.receive(MessageType.HeartbeatResponse);
+  assertEquals(probe.index, 900);
+  let rounds = 0;
+  for (; probe.index > 450; rounds++) {
+    const { index } = probe;
+    const rejection = { reject: true, index, rejectHint: index, logTerm: 1 };
+    [probe] = await leader.receive(MessageType.AppendResponse, rejection);
+  }
+  assert(rounds < 10 && probe.type === MessageType.Append, `${rounds} rounds`);
 });

@@ -74,17 +74,38 @@ export const SNAPSHOT_LOG_BYTES = 64 * MiB;
 export const LOG_WINDOW_BYTES_MAX = 16 * MiB;
 /**
  * Minimum size of one group's log cache, however many groups there are, so that a follower that
- * lags briefly needs no snapshot.
+ * lags briefly needs no disk read.
  */
 export const LOG_WINDOW_BYTES_MIN = 512 * KiB;
 /** Minimum size of one group's log cache under memory pressure. */
 export const LOG_WINDOW_BYTES_SHORT = 64 * KiB;
 /**
- * Multiple of its share of the log cache that a group may retain while it sends a snapshot to a
- * follower. If a single group is written at 12 MB/s (about 40,000 small writes per second), the
- * transfer has 20 seconds.
+ * Size of the entries that a node has read from its WAL for lagging followers and that they have
+ * not acknowledged. It is divided among the followers, each of which gets at least one extent.
  */
-export const LOG_HELPING_WINDOWS_MAX = 16;
+export const LOG_READ_AHEAD_BYTES_MAX = 16 * MiB;
+/**
+ * Budget for released WAL segments that a node retains for lagging followers, in addition to the
+ * size of its replicated data. Beyond the budget, the oldest segments are deleted, or a group whose
+ * follower needs them is throttled.
+ */
+export const WAL_RETAINED_BYTES_MIN = 256 * MiB;
+/** Upper bound on that budget, however large the data is. */
+export const WAL_RETAINED_BYTES_MAX = 16 * 1024 * MiB;
+/** Maximum size of a range of a segment that is read as a unit, unless one frame is larger. */
+export const WAL_EXTENT_BYTES_MAX = 128 * KiB;
+/**
+ * Maximum size of other groups' frames between two frames of an extent. It bounds the read
+ * amplification: skipping less would cost more in system calls than it saves.
+ */
+export const WAL_EXTENT_GAP_BYTES_MAX = 8 * KiB;
+/** Maximum number of concurrent extent reads on a node. */
+export const WAL_EXTENT_READS_MAX = 32;
+/**
+ * Maximum number of indexed extents besides those of the segment being read, at about 60 bytes
+ * each. Beyond it, the least recently used segment must be scanned again when it is next read.
+ */
+export const WAL_INDEX_EXTENTS_MAX = 400_000;
 /** Number of independent confirmations that reduce the timeout to its minimum. */
 export const GOSSIP_CONFIRMATIONS_MAX = 3;
 /** Maximum number of updates per message, excluding the sender's. Keeps messages under 3 KiB. */

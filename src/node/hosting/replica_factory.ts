@@ -6,7 +6,6 @@ import { assert } from "../../base/assert.ts";
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { Level, readEntryLevel } from "../../base/levels.ts";
 import {
-  LOG_HELPING_WINDOWS_MAX,
   LOG_WINDOW_BYTES_MAX,
   LOG_WINDOW_BYTES_MIN,
   LOG_WINDOW_BYTES_SHORT,
@@ -29,7 +28,6 @@ import { ReadIndexBatcher } from "../../replica/batching/read_index_batcher.ts";
 import { Replica } from "../../replica/replica.ts";
 import type { Scheduler } from "../../replica/scheduler.ts";
 import { loadSnapshot } from "../../replica/snapshot_loader.ts";
-import type { LogCacheLimits } from "../../replica/log_cache.ts";
 import type { SnapshotStore } from "../../snapshot/mod.ts";
 import { type Applied, StoreMachine } from "../../store/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
@@ -38,7 +36,7 @@ import { levelKnownBy, type NodeConfig } from "../config.ts";
 import type { Topology } from "../topology.ts";
 import type { TxnSyncCoalescer } from "./txn_sync_coalescer.ts";
 import { type Admission, DataPartition } from "./data_partition.ts";
-import type { HostedReplica } from "./hosted_replica.ts";
+import { estimateDataBytes, type HostedReplica } from "./hosted_replica.ts";
 import type { PinnedViews } from "./pinned_views.ts";
 import { SharedGroupLog, SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { RecoveredReplica } from "./recovered_replica.ts";
@@ -180,20 +178,20 @@ export class ReplicaFactory {
       maySleep: () => this.#maySleep(group),
       patience: timeoutMultiplier(topology.map),
       snapshotLogBytes: config.snapshotLogBytes,
-      windowLimits: () => this.#windowLimits(),
+      windowBytes: () => this.#windowBytes(),
+      dataBytes: () => estimateDataBytes(this.#deps.groups.get(group)),
       epochOf: decodeEpoch,
       onFatal: (reason: string, cause: unknown) => platform.process.fatal(reason, cause),
     };
   }
 
   /** Returns one group's share of the node's memory for cached log entries. */
-  #windowLimits(): LogCacheLimits {
+  #windowBytes(): number {
     const groups = Math.max(1, this.#deps.groups.size);
     const { config: { logWindowBytes }, isMemoryShort } = this.#deps;
-    const share = logWindowBytes ?? LOG_WINDOW_BYTES_MAX / groups;
+    const share = LOG_WINDOW_BYTES_MAX / groups;
     const leastBytes = isMemoryShort() ? LOG_WINDOW_BYTES_SHORT : LOG_WINDOW_BYTES_MIN;
-    const bytesMax = logWindowBytes ?? Math.max(leastBytes, share);
-    return { bytesMax, helpingBytesMax: Math.max(bytesMax, LOG_HELPING_WINDOWS_MAX * share) };
+    return logWindowBytes ?? Math.max(leastBytes, share);
   }
 
   /**

@@ -133,7 +133,7 @@ export function nodeReport(
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
     memoryFill: memory.state.fill,
     memoryFull: memory.state.isFull,
-    logBytes: wal.sizeBytes,
+    logBytes: wal.sizeBytes + wal.retainedBytes,
     diskFreeBytes: platform.disk.freeBytes(),
     diskLow: wal.diskLow,
     diskSlow: wal.diskSlow,

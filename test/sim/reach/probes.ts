@@ -30,6 +30,7 @@ const WAL_READ: Place = [
   "if (this.#freshWindows || this.#bytes.length",
   "this.#windowBytes === LIMIT && wanted === LIMIT",
 ];
+const RETAINED = ["wal/retained_segments.ts", "if (this.#sizeBytes > HELD_FACTOR"] as const;
 const TABLE = ["store/idempotency_table.ts", "if (isFull) return of;"] as const;
 const SESSIONS = ["store/idempotency_table.ts", "if (isFull() && isShared)"] as const;
 const HISTORY = ["store/watch_history.ts", "events.length >= bounds.eventsMax ||"] as const;
@@ -154,10 +155,10 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "const isBehind = this.#readsOwnWrites &&",
     "this.#pageSize === LIMIT && left > LIMIT && page.cursor",
   ],
-  LOG_HELPING_WINDOWS_MAX: [
-    "replica/log_cache.ts",
-    "this.#retainedAfter.clear();",
-    "this.#retainedAfter.size > 0",
+  LOG_READ_AHEAD_BYTES_MAX: [
+    "replica/catch_up.ts",
+    "if (readAhead.isReading || from >= to",
+    "from < to && readAhead.sizeBytes > shareBytes / 2",
   ],
   LOG_WINDOW_BYTES_MAX: [
     ...LOG_CACHE,
@@ -297,6 +298,12 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   WAL_READ_FIRST_WINDOW_BYTES: WAL_READ,
   WAL_READ_WINDOW_BYTES: WAL_READ,
+  WAL_RETAINED_BYTES_MAX: [...RETAINED, "this.#budgetBytes === LIMIT && this.#sizeBytes > LIMIT"],
+  WAL_RETAINED_BYTES_MIN: [
+    "wal/retained_segments.ts",
+    "return heldBytes > Math.max(",
+    "heldBytes > Math.max(this.#budgetBytes, LIMIT)",
+  ],
   WATCH_AHEAD_BYTES_MAX: ["http/watch/multiplexed_stream.ts", "const room = new Promise<boolean>"],
   WATCH_BATCH_EVENTS_MAX: [...HISTORY, "events.length >= LIMIT"],
   WATCH_EXAMINED_MAX: [...HISTORY, "examined >= LIMIT"],
@@ -309,6 +316,15 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
 
 /** The situations in which fixed bugs showed, named after the behaviour that is now guaranteed. */
 const BUGS: Readonly<Record<string, Place>> = {
+  "follower-catches-up-from-disk": [
+    "replica/catch_up.ts",
+    "if (entries.length > 0) readAhead.add(entries);",
+    "entries.length > 0",
+  ],
+  "follower-falls-back-to-a-snapshot": [
+    "replica/catch_up.ts",
+    "this.retainEntriesAfter(to, offer);",
+  ],
   "commit-skips-history-comparison": [
     "store/txn/participant.ts",
     "const result = applyExtendedTxn(state, binds ?",

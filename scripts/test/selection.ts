@@ -59,6 +59,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/api/redis/coverage_test.ts",
   "test/sim/api/redis/transcripts_test.ts",
   "test/sim/batch_test.ts",
+  "test/sim/catch_up_test.ts",
   "test/sim/full_memory_test.ts",
   "test/sim/reach/reach_test.ts",
   "test/sim/redis_contention_test.ts",

@@ -2,6 +2,8 @@
 
 import type { Mutant } from "../types.ts";
 
+const COMMITTED_ONLY = "a follower receives only committed entries from the WAL";
+
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "ack-before-fsync",
@@ -101,5 +103,41 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: "src/wal/open_log.ts",
     target: "(state.nodeRecords.get(LOST_GROUPS_RECORD)?.length ?? 0) > 0",
     replacement: "scan.damages.some(({ groups }) => groups === null)",
+  },
+  {
+    name: "catch-up-ignores-later-segments",
+    breaks: COMMITTED_ONLY,
+    seenIn: "Raft §5.3: a follower's conflicting entries are overwritten",
+    recipe: "deno test -A --filter final test/wal/entry_reader_test.ts",
+    file: "src/wal/entry_reader.ts",
+    target: "        limit = span.first;",
+    replacement: "        limit = Math.min(request.to, limit + 1);",
+  },
+  {
+    name: "catch-up-keeps-overwritten-extents",
+    breaks: COMMITTED_ONLY,
+    seenIn: "Raft §5.3: a follower's conflicting entries are overwritten",
+    recipe: "deno test -A --filter final test/wal/entry_reader_test.ts",
+    file: "src/wal/segment_index.ts",
+    target: "last !== undefined && !isOverwrite &&",
+    replacement: "last !== undefined && (!isOverwrite || count > 0) &&",
+  },
+  {
+    name: "catch-up-reads-before-an-installed-snapshot",
+    breaks: COMMITTED_ONLY,
+    seenIn: "Raft §7: a snapshot discards a conflicting log",
+    recipe: "deno test -A --filter voided test/wal/entry_reader_test.ts",
+    file: "src/wal/entry_reader.ts",
+    target: "      if (span?.voidsEarlier) return [];\n",
+    replacement: "",
+  },
+  {
+    name: "catch-up-skips-the-checksum",
+    breaks: COMMITTED_ONLY,
+    seenIn: "bit rot in a log that is read back",
+    recipe: "deno test -A --filter damaged test/wal/entry_reader_test.ts",
+    file: "src/wal/entry_reader.ts",
+    target: "if (!isFrameIntact(bytes, view, at, seed)) break;",
+    replacement: "if (!isFrameIntact(bytes, view, at, seed) && at < 0) break;",
   },
 ];

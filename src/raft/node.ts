@@ -179,6 +179,18 @@ export class RawNode {
     greetLeader(this.#raft);
   }
 
+  /**
+   * Reports that recovery has appended more durable entries to the storage, and that the log is
+   * committed up to `commit`. This lets a long log be loaded and applied in pieces. The replica must
+   * have had no tick, proposal or peer message yet.
+   */
+  recovered(commit: LogIndex): void {
+    const { log, config } = this.#raft;
+    log.unstable.skipTo(config.storage.lastIndex() + 1);
+    log.commitTo(commit);
+    this.#prevCommit = log.committed;
+  }
+
   /** Advances logical time by one tick. Must not be called while quiesced. */
   tick(): void {
     this.#raft.tick();

@@ -26,6 +26,12 @@ export class Unstable {
     this.#inProgressEnd = offset;
   }
 
+  /** Moves an empty tail to `offset`, because stable storage now ends just before it. */
+  skipTo(offset: LogIndex): void {
+    assert(this.length === 0 && this.#snapshot === null, "only an empty tail can be moved");
+    this.#offset = this.#inProgressEnd = offset;
+  }
+
   /** Index of the first unstable entry, or of the next entry if there is none. */
   get offset(): LogIndex {
     return this.#offset;

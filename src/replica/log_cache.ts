@@ -2,6 +2,7 @@
 //
 // `catch_up.ts` serves the followers that need evicted entries.
 
+import { assert } from "../base/assert.ts";
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import {
   type CompactedEntries,
@@ -28,9 +29,9 @@ export interface CompactedLog {
 /** A replica's log as recovered from the WAL. */
 export interface RecoveredLog {
   readonly hardState: HardState;
-  /** Snapshot that precedes `entries`. */
+  /** Snapshot that precedes the entries, which `Replica.recover` receives later. */
   readonly snapshot: SnapshotPoint;
-  readonly entries: readonly Entry[];
+  readonly lastIndex: LogIndex;
 }
 
 export class LogCacheStorage implements Storage {
@@ -40,13 +41,15 @@ export class LogCacheStorage implements Storage {
   readonly #compacted: CompactedLog;
 
   constructor(recovered: RecoveredLog, compacted: CompactedLog) {
-    this.#hardState = recovered.hardState;
-    this.#confState = recovered.snapshot.configuration.confState;
+    const { hardState, snapshot, lastIndex } = recovered;
+    assert(
+      hardState.commit <= lastIndex,
+      `${hardState.commit} is committed, but the log ends at ${lastIndex}: it was truncated or lost`,
+    );
+    this.#hardState = { ...hardState, commit: Math.min(hardState.commit, snapshot.index) };
+    this.#confState = snapshot.configuration.confState;
     this.#compacted = compacted;
-    if (recovered.snapshot.index > 0) {
-      this.applySnapshot(toSnapshotMetadata(recovered.snapshot));
-    }
-    if (recovered.entries.length > 0) this.#memory.append(recovered.entries);
+    if (snapshot.index > 0) this.applySnapshot(toSnapshotMetadata(snapshot));
   }
 
   initialState(): { hardState: HardState; confState: ConfState } {

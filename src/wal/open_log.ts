@@ -26,7 +26,7 @@ import { planReplay, Replay } from "./replay.ts";
 import { deleteRetained } from "./retained_segments.ts";
 import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
 import type { SegmentEntry } from "./segment_purger.ts";
-import type { EntryVisitor, Recovered, RecoveredGroup } from "./types.ts";
+import type { EntryVisitor, Recovered, RecoveredGroup, ReplayPause } from "./types.ts";
 
 const TEMPORARY_NAME = "new.tmp";
 /**
@@ -227,10 +227,10 @@ function recoveredView(
     mayHaveLostGroups: (state.nodeRecords.get(LOST_GROUPS_RECORD)?.length ?? 0) > 0,
     losses: readLossCount(state),
     tail: scan.tail,
-    async replay(visitor: EntryVisitor): Promise<void> {
+    async replay(visitor: EntryVisitor, pause?: ReplayPause): Promise<void> {
       if (replayed) throw new Error("Cannot replay the log twice: segments may have been deleted");
       replayed = true;
-      await new Replay(identity.disk, identity.folder, clock, plan, visitor).run();
+      await new Replay(identity.disk, identity.folder, clock, plan, visitor).run(pause);
       onReplayed();
     },
   };

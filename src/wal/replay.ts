@@ -15,7 +15,7 @@ import {
 import type { Run } from "./group_state.ts";
 import type { LogState } from "./log_state.ts";
 import { SegmentReader } from "./segment_reader.ts";
-import type { Entry, EntryVisitor } from "./types.ts";
+import type { Entry, EntryVisitor, ReplayPause } from "./types.ts";
 
 /** Time after which replay yields to the event loop. */
 const SLICE_MS = 8;
@@ -67,12 +67,12 @@ export class Replay {
   }
 
   /** Visits all planned entries. Throws `DiskError` and propagates the visitor's errors. */
-  async run(): Promise<void> {
+  async run(pause?: ReplayPause): Promise<void> {
     for (const [segment, runs] of this.#plan) {
       const path = `${this.#folder}/${segmentName(segment)}`;
       const reader = new SegmentReader(this.#disk, path, { freshWindows: true });
       try {
-        await this.#segment(reader, runs);
+        await this.#segment(reader, runs, pause);
       } finally {
         reader.close();
       }
@@ -82,7 +82,11 @@ export class Replay {
   /**
    * Reads every frame in the byte ranges covered by `runs`. These ranges contain no known damage.
    */
-  async #segment(reader: SegmentReader, runs: readonly GroupRun[]): Promise<void> {
+  async #segment(
+    reader: SegmentReader,
+    runs: readonly GroupRun[],
+    pause?: ReplayPause,
+  ): Promise<void> {
     const current = new Map<PartitionId, GroupRun>();
     let next = 0;
     let offset = 0;
@@ -102,6 +106,8 @@ export class Replay {
       }
       if (type === FrameType.Append) this.#frame(reader, offset, current);
       offset += frameBytes(reader.view, reader.at(offset));
+      const wait = pause?.();
+      if (wait !== undefined) await wait;
       if (++this.#frames % FRAMES_PER_CHECK === 0) await this.#maybeYield();
     }
   }

@@ -110,6 +110,9 @@ export interface TornTail {
 /** Callback for one live entry. Retaining `data` keeps a buffer of about 1 MiB in memory. */
 export type EntryVisitor = (group: PartitionId, entry: Entry) => void;
 
+/** Backpressure on replay. Returns a promise if replay must wait before it reads further. */
+export type ReplayPause = () => Promise<void> | undefined;
+
 /** Result of opening a log. */
 export interface Recovered {
   readonly nodeId: NodeId;
@@ -137,9 +140,9 @@ export interface Recovered {
   /**
    * Visits each entry after each group's snapshot exactly once, in index order within a group.
    * Yields to the event loop periodically. Call this at most once. No segment is deleted until it
-   * finishes.
+   * finishes. `pause` is called between frames, and replay waits for the promise that it returns.
    */
-  replay(visitor: EntryVisitor): Promise<void>;
+  replay(visitor: EntryVisitor, pause?: ReplayPause): Promise<void>;
 }
 
 /** Reason that a log cannot be opened. */

@@ -65,7 +65,7 @@ class Leader {
       wantSnapshot: () => this.wanted++,
     });
     const hardState = { term: 1, vote: 1, commit: 1 };
-    const recovered = { hardState, snapshot: point(1), entries: [] };
+    const recovered = { hardState, snapshot: point(1), lastIndex: 1 };
     this.storage = new LogCacheStorage(recovered, this.catchUp);
     const { storage } = this;
     this.core = new RawNode({

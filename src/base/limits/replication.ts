@@ -152,6 +152,8 @@ export const WAL_START_SEGMENT_BYTES = 4 * MiB;
  * and blocked the event loop for up to 5 ms per slice.
  */
 export const WAL_PREALLOCATION_SLICE_BYTES = 256 * KiB;
+/** Size of the WAL that startup reads before it waits for those entries to be applied. */
+export const WAL_REPLAY_PIECE_BYTES = 16 * MiB;
 /** Maximum size of one read from a segment, unless a frame is larger. */
 export const WAL_READ_WINDOW_BYTES = 1024 * KiB;
 /** Initial window size. It is small because often only a segment's first batch is read. */

@@ -1,7 +1,7 @@
 // Converts the groups recovered from the WAL to the types that `replica/` uses.
 
-import type { PartitionId, ReplicaId } from "../../base/ids.ts";
-import type { Entry, HardState } from "../../raft/mod.ts";
+import type { LogIndex, PartitionId, ReplicaId } from "../../base/ids.ts";
+import type { HardState } from "../../raft/mod.ts";
 import { toSnapshotPoint } from "../../replica/group_storage.ts";
 import type { SnapshotPoint } from "../../replica/storage_interfaces.ts";
 import type { RecoveredGroup } from "../../wal/mod.ts";
@@ -15,7 +15,8 @@ export interface RecoveredReplica {
    * The snapshot that precedes the first entry. Its index is 0 if the replica never had any state.
    */
   readonly snapshot: SnapshotPoint;
-  readonly entries: Entry[];
+  /** Index of the last entry, or of the snapshot if there are no entries. */
+  readonly lastIndex: LogIndex;
   /** Reason why the replica must never vote or acknowledge again, or null if it is healthy. */
   readonly damage: string | null;
 }
@@ -32,7 +33,7 @@ export function recoveredReplica(group: RecoveredGroup): RecoveredReplica {
     replicaId: group.replicaId,
     hardState: { ...hardState, commit: Math.max(hardState.commit, effective) },
     snapshot: toSnapshotPoint(group.snapshot),
-    entries: [],
+    lastIndex,
     damage: group.damage,
   };
 }

@@ -10,7 +10,8 @@ import type { ValueFile } from "./value_file.ts";
 
 /**
  * Returns the file to compact next: a damaged one, or else the emptiest one if the files exceed the
- * ratio or `force` is set. Files without live entries do not count, because they only await deletion.
+ * ratio or `force` is set. Files without live entries do not count, because they only await
+ * deletion.
  */
 export function chooseFile(parts: ReplicaParts, force: boolean): ValueFile | undefined {
   const { files, owner, resources } = parts;

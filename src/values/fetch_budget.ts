@@ -1,5 +1,6 @@
-// Admission control for the memory of fetched values. Scopes grow while they hold memory, so a plain
-// limit could deadlock. One account at a time may therefore exceed the limit, and it never waits.
+// Admission control for the memory of fetched values. Scopes grow while they hold memory, so a
+// plain limit could deadlock. One account at a time may therefore exceed the limit, and it never
+// waits.
 
 import { VALUE_FETCHED_BYTES_MAX } from "../base/limits/values.ts";
 

@@ -1,12 +1,12 @@
 // The cold values that one request, log entry or image holds in memory.
 //
 // Store code is synchronous, so it cannot wait for the disk. A caller that knows the values in
-// advance fetches them and then calls `run`. Any other caller uses `trial`, which records the values
-// that were missing, and repeats it after `fetchMisses`. Values are identified by key and revision,
-// so they stay valid when compaction moves them.
+// advance fetches them and then calls `run`. Any other caller uses `trial`, which records the
+// values that were missing, and repeats it after `fetchMisses`. Values are identified by key and
+// revision, so they stay valid when compaction moves them.
 
 import { assert } from "../base/assert.ts";
-import { VALUE_SCOPE_BYTES_MAX } from "../base/limits/values.ts";
+import { VALUE_FIRST_FETCH_BYTES, VALUE_SCOPE_BYTES_MAX } from "../base/limits/values.ts";
 import type { ColdValue } from "../store/cold/value_log.ts";
 import type { Key } from "../store/types.ts";
 import type { Account } from "./fetch_budget.ts";
@@ -26,8 +26,8 @@ interface Slot {
   /** The bytes, the error of the last fetch, or undefined if it has not been fetched. */
   outcome: Uint8Array | Error | undefined;
   isReserved: boolean;
-  /** The last trial that used or missed the value. */
-  usedIn: number;
+  /** The last trial that missed the value. */
+  missedIn: number;
   /** The last trial that used the value before its first miss, and thus certainly needed it. */
   neededIn: number;
   /** Another revision of the same key. */
@@ -39,16 +39,17 @@ function slotBytes({ value }: Slot): number {
 }
 
 /**
- * At most one fetch of a scope may be in flight. A caller must not hold one scope while it waits for
- * another of the same priority, because both draw on one memory budget.
+ * At most one fetch of a scope may be in flight. A caller must not hold one scope while it waits
+ * for another of the same priority, because both draw on one memory budget.
  */
 export class FetchScope implements ActiveScope {
   readonly #resources: Resources;
   #slots: Map<ValueSource, Map<Key, Slot>> | undefined;
   /** Misses of the last trial, in order. */
   #misses: Slot[] | undefined;
+  #missedBytes = 0;
   #account: Account | undefined;
-  /** Ends the fetch in flight. */
+  /** Cancels the fetch in flight. */
   #cancel: ((reason: Error) => void) | undefined;
   #trials = 0;
   #isTrial = false;
@@ -71,9 +72,9 @@ export class FetchScope implements ActiveScope {
   }
 
   /**
-   * Runs `action`, which must have no side effects, and returns its result. If it missed cold values,
-   * discards its result or exception and returns undefined. The caller must then call `fetchMisses`
-   * in the same synchronous step, while the files of the misses are certain to exist.
+   * Runs `action`, which must have no side effects, and returns its result. If it missed cold
+   * values, discards its result or exception and returns undefined. The caller must then call
+   * `fetchMisses` in the same synchronous step, while the files of the misses are certain to exist.
    */
   trial<T>(action: () => T): { readonly result: T } | undefined {
     this.#trials++;
@@ -113,7 +114,7 @@ export class FetchScope implements ActiveScope {
   /**
    * Fetches the values that the scope lacks. They must have been located in the same synchronous
    * step, or in a clone that is still retained. Rejects with `ValueReadError`. Apply is exempt from
-   * `VALUE_SCOPE_BYTES_MAX`, because a committed entry cannot be refused.
+   * `VALUE_SCOPE_BYTES_MAX`, because a committed entry cannot be rejected.
    */
   async fetch(
     replica: ReplicaValues,
@@ -167,9 +168,12 @@ export class FetchScope implements ActiveScope {
     const buffered = source.readBuffered(value);
     if (buffered !== undefined) return buffered;
     if (!this.#isTrial) return source.readBlocking(value);
+    // Placeholders may make a trial read far more than it needs, so each round at most doubles.
+    if (this.#missedBytes >= Math.max(VALUE_FIRST_FETCH_BYTES, this.sizeBytes)) return undefined;
     slot ??= this.#add(source, value);
-    if (slot.usedIn === this.#trials) return undefined;
-    slot.usedIn = this.#trials;
+    if (slot.missedIn === this.#trials) return undefined;
+    slot.missedIn = this.#trials;
+    this.#missedBytes += slotBytes(slot);
     // A failure concerns one address, and the value may have been repaired since.
     if (slot.value.address !== value.address) slot.outcome = undefined;
     slot.value = value;
@@ -205,7 +209,7 @@ export class FetchScope implements ActiveScope {
       value,
       outcome: undefined,
       isReserved: false,
-      usedIn: -1,
+      missedIn: -1,
       neededIn: -1,
       next,
     };
@@ -217,6 +221,7 @@ export class FetchScope implements ActiveScope {
   #forgetMisses(): void {
     if (this.#misses?.some((slot) => !slot.isReserved)) this.#drop((slot) => !slot.isReserved);
     this.#misses = undefined;
+    this.#missedBytes = 0;
   }
 
   #drop(isUnwanted: (slot: Slot) => boolean): void {

@@ -73,8 +73,8 @@ export class FileSet {
   }
 
   /**
-   * Returns a file, or undefined if it was deleted. A file that is still needed but missing from the
-   * disk is returned as damaged.
+   * Returns a file, or undefined if it was deleted. A file that is still needed but missing from
+   * the disk is returned as damaged.
    */
   find(number: number): ValueFile | undefined {
     const file = this.#files.get(number);
@@ -109,7 +109,7 @@ export class FileSet {
     };
   }
 
-  /** Ends a pin that the caller took by incrementing `file.pins`. */
+  /** Releases a pin that the caller took by incrementing `file.pins`. */
   unpin(file: ValueFile): void {
     if (--file.pins === 0 && this.isDestroyed) this.#collectLater();
   }
@@ -118,7 +118,7 @@ export class FileSet {
     const { writer } = this.#resources;
     const below = this.#nextNumber;
     const files = [...this.#files.values()];
-    // The pins keep the folder in place, even if the replica is destroyed meanwhile.
+    // The pins keep the folder in place, even if the replica is destroyed concurrently.
     for (const file of files) file.pins++;
     try {
       // The unwritten bytes of a file that nothing names must not fail a checkpoint on a full disk.
@@ -139,7 +139,7 @@ export class FileSet {
     }
   }
 
-  /** Records the files of the durable checkpoint, and returns those that are missing. */
+  /** Records the files of the durable checkpoint, and returns the missing numbers. */
   setCheckpoint(numbers: Iterable<number>): number[] {
     if (this.isDestroyed) return [];
     this.#checkpointFiles = new Set(numbers);
@@ -156,7 +156,7 @@ export class FileSet {
     for (const file of this.#files.values()) {
       if (this.#checkpointFiles.has(file.number) || this.#isRetained(file.number)) continue;
       if (file.pins > 0) {
-        // The writer does not report the end of its pins.
+        // The writer's pins do not end through `unpin`.
         if (this.isDestroyed) this.#resources.whenChanged().then(() => this.#collectLater());
         continue;
       }

@@ -82,8 +82,8 @@ export function writeEntry(
 }
 
 /**
- * Returns a view of the value of the entry at offset `at`, or undefined unless the entry is complete
- * and has the expected key, address and revision (invariant: verified-values).
+ * Returns a view of the value of the entry at offset `at`, or undefined unless the entry is
+ * complete and has the expected key, address and revision (invariant: verified-values).
  */
 export function verifyEntry(
   bytes: Uint8Array,

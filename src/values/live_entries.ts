@@ -57,9 +57,11 @@ export async function walkFile(
   let neededBytes = 0;
   while (offset < end) {
     const start = offset;
+    const wantedBytes = neededBytes;
+    neededBytes = 0;
     const sizeBytes = Math.min(
       end - start,
-      Math.max(VALUE_READ_BYTES, ENTRY_PREFIX_BYTES_MAX, neededBytes),
+      Math.max(VALUE_READ_BYTES, ENTRY_PREFIX_BYTES_MAX, wantedBytes),
     );
     if (!await visitor.pace(sizeBytes) || !isLive(parts, file)) return false;
     const window = await parts.reader.readRange(file, start, sizeBytes, "background");
@@ -76,7 +78,6 @@ export async function walkFile(
         continue;
       }
       if (at + entrySize(value) > window.length) {
-        if (at === 0 && entrySize(value) <= neededBytes) return false;
         neededBytes = entrySize(value);
         break;
       }
@@ -85,15 +86,16 @@ export async function walkFile(
       else visitor.visit(value, bytes);
       offset += entrySize(value);
     }
-    if (offset > start && offset >= start + window.length) neededBytes = 0;
-    else if (offset === start && neededBytes <= window.length) return false;
+    // Without progress, only a larger window can help.
+    if (offset === start && neededBytes <= wantedBytes) return false;
   }
   return isIntact && offset === end;
 }
 
 /**
- * Visits the entries that the index has in a pinned file, and repairs damaged ones. Repaired entries
- * are normally relocated, and then not visited. Resolves with false if the walk was stopped.
+ * Visits the entries that the index has in a pinned file, and repairs damaged ones. Repaired
+ * entries are normally relocated, and then not visited. Resolves with false if the walk was
+ * stopped.
  */
 export async function walkIndex(
   parts: ReplicaParts,

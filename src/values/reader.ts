@@ -87,8 +87,8 @@ export class Reader implements ValueSource {
   }
 
   /**
-   * Reads up to `sizeBytes` of a pinned file into a new array. The result is empty if the read fails
-   * or is cancelled, and short if the file is.
+   * Reads up to `sizeBytes` of a pinned file into a new array. The result is empty if the read
+   * fails or is cancelled, and short if the file is.
    */
   async readRange(
     file: ValueFile,
@@ -117,7 +117,7 @@ export class Reader implements ValueSource {
         if (descriptor !== undefined) openFiles.release(descriptor);
         readSlots.release();
       }
-      // A lack of descriptors says nothing about the file.
+      // A lack of descriptors is not damage.
       await this.#resources.sleep(VALUE_RETRY_MS);
     }
   }
@@ -207,7 +207,9 @@ export class Reader implements ValueSource {
     sink.accept(value, await repair ?? damagedError(file, value));
   }
 
-  /** Gets a value from a peer, and stores the copy if the live index still has the damaged entry. */
+  /**
+   * Gets a value from a peer, and stores the copy if the live index still has the damaged entry.
+   */
   async #repair(value: ColdValue, priority: ReadPriority): Promise<Uint8Array | undefined> {
     const { counters, repairSlots, writer, options } = this.#resources;
     let bytes: Uint8Array | undefined;
@@ -224,7 +226,7 @@ export class Reader implements ValueSource {
     }
     if (bytes?.length !== value.length) return undefined;
     counters.repairs++;
-    // Without room, the file stays marked as damaged, and compaction repairs the value again.
+    // If the buffers are full, compaction repairs the value again, because its file is marked.
     if (writer.hasRoom && this.#locateLive(value)?.address === value.address) {
       const to = this.#files.append(bytesFromLatin1(value.key), value.revision, bytes);
       this.#owner.cold()!.relocate(value.key, value.address, to);

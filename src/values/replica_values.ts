@@ -70,8 +70,8 @@ export class ReplicaValues implements ValueLog {
 
   /**
    * Makes all retained values that have been appended so far durable, with their folders. Rejects
-   * with `DiskError` if they cannot be written, as on a full disk; they then stay buffered. A failed
-   * sync terminates the process.
+   * with `DiskError` if they cannot be written, as on a full disk; they then stay buffered. A
+   * failed sync terminates the process.
    */
   sync(): Promise<void> {
     return this.#parts.files.sync();
@@ -113,8 +113,8 @@ export class ReplicaValues implements ValueLog {
 
   /**
    * Empties one file, if one is damaged or the files exceed `VALUE_COMPACTION_RATIO`. With `force`,
-   * any file with dead entries qualifies. Resolves with whether it emptied a file, and gives up on a
-   * full disk. The space is freed once no checkpoint or clone names the file.
+   * any file with dead entries qualifies. Resolves with whether it emptied a file, and gives up on
+   * a full disk. The space is freed once no checkpoint or clone names the file.
    */
   async compact(force = false): Promise<boolean> {
     const file = this.#isCompacting ? undefined : chooseFile(this.#parts, force);
@@ -130,7 +130,7 @@ export class ReplicaValues implements ValueLog {
 
   /**
    * Verifies and repairs the next file, at the node's scrub rate. Resolves with false when a pass
-   * over all files has ended; the next call then starts another.
+   * over all files has finished; the next call then starts another.
    */
   async scrub(): Promise<boolean> {
     const { files, owner } = this.#parts;
@@ -145,8 +145,8 @@ export class ReplicaValues implements ValueLog {
   }
 
   /**
-   * Deletes the files and folder of a replica whose deletion is durable. Files that a clone or a read
-   * in flight still needs are deleted when it ends. Nothing may be appended afterwards.
+   * Deletes the files and folder of a replica whose deletion is durable. Files that a clone or a
+   * read in flight still needs are deleted when it ends. Nothing may be appended afterwards.
    */
   destroy(): void {
     this.#parts.files.destroy();

@@ -23,7 +23,7 @@ export interface ValueSource {
   readBuffered(value: ColdValue): Uint8Array | undefined;
   /** Reads a value on the event loop. Throws `ValueReadError`. */
   readBlocking(value: ColdValue): Uint8Array;
-  /** Pins the files of `values` at once, and reads the values when `admitted` resolves. */
+  /** Pins the files of `values` immediately, and reads the values when `admitted` resolves. */
   load(
     values: readonly ColdValue[],
     priority: ReadPriority,

@@ -39,7 +39,7 @@ export interface ReadOptions {
  *
  * - `damaged`: the value failed its check twice, and no peer supplied it.
  * - `closed`: the store is closed, or the value's file was deleted because nothing retained it.
- * - `too-large`: the read needs more than `VALUE_SCOPE_BYTES_MAX` of cold values at once.
+ * - `too-large`: the read needs more than `VALUE_SCOPE_BYTES_MAX` of cold values.
  * - `timeout`: the deadline passed.
  * - `aborted`: the signal fired, or the scope was released.
  */

@@ -1,4 +1,4 @@
-// In-memory state of one value file: its size, its unwritten tail, and what keeps it alive.
+// In-memory state of one value file: its size, its unwritten tail, and its pins.
 
 import { FILE_SPAN_BYTES, type ValueAddress } from "../store/cold/value_log.ts";
 import { formatFilePath } from "./format.ts";

@@ -27,7 +27,7 @@ export class Writer {
   readonly #options: ValueStoreOptions;
   readonly #openFiles: OpenFiles;
   readonly #counters: ValueCounters;
-  /** Called when buffers are freed, and when a write fails. */
+  /** Called when buffers are freed, when a write fails, and when a job unpins its file. */
   readonly #onChange: () => void;
   /** Files with write buffers, in the order in which they are served. */
   readonly #pending = new Set<ValueFile>();
@@ -58,7 +58,7 @@ export class Writer {
     return this.bufferedBytes < VALUE_BUFFERED_BYTES_MAX;
   }
 
-  /** Extends a file by `sizeBytes`. The caller must fill the end of the returned buffer at once. */
+  /** Extends a file by `sizeBytes`. The caller must fill the returned buffer's end immediately. */
   extend(file: ValueFile, sizeBytes: number): WriteBuffer {
     let buffer = file.buffers.at(-1);
     if (
@@ -87,10 +87,13 @@ export class Writer {
   /** Works like `flush`, and makes the file's content durable. */
   async sync(file: ValueFile): Promise<void> {
     await this.flush(file);
-    if (this.#dirty.has(file)) await this.#enqueue(file, () => this.#syncFile(file));
+    // `close` forgets which files are dirty, and `#enqueue` then rejects.
+    if (this.#dirty.has(file) || this.#isClosed) {
+      await this.#enqueue(file, () => this.#syncFile(file));
+    }
   }
 
-  /** Syncs a directory. Rejects only if no descriptor is available, in which case no sync began. */
+  /** Syncs a directory. Rejects only if no descriptor is available, so that no sync started. */
   async syncDirectory(path: string): Promise<void> {
     try {
       await this.#options.disk.syncDirectory(path);
@@ -143,6 +146,7 @@ export class Writer {
   #unpin(file: ValueFile): void {
     file.pins--;
     if (this.#isClosed) this.#markClean(file);
+    this.#onChange();
   }
 
   /** Writes the first buffer of a file, if it has any. */

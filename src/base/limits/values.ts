@@ -18,8 +18,8 @@ export const VALUE_SYNC_EVERY_BYTES = 8 * MiB;
 /** Delay before a write, or an open for lack of descriptors, is retried. */
 export const VALUE_RETRY_MS = 250;
 /**
- * Maximum number of open handles to value files on a node. At the limit, the least recently used idle
- * handle is closed. At most half of them have unsynced data.
+ * Maximum number of open handles to value files on a node. At the limit, the least recently used
+ * idle handle is closed. At most half of them have unsynced data.
  */
 export const VALUE_FILES_OPEN_MAX = 256;
 /** Maximum number of value reads in flight on a node. Further reads wait, in priority order. */
@@ -35,6 +35,11 @@ export const VALUE_REPAIRS_IN_FLIGHT_MAX = 8;
  * request that needs more fails.
  */
 export const VALUE_SCOPE_BYTES_MAX = 128 * MiB;
+/**
+ * Size of the misses that a read fetches after its first trial. Later rounds fetch as much as the
+ * read already holds.
+ */
+export const VALUE_FIRST_FETCH_BYTES = 4 * MiB;
 /**
  * Maximum size of a node's fetched values, for each of apply, requests and background work. One
  * scope at a time may exceed it, and the others wait.

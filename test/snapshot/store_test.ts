@@ -153,3 +153,36 @@ Deno.test("SnapshotStore.write() cleans up on a full disk and treats a failed sy
   assertEquals(settled, false);
   assertEquals(store.latest(1), undefined);
 });
+
+Deno.test("a checkpoint replaces the image of its index, and has format version 2", async () => {
+  const rig = new SnapshotRig("checkpoint");
+  const store = rig.open();
+  const version = () => new DataView(rig.disk.dump().get(PATH)!.buffer).getUint32(8, true);
+  await rig.scheduler.settle(store.write(source(10, chunksOf(10, [5]))));
+  assertEquals([store.latest(1)!.kind, version()], ["image", 1]);
+  await rig.scheduler.settle(store.write({ ...source(10, chunksOf(11, [7])), kind: "checkpoint" }));
+  rig.kill({ powerCut: true });
+  const reopened = rig.open();
+  assertEquals([reopened.latest(1)!.kind, version()], ["checkpoint", 2]);
+  assertEquals(await rig.scheduler.settle(readAll(reopened)), chunksOf(11, [7]));
+});
+
+Deno.test("SnapshotStore.write() does not install an abandoned snapshot", async () => {
+  const rig = new SnapshotRig("abandoned");
+  const write = rig.open().write({ ...source(10, chunksOf(10, [5])), isAbandoned: () => true });
+  assertEquals(await rig.scheduler.settle(write.catch((error) => error.code)), "abandoned");
+  assertEquals(rig.disk.list("snapshots"), []);
+});
+
+Deno.test("SnapshotStore.removeOtherCheckpoints() keeps images and the named checkpoint", async () => {
+  const rig = new SnapshotRig("recovery");
+  const store = rig.open();
+  for (const index of [5, 10, 15, 20]) {
+    const kind = index === 15 ? "image" : "checkpoint";
+    await rig.scheduler.settle(store.write({ ...source(index, chunksOf(index, [5])), kind }));
+  }
+  store.removeOtherCheckpoints(1, 10);
+  for (const one of [store, rig.open()]) {
+    assertEquals([5, 10, 15, 20].filter((index) => one.find(1, index)), [10, 15]);
+  }
+});

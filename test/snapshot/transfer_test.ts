@@ -9,6 +9,7 @@ import {
   SnapshotReceiver,
   SnapshotSender,
   type SnapshotStore,
+  SnapshotStream,
   type ToReceiver,
   type ToSender,
   type TransferMessage,
@@ -54,11 +55,11 @@ class Pair {
     });
   }
 
-  send(store: SnapshotStore): Promise<SendOutcome> {
+  send(from: SnapshotStore | SnapshotStream): Promise<SendOutcome> {
     const sender = new SnapshotSender({
       disk: this.from.disk,
       clock: this.from.clock,
-      file: store.latest(1)!,
+      file: from instanceof SnapshotStream ? from : from.latest(1)!,
       transfer: ++this.#transfers,
       context: CONTEXT,
       send: (message) => {
@@ -253,4 +254,90 @@ Deno.test("a transfer whose link is lost while its last piece is written can be 
   assertEquals([syncsAfterClose, pair.installed], [0, []]);
   assert((await pair.scheduler.settle(pair.send(store))).delivered);
   assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
+});
+
+Deno.test("a checkpoint is never sent, even if it replaced an image after the transfer was queued", async () => {
+  const pair = new Pair("checkpoint");
+  const store = await pair.storeWithFile();
+  const image = store.latest(1)!;
+  await pair.scheduler.settle(store.write({ ...source(10, CHUNKS), kind: "checkpoint" }));
+  const outcome = await pair.scheduler.settle(pair.send({ latest: () => image } as never));
+  assertEquals([outcome.delivered, outcome.damaged, pair.pieceBytes], [false, false, 0]);
+  assertEquals(pair.to.disk.list("snapshots"), []);
+});
+
+const LONG_CHUNKS = chunksOf(10, [...new Array(60).fill(100_000), 0, 700_000, 5]);
+
+/** Creates a stream of `LONG_CHUNKS` that counts its passes. `before` runs ahead of each chunk. */
+function countedStream(before: (position: number) => Promise<void> | void = () => {}) {
+  const counts = { passes: 0 };
+  const stream = new SnapshotStream(source(10, []).metadata, 7e6, async function* () {
+    counts.passes++;
+    for (const [position, chunk] of LONG_CHUNKS.entries()) {
+      await before(position);
+      yield chunk;
+    }
+  });
+  return { stream, counts };
+}
+
+/** Sends until the link breaks at the first piece beyond `offset`. */
+async function interrupt(pair: Pair, from: SnapshotStore | SnapshotStream, offset: number) {
+  pair.toReceiver = (message) =>
+    message.kind === "piece" && message.offset > offset ? undefined : message;
+  assertEquals((await pair.scheduler.settle(pair.send(from))).delivered, false);
+  pair.toReceiver = (message) => message;
+  pair.receiver.linkLost("a");
+}
+
+Deno.test("a stream delivers the bytes of the image file, and writes nothing on the sender", async () => {
+  const pair = new Pair("stream");
+  assert((await pair.scheduler.settle(pair.send(countedStream().stream))).delivered);
+  assertEquals(pair.from.disk.dump().size, 0);
+  await pair.scheduler.settle(pair.from.open().write(source(10, LONG_CHUNKS)));
+  const [sent, written] = [pair.to, pair.from].map(({ disk }) => [...disk.dump().values()][0]);
+  assert(sent.length === written.length && sent.every((byte, i) => byte === written[i]));
+});
+
+Deno.test("an interrupted stream resumes without encoding the state again", async () => {
+  const pair = new Pair("stream resume");
+  const { stream, counts } = countedStream();
+  await interrupt(pair, stream, 4e6);
+  assert((await pair.scheduler.settle(pair.send(stream))).delivered);
+  assertEquals(counts.passes, 1);
+  assert(pair.pieceBytes < 6.8e6, `${pair.pieceBytes} bytes were sent`);
+  assert(await pair.scheduler.settle(pair.receiverStore.verify(pair.receiverStore.latest(1)!)));
+});
+
+Deno.test("a stream starts over for a receiver that lost its partial file", async () => {
+  const pair = new Pair("stream restart");
+  const { stream, counts } = countedStream();
+  await interrupt(pair, stream, 4e6);
+  pair.receiverStore.removeParts(1);
+  assert((await pair.scheduler.settle(pair.send(stream))).delivered);
+  assertEquals(counts.passes, 2);
+});
+
+Deno.test("a new stream continues a partial file that another sender began", async () => {
+  const pair = new Pair("stream seek");
+  await interrupt(pair, countedStream().stream, 4e6);
+  assert((await pair.scheduler.settle(pair.send(countedStream().stream))).delivered);
+  assert(pair.pieceBytes < 6.8e6, `${pair.pieceBytes} bytes were sent`);
+});
+
+Deno.test("a stream whose reads take longer than the reply timeout is delivered", async () => {
+  const pair = new Pair("slow stream");
+  const { stream } = countedStream((position) => {
+    if (position === 30) return new Promise((resolve) => pair.from.clock.setTimer(15_000, resolve));
+  });
+  assert((await pair.scheduler.settle(pair.send(stream))).delivered);
+});
+
+Deno.test("a stream that cannot be read fails the transfer and installs nothing", async () => {
+  const pair = new Pair("broken stream");
+  const { stream } = countedStream((position) => {
+    if (position === 30) throw new Error("unreadable");
+  });
+  const { delivered, reason } = await pair.scheduler.settle(pair.send(stream));
+  assertEquals([delivered, reason, pair.installed], [false, "Error: unreadable", []]);
 });

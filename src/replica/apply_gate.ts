@@ -4,6 +4,7 @@
 // Eviction and compaction run during a wait, so a finished wait proves nothing. The replica asks
 // again in the step that applies the entry (invariant: values-before-apply).
 
+import type { LogIndex } from "../base/ids.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Entry } from "../raft/mod.ts";
 import type { ColdTier } from "./cold_tier.ts";
@@ -11,7 +12,9 @@ import type { ColdTier } from "./cold_tier.ts";
 /** Delay before a value that could not be read is tried again. A peer may have returned by then. */
 const RETRY_MS = 1000;
 
-interface ApplyGateEvents {
+interface GatedReplica {
+  /** Yields the committed entries that wait to be applied. */
+  readonly queued: () => Iterable<Entry>;
   /** Called when a wait is over. */
   resume(): void;
   /** Called each time that a value of the next entry could not be read or repaired. */
@@ -21,16 +24,16 @@ interface ApplyGateEvents {
 export class ApplyGate {
   readonly #tier: ColdTier;
   readonly #clock: Clock;
-  readonly #events: ApplyGateEvents;
+  readonly #replica: GatedReplica;
   #wait: Promise<void> | undefined;
   #retry: TimerHandle | undefined;
   /** Whether the current batch has already waited for eviction. */
   #hasYielded = false;
 
-  constructor(tier: ColdTier, clock: Clock, events: ApplyGateEvents) {
+  constructor(tier: ColdTier, clock: Clock, replica: GatedReplica) {
     this.#tier = tier;
     this.#clock = clock;
-    this.#events = events;
+    this.#replica = replica;
   }
 
   get isWaiting(): boolean {
@@ -44,23 +47,21 @@ export class ApplyGate {
     return this.#admits(this.#tier.waitForEviction());
   }
 
-  /** Returns true if `entries[position]` may be applied now. Otherwise starts a fetch. */
-  admitsEntry(entries: readonly Entry[], position: number): boolean {
-    return this.#admits(this.#tier.prefetch(entries, position));
+  /** Returns true if `entry` may be applied now. Otherwise starts a fetch. */
+  admitsEntry(entry: Entry): boolean {
+    return this.#admits(this.#tier.prefetch(entry, this.#replica.queued));
   }
 
-  endBatch(entries: readonly Entry[]): void {
+  endBatch(appliedIndex: LogIndex): void {
     this.#hasYielded = false;
-    let sizeBytes = 0;
-    for (const { data } of entries) sizeBytes += data.length;
-    this.#tier.applied(sizeBytes);
+    this.#tier.applied(appliedIndex);
   }
 
   /** Ends the wait without an event, because the state is being replaced or the replica stops. */
   cancel(): void {
     this.#wait = undefined;
     this.#retry?.cancel();
-    this.#tier.applied(0);
+    this.#tier.cancelPrefetch();
   }
 
   #admits(wait: Promise<void> | undefined): boolean {
@@ -69,12 +70,12 @@ export class ApplyGate {
     const resume = () => {
       if (this.#wait !== wait) return;
       this.#wait = undefined;
-      this.#events.resume();
+      this.#replica.resume();
     };
     wait.then(resume, (cause) => {
       if (this.#wait !== wait) return;
       this.#retry = this.#clock.setTimer(RETRY_MS, resume);
-      this.#events.onUnreadable(cause);
+      this.#replica.onUnreadable(cause);
     });
     return false;
   }

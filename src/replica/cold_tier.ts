@@ -1,6 +1,7 @@
 // Interface through which a replica uses a state machine whose values may be on disk. The state
 // machine stays synchronous, so everything that waits for the disk goes through this interface.
 
+import type { LogIndex } from "../base/ids.ts";
 import type { Entry } from "../raft/mod.ts";
 import type { StateSnapshot } from "./state_machine.ts";
 
@@ -24,22 +25,21 @@ export interface ColdTier {
   /** Whether any record is cold. */
   readonly hasColdRecords: boolean;
   /**
-   * Returns undefined if every value that `entries[position]` reads is in memory now. Otherwise
-   * fetches them, with those of some later entries, and the caller must ask again afterwards.
-   * Rejects if a value of that entry cannot be read.
+   * Returns undefined if every value that `entry` reads is in memory now. Otherwise fetches them,
+   * with those of some later entries of `queued`, and the caller must ask again afterwards. Rejects
+   * if a value of `entry` cannot be read.
    */
-  prefetch(entries: readonly Entry[], position: number): Promise<void> | undefined;
+  prefetch(entry: Entry, queued: () => Iterable<Entry>): Promise<void> | undefined;
   /** Runs `apply` with the prefetched values. */
   withValues<T>(apply: () => T): T;
-  /** Frees the prefetched values, and reports the size of the entries that were applied. */
-  applied(sizeBytes: number): void;
+  /** Frees the prefetched values, and rejects the fetch in flight. */
+  cancelPrefetch(): void;
+  /** Reports that a batch of entries, up to `index`, was applied. */
+  applied(index: LogIndex): void;
   /** Returns a bounded wait if eviction has fallen behind, and otherwise undefined. */
   waitForEviction(): Promise<void> | undefined;
-  /**
-   * Reports that a snapshot load consumed `sizeBytes` more. Returns a wait if the write buffers
-   * are full.
-   */
-  loaded(sizeBytes: number): Promise<void> | undefined;
+  /** Reports the memory of a partly loaded snapshot. Returns a wait if write buffers are full. */
+  loading(sizeBytes: number): Promise<void> | undefined;
   /** Reports that a snapshot load finished or was abandoned. */
   loadEnded(): void;
   checkpoint(): Checkpoint;

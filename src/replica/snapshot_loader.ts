@@ -104,7 +104,7 @@ export async function loadSnapshot(
     for await (const chunk of snapshots.read(file)) {
       if (pace === undefined) loader.push(chunk);
       else if (!await pace(() => loader.push(chunk))) return;
-      const room = tier?.loaded(chunk.length);
+      const room = tier?.loading(loader.sizeBytes ?? 0);
       if (room !== undefined) await room;
     }
     if (pace !== undefined && !await pace(() => {})) return;

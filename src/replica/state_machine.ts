@@ -16,6 +16,8 @@ export interface StateSnapshot {
 
 /** Restores a state machine from snapshot chunks. */
 export interface MachineLoader {
+  /** Memory of the state that has been loaded so far. */
+  readonly sizeBytes?: number;
   /** Consumes the next chunk without retaining its buffer. Throws if the chunk is malformed. */
   push(chunk: Uint8Array): void;
   /** Replaces the machine's state with the loaded state. Throws if the snapshot is incomplete. */

@@ -67,6 +67,10 @@ export class FileSet {
     this.#durableBelow = this.#nextNumber;
   }
 
+  get count(): number {
+    return this.#files.size;
+  }
+
   /** Whether the replica is deleted or the node is stopping, so that background work must end. */
   get hasEnded(): boolean {
     return this.isDestroyed || this.#resources.isClosed;

@@ -41,6 +41,11 @@ export class ReplicaValues implements ValueLog {
     return this.#parts.reader;
   }
 
+  /** Whether any file exists, needed or not. */
+  get hasFiles(): boolean {
+    return this.#parts.files.count > 0;
+  }
+
   get isOverBudget(): boolean {
     return this.#parts.owner.isOverBudget?.() ?? false;
   }

@@ -14,7 +14,7 @@ Deno.test("salvage returns a survivor's full log, including entries not known to
     )!;
     const [survivor, other] = cluster.nodes.filter((node) => node !== leader);
     const { api, hosting } = survivor.life!.running!.node;
-    const rejected = api.salvagePartition(1);
+    const rejected = await api.salvagePartition(1);
     assert(
       !rejected.ok && rejected.code === "conflict",
       "salvage must be rejected while there is a leader",
@@ -38,7 +38,7 @@ Deno.test("salvage returns a survivor's full log, including entries not known to
     for (const node of [leader, other]) node.crash();
     await cluster.until("the survivor has no leader", 5000, () => replica.leader === 0);
     assertEquals((await cluster.fetch(survivor, "/key/late?consistency=stale")).status, 404);
-    const left = api.salvagePartition(1);
+    const left = await api.salvagePartition(1);
     assert(left.ok);
     const keys = [...left.state.records.range("", undefined)].map(({ key }) => key);
     assertEquals(keys, ["a", "b", "late"]);

@@ -161,6 +161,18 @@ export const MEMORY_COMPACTION_STEP_BYTES = 1024 * KiB;
 export const SNAPSHOT_TRANSFERS_MAX = 2;
 /** Number of hashing steps per turn of the event loop, which take about 1 ms. */
 export const STATE_HASH_STEPS_AT_ONCE = 8;
+/** Bytes of hot records that one eviction step examines, which takes about 1 ms if they are small. */
+export const EVICTION_STEP_BYTES = 64 * KiB;
+/** Maximum time for which apply waits for eviction. A full disk must not keep deletes waiting. */
+export const EVICTION_WAIT_MS_MAX = 250;
+/** Size of the cold values that a replica fetches ahead. One entry alone may need more. */
+export const APPLY_PREFETCH_BYTES = 4 * MiB;
+/** Maximum number of partitions whose value files are compacted at once. The others take turns. */
+export const VALUE_COMPACTIONS_MAX = 4;
+/** Delay between a node's first value file, or its start, and its first scrub pass. */
+export const SCRUB_DELAY_MS = 600_000;
+/** Pause between two scrub passes over a node's value files. */
+export const SCRUB_INTERVAL_MS = 86_400_000;
 /** Number of stale entries in `#holders` that are tolerated before a cleanup. */
 export const TXN_LEFT_OVER_MAX = 1_000;
 /**

@@ -139,7 +139,7 @@ export class BackupRoutes {
       );
     }
     const frozen = isLeaderless
-      ? service.salvagePartition(partition)
+      ? await service.salvagePartition(partition)
       : await service.freezePartition(partition, options);
     if (!frozen.ok) return failureResponse(frozen, "", false);
     // Other dumps may have started during the await.

@@ -6,6 +6,7 @@ import type { SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { StoreMachine } from "../../store/mod.ts";
 import type { DataPartition } from "./data_partition.ts";
+import type { PartitionTier } from "./tiering/partition_tier.ts";
 
 interface HostedBase {
   readonly partition: PartitionId;
@@ -19,6 +20,7 @@ export interface HostedData extends HostedBase {
   // deno-lint-ignore no-explicit-any -- the driver is generic in what its machine returns
   readonly replica: Replica<any>;
   readonly machine: StoreMachine;
+  readonly tier: PartitionTier;
   readonly data: DataPartition;
 }
 

@@ -29,7 +29,7 @@ import { Replica } from "../../replica/replica.ts";
 import type { Scheduler } from "../../replica/scheduler.ts";
 import { loadSnapshot } from "../../replica/snapshot_loader.ts";
 import type { SnapshotStore } from "../../snapshot/mod.ts";
-import { type Applied, StoreMachine } from "../../store/mod.ts";
+import { type Applied } from "../../store/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { levelKnownBy, type NodeConfig } from "../config.ts";
@@ -43,6 +43,8 @@ import type { RecoveredReplica } from "./recovered_replica.ts";
 import { timeoutMultiplier } from "../timeout_multiplier.ts";
 import { GroupTransport } from "./group_transport.ts";
 import type { SnapshotTransfers } from "./snapshot_transfers.ts";
+import type { PartitionTier } from "./tiering/partition_tier.ts";
+import type { Tiering } from "./tiering/tiering.ts";
 
 interface ReplicaOpenerDeps {
   readonly platform: Platform;
@@ -53,6 +55,7 @@ interface ReplicaOpenerDeps {
   readonly topology: Topology;
   readonly transport: Transport;
   readonly snapshotTransfers: SnapshotTransfers;
+  readonly tiering: Tiering;
   readonly config: NodeConfig;
   readonly nodeId: NodeId;
   /** Admission control for client writes. */
@@ -104,11 +107,16 @@ export class ReplicaFactory {
       const replica = new Replica<MetaResult>(driven, recovered);
       return { kind: "meta", ...base, replica, machine };
     }
-    const machine = new StoreMachine(genesis?.level ?? Level.First, this.#levelKnown);
+    const level = genesis?.level ?? Level.First;
+    const tier = this.#deps.tiering.open(partition, replicaId, level, this.#levelKnown);
+    const { machine } = tier;
     machine.store.documentSizeBytesMax = this.#deps.config.valueSizeBytesMax;
-    const whole = await this.#loadState(machine, recovered, snapshots, genesis);
+    const whole = await this.#recoverTier(tier, recovered, snapshots, genesis);
     const options = this.#options(recovered, snapshots, !whole);
-    const replica = new Replica<Applied>({ ...options, machine }, recovered);
+    const replica = new Replica<Applied>({ ...options, machine, tier }, recovered);
+    tier.start(replica);
+    // An image that spilled would spill again at every start.
+    if (tier.hasColdRecords && snapshots.latest?.kind === "image") replica.wantCheckpoint();
     const { topology, refusal } = this.#deps;
     const levelAllowed = () => topology.map.level;
     const data = new DataPartition(
@@ -119,7 +127,27 @@ export class ReplicaFactory {
       refusal,
       this.#deps.moments,
     );
-    return { kind: "data", ...base, replica, machine, data };
+    return { kind: "data", ...base, replica, machine, tier, data };
+  }
+
+  /**
+   * Loads a data replica's state, and deletes the checkpoints and value files that the log does not
+   * name (invariant: recovery-trusts-named-checkpoint). Returns false if the state is lost.
+   */
+  async #recoverTier(
+    tier: PartitionTier,
+    recovered: RecoveredReplica,
+    snapshots: SharedGroupSnapshots,
+    genesis: Genesis | undefined,
+  ): Promise<boolean> {
+    const { group, snapshot: { index } } = recovered;
+    this.#deps.store.removeOtherCheckpoints(group, index);
+    // An image names no value files, and loading it may need their space.
+    const isImage = snapshots.find(index)?.kind === "image";
+    if (isImage) tier.recoverFiles();
+    const whole = await this.#loadState(tier.machine, recovered, snapshots, genesis, tier);
+    if (whole && !isImage) tier.recoverFiles();
+    return whole;
   }
 
   /**
@@ -130,15 +158,17 @@ export class ReplicaFactory {
     { snapshot, group }: RecoveredReplica,
     snapshots: SharedGroupSnapshots,
     genesis: Genesis | undefined,
+    tier?: PartitionTier,
   ): Promise<boolean> {
     if (snapshot.index <= GENESIS_INDEX && genesis !== undefined) return true;
     if (snapshot.index === 0) return true;
     const file = snapshots.find(snapshot.index);
     if (file === undefined) return false;
     try {
-      await loadSnapshot({ machine, snapshots, tier: undefined }, file);
+      await loadSnapshot({ machine, snapshots, tier }, file);
       return true;
     } catch (cause) {
+      if (this.#deps.tiering.isStopped) return false;
       this.#deps.platform.log.log("error", "snapshot is damaged: a new one will be fetched", {
         event: "snapshot.refetching",
         partition: group,

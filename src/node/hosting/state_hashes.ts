@@ -5,6 +5,7 @@
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { STATE_HASH_STEPS_AT_ONCE } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
+import { ValueReadError } from "../../values/mod.ts";
 import { failure } from "../errors.ts";
 import type { HostedReplica } from "./hosted_replica.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
@@ -44,7 +45,13 @@ export async function stateHashes(
       if (wanted === undefined) continue; // a damaged replica has no state to compare
       return failure("conflict", "none", "this node has no healthy replica of the partition");
     }
-    const hash = await computeHash(hosted, wanted?.applied ?? 0, clock, deadlineMs);
+    let hash: OneHash | undefined;
+    try {
+      hash = await computeHash(hosted, wanted?.applied ?? 0, clock, deadlineMs);
+    } catch (error) {
+      if (error instanceof ValueReadError) return failure("unavailable", "none", error.message);
+      throw error;
+    }
     if (hash === undefined) {
       return failure(
         "unavailable",
@@ -74,9 +81,9 @@ async function computeHash(
   if (hosted.kind === "meta") {
     return { partition, applied: appliedIndex, hash: hosted.machine.stateHash() };
   }
-  const steps = hosted.machine.stateHashSteps();
+  const steps = hosted.tier.fetchSteps<undefined, string>(hosted.machine.stateHashSteps());
   for (let count = 1;; count++) {
-    const { done, value } = steps.next();
+    const { done, value } = await steps.next();
     if (done) return { partition, applied: appliedIndex, hash: value };
     if (count % STATE_HASH_STEPS_AT_ONCE === 0) {
       await new Promise<void>((resolve) => clock.defer(resolve));

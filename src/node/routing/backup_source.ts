@@ -7,6 +7,7 @@ import { Level, READABLE_LEVEL } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { EntryType, NONE } from "../../raft/mod.ts";
 import { encodeEnvelope, INDEX_ONLY_QUERY, StoreMachine } from "../../store/mod.ts";
+import { ValueReadError } from "../../values/mod.ts";
 import { failure, NOT_LEADER } from "../errors.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
 import { PAGE } from "./read_kinds.ts";
@@ -80,24 +81,37 @@ async function presentIndex(
  * the log entries beyond the known commit index, because the lost majority may have acknowledged
  * them.
  */
-export function salvagePartition(
+export async function salvagePartition(
   nodeId: NodeId,
   hosted: HostedData | undefined,
-): FrozenPartition | Failure {
+): Promise<FrozenPartition | Failure> {
   if (hosted === undefined || !isServingVoter(hosted)) {
     return { ...NOT_LEADER, detail: "this node has no healthy replica of the partition" };
   }
-  const { data, partition, replica } = hosted;
+  const { data, partition, replica, tier } = hosted;
   if (replica.leader !== NONE) {
     return failure("conflict", "none", "the partition has a leader: take a regular backup instead");
   }
   const salvaged = new StoreMachine(Level.First, READABLE_LEVEL);
   salvaged.store.replace(data.store.freeze());
-  let { appliedIndex } = replica;
-  for (const { index, term, type, data } of replica.core.entriesAfter(appliedIndex) ?? []) {
-    if (type === EntryType.Normal && data.length > 0) salvaged.apply(index, term, data, false);
-    appliedIndex = index;
+  const entries = [...replica.core.entriesAfter(replica.appliedIndex) ?? []];
+  const lastIndex = replica.appliedIndex + entries.length;
+  const prefetcher = tier.createPrefetcher(salvaged);
+  try {
+    for (const entry of entries) {
+      const { index, term, type, data } = entry;
+      if (type !== EntryType.Normal || data.length === 0) continue;
+      // The check must be in the step that applies the entry (invariant: values-before-apply).
+      for (let fetched; (fetched = prefetcher.prefetch(entry, () => entries));) await fetched;
+      prefetcher.run(() => salvaged.apply(index, term, data, false));
+    }
+    const appliedIndex = lastIndex + salvaged.store.revisionOffset;
+    return { ok: true, nodeId, partition, appliedIndex, state: salvaged.store.freeze() };
+  } catch (error) {
+    if (error instanceof ValueReadError) return failure("unavailable", "none", error.message);
+    throw error;
+  } finally {
+    prefetcher.release();
+    salvaged.store.release();
   }
-  appliedIndex += salvaged.store.revisionOffset;
-  return { ok: true, nodeId, partition, appliedIndex, state: salvaged.store.freeze() };
 }

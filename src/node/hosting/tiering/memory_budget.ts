@@ -1,0 +1,40 @@
+// The node-wide memory budget for data. Each partition reports its size when it changes, so the
+// total is known without visiting all partitions.
+
+/** Fraction of the budget that eviction frees beyond the excess, so that it runs in batches. */
+const BATCH_SHARE = 1 / 64;
+/** Excess, as a fraction of the budget, from which apply waits for eviction. */
+const OVERRUN_SHARE = 1 / 16;
+
+export class MemoryBudget {
+  /** The budget, or Infinity if tiering is off. */
+  readonly sizeBytes: number;
+  /** Memory of all stores, including their cold indexes, and of the snapshots being loaded. */
+  usedBytes = 0;
+
+  constructor(sizeBytes: number) {
+    this.sizeBytes = sizeBytes;
+  }
+
+  get isLimited(): boolean {
+    return this.sizeBytes < Infinity;
+  }
+
+  get batchBytes(): number {
+    return this.sizeBytes * BATCH_SHARE;
+  }
+
+  get isExceeded(): boolean {
+    return this.usedBytes > this.sizeBytes;
+  }
+
+  /** Whether eviction has fallen so far behind that apply should wait for it. */
+  get isOverrun(): boolean {
+    return this.usedBytes > this.sizeBytes * (1 + OVERRUN_SHARE);
+  }
+
+  /** Whether eviction has freed enough to stop. */
+  get hasHeadroom(): boolean {
+    return this.usedBytes <= this.sizeBytes - this.batchBytes;
+  }
+}

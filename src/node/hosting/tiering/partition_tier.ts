@@ -1,0 +1,204 @@
+// The cold tier of one replica: joins its store to its value files, and reports its changes to the
+// node's background jobs.
+
+import type { LogIndex, PartitionId, ReplicaId } from "../../../base/ids.ts";
+import type { Entry } from "../../../raft/mod.ts";
+import type { Checkpoint, ColdTier, StreamedImage } from "../../../replica/cold_tier.ts";
+import { type ColdValue, Store, StoreMachine, type ValueFetch } from "../../../store/mod.ts";
+import type { ReplicaValues, ValueStore } from "../../../values/mod.ts";
+import { ApplyPrefetcher } from "./apply_prefetcher.ts";
+import { fetchSteps } from "./fetched_steps.ts";
+import type { MemoryBudget } from "./memory_budget.ts";
+
+/** Approximate size of a cold record in an image, beyond its entry in a value file. */
+const IMAGE_RECORD_BYTES = 32;
+
+/** The node's side of a tier. */
+export interface TierHost {
+  readonly valueStore: ValueStore;
+  readonly budget: MemoryBudget;
+  readonly isStopped: boolean;
+  /** Called when the tier's memory has changed by `growthBytes`, or more of it can be evicted. */
+  onMemoryChanged(tier: PartitionTier, growthBytes: number): void;
+  /** Called when the tier's files may need compaction or deletion. */
+  onFilesChanged(tier: PartitionTier): void;
+  waitForEviction(): Promise<void> | undefined;
+  /** Implements `ValueOwner.repair`. */
+  repair(partition: PartitionId, value: ColdValue): Promise<Uint8Array | undefined>;
+}
+
+/** The part of a replica that background jobs use. */
+export interface TieredReplica {
+  readonly isWritingSnapshot: boolean;
+  wantCheckpoint(): void;
+}
+
+export class PartitionTier implements ColdTier {
+  readonly partition: PartitionId;
+  readonly machine: StoreMachine;
+  readonly values: ReplicaValues;
+  /** The replica, from the end of recovery until it stops. Background jobs run only meanwhile. */
+  replica: TieredReplica | undefined;
+  /** Number of applied batches, which tells a busy partition from an idle one. */
+  batches = 0;
+  /** Memory of the hot records at the last measurement. */
+  hotBytes = 0;
+  readonly #host: TierHost;
+  readonly #prefetcher: ApplyPrefetcher;
+  /** This tier's part of `budget.usedBytes`. */
+  #countedBytes = 0;
+  #loadingBytes = 0;
+  #hasEnded = false;
+
+  /** Opens the value files. `level` and `levelKnown` are those of `StoreMachine`. */
+  constructor(
+    host: TierHost,
+    partition: PartitionId,
+    replicaId: ReplicaId,
+    level: number,
+    levelKnown: number,
+  ) {
+    this.#host = host;
+    this.partition = partition;
+    this.values = host.valueStore.open(partition, replicaId, {
+      cold: () => this.machine.store.cold,
+      isOverBudget: () => host.budget.isExceeded,
+      repair: (value) => host.repair(partition, value).finally(() => host.onFilesChanged(this)),
+    });
+    this.machine = new StoreMachine(level, levelKnown, this.values);
+    this.#prefetcher = this.createPrefetcher(this.machine);
+  }
+
+  /** Creates a prefetcher for this tier's machine, or for a machine that holds a clone of it. */
+  createPrefetcher(machine: StoreMachine): ApplyPrefetcher {
+    return new ApplyPrefetcher(machine, this.values, this.#host.valueStore.createScope());
+  }
+
+  /** Drives an iterator over a clone of the store, fetching the values that it asks for. */
+  fetchSteps<Result, Return>(
+    steps: Generator<Result | ValueFetch, Return>,
+  ): AsyncGenerator<Result, Return> {
+    return fetchSteps(steps, this.values, this.#host.valueStore.createScope());
+  }
+
+  /** Deletes the value files that the loaded checkpoint, or else an empty state, does not name. */
+  recoverFiles(): void {
+    this.values.recover(this.machine.store.cold!.liveBytes.keys());
+  }
+
+  /** Starts the background jobs for this tier. */
+  start(replica: TieredReplica): void {
+    this.replica = replica;
+    this.#changed();
+  }
+
+  /** Stops the background jobs, and returns the tier's memory to the budget. */
+  end(): void {
+    this.replica = undefined;
+    this.#hasEnded = true;
+    this.#measure();
+  }
+
+  /** Runs one eviction step, and returns false if nothing can be evicted. */
+  evict(sizeBytes: number): boolean {
+    if (this.replica === undefined) return false;
+    const hasEvicted = this.machine.store.evict(sizeBytes) > 0;
+    this.#measure();
+    if (hasEvicted) this.#host.onFilesChanged(this);
+    return hasEvicted;
+  }
+
+  // -------------------------------------------------------------------------------------- ColdTier
+
+  get hasColdRecords(): boolean {
+    return this.machine.store.cold!.size > 0;
+  }
+
+  prefetch(entry: Entry, queued: () => Iterable<Entry>): Promise<void> | undefined {
+    return this.#prefetcher.prefetch(entry, queued);
+  }
+
+  withValues<T>(apply: () => T): T {
+    return this.#prefetcher.run(apply);
+  }
+
+  cancelPrefetch(): void {
+    this.#prefetcher.release();
+  }
+
+  applied(index: LogIndex): void {
+    this.#prefetcher.applied(index);
+    this.batches++;
+    this.#changed();
+  }
+
+  waitForEviction(): Promise<void> | undefined {
+    return this.#host.waitForEviction();
+  }
+
+  loading(sizeBytes: number): Promise<void> | undefined {
+    const { budget, isStopped, valueStore } = this.#host;
+    if (isStopped) throw new Error("Cannot load a snapshot: the node is stopping");
+    this.#loadingBytes = sizeBytes;
+    this.#host.onMemoryChanged(this, this.#measure());
+    return budget.isExceeded && !valueStore.hasRoom ? valueStore.whenRoom() : undefined;
+  }
+
+  loadEnded(): void {
+    this.#loadingBytes = 0;
+    this.#changed();
+    this.#host.onFilesChanged(this);
+  }
+
+  checkpoint(): Checkpoint {
+    return this.machine.checkpoint();
+  }
+
+  image(): StreamedImage {
+    const { store } = this.machine;
+    const image = this.machine.image();
+    return {
+      sizeBytes: store.sizeBytes + store.coldBytes + store.cold!.size * IMAGE_RECORD_BYTES,
+      chunks: () => this.fetchSteps<Uint8Array, void>(image.steps()),
+      release: () => image.release(),
+    };
+  }
+
+  sync(): Promise<void> {
+    return this.values.sync();
+  }
+
+  snapshotDurable(files: ReadonlySet<number>): void {
+    this.values.checkpointDurable(files);
+    this.#host.onFilesChanged(this);
+  }
+
+  dropState(): void {
+    if (!this.hasColdRecords && !this.#host.budget.isLimited) return;
+    const { store } = this.machine;
+    const { level, timeMs, revisionOffset } = store;
+    const empty = new Store(undefined, level, this.values);
+    // Status reports read the time and the offset even while the replica is not serving.
+    store.replace({ ...empty.freeze(), timeMs, revisionOffset });
+    empty.release();
+    this.values.collect();
+    this.#measure();
+  }
+
+  #changed(): void {
+    const host = this.#host;
+    if (host.budget.isLimited) host.onMemoryChanged(this, this.#measure());
+    if (this.values.hasFiles) host.onFilesChanged(this);
+  }
+
+  /** Updates this tier's part of the budget, and returns its growth. */
+  #measure(): number {
+    const { store } = this.machine;
+    const sizeBytes = this.#hasEnded ? 0 : store.sizeBytes + this.#loadingBytes;
+    const growthBytes = sizeBytes - this.#countedBytes;
+    this.#countedBytes = sizeBytes;
+    this.hotBytes = store.hotBytes;
+    this.#host.budget.usedBytes += growthBytes;
+    return growthBytes;
+  }
+}

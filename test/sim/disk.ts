@@ -22,6 +22,8 @@ export interface SimDiskOptions {
   readonly schedule?: Schedule;
   /** Returns the latency of one sync. The default is 0. */
   readonly syncDelayMs?: () => number;
+  /** Returns the latency of one asynchronous read. The default is 0. */
+  readonly readDelayMs?: (path: string) => number;
   /** Disk capacity. Files are charged in full pages. The default is effectively unlimited. */
   readonly quotaBytes?: number;
 }
@@ -39,6 +41,7 @@ export class SimDisk implements Disk {
   #root: SimDirectory;
   readonly #schedule: Schedule;
   readonly #syncDelayMs: () => number;
+  readonly readDelayMs: (path: string) => number;
   /** Current process incarnation. Handles opened by earlier incarnations are invalid. */
   #incarnation = 0;
   #locked = false;
@@ -59,6 +62,7 @@ export class SimDisk implements Disk {
   constructor(options: SimDiskOptions = {}, root: SimDirectory = new SimDirectory()) {
     this.#schedule = options.schedule ?? ((_delayMs, callback) => queueMicrotask(callback));
     this.#syncDelayMs = options.syncDelayMs ?? (() => 0);
+    this.readDelayMs = options.readDelayMs ?? (() => 0);
     this.quotaBytes = options.quotaBytes ?? NO_QUOTA_BYTES;
     this.#root = root;
   }

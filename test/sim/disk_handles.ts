@@ -85,7 +85,10 @@ export class SimHandle implements DiskFile {
   }
 
   read(into: Uint8Array, offset: number): Promise<number> {
-    return this.#disk.complete(0, () => this.readSync(into, offset));
+    return this.#disk.complete(
+      this.#disk.readDelayMs(this.path),
+      () => this.readSync(into, offset),
+    );
   }
 
   write(bytes: Uint8Array, offset: number): Promise<void> {

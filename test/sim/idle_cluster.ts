@@ -34,6 +34,8 @@ export interface IdleOptions {
   readonly memoryMaxBytes?: number;
   /** Overrides of the memory limit, by node name. */
   readonly memoryMaxBytesOf?: Readonly<Record<string, number>>;
+  /** Tiering budgets by node name. Tiering is off on the other nodes. */
+  readonly budgetBytesOf?: Readonly<Record<string, number>>;
   /** Callback for every line that any node logs. */
   readonly onLog?: (node: string, message: string, fields: Record<string, unknown>) => void;
 }
@@ -71,6 +73,7 @@ export class IdleCluster {
 
   #add(name: string, how: Pick<NodeConfig, "initial" | "join">): SimNode {
     const memoryMaxBytes = this.#options.memoryMaxBytesOf?.[name] ?? this.#options.memoryMaxBytes;
+    const budgetBytes = this.#options.budgetBytesOf?.[name];
     const {
       partitions,
       deadAfterMs,
@@ -101,6 +104,7 @@ export class IdleCluster {
       ...(slowRequestMs === undefined ? {} : { slowRequestMs }),
       ...(memoryMaxBytes === undefined ? {} : { memoryMaxBytes }),
       ...(logWindowBytes === undefined ? {} : { logWindowBytes }),
+      ...(budgetBytes === undefined ? {} : { tiering: { budgetBytes } }),
       requestTimeoutMs: 2000,
     };
     const node = new SimNode(this.#host, config);
@@ -265,10 +269,14 @@ export function withIdleCluster(
   });
 }
 
-/** Runs `body` and ignores the `ProcessEnded` rejections with which simulated processes exit. */
+/**
+ * Runs `body` and ignores the rejections that unwind a simulated process when it exits, or when it
+ * is killed within a disk call.
+ */
 export async function ignoringProcessExit(body: () => Promise<void>): Promise<void> {
   const onRejection = (event: PromiseRejectionEvent) => {
-    if (event.reason instanceof ProcessEnded) event.preventDefault();
+    const wasKilled = String(event.reason).includes("this incarnation has ended");
+    if (event.reason instanceof ProcessEnded || wasKilled) event.preventDefault();
   };
   addEventListener("unhandledrejection", onRejection);
   await body();

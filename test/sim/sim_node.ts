@@ -14,7 +14,7 @@ import {
   rotSnapshots,
 } from "./damage.ts";
 import { SimDigest } from "./digest.ts";
-import { NO_QUOTA_BYTES, SimDisk, type SimDiskOptions } from "./disk.ts";
+import { type DiskCall, NO_QUOTA_BYTES, SimDisk, type SimDiskOptions } from "./disk.ts";
 import type { SimNetwork } from "./network.ts";
 import type { SeededRandom } from "./random.ts";
 import type { Recorder } from "./recorder.ts";
@@ -76,6 +76,10 @@ export class SimNode {
   retired = false;
   /** Callback for each time that the node starts to listen for HTTP requests. */
   onListen: (() => void) | undefined;
+  /** Callback before each call that changes the disk. It may crash the node. */
+  onDiskCall: ((call: DiskCall) => void) | undefined;
+  /** Latency of each asynchronous read of a value file. */
+  valueReadDelayMs = 0;
 
   constructor(host: SimHost, config: NodeConfig) {
     this.#host = host;
@@ -100,6 +104,7 @@ export class SimNode {
         this.#life?.incarnation.schedule(delayMs, callback);
       },
       syncDelayMs: () => this.#syncDelayMs(),
+      readDelayMs: (path) => path.startsWith("values/") ? this.valueReadDelayMs : 0,
     };
   }
 
@@ -162,6 +167,7 @@ export class SimNode {
     trace.note(scheduler.nowMs, this.name, `start life ${number}`);
     this.#host.recorder?.mark("start", this.name, `life ${number}`);
     this.#disk.onCall = ({ kind, path }): DiskErrorCode | undefined => {
+      this.onDiskCall?.({ kind, path });
       const isSync = kind === "sync" || kind === "sync-directory";
       const wanted = this.#failNextSync;
       if (!isSync || wanted === undefined) return undefined;
@@ -290,6 +296,12 @@ export class SimNode {
     const flipped = file === "log" ? rotLog(this.#disk, places) : rotSnapshots(this.#disk, places);
     this.#note(`rot at ${flipped.join(", ") || "nothing"}`);
     if (flipped.length > 0) this.mayBeDamaged = true;
+  }
+
+  /** Flips one bit of a file, even while the process is running. */
+  flipBit(path: string, offset: number): void {
+    this.#disk.rot(path, offset, 1);
+    this.mayBeDamaged = true;
   }
 
   /** Makes the next WAL write land at the wrong offset. */

@@ -2,6 +2,7 @@
 // detect.
 
 import { CALL_MUTANTS } from "./catalogue/calls.ts";
+import { CHECKPOINT_MUTANTS } from "./catalogue/checkpoints.ts";
 import { CLIENT_MUTANTS } from "./catalogue/clients.ts";
 import { CONFIGURATION_MUTANTS } from "./catalogue/configuration.ts";
 import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...READ_MUTANTS,
   ...REPLICA_MUTANTS,
   ...SNAPSHOT_MUTANTS,
+  ...CHECKPOINT_MUTANTS,
   ...STORAGE_MUTANTS,
   ...PARTITION_MUTANTS,
   ...DATA_MUTANTS,

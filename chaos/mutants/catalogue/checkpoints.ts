@@ -1,0 +1,76 @@
+// Mutants of checkpoints, their recovery, and the prefetch of cold values before apply.
+
+import type { Mutant } from "../types.ts";
+
+function tieringTest(filter: string): string {
+  return `deno test -A test/sim/tiering_test.ts --filter ${filter}`;
+}
+
+export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
+  {
+    name: "checkpoint-before-its-values-are-durable",
+    breaks: "value files are synced before the checkpoint that names them",
+    recipe: tieringTest("survives"),
+    file: "src/replica/snapshotting.ts",
+    target: "      if (checkpoint !== undefined) await tier!.sync();\n",
+    replacement: "",
+  },
+  {
+    name: "value-files-deleted-before-the-log-record",
+    breaks: "value files are deleted only after the log names a checkpoint without them",
+    recipe: tieringTest("survives"),
+    file: "src/replica/snapshotting.ts",
+    target: "    log.snapshotTaken(point, () => {\n",
+    replacement: `    tier?.snapshotDurable(checkpoint?.files ?? NO_FILES);
+    log.snapshotTaken(point, () => {
+`,
+  },
+  {
+    name: "idle-partition-never-checkpoints",
+    breaks: "a checkpoint may replace a file of the same index",
+    recipe: tieringTest("idle"),
+    file: "src/replica/snapshotting.ts",
+    target: "(latestIndex === point.index && !rewrites)",
+    replacement: "latestIndex === point.index",
+  },
+  {
+    name: "unnamed-checkpoint-survives-recovery",
+    breaks: "recovery trusts only the checkpoint that the log names",
+    recipe: tieringTest("survives"),
+    file: "src/node/hosting/replica_factory.ts",
+    target: "this.#deps.store.removeOtherCheckpoints(group, index);",
+    replacement: "if (group < 0) this.#deps.store.removeOtherCheckpoints(group, index);",
+  },
+  {
+    name: "value-files-deleted-without-a-readable-checkpoint",
+    breaks: "recovery deletes value files only after it has verified the checkpoint",
+    recipe: tieringTest("unnamed"),
+    file: "src/node/hosting/replica_factory.ts",
+    target: "if (whole && !isImage) tier.recoverFiles();",
+    replacement: "if (!isImage) tier.recoverFiles();",
+  },
+  {
+    name: "values-not-checked-after-the-wait",
+    breaks: "the step that applies an entry checks that its values are in memory",
+    recipe: tieringTest("evicted"),
+    file: "src/node/hosting/tiering/apply_prefetcher.ts",
+    target: '      return this.#scope.fetch(this.#values, needed, "apply");',
+    replacement: "      return undefined;",
+  },
+  {
+    name: "stuck-follower-takes-every-append",
+    breaks: "the entries that wait to be applied are bounded",
+    recipe: tieringTest("stuck"),
+    file: "src/replica/replica.ts",
+    target: "heldBytes > UNAPPLIED_SIZE_BYTES_MAX;",
+    replacement: "heldBytes > UNAPPLIED_SIZE_BYTES_MAX * 1e6;",
+  },
+  {
+    name: "checkpoint-sent-to-a-follower",
+    breaks: "only self-contained snapshots are sent",
+    recipe: "deno test -A test/snapshot/transfer_test.ts --filter checkpoint",
+    file: "src/snapshot/pieces.ts",
+    target: 'if (reader.header.kind === "image") return reader;',
+    replacement: "if (reader.header.sizeBytes > 0) return reader;",
+  },
+];

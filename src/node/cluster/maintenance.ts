@@ -26,7 +26,7 @@ const SNAPSHOT_COST_BYTES = 1024 * 1024;
 const EARLY_SNAPSHOTS_SHARE = 1 / 8;
 /**
  * WAL size limit as a fraction of the checkpoints' size. A higher value writes fewer checkpoints,
- * but a restart holds the entire WAL in memory.
+ * but a restart has more to replay.
  */
 const LOG_PER_CHECKPOINT_SHARE = 2 / 3;
 /** Interval between attempts to transfer leadership while the disk is full. */

@@ -146,3 +146,13 @@ Deno.test("a limit that is too small for the replicas is logged once", () => {
   assertEquals(small.lines, ["the memory limit is too small for this node's replicas"]);
   assertEquals(large.lines, []);
 });
+
+Deno.test("a full node rejects a touch only if it would copy a cold value into memory", () => {
+  const { guard, store, refuses } = guardOf();
+  const touch = (key: string) => encodeEnvelope({ timeMs: 0, command: { kind: "touch", key } });
+  Object.assign(store, { copiesColdValue: ({ key }) => key === "cold" });
+  assertEquals(guard.checkAdmission(3, touch("cold")), undefined);
+  assertEquals(refuses({ fill: 1 }), true);
+  assertEquals(guard.checkAdmission(3, touch("hot")), undefined);
+  assertEquals(guard.checkAdmission(3, touch("cold"))?.code, "memory-full");
+});

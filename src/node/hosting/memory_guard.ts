@@ -15,7 +15,7 @@ import {
   PARTITION_FILL_MAX,
 } from "../../base/limits.ts";
 import type { Clock, Log, Process } from "../../platform/ports.ts";
-import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
+import { type Command, decodeEnvelope, mayGrow } from "../../store/mod.ts";
 import { failure } from "../errors.ts";
 import type { Failure } from "../api_types.ts";
 import type { MemoryState } from "../metrics.ts";
@@ -49,6 +49,7 @@ interface GuardedStore {
   /** Fraction of a partition's maximum size that is in use, from 0 to 1. */
   readonly fill: number;
   compact(sizeBytes: number): void;
+  copiesColdValue?(command: Command): boolean;
 }
 
 interface MemoryGuardDeps {
@@ -140,11 +141,20 @@ export class MemoryGuard {
       ? "a follower's memory is full: delete keys, or start it with a larger --memory-max"
       : undefined;
     if (cause === undefined) return undefined;
-    if (!mayGrow(decodeEnvelope(envelope).command)) {
+    const { command } = decodeEnvelope(envelope);
+    if (!mayGrow(command) && !this.#copiesColdValue(partition, command)) {
       this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
       return undefined;
     }
     return failure("memory-full", "none", cause);
+  }
+
+  /** Returns whether a touch or move would bring a cold value back into memory. */
+  #copiesColdValue(wanted: PartitionId, command: Command): boolean {
+    for (const [partition, store] of this.#deps.hosting.stores()) {
+      if (partition === wanted) return store.copiesColdValue?.(command) ?? false;
+    }
+    return false;
   }
 
   #measure(): void {

@@ -93,7 +93,8 @@ export class Proposer {
   ): void {
     stampEnvelope(envelope, this.#time.nextMs());
     const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);
-    this.#replica.propose(envelope, deadlineMs, settle, shares);
+    const isAlone = !shares || this.#store.touchesLargeValue(envelope);
+    this.#replica.propose(envelope, deadlineMs, settle, !isAlone);
   }
 
   /**

@@ -3,10 +3,10 @@
 // (invariant: bounded-value-reads).
 
 import { Level } from "../../base/levels.ts";
-import { TXN_READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { BATCHED_WRITES_MAX, TXN_READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { getOperationRow } from "../commands/operations.ts";
 import { isLiveAt } from "../comparisons.ts";
-import { isBatchedEntry, openBatchCursor } from "../entries/batched_entry.ts";
+import { isBatchedEntry, isTouch, openBatchCursor } from "../entries/batched_entry.ts";
 import { decodeEnvelope } from "../entries/envelope.ts";
 import type { PartitionState } from "../state.ts";
 import { isBinding } from "../txn/participant_state.ts";
@@ -125,7 +125,19 @@ export function findValuesReadBy(state: PartitionState, data: Uint8Array): ColdV
 
 function* listTouches(entry: Uint8Array): Generator<Uint8Array> {
   const change = openBatchCursor(entry);
-  while (change.next()) if (change.isTouch) yield change.envelope;
+  while (change.next()) if (isTouch(entry, change.start)) yield change.envelope;
+}
+
+/**
+ * Returns whether a write is a touch of a value that is too large for a batched entry. Independent
+ * writes cannot fail together, so the leader keeps such an entry within the limit of a transaction.
+ */
+export function touchesLargeValue({ records }: PartitionState, envelope: Uint8Array): boolean {
+  if (!isTouch(envelope, 0)) return false;
+  const shareBytes = TXN_READ_SIZE_BYTES_MAX / BATCHED_WRITES_MAX;
+  if (records.valueSizeBytesMax <= shareBytes) return false;
+  const { command } = decodeEnvelope(envelope);
+  return command.kind === "touch" && (records.get(command.key)?.sizeBytes ?? 0) > shareBytes;
 }
 
 /** Returns whether the command would bring a value from a file back into memory. */

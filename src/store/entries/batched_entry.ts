@@ -44,6 +44,11 @@ export function isBatchable(envelope: Uint8Array): boolean {
   return envelope[0] === Level.First && envelope[1] >= KIND_PUT && envelope[1] <= KIND_TOUCH;
 }
 
+/** Returns whether the batchable envelope at `start` is a touch. */
+export function isTouch(bytes: Uint8Array, start: number): boolean {
+  return bytes[start + 1] === KIND_TOUCH;
+}
+
 /** Returns whether an entry is a batched entry. */
 export function isBatchedEntry(entry: Uint8Array): boolean {
   return entry[0] === Level.BatchedEntries && entry[1] === 0;
@@ -260,10 +265,6 @@ export class ChangeCursor {
 
   get isPut(): boolean {
     return this.bytes[this.start + 1] === KIND_PUT;
-  }
-
-  get isTouch(): boolean {
-    return this.bytes[this.start + 1] === KIND_TOUCH;
   }
 
   get timeMs(): number {

@@ -54,6 +54,7 @@ export const LONG_PATHS: readonly string[] = [
   "checker/test/fuzz_test.ts",
   "test/http/property_test.ts",
   "test/store/records_test.ts",
+  "test/store/cold",
   "test/wal/crash_test.ts",
   "test/sim/api/against_redis_test.ts",
   "test/sim/api/redis/coverage_test.ts",

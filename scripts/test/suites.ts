@@ -81,6 +81,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/wal/damage_test.ts", ...SLOW_UNIT },
   { path: "test/store/envelope_test.ts", ...SLOW_UNIT },
   { path: "test/store/records_test.ts", ...SLOW_UNIT },
+  { path: "test/store/cold", ...SLOW_UNIT },
   { path: "test/store/ordered_index_test.ts", ...SLOW_UNIT },
   { path: "test/transport/corruption_test.ts", ...SLOW_UNIT },
   { path: "test/backup/long_export_test.ts", ...SLOW_UNIT },

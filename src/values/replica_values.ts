@@ -1,7 +1,7 @@
 // The value files of one replica, as its store and its checkpoints use them.
 //
-// A checkpoint calls `retainFiles` and `sync` before it writes its file, and `checkpointDurable`
-// once its log record is durable. At startup, `recover` follows the load of that checkpoint.
+// A checkpoint calls `sync` before it writes its file, and `checkpointDurable` once its log record
+// is durable. It must keep its clone until then. At startup, `recover` follows its load.
 
 import type { Revision } from "../base/ids.ts";
 import type { ColdValue, FileUser, ValueAddress, ValueLog } from "../store/cold/value_log.ts";
@@ -63,14 +63,6 @@ export class ReplicaValues implements ValueLog {
 
   retain(user: FileUser): () => void {
     return this.#parts.files.retain(user);
-  }
-
-  /**
-   * Keeps files until the returned function is called. A checkpoint needs this from the release of
-   * its clone until `checkpointDurable`.
-   */
-  retainFiles(numbers: Iterable<number>): () => void {
-    return this.retain({ liveBytes: new Map(Array.from(numbers, (number) => [number, 1])) });
   }
 
   /**

@@ -136,14 +136,12 @@ export class FakeReplica {
   /** Takes a checkpoint. `commit` stands for the durable log record that names it. */
   async checkpoint(commit = (_values) => {}) {
     const clone = this.clone();
-    const release = this.values.retainFiles(clone.liveBytes.keys());
-    clone.release();
     try {
       await this.values.sync();
       commit(clone.values());
       this.values.checkpointDurable(clone.liveBytes.keys());
     } finally {
-      release();
+      clone.release();
     }
   }
 

@@ -212,8 +212,10 @@ export class ValuesRig {
       fail(this.onOpen(path));
       return this.#observe(open(path, options));
     };
+    const { incarnation } = this;
     const fatal = (reason) => {
-      this.fatalReasons.push(reason);
+      // The microtasks of a crashed process still run, and all their disk calls fail.
+      if (!incarnation.isDead) this.fatalReasons.push(reason);
       throw new Error(reason);
     };
     const log = { log: (_level, _message, { event }) => this.events.push(event), with: () => log };

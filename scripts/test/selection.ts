@@ -55,6 +55,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/http/property_test.ts",
   "test/store/records_test.ts",
   "test/store/cold",
+  "test/values/model_test.ts",
   "test/wal/crash_test.ts",
   "test/sim/api/against_redis_test.ts",
   "test/sim/api/redis/coverage_test.ts",

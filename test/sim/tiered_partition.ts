@@ -1,7 +1,7 @@
 // Driver for scripted tests of tiering. It writes to partition 1 of a simulated cluster, remembers
 // what was acknowledged, and compares the replicas with that.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, fail } from "@std/assert";
 import { type Command, encodeEnvelope } from "../../src/store/mod.ts";
 import type { IdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
@@ -48,10 +48,12 @@ export class TieredPartition {
 
   /** Runs `action` in the node's process, and advances time until its result has settled. */
   async on<T>(node: SimNode, action: () => T | Promise<T>): Promise<T> {
-    let outcome: { value: T } | undefined;
-    node.life!.incarnation.run(async () => outcome = { value: await action() });
+    let outcome: PromiseSettledResult<T> | undefined;
+    node.life!.incarnation.run(async () => [outcome] = await Promise.allSettled([action()]));
     await this.cluster.scheduler.runUntil("a result", WAIT_MS, () => outcome !== undefined);
-    return outcome!.value;
+    const settled = outcome!;
+    if (settled.status === "rejected") fail(`${node.name}: ${settled.reason}`);
+    return settled.value;
   }
 
   /** Proposes a command on `node`, and resolves with whether it was acknowledged. */

@@ -338,12 +338,14 @@ Deno.test("a moved replica leaves no value files behind, even after a crash", as
 Deno.test("an idle partition compacts and frees the files of deleted values", async () => {
   await withPartition({ nodes: 1 }, async (partition, [node]) => {
     await partition.fill(range(0, 3000));
-    await partition.checkpoint(node);
+    // Compaction ends after the last entry and the checkpoint of its index.
+    node.valueReadDelayMs = 1000;
     await partition.delete(range(0, 3000).filter((number) => number % 4 > 0));
-    await partition.cluster.until("the files have shrunk", 30_000, () => {
-      const { fileBytes, liveBytes } = valueStats(node);
-      return fileBytes <= 1.6 * liveBytes;
-    });
+    await partition.checkpoint(node);
+    node.valueReadDelayMs = 0;
+    await partition.cluster.run(15_000);
+    const { fileBytes, liveBytes } = valueStats(node);
+    assert(fileBytes <= 1.6 * liveBytes, `${fileBytes} bytes in files, ${liveBytes} live`);
     node.powerCut(false);
     await partition.assertWhole();
   });

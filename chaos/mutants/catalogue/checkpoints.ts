@@ -1,10 +1,8 @@
 // Mutants of checkpoints, their recovery, and the prefetch of cold values before apply.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
-function tieringTest(filter: string): string {
-  return `deno test -A test/sim/tiering_test.ts --filter ${filter}`;
-}
+const tieringTest = killedBy("test/sim/tiering_test.ts");
 
 export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
   {
@@ -68,7 +66,7 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
   {
     name: "checkpoint-sent-to-a-follower",
     breaks: "only self-contained snapshots are sent",
-    recipe: "deno test -A test/snapshot/transfer_test.ts --filter checkpoint",
+    recipe: killedBy("test/snapshot/transfer_test.ts")("checkpoint"),
     file: "src/snapshot/pieces.ts",
     target: 'if (reader.header.kind === "image") return reader;',
     replacement: "if (reader.header.sizeBytes > 0) return reader;",

@@ -191,7 +191,7 @@ export class ColdIndex implements ColdValues, ColdManifest {
     return new ColdRecord(key, body, this.types[body.type], this.log);
   }
 
-  /** Yields the records of [start, end) in either order. The index must not change meanwhile. */
+  /** Yields the records of [start, end) in either order. The index must stay unchanged. */
   range(start: Key, end: Key | undefined, reverse = false): Generator<ColdRecord, void> {
     return reverse ? this.#descend(start, end) : this.#ascend(start, end);
   }

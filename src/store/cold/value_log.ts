@@ -22,7 +22,7 @@ export interface ColdValue {
 }
 
 /**
- * Step of an image or a state hash that asks for values. The driver fetches them, and runs the next
+ * Step of an image or a state hash that requests values. The driver fetches them, and runs the next
  * step inside their scope. Later steps do not read them.
  */
 export interface ValueFetch {
@@ -34,7 +34,7 @@ export interface ValueLog {
   /** Whether a snapshot that is being loaded should put its records into the cold tier. */
   readonly isOverBudget: boolean;
   /**
-   * Appends an encoded value, which is readable at once. Copies its arguments and never throws.
+   * Appends an encoded value, which is readable immediately. Copies its arguments and never throws.
    * Callers wait between steps while the write buffers are full.
    */
   append(key: Uint8Array, revision: Revision, value: Uint8Array): ValueAddress;
@@ -42,7 +42,7 @@ export interface ValueLog {
    * Returns the verified bytes of a value that was fetched for the current request or entry. A miss
    * during a trial run is recorded and returns undefined: the caller continues with a placeholder,
    * and the trial's result is discarded. A miss outside a trial run is a counted blocking read.
-   * The bytes must never change, because a record may keep them after their scope has ended.
+   * The bytes must never change, because a record may keep them after their scope is released.
    */
   valueOf(value: ColdValue): Uint8Array | undefined;
   /** Keeps the files that `user` names until the returned function is called. */
@@ -63,6 +63,6 @@ export interface ColdValues extends FileUser {
   locate(key: Key): ColdValue | undefined;
   /** Moves a key's value to `to`. Returns false, and changes nothing, if it is not at `from`. */
   relocate(key: Key, from: ValueAddress, to: ValueAddress): boolean;
-  /** Yields the values in files in key order, from `start`. The index must not change meanwhile. */
+  /** Yields the values in files in key order, from `start`. The index must stay unchanged. */
   values(start: Key): Iterable<ColdValue>;
 }

@@ -31,7 +31,8 @@ export class Evictor {
     let scannedBytes = 0;
     while (scannedBytes < sizeBytes) {
       // The heap frees the page with its last live record, and may reuse the page and its number.
-      if (heap.pageNumbered(this.#number).serial !== this.#serial) {
+      const { serial, used } = heap.pageNumbered(this.#number);
+      if (serial !== this.#serial || this.#at === used) {
         this.#number = heap.closeOldestEvictable();
         if (this.#number === 0) break;
         this.#serial = heap.pageNumbered(this.#number).serial;

@@ -1,8 +1,11 @@
-// Mutants of the write-ahead log: durability and crash recovery.
+// Mutants of the write-ahead log and the value files: durability, crash recovery and verification.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 const COMMITTED_ONLY = "a follower receives only committed entries from the WAL";
+
+const byValueFiles = killedBy("test/values/files_test.ts");
+const byValueDamage = killedBy("test/values/damage_test.ts");
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
@@ -139,5 +142,96 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     file: "src/wal/entry_reader.ts",
     target: "if (!isFrameIntact(bytes, view, at, seed)) break;",
     replacement: "if (!isFrameIntact(bytes, view, at, seed) && at < 0) break;",
+  },
+  {
+    name: "value-file-deleted-under-a-clone",
+    breaks: "a value file stays while a clone names it",
+    recipe: byValueFiles("outlives"),
+    file: "src/values/file_set.ts",
+    target: "this.#checkpointFiles.has(file.number) || this.#isRetained(file.number)",
+    replacement: "this.#checkpointFiles.has(file.number) || " +
+      "(!this.isDestroyed && this.#owner.cold()?.liveBytes.has(file.number))",
+  },
+  {
+    name: "value-file-deleted-under-a-checkpoint",
+    breaks: "recovery finds every value that its checkpoint names",
+    recipe: byValueFiles("naming"),
+    file: "src/values/file_set.ts",
+    target: "this.#checkpointFiles.has(file.number) || ",
+    replacement: "",
+  },
+  {
+    name: "value-file-deleted-under-a-read",
+    breaks: "a value file stays while a read is in flight",
+    recipe: byValueFiles("queued"),
+    file: "src/values/file_set.ts",
+    target: "if (file.pins > 0) {",
+    replacement: "if (file.pins < 0) {",
+  },
+  {
+    name: "value-files-deleted-before-recovery",
+    breaks: "recovery deletes nothing without a verified checkpoint",
+    recipe: byValueFiles("verified"),
+    file: "src/values/file_set.ts",
+    target: "this.#checkpointFiles = new Set(this.#files.keys());",
+    replacement: "this.#checkpointFiles = new Set();",
+  },
+  {
+    name: "value-folder-not-synced",
+    breaks: "recovery finds every value that its checkpoint names",
+    recipe: byValueFiles("descriptors"),
+    file: "src/values/file_set.ts",
+    target: "      await writer.syncDirectory(this.#folder);\n",
+    replacement: "",
+  },
+  {
+    name: "value-checksum-ignored",
+    breaks: "a flipped bit is never served",
+    recipe: byValueDamage("flipped"),
+    file: "src/values/format.ts",
+    target: "stored === computed ?",
+    replacement: "stored + computed >= 0 ?",
+  },
+  {
+    name: "value-checksum-without-address",
+    breaks: "a misdirected write is never served",
+    recipe: byValueDamage("intact"),
+    file: "src/values/format.ts",
+    target: "seedView.setUint32(0, address >>> 0, true);",
+    replacement: "seedView.setUint32(0, 0, true);",
+  },
+  {
+    name: "value-checksum-without-revision",
+    breaks: "another version of a value is never served",
+    recipe: byValueDamage("intact"),
+    file: "src/values/format.ts",
+    target: "seedView.setUint32(8, revision >>> 0, true);",
+    replacement: "seedView.setUint32(8, 0, true);",
+  },
+  {
+    name: "value-key-not-compared",
+    breaks: "another key's value is never served",
+    recipe: byValueDamage("intact"),
+    file: "src/values/format.ts",
+    target: "if (bytes[keyAt + i] !== key.charCodeAt(i)) return undefined;",
+    replacement: "if (bytes[keyAt + i] === undefined) return undefined;",
+  },
+  {
+    name: "compaction-copies-unverified-values",
+    breaks: "a flipped bit is never served",
+    recipe: byValueDamage("launders"),
+    file: "src/values/live_entries.ts",
+    target: "if (bytes === undefined) isIntact = false;",
+    replacement: "if (bytes === undefined) " +
+      "visitor.visit(value, window.subarray(parseKeyEnd(window, at), at + entrySize(value)));",
+  },
+  {
+    name: "compaction-copies-an-overwritten-value",
+    breaks: "a read returns the latest write",
+    seenIn: "log-structured stores that relocate a record that was concurrently replaced",
+    recipe: byValueDamage("skips"),
+    file: "src/values/live_entries.ts",
+    target: "if (live?.address === value.address) visitor.visit(value, outcome);",
+    replacement: "if (live !== undefined) visitor.visit(live, outcome);",
   },
 ];

@@ -100,7 +100,7 @@ export class TxnLockGate {
    */
   enter(command: PrepareCommand): (isKnown: boolean) => void {
     const coming = this.#pendingLocks;
-    const keys = [...touchedBy(command.txn)].map(({ start }) => start);
+    const keys = touchedBy(command.txn).map(({ start }) => start);
     for (const key of keys) coming.set(key, (coming.get(key) ?? 0) + 1);
     const pendingRanges = this.#pendingRanges;
     const ranges = listLockedRanges(command);

@@ -92,12 +92,12 @@ export class TxnLockQueue {
 
   /** Returns whether a waiting read or write has reserved a key that the prepare needs. */
   isReserved({ txn }: PrepareCommand): boolean {
-    return this.#plain.all.size > 0 && this.#plain.claims.blocksAny([...touchedBy(txn)]);
+    return this.#plain.all.size > 0 && this.#plain.claims.blocksAny(touchedBy(txn));
   }
 
   /** Counts a proposed prepare as a lock holder. Call the result when the proposal completes. */
   enter(prepare: PrepareCommand): () => void {
-    const accesses = [...touchedBy(prepare.txn)];
+    const accesses = touchedBy(prepare.txn);
     this.#proposed.add(prepare);
     this.#proposedClaims.add(accesses);
     return () => {

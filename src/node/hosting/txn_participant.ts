@@ -100,7 +100,7 @@ export class TxnParticipant {
     this.#ask({
       envelope: own,
       command,
-      keys: [...touchedBy(command.txn)].map(({ start }) => start),
+      keys: touchedBy(command.txn).map(({ start }) => start),
       txnStartMs: nowMs - ageMs,
       deadlineMs,
       waitsUntilMs: Math.min(deadlineMs, nowMs + PREPARE_WAIT_MS_MAX),
@@ -125,7 +125,7 @@ export class TxnParticipant {
       if (rejection === undefined) this.#propose(envelope, command, deadlineMs, settle);
       else settle(rejection);
     };
-    const accesses = [...touchedBy(command.txn)];
+    const accesses = touchedBy(command.txn);
     const sizeBytes = envelope.length;
     queue.submitPrepare(command, { accesses, sizeBytes, deadlineMs, attempt, reject: settle });
     hasWaited = true;

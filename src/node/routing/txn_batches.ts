@@ -80,7 +80,7 @@ export class TxnBatches {
     const { command, deadlineMs } = call;
     if (!mayJoinBatch(command)) return runAlone(call);
     return new Promise((resolve) => {
-      const accesses = [...touchedBy({ ...command, else: [] })];
+      const accesses = touchedBy({ ...command, else: [] });
       const sizeBytes = estimateSize(command);
       const member: Member = {
         call,

@@ -126,7 +126,7 @@ class BatchTrial {
       if (found.kind !== "new") return "alone";
       if (state.transactions.lockedByOtherAttempt(idempotency, txn).length > 0) return "alone";
     }
-    const keys = [...touchedBy(txn)].map(({ start }) => start);
+    const keys = touchedBy(txn).map(({ start }) => start);
     const isSpecial = (key: Key) =>
       state.leases.of(key) !== undefined || state.records.lists(key) !== undefined;
     if (!mayJoinBatch(txn) || keys.some(isSpecial)) return "alone";

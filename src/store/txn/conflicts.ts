@@ -16,7 +16,7 @@ import type { Command, Key, ManyReadQuery, ManyReadRange } from "../types.ts";
 /** Returns the keys and ranges that a client's write may access. */
 export function listAccesses(command: Command): Touched[] {
   if ("key" in command) return [{ start: command.key, isRange: false, writes: true }];
-  return command.kind === "txn" ? [...touchedBy(command)] : [];
+  return command.kind === "txn" ? touchedBy(command) : [];
 }
 
 /** Returns the keys on which `command` conflicts with a prepared cross-partition transaction. */

@@ -93,6 +93,8 @@ export function tryMembers(state: PartitionState, command: PrepareCommand): Memb
   return splitMembers(command).map((member) => trial.judge(member));
 }
 
+const NOTHING_COMPARED: CommandResult = { kind: "txn", succeeded: true, revision: 0, results: [] };
+
 /** The state of a batch's vote between two members. */
 class BatchTrial {
   readonly #state: PartitionState;
@@ -139,7 +141,9 @@ class BatchTrial {
     const state = this.#state;
     const isFirst = this.#workBytes + this.#answerBytes === 0;
     // Comparisons read the committed state, so a false one is final whatever becomes of the batch.
-    const checked = this.#run({ ...txn, then: [] }, state.records).result;
+    const checked = txn.compares.length === 0
+      ? NOTHING_COMPARED
+      : this.#run({ ...txn, then: [] }, state.records).result;
     if (checked.kind !== "txn") return isFirst ? "alone" : "deferred";
     if (!checked.succeeded) {
       if (idempotency !== undefined) {

@@ -83,22 +83,20 @@ export class TxnParticipant {
   }
 
   /**
-   * Handles an encoded `prepare`, whose time field holds the transaction's age. `settle` receives
-   * the vote.
+   * Handles an encoded `prepare`, whose time field holds the transaction's age, and takes ownership
+   * of the bytes. `settle` receives the vote.
    */
   prepare(
     envelope: Uint8Array,
     deadlineMs: number,
     settle: (answer: WriteResponse | Failure) => void,
   ): void {
-    // The bytes may belong to a network buffer that will be reused.
-    const own = envelope.slice();
-    const { command, timeMs: ageMs } = decodeEnvelope(own);
+    const { command, timeMs: ageMs } = decodeEnvelope(envelope);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
-    if (command.ticket !== undefined) return this.#enqueue(own, command, deadlineMs, settle);
+    if (command.ticket !== undefined) return this.#enqueue(envelope, command, deadlineMs, settle);
     const nowMs = this.#deps.clock.monotonicMs();
     this.#ask({
-      envelope: own,
+      envelope,
       command,
       keys: touchedBy(command.txn).map(({ start }) => start),
       txnStartMs: nowMs - ageMs,

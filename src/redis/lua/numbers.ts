@@ -32,14 +32,11 @@ function significantDigits(value: number, count: number): { digits: string; expo
   return { digits: mantissa.replace(".", "").slice(0, count), exponent: Number(exponent) };
 }
 
-const WHOLE_DIGITS = 14;
-const WHOLE_MAX = 10 ** WHOLE_DIGITS;
-
 /** Formats a number like `%.Ng`, with at most `count` significant digits. */
 export function formatGeneral(value: number, count: number): string {
-  // Fast path for small integers, which need no rounding.
-  if (Number.isInteger(value) && Math.abs(value) < WHOLE_MAX && !Object.is(value, -0)) {
-    if (count >= WHOLE_DIGITS) return String(value);
+  // Fast path for integers that need no rounding.
+  if (Number.isSafeInteger(value) && Math.abs(value) < 10 ** count && !Object.is(value, -0)) {
+    return String(value);
   }
   if (Number.isNaN(value)) return "nan";
   const sign = value < 0 || Object.is(value, -0) ? "-" : "";

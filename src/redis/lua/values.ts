@@ -55,6 +55,17 @@ export function pushReply(
   if (!lua.reserve(state, STEP)) {
     throw new RangeError("the reply is nested too deeply for a script");
   }
+  if (typeof reply === "string") lua.pushString(state, reply);
+  else if (typeof reply === "number" || typeof reply === "bigint") {
+    lua.pushNumber(state, Number(reply));
+  } else if (reply === null || reply === NULL_ARRAY || reply === NOTHING) {
+    if (resp === 3) lua.pushNil(state);
+    else lua.pushBoolean(state, false);
+  } else pushStructured(lua, state, reply, resp);
+}
+
+/** Pushes any other reply. It is separate so that the common replies allocate no closures. */
+function pushStructured(lua: Interpreter, state: LuaState, reply: Reply, resp: RespVersion): void {
   const push = (one: Reply) => pushReply(lua, state, one, resp);
   const pushWrapped = (name: string, pushValue: () => void) => {
     lua.pushTable(state);
@@ -76,13 +87,7 @@ export function pushReply(
       lua.setPair(state, -3);
     }
   };
-  if (typeof reply === "string") lua.pushString(state, reply);
-  else if (typeof reply === "number" || typeof reply === "bigint") {
-    lua.pushNumber(state, Number(reply));
-  } else if (reply === null || reply === NULL_ARRAY || reply === NOTHING) {
-    if (resp === 3) lua.pushNil(state);
-    else lua.pushBoolean(state, false);
-  } else if (reply instanceof Status) pushWrapped("ok", () => push(reply.text));
+  if (reply instanceof Status) pushWrapped("ok", () => push(reply.text));
   else if (reply instanceof ErrorReply) pushWrapped("err", () => push(reply.text));
   else if (reply instanceof VerbatimReply) push(reply.text);
   else if (reply instanceof DoubleReply) {

@@ -18,9 +18,11 @@ function rig() {
   };
   const wal = { isSyncing: false, flush: () => void (wal.isSyncing || syncs++) };
   const coalescer = new TxnSyncCoalescer(clock, wal, (partition) => partition <= 3);
-  /** Appends and flushes an entry, and returns the number of syncs so far. */
-  const append = (command: Command) => {
-    coalescer.appended([{ data: encodeEnvelope({ timeMs: 1, command }) }]);
+  /** Appends and flushes entries, and returns the number of syncs so far. */
+  const append = (...commands: Command[]) => {
+    coalescer.appended(
+      commands.map((command) => ({ data: encodeEnvelope({ timeMs: 1, command }) })),
+    );
     coalescer.flush();
     return syncs;
   };
@@ -58,4 +60,10 @@ Deno.test("an unrelated record is synced immediately", () => {
   const { append } = rig();
   assertEquals(append(put), 1);
   assertEquals([append(transaction(1, 1, 2).prepare), append(put)], [1, 2]);
+});
+
+Deno.test("the records of many concurrent transactions are synced immediately", () => {
+  const { append } = rig();
+  assertEquals(append(...[1, 2, 3].map((number) => transaction(number, 1, 2).prepare)), 1);
+  assertEquals(append(transaction(4, 1, 2).prepare), 1, "a lone transaction waits again");
 });

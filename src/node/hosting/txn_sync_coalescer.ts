@@ -5,8 +5,8 @@
 // millisecond apart. Flushing on the first record would make the others wait for a second fsync, in
 // both the prepare and the commit phase.
 //
-// There is no delay if unrelated records are pending, an fsync is already running, or a recent
-// delay timed out. This affects latency only, not durability.
+// There is no delay if unrelated records or many transactions are pending, an fsync is already
+// running, or a recent delay timed out. This affects latency only, not durability.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { TXN_SYNC_KNOWN_MAX } from "../../base/limits.ts";
@@ -21,6 +21,8 @@ const WAIT_MS_MAX = 1;
  * prepare one partition at a time.
  */
 const FLUSHES_SKIPPED_AFTER_TIMEOUT = 2;
+/** Largest append that is decoded. A lone transaction's record may come with a `forget`. */
+const ENTRIES_TRACKED_MAX = 2;
 
 /** Counts of a transaction's prepare and commit records that have reached this node. */
 interface RecordCounts {
@@ -57,7 +59,11 @@ export class TxnSyncCoalescer {
    * record.
    */
   appended(entries: readonly { readonly data: Uint8Array }[]): void {
-    if (entries.length === 0) this.#isMixed = true;
+    // Many entries at once belong to concurrent transactions, which share syncs anyway.
+    if (entries.length === 0 || entries.length > ENTRIES_TRACKED_MAX) {
+      this.#isMixed = true;
+      return;
+    }
     for (const { data } of entries) {
       const head = readPartHead(data);
       if (head !== undefined) this.#note(head);

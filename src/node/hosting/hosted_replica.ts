@@ -45,6 +45,5 @@ export type HostedReplica = HostedData | HostedMeta | HostedDamaged;
 /** Returns the approximate size of a full snapshot of the replica's current state. */
 export function estimateDataBytes(hosted: HostedReplica | undefined): number {
   if (hosted?.kind !== "data") return hosted?.snapshots.latest?.sizeBytes ?? 0;
-  const { store } = hosted.machine;
-  return Math.max(0, store.sizeBytes - store.historicBytes) + store.coldBytes;
+  return hosted.machine.store.dataBytes;
 }

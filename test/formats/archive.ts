@@ -19,9 +19,13 @@ function* filesOf(folder: string, prefix = ""): Generator<string> {
  * | u32 stored length, bytes.
  */
 export function packFolder(folder: string): Uint8Array<ArrayBuffer> {
+  return packFiles(filesOf(folder).map((path) => [path, Deno.readFileSync(`${folder}/${path}`)]));
+}
+
+/** Works like {@linkcode packFolder} for files in memory. */
+export function packFiles(files: Iterable<[string, Uint8Array]>): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024 * 1024);
-  for (const path of filesOf(folder)) {
-    const bytes = Deno.readFileSync(`${folder}/${path}`);
+  for (const [path, bytes] of files) {
     const length = bytes.findLastIndex((byte) => byte !== 0) + 1;
     const name = latin1FromBytes(utf8Bytes(path));
     writer.u16(name.length).latin1(name).u32(bytes.length);
@@ -32,12 +36,20 @@ export function packFolder(folder: string): Uint8Array<ArrayBuffer> {
 
 /** Reverses {@linkcode packFolder}, creating `folder`. */
 export function unpackFolder(archive: Uint8Array, folder: string): void {
+  for (const [name, bytes] of unpackFiles(archive)) {
+    const path = `${folder}/${name}`;
+    Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });
+    Deno.writeFileSync(path, bytes);
+  }
+}
+
+/** Reverses {@linkcode packFiles}. */
+export function* unpackFiles(archive: Uint8Array): Generator<[string, Uint8Array]> {
   const reader = new BytesReader(new Uint8Array(zstdDecompressSync(archive)));
   while (reader.remaining > 0) {
-    const path = `${folder}/${reader.latin1(reader.u16())}`;
-    const sizeBytes = reader.u32();
-    Deno.mkdirSync(path.slice(0, path.lastIndexOf("/")), { recursive: true });
-    Deno.writeFileSync(path, reader.raw(reader.u32()));
-    Deno.truncateSync(path, sizeBytes);
+    const path = reader.latin1(reader.u16());
+    const bytes = new Uint8Array(reader.u32());
+    bytes.set(reader.raw(reader.u32()));
+    yield [path, bytes];
   }
 }

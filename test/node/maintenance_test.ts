@@ -9,11 +9,15 @@ const MIB = 1024 * 1024;
  * Returns the groups that are asked for a snapshot. `pins` maps each group that pins the oldest
  * segment to its snapshot size.
  */
-function asked(logBytes: number, pins: Readonly<Record<number, number>>): number[] {
+function asked(
+  logBytes: number,
+  pins: Readonly<Record<number, number>>,
+  latest?: object,
+): number[] {
   const wanted: number[] = [];
   const hosting = {
     unusable: () => [],
-    all: () => [],
+    all: () => [{ kind: "data", replica: {}, snapshots: { latest } }],
     get: (group: number) => ({
       kind: "data",
       replica: { snapshotSizeBytesMax: pins[group], wantSnapshot: () => wanted.push(group) },
@@ -40,4 +44,11 @@ Deno.test("idle groups take snapshots so that they do not pin the WAL of a busy 
   const many = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [i, 0]));
   assertEquals(asked(200 * MIB, many), []);
   assertEquals(asked(256 * MIB, { ...many, 1: 900 * MIB }).length, 100);
+});
+
+Deno.test("the WAL's size limit grows with checkpoints, but not with images", () => {
+  const pins = { 1: 900 * MIB };
+  assertEquals(asked(599 * MIB, pins, { kind: "checkpoint", sizeBytes: 900 * MIB }), []);
+  assertEquals(asked(601 * MIB, pins, { kind: "checkpoint", sizeBytes: 900 * MIB }), [1]);
+  assertEquals(asked(256 * MIB, pins, { kind: "image", sizeBytes: 900 * MIB }), [1]);
 });

@@ -282,6 +282,17 @@ export class SimNode {
     this.#host.network.replaced(this.name);
   }
 
+  /** Adds files to the disk, as `files` returns them. The process must be down. */
+  addFiles(files: Iterable<readonly [string, Uint8Array]>): void {
+    const disk = this.#disk.mount();
+    for (const [path, content] of files) {
+      if (path.includes("/")) disk.mkdir(path.slice(0, path.lastIndexOf("/")));
+      const file = disk.open(path, { create: true });
+      file.writeSync(content, 0);
+      file.close();
+    }
+  }
+
   /** Overwrites a file with `content`. The process must be down. */
   replaceFile(path: string, content: Uint8Array): void {
     const file = this.#disk.mount().open(path, { truncate: true });

@@ -158,3 +158,20 @@ Deno.test("a prefix comparison tests whether any live key has the prefix", () =>
   driver.timeMs = 1100;
   assertEquals(asks("a", false), true);
 });
+
+Deno.test("a backup reads the expiry of a leased write after its key has left the lease", () => {
+  const endings = {
+    expiry: (driver: Driver) => driver.put("other", "v", {}, 1100),
+    drop: (driver: Driver) => driver.apply(txn({ kind: "drop", key: "any", lease: 1 })),
+    overwrite: (driver: Driver) => driver.put("a", "mine"),
+  };
+  for (const [name, end] of Object.entries(endings)) {
+    const driver = leased();
+    end(driver);
+    const filter = { kind: "prefix", prefix: "", pastLeases: true } as const;
+    const bounds = { eventsMax: 10, examinedMax: Infinity, sizeBytesMax: Infinity };
+    const { events } = driver.store.history({ revision: 0, subIndex: 0 }, filter, bounds)!;
+    const expiries = events.filter(({ kind }) => kind === "put").map((put) => put.expiresAtMs);
+    assertEquals(expiries, name === "drop" ? [1100, 1100] : [1100, 1100, undefined], name);
+  }
+});

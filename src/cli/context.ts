@@ -1,8 +1,6 @@
 // Per-command context: global options, I/O streams, the interrupt signal and a lazily connected SDK
 // client.
 
-import { setTimeout } from "node:timers/promises";
-import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import { connect, type Hooks, type Key, type Kv, type ReadOptions } from "../client/mod.ts";
 import { usage } from "./exit.ts";
 import {
@@ -14,6 +12,7 @@ import {
 } from "./format.ts";
 import { readTextFile } from "./input.ts";
 import type { Io, Signal } from "./io.ts";
+import { pause } from "./pause.ts";
 
 /** The three nodes that `deno task cluster` starts. All are listed because any may be down. */
 const ENDPOINTS_DEFAULT = [7001, 7002, 7003].map((port) => `http://127.0.0.1:${port}`).join();
@@ -142,8 +141,8 @@ export class Context {
   }
 
   /** Sleeps for `durationMs`, or returns early when `signal` is aborted. */
-  async pause(durationMs: number, signal: AbortSignal = this.interrupted): Promise<void> {
-    await setTimeout(Math.min(durationMs, TIMER_MS_MAX), undefined, { signal }).catch(() => {});
+  pause(durationMs: number, signal: AbortSignal = this.interrupted): Promise<void> {
+    return pause(durationMs, signal);
   }
 
   /** Prints a diagnostic line to standard error. */

@@ -30,8 +30,8 @@ export function writeState(file: string, state: unknown): void {
   syncDirectoryOf(file);
 }
 
-/** Makes a rename or removal of `file` durable. Windows cannot sync a directory. */
-function syncDirectoryOf(file: string): void {
+/** Makes a creation, rename or removal of `file` durable. Windows cannot sync a directory. */
+export function syncDirectoryOf(file: string): void {
   if (Deno.build.os === "windows") return;
   using directory = Deno.openSync(dirname(file));
   directory.syncSync();

@@ -27,6 +27,8 @@ export const BULK_SIZE_BYTES_MAX = 32 * MiB;
 export const BULK_IN_FLIGHT_MAX = 4000;
 /** Maximum attempts to read a list that keeps changing between pages. */
 export const COLLECTION_WRITE_ATTEMPTS_MAX = 100;
+/** Size of the items at which one page of a collection that a tool writes ends. */
+export const COLLECTION_WRITE_PAGE_SIZE_BYTES = 256 * KiB;
 /** Number of keys that an export lists in one request. */
 export const EXPORT_PAGE_SIZE = 2000;
 /** Maximum number of times that an export to a file starts, if its snapshot keeps being lost. */

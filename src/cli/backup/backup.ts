@@ -188,11 +188,7 @@ class BackupRun {
     this.#context.note(
       "kv: all partitions are copied; recording changes. Press Ctrl-C to finish the backup",
     );
-    const endMs = follow === true ? Infinity : performance.now() + follow;
-    // A single pause is capped at the timer limit of a few weeks.
-    while (performance.now() < endMs && !this.#context.interrupted.aborted) {
-      await this.#context.pause(endMs - performance.now());
-    }
+    await this.#context.pause(follow === true ? Infinity : follow);
   }
 
   // Partition dumps.

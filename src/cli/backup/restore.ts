@@ -7,17 +7,14 @@
 
 import { BlockType, type Content, decodeChanges, decodeRecords } from "../../backup/mod.ts";
 import { bytesFromLatin1 } from "../../base/bytes.ts";
-import { ITEMS_PAGE_MAX } from "../../base/limits.ts";
 import type { Kv } from "../../client/mod.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
-import { itemsAfter } from "../../store/collections/layouts.ts";
-import type { ItemsPosition } from "../../store/types.ts";
 import { isCollectionMarker, plainValue } from "../../store/value.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { formatCount, tryDecodeUtf8 } from "../format.ts";
 import { BulkWriter } from "../bulk_writer.ts";
-import { CollectionWriter } from "../collection_writer.ts";
+import { CollectionWriter, renderPages } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 import { raiseRevisionsAbove } from "../revision_floor.ts";
@@ -25,7 +22,7 @@ import { readBlocks } from "./file.ts";
 import { type LongValue, replayCollections } from "./collections.ts";
 import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
-import { isAtOrBefore, isLive, type TargetState } from "./restore_point.ts";
+import { isAtOrBefore, isLive, isLivePut, type TargetState } from "./restore_point.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
 
 export interface RestoreOptions {
@@ -37,9 +34,6 @@ export interface RestoreOptions {
   readonly unfinished?: boolean;
   readonly check: boolean;
 }
-
-/** Limits on one page of a large collection. */
-const PAGE = { itemsMax: ITEMS_PAGE_MAX, sizeBytesMax: 256 * 1024 };
 
 type Phase = "records" | "changes" | "long values";
 
@@ -243,8 +237,8 @@ class RestoreRun {
 
   #addChange(event: WatchEvent, moment: PartitionRestorePoint): void {
     if (!isAtOrBefore(event, moment)) return;
-    const { kind, key, value = "", contentType = "", expiresAtMs } = event;
-    if (kind === "put" && isLive({ expiresAtMs }, moment.timeMs)) {
+    const { key, value = "", contentType = "", expiresAtMs } = event;
+    if (isLivePut(event, moment.timeMs)) {
       return this.#put({ key, value, contentType, expiresAtMs }, moment);
     }
     this.#delete(key);
@@ -258,18 +252,10 @@ class RestoreRun {
   async #putLong({ key: name, contentType, ttlMs, lists }: LongValue): Promise<void> {
     const key = bytesFromLatin1(name);
     const writer = new CollectionWriter(this.#kv, this.#context);
-    let after: ItemsPosition | undefined;
     let part = 0;
-    do {
-      const page = itemsAfter(contentType, lists, after, PAGE);
-      if (page === undefined) {
-        throw new Exit(EXIT.error, `The backup holds a value of unknown type, ${contentType}`);
-      }
-      const items = bytesFromLatin1(page.document);
-      after = page.next;
-      const more = after !== undefined;
-      await writer.add({ key, items, contentType, part: ++part, more, ttlMs }, false);
-    } while (after !== undefined);
+    for (const page of renderPages(contentType, lists)) {
+      await writer.add({ ...page, key, contentType, part: ++part, ttlMs }, false);
+    }
     this.#state = { ...this.#state, count: this.#state.count + 1 };
     this.#progress.update(this.#state.count, this.#wanted.endBytes);
   }

@@ -10,6 +10,7 @@ import {
   decodeChanges,
   decodeCut,
 } from "../../backup/mod.ts";
+import { isWaiterKey } from "../../base/lock_keys.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
@@ -166,6 +167,17 @@ export interface TargetState {
 /** Reports whether a record is unexpired at partition time `timeMs`. */
 export function isLive({ expiresAtMs }: Pick<RecordView, "expiresAtMs">, timeMs: number): boolean {
   return expiresAtMs === undefined || expiresAtMs > timeMs;
+}
+
+/**
+ * Reports whether a change leaves its key in place at partition time `timeMs`. A waiter of a lock
+ * or election lacks an expiry if its lease had ended when the change was read, and the node did not
+ * remember that lease. Restoring such a waiter would block the lock forever.
+ */
+export function isLivePut(event: WatchEvent, timeMs: number): boolean {
+  const { kind, key, expiresAtMs } = event;
+  if (kind !== "put") return false;
+  return expiresAtMs === undefined ? !isWaiterKey(key) : expiresAtMs > timeMs;
 }
 
 /** Reports whether a change is at or before the restore point. */

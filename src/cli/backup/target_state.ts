@@ -18,6 +18,7 @@ import { hashCollection, replayCollections } from "./collections.ts";
 import {
   isAtOrBefore,
   isLive,
+  isLivePut,
   type PartitionRestorePoint,
   type RestorePoint,
   RestorePointFinder,
@@ -98,8 +99,8 @@ function toLastChange(
   event: WatchEvent,
   { timeMs }: PartitionRestorePoint,
 ): LastChange | undefined {
-  const { kind, key, value = "", contentType = "", expiresAtMs } = event;
-  if (kind !== "put" || isCollectionMarker(value) || !isLive({ expiresAtMs }, timeMs)) {
+  const { key, value = "", contentType = "", expiresAtMs } = event;
+  if (!isLivePut(event, timeMs) || isCollectionMarker(value)) {
     return undefined;
   }
   return { hash: recordHash({ key, value, contentType }), expires: expiresAtMs !== undefined };

@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import type { Run } from "../context.ts";
+import { load } from "../lazy_modules.ts";
 
 /** Registers the command. Its implementation loads lazily to keep startup fast. */
 export function addFollowCommand(program: Command, run: Run): void {
@@ -37,7 +38,7 @@ a large collection is copied again whenever it changes.
   kv follow http://old1:7001 http://new1:7001 --finish`,
     )
     .action(run(async (context, [from, to], options) => {
-      const { follow } = await import("../follow/follow.ts");
+      const { follow } = await load.follow();
       await follow(context, from, to, options);
     }));
 }

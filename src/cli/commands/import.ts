@@ -6,11 +6,11 @@ import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { BulkWriter, type Change } from "../bulk_writer.ts";
+import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
 import { readDocument, sniffNdjson } from "../import/formats.ts";
 import type { DocumentOptions, ParsedDocument } from "../import/records.ts";
 import { detectEncoding, HEAD_BYTES, type Line, readLines } from "../input.ts";
-import { CollectionWriter, type ItemsPart } from "../collection_writer.ts";
+import { CollectionWriter, type ItemsPart, keyExists } from "../collection_writer.ts";
 import {
   assertKnown,
   type JsonStrings,
@@ -96,10 +96,10 @@ export async function importKeys(
   let isFlushing = false;
   const flush = async () => {
     isFlushing = true;
-    await run.flush();
+    await run.flush((begun) => resumable && writeState(stateFile, { ...whole, begun }));
     isFlushing = false;
     const { count, openKey: begun } = run;
-    if (begun === undefined) whole = { endBytes, count, lines };
+    if (!run.expectsPart) whole = { endBytes, count, lines };
     if (resumable) writeState(stateFile, { ...whole, begun });
     progress.update(run.count, resumable ? endBytes : run.count);
   };
@@ -177,7 +177,10 @@ interface PendingPart {
 /** Converts the lines of one run into batched writes. */
 class Import {
   readonly filler: BulkWriter;
+  /** Whether the last line written or skipped is a part of a collection that has more parts. */
+  expectsPart = false;
   readonly #context: Context;
+  readonly #kv: Kv;
   readonly #options: ImportOptions;
   readonly #parts: CollectionWriter;
   /** Key of the collection that an earlier run left incomplete. */
@@ -200,6 +203,7 @@ class Import {
 
   constructor(context: Context, kv: Kv, options: ImportOptions, state: ImportState | undefined) {
     this.#context = context;
+    this.#kv = kv;
     this.filler = new BulkWriter(kv, context);
     this.#parts = new CollectionWriter(kv, context);
     this.#options = options;
@@ -292,8 +296,11 @@ class Import {
     };
   }
 
-  /** Writes the queued lines. Throws `Exit` for the first line that failed. */
-  async flush(): Promise<void> {
+  /**
+   * Writes the queued lines. Throws `Exit` for the first line that failed. `onBegin` runs before
+   * `--if-absent` creates a collection in parts, which a resumed import must not skip.
+   */
+  async flush(onBegin: (key: string) => void): Promise<void> {
     if (this.#revision > this.#coveredRevision) {
       const floor = await raiseRevisionsAbove(this.#context, { revision: this.#revision });
       this.#coveredRevision = (floor ?? Infinity) - REVISION_GAP / 2;
@@ -303,12 +310,17 @@ class Import {
     // Other lines have followed, so an incomplete collection will get no more parts.
     if (next === undefined) await this.#parts.end();
     await this.filler.flush();
-    if (next !== undefined) await this.#addPart(next);
+    if (next !== undefined) await this.#addPart(next, onBegin);
+    this.expectsPart = next?.part.more ?? false;
   }
 
-  async #addPart({ part, number }: PendingPart): Promise<void> {
+  async #addPart({ part, number }: PendingPart, onBegin: (key: string) => void): Promise<void> {
     const ifAbsent = this.#options.ifAbsent === true && keyText(part.key) !== this.#started;
     try {
+      if (ifAbsent && part.part === 1 && part.more) {
+        const exists = await keyExists(this.#kv, part.key, bulkCallOptions(this.#context));
+        if (!exists) onBegin(keyText(part.key));
+      }
       const isAdded = await this.#parts.add(part, ifAbsent);
       if (!isAdded && part.part === 1) this.#skippedParts++;
     } catch (cause) {

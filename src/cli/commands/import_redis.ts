@@ -203,7 +203,7 @@ class RedisImport {
         const items = bytesFromLatin1(document);
         const one = { key, items, contentType, ttlMs, part: ++part, more: true };
         if (await writer.add(one, this.#ifAbsent)) continue;
-        this.#longPresent++;
+        if (part === 1) this.#longPresent++;
         return;
       }
       this.#longCount++;

@@ -1,13 +1,13 @@
 // Buffered reader of one partition's changes. It hands out whole revisions only, so that a position
 // is a single number and no transaction is split.
 
-import { setTimeout } from "node:timers/promises";
 import { FOLLOW_REPLICA_PAUSES_MAX, FOLLOW_TTL_TOLERANCE_MS } from "../../base/limits.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { storedLength } from "../../store/value.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
 import { type BackupSource, GoneError } from "../backup/source.ts";
 import { EXIT, Exit } from "../exit.ts";
+import { pause } from "../pause.ts";
 
 /** Wait before asking again when a replica has not yet applied the wanted revision. */
 const REPLICA_PAUSE_MS = 20;
@@ -94,7 +94,7 @@ export class ChangeFeed {
           `Cannot read the latest changes of partition ${this.#partition}: its replicas are lagging`,
         );
       }
-      await setTimeout(REPLICA_PAUSE_MS);
+      await pause(REPLICA_PAUSE_MS, this.#api.signal);
     }
   }
 

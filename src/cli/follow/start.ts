@@ -6,6 +6,7 @@ import type { Kv } from "../../client/mod.ts";
 import { latin1OfKey } from "../../client/encoding/key.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import type { BackupSource, SourceMap } from "../backup/source.ts";
+import { keyExists } from "../collection_writer.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { type Checkpoint, type CursorCheckpoint, newCheckpoint } from "./checkpoint.ts";
@@ -66,8 +67,9 @@ export async function chooseStart(
   if (stored.version === undefined) {
     // The old checkpoint identifies neither cluster, and does not say what its run has written.
     if (sample.length === 0) return begin(finish);
-    const found = await (await source.context.kv()).getMany(sample);
-    if (2 * found.filter(({ revision }) => revision > 0).length >= sample.length) {
+    const kv = await source.context.kv();
+    const found = await Promise.all(sample.map((key) => keyExists(kv, key)));
+    if (2 * found.filter(Boolean).length >= sample.length) {
       if (!force) await checkUnused(source, target, stored.cursor);
       return begin(true);
     }

@@ -9,25 +9,19 @@
 // collection is unchanged since the last audit, apart from this process's own writes.
 
 import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
-import {
-  FOLLOW_EDITS_SIZE_BYTES,
-  FOLLOW_REQUESTS_MAX,
-  ITEMS_PAGE_MAX,
-  TTL_MS_MAX,
-} from "../../base/limits.ts";
+import { FOLLOW_EDITS_SIZE_BYTES, FOLLOW_REQUESTS_MAX, TTL_MS_MAX } from "../../base/limits.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { hashSlot } from "../../base/slot.ts";
 import type { Kv } from "../../client/mod.ts";
 import { decodeListsChange } from "../../store/collections/change.ts";
 import { CollectionTable } from "../../store/collections/collection_table.ts";
 import { insertsByKey } from "../../store/collections/edits.ts";
-import { itemsAfter } from "../../store/collections/layouts.ts";
-import type { ItemsPosition } from "../../store/types.ts";
 import { type InlineValue, isCollectionMarker, plainValue } from "../../store/value.ts";
 import { type BackupSource, isTransient } from "../backup/source.ts";
 import { bulkCallOptions, BulkWriter } from "../bulk_writer.ts";
+import { renderPages } from "../collection_writer.ts";
 import type { Context } from "../context.ts";
-import { EXIT, Exit } from "../exit.ts";
+import { Exit } from "../exit.ts";
 import { tryDecodeUtf8 } from "../format.ts";
 import { ChangeFeed, isSameDeadline, type Timed, type TimedEvent } from "./change_feed.ts";
 import type { Checkpoint } from "./checkpoint.ts";
@@ -40,9 +34,6 @@ import {
   type TargetChange,
   WriteIntents,
 } from "./write_intents.ts";
-
-/** Limits on one page of a collection that is written whole. */
-const PAGE = { itemsMax: ITEMS_PAGE_MAX, sizeBytesMax: 256 * 1024 };
 
 /** New items or edits of a large collection. */
 interface CollectionWrite extends Timed {
@@ -214,7 +205,7 @@ export class TargetWriter {
       FOLLOW_REQUESTS_MAX,
       ([key, write]) =>
         write.isNew
-          ? this.#replaceCollection(key, write.contentType, write, renderPages(write))
+          ? this.#replaceCollection(key, write.contentType, write, renderEdits(write))
           : this.#edit(key, write),
     );
   }
@@ -410,19 +401,11 @@ export class TargetWriter {
 }
 
 /** Yields the JSON pages of a new collection. */
-function* renderPages({ contentType, edits }: CollectionWrite): Generator<Uint8Array> {
+function* renderEdits({ contentType, edits }: CollectionWrite): Generator<string | Uint8Array> {
   const table = new CollectionTable();
   table.begin("");
   for (const one of edits) table.edit("", one);
-  let after: ItemsPosition | undefined;
-  do {
-    const page = itemsAfter(contentType, table.get("")!, after, PAGE);
-    if (page === undefined) {
-      throw new Exit(EXIT.error, `Cannot copy a collection of type ${contentType}: upgrade kv`);
-    }
-    yield bytesFromLatin1(page.document);
-    after = page.next;
-  } while (after !== undefined);
+  for (const { items } of renderPages(contentType, table.get("")!)) yield items;
 }
 
 /** Joins edits into request bodies. It yields at least one, which may set only the TTL. */

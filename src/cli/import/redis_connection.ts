@@ -1,7 +1,7 @@
 // Minimal pipelining Redis client for the source of an import. Commands and replies are binary-safe
 // strings with one character per byte.
 
-import { bytesFromLatin1 } from "../../base/bytes.ts";
+import { bytesFromLatin1, concatBytes } from "../../base/bytes.ts";
 import { type ParsedReply, ReplyParser, ServerError } from "../../redis_data/resp/reply_parser.ts";
 import { errorMessage, EXIT, Exit, usage } from "../exit.ts";
 import { readTextFile } from "../input.ts";
@@ -157,7 +157,7 @@ export class RedisConnection implements Disposable {
         if (incompleteBytes > 4 * READ_SIZE_BYTES && chunksBytes < incompleteBytes) continue;
       } else if (chunks.length === 0) throw new Error("the server does not respond");
       const parsed = this.#parser.take(
-        chunks.length === 1 ? chunks[0] : await new Blob(chunks).bytes(),
+        chunks.length === 1 ? chunks[0] : concatBytes(chunks),
       );
       incompleteBytes = parsed.length > 0 ? 0 : incompleteBytes + chunksBytes;
       replies = replies.concat(parsed);

@@ -31,6 +31,7 @@ Deno.test("the simulator kills a sample of mutants", async () => {
       const outcome = await runAttempt(tree.folder, {
         schedules: [kill.schedule],
         seeds: SEEDS,
+        theme: mutant.theme,
         minutes: MINUTES,
         shrinkRuns: 0,
       });

@@ -42,6 +42,8 @@ Deno.test("a batch of seeds covering every fault kind passes and replays determi
 Deno.test("schedules that kill mutants pass on the unmodified code", async () => {
   const kills = Object.entries(readKills()).filter(([, kill]) => kill.events <= KILL_EVENTS_MAX);
   for (const [name, { schedule }] of kills) {
+    // This process has constant limits.
+    if (schedule.options.limits !== undefined) continue;
     assertEquals((await runSchedule(schedule)).failure, undefined, `schedule that kills ${name}`);
   }
 });

@@ -4,8 +4,10 @@
 
 import type { SeededRandom } from "../random.ts";
 import type { LimitName } from "./names.ts";
+import { LIMITS_UNDER_TOOLS, TOOL_VALUES } from "./tool_ranges.ts";
 
 export const SMALL_VALUES = {
+  ...TOOL_VALUES,
   // HTTP and Deno KV
   ANSWER_CHUNK_SIZE_BYTES: [64, 512],
   BATCH_READS_SIZE_BYTES: [16, 256],
@@ -267,6 +269,7 @@ export const RELATIONS: readonly (readonly [
   factor: number,
 ])[] = [
   ["APPEND_INFLIGHT_BYTES_MAX", "APPEND_SIZE_BYTES_MAX", 1],
+  ["BULK_COUNT_MIN", "BULK_COUNT_PER_PARTITION", 1],
   ["COLLECTION_LEAF_SIZE_BYTES", "COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX", 8],
   ["COLLECTION_LEAF_SIZE_BYTES", "COLLECTION_LEAF_STEP_BYTES", 2],
   ["HASH_SEGMENT_ENTRIES_MAX", "HASH_SEGMENT_ENTRIES_MIN", 2],
@@ -274,6 +277,7 @@ export const RELATIONS: readonly (readonly [
   ["INDEX_LOADER_HASHES_MAX", "INDEX_LOADER_HASHES_MIN", 1],
   ["LOG_SIZE_BYTES_MAX", "WAL_SEGMENT_SIZE_BYTES", 1],
   ["LOG_WINDOW_BYTES_MAX", "LOG_WINDOW_BYTES_MIN", 1],
+  ["PARTITION_COPIES_MAX", "FOLLOW_DUMP_CONCURRENCY", 1],
   ["RECEIVE_BUFFER_BYTES", "PEER_LARGE_PAYLOAD_BYTES", 2],
   ["REDIS_BACKLOG_SIZE_BYTES_MAX", "REDIS_ANSWERS_SIZE_BYTES_MAX", 1],
   ["REDIS_READ_SIZE_BYTES_MAX", "REDIS_READ_SIZE_BYTES_MIN", 1],
@@ -296,11 +300,24 @@ function withRelated(limits: LimitOverrides): LimitOverrides {
 /** Shrinks a random subset of the limits, because one small limit can mask another. */
 export function drawLimits(random: SeededRandom): LimitOverrides {
   const share = random.pick([0.1, 0.3, 0.6]);
+  return drawSubset(random, (name) => name in TOOL_VALUES ? 0 : share);
+}
+
+/** Like `drawLimits`, for the theme `tools`. Most seeds have large collections and small pages. */
+export function drawToolLimits(random: SeededRandom): LimitOverrides {
+  const share = random.pick([0.3, 0.5, 0.8]);
+  return drawSubset(random, (name) => {
+    if (/^(REDIS_DOCUMENT_SIZE|ITEMS_PAGE_SIZE|EXPORT_PAGE_SIZE)/.test(name)) return 0.85;
+    return name in TOOL_VALUES ? share : LIMITS_UNDER_TOOLS.test(name) ? share / 2 : 0;
+  });
+}
+
+function drawSubset(random: SeededRandom, chanceOf: (name: string) => number): LimitOverrides {
   const limits: Record<string, number> = {};
   for (const [name, values] of Object.entries(SMALL_VALUES)) {
     // Each limit has its own stream, so that adding a limit does not change the others.
     const own = random.stream(name);
-    if (own.chance(share)) limits[name] = own.pick<number>(values);
+    if (own.chance(chanceOf(name))) limits[name] = own.pick<number>(values);
   }
   return withRelated(limits);
 }

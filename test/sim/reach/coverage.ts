@@ -1,7 +1,7 @@
 // Reads V8's line coverage of `src/`, and sums it by folder.
 
 const BACKUP_AND_MIGRATION =
-  /^src\/(backup\/|http\/backup\/|cli\/(backup|follow|import)\/|cli\/commands\/(backup|export))/;
+  /^src\/((http\/)?backup\/|cli\/((commands\/)?(backup|export|follow|import)|\w+_writer|resume_|revision_))/;
 
 /** Whether each line of a file ran, by line number. */
 export type Lines = Map<number, boolean>;

@@ -4,7 +4,15 @@
 import { sumByFolder } from "./coverage.ts";
 import type { Reach } from "./measure.ts";
 
-export const GATE_CAMPAIGN = ["--theme", "whole-api", "--seeds", "1..30", "--stop-after", "30"];
+/** The file with the floors of each theme. */
+const FILES = { "whole-api": "floors.json", tools: "tools_floors.json" } as const;
+export type GateTheme = keyof typeof FILES;
+export const GATE_THEMES = Object.keys(FILES) as GateTheme[];
+
+/** Returns the arguments of the campaign to which a theme's floors apply. */
+export function gateCampaign(theme: GateTheme): string[] {
+  return ["--theme", theme, "--seeds", "1..30", "--stop-after", "30"];
+}
 
 /** Percentage points by which a folder's line coverage may fall. */
 const MARGIN_POINTS = 5;
@@ -15,7 +23,6 @@ const MARGIN_POINTS = 5;
 const REQUIRED_FROM_SEEDS = 8;
 /** Fraction of the recorded number of probes, rare ones included, that must still be reached. */
 const PROBES_SHARE = 0.8;
-const FILE = new URL("floors.json", import.meta.url);
 
 export interface Floors {
   /** Lowest line coverage of each folder, in percent. */
@@ -26,11 +33,11 @@ export interface Floors {
   readonly probes: readonly string[];
 }
 
-export function readFloors(): Floors {
-  return JSON.parse(Deno.readTextFileSync(FILE));
+export function readFloors(theme: GateTheme): Floors {
+  return JSON.parse(Deno.readTextFileSync(new URL(FILES[theme], import.meta.url)));
 }
 
-export function recordFloors({ lines, reached }: Reach): void {
+export function recordFloors(theme: GateTheme, { lines, reached }: Reach): void {
   const floors: Floors = {
     folders: Object.fromEntries(
       sumByFolder(lines).map(({ name, percent }) => {
@@ -40,7 +47,10 @@ export function recordFloors({ lines, reached }: Reach): void {
     probeCount: Math.floor(reached.size * PROBES_SHARE),
     probes: [...reached.keys()].filter((name) => reached.get(name)! >= REQUIRED_FROM_SEEDS).sort(),
   };
-  Deno.writeTextFileSync(FILE, JSON.stringify(floors, null, 2) + "\n");
+  Deno.writeTextFileSync(
+    new URL(FILES[theme], import.meta.url),
+    JSON.stringify(floors, null, 2) + "\n",
+  );
 }
 
 /** Describes each way in which `reach` falls short of `floors`. */

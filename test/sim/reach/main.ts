@@ -3,7 +3,7 @@
 import { SIZE_LIMITS } from "../limits/names.ts";
 import { UNREACHABLE } from "../limits/unshrunk.ts";
 import { printUnreached, sumByFolder } from "./coverage.ts";
-import { GATE_CAMPAIGN, recordFloors } from "./floors.ts";
+import { GATE_THEMES, gateCampaign, recordFloors } from "./floors.ts";
 import { measureReach, type Reach } from "./measure.ts";
 import { BUG_PROBES } from "./probes.ts";
 
@@ -13,7 +13,8 @@ Runs a campaign, then prints the line coverage of src/ by folder, and the number
 reached each limit and each fixed bug. The exit code is that of the campaign.
 
   --unreached FOLDER  Also list the lines of this folder that no seed ran
-  --record            Run the seeds of reach_test.ts instead, and rewrite its floors.json`;
+  --record            Run the seeds of reach_test.ts instead, and rewrite their floors; with
+                      --theme tools, those of that theme instead of whole-api`;
 
 /** Flags of `deno task sim` that do not start a new campaign on the unmodified source. */
 const UNSUPPORTED = /^--(help|seed|schedule|resume|mutant)(=|$)/;
@@ -61,12 +62,18 @@ Deno.addSignalListener("SIGINT", () => {});
 const unreached = takeOption(args, "--unreached");
 const out = takeOption(args, "--out") ?? "out/sim";
 const records = args.includes("--record");
+const wanted = records ? takeOption(args, "--theme") ?? "whole-api" : undefined;
+const theme = GATE_THEMES.find((name) => name === wanted);
+if (records && theme === undefined) {
+  console.error(`Cannot record --theme ${wanted}: only ${GATE_THEMES.join(" and ")} have floors`);
+  Deno.exit(EXIT_USAGE);
+}
 const others = args.filter((arg) => arg !== "--record");
 const reach = await measureReach(
-  records ? [...GATE_CAMPAIGN, ...others] : others,
+  theme ? [...gateCampaign(theme), ...others] : others,
   out,
 );
 printReach(reach);
 if (unreached !== undefined) printUnreached(reach.lines, unreached);
-if (records && reach.code === 0) recordFloors(reach);
+if (theme && reach.code === 0) recordFloors(theme, reach);
 Deno.exit(reach.code);

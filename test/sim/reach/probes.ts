@@ -34,6 +34,18 @@ const RETAINED = ["wal/retained_segments.ts", "if (this.#sizeBytes > HELD_FACTOR
 const TABLE = ["store/idempotency_table.ts", "if (isFull) return of;"] as const;
 const SESSIONS = ["store/idempotency_table.ts", "if (isFull() && isShared)"] as const;
 const HISTORY = ["store/watch_history.ts", "events.length >= bounds.eventsMax ||"] as const;
+const INPUT_SIZE = ["cli/input.ts", "${what} cannot exceed"] as const;
+/** A feed's share of a limit is that limit divided by a number of partitions. */
+const FEED_FULL: Place = [
+  "cli/follow/change_feed.ts",
+  "if (this.#sizeBytes >= sizeBytesMax",
+  "this.#sizeBytes >= sizeBytesMax && [1, 2, 3, 4].some((n) => sizeBytesMax === LIMIT / n)",
+];
+const limitedBy = (caller: string): Place => [
+  "cli/follow/concurrency.ts",
+  "const errors: unknown[] = [];",
+  `limit === LIMIT && waiting.length > LIMIT && ${calledFrom(caller)}`,
+];
 
 const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ANSWERS_SIZE_BYTES_MAX: [
@@ -57,6 +69,39 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "client/cache/prefix_cache.ts",
     '{ code: "copy-too-large"',
     "this.#sizeBytesMax === LIMIT",
+  ],
+  BACKUP_POLL_CONCURRENCY: [
+    "cli/backup/backup.ts",
+    "await Promise.all(Array.from({ length: BACKUP_POLL_CONCURRENCY }",
+    "waiting.length > LIMIT",
+  ],
+  BACKUP_READ_SIZE_BYTES: ["cli/backup/file.ts", "reader.push(bytes.subarray", "count === LIMIT"],
+  CLI_DOCUMENT_SIZE_BYTES_MAX: [...INPUT_SIZE, "sizeBytesMax === LIMIT"],
+  COLLECTION_WRITE_PAGE_SIZE_BYTES: ["cli/collection_writer.ts", "after = page.next;", "page.next"],
+  EXPORT_PAGE_SIZE: [
+    "cli/commands/export.ts",
+    "const count = this.state.count + entries.length;",
+    "entries.length === LIMIT",
+  ],
+  FOLLOW_DUMP_CONCURRENCY: limitedBy("#compare"),
+  FOLLOW_PINNED_SIZE_BYTES_MAX: FEED_FULL,
+  FOLLOW_POLL_CONCURRENCY: limitedBy("catchUp"),
+  FOLLOW_REQUESTS_MAX: limitedBy("TargetWriter."),
+  FOLLOW_STEP_SIZE_BYTES: FEED_FULL,
+  IMPORT_DOCUMENT_SIZE_BYTES_MAX: [...INPUT_SIZE, "sizeBytesMax === LIMIT"],
+  IMPORT_MEMORY_BYTES_MAX: [
+    "cli/import/redis_reader.ts",
+    "report(LOSSES.size, one.key);",
+    "sizeBytesMax === LIMIT",
+  ],
+  IMPORT_UNKNOWN_SIZE_BYTES: [
+    "cli/import/redis_reader.ts",
+    "groups.at(-1)!.push(one);",
+    "sizes[i] instanceof ServerError",
+  ],
+  PARTITION_COPIES_OUTLIVED_BYTES_MAX: [
+    "http/backup/backup_routes.ts",
+    "the copy retained too much memory",
   ],
   CLEAR_BATCH_KEYS: [
     "store/range_deletions.ts",
@@ -374,6 +419,23 @@ const BUGS: Readonly<Record<string, Place>> = {
   "cursor-stays-in-its-range": [
     "http/scan/scan_request.ts",
     "The cursor points outside the range of this scan",
+  ],
+  "ended-lease-keeps-its-expiry": [
+    "store/reads.ts",
+    "if (expiresAtMs !== undefined) return { ...event, expiresAtMs };",
+    "expiresAtMs !== undefined",
+  ],
+  "collection-expires-between-parts": [
+    "cli/collection_writer.ts",
+    "this.#isLeft = !added.ok &&",
+    "hasExpired",
+  ],
+  "import-notes-a-begun-collection": ["cli/commands/import.ts", "onBegin(keyText(part.key));"],
+  "revisions-rise-above-the-source": ["cli/revision_floor.ts", "await setFloor(target, floor);"],
+  "follow-notices-a-new-target": ["cli/follow/start.ts", "const replaced ="],
+  "follow-keeps-foreign-writes": [
+    "cli/follow/target_writer.ts",
+    "another client has written to the new cluster",
   ],
   "generation-claim-ends": [
     "kv_connect/databases.ts",

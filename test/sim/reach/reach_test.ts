@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import { SIZE_LIMITS } from "../limits/names.ts";
 import { SMALL_VALUES } from "../limits/ranges.ts";
-import { findShortfalls, GATE_CAMPAIGN, readFloors } from "./floors.ts";
+import { findShortfalls, GATE_THEMES, gateCampaign, readFloors } from "./floors.ts";
 import { instrument } from "./instrument.ts";
 import { measureReach } from "./measure.ts";
 import { PROBES } from "./probes.ts";
@@ -17,13 +17,15 @@ Deno.test("every probe matches the source, and every shrunk limit is observed", 
   assertEquals(unobserved, [], "add rows to probes.ts");
 });
 
-Deno.test("fixed seeds reach the recorded coverage and probes", async () => {
-  const out = Deno.makeTempDirSync({ prefix: "pontoon-reach-" });
-  try {
-    const reach = await measureReach([...GATE_CAMPAIGN, "--jobs", "2"], out);
-    assertEquals(findShortfalls(reach, readFloors()), []);
-    assertEquals(reach.code, 0, "a seed failed");
-  } finally {
-    Deno.removeSync(out, { recursive: true });
-  }
-});
+for (const theme of GATE_THEMES) {
+  Deno.test(`fixed seeds of ${theme} reach the recorded coverage and probes`, async () => {
+    const out = Deno.makeTempDirSync({ prefix: "pontoon-reach-" });
+    try {
+      const reach = await measureReach([...gateCampaign(theme), "--jobs", "2"], out);
+      assertEquals(findShortfalls(reach, readFloors(theme)), []);
+      assertEquals(reach.code, 0, "a seed failed");
+    } finally {
+      Deno.removeSync(out, { recursive: true });
+    }
+  });
+}

@@ -1,0 +1,117 @@
+// The theme `tools`: draws the route of a migration, its two clusters, and their faults.
+
+import { Level } from "../../../src/base/levels.ts";
+import { drawFault, type Fault, type REPEATED_KINDS } from "../faults.ts";
+import { drawToolLimits } from "../limits/ranges.ts";
+import type { SeededRandom } from "../random.ts";
+import type { SimOptions } from "../schedule.ts";
+import type { Plot } from "../themes.ts";
+
+/** The ways in which data gets from the source to the target. Repeated ones are drawn more often. */
+const ROUTES = [
+  ...["backup", "backup", "backup", "follow", "follow", "follow", "follow"],
+  ...["export", "export", "redis", "recover", "documents"],
+] as const;
+export type RouteName = typeof ROUTES[number];
+
+/** Options of a migration. `SimOptions` has the shape of the source. */
+export interface ToolsOptions {
+  readonly route: RouteName;
+  readonly target: { readonly nodes: number; readonly partitions: number };
+  readonly valueSizeBytesMax: number;
+  /** Fraction of the workload's kinds of writes that are used. */
+  readonly writeShare: number;
+  /** Factor on the delays between a client and a node, which average 0.6 ms. */
+  readonly latencyFactor: number;
+  /** Probability that a tool's HTTP connection breaks, for each chunk of its response. */
+  readonly lossChance: number;
+  /** Probability that a tool's request, or a chunk of its response, is delayed by seconds. */
+  readonly stallChance: number;
+  /** Probability that a run of a tool is killed, interrupted, or loses power or disk space. */
+  readonly interruptChance: number;
+  /** Probability that a replica of the target reports an applied proposal as unknown. */
+  readonly lostOutcomeChance: number;
+}
+
+/** A fault of one cluster. Its `atMs` counts only the time in which a tool sends requests. */
+export type ClusterFault = Fault & { readonly inTarget?: boolean };
+
+type Kind = typeof REPEATED_KINDS[number];
+/** Clock faults are left out, because they would excuse any TTL. */
+const NODE_KINDS: readonly Kind[] = [
+  "crash",
+  "power-cut",
+  "stop",
+  "pause",
+  "slow-sync",
+  "snapshot",
+];
+const CLUSTER_KINDS: readonly Kind[] = [
+  ...NODE_KINDS,
+  ...["crash-all", "partition", "isolate", "slow-link", "reset", "transfer"] as const,
+];
+
+function drawFaults(
+  random: SeededRandom,
+  { nodes, partitions }: ToolsOptions["target"],
+  untilMs: number,
+): Fault[] {
+  const kinds = (nodes === 1 ? NODE_KINDS : CLUSTER_KINDS).filter(() => random.chance(0.4));
+  const everyMs = random.pick([400, 1200]);
+  const scene = { nodes: Math.max(2, nodes), partitions, skewed: 0 };
+  const faults: Fault[] = [];
+  for (let atMs = random.int(everyMs); kinds.length > 0 && atMs < untilMs;) {
+    const fault = drawFault(random, random.pick(kinds), atMs, scene);
+    faults.push(nodes === 1 ? { ...fault, node: 0 } as Fault : fault);
+    atMs += random.int(2 * everyMs);
+  }
+  return faults;
+}
+
+export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
+  const route = random.pick(ROUTES);
+  const isCalm = random.chance(0.35);
+  const unlessCalm = (...chances: number[]) => isCalm ? 0 : random.pick(chances);
+  const source = {
+    nodes: random.pick(
+      route === "recover" ? [3, 3, 4, 5] : route === "documents" ? [1] : [1, 3, 3],
+    ),
+    partitions: random.pick([1, 2, 3, 4]),
+  };
+  const limits = drawToolLimits(random.stream("limits"));
+  // An inline collection must fit a value.
+  const hasSmallValues = "REDIS_DOCUMENT_SIZE_BYTES_MAX" in limits && random.chance(0.7);
+  const tools: ToolsOptions = {
+    route,
+    target: { nodes: random.pick([1, 1, 3]), partitions: random.pick([1, 2, 3]) },
+    valueSizeBytesMax: hasSmallValues ? 1024 : 1024 * 1024,
+    writeShare: random.pick([0.3, 0.6, 1]),
+    latencyFactor: random.pick([1, 3, 8]),
+    lossChance: unlessCalm(0, 0.01, 0.05),
+    stallChance: unlessCalm(0, 0, 0.005),
+    interruptChance: random.pick([0, 0.5, 0.8, 0.8]),
+    lostOutcomeChance: unlessCalm(0, 0, 0.1),
+  };
+  const safetyMs = 2000 + random.int(4000);
+  const faults: ClusterFault[] = isCalm ? [] : [
+    ...drawFaults(random, source, safetyMs),
+    ...drawFaults(random, tools.target, safetyMs).map((fault) => ({ ...fault, inTarget: true })),
+  ];
+  const oldLevel = random.pick([Level.Leases, Level.LargeCollections, Level.MultiPartitionScans]);
+  const options: SimOptions = {
+    ...drawn,
+    ...source,
+    spares: 0,
+    lostNode: -1,
+    safetyMs,
+    networkDelayMsMean: Math.min(5, drawn.networkDelayMsMean),
+    syncDelayMsMean: Math.min(5, drawn.syncDelayMsMean),
+    // The source stays at its old level, so it gets no upgrade.
+    beginsOld: false,
+    ...random.chance(0.15) && { oldLevel },
+    ...random.chance(0.3) && { compressionThresholdBytes: 32 },
+    limits,
+    tools,
+  };
+  return { options, faults };
+}

@@ -1,0 +1,70 @@
+// Route: `kv export` to a file or a pipe, and `kv import` of its output.
+
+import { utf8Bytes } from "../../../../src/base/bytes.ts";
+import { Level } from "../../../../src/base/levels.ts";
+import { checkCopy, checkRevisions } from "../compare.ts";
+import { maybe, occupyTarget, require, type Scene } from "../scene.ts";
+import { sleep } from "../workload.ts";
+import { encodeText, importFile } from "./documents.ts";
+
+const FILE = "data.ndjson";
+/** Time in which all nodes release the snapshot of a finished scan. */
+const RELEASE_MS = 300;
+
+/** Key ranges, as flags and as predicates. */
+const RANGES: readonly (readonly [args: string[], has: (key: string) => boolean])[] = [
+  [["--prefix", "list/"], (key) => key.startsWith("list/")],
+  [["--start", "hash/0", "--end", "twin/c"], (key) => key >= "hash/0" && key < "twin/c"],
+];
+
+export async function exportAndImport(scene: Scene): Promise<void> {
+  const { shell, source, machine, random, workload, limits } = scene;
+  const [range, has] = random.chance(0.25) ? random.pick(RANGES) : [[], () => true];
+  const isPiped = random.chance(0.25);
+  const args = ["export", isPiped ? "-" : FILE, "-e", source.urls, ...range];
+  const mayEvictSnapshot = "PINNED_VIEWS_RETAINED_BYTES_MAX" in limits;
+  const startMs = Date.now();
+  let fromMs = startMs;
+  const last = await shell.retry(async (earlier) => {
+    if (earlier.length > 0) await workload.write(random.int(4));
+    const resumes = machine.exists(`${FILE}.resume`) && random.chance(0.8);
+    // An attempt that fails at once leaves the checkpoint of the attempt before it.
+    if (!machine.exists(`${FILE}.resume`)) fromMs = Date.now();
+    const result = await shell.run([...args, ...resumes ? ["--resume"] : []], { steps: 60 });
+    const isEvicted = mayEvictSnapshot && /history-gone/.test(result.err);
+    return isEvicted ? { ...result, isDisturbed: true } : result;
+  });
+  await workload.stop();
+  if (!scene.nemesis.hasStruckSince(startMs) && last.startMs === startMs && !mayEvictSnapshot) {
+    await sleep(RELEASE_MS);
+    const pinned = source.nodes.flatMap(({ life }) =>
+      life?.running?.node.hosting?.moments.pinned ?? []
+    );
+    require(pinned.length === 0, "a tool leaves nothing behind", `pinned views: ${pinned}`);
+  }
+  require(isPiped || machine.exists(FILE), "exit code 0 means complete", `${FILE} is missing`);
+  const text = isPiped ? last.out : new TextDecoder().decode(machine.read(FILE));
+  const end = text.trimEnd().split("\n").at(-1)!;
+  require(end.startsWith('{"done":true'), "exit code 0 means complete", `the last line is ${end}`);
+  const { oneMoment } = JSON.parse(end);
+  const mayLoseSnapshot = scene.nemesis.hasStruckSince(fromMs) || last.startMs > fromMs ||
+    mayEvictSnapshot || scene.sourceLevel < Level.MultiPartitionScans;
+  require(oneMoment || mayLoseSnapshot, "an export is a snapshot", last.err);
+  const ifAbsent = maybe(scene, 0.3, "--if-absent");
+  const kept = random.chance(0.4) ? await occupyTarget(scene, ifAbsent.length > 0) : undefined;
+  const bytes = random.chance(0.7)
+    ? utf8Bytes(text)
+    : encodeText(random, text.replaceAll("\n", random.pick(["\n", "\r\n"])));
+  const { err } = await importFile(scene, bytes, ifAbsent);
+  require(!/no end line|but this file has/.test(err), "an export counts its keys", err);
+  checkCopy(scene, {
+    fromMs,
+    toMs: last.endMs,
+    scope: oneMoment ? "cluster" : "key",
+    expiry: "remaining",
+    rename: (key) => has(key) ? key : undefined,
+    ignores: (key) => key.startsWith("fixed/") && !has(key),
+    kept,
+  });
+  if (range.length === 0) checkRevisions(scene, kept);
+}

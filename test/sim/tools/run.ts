@@ -196,6 +196,7 @@ class ToolsRun {
       random: this.#random.stream("shell"),
       trace,
       interruptChance,
+      limits,
       commonArgs: hasTokens ? ["--token-file", "token"] : [],
       onRequest: () => {
         this.requests++;

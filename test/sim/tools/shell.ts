@@ -5,6 +5,7 @@ import { assert } from "@std/assert";
 import type { Io, Output, Signal } from "../../../src/cli/io.ts";
 import { runCommandLine } from "../../../src/cli/program.ts";
 import { Violation } from "../invariants.ts";
+import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Trace } from "../trace.ts";
 import { streamChunks } from "./files.ts";
@@ -19,6 +20,15 @@ const COMMAND_MS_MAX = 200_000;
 /** Numbers of attempts after which all faults end, and after which the operator gives up. */
 const ATTEMPTS_BEFORE_HEALING = 6;
 const ATTEMPTS_MAX = 14;
+
+/** The error that each shrunk limit may cause in a command that nothing else disturbs. */
+const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: RegExp } = {
+  BACKUP_FOLLOWER_PAUSES_MAX: /its replicas are lagging/,
+  FOLLOW_REPLICA_PAUSES_MAX: /its replicas are lagging/,
+  PARTITION_COPIES_MAX: /too many copies/,
+  PARTITION_COPIES_OUTLIVED_BYTES_MAX: /connection reset/,
+  PINNED_VIEWS_RETAINED_BYTES_MAX: /history-gone/,
+};
 
 export interface CommandOptions {
   readonly stdin?: Uint8Array;
@@ -37,7 +47,7 @@ export interface Result {
   readonly startMs: number;
   readonly endMs: number;
   readonly isInterrupted: boolean;
-  /** Whether an interruption or a fault may have affected the command. */
+  /** Whether an interruption, a fault or a shrunk limit may have affected the command. */
   readonly isDisturbed: boolean;
 }
 
@@ -48,6 +58,7 @@ export interface ShellDeps {
   readonly random: SeededRandom;
   readonly trace: Trace;
   readonly interruptChance: number;
+  readonly limits: LimitOverrides;
   /** Arguments that every command gets. */
   readonly commonArgs: readonly string[];
   /** Callback for each request that does more than fetch the cluster map. */
@@ -82,7 +93,9 @@ export class Shell {
       process.kill();
       if (losesPower) disk.powerCut(random);
       else disk.crashProcess();
-      const isDisturbed = isInterrupted || nemesis.hasStruckSince(startMs);
+      const isDisturbed = isInterrupted || nemesis.hasStruckSince(startMs) ||
+        Object.entries(CAUSED_BY_LIMIT)
+          .some(([name, error]) => name in this.#deps.limits && error.test(text.err));
       const result = { code, ...text, startMs, endMs: Date.now(), isInterrupted, isDisturbed };
       operator.schedule(0, () => Promise.resolve(stopping).then(() => resolve(result), reject));
     };

@@ -80,7 +80,8 @@ async function takeBackup(scene: Scene): Promise<Backup> {
   // No command has exited with 0, so the operator waits for the operating system to write the file.
   if (!isFinished || isComplete(last)) machine.write(FILE, machine.read(FILE));
   // After Ctrl-C, a backup makes only one attempt to record a last cut.
-  const mayLackLastCut = last.isInterrupted || mode === "endless" && last.isDisturbed;
+  const mayMissCuts = last.isDisturbed || "BACKUP_FOLLOWER_PAUSES_MAX" in scene.limits;
+  const mayLackLastCut = last.isInterrupted || mode === "endless" && mayMissCuts;
   const isCurrent = isFinished && last.code === 0 && !mayLackLastCut && mode !== "no-changes";
   const hasCuts = scene.sourceLevel >= Level.ConsistentCuts;
   return {
@@ -90,7 +91,7 @@ async function takeBackup(scene: Scene): Promise<Backup> {
       ? startMs
       : Math.max(last.startMs + (mode === "timed" ? followMs : 0), stoppedMs),
     hasCut: isCurrent && hasCuts,
-    isSteady: isCurrent && hasCuts && !isResumed && !last.isDisturbed,
+    isSteady: isCurrent && hasCuts && !isResumed && !mayMissCuts,
     isFinished,
     report: isFinished && last.code === 0 ? last.out : undefined,
   };

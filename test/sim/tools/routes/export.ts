@@ -30,9 +30,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
     const resumes = machine.exists(`${FILE}.resume`) && random.chance(0.8);
     // An attempt that fails at once leaves the checkpoint of the attempt before it.
     if (!machine.exists(`${FILE}.resume`)) fromMs = Date.now();
-    const result = await shell.run([...args, ...resumes ? ["--resume"] : []], { steps: 60 });
-    const isEvicted = mayEvictSnapshot && /history-gone/.test(result.err);
-    return isEvicted ? { ...result, isDisturbed: true } : result;
+    return await shell.run([...args, ...resumes ? ["--resume"] : []], { steps: 60 });
   });
   await workload.stop();
   if (!scene.nemesis.hasStruckSince(startMs) && last.startMs === startMs && !mayEvictSnapshot) {

@@ -37,9 +37,9 @@ export class PartitionTier implements ColdTier {
   readonly partition: PartitionId;
   readonly machine: StoreMachine;
   readonly values: ReplicaValues;
-  /** The replica, from the end of recovery until it stops. Background jobs run only meanwhile. */
+  /** The replica, from the end of recovery until it stops. Background jobs require it. */
   replica: TieredReplica | undefined;
-  /** Number of applied batches, which tells a busy partition from an idle one. */
+  /** Number of applied batches, which shows whether the partition is idle. */
   batches = 0;
   /** Memory of the hot records at the last measurement. */
   hotBytes = 0;
@@ -74,7 +74,7 @@ export class PartitionTier implements ColdTier {
     return new ApplyPrefetcher(machine, this.values, this.#host.valueStore.createScope());
   }
 
-  /** Drives an iterator over a clone of the store, fetching the values that it asks for. */
+  /** Drives an iterator over a clone of the store, fetching the values that it requests. */
   fetchSteps<Result, Return>(
     steps: Generator<Result | ValueFetch, Return>,
   ): AsyncGenerator<Result, Return> {

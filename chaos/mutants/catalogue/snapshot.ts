@@ -94,6 +94,6 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     theme: "late-snapshots",
     file: "src/replica/replica.ts",
     target: "return this.#loading.isLoading || this.#lacksState ||",
-    replacement: "return this.#lacksState ||",
+    replacement: "return this.#stopped ||",
   },
 ];

@@ -16,7 +16,9 @@ export function buildReply(
 ): Reply {
   if (!work.takesFailures) {
     for (const result of results) {
-      if (result.kind === "failed") return OPERATION_ERRORS[result.error];
+      if (result.kind === "failed") {
+        return OPERATION_ERRORS[result.isCollection ? "wrong-type" : result.error];
+      }
     }
   }
   try {

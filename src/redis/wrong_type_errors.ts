@@ -1,5 +1,5 @@
 // Maps the store's `not-a-number` error to WRONGTYPE when the key holds a collection, as Redis
-// clients expect.
+// clients expect. From feature level `Tiering` on, the store's own result says so.
 
 import type { PartitionId } from "../base/ids.ts";
 import type { Key, RecordView, TxnOperation, TxnOperationResult } from "../store/types.ts";
@@ -38,8 +38,8 @@ export function discardsWhatItIncrements(operations: readonly TxnOperation[]): b
 }
 
 /**
- * Corrects all results of a submission. It re-reads the keys of the operations that failed with
- * `not-a-number`.
+ * Corrects all results of a submission below level `Tiering`. It re-reads the keys of the operations
+ * that failed with `not-a-number`, so a concurrent write can make it choose the other error.
  */
 export async function mapWrongTypeErrors(
   keyspace: Keyspace,

@@ -100,3 +100,21 @@ Deno.test("a forwarded EXEC runs its connection commands on the connection's nod
       assertEquals(await user.call("GET", "where"), "three", node.name);
     }
   }));
+
+Deno.test("INCR reports the type that it met, although another client replaces the key", () =>
+  withIdleCluster({ nodes: 3, partitions: 1, redis: true, seed: 1 }, async (cluster) => {
+    const [writer, user] = [
+      await RedisUser.connect(cluster, cluster.nodes[0]),
+      await RedisUser.connect(cluster, cluster.nodes[1]),
+    ];
+    await writer.call("SET", "key", "1");
+    const other = await RedisUser.connect(cluster, cluster.nodes[2]);
+    const stops = [writer.repeat(["DEL", "key"], 3), other.repeat(["RPUSH", "key", "a"], 2)];
+    const errors = new Set<string>();
+    for (let i = 0; i < 100; i++) {
+      const reply = await user.call("INCR", "key");
+      if (typeof reply === "string") errors.add(reply.split(" ")[1]);
+    }
+    for (const stop of stops) stop();
+    assertEquals([...errors], ["WRONGTYPE"]);
+  }));

@@ -37,6 +37,9 @@ const ERRORS: readonly OperationError[] = [
   "key-exists",
 ];
 
+/** Error code of a failed operation whose result has `isCollection`. */
+const COLLECTION_NOT_A_NUMBER = 128;
+
 export const ERROR: Codec<OperationError> = {
   write: (writer, error) => writer.u8(ERRORS.indexOf(error)),
   read: (reader) => pick(ERRORS, reader.u8(), "error"),
@@ -87,7 +90,16 @@ export const RESULT: Codec<TxnOperationResult> = tagged<TxnOperationResult>({
   number: fields({ kind: constant("number"), value: DIGITS, revision: INTEGER }),
   length: fields({ kind: constant("length"), length: U32, revision: INTEGER }),
   touch: fields({ kind: constant("touch"), touched: BOOLEAN, revision: INTEGER }),
-  failed: fields({ kind: constant("failed"), error: ERROR }),
+  failed: {
+    write: (writer, { error, isCollection }) =>
+      writer.u8(isCollection ? COLLECTION_NOT_A_NUMBER : ERRORS.indexOf(error)),
+    read(reader) {
+      const code = reader.u8();
+      return code === COLLECTION_NOT_A_NUMBER
+        ? { kind: "failed", error: "not-a-number", isCollection: true }
+        : { kind: "failed", error: pick(ERRORS, code, "error") };
+    },
+  },
   lease: fields({ kind: constant("lease"), lease: INTEGER, ttlMs: INTEGER }),
   dropped: fields({ kind: constant("dropped"), dropped: BOOLEAN, deletedCount: U32 }),
 });

@@ -3,6 +3,8 @@
 
 import { latin1FromBytes } from "../../../base/bytes.ts";
 import { type BytesWriter, CodecError } from "../../../base/codec.ts";
+import { Level } from "../../../base/levels.ts";
+import { findLayout } from "../../collections/layouts.ts";
 import { readContentType, readKey, writeContentType, writeKey } from "../../entries/fields.ts";
 import { pick } from "../../entries/codecs.ts";
 import type {
@@ -75,9 +77,12 @@ export const increment: OperationRow<IncrementOperation> = {
     if (isCollectionMarker(held)) return failed("long-value");
     if (held !== undefined) {
       // Checking the length first avoids decompressing a large value.
-      if (plainLength(held) > INT64_TEXT_LENGTH_MAX) return failed("not-a-number");
-      number = parseInt64(plainValue(held));
-      if (number === undefined) return failed("not-a-number");
+      number = plainLength(held) > INT64_TEXT_LENGTH_MAX ? undefined : parseInt64(plainValue(held));
+      if (number === undefined) {
+        return work.overlay.level >= Level.Tiering && findLayout(live!.contentType) !== undefined
+          ? { kind: "failed", error: "not-a-number", isCollection: true }
+          : failed("not-a-number");
+      }
     }
     number += amount;
     if (number < min || number > max) {

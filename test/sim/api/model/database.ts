@@ -187,7 +187,11 @@ export function enumerateChoices<T>(run: (choose: (count: number) => number) => 
 /** Placeholder for a part of a reply that the client could not observe. It matches everything. */
 export const UNOBSERVED = "?unobserved";
 
+/** Placeholder for an error whose code the product does not guarantee. It matches every error. */
+export const ANY_ERROR = "!?";
+
 export function matches(expected: Expected, reply: Reply): boolean {
+  if (reply === ANY_ERROR) return typeof expected === "string" && expected.startsWith("!");
   if (reply === UNOBSERVED) return true;
   if (typeof expected === "function") return expected(reply);
   if (!Array.isArray(expected)) return reply === expected;

@@ -125,7 +125,7 @@ export const PREPARED_TRANSACTIONS_MAX = 10_000;
 export const PREPARED_SIZE_BYTES_MAX = 64 * MiB;
 /**
  * Maximum number of range locks in one partition, each of which every write must check. At the
- * limit, further prepares are rejected.
+ * limit, prepares that lock a range are rejected, and below level `Tiering` all others too.
  */
 export const LOCKED_RANGES_MAX = 1_024;
 /**

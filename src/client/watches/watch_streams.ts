@@ -122,6 +122,9 @@ class Inbox {
     this.#events.push(event);
     this.#length += event.data.length;
     this.#wake();
+    // Every join starts with a progress event. If that could fill the buffer, the watch would
+    // rejoin forever.
+    if (this.#events.length === 1) return true;
     return this.#events.length < WATCH_WAITING_EVENTS_MAX &&
       this.#length < WATCH_WAITING_LENGTH_MAX;
   }

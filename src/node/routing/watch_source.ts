@@ -17,7 +17,7 @@ import type { NodeDeps } from "./node_deps.ts";
 type WatchSourceDeps = Pick<NodeDeps, "clock" | "hosting" | "leaders" | "topology" | "transport">;
 
 /** Duration of a long poll to another node. */
-const REMOTE_WAIT_MS = 10_000;
+export const REMOTE_WAIT_MS = 10_000;
 /** Extra time allowed for the response to a long poll. */
 const REMOTE_GRACE_MS = 2_000;
 /** Delay between attempts while no replica is reachable. */

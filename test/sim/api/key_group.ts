@@ -4,7 +4,7 @@ import type { SeededRandom } from "../random.ts";
 import { History } from "./history.ts";
 import { LONG_TTL_MS } from "./model/database.ts";
 import type { Family } from "./model/redis.ts";
-import { ALL_FAMILIES, type ApiOptions } from "./options.ts";
+import { ALL_FAMILIES, type ApiOptions, type Habit } from "./options.ts";
 import { RedisGenerator } from "./redis_generator.ts";
 import { TxnGenerator } from "./txn_generator.ts";
 
@@ -26,6 +26,7 @@ export class KeyGroup {
   /** All keys, in order. */
   readonly allKeys: readonly string[];
   readonly families: readonly Family[];
+  readonly habits: readonly Habit[];
   readonly history: History;
   readonly redis: RedisGenerator;
   readonly txns: TxnGenerator;
@@ -43,11 +44,11 @@ export class KeyGroup {
   constructor(
     name: string,
     random: SeededRandom,
-    options: Partial<Pick<ApiOptions, "families" | "commandShare" | "styles" | "expiresWrites">>,
+    options: Partial<Pick<ApiOptions, "families" | "commandShare" | "styles" | "habits">>,
     nowMs: () => number,
   ) {
-    const { families = ALL_FAMILIES, commandShare = 1, styles = [], expiresWrites = false } =
-      options;
+    const { families = ALL_FAMILIES, commandShare = 1, styles = [], habits = [] } = options;
+    this.habits = habits;
     this.#random = random;
     const drawn = Array.from({ length: random.chance(0.3) ? 2 : 1 }, () => random.pick(families));
     // Ranges of names need equal scores, which other families would change.
@@ -62,7 +63,7 @@ export class KeyGroup {
     this.#paddingMax = random.pick([0, 0, 30, 200, 1200]);
     this.#shortTtlMsMax = random.pick([0, 0, 0, 0, 60, 600]);
     this.history = new History(this.allKeys, nowMs);
-    this.redis = new RedisGenerator(this, random.stream("redis"), commandShare, expiresWrites);
+    this.redis = new RedisGenerator(this, random.stream("redis"), commandShare);
     this.txns = new TxnGenerator(this, random.stream("txn"));
   }
 

@@ -28,6 +28,16 @@ export const STYLES = {
 export type Style = typeof STYLES[keyof typeof STYLES][number];
 export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
 
+/**
+ * Sequences of requests that applications send often, but that independent draws rarely produce:
+ * - `expire`: a Redis command is followed by a `PEXPIRE` of its key.
+ * - `bound`: a transaction ends with an increment that has a tight bound.
+ * - `repeat`: a batch reads one key many times.
+ * - `read-back`: an SDK client reads from its cache around each call.
+ */
+export const HABITS = ["expire", "bound", "repeat", "read-back"] as const;
+export type Habit = typeof HABITS[number];
+
 /** Programs that run next to the groups and have their own checks. */
 export const SCENARIOS = [
   "lock",
@@ -69,8 +79,7 @@ export interface ApiOptions {
   readonly families?: readonly Family[];
   /** Fraction of a family's commands that one group uses. Defaults to 1. */
   readonly commandShare?: number;
-  /** Whether Redis clients often follow a command with a `PEXPIRE` of its key, as caches do. */
-  readonly expiresWrites?: boolean;
+  readonly habits?: readonly Habit[];
   readonly scenarios?: readonly ScenarioName[];
   readonly redisRounds?: readonly RedisRoundName[];
   readonly rounds?: readonly RoundName[];
@@ -132,7 +141,7 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     administers: random.chance(0.15),
     streams: random.chance(0.5),
     sdk: { maxInFlight: random.pick([1, 2, 256]), ...random.chance(0.5) && { hedgeAfterMs: 1 } },
-    expiresWrites: random.chance(0.3),
+    habits: HABITS.filter((name) => random.stream(name).chance(0.35)),
     dropsHistories: random.chance(0.2),
     raisesRevisions: random.chance(0.15),
     restartsWhenIdle: random.chance(0.3),

@@ -20,12 +20,10 @@ export class RedisGenerator {
   readonly #templates: readonly string[];
   readonly #blocking: readonly string[];
   readonly #placeholders: ReadonlyMap<string, () => string | number>;
-  readonly #expiresWrites: boolean;
   #streamIds = 0;
 
   /** @param share fraction of the templates to use */
-  constructor(group: KeyGroup, random: SeededRandom, share: number, expiresWrites = false) {
-    this.#expiresWrites = expiresWrites;
+  constructor(group: KeyGroup, random: SeededRandom, share: number) {
     this.#group = group;
     this.#random = random;
     const list = (rows: readonly ModelCommand[]) => rows.flatMap(({ templates }) => templates);
@@ -71,7 +69,7 @@ export class RedisGenerator {
   commands(): Words[] {
     const commands = Array.from({ length: 1 + this.#random.int(4) }, () => this.command());
     const key = commands.at(-1)!.find((word) => this.#group.keys.includes(word));
-    if (this.#expiresWrites && key !== undefined && this.#random.chance(0.5)) {
+    if (this.#group.habits.includes("expire") && key !== undefined && this.#random.chance(0.5)) {
       commands.push(this.command("PEXPIRE k ms").with(1, key));
     }
     return commands;

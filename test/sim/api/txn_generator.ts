@@ -25,11 +25,17 @@ export class TxnGenerator {
     const otherwise = () => this.#group.isTagged ? this.#operation() : undefined;
     return {
       if: random.chance(0.15) ? this.#compareRange() : some(2, () => this.#compare()),
-      then: [this.#operation(), ...some(3, () => this.#operation())],
+      then: [this.#operation(), ...some(3, () => this.#operation()), ...this.#bound()],
       // Across partitions, `else` cannot write and reads later than the comparisons.
       else: some(2, otherwise).filter((operation) => operation !== undefined),
       onFailure: random.pick(["undo", "continue"] as const),
     };
+  }
+
+  #bound(): TxnOperation[] {
+    const { habits, hasOnlyStrings } = this.#group;
+    if (!habits.includes("bound") || !hasOnlyStrings || this.#random.chance(0.5)) return [];
+    return [{ op: "increment", key: this.#group.key(), by: 1, max: 1 }];
   }
 
   #compare(): Compare {

@@ -1,17 +1,23 @@
 // Rounds on data: recorded transcripts, iteration with cursors, and clients that block.
 
 import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
 import { plain } from "../../../redis/comparable_replies.ts";
 import { Interrupted, type Round } from "./round.ts";
 import { readTranscripts, replay, type Topic } from "./transcript.ts";
 
 /** Replays a random transcript on keys that share a partition, or on keys that do not. */
 export async function checkTranscript(round: Round, topic: Topic): Promise<void> {
-  const { name, isHealed, env: { random, hasClockFaults } } = round;
+  const { name, isHealed, env: { random, hasClockFaults, featureLevel } } = round;
   const transcript = random.pick(readTranscripts().filter((one) => one.topic === topic));
-  // A clock that jumps ahead expires keys, so stop before the first TTL.
-  const end = transcript.exchanges.findIndex(({ words }) => /expire|'px'/.test(words.join()));
-  const exchanges = transcript.exchanges.slice(0, hasClockFaults && end >= 0 ? end : undefined);
+  const mayMissTransients = featureLevel() < Level.BindingVotes;
+  // Stop before the first TTL if a clock may jump ahead, and before `WATCH` of a deleted key if the
+  // cluster may miss that the key is set and deleted again.
+  const end = transcript.exchanges.findIndex(({ words }, i, all) =>
+    hasClockFaults && /expire|'px'/.test(words.join()) ||
+    mayMissTransients && words[0] === "watch" && all[i - 1]?.words[0] === "del"
+  );
+  const exchanges = transcript.exchanges.slice(0, end >= 0 ? end : undefined);
   const session = await round.connect({ resp: transcript.resp });
   await replay({ ...transcript, exchanges }, {
     random,

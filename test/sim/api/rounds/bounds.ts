@@ -238,6 +238,8 @@ export async function checkBounds(round: Round): Promise<void> {
   for (const [name, [error, request, valueMax = Infinity]] of Object.entries(BOUNDS)) {
     const value = limit(name);
     if (value > valueMax) continue;
+    // Each watch may occupy one of the requests that a peer serves at once.
+    if (name === "WATCHES_MAX" && value >= limit("INBOUND_REQUESTS_MAX")) continue;
     const message = await findError(client, request(value + 1, key));
     assert(message !== undefined, `a request that exceeds ${name} succeeded`);
     const isOwn = new RegExp(error.replaceAll("#", `${value}`)).test(message);

@@ -80,7 +80,9 @@ async function checkDashboard(http: NodeClient, view: Json): Promise<void> {
   using stream = await http.open({ method: "GET", path: "/dashboard/events" });
   await expectEventually(http.round, "the dashboard showed every leader", () => {
     const text = new TextDecoder().decode(stream.received());
-    const frames = [...text.matchAll(/^data: (.*)\n\n/gm)].map(([, data]) => JSON.parse(data));
+    const frames = [...text.matchAll(/^event: view\ndata: (.*)\n\n/gm)].map(([, data]) =>
+      JSON.parse(data)
+    );
     const rows = new Map<number, Json>();
     for (const [i, { whole, clusterId, epoch, partitions }] of frames.entries()) {
       assert(whole || i > 0, "the first frame is partial");

@@ -38,7 +38,7 @@ Usage: deno task cluster [options]
                   did not create the directory
   --help
   --cors-origin, --allow-host, --log-level, --slow-ms, --dead-after-ms,
-  --request-timeout-ms, --value-size-max, --memory-max, --snapshot-log-bytes
+  --request-timeout-ms, --value-size-max, --memory-max, --tiering, --snapshot-log-bytes
                   passed to every node; see \`deno task node --help\`
 
 Ctrl-C stops the nodes gracefully, and a second Ctrl-C kills them. Data persists across
@@ -120,6 +120,7 @@ function readFlags(args: string[]) {
         redis: { type: "boolean", default: true },
         "no-redis": { type: "boolean", default: false },
         "no-restart": { type: "boolean", default: false },
+        tiering: { type: "boolean", default: false },
         fresh: { type: "boolean", default: false },
         ...Object.fromEntries(NODE_OPTIONS.map((name) => [name, { ...text, multiple: true }])),
         help: { type: "boolean", short: "h", default: false },
@@ -172,6 +173,7 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
     const given = (values as Record<string, unknown>)[name] as string[] | undefined;
     return given?.flatMap((value) => [`--${name}`, value]) ?? [];
   });
+  if (values.tiering) nodeOptions.push("--tiering");
   return { ...place, nodes, nodesGiven, partitions, fresh: values.fresh, restart, nodeOptions };
 }
 

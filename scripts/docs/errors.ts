@@ -50,7 +50,7 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "no-leader": "The partition has no reachable leader.",
   "overloaded": "A queue is full. Back off.",
   "disk-full": "Disk space is low. Free or add space.",
-  "memory-full": "The memory limit is reached. Delete keys or add capacity.",
+  "memory-full": "The memory limit is reached. Delete keys, add capacity or use `--tiering`.",
   "stopping": "The node is shutting down. Use another node.",
   "busy": "A cross-partition transaction kept the keys locked until the deadline.",
   "unavailable": "The request could not be executed; see `detail`.",

@@ -114,6 +114,15 @@ Deno.test("nodes divide the machine's memory unless --memory-max is given", () =
   assertEquals(memoryOf("--nodes", "4", "--memory-max", "512M"), "512M");
 });
 
+Deno.test("--tiering reaches the nodes only if it is given", () => {
+  const hasFlag = (...args) => {
+    const cluster = options(...args);
+    return cluster.nodes.map((node) => nodeArguments(node, cluster).includes("--tiering"));
+  };
+  assertEquals(hasFlag("--tiering"), [true, true, true]);
+  assertEquals(hasFlag(), [false, false, false]);
+});
+
 Deno.test("lastWords() finds the fatal line among others", () => {
   const info = '{"level":"info","message":"node started"}';
   const error = '{"level":"error","message":"fatal: Cannot sync","error":"EIO\\n  at x"}';

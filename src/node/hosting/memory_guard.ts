@@ -19,6 +19,7 @@ import { type Command, decodeEnvelope, mayGrow } from "../../store/mod.ts";
 import { failure } from "../errors.ts";
 import type { Failure } from "../api_types.ts";
 import type { MemoryState } from "../metrics.ts";
+import type { TieringState } from "./tiering/activation.ts";
 
 /** Interval between measurements, unless a large volume of writes triggers one earlier. */
 const LOOK_INTERVAL_TICKS = 5;
@@ -43,6 +44,13 @@ const GARBAGE_SHARE = 1 / 16;
  */
 const TRIM_INTERVAL_MS = 5_000;
 
+/** What frees a full node, by the state of its tiering. */
+const REMEDIES: Record<TieringState, string> = {
+  off: "delete keys, or start it with --tiering or a larger --memory-max",
+  waiting: "delete keys, or raise the feature level so that --tiering takes effect",
+  on: "delete keys, or start it with a larger --memory-max",
+};
+
 /** The part of a store that the guard uses. */
 interface GuardedStore {
   readonly sizeBytes: number;
@@ -60,7 +68,10 @@ interface MemoryGuardDeps {
    * The configured limit. If undefined, it is a share of the machine's memory, if that is known.
    */
   readonly maxBytes: number | undefined;
-  readonly hosting: { stores(): Iterable<readonly [PartitionId, GuardedStore]> };
+  readonly hosting: {
+    stores(): Iterable<readonly [PartitionId, GuardedStore]>;
+    readonly tiering?: { readonly activation: { readonly state: TieringState } };
+  };
   /** Called after each measurement that finds memory short. */
   readonly makeRoom: () => void;
   /** Returns whether another replica of the partition is on a node whose memory is full. */
@@ -134,11 +145,14 @@ export class MemoryGuard {
     this.#offeredBytes += envelope.length;
     if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.#measure();
     const cause = this.#isFull
-      ? "the leader's memory is full: delete keys, or start it with a larger --memory-max"
+      ? `the leader's memory is full: ${
+        REMEDIES[this.#deps.hosting.tiering?.activation.state ?? "off"]
+      }`
       : this.#fullPartitions.has(partition)
       ? "the partition has reached its maximum size: delete keys"
       : this.#deps.hasFullFollower(partition)
-      ? "a follower's memory is full: delete keys, or start it with a larger --memory-max"
+      ? "a follower's memory is full: delete keys, or start it with a larger --memory-max, or with " +
+        "--tiering if that is off"
       : undefined;
     if (cause === undefined) return undefined;
     const { command } = decodeEnvelope(envelope);

@@ -81,10 +81,7 @@ export function createDenoPlatform(options: DenoPlatformOptions): Platform {
         const { heapTotal, external } = Deno.memoryUsage();
         return heapTotal + external;
       },
-      machineMemoryBytes: () => {
-        const { state } = Deno.permissions.querySync({ name: "sys", kind: "systemMemoryInfo" });
-        return state === "granted" ? Deno.systemMemoryInfo().total : undefined;
-      },
+      machineMemoryBytes: readMachineMemoryBytes,
       heapBytes: () => Deno.memoryUsage().heapUsed,
       cpuSeconds: () => {
         const { user, system } = process.cpuUsage();
@@ -99,4 +96,10 @@ export function createDenoPlatform(options: DenoPlatformOptions): Platform {
         }),
     },
   };
+}
+
+/** Returns the machine's total memory, or undefined if the process lacks the permission. */
+export function readMachineMemoryBytes(): number | undefined {
+  const { state } = Deno.permissions.querySync({ name: "sys", kind: "systemMemoryInfo" });
+  return state === "granted" ? Deno.systemMemoryInfo().total : undefined;
 }

@@ -1,10 +1,25 @@
 // The node-wide memory budget for data. Each partition reports its size when it changes, so the
 // total is known without visiting all partitions.
 
+import { MEMORY_MAX_BYTES_MIN } from "../../../base/limits.ts";
+
+/** Fraction of the memory limit, beyond an empty node's needs, that data may use. */
+const DATA_SHARE = 0.65;
+/** Smallest budget, as a fraction of the memory limit. */
+const DATA_SHARE_MIN = 1 / 8;
 /** Fraction of the budget that eviction frees beyond the excess, so that it runs in batches. */
 const BATCH_SHARE = 1 / 64;
 /** Excess, as a fraction of the budget, from which apply waits for eviction. */
 const OVERRUN_SHARE = 1 / 16;
+
+/**
+ * Returns the budget of a node with the given memory limit. The rest is for the runtime, garbage,
+ * log caches, requests in flight and the pages that a checkpoint keeps alive.
+ */
+export function deriveBudgetBytes(memoryMaxBytes: number): number {
+  const spareBytes = memoryMaxBytes - MEMORY_MAX_BYTES_MIN;
+  return Math.floor(Math.max(spareBytes * DATA_SHARE, memoryMaxBytes * DATA_SHARE_MIN));
+}
 
 export class MemoryBudget {
   /** The budget, or Infinity if tiering is off. */

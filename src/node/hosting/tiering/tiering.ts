@@ -10,6 +10,7 @@ import type { Platform } from "../../../platform/ports.ts";
 import type { ColdValue } from "../../../store/mod.ts";
 import { ValueStore } from "../../../values/mod.ts";
 import type { NodeConfig } from "../../config.ts";
+import { Activation } from "./activation.ts";
 import { Compaction } from "./compaction.ts";
 import { Eviction } from "./eviction.ts";
 import { FileCollection } from "./file_collection.ts";
@@ -20,6 +21,7 @@ import { Scrubbing } from "./scrubbing.ts";
 export class Tiering implements TierHost {
   readonly valueStore: ValueStore;
   readonly budget: MemoryBudget;
+  readonly activation: Activation;
   isStopped = false;
   /** Source of good copies of damaged values. By default there is none. */
   repair: (partition: PartitionId, value: ColdValue) => Promise<Uint8Array | undefined> = () =>
@@ -33,6 +35,7 @@ export class Tiering implements TierHost {
   constructor({ disk, clock, log, process }: Platform, config: NodeConfig["tiering"]) {
     this.valueStore = new ValueStore({ disk, clock, log, process });
     this.budget = new MemoryBudget(config?.budgetBytes ?? Infinity);
+    this.activation = new Activation(clock, log, config !== undefined);
     this.#eviction = new Eviction(clock, this.budget, this.valueStore);
     this.#scrubbing = new Scrubbing(clock, () => this.#tiers.values());
     const compaction = new Compaction((tier) => this.onFilesChanged(tier));

@@ -26,6 +26,7 @@ import {
   touchedBy,
   type TxnCommand,
 } from "../../../src/store/mod.ts";
+import type { Leases } from "../../../src/store/leases.ts";
 import { splitMembers } from "../../../src/store/txn/batch.ts";
 import { describeReplica, type GroupFacts, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
@@ -35,11 +36,24 @@ interface Trial {
   readonly txn: TxnCommand;
   /** Revision of the prepare. The check does not distinguish later revisions. */
   readonly revision: number;
-  readonly effect: string;
+  /** Copy of the records to which the part was applied. */
+  readonly copy: Store;
+  readonly result: CommandResult;
 }
 
 /** Trials that have not committed yet, by partition and attempt. */
 const TRIALS = new WeakMap<GroupFacts, Map<string, Trial>>();
+
+/** Returns the leases from before `data` is applied, if `checkCommit` needs them. */
+export function leasesBefore(store: Store, data: Uint8Array): Leases | undefined {
+  return !isBatchedEntry(data) && isResolutionEntry(data) ? copyLeases(store) : undefined;
+}
+
+function copyLeases(store: Store): Leases {
+  const { leases, records } = store.freeze();
+  records.release();
+  return leases;
+}
 
 /** Checks an entry that `store` has just applied, before any other replica. */
 export function checkCommit(
@@ -48,6 +62,7 @@ export function checkCommit(
   index: LogIndex,
   data: Uint8Array,
   { result }: Applied,
+  before: Leases | undefined,
 ): void {
   if (isBatchedEntry(data) || !isPrepare(data) && !isResolutionEntry(data)) return;
   const trials = TRIALS.get(watched.facts) ?? new Map<string, Trial>();
@@ -60,10 +75,17 @@ export function checkCommit(
   const trial = trials.get(formatAttempt(command.attempt));
   trials.delete(formatAttempt(command.attempt));
   if (trial === undefined) return;
-  const effect = describeEffect(store, trial.txn, result, trial.revision);
-  if (effect === trial.effect) return;
+  // An overdue lease ends in the entry that releases its last lock, right after the commit.
+  const after = copyLeases(store);
+  const hasEnded = (key: string) => {
+    const lease = before?.of(key);
+    return lease !== undefined && after.get(lease) === undefined;
+  };
+  const effect = describeEffect(store, result, trial, hasEnded);
+  const expected = describeEffect(trial.copy, trial.result, trial, hasEnded);
+  if (effect === expected) return;
   const message = `${describeReplica(watched)}, index ${index}: ${effect.slice(0, 1500)}, ` +
-    `but the trial gave ${trial.effect.slice(0, 1500)}`;
+    `but the trial gave ${expected.slice(0, 1500)}`;
   watched.report(new Violation("a commit applies what its prepare tried", message));
 }
 
@@ -80,8 +102,7 @@ function runTrial(store: Store, index: LogIndex, prepare: PrepareCommand): Trial
     if (all.kind !== "txn") return all;
     return one.kind === "txn" ? { ...one, results: [...all.results, ...one.results] } : one;
   });
-  const { txn } = prepare;
-  return { txn, revision, effect: describeEffect(copy, txn, result, revision) };
+  return { txn: prepare.txn, revision, copy, result };
 }
 
 const EMPTY = new Store().freeze();
@@ -100,11 +121,16 @@ function copyRecords(store: Store): Store {
 }
 
 /** Formats the result of a transaction and all records that it names, including expired ones. */
-function describeEffect(store: Store, txn: TxnCommand, result: CommandResult, revision: number) {
+function describeEffect(
+  store: Store,
+  result: CommandResult,
+  { txn, revision }: Trial,
+  isIgnored: (key: string) => boolean,
+) {
   const records = touchedBy(txn).flatMap(({ start, end, isRange }) => {
     const range = { ...INDEX_ONLY_QUERY, start, end: isRange ? end : `${start}\0` };
     return Iterator.from(store.recordsIn(range)).toArray();
-  }).map((record) => {
+  }).filter(({ key }) => !isIgnored(key)).map((record) => {
     const lists = store.lists(record.key);
     return {
       record,

@@ -5,7 +5,7 @@
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { type Applied, StoreMachine } from "../../../src/store/mod.ts";
-import { checkCommit } from "./commits.ts";
+import { checkCommit, leasesBefore } from "./commits.ts";
 import { checkEntry } from "./entries.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
@@ -37,10 +37,12 @@ export function tapMachine(
       const message = `${describeReplica(watched)} applied a different entry at ${index}`;
       watched.report(new Violation("committed prefix never changes", message));
     }
+    const store = known === undefined && machine instanceof StoreMachine
+      ? machine.store
+      : undefined;
+    const leases = store && leasesBefore(store, data);
     const result = apply(index, term, data, wanted);
-    if (known === undefined && machine instanceof StoreMachine) {
-      checkCommit(watched, machine.store, index, data, result as Applied);
-    }
+    if (store !== undefined) checkCommit(watched, store, index, data, result as Applied, leases);
     if (index % STATE_HASH_INTERVAL === 0) checkState(watched, index);
     return result;
   };

@@ -32,7 +32,7 @@ export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
  * Sequences of requests that applications send often, but that independent draws rarely produce:
  * - `expire`: a Redis command is followed by a `PEXPIRE` of its key.
  * - `bound`: a transaction ends with an increment that has a tight bound.
- * - `repeat`: a batch reads one key many times.
+ * - `repeat`: a batch reads one key many times, while the key is being written.
  * - `read-back`: an SDK client reads from its cache around each call.
  */
 export const HABITS = ["expire", "bound", "repeat", "read-back"] as const;

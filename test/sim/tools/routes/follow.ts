@@ -152,6 +152,7 @@ class Migration {
     await this.follow(() => sleep(0));
     const until = async () => {
       await sleep(random.int(1500));
+      await workload.write(4);
       source.lose();
       nemesis.noteFault(0);
       await Promise.all([workload.stop(), sleep(random.int(1500))]);

@@ -24,6 +24,7 @@ import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
 import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
 import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
+import { TOOL_MUTANTS } from "./catalogue/tools.ts";
 import type { Mutant } from "./types.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -50,4 +51,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_MUTANTS,
   ...REDIS_CONTENTION_MUTANTS,
   ...MAINTENANCE_MUTANTS,
+  ...TOOL_MUTANTS,
 ];

@@ -55,13 +55,18 @@ export async function exportAndImport(scene: Scene): Promise<void> {
     : encodeText(random, text.replaceAll("\n", random.pick(["\n", "\r\n"])));
   const { err } = await importFile(scene, bytes, ifAbsent);
   require(!/no end line|but this file has/.test(err), "an export counts its keys", err);
+  // Without a snapshot, each page of a collection may show another state.
+  const mayMixPages = scene.sourceLevel < Level.MultiPartitionScans ||
+    /current state/.test(last.err);
+  const isPaged = (key: string) =>
+    text.split("\n").some((line) => line.includes(JSON.stringify(key)) && /"more":true/.test(line));
   checkCopy(scene, {
     fromMs,
     toMs: last.endMs,
     scope: oneMoment ? "cluster" : "key",
     expiry: "remaining",
     rename: (key) => has(key) ? key : undefined,
-    ignores: (key) => key.startsWith("fixed/") && !has(key),
+    ignores: (key) => key.startsWith("fixed/") && !has(key) || mayMixPages && isPaged(key),
     kept,
   });
   if (range.length === 0) checkRevisions(scene, kept);

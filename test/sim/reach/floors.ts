@@ -14,6 +14,9 @@ export function gateCampaign(theme: GateTheme): string[] {
   return ["--theme", theme, "--seeds", "1..30", "--stop-after", "30"];
 }
 
+/** The rows that have a floor in the theme `tools`. It reaches the others only incidentally. */
+const TOOL_FOLDERS = /backup|\/cli\//;
+
 /** Percentage points by which a folder's line coverage may fall. */
 const MARGIN_POINTS = 5;
 /**
@@ -40,9 +43,11 @@ export function readFloors(theme: GateTheme): Floors {
 export function recordFloors(theme: GateTheme, { lines, reached }: Reach): void {
   const floors: Floors = {
     folders: Object.fromEntries(
-      sumByFolder(lines).map(({ name, percent }) => {
-        return [name, Math.max(0, Math.floor(percent - MARGIN_POINTS))];
-      }),
+      sumByFolder(lines).filter(({ name }) => theme !== "tools" || TOOL_FOLDERS.test(name)).map(
+        ({ name, percent }) => {
+          return [name, Math.max(0, Math.floor(percent - MARGIN_POINTS))];
+        },
+      ),
     ),
     probeCount: Math.floor(reached.size * PROBES_SHARE),
     probes: [...reached.keys()].filter((name) => reached.get(name)! >= REQUIRED_FROM_SEEDS).sort(),

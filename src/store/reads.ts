@@ -64,6 +64,18 @@ export function getRecord(state: PartitionState, key: Key): RecordView | undefin
     : undefined;
 }
 
+/** Returns the live record of `key` with an empty value. It reads no value. */
+export function getMetadata(state: PartitionState, key: Key): RecordView | undefined {
+  const record = findLive(state, key);
+  return record && withLeaseExpiry(state, record.view(""));
+}
+
+/** Returns the size of the key's live value if it is in a value file, and otherwise 0. */
+export function measureColdValue(state: PartitionState, key: Key): number {
+  const record = state.records.cold?.get(key);
+  return record?.location && isLiveAt(record, state.timeMs) ? record.location.length : 0;
+}
+
 /** Returns the live record of `key` for clients, with a large collection rendered if it fits. */
 export function readRecord(state: PartitionState, key: Key): RecordView | undefined {
   const record = getRecord(state, key);

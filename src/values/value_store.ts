@@ -70,12 +70,14 @@ export class ValueStore {
 
   /**
    * Runs `action`, which must have no side effects, until it finds all its values in memory. The
-   * result is synchronous if the first run does. Rejects with `ValueReadError`.
+   * result is synchronous if the first run does. Rejects with `ValueReadError`. A caller that may
+   * repeat the read passes a scope as `kept`, and releases it.
    */
-  read<T>(action: () => T, options?: ReadOptions): T | Promise<T> {
-    const scope = new FetchScope(this.#resources);
+  read<T>(action: () => T, options: ReadOptions = {}, kept?: FetchScope): T | Promise<T> {
+    const scope = kept ?? new FetchScope(this.#resources);
     const outcome = scope.trial(action);
-    return outcome === undefined ? this.#readCold(scope, action, options ?? {}) : outcome.result;
+    if (outcome !== undefined) return outcome.result;
+    return this.#readCold(scope, action, options, scope === kept);
   }
 
   stats(): ValueStats {
@@ -100,7 +102,12 @@ export class ValueStore {
     this.#resources.close();
   }
 
-  async #readCold<T>(scope: FetchScope, action: () => T, options: ReadOptions): Promise<T> {
+  async #readCold<T>(
+    scope: FetchScope,
+    action: () => T,
+    options: ReadOptions,
+    isKept: boolean,
+  ): Promise<T> {
     const { deadlineMs = Infinity, signal, priority } = options;
     const { clock } = this.#resources.options;
     let failure: ValueReadError | undefined;
@@ -128,7 +135,7 @@ export class ValueStore {
     } finally {
       timer?.cancel();
       signal?.removeEventListener("abort", abort);
-      scope.release();
+      if (!isKept) scope.release();
       if (isStarved && --this.#starvedReads === 0) this.#resources.notifyChange();
     }
   }

@@ -18,6 +18,7 @@ import {
 } from "../../src/node/routing/multi_partition_scan.ts";
 import type { RemainingRange } from "../../src/node/service.ts";
 import { pageAfter, type PageQuery, txnLimits } from "../../src/store/mod.ts";
+import { NO_COLD_VALUES } from "./no_cold_values.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { Driver, put, testSeed } from "../store/support.ts";
 
@@ -68,6 +69,7 @@ class Rig {
     return {
       clock: { monotonicMs: () => 0 } as JointDeps["clock"],
       hosted: this.#ledBy(0),
+      values: NO_COLD_VALUES,
       staleReads: { within: () => undefined },
       topology: { map: { members: [] } },
       leaders: {
@@ -83,7 +85,12 @@ class Rig {
         request: async (nodeId, body) => {
           const { partitions, query } = readMultiPageRequest(openRequest(body).reader);
           this.requests.push(partitions);
-          const page = await readHere(this.#ledBy(Number(nodeId.slice(1))), partitions, query, 0);
+          const page = await readHere(
+            { hosted: this.#ledBy(Number(nodeId.slice(1))), values: NO_COLD_VALUES },
+            partitions,
+            query,
+            0,
+          );
           this.received += page?.records.length ?? 0;
           const response = page === undefined
             ? encodePageResponse({ ok: false, code: "not-leader", outcome: "none", detail: "" })

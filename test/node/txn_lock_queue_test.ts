@@ -9,6 +9,7 @@ import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
 import { allowLockWait, encodeEnvelope, StoreMachine, txnLimits } from "../../src/store/mod.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 import { put } from "../store/support.ts";
+import { NO_COLD_VALUES } from "./no_cold_values.ts";
 
 /** Returns a leader whose proposals are applied after 1 ms, and the responses that it has sent. */
 function rig() {
@@ -18,6 +19,7 @@ function rig() {
   const replica = {
     group: 1,
     isLeader: true,
+    serving: true,
     term: 1,
     appliedTerm: 1,
     appliedIndex: 0,
@@ -31,7 +33,15 @@ function rig() {
       }),
   };
   const views = new PinnedViews(clock);
-  const partition = new DataPartition(replica, machine, clock, () => NEWEST_LEVEL, () => {}, views);
+  const partition = new DataPartition(
+    replica,
+    machine,
+    clock,
+    () => NEWEST_LEVEL,
+    () => {},
+    views,
+    NO_COLD_VALUES,
+  );
   partition.onLeadership();
   const told = [];
   const responses = {};

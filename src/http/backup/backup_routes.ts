@@ -27,7 +27,7 @@ import {
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
 } from "../../base/limits.ts";
 import type { RequestClient } from "../../node/response_budget.ts";
-import type { NodeService, RequestOptions } from "../../node/service.ts";
+import type { FetchSteps, NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
 import type { HistoryFilter } from "../../store/past_leases.ts";
@@ -57,6 +57,7 @@ const BUSY_MS = 1_000;
 /** A frozen partition that is being streamed to a client, or whose stream recently ended. */
 interface RetainedDump {
   readonly source: DumpSource;
+  readonly fetchSteps: FetchSteps | undefined;
   stream: DumpStream | undefined;
   /** Monotonic time at which the last stream ended. */
   idleSinceMs: number;
@@ -152,11 +153,12 @@ export class BackupRoutes {
         "Cannot start a copy: too many copies are in progress on this node",
       );
     }
-    const { nodeId, appliedIndex, state } = frozen;
+    const { nodeId, appliedIndex, state, fetchSteps } = frozen;
     // The name is unique across restarts, so a stale name cannot resume a different dump.
     const copy = `${Math.floor(clock.wallMs()).toString(36)}-${appliedIndex}-${++this.#count}`;
     const kept: RetainedDump = {
       source: { partition, nodeId, copy, applied: appliedIndex, state },
+      fetchSteps,
       stream: undefined,
       idleSinceMs: clock.monotonicMs(),
       isTaken: false,
@@ -210,16 +212,24 @@ export class BackupRoutes {
 
   #streamDump(kept: RetainedDump, options: CopyQuery, probe: Probe | undefined): Response {
     const { clock, log } = this.#options;
-    const { source } = kept;
+    const { source, fetchSteps } = kept;
     // A client that resumes has lost its previous connection, even if this node has not noticed.
     kept.stream?.abort("the copy was resumed by another request");
     const blocks = dumpBlocks(source, { ...options, probes: probe !== undefined });
-    const stream: DumpStream = new DumpStream(clock, log, blocks, this.#isBusy, (isWhole) => {
-      if (kept.stream !== stream) return;
-      kept.stream = undefined;
-      kept.isTaken = isWhole;
-      kept.idleSinceMs = clock.monotonicMs();
-    }, probe);
+    const stream: DumpStream = new DumpStream(
+      clock,
+      log,
+      blocks,
+      fetchSteps,
+      this.#isBusy,
+      (isWhole) => {
+        if (kept.stream !== stream) return;
+        kept.stream = undefined;
+        kept.isTaken = isWhole;
+        kept.idleSinceMs = clock.monotonicMs();
+      },
+      probe,
+    );
     kept.stream = stream;
     kept.isNew = false;
     return blocksResponse(stream.stream, source.partition, source.applied);

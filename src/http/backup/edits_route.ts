@@ -48,7 +48,7 @@ export async function replayEdits(
   if (revision === undefined || revision > Number(since)) return Response.json({ revision: null });
   // The transaction compares the revision, so it edits exactly the lists that were validated.
   const local = service.applied(service.partitionOf(key));
-  const lists = local?.get(key)?.revision === revision ? local.lists(key) : undefined;
+  const lists = local?.metadata(key)?.revision === revision ? local.lists(key) : undefined;
   if (lists === undefined || !areEditsSafe(contentType, lists, edits)) {
     return Response.json({ revision: null });
   }

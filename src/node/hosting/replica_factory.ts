@@ -126,6 +126,7 @@ export class ReplicaFactory {
       levelAllowed,
       refusal,
       this.#deps.moments,
+      this.#deps.tiering.valueStore,
     );
     return { kind: "data", ...base, replica, machine, tier, data };
   }

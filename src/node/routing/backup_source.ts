@@ -6,7 +6,7 @@ import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { Level, READABLE_LEVEL } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { EntryType, NONE } from "../../raft/mod.ts";
-import { encodeEnvelope, INDEX_ONLY_QUERY, StoreMachine } from "../../store/mod.ts";
+import { encodeEnvelope, INDEX_ONLY_QUERY, type Store, StoreMachine } from "../../store/mod.ts";
 import { ValueReadError } from "../../values/mod.ts";
 import { failure, NOT_LEADER } from "../errors.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
@@ -52,7 +52,13 @@ export async function freezePartition(
   // The index and the state are captured in one synchronous step, so no entry is applied in
   // between.
   const { appliedIndex } = data;
-  return { ok: true, nodeId, partition, appliedIndex, state: data.store.freeze() };
+  return { ok: true, nodeId, partition, appliedIndex, ...freeze(data.store, hosted) };
+}
+
+/** Freezes the replica's store, or a store that holds a clone of it. */
+function freeze(store: Store, { tier }: HostedData): Pick<FrozenPartition, "state" | "fetchSteps"> {
+  const state = store.freeze();
+  return store.hasColdValues ? { state, fetchSteps: (steps) => tier.fetchSteps(steps) } : { state };
 }
 
 /** Returns an index that covers every write acknowledged so far. */
@@ -106,7 +112,7 @@ export async function salvagePartition(
       prefetcher.run(() => salvaged.apply(index, term, data, false));
     }
     const appliedIndex = lastIndex + salvaged.store.revisionOffset;
-    return { ok: true, nodeId, partition, appliedIndex, state: salvaged.store.freeze() };
+    return { ok: true, nodeId, partition, appliedIndex, ...freeze(salvaged.store, hosted) };
   } catch (error) {
     if (error instanceof ValueReadError) return failure("unavailable", "none", error.message);
     throw error;

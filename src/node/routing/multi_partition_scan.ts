@@ -9,6 +9,7 @@ import { type PageQuery, readMultiPartitionPage, type Store } from "../../store/
 import type { Transport } from "../../transport/mod.ts";
 import { tryDecode } from "../peer_codec.ts";
 import type { HostedData } from "../hosting/hosted_replica.ts";
+import { readValues, type ValueReader } from "../hosting/tiering/value_reads.ts";
 import { decodeMultiPageResponse, encodeMultiPageRequest } from "../page_codec.ts";
 import type {
   Failure,
@@ -31,6 +32,7 @@ type FindHosted = (partition: PartitionId) => HostedData | undefined;
 export interface JointDeps {
   readonly clock: Clock;
   readonly hosted: FindHosted;
+  readonly values: ValueReader;
   readonly leaders: Pick<LeaderCache, "route">;
   readonly transport: Pick<Transport, "request" | "versionOf">;
   readonly router: Pick<Router, "read">;
@@ -56,20 +58,27 @@ export async function scanPages(
     for (const { partition } of page.parts) left.delete(partition);
   };
   if (boundsOf !== undefined) {
-    const fresh = partitions.flatMap((partition) => {
-      const here = hosted(partition);
-      return here !== undefined && staleReads.within(here, boundsOf(partition)) ? [here] : [];
-    });
-    if (fresh.length > 0) take(mergePage(statesOf(fresh), queryFor(fresh.length), "pass"));
+    const readFresh = () => {
+      const fresh = partitions.flatMap((partition) => {
+        const here = hosted(partition);
+        return here !== undefined && staleReads.within(here, boundsOf(partition)) ? [here] : [];
+      });
+      if (fresh.length > 0) return mergePage(statesOf(fresh), queryFor(fresh.length), "pass");
+    };
+    take(await readPage(deps.values, readFresh, deadlineMs));
   }
   const groups = groupByLeader(deps, left);
   await Promise.all(
     groups.entries().map(async ([nodeId, group]) => {
       const query = queryFor(group.length);
       take(
-        nodeId === undefined
-          ? await readHere(hosted, group, query, deadlineMs)
-          : await requestPage(deps, nodeId, group, query, options.timeoutMs),
+        nodeId === undefined ? await readHere(deps, group, query, deadlineMs) : await requestPage(
+          deps,
+          nodeId,
+          group,
+          query,
+          Math.max(1, deadlineMs - clock.monotonicMs()),
+        ),
       );
     }),
   );
@@ -88,7 +97,7 @@ export async function scanPages(
     const others = topology.map.members.map(({ nodeId }) => {
       return requestPage(deps, nodeId, gone, query, Math.max(1, deadlineMs - clock.monotonicMs()));
     });
-    for (const page of await Promise.all([readHere(hosted, gone, query, deadlineMs), ...others])) {
+    for (const page of await Promise.all([readHere(deps, gone, query, deadlineMs), ...others])) {
       if (page !== undefined) pages.push(page);
       for (const { partition } of page?.parts ?? []) failures.delete(partition);
     }
@@ -141,24 +150,34 @@ export async function requestPage(
  * cut, the local pinned views are read instead.
  */
 export function readHere(
-  hosted: FindHosted,
+  { hosted, values }: Pick<JointDeps, "hosted" | "values">,
   partitions: readonly PartitionId[],
   query: PageQuery,
   deadlineMs: number,
 ): Promise<MultiPartitionPage | undefined> {
   const { moment } = query;
   if (moment !== undefined) {
-    const kept = partitions.flatMap((partition) => {
-      const state = hosted(partition)?.data.kept(moment);
-      return state === undefined ? [] : [{ partition, ...state }];
-    });
-    return Promise.resolve(mergePage(kept, query, "pass"));
+    const findKept = () =>
+      partitions.flatMap((partition) => {
+        const state = hosted(partition)?.data.kept(moment);
+        return state === undefined ? [] : [{ partition, ...state }];
+      });
+    return Promise.resolve(
+      readPage(values, () => mergePage(findKept(), query, "pass"), deadlineMs),
+    );
   }
   return new Promise((resolve) => {
     const ready: HostedData[] = [];
     let waiting = partitions.length;
     const settled = () => {
-      if (--waiting === 0) resolve(mergePage(statesOf(ready), query, "stop"));
+      if (--waiting > 0) return;
+      const confirmed = ready.map(({ data }) => data.appliedIndex);
+      const read = () => {
+        // A snapshot that replaces a damaged state during a fetch may be older than that state.
+        const current = ready.filter(({ data }, i) => data.appliedIndex >= confirmed[i]);
+        return mergePage(statesOf(current), query, "stop");
+      };
+      resolve(readPage(values, read, deadlineMs));
     };
     for (const partition of partitions) {
       const one = hosted(partition);
@@ -171,6 +190,21 @@ export function readHere(
       }
     }
   });
+}
+
+/**
+ * Runs `read` with its cold values. A failure yields no page, so that the partitions are read
+ * individually and the one at fault reports it.
+ */
+function readPage(
+  values: ValueReader,
+  read: () => MultiPartitionPage | undefined,
+  deadlineMs: number,
+): MultiPartitionPage | undefined | Promise<MultiPartitionPage | undefined> {
+  const page = readValues(values, read, deadlineMs);
+  return page instanceof Promise
+    ? page.then((found) => found && "parts" in found ? found : undefined)
+    : page;
 }
 
 interface PartitionState extends ReadAt {

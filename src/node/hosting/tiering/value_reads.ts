@@ -1,0 +1,39 @@
+// Runs a request's synchronous read of the store so that it never blocks on a cold value (invariant:
+// reads-fetch-first). The read runs as a trial, and runs again once its misses are in memory. Only
+// the last run produces the response, so each run must check again that its state may be read.
+
+import { type FetchScope, ValueReadError, type ValueStore } from "../../../values/mod.ts";
+import type { Failure } from "../../api_types.ts";
+import { failure, NOT_LEADER } from "../../errors.ts";
+
+/** The node's value files, as requests use them. */
+export type ValueReader = Pick<ValueStore, "read" | "createScope">;
+
+/**
+ * Returns the result of `read`, synchronously unless it needs a value from disk. `read` must have
+ * no side effects, and its result must own its values.
+ */
+export function readValues<Result>(
+  values: ValueReader,
+  read: () => Result,
+  deadlineMs: number,
+  kept?: FetchScope,
+): Result | Promise<Result | Failure> {
+  const result = values.read(read, { deadlineMs }, kept);
+  return result instanceof Promise ? result.catch(toFailure) : result;
+}
+
+function toFailure(error: unknown): Failure {
+  // The callers have no way to pass on an exception, and the read has had no effect.
+  if (!(error instanceof ValueReadError)) return failure("internal", "none", String(error));
+  switch (error.code) {
+    case "closed":
+      return NOT_LEADER;
+    case "too-large":
+      return failure("read-too-large", "none", error.message);
+    case "damaged":
+    case "timeout":
+    case "aborted":
+      return failure("unavailable", "none", error.message);
+  }
+}

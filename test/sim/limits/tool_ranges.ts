@@ -4,7 +4,7 @@ import type { LimitName } from "./names.ts";
 
 export const TOOL_VALUES = {
   BACKUP_CONTINUATIONS_MAX: [0, 1],
-  BACKUP_FAILURES_MAX: [1, 2],
+  BACKUP_FAILURES_MAX: [2],
   BACKUP_FOLLOWER_PAUSES_MAX: [0, 2],
   BACKUP_POLL_CONCURRENCY: [1, 2],
   BACKUP_READ_SIZE_BYTES: [61, 1000],

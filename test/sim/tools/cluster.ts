@@ -84,7 +84,7 @@ export class Cluster {
     return this.#topology!.partitionOf(key);
   }
 
-  /** Stops nodes for good. */
+  /** Stops nodes permanently. */
   lose(nodes: readonly SimNode[] = this.nodes): void {
     for (const node of nodes) {
       node.crash();

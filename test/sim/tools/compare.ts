@@ -22,7 +22,7 @@ export interface Expectation {
    * transaction completely or not at all.
    */
   readonly scope: "key" | "partition" | "cluster";
-  /** What a copy preserves: the TTL that remained, or the time of the expiry. */
+  /** The property that a copy preserves: the TTL that remained, or the time of the expiry. */
   readonly expiry: "remaining" | "deadline";
   /** Whether the copy of a leased key may lack the lease's renewals. */
   readonly missesRenewals?: boolean;

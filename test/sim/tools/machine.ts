@@ -23,7 +23,7 @@ export interface Wire {
   breaks(): boolean;
   /** Callback for each request. The argument is its URL, or its bytes for Redis. */
   onRequest?(request: string): void;
-  /** Returns the bytes that the server receives in place of those that the process sends. */
+  /** Returns the bytes that the server receives instead of the bytes that were sent. */
   rewrite?(bytes: Uint8Array): Uint8Array;
 }
 
@@ -70,7 +70,7 @@ export class Process extends Incarnation {
     super.run(callback);
   }
 
-  /** Returns a promise that settles like `promise`, unless the process has ended by then. */
+  /** Returns a promise that settles like `promise`, unless the process has exited by then. */
   #whileAlive<T>(promise: Promise<T>): Promise<T> {
     return promise.finally(() => this.isDead ? new Promise(() => {}) : undefined);
   }

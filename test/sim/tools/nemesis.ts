@@ -10,7 +10,7 @@ import type { ClusterFault, ToolsOptions } from "./options.ts";
 
 /** Time for which the clock runs after a request. */
 const TICK_MS = 50;
-/** Time in which a cluster recovers from a fault that has ended. */
+/** Time in which a cluster recovers from a healed fault. */
 const RECOVERY_MS = 3000;
 const STALL_MS_MAX = 2500;
 
@@ -92,7 +92,7 @@ export class Nemesis {
     this.#clusters[fault.inTarget ? "target" : "source"].injector.inject(fault);
   }
 
-  /** Ends all faults. */
+  /** Heals all faults. */
   heal(): void {
     if (this.#isHealed) return;
     this.#isHealed = true;

@@ -170,7 +170,7 @@ class ToolsRun {
     const [machine, nemesis, { source, trace }] = [this.#machine, this.#nemesis, this];
     const random = this.#random.stream("operator");
     await Promise.all([this.#boot(source), this.#boot(this.target)]);
-    // The partitions reach their feature level a moment after they get a leader.
+    // The partitions reach their feature level shortly after they get a leader.
     await sleep(500);
     const kv = await connect(source.urls.split(","), { timeoutMs: 2500, attemptTimeoutMs: 600 });
     if (oldLevel === NEWEST_LEVEL && random.chance(0.3)) {

@@ -1,4 +1,4 @@
-// What a route of the theme `tools` works with, and the operator's actions that routes share.
+// The context of a route of the theme `tools`, and the operator's actions that routes share.
 
 import { connect, type Kv, PontoonError } from "../../../src/client/mod.ts";
 import { Violation } from "../invariants.ts";
@@ -56,7 +56,7 @@ export async function withClient<T>(cluster: Cluster, use: (kv: Kv) => Promise<T
 }
 
 /**
- * Writes keys of the operator's own to the target, and one that the source has too. Returns those
+ * Writes keys of the operator's own to the target, and one that the source has too. Returns the keys
  * that a tool must keep.
  */
 export async function occupyTarget(scene: Scene, keepsShared: boolean): Promise<Items> {

@@ -83,7 +83,7 @@ export class Workload {
     await Promise.all([1, 2, 3].map(() => this.write(10)));
   }
 
-  /** Makes `count` writes, one after the other. */
+  /** Makes `count` writes, sequentially. */
   async write(count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       await this.#deps.random.pick(this.#writes)().catch(ignoreFailure);

@@ -20,7 +20,7 @@ export const FILE = "data.kvb";
 const CUT_AGE_MS_MAX = 2500;
 const DAMAGED = /block|not a backup|never finished/;
 
-/** What the operator knows about a backup file. */
+/** The facts that the operator knows about a backup file. */
 interface Backup {
   /** Start of the first attempt, and end of the last. */
   readonly startMs: number;
@@ -111,7 +111,7 @@ async function rejectDamage(scene: Scene): Promise<void> {
   );
 }
 
-/** Draws the argument of `--at`, and returns it with what the restored cluster must hold. */
+/** Draws the argument of `--at`, and returns it with the expected state of the target. */
 function drawRestorePoint(
   scene: Scene,
   backup: Backup,

@@ -28,7 +28,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   const last = await shell.retry(async (earlier) => {
     if (earlier.length > 0) await workload.write(random.int(4));
     const resumes = machine.exists(`${FILE}.resume`) && random.chance(0.8);
-    // An attempt that fails at once leaves the checkpoint of the attempt before it.
+    // An attempt that fails immediately leaves the checkpoint of the attempt before it.
     if (!machine.exists(`${FILE}.resume`)) fromMs = Date.now();
     return await shell.run([...args, ...resumes ? ["--resume"] : []], { steps: 60 });
   });

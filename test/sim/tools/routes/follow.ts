@@ -22,7 +22,7 @@ class Migration {
   /** The other clients' writes to the target, until the operator decides to undo them. */
   readonly #foreign = new Map<string, Item | undefined>();
   #forces = false;
-  /** Whether a run has ended in the middle of its writes. */
+  /** Whether a run has stopped in the middle of its writes. */
   #hasBrokenOff = false;
 
   constructor(scene: Scene) {
@@ -72,7 +72,7 @@ class Migration {
         );
       }
       const result = await this.#attempt(false, until);
-      // Ctrl-C may have come before the copy was verified.
+      // Ctrl-C may have arrived before the copy was verified.
       return /^Following/m.test(result.err.replaceAll("\r\x1b[2K", "")) || result.code !== 0
         ? result
         : { ...result, code: undefined };

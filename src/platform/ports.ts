@@ -119,6 +119,7 @@ export interface Disk {
   rename(from: string, to: string): void;
   /**
    * Removes a file, and succeeds if it is missing. The removal is durable after `syncDirectory`.
+   * The space of a large file becomes free in the background.
    */
   remove(path: string): void;
   /** Makes creations, renames and removals in the directory `path` durable. */

@@ -263,3 +263,77 @@ Deno.test(
     assertEquals([...Deno.readFileSync(`${root}/b`)], [1, 2]);
   }),
 );
+
+const LARGE_BYTES = 8 * 2 ** 20;
+
+function createFile(disk: DenoDisk, path: string, sizeBytes: number) {
+  const file = disk.open(path, { create: true });
+  file.writeSync(Uint8Array.of(7), sizeBytes - 1);
+  return file;
+}
+
+function listTrash(disk: DenoDisk): string[] {
+  return disk.list("").filter((name) => name.endsWith(".deleted"));
+}
+
+async function waitForTrash(disk: DenoDisk, count: number): Promise<void> {
+  for (let i = 0; i < 3000 && listTrash(disk).length > count; i++) {
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+  assertEquals(listTrash(disk).length, count);
+}
+
+Deno.test(
+  "DenoDisk removes and replaces a large file at once, and frees it in the background",
+  withDisk(async (disk) => {
+    disk.mkdir("d");
+    for (const path of ["d/removed", "d/replaced"]) createFile(disk, path, LARGE_BYTES).close();
+    for (const path of ["d/small", "d/new"]) createFile(disk, path, 10).close();
+    disk.remove("d/removed");
+    disk.remove("d/small");
+    disk.rename("d/new", "d/replaced");
+    assertEquals([disk.list("d"), listTrash(disk).length], [["replaced"], 2]);
+    await waitForTrash(disk, 0);
+    assertEquals(disk.list(""), ["d"]);
+  }),
+);
+
+Deno.test(
+  "DenoDisk frees a large file only after its last reader has closed it",
+  withDisk(async (disk) => {
+    const [first, second] = [createFile(disk, "a", LARGE_BYTES), disk.open("a")];
+    disk.remove("a");
+    first.close();
+    // Removals run in order, so this one shows that the other was not queued.
+    createFile(disk, "b", LARGE_BYTES).close();
+    disk.remove("b");
+    await waitForTrash(disk, 1);
+    const into = new Uint8Array(1);
+    await second.read(into, LARGE_BYTES - 1);
+    assertEquals([into[0], listTrash(disk).length], [7, 1]);
+    second.close();
+    await waitForTrash(disk, 0);
+  }),
+);
+
+Deno.test(
+  "DenoDisk keeps a large file whose replacement fails",
+  withDisk(async (disk) => {
+    createFile(disk, "a", LARGE_BYTES).close();
+    assertThrows(() => disk.rename("missing", "a"), DiskError);
+    await waitForTrash(disk, 0);
+    const file = disk.open("a");
+    assertEquals(file.sizeSync(), LARGE_BYTES);
+    file.close();
+  }),
+);
+
+Deno.test(
+  "DenoDisk.lock() frees the files that an earlier process was deleting",
+  withDisk(async (disk) => {
+    for (const path of ["12.deleted", "notes.deleted"]) createFile(disk, path, 10).close();
+    disk.lock();
+    await waitForTrash(disk, 1);
+    assertEquals(listTrash(disk), ["notes.deleted"]);
+  }),
+);

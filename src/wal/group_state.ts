@@ -75,6 +75,11 @@ export class GroupState {
     if (run !== undefined) run.open = false;
   }
 
+  /** Keeps the newest configuration. A replica that replays its log records older ones again. */
+  recordConfiguration(configuration: RecordedConfiguration): void {
+    if (configuration.index >= (this.configuration?.index ?? 0)) this.configuration = configuration;
+  }
+
   recordSnapshot(installed: boolean, marker: SnapshotMarker): void {
     const { index, term } = marker;
     if (!installed && this.snapshot !== null && this.snapshot.index >= index) return;

@@ -55,11 +55,10 @@ export class LogState {
         });
       }
       case FrameType.Configuration:
-        this.#seen(group).configuration = {
+        return this.#seen(group).recordConfiguration({
           index: getU64(view, at + 8),
           confState: copyBytes(view, at + 16, view.getUint32(at + 4, true)),
-        };
-        return;
+        });
       case FrameType.Created:
         this.#forget(group);
         this.#lostCreations.delete(group);

@@ -49,6 +49,20 @@ Deno.test("Wal.open() creates a log and recovers its records after a restart", a
   await rig.close(second.wal);
 });
 
+Deno.test("a configuration that is recorded again during replay does not hide a newer one", async () => {
+  const rig = new WalRig("configurations");
+  const { wal } = await rig.open();
+  wal.createGroup(1, 11);
+  const hardState = { term: 2, vote: 11, commit: 2 };
+  wal.append({ group: 1, hardState, entries: entriesFrom(1, 5, 2) }, () => {});
+  for (const index of [2, 5, 2]) wal.recordConfiguration(1, index, conf);
+  await rig.close(wal);
+  rig.kill();
+  const second = await rig.open();
+  assertEquals(second.recovered.groups.get(1)!.configuration?.index, 5);
+  await rig.close(second.wal);
+});
+
 Deno.test("Wal.append() batches records during a sync and runs callbacks in order", async () => {
   const rig = new WalRig("gather", { syncDelayMs: () => 1 });
   const { wal } = await rig.open();

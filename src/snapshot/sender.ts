@@ -2,6 +2,7 @@
 // sliding window and a rate limit, and reports a single outcome. The caller supplies the transport
 // through `send`.
 
+import { NO_BYTES } from "../base/bytes.ts";
 import type { Clock, Disk, TimerHandle } from "../platform/ports.ts";
 import { FilePieces, type PieceSource } from "./pieces.ts";
 import { SnapshotStream } from "./stream.ts";
@@ -112,6 +113,8 @@ export class SnapshotSender {
     const piece = await source.pieceAt(offset);
     if (piece === "seeking") return await this.#sleep(0);
     if (piece === "misaligned") {
+      // The receiver's partial file was encoded differently. An invalid footer makes it start over.
+      send({ kind: "piece", transfer, offset, bytes: NO_BYTES, last: true });
       const reason = `the receiver requested offset ${offset}, which is not a frame boundary`;
       return this.#state.fail(reason);
     }

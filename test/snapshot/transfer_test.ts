@@ -325,6 +325,17 @@ Deno.test("a new stream continues a partial file that another sender began", asy
   assert(pair.pieceBytes < 6.8e6, `${pair.pieceBytes} bytes were sent`);
 });
 
+Deno.test("a partial file whose frames differ from the sender's does not block later transfers", async () => {
+  const pair = new Pair("misaligned");
+  await interrupt(pair, countedStream().stream, 1e6);
+  const store = await pair.storeWithFile();
+  const first = await pair.scheduler.settle(pair.send(store));
+  await pair.scheduler.runFor(100);
+  const second = await pair.scheduler.settle(pair.send(store));
+  assertEquals([first.delivered, first.damaged, second.delivered], [false, false, true]);
+  assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
+});
+
 Deno.test("a stream whose reads take longer than the reply timeout is delivered", async () => {
   const pair = new Pair("slow stream");
   const { stream } = countedStream((position) => {

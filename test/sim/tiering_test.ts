@@ -276,6 +276,26 @@ Deno.test("a follower whose apply is stuck stops taking appends, and catches up 
   });
 });
 
+Deno.test("a leader whose apply waits rejects writes before its log outgrows memory", async () => {
+  await withPartition({ nodes: 1 }, async (partition, [node]) => {
+    await partition.fill(KEYS);
+    await partition.checkpoint(node);
+    const { core } = hostedOn(node)!.replica;
+    const { lastIndex } = core;
+    node.valueReadDelayMs = 9000;
+    const put = { kind: "put", key: "big", value: new Uint8Array(2 ** 20), contentType: "a/b" };
+    for (const command of [partition.touch(0), ...new Array(40).fill(put)]) {
+      await partition.on(node, () => void partition.submit(node, command));
+      await partition.cluster.run(150);
+    }
+    assert(core.lastIndex - lastIndex <= 34, `${core.lastIndex - lastIndex} entries were taken`);
+    node.valueReadDelayMs = 0;
+    await partition.catchUp(node);
+    await partition.write([{ kind: "delete", key: "big" }]);
+    await partition.assertWhole();
+  });
+});
+
 Deno.test("a new follower joins under writes from one stream, and checkpoints at once", async () => {
   const sent: unknown[] = [];
   const onLog: IdleOptions["onLog"] = (_, __, { event, partition }) => {

@@ -28,8 +28,8 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
     breaks: "a checkpoint may replace a file of the same index",
     recipe: tieringTest("idle"),
     file: "src/replica/snapshotting.ts",
-    target: "(latestIndex === point.index && !rewrites)",
-    replacement: "latestIndex === point.index",
+    target: " && !rewrites) return;",
+    replacement: ") return;",
   },
   {
     name: "unnamed-checkpoint-survives-recovery",

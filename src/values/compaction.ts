@@ -2,7 +2,7 @@
 // appended again, after which the file can be deleted (invariant: verified-compaction).
 
 import { bytesFromLatin1 } from "../base/bytes.ts";
-import { VALUE_COMPACTION_RATIO, VALUE_COMPACTION_RETRY_MS } from "../base/limits/values.ts";
+import { VALUE_COMPACTION_RATIO, VALUE_COMPACTION_RETRY_MS } from "../base/limits.ts";
 import { DiskError } from "../platform/ports.ts";
 import { entrySize } from "./format.ts";
 import { type ReplicaParts, type Visitor, walkFile, walkIndex } from "./live_entries.ts";

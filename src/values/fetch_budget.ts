@@ -2,7 +2,7 @@
 // plain limit could deadlock. One account at a time may therefore exceed the limit, and it never
 // waits.
 
-import { VALUE_FETCHED_BYTES_MAX } from "../base/limits/values.ts";
+import { VALUE_FETCHED_BYTES_MAX } from "../base/limits.ts";
 
 /** The reservations of one scope. */
 export interface Account {

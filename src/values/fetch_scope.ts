@@ -6,7 +6,7 @@
 // revision, so they stay valid when compaction moves them.
 
 import { assert } from "../base/assert.ts";
-import { VALUE_FIRST_FETCH_BYTES, VALUE_SCOPE_BYTES_MAX } from "../base/limits/values.ts";
+import { VALUE_FIRST_FETCH_BYTES, VALUE_SCOPE_BYTES_MAX } from "../base/limits.ts";
 import type { ColdValue } from "../store/cold/value_log.ts";
 import type { Key } from "../store/types.ts";
 import type { Account } from "./fetch_budget.ts";

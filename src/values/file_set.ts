@@ -11,7 +11,7 @@ import {
   VALUE_DELETION_SLICE_MS,
   VALUE_FILE_BYTES_MAX,
   VALUE_FILE_BYTES_MIN,
-} from "../base/limits/values.ts";
+} from "../base/limits.ts";
 import {
   FILE_SPAN_BYTES,
   type FileUser,

@@ -5,7 +5,7 @@
 // entry that was missed. Such entries are then found by a scan of the index, and read with repair.
 
 import { latin1FromRange } from "../base/bytes.ts";
-import { VALUE_READ_BYTES, VALUE_STEP_ENTRIES } from "../base/limits/values.ts";
+import { VALUE_READ_BYTES, VALUE_STEP_ENTRIES } from "../base/limits.ts";
 import { type ColdValue, VALUE_HEADER_BYTES } from "../store/cold/value_log.ts";
 import type { Key } from "../store/types.ts";
 import type { FileSet } from "./file_set.ts";

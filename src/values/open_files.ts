@@ -1,7 +1,7 @@
 // LRU pool of the descriptors of a node's value files. Each descriptor has one user at a time,
 // because the calls on one descriptor run in sequence: a read would wait for other reads and syncs.
 
-import { VALUE_FILES_OPEN_MAX } from "../base/limits/values.ts";
+import { VALUE_FILES_OPEN_MAX } from "../base/limits.ts";
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from "../platform/ports.ts";
 import type { ValueFile } from "./value_file.ts";
 

@@ -2,11 +2,7 @@
 // damage. A value that fails its check is read once more, and then requested from a peer.
 
 import { bytesFromLatin1 } from "../base/bytes.ts";
-import {
-  VALUE_READ_BYTES,
-  VALUE_READ_GAP_BYTES_MAX,
-  VALUE_RETRY_MS,
-} from "../base/limits/values.ts";
+import { VALUE_READ_BYTES, VALUE_READ_GAP_BYTES_MAX, VALUE_RETRY_MS } from "../base/limits.ts";
 import { DiskError } from "../platform/ports.ts";
 import type { ColdValue } from "../store/cold/value_log.ts";
 import type { FileSet } from "./file_set.ts";

@@ -1,6 +1,6 @@
 // The resources that the value files of all replicas on a node share.
 
-import { VALUE_READS_IN_FLIGHT_MAX, VALUE_REPAIRS_IN_FLIGHT_MAX } from "../base/limits/values.ts";
+import { VALUE_READS_IN_FLIGHT_MAX, VALUE_REPAIRS_IN_FLIGHT_MAX } from "../base/limits.ts";
 import type { ColdValue } from "../store/cold/value_log.ts";
 import { FetchBudget } from "./fetch_budget.ts";
 import { OpenFiles } from "./open_files.ts";

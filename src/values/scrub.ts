@@ -1,7 +1,7 @@
 // Rate-limited verification of the live entries of a value file. It finds latent damage while peers
 // still have good copies.
 
-import { VALUE_SCRUB_BYTES_PER_SECOND } from "../base/limits/values.ts";
+import { VALUE_SCRUB_BYTES_PER_SECOND } from "../base/limits.ts";
 import { entrySize } from "./format.ts";
 import { type ReplicaParts, type Visitor, walkFile, walkIndex } from "./live_entries.ts";
 import type { ValueFile } from "./value_file.ts";

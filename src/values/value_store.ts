@@ -3,7 +3,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { PartitionId, ReplicaId } from "../base/ids.ts";
-import { VALUE_REFETCHES_MAX } from "../base/limits/values.ts";
+import { VALUE_REFETCHES_MAX } from "../base/limits.ts";
 import { FetchScope } from "./fetch_scope.ts";
 import { formatFolder, parseFolderName, VALUES_FOLDER } from "./format.ts";
 import { emptyUsage, ReplicaValues } from "./replica_values.ts";

@@ -8,7 +8,7 @@ import {
   VALUE_RETRY_MS,
   VALUE_SYNC_EVERY_BYTES,
   VALUE_WRITE_BYTES,
-} from "../base/limits/values.ts";
+} from "../base/limits.ts";
 import { DiskError, type TimerHandle } from "../platform/ports.ts";
 import { type Descriptor, isOutOfDescriptors, type OpenFiles } from "./open_files.ts";
 import type { ValueCounters, ValueStoreOptions } from "./types.ts";

@@ -24,6 +24,8 @@ export interface CampaignState {
   operations: number;
   unknown: number;
   undecided: number;
+  /** Number of seeds in which a request or an entry read a value file. */
+  coldSeeds?: number;
   readonly failures: { readonly seed: number; readonly invariant: string }[];
   /** Number of seeds that reached each probe, for `deno task sim:reach`. */
   reached?: Record<string, number>;
@@ -129,6 +131,7 @@ export async function runCampaign(
     state.operations += result.operations + result.unknown;
     state.unknown += result.unknown;
     if (result.undecided) state.undecided++;
+    if (result.coldReads) state.coldSeeds = (state.coldSeeds ?? 0) + 1;
     for (const name of result.reached ?? []) {
       state.reached ??= {};
       state.reached[name] = (state.reached[name] ?? 0) + 1;
@@ -175,6 +178,7 @@ function progressLine(state: CampaignState, { traceHash }: RunSummary, leftMs: n
     `${(simulatedSeconds / wallSeconds).toFixed(1)} simulated s/s, ` +
     `${(state.operations / simulatedSeconds).toFixed(1)} operations per simulated s ` +
     `(${state.unknown} unknown, ${state.undecided} histories undecided); ` +
+    (state.coldSeeds ? `${state.coldSeeds} seeds read cold values; ` : "") +
     `trace ${traceHash}; ${duration(left)} left`;
 }
 

@@ -58,6 +58,8 @@ export class SimDisk implements Disk {
     | ((path: string, offset: number, lengthBytes: number) => number | undefined)
     | undefined;
   syncCount = 0;
+  /** Handles that the current incarnation has opened through its mount and not closed. */
+  readonly openHandles = new Set<DiskFile>();
 
   constructor(options: SimDiskOptions = {}, root: SimDirectory = new SimDirectory()) {
     this.#schedule = options.schedule ?? ((_delayMs, callback) => queueMicrotask(callback));
@@ -74,6 +76,7 @@ export class SimDisk implements Disk {
    */
   crashProcess(): void {
     this.#incarnation++;
+    this.openHandles.clear();
     this.#locked = false;
     this.onCall = undefined;
     this.misdirectNextWrite = undefined;

@@ -21,7 +21,9 @@ export class Mount implements Disk {
   }
 
   open(path: string, options?: OpenOptions): DiskFile {
-    return this.#alive.open(path, options);
+    const handle = this.#alive.open(path, options);
+    this.#disk.openHandles.add(handle);
+    return handle;
   }
 
   mkdir(path: string): void {
@@ -129,6 +131,7 @@ export class SimHandle implements DiskFile {
   }
 
   close(): void {
-    // There is nothing to release. Use after close is not detected here.
+    // Use after close is not detected here.
+    this.#disk.openHandles.delete(this);
   }
 }

@@ -2,6 +2,7 @@
 // `injector.ts` applies them. Only faults that Pontoon guarantees to survive belong here.
 
 import type { SeededRandom } from "./random.ts";
+import type { TieringFault } from "./tiering/faults.ts";
 
 /** A node index, or the leader of a partition at the time of the fault. */
 export type Target = number | { readonly leaderOf: number };
@@ -158,6 +159,7 @@ export type Fault =
     | { readonly kind: "lose-partition"; readonly partition: number; readonly durationMs: number }
     /** Abandons a partition, after which its keys need not be consistent with the others. */
     | { readonly kind: "abandon"; readonly partition: number }
+    | TieringFault
   );
 
 export type FaultKind = Fault["kind"];

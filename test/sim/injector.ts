@@ -8,6 +8,7 @@ import type { Fault, Target } from "./faults.ts";
 import type { SimNetwork } from "./network.ts";
 import type { Recorder } from "./recorder.ts";
 import type { SimNode } from "./sim_node.ts";
+import { injectTieringFault } from "./tiering/faults.ts";
 import type { Trace } from "./trace.ts";
 
 /**
@@ -153,6 +154,11 @@ export class Injector {
         return this.#undo(fault.durationMs, () => this.commits.lost.delete(fault.partition));
       case "abandon":
         return this.commits.abandon(fault.partition);
+      case "slow-reads":
+      case "change-budget":
+      case "checkpoint":
+      case "damage-values":
+        return injectTieringFault(this.#scene.scheduler, this.#node(fault.node), fault);
     }
   }
 

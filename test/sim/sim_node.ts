@@ -34,6 +34,8 @@ export interface SimHost {
   readonly trace: Trace;
   readonly recorder?: Recorder | undefined;
   readonly syncDelayMsMean: number;
+  /** Mean latency of an asynchronous read of a value file. Defaults to 0. */
+  readonly readDelayMsMean?: number | undefined;
   /** Whether nodes require bearer tokens. See `tokens.ts`. */
   readonly tokens?: boolean | undefined;
   readonly onLog?: (node: string, message: string, fields: Record<string, unknown>) => void;
@@ -78,8 +80,14 @@ export class SimNode {
   onListen: (() => void) | undefined;
   /** Callback before each call that changes the disk. It may crash the node. */
   onDiskCall: ((call: DiskCall) => void) | undefined;
-  /** Latency of each asynchronous read of a value file. */
+  /** Additional latency of each asynchronous read of a value file. */
   valueReadDelayMs = 0;
+  /** Contents of the value files before each injected damage, by path. */
+  readonly undamagedFiles = new Map<string, Uint8Array[]>();
+  /** Number of values that requests and entries have fetched from value files. */
+  coldReads = 0;
+  /** Whether `healFaults` has been called, after which a delayed fault must not strike. */
+  isHealed = false;
 
   constructor(host: SimHost, config: NodeConfig) {
     this.#host = host;
@@ -104,8 +112,12 @@ export class SimNode {
         this.#life?.incarnation.schedule(delayMs, callback);
       },
       syncDelayMs: () => this.#syncDelayMs(),
-      readDelayMs: (path) => path.startsWith("values/") ? this.valueReadDelayMs : 0,
+      readDelayMs: (path) => path.startsWith("values/") ? this.#readDelayMs() : 0,
     };
+  }
+
+  get disk(): SimDisk {
+    return this.#disk;
   }
 
   get config(): NodeConfig {
@@ -125,6 +137,11 @@ export class SimNode {
   /** The running or paused incarnation, if any. */
   get life(): Life | undefined {
     return this.#life;
+  }
+
+  #readDelayMs(): number {
+    const meanMs = this.#host.readDelayMsMean;
+    return this.valueReadDelayMs + (meanMs ? this.#diskRandom.between(0, 2 * meanMs) : 0);
   }
 
   #syncDelayMs(): number {
@@ -305,7 +322,7 @@ export class SimNode {
   /** Flips bits in durable data. The process must be down. */
   rot(file: "log" | "snapshot", places: readonly number[]): void {
     const flipped = file === "log" ? rotLog(this.#disk, places) : rotSnapshots(this.#disk, places);
-    this.#note(`rot at ${flipped.join(", ") || "nothing"}`);
+    this.note(`rot at ${flipped.join(", ") || "nothing"}`);
     if (flipped.length > 0) this.mayBeDamaged = true;
   }
 
@@ -320,7 +337,7 @@ export class SimNode {
     misdirectLogWrite(this.#disk, place, (misdirected, landing) => {
       this.#misdirected = misdirected;
       const { segment, end } = misdirected;
-      this.#note(`a write up to ${end} of segment ${segment} landed at ${landing}`);
+      this.note(`a write up to ${end} of segment ${segment} landed at ${landing}`);
     });
   }
 
@@ -329,7 +346,8 @@ export class SimNode {
     return this.#misdirected !== undefined && isProvenDurable(this.#disk, this.#misdirected);
   }
 
-  #note(what: string): void {
+  /** Adds a line to the trace. */
+  note(what: string): void {
     this.#host.trace.note(this.#host.scheduler.nowMs, this.name, what);
   }
 
@@ -385,6 +403,9 @@ export class SimNode {
 
   /** Cancels pending and ongoing faults, except a wall clock offset. */
   healFaults(): void {
+    this.isHealed = true;
+    this.onDiskCall = undefined;
+    this.valueReadDelayMs = 0;
     this.#failNextSync = undefined;
     this.#slowUntilMs = 0;
     this.#disk.misdirectNextWrite = undefined;

@@ -77,6 +77,11 @@ export class Workload {
     return this.#options.expiringKeys ?? EXPIRING_KEYS;
   }
 
+  #newValue(): string {
+    const value = `v${++this.#values}`;
+    return value.padEnd(this.#options.valueBytes ?? 0, `-${value}`);
+  }
+
   #kind(): keyof WorkloadMix {
     const total = this.#kinds.reduce((sum, [, weight]) => sum + weight, 0);
     let dice = this.#random.float() * total;
@@ -101,7 +106,7 @@ export class Workload {
       }
       return keyCall(history, { f: "delete", key, ifMatch: seen });
     }
-    const value = `v${++this.#values}`;
+    const value = this.#newValue();
     if (kind === "put") return keyCall(history, { f: "put", key, value });
     if (kind === "putIfAbsent") return keyCall(history, { f: "put", key, value, ifNoneMatch: "*" });
     return keyCall(history, { f: "cas", key, value, ifMatch: revisions.get(key) ?? 1 });
@@ -113,7 +118,7 @@ export class Workload {
     if (dice < 0.5) return readCall("kv", key);
     const touches = this.#options.touchChance !== undefined &&
       this.#random.chance(this.#options.touchChance);
-    const value = `v${++this.#values}`;
+    const value = this.#newValue();
     if (dice < 0.6) {
       if (touches) return keyCall("kv", { f: "touch", key, ttl: null });
       return keyCall("kv", { f: "put", key, value });
@@ -141,7 +146,7 @@ export class Workload {
       Array.from({ length: count }, (): TxnStep => {
         const step = random.pick(["get", "put", "put", "delete"] as const);
         const on = random.pick(TXN_KEYS);
-        if (step === "put") return { kind: step, key: on, value: `v${++this.#values}` };
+        if (step === "put") return { kind: step, key: on, value: this.#newValue() };
         return { kind: step, key: on };
       });
     return txnCall({

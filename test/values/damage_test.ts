@@ -1,10 +1,7 @@
 // Tests verification, repair, compaction and scrubbing, mostly on damaged files.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import {
-  VALUE_COMPACTION_RETRY_MS,
-  VALUE_SCRUB_BYTES_PER_SECOND,
-} from "../../src/base/limits/values.ts";
+import { VALUE_COMPACTION_RETRY_MS, VALUE_SCRUB_BYTES_PER_SECOND } from "../../src/base/limits.ts";
 import { entrySize } from "../../src/values/format.ts";
 import { ValueReadError } from "../../src/values/mod.ts";
 import { expectedBytes, ValuesRig } from "./rig.ts";

@@ -1,7 +1,7 @@
 // Tests the writing, lifetime and recovery of value files.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { VALUE_BUFFERED_BYTES_MAX, VALUE_FILES_OPEN_MAX } from "../../src/base/limits/values.ts";
+import { VALUE_BUFFERED_BYTES_MAX, VALUE_FILES_OPEN_MAX } from "../../src/base/limits.ts";
 import { DiskError } from "../../src/platform/ports.ts";
 import { fileNumberAt } from "../../src/values/format.ts";
 import { NO_QUOTA_BYTES } from "../sim/disk.ts";

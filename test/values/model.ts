@@ -7,7 +7,7 @@
 //   deno run -A --no-check --import-map=test/sim/import_map.json test/values/model.ts FIRST COUNT
 
 import { assert, assertEquals } from "@std/assert";
-import * as limits from "../../src/base/limits/values.ts";
+import * as limits from "../../src/base/limits.ts";
 import { DiskError } from "../../src/platform/ports.ts";
 import { entrySize } from "../../src/values/format.ts";
 import { NO_QUOTA_BYTES } from "../sim/disk.ts";

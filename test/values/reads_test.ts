@@ -1,7 +1,7 @@
 // Tests fetch scopes, the trial loop, and the scheduling of reads.
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { VALUE_FETCHED_BYTES_MAX, VALUE_SCOPE_BYTES_MAX } from "../../src/base/limits/values.ts";
+import { VALUE_FETCHED_BYTES_MAX, VALUE_SCOPE_BYTES_MAX } from "../../src/base/limits.ts";
 import { FetchBudget } from "../../src/values/fetch_budget.ts";
 import { ValueReadError } from "../../src/values/mod.ts";
 import { ValuesRig } from "./rig.ts";

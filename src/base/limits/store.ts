@@ -322,6 +322,11 @@ export const INDEX_LOADER_HASHES_MIN = 1 << 12;
 export const INDEX_LEAF_SLOTS = 512;
 /** Size below which a leaf is merged with a neighbour, if the result is at most 3/4 full. */
 export const INDEX_LEAF_SLOTS_MIN = INDEX_LEAF_SLOTS / 4;
+/**
+ * Maximum size of an uncompressed value that the cold index holds instead of its address. It is
+ * part of the checkpoint format, so it must not change.
+ */
+export const COLD_INLINE_SIZE_BYTES_MAX = 20;
 /** Size above which a leaf of the cold index is split. A look-up scans one leaf. */
 export const COLD_LEAF_SIZE_BYTES = 4 * KiB;
 /** Maximum number of records whose cold values an image or a state hash fetches at once. */

@@ -13,14 +13,13 @@
 
 import { copyRange, latin1FromRange, NO_BYTES } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
+import { COLD_INLINE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { KeyView } from "../records/key_view.ts";
 import type { Key, PartitionTimeMs } from "../types.ts";
 import type { ValueAddress } from "./value_log.ts";
 
 /** Maximum size of a cold key, whose length takes one byte here and in value files. */
 export const COLD_KEY_SIZE_BYTES_MAX = 255;
-/** Maximum size of an uncompressed value that its entry holds instead of an address. */
-const INLINE_SIZE_BYTES_MAX = 20;
 export const HEAD_BYTES = 3;
 const BODY_LENGTH_MASK = 0x3f;
 const WITH_EXPIRY = 0x40;
@@ -98,7 +97,7 @@ export class EntryBody {
   valueAt = 0;
 
   get isInline(): boolean {
-    return !this.isCompressed && this.storedLength <= INLINE_SIZE_BYTES_MAX;
+    return !this.isCompressed && this.storedLength <= COLD_INLINE_SIZE_BYTES_MAX;
   }
 
   /** Decodes the body of the entry at `at`, and returns the offset after its last field. */

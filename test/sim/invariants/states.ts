@@ -5,6 +5,7 @@
 import { latin1FromBytes } from "../../../src/base/bytes.ts";
 import type { LogIndex } from "../../../src/base/ids.ts";
 import { type Applied, StoreMachine } from "../../../src/store/mod.ts";
+import { inspect } from "../tiering/inspection.ts";
 import { checkCommit, leasesBefore } from "./commits.ts";
 import { checkEntry } from "./entries.ts";
 import { describeReplica, type Watched } from "./facts.ts";
@@ -42,7 +43,9 @@ export function tapMachine(
       : undefined;
     const leases = store && leasesBefore(store, data);
     const result = apply(index, term, data, wanted);
-    if (store !== undefined) checkCommit(watched, store, index, data, result as Applied, leases);
+    if (store !== undefined) {
+      inspect(() => checkCommit(watched, store, index, data, result as Applied, leases));
+    }
     if (index % STATE_HASH_INTERVAL === 0) checkState(watched, index);
     return result;
   };
@@ -50,6 +53,12 @@ export function tapMachine(
   machine.image = () => {
     checkState(watched, replica.appliedIndex);
     return image();
+  };
+  if (!(machine instanceof StoreMachine)) return;
+  const checkpoint = machine.checkpoint.bind(machine);
+  machine.checkpoint = () => {
+    checkState(watched, replica.appliedIndex);
+    return checkpoint();
   };
 }
 
@@ -62,7 +71,7 @@ export function checkLoadedState(watched: Watched, index: LogIndex): void {
 
 function checkState(watched: Watched, index: LogIndex): void {
   const { states } = watched.facts;
-  const state = watched.replica.machine.stateHash();
+  const state = inspect(() => watched.replica.machine.stateHash());
   const known = states.get(index);
   if (known === undefined) states.set(index, state);
   else if (known !== state) {

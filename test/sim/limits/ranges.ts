@@ -129,6 +129,10 @@ export const SMALL_VALUES = {
   BATCHED_WRITES_MAX: [2, 3],
   CLEARINGS_MAX: [1, 3],
   CLEAR_BATCH_KEYS: [1, 2],
+  COLD_INLINE_SIZE_BYTES_MAX: [0, 0, 4],
+  COLD_LEAF_SIZE_BYTES: [48, 256],
+  COLD_RUN_RECORDS_MAX: [1, 5],
+  COLD_RUN_SIZE_BYTES_MAX: [1, 512],
   COLLECTION_CHILDREN_MAX: [8],
   COLLECTION_LEAF_SIZE_BYTES: [512, 1024],
   COLLECTION_LEAF_SIZE_BYTES_MIN: [32, 64],
@@ -184,6 +188,22 @@ export const SMALL_VALUES = {
   WATCH_BATCH_EVENTS_MAX: [1, 3],
   WATCH_BATCH_SIZE_BYTES_MAX: [64],
   WATCH_EXAMINED_MAX: [1, 3],
+  // Value files
+  VALUE_BUFFERED_BYTES_MAX: [1024, 1_048_576],
+  VALUE_FETCHED_BYTES_MAX: [1, 4096],
+  VALUE_FILES_OPEN_MAX: [2, 8],
+  VALUE_FILE_BYTES_MAX: [512, 16_384],
+  VALUE_FILE_BYTES_MIN: [256, 4096],
+  VALUE_FIRST_FETCH_BYTES: [1, 2048],
+  VALUE_READS_IN_FLIGHT_MAX: [1, 2],
+  VALUE_READ_BYTES: [64, 1024],
+  VALUE_READ_GAP_BYTES_MAX: [0, 64],
+  VALUE_REFETCHES_MAX: [1],
+  VALUE_REPAIRS_IN_FLIGHT_MAX: [1],
+  VALUE_SCRUB_BYTES_PER_SECOND: [16_384],
+  VALUE_STEP_ENTRIES: [1, 4],
+  VALUE_SYNC_EVERY_BYTES: [1, 4096],
+  VALUE_WRITE_BYTES: [64, 1024],
   // The SDK
   BATCHED_BODY_LENGTH_MAX: [8, 128],
   BATCHES_BEFORE_STREAM: [0],
@@ -309,6 +329,16 @@ export function drawToolLimits(random: SeededRandom): LimitOverrides {
   return drawSubset(random, (name) => {
     if (/^(REDIS_DOCUMENT_SIZE|ITEMS_PAGE_SIZE|EXPORT_PAGE_SIZE)/.test(name)) return 0.85;
     return name in TOOL_VALUES ? share : LIMITS_UNDER_TOOLS.test(name) ? share / 2 : 0;
+  });
+}
+
+/** Draws the limits of a tiered run. Its small data gets cold only with a short history. */
+export function drawTieringLimits(random: SeededRandom): LimitOverrides {
+  const share = random.pick([0.2, 0.5]);
+  return drawSubset(random, (name) => {
+    if (/^(HISTORY_EVENTS_MAX|HEAP_PAGE_SIZE_BYTES_MIN)$/.test(name)) return 1;
+    if (/^(COLD_INLINE_|COLD_LEAF_|VALUE_FILE_BYTES_MIN)/.test(name)) return 0.8;
+    return /^(APPLY_PREFETCH_|COLD_|EVICTION_|HEAP_|SNAPSHOT|VALUE_)/.test(name) ? share : 0;
   });
 }
 

@@ -102,13 +102,8 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "REDIS_SCRIPT_MEMORY_BYTES_MAX",
   ],
   [
-    "simulated nodes have no cold tier",
-    "COLD_LEAF_SIZE_BYTES",
-    "COLD_RUN_RECORDS_MAX",
-    "COLD_RUN_SIZE_BYTES_MAX",
-  ],
-  [
     "no workload exceeds it yet",
+    "VALUE_SCOPE_BYTES_MAX",
     "TXN_READ_SIZE_BYTES_MAX",
   ],
   [

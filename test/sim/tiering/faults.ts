@@ -1,0 +1,136 @@
+// The faults of tiered storage: slow reads, changed budgets, damaged value files, and crashes at a
+// chosen disk call of a checkpoint.
+
+import { FILE_SPAN_BYTES } from "../../../src/store/mod.ts";
+import { entrySize } from "../../../src/values/format.ts";
+import type { Scheduler } from "../clock.ts";
+import { replicasOf } from "../cluster_state.ts";
+import type { Target } from "../faults.ts";
+import type { SimNode } from "../sim_node.ts";
+import { type DataReplica, valuePath } from "./inspection.ts";
+
+export type TieringFault =
+  | {
+    readonly kind: "slow-reads";
+    readonly node: Target;
+    readonly delayMs: number;
+    readonly durationMs: number;
+  }
+  /** Restarts a node with another budget, or with none. */
+  | {
+    readonly kind: "change-budget";
+    readonly node: Target;
+    readonly budgetBytes: number | null;
+    readonly downMs: number;
+  }
+  /**
+   * Compacts and starts a checkpoint of each replica. With `call`, the node then crashes instead of
+   * making that disk call, counted from 1.
+   */
+  | {
+    readonly kind: "checkpoint";
+    readonly node: Target;
+    readonly call?: number;
+    readonly power: boolean;
+    readonly downMs: number;
+  }
+  /** Flips a bit of a cold value, truncates its file there, or removes the file in a restart. */
+  | {
+    readonly kind: "damage-values";
+    readonly node: number;
+    readonly how: "flip" | "truncate" | "remove";
+    /** Relative position (0 to 1) of each damaged value among the node's cold values. */
+    readonly places: readonly number[];
+    /** The only keys that may be damaged. The default is all keys. */
+    readonly keys?: readonly string[];
+  };
+
+type Of<Kind> = Extract<TieringFault, { readonly kind: Kind }>;
+
+/** Downtime of a node while a file is removed. */
+const REMOVAL_MS = 20;
+
+export function injectTieringFault(scheduler: Scheduler, node: SimNode, fault: TieringFault): void {
+  const restart = (downMs: number) => void scheduler.schedule(downMs, () => node.start());
+  switch (fault.kind) {
+    case "slow-reads":
+      node.valueReadDelayMs = fault.delayMs;
+      return void scheduler.schedule(fault.durationMs, () => node.valueReadDelayMs = 0);
+    case "change-budget": {
+      const { budgetBytes } = fault;
+      node.crash();
+      node.reconfigure({ tiering: budgetBytes === null ? undefined : { budgetBytes } });
+      return restart(fault.downMs);
+    }
+    case "checkpoint":
+      return checkpoint(node, fault, restart);
+    case "damage-values":
+      return damageValues(node, fault, restart);
+  }
+}
+
+function listDataReplicas(node: SimNode): DataReplica[] {
+  return replicasOf([node]).filter((hosted) => hosted.kind === "data");
+}
+
+function checkpoint(
+  node: SimNode,
+  { call, power, downMs }: Of<"checkpoint">,
+  restart: (downMs: number) => void,
+): void {
+  let calls = 0;
+  let isRenamed = false;
+  const countCall: SimNode["onDiskCall"] = ({ kind, path }) => {
+    // Until the file has its name, the calls on the WAL belong to requests.
+    if (path.startsWith("wal") && !isRenamed) return;
+    isRenamed ||= kind === "rename";
+    if (++calls !== call) return;
+    node.onDiskCall = undefined;
+    if (power) node.powerCut(false);
+    else node.crash();
+    restart(downMs);
+  };
+  node.life?.incarnation.run(() => {
+    for (const { tier } of listDataReplicas(node)) {
+      // Compaction moves values that no log entry can restore.
+      tier.values.compact(true).then(() => {
+        if (call !== undefined && calls === 0 && !node.isHealed) node.onDiskCall = countCall;
+        tier.replica?.wantCheckpoint();
+      });
+    }
+  });
+}
+
+function damageValues(
+  node: SimNode,
+  { how, places, keys }: Of<"damage-values">,
+  restart: (downMs: number) => void,
+): void {
+  const { disk } = node;
+  const written = listDataReplicas(node).flatMap((hosted) =>
+    [...hosted.machine.store.cold!.values("")]
+      .filter((value) => keys?.includes(value.key) ?? true)
+      .filter((value) => !hosted.tier.values.source.isBuffered(value))
+      .map((value) => ({ value, path: valuePath(hosted, value) }))
+  );
+  if (written.length === 0) return;
+  if (how === "remove") {
+    node.crash();
+    restart(REMOVAL_MS);
+  }
+  for (const place of places) {
+    const position = place * written.length;
+    const { value, path } = written[Math.floor(position)];
+    if (!disk.exists(path)) continue;
+    const file = disk.open(path);
+    const content = new Uint8Array(file.sizeSync());
+    file.readSync(content, 0);
+    const offset = value.address % FILE_SPAN_BYTES + Math.floor(position % 1 * entrySize(value));
+    if (offset >= content.length) continue;
+    node.undamagedFiles.getOrInsert(path, []).push(content);
+    node.note(`${how} ${path}@${offset}, which holds ${value.key}`);
+    if (how === "flip") disk.rot(path, offset, 1 << offset % 8);
+    else if (how === "truncate") file.truncateSync(offset);
+    else disk.remove(path);
+  }
+}

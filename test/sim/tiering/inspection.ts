@@ -1,0 +1,114 @@
+// Lets the simulator's checks read cold values, and watches how a node reads them.
+//
+// A check runs between two steps of a node, so it cannot wait for a fetch. Inside `inspect`, cold
+// values come straight from the simulated disk, without the node's descriptors, counters or damage
+// marks. A state hash therefore also proves that every value of the state is on the disk.
+
+import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
+import { type ColdValue, FILE_SPAN_BYTES, type FileUser } from "../../../src/store/mod.ts";
+import {
+  entrySize,
+  fileNumberAt,
+  formatFilePath,
+  formatFolder,
+  verifyEntry,
+} from "../../../src/values/format.ts";
+import type { ReplicaValues } from "../../../src/values/mod.ts";
+import { describeReplica, type Watched } from "../invariants/facts.ts";
+import { Violation } from "../invariants/violation.ts";
+import type { SimNode } from "../sim_node.ts";
+
+export type DataReplica = Extract<HostedReplica, { readonly kind: "data" }>;
+
+/** The clones and loaders that keep a replica's files, each with the stack that created it. */
+const FILE_USERS = new WeakMap<ReplicaValues, Map<FileUser, Error>>();
+
+let isInspecting = false;
+
+/** Runs a synchronous check that may read the cold values of any watched replica. */
+export function inspect<T>(check: () => T): T {
+  const wasInspecting = isInspecting;
+  isInspecting = true;
+  try {
+    return check();
+  } finally {
+    isInspecting = wasInspecting;
+  }
+}
+
+export function valuePath({ partition, replicaId }: DataReplica, { address }: ColdValue): string {
+  return formatFilePath(formatFolder(partition, replicaId), fileNumberAt(address));
+}
+
+/** Returns the cold indexes that have retained the replica's files and are not released. */
+export function listFileUsers({ tier }: DataReplica): ReadonlyMap<FileUser, Error> {
+  return FILE_USERS.get(tier.values) ?? new Map();
+}
+
+/** Starts watching the value files of a new incarnation of a replica. */
+export function tapValues(watched: Watched, hosted: DataReplica): void {
+  const { node } = watched;
+  const { values, machine } = hosted.tier;
+  const { source } = values;
+  const report = (invariant: string, message: string) => {
+    const violation = new Violation(invariant, `${describeReplica(watched)}: ${message}`);
+    watched.report(violation);
+    return violation;
+  };
+  const readStored = (value: ColdValue) => {
+    const path = valuePath(hosted, value);
+    const bytes = source.readBuffered(value) ?? readUndamaged(node, path, value);
+    if (bytes !== undefined) return bytes;
+    throw report("cold values are on disk", `${path} lacks ${JSON.stringify(value)}`);
+  };
+  const valueOf = values.valueOf.bind(values);
+  values.valueOf = (value) => isInspecting ? readStored(value) : valueOf(value);
+  const readBlocking = source.readBlocking.bind(source);
+  source.readBlocking = (value) => {
+    report("no blocking read", captureStack(value.key).stack!);
+    return readBlocking(value);
+  };
+  const load = source.load.bind(source);
+  source.load = (wanted, priority, ...rest) => {
+    if (priority !== "background") node.coldReads += wanted.length;
+    return load(wanted, priority, ...rest);
+  };
+  const users = new Map<FileUser, Error>();
+  FILE_USERS.set(values, users);
+  const retain = values.retain.bind(values);
+  values.retain = (user) => {
+    const release = retain(user);
+    if (isInspecting) return release;
+    users.set(user, new Error("a clone"));
+    return () => {
+      users.delete(user);
+      release();
+    };
+  };
+  // Recovery has run without these taps.
+  if (node.life!.running!.node.hosting.tiering.valueStore.stats().blockingReads > 0) {
+    report("no blocking read", "during recovery");
+  }
+  for (const value of machine.store.cold!.values("")) readStored(value);
+}
+
+/** Reads a value from its file as it was before any injected damage. */
+function readUndamaged(node: SimNode, path: string, value: ColdValue): Uint8Array | undefined {
+  const offset = value.address % FILE_SPAN_BYTES;
+  for (const original of node.undamagedFiles.get(path) ?? []) {
+    const bytes = verifyEntry(original, offset, value);
+    if (bytes !== undefined) return bytes;
+  }
+  if (!node.disk.exists(path)) return undefined;
+  const entry = new Uint8Array(entrySize(value));
+  return verifyEntry(entry.subarray(0, node.disk.open(path).readSync(entry, offset)), 0, value);
+}
+
+/** Returns an error whose stack reaches from the store to the request handler. */
+function captureStack(message: string): Error {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 30;
+  const error = new Error(message);
+  Error.stackTraceLimit = stackTraceLimit;
+  return error;
+}

@@ -1,0 +1,77 @@
+// Draws the options and faults of tiered storage, which any plot can be given.
+
+import type { NodeConfig } from "../../../src/node/config.ts";
+import type { Fault, Target } from "../faults.ts";
+import { drawTieringLimits } from "../limits/ranges.ts";
+import type { SeededRandom } from "../random.ts";
+import type { Plot } from "../themes.ts";
+import type { ArchiveOptions } from "./archive.ts";
+
+export interface TieringOptions {
+  /** Budget of each node, or null for an untiered node. A longer cluster repeats the list. */
+  readonly budgetsBytes: readonly (number | null)[];
+  readonly readDelayMsMean: number;
+  /** Options of the workload on old data, which does not run by default. */
+  readonly archive?: ArchiveOptions;
+}
+
+/** The first budget evicts all that the history does not pin. The others keep some records hot. */
+const BUDGETS_BYTES = [1, 1, 1, 1, 12_000, 40_000];
+const UNTIERED_CHANCE = 0.2;
+/** More than the disk calls of one checkpoint, including the deletions that follow it. */
+const CHECKPOINT_CALLS_MAX = 24;
+
+/** Returns the part of the configuration of node number `i` that turns tiering on. */
+export function tieringConfig(
+  options: TieringOptions | undefined,
+  i: number,
+): Pick<NodeConfig, "tiering"> {
+  const budgetBytes = options?.budgetsBytes[i % options.budgetsBytes.length] ?? null;
+  return budgetBytes === null ? {} : { tiering: { budgetBytes } };
+}
+
+function drawBudget(random: SeededRandom): number | null {
+  return random.chance(UNTIERED_CHANCE) ? null : random.pick(BUDGETS_BYTES);
+}
+
+/** Adds budgets, limits that make small data cold, and faults that lose no data. */
+export function withTiering(random: SeededRandom, { options, faults }: Plot): Plot {
+  const tiering: TieringOptions = {
+    budgetsBytes: Array.from({ length: options.nodes }, (_, i) => i === 0 ? 1 : drawBudget(random)),
+    readDelayMsMean: random.pick([0, 0.2, 2, 10]),
+  };
+  const limits = { ...options.limits, ...drawTieringLimits(random.stream("limits")) };
+  const tiered = { ...options, tiering, limits };
+  // The checks are stricter for a plot without faults.
+  if (faults.length === 0) return { options: tiered, faults };
+  const added: Fault[] = [];
+  const everyMs = random.pick([300, 600, 1500]);
+  for (let atMs = random.int(everyMs); atMs < options.safetyMs; atMs += random.int(2 * everyMs)) {
+    const node: Target = random.chance(0.4)
+      ? { leaderOf: 1 + random.int(options.partitions) }
+      : random.int(options.nodes - options.spares);
+    added.push(drawTieringFault(random, atMs, node));
+  }
+  return { options: tiered, faults: [...faults, ...added] };
+}
+
+function drawTieringFault(random: SeededRandom, atMs: number, node: Target): Fault {
+  const downMs = 10 + random.int(300);
+  const power = random.chance(0.7);
+  switch (random.int(8)) {
+    case 0:
+    case 1: {
+      const delayMs = random.pick([20, 50, 400]);
+      return { atMs, kind: "slow-reads", node, delayMs, durationMs: 200 + random.int(1200) };
+    }
+    case 2:
+      return { atMs, kind: "change-budget", node, budgetBytes: drawBudget(random), downMs };
+    case 3:
+    case 4:
+      return { atMs, kind: "checkpoint", node, power, downMs };
+    default: {
+      const call = 1 + random.int(CHECKPOINT_CALLS_MAX);
+      return { atMs, kind: "checkpoint", node, call, power, downMs };
+    }
+  }
+}

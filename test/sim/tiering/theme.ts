@@ -1,0 +1,93 @@
+// The theme `tiering`: the main workload and an archive of old keys, on nodes whose memory holds
+// almost none of the data.
+
+import { Level } from "../../../src/base/levels.ts";
+import { drawFault, drawLosingFault, drawOperatorFault, type Fault } from "../faults.ts";
+import type { SeededRandom } from "../random.ts";
+import type { SimOptions } from "../schedule.ts";
+import type { Plot } from "../themes.ts";
+import { withTiering } from "./options.ts";
+
+const GENERAL_KINDS = [
+  "crash",
+  "power-cut",
+  "crash-all",
+  "stop",
+  "pause",
+  "isolate",
+  "reset",
+  "slow-sync",
+  "sync-failure",
+  "disk-full",
+  "transfer",
+] as const;
+
+export function tieringTheme(random: SeededRandom, drawn: SimOptions): Plot {
+  const base = drawOptions(random, drawn);
+  const plot = withTiering(random.stream("tiering"), {
+    options: base,
+    faults: drawGeneralFaults(random.stream("faults"), base),
+  });
+  const archive = { keys: random.pick([12, 24, 48]), valueBytes: random.pick([40, 200, 900]) };
+  const { HISTORY_EVENTS_MAX: _, ...wholeHistory } = plot.options.limits!;
+  const options: SimOptions = {
+    ...plot.options,
+    tiering: { ...plot.options.tiering!, archive },
+    // Watchers need the whole history, which no budget may shorten. Only the archive is then cold.
+    ...base.readers!.watchers > 0 && { limits: wholeHistory },
+  };
+  return { options, faults: [...plot.faults, ...drawLosses(random.stream("losses"), options)] };
+}
+
+function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {
+  const { beginsOld: _, logWindowBytes: __, ...rest } = drawn;
+  const partitions = random.pick([1, 1, 2]);
+  return {
+    ...rest,
+    nodes: random.pick([3, 3, 3, 4]),
+    spares: 0,
+    partitions,
+    clients: 3,
+    keys: 6 + random.int(10),
+    expiringKeys: 6,
+    touchChance: 0.3,
+    valueBytes: random.pick([24, 100, 400]),
+    operationsPerSecond: 40,
+    mix: { ...drawn.mix, txn: random.pick([0, 0.5]), ttl: random.pick([0, 1]) },
+    readers: {
+      scanners: random.int(2),
+      staleReaders: random.int(2),
+      watchers: random.chance(0.15) ? 1 : 0,
+    },
+    coordinators: 0,
+    spreaders: partitions > 1 ? random.int(2) : 0,
+    listers: partitions > 1 ? random.int(2) : 0,
+    tokens: false,
+    networkDelayMsMean: Math.min(5, drawn.networkDelayMsMean),
+    syncDelayMsMean: Math.min(5, drawn.syncDelayMsMean),
+    splitChance: 0,
+    snapshotLogBytes: random.pick([4, 16, 200]) * 1024,
+    safetyMs: 1500 + random.int(1500),
+    lostNode: -1,
+    ...random.chance(0.4) && { logWindowBytes: 2048 },
+    ...random.chance(0.2) && { compressionThresholdBytes: 64 },
+    ...random.chance(0.08) && { beginsOld: true, oldLevel: Level.Tiering - 1 },
+  };
+}
+
+function drawGeneralFaults(random: SeededRandom, options: SimOptions): Fault[] {
+  const { nodes, partitions, safetyMs } = options;
+  const scene = { nodes, partitions, skewed: 0 };
+  return Array.from({ length: 1 + random.int(4) }, () => {
+    const atMs = random.int(safetyMs);
+    if (nodes > 3 && random.chance(0.4)) return drawOperatorFault(random, "move", atMs, scene);
+    return drawFault(random, random.pick(GENERAL_KINDS), atMs, scene);
+  });
+}
+
+/** Draws faults that destroy data, as far as three replicas can survive them. */
+function drawLosses(random: SeededRandom, { nodes, safetyMs }: SimOptions): Fault[] {
+  if (!random.chance(0.25)) return [];
+  const kind = random.pick(["wipe", "rot"] as const);
+  return [drawLosingFault(random, kind, random.int(safetyMs), random.int(nodes))];
+}

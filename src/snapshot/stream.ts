@@ -54,8 +54,9 @@ export class SnapshotStream implements PieceSource {
       return offset >= endOf(frames) && !frames.at(-1)?.last ? "seeking" : "misaligned";
     }
     if (frames[first].last) return frames[first];
-    const fitting = frames.slice(first).filter((frame) =>
-      !frame.last && frame.offset + frame.bytes.length <= offset + SNAPSHOT_CHUNK_BYTES
+    // A piece has at least one frame, however large, or the transfer would never advance.
+    const fitting = frames.slice(first).filter((frame, i) =>
+      i === 0 || !frame.last && frame.offset + frame.bytes.length <= offset + SNAPSHOT_CHUNK_BYTES
     );
     return { bytes: concatBytes(fitting.map(({ bytes }) => bytes)), last: false };
   }

@@ -53,7 +53,10 @@ export function wrapInCallBatch(
 function parseCallResult(
   [, status, applied, document]: [number, number, number, unknown],
 ): Attempt {
-  if (status === 503 || status === 429) return { kind: "none", reason: `calls: ${status}` };
+  // Status 0 means that the value is too long for a batch, and must be read alone.
+  if (status === 0 || status === 503 || status === 429) {
+    return { kind: "none", reason: `calls: ${status}` };
+  }
   if (status === 504 || status === 500) return { kind: "unknown", reason: `calls: ${status}` };
   const headers = new Headers({ "pontoon-applied": String(applied) });
   const response: HttpResponse = { status, headers, body: JSON.stringify(document) };

@@ -5,7 +5,7 @@
 // used only while its key has the same revision (invariant: reads-fetch-first).
 
 import { REDIS_BATCH_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { VALUE_SCOPE_BYTES_MAX } from "../../base/limits/values.ts";
+import { VALUE_SCOPE_BYTES_MAX } from "../../base/limits.ts";
 import { failure } from "../../node/errors.ts";
 import type { AppliedState, Failure } from "../../node/service.ts";
 import { storedLength } from "../../store/mod.ts";

@@ -5,6 +5,7 @@
 // marks. A state hash therefore also proves that every value of the state is on the disk.
 
 import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
+import type { PinnedViews } from "../../../src/node/hosting/pinned_views.ts";
 import { type ColdValue, FILE_SPAN_BYTES, type FileUser } from "../../../src/store/mod.ts";
 import {
   entrySize,
@@ -22,6 +23,9 @@ export type DataReplica = Extract<HostedReplica, { readonly kind: "data" }>;
 
 /** The clones and loaders that keep a replica's files, each with the stack that created it. */
 const FILE_USERS = new WeakMap<ReplicaValues, Map<FileUser, Error>>();
+
+/** Functions that drop the views that a node has kept for snapshot scans. */
+const VIEW_DROPS = new WeakMap<PinnedViews, (() => void)[]>();
 
 let isInspecting = false;
 
@@ -43,6 +47,22 @@ export function valuePath({ partition, replicaId }: DataReplica, { address }: Co
 /** Returns the cold indexes that have retained the replica's files and are not released. */
 export function listFileUsers({ tier }: DataReplica): ReadonlyMap<FileUser, Error> {
   return FILE_USERS.get(tier.values) ?? new Map();
+}
+
+/** Drops a node's views of snapshot scans, which would take minutes to expire. */
+export function dropViews({ life }: SimNode): void {
+  const drops = life?.running && VIEW_DROPS.get(life.running.node.hosting.moments);
+  life?.incarnation.run(() => drops?.splice(0).forEach((drop) => drop()));
+}
+
+function tapViews(views: PinnedViews): void {
+  if (VIEW_DROPS.has(views)) return;
+  const drops = VIEW_DROPS.getOrInsert(views, []);
+  const keep = views.keep.bind(views);
+  views.keep = (name, partition, ...rest) => {
+    drops.push(() => views.drop(name, partition));
+    return keep(name, partition, ...rest);
+  };
 }
 
 /** Starts watching the value files of a new incarnation of a replica. */
@@ -85,10 +105,10 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
       release();
     };
   };
+  const { moments, tiering } = node.life!.running!.node.hosting;
+  tapViews(moments);
   // Recovery has run without these taps.
-  if (node.life!.running!.node.hosting.tiering.valueStore.stats().blockingReads > 0) {
-    report("no blocking read", "during recovery");
-  }
+  if (tiering.valueStore.stats().blockingReads > 0) report("no blocking read", "during recovery");
   for (const value of machine.store.cold!.values("")) readStored(value);
 }
 

@@ -7,9 +7,9 @@ import type { Scheduler } from "../clock.ts";
 import { replicasOf } from "../cluster_state.ts";
 import { Violation } from "../invariants/violation.ts";
 import type { SimNode } from "../sim_node.ts";
-import { type DataReplica, listFileUsers } from "./inspection.ts";
+import { type DataReplica, dropViews, listFileUsers } from "./inspection.ts";
 
-/** Time in which pinned views and snapshot streams expire, and compaction retries a file. */
+/** Time in which snapshot streams expire, and compaction retries a file. */
 const SETTLE_MS_MAX = 150_000;
 const POLL_MS = 500;
 /** Dead files that an idle partition may keep, per byte that a checkpoint would write. */
@@ -20,6 +20,7 @@ export async function waitForCleanup(
   scheduler: Scheduler,
   nodes: readonly SimNode[],
 ): Promise<void> {
+  nodes.forEach(dropViews);
   for (let waitedMs = 0;; waitedMs += POLL_MS) {
     const leftover = nodes.map(findLeftover).find((one) => one !== undefined);
     if (leftover === undefined) return;

@@ -9,6 +9,9 @@ const OTHERS_MAX = 8;
 const OTHER_KEYS = 20;
 const SESSION_HEADER = /^(\w+);seq=(\d+);ack=(\d+)/;
 
+/** Result of a read whose value is too long for a batch, so that it must be sent alone. */
+export const TOO_LONG: Attempt = { kind: "none", reason: "calls: 0" };
+
 /** A batch request that wraps one call, and a function that extracts that call's result. */
 export interface CallBatch {
   readonly call: HttpCall;
@@ -53,8 +56,8 @@ export function wrapInCallBatch(
 function parseCallResult(
   [, status, applied, document]: [number, number, number, unknown],
 ): Attempt {
-  // Status 0 means that the value is too long for a batch, and must be read alone.
-  if (status === 0 || status === 503 || status === 429) {
+  if (status === 0) return TOO_LONG;
+  if (status === 503 || status === 429) {
     return { kind: "none", reason: `calls: ${status}` };
   }
   if (status === 504 || status === 500) return { kind: "unknown", reason: `calls: ${status}` };

@@ -14,7 +14,7 @@ import { HttpClient } from "./http_client.ts";
 import type { SeededRandom } from "./random.ts";
 import type { SimOptions } from "./schedule.ts";
 import type { SimNode } from "./sim_node.ts";
-import { wrapInCallBatch } from "./call_batch.ts";
+import { TOO_LONG, wrapInCallBatch } from "./call_batch.ts";
 import type { Trace } from "./trace.ts";
 import {
   type HistoryName,
@@ -239,7 +239,7 @@ export class Clients {
     const { headers } = inBatch?.call ?? plan;
     const sent = { ...inBatch?.call ?? plan, headers: { ...headers, ...keyed } };
     const { callsChance = 0 } = this.#host.options;
-    const mayTravel = inBatch === undefined && callsChance > 0 &&
+    let mayTravel = inBatch === undefined && callsChance > 0 &&
       (plan.isRead || keyed?.["pontoon-session"] !== undefined);
     let doubt = false;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -258,6 +258,7 @@ export class Clients {
         this.#decide(client, call, result.answer);
         return true;
       }
+      if (result === TOO_LONG) mayTravel = false;
       if (result.kind === "unknown") doubt = true;
       if (!repeatable && doubt) break;
       await this.#http.pause(20 + this.#random.float() * 100);

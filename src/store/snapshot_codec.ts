@@ -38,7 +38,8 @@
 //
 // At level `Owners` and above, items 3 to 6 and 9 have an owner (`owners.ts`) after their type.
 //
-// Level `RevisionFloor` appends the revision offset to the header.
+// Level `RevisionFloor` appends the revision offset to the header, and level `Tiering` a u8 that is
+// 1 if the partition is marked as tiered.
 //
 // The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
 // with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.
@@ -165,6 +166,7 @@ export function* encodeSnapshotSteps(
   writer.u8(Item.Header).u8(state.level).f64(state.timeMs).f64(floor.revision).f64(floor.subIndex);
   if (state.level >= Level.Leases) writer.f64(state.steps.sumMs).f64(state.steps.term);
   if (state.level >= Level.RevisionFloor) writer.f64(state.revisionOffset);
+  if (state.level >= Level.Tiering) writer.u8(Number(state.isTiered));
   for (const fetch of writeItems(writer, state, counts, use)) {
     if (fetch) yield fetch;
     else if (writer.length >= STORE_SNAPSHOT_CHUNK_BYTES) yield writer.take();
@@ -347,6 +349,7 @@ export class SnapshotDecoder {
   #timeMs = 0;
   #steps: TimeSteps = { sumMs: 0, term: 0 };
   #revisionOffset = 0;
+  #isTiered = false;
   /** Position of the last change loaded, initially the history's floor. */
   #lastChange: WatchPosition = { revision: 0, subIndex: 0 };
   #lastItem = 0;
@@ -422,6 +425,7 @@ export class SnapshotDecoder {
       timeMs: this.#timeMs,
       steps: this.#steps,
       revisionOffset: this.#revisionOffset,
+      isTiered: this.#isTiered,
       records: this.#records,
       dedupe: this.#dedupe,
       history: this.#history,
@@ -558,6 +562,9 @@ export class SnapshotDecoder {
       this.#steps = { sumMs: reader.integer(), term: reader.integer() };
     }
     if (this.#level >= Level.RevisionFloor) this.#revisionOffset = reader.integer();
+    const mark = this.#level >= Level.Tiering ? reader.u8() : 0;
+    if (mark > 1) throw new CodecError("Cannot load state: unknown tiering mark");
+    this.#isTiered = mark === 1;
   }
 
   /**

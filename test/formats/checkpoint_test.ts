@@ -7,7 +7,7 @@ import { hostedOn, keyAt, range, TieredPartition } from "../sim/tiered_partition
 import { unpackFiles } from "./archive.ts";
 
 const ARCHIVE = Deno.readFileSync(new URL("checkpoint_v23.zst", import.meta.url));
-const DIGEST = "e7a4ab13e0c0b87a5ece22f57ead3e2f21ea856457753ae85d17982d3595f80b";
+const DIGEST = "88d8e00249d8045577f4ac4d06c573d2819d75542cf197edf3da70f905d654b6";
 
 Deno.test("a node without tiering opens a recorded checkpoint with its value files and log", async () => {
   assertEquals(createHash("sha256").update(ARCHIVE).digest("hex"), DIGEST);

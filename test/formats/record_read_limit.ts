@@ -1,5 +1,5 @@
-// Records the log for `tiering_test.ts`, which goes from feature level 22 to 23 and thus gains the
-// limit on value reads. It was run once:
+// Records the log for `tiering_test.ts`, which goes from feature level 22 to 23, is marked as
+// tiered, and thus gains the limit on value reads. It was run once:
 //
 //   deno run -A test/formats/record_read_limit.ts > test/formats/read_limit_v23.jsonl
 
@@ -30,6 +30,8 @@ print({ image: imageOf(driver.store).map(hex) });
 apply(grow);
 apply(touches(33));
 apply({ kind: "level", level: Level.Tiering });
+apply(touches(33));
+apply({ kind: "markTiered" });
 apply(touches(32));
 apply(touches(33), bareKey("rejected"));
 apply({ kind: "prepare", attempt, participants: [1, 2], allowance, txn: touches(33) });

@@ -24,8 +24,8 @@ Deno.test("a recorded checkpoint loads with its cold values and its state hash",
   assertEquals(driver.hash(), hash);
 });
 
-Deno.test("the limit on value reads applies to a recorded log only from level 23", () => {
+Deno.test("the limit on value reads applies to a recorded log only after its tiering mark", () => {
   for (const store of replayRecordedLog("read_limit_v23.jsonl")) {
-    assertEquals(store.level, Level.Tiering);
+    assertEquals([store.level, store.isTiered], [Level.Tiering, true]);
   }
 });

@@ -159,6 +159,7 @@ export class Model {
       }
       case "txn":
         return this.#transact(command);
+      case "markTiered":
       case "raiseRevisions":
       case "trimHistory":
       case "clear":

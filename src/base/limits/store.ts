@@ -85,8 +85,8 @@ export const TXN_RANGE_KEYS_MAX = 10_000;
 export const TXN_WORK_SIZE_BYTES_MAX = 32 * MiB;
 /**
  * Maximum size of the stored values that one transaction may name for reading, which must all be in
- * memory while it is applied. Beyond it, the transaction fails with `txn-too-large`. Logs of
- * feature level `Tiering` replay with this value, so it must not change.
+ * memory while it is applied. Beyond it, a partition that is marked as tiered fails the transaction
+ * with `txn-too-large`. Its log replays with this value, so it must not change.
  */
 export const TXN_READ_SIZE_BYTES_MAX = 32 * MiB;
 /**

@@ -29,6 +29,7 @@ export class ColdRecord implements StoredRecord {
   expiresAtMs: PartitionTimeMs | undefined;
   /** Location of the value, or undefined if the index holds it inline. */
   readonly location: ColdValue | undefined;
+  readonly isCompressed: boolean;
   readonly #storedLength: number;
   readonly #values: ValueLog;
   #loaded: CommandValue | undefined;
@@ -41,6 +42,7 @@ export class ColdRecord implements StoredRecord {
     this.revision = revision;
     this.createRevision = body.createRevision;
     this.expiresAtMs = body.expiresAtMs === Infinity ? undefined : body.expiresAtMs;
+    this.isCompressed = body.isCompressed;
     this.#storedLength = storedLength;
     this.#values = values;
     if (body.isInline) this.#loaded = body.bytes.slice(body.valueAt, body.valueAt + storedLength);

@@ -1,16 +1,18 @@
 // Predicts which stored values an entry reads, from metadata alone. A replica fetches the cold ones
-// before it applies the entry, and a transaction that names too many fails in either tier
-// (invariant: bounded-value-reads).
+// before it applies the entry, and a transaction that names too many fails in either tier once the
+// partition is marked as tiered (invariant: bounded-value-reads).
 
-import { Level } from "../../base/levels.ts";
 import { BATCHED_WRITES_MAX, TXN_READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { getOperationRow } from "../commands/operations.ts";
 import { isLiveAt } from "../comparisons.ts";
 import { isBatchedEntry, isTouch, openBatchCursor } from "../entries/batched_entry.ts";
 import { decodeEnvelope } from "../entries/envelope.ts";
+import type { StoredRecord } from "../records/record_page.ts";
 import type { PartitionState } from "../state.ts";
 import { isBinding } from "../txn/participant_state.ts";
 import type { Command, Envelope, Key, PartitionTimeMs, TxnCommand } from "../types.ts";
+import { storedLength } from "../value.ts";
+import { ColdRecord } from "./cold_record.ts";
 import type { ColdValue } from "./value_log.ts";
 
 /** A read of a key's value. */
@@ -33,37 +35,69 @@ function listTxnReads({ compares, then, else: otherwise }: TxnCommand): ValueRea
 }
 
 /**
- * Returns whether a transaction names more than `TXN_READ_SIZE_BYTES_MAX` of stored values. A value
- * counts once, and again for each further copy. Call this before time advances to the entry's
- * `timeMs`, so that it sees the same records as the prefetch did.
+ * Returns whether a transaction names more than `TXN_READ_SIZE_BYTES_MAX` of values. A stored value
+ * counts once, and again for each further copy. A value that the transaction writes counts for each
+ * copy. Call this before time advances to the entry's `timeMs`, so that it sees the same records as
+ * the prefetch did.
  */
 export function readsTooMuch(
-  { level, records, timeMs: stateMs }: PartitionState,
+  { isTiered, records, timeMs: stateMs }: PartitionState,
   txn: TxnCommand,
   timeMs: PartitionTimeMs,
 ): boolean {
-  const count = txn.compares.length + txn.then.length + txn.else.length;
-  if (level < Level.Tiering || count * records.valueSizeBytesMax <= TXN_READ_SIZE_BYTES_MAX) {
-    return false;
-  }
+  if (!isTiered) return false;
+  const operations = [...txn.then, ...txn.else];
+  const count = txn.compares.length + operations.length;
+  const copies = operations.some((one) => getOperationRow(one).copiesTo !== undefined);
+  if (!copies && count * records.valueSizeBytesMax <= TXN_READ_SIZE_BYTES_MAX) return false;
+
   const stored = new Map<Key, number>();
-  /** Size of the largest value that may have been copied to each key. */
-  const copied = new Map<Key, number>();
+  const compressed = new Set<Key>();
+  /** Size of the largest value that may have been written to each key. */
+  const written = new Map<Key, number>();
+  const write = (key: Key, sizeBytes: number) =>
+    written.set(key, Math.max(sizeBytes, written.get(key) ?? 0));
+  /** Returns the size of a key's stored value at its first read, and 0 at later reads. */
+  const read = (key: Key): number => {
+    if (stored.has(key)) return 0;
+    const record = records.get(key);
+    const isLive = record !== undefined && isLiveAt(record, Math.max(stateMs, timeMs));
+    stored.set(key, isLive ? record.sizeBytes - key.length : 0);
+    if (isLive && copies && isCompressed(record)) compressed.add(key);
+    return stored.get(key)!;
+  };
+
   let totalBytes = 0;
-  for (const { key, copiedTo } of listTxnReads(txn)) {
-    const isFirst = !stored.has(key);
-    if (isFirst) {
-      const record = records.get(key);
-      const isLive = record !== undefined && isLiveAt(record, Math.max(stateMs, timeMs));
-      stored.set(key, isLive ? record.sizeBytes - key.length : 0);
+  for (const { target, key } of txn.compares) if (target === "value") totalBytes += read(key);
+  for (const operation of operations) {
+    if (operation.kind === "put") {
+      write(operation.key, storedLength(operation.value));
+      if (!(operation.value instanceof Uint8Array)) compressed.add(operation.key);
     }
+    const { readsValue, copiesTo } = getOperationRow(operation);
+    const key = readsValue(operation);
+    if (key === undefined) continue;
+    const firstBytes = read(key);
+    const heldBytes = Math.max(stored.get(key)!, written.get(key) ?? 0);
+    const copiedTo = copiesTo?.(operation);
+    totalBytes += copiedTo === undefined ? firstBytes : heldBytes;
     if (copiedTo !== undefined) {
-      const sizeBytes = Math.max(stored.get(key)!, copied.get(key) ?? 0);
-      copied.set(copiedTo, Math.max(sizeBytes, copied.get(copiedTo) ?? 0));
-      totalBytes += sizeBytes;
-    } else if (isFirst) totalBytes += stored.get(key)!;
+      write(copiedTo, heldBytes);
+      if (compressed.has(key)) compressed.add(copiedTo);
+    } else if (operation.kind === "append" || operation.kind === "splice") {
+      const offset = operation.kind === "splice" ? operation.offset : heldBytes;
+      // The result is not compressed, and the cold index does not know the uncompressed size.
+      const end = compressed.has(key) ? Infinity : offset + operation.bytes.length;
+      write(key, Math.min(end, txn.limits?.valueSizeBytesMax ?? 0));
+    }
   }
   return totalBytes > TXN_READ_SIZE_BYTES_MAX;
+}
+
+/** Returns whether a record's value is compressed, without reading a cold value. */
+function isCompressed(record: StoredRecord): boolean {
+  if (record instanceof ColdRecord) return record.isCompressed;
+  return "zstd" in record.commandValue;
 }
 
 /** Returns the value reads of a command, and the time that decides which records are live. */
@@ -101,6 +135,7 @@ function listReads(
     case "abandon":
     case "trimHistory":
     case "raiseRevisions":
+    case "markTiered":
       return undefined;
     default:
       return command satisfies never;

@@ -12,7 +12,7 @@ import {
   txnLimits,
 } from "../../../src/store/mod.ts";
 import { joinMembers } from "../../../src/store/txn/batch.ts";
-import { put } from "../support.ts";
+import { compressed, put } from "../support.ts";
 import { assertLiveBytes, TieredDriver } from "./support.ts";
 
 const keyOf = (i) => `k${String(i).padStart(6, "0")}`;
@@ -259,6 +259,7 @@ Deno.test("a transaction that names over 32 MiB of stored values fails in either
   }));
   for (const driver of [filled(33, MiB), spilled(33, MiB)]) {
     const { store } = driver;
+    driver.apply({ kind: "markTiered" });
     for (const command of [txn(touches(33)), txn(gets), txn([], compares), txn(moves)]) {
       assertEquals(store.valuesReadBy(encodeEnvelope({ timeMs: 0, command })), []);
       assertEquals(driver.apply(command), { kind: "txn-too-large" });
@@ -276,8 +277,40 @@ Deno.test("a transaction that names over 32 MiB of stored values fails in either
   assertEquals(filled(33, MiB, Level.Tiering - 1).apply(txn(touches(33))).kind, "txn");
 });
 
+Deno.test("the read limit applies only after the tiering mark, which snapshots keep", () => {
+  const command = txn(Array(33).fill(touch(keyOf(0))));
+  const driver = spilled(1, MiB);
+  assertEquals(driver.apply(command).kind, "txn");
+  const unmarked = driver.checkpoint();
+  driver.apply({ kind: "markTiered" });
+  for (const [chunks, kind] of [[driver.checkpoint(), "txn-too-large"], [unmarked, "txn"]]) {
+    driver.load(chunks, "checkpoint");
+    assertEquals(driver.apply(command).kind, kind);
+  }
+});
+
+Deno.test("the read limit counts the copies of values that the transaction has written", () => {
+  const driver = new TieredDriver();
+  driver.apply({ kind: "markTiered" });
+  const packed = { ...put("k"), value: compressed(new Uint8Array(MiB - 1)) };
+  const bytes = Uint8Array.of(1);
+  const append = { ...put("k"), kind: "append", bytes };
+  const splice = { ...put("k"), kind: "splice", offset: MiB - 1, bytes };
+  const touches = Array(33).fill(touch("k"));
+  for (const writes of [[put("k", valueOf(0, MiB))], [splice], [packed, append]]) {
+    assertEquals(driver.apply(txn([...writes, ...touches])).kind, "txn-too-large");
+  }
+  assertEquals(driver.apply(txn([append, ...touches])).kind, "txn");
+  driver.apply(packed);
+  for (const spills of [false, true]) {
+    if (spills) driver.spill();
+    assertEquals(driver.apply(txn([append, ...touches])).kind, "txn-too-large");
+  }
+});
+
 Deno.test("a lease that ends with an entry does not bring the entry under the read limit", () => {
   const driver = filled(32, MiB);
+  driver.apply({ kind: "markTiered" });
   const leased = { ...put(keyOf(32), valueOf(0)), expiry: { kind: "lease", lease: 0 } };
   driver.apply(txn([{ kind: "grant", key: "l", ttlMs: 10 }, leased]));
   driver.spill();

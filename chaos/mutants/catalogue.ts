@@ -5,6 +5,7 @@ import { CALL_MUTANTS } from "./catalogue/calls.ts";
 import { CHECKPOINT_MUTANTS } from "./catalogue/checkpoints.ts";
 import { CLIENT_MUTANTS } from "./catalogue/clients.ts";
 import { COLD_TIER_MUTANTS } from "./catalogue/cold_tier.ts";
+import { REPAIR_MUTANTS } from "./catalogue/repair.ts";
 import { CONFIGURATION_MUTANTS } from "./catalogue/configuration.ts";
 import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
@@ -39,6 +40,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PARTITION_MUTANTS,
   ...DATA_MUTANTS,
   ...COLD_TIER_MUTANTS,
+  ...REPAIR_MUTANTS,
   ...LEVEL_MUTANTS,
   ...LEASE_MUTANTS,
   ...CALL_MUTANTS,

@@ -30,6 +30,9 @@ export const enum ResponseTag {
   Write = 0x81,
   Batch = 0x82,
   Read = 0x83,
+  /** Responses of `value_codec.ts`. */
+  Value = 0x84,
+  NoValue = 0x85,
 }
 
 /** Returns a codec for a value that may be absent: a u8 flag, and then the value if it is 1. */

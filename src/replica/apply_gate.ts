@@ -5,6 +5,7 @@
 // again in the step that applies the entry (invariant: values-before-apply).
 
 import type { LogIndex } from "../base/ids.ts";
+import { VALUE_REPAIR_PATIENCE_MS } from "../base/limits/values.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Entry } from "../raft/mod.ts";
 import type { ColdTier } from "./cold_tier.ts";
@@ -17,7 +18,7 @@ interface GatedReplica {
   readonly queued: () => Iterable<Entry>;
   /** Called when a wait is over. */
   resume(): void;
-  /** Called each time that a value of the next entry could not be read or repaired. */
+  /** Called each time that a value of the next entry is lost, or has been unavailable too long. */
   onUnreadable(cause: unknown): void;
 }
 
@@ -29,6 +30,8 @@ export class ApplyGate {
   #retry: TimerHandle | undefined;
   /** Whether the current batch has already waited for eviction. */
   #hasYielded = false;
+  /** Monotonic time of the first failed fetch for the next entry. */
+  #failingSinceMs: number | undefined;
 
   constructor(tier: ColdTier, clock: Clock, replica: GatedReplica) {
     this.#tier = tier;
@@ -49,7 +52,9 @@ export class ApplyGate {
 
   /** Returns true if `entry` may be applied now. Otherwise starts a fetch. */
   admitsEntry(entry: Entry): boolean {
-    return this.#admits(this.#tier.prefetch(entry, this.#replica.queued));
+    const isAdmitted = this.#admits(this.#tier.prefetch(entry, this.#replica.queued));
+    if (isAdmitted) this.#failingSinceMs = undefined;
+    return isAdmitted;
   }
 
   endBatch(appliedIndex: LogIndex): void {
@@ -59,7 +64,7 @@ export class ApplyGate {
 
   /** Ends the wait without an event, because the state is being replaced or the replica stops. */
   cancel(): void {
-    this.#wait = undefined;
+    this.#wait = this.#failingSinceMs = undefined;
     this.#retry?.cancel();
     this.#tier.cancelPrefetch();
   }
@@ -75,7 +80,9 @@ export class ApplyGate {
     wait.then(resume, (cause) => {
       if (this.#wait !== wait) return;
       this.#retry = this.#clock.setTimer(RETRY_MS, resume);
-      this.#replica.onUnreadable(cause);
+      const nowMs = this.#clock.monotonicMs();
+      const isPatient = nowMs - (this.#failingSinceMs ??= nowMs) < VALUE_REPAIR_PATIENCE_MS;
+      if (!isPatient || !this.#tier.isTransient(cause)) this.#replica.onUnreadable(cause);
     });
     return false;
   }

@@ -30,6 +30,8 @@ export interface ColdTier {
    * if a value of `entry` cannot be read.
    */
   prefetch(entry: Entry, queued: () => Iterable<Entry>): Promise<void> | undefined;
+  /** Returns whether `prefetch` failed only because a peer with the value may be unavailable. */
+  isTransient(cause: unknown): boolean;
   /** Runs `apply` with the prefetched values. */
   withValues<T>(apply: () => T): T;
   /** Frees the prefetched values, and rejects the fetch in flight. */

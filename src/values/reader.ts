@@ -9,7 +9,7 @@ import type { FileSet } from "./file_set.ts";
 import { entrySize, fileNumberAt, verifyEntry } from "./format.ts";
 import { isOutOfDescriptors } from "./open_files.ts";
 import type { Resources, ValueSink, ValueSource } from "./resources.ts";
-import { type ReadPriority, type ValueOwner, ValueReadError } from "./types.ts";
+import { type ReadPriority, type RepairResult, type ValueOwner, ValueReadError } from "./types.ts";
 import type { ValueFile } from "./value_file.ts";
 
 /** Entries of one file that a single read covers. */
@@ -27,7 +27,7 @@ export class Reader implements ValueSource {
   readonly #files: FileSet;
   readonly #owner: ValueOwner;
   /** Repairs in flight, by the damaged address. */
-  readonly #repairs = new Map<number, Promise<Uint8Array | undefined>>();
+  readonly #repairs = new Map<number, Promise<RepairResult>>();
 
   constructor(resources: Resources, files: FileSet, owner: ValueOwner) {
     this.#resources = resources;
@@ -80,6 +80,28 @@ export class Reader implements ValueSource {
       this.#loadRun(run, priority, sink, admitted)
     );
     return reads.length === 1 ? reads[0] : Promise.all(reads).then(() => {});
+  }
+
+  /** Reads a value for a peer, without repair. Resolves with undefined if it is damaged. */
+  async readOwn(value: ColdValue): Promise<Uint8Array | "unavailable" | undefined> {
+    const file = this.#files.find(fileNumberAt(value.address));
+    if (file === undefined) return "unavailable";
+    if (file.isBuffered(value.address)) return this.readBuffered(value);
+    file.pins++;
+    try {
+      for (let attempt = 0; attempt < 2; attempt++) {
+        // The peer's apply may be waiting.
+        const offset = value.address - file.base;
+        const entry = await this.readRange(file, offset, entrySize(value), "apply");
+        const copy = verifyEntry(entry, 0, value);
+        if (copy !== undefined) return copy;
+      }
+      if (this.#resources.isClosed) return "unavailable";
+      this.#markDamaged(file, value);
+      return undefined;
+    } finally {
+      this.#files.unpin(file);
+    }
   }
 
   /**
@@ -197,18 +219,24 @@ export class Reader implements ValueSource {
     }
     let repair = this.#repairs.get(value.address);
     if (repair === undefined) {
-      repair = this.#repair(value, priority).finally(() => this.#repairs.delete(value.address));
+      repair = this.#repair(file, value, priority).finally(() =>
+        this.#repairs.delete(value.address)
+      );
       this.#repairs.set(value.address, repair);
     }
-    sink.accept(value, await repair ?? damagedError(file, value));
+    const result = await repair;
+    if (result instanceof Uint8Array) return sink.accept(value, result);
+    const error = damagedError(file, value);
+    error.isTransient = result === "unavailable";
+    sink.accept(value, error);
   }
 
   /**
    * Gets a value from a peer, and stores the copy if the live index still has the damaged entry.
    */
-  async #repair(value: ColdValue, priority: ReadPriority): Promise<Uint8Array | undefined> {
+  async #repair(file: ValueFile, value: ColdValue, priority: ReadPriority): Promise<RepairResult> {
     const { counters, repairSlots, writer, options } = this.#resources;
-    let bytes: Uint8Array | undefined;
+    let bytes: RepairResult;
     await repairSlots.acquire(priority);
     try {
       if (!this.#files.hasEnded) bytes = await this.#owner.repair?.(value);
@@ -220,7 +248,9 @@ export class Reader implements ValueSource {
     } finally {
       repairSlots.release();
     }
-    if (bytes?.length !== value.length) return undefined;
+    if (bytes instanceof Uint8Array && bytes.length !== value.length) bytes = undefined;
+    this.#logRepair(file, value, bytes);
+    if (!(bytes instanceof Uint8Array)) return bytes;
     counters.repairs++;
     // If the buffers are full, compaction repairs the value again, because its file is marked.
     if (writer.hasRoom && this.#locateLive(value)?.address === value.address) {
@@ -228,6 +258,28 @@ export class Reader implements ValueSource {
       this.#owner.cold()!.relocate(value.key, value.address, to);
     }
     return bytes;
+  }
+
+  /** Logs each kind of outcome once per file, because a file may have many damaged values. */
+  #logRepair(file: ValueFile, value: ColdValue, result: RepairResult): void {
+    const outcome = result instanceof Uint8Array ? "repaired" : result ?? "lost";
+    if (this.#files.hasEnded || file.loggedRepairs.includes(outcome)) return;
+    file.loggedRepairs.push(outcome);
+    const { log } = this.#resources.options;
+    const fields = { path: file.path, offset: value.address - file.base };
+    if (outcome === "repaired") {
+      log.log("info", "a peer supplied a damaged value", { event: "values.repaired", ...fields });
+    } else if (outcome === "unavailable") {
+      log.log("warn", "a peer that may have a damaged value is unavailable; will retry", {
+        event: "values.repair_delayed",
+        ...fields,
+      });
+    } else {
+      log.log("error", "no peer has an intact copy of this revision of a damaged value", {
+        event: "values.unrepairable",
+        ...fields,
+      });
+    }
   }
 
   /** Returns where the live index has the same version of a value. */

@@ -11,7 +11,7 @@ import type { ReplicaParts } from "./live_entries.ts";
 import { Reader } from "./reader.ts";
 import type { Resources, ValueSource } from "./resources.ts";
 import { scrubFile } from "./scrub.ts";
-import type { ValueOwner, ValueUsage } from "./types.ts";
+import type { RepairResult, ValueOwner, ValueUsage } from "./types.ts";
 
 export function emptyUsage(): ValueUsage {
   return {
@@ -48,6 +48,15 @@ export class ReplicaValues implements ValueLog {
 
   get isOverBudget(): boolean {
     return this.#parts.owner.isOverBudget?.() ?? false;
+  }
+
+  get isDiskShort(): boolean {
+    return this.#parts.owner.isDiskShort?.() ?? false;
+  }
+
+  /** Reads a value for a peer, without repair. Resolves with undefined if it is damaged. */
+  readOwn(value: ColdValue): Promise<RepairResult> {
+    return this.#parts.reader.readOwn(value);
   }
 
   append(key: Uint8Array, revision: Revision, value: Uint8Array): ValueAddress {

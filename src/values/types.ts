@@ -10,17 +10,22 @@ export interface ValueStoreOptions {
   readonly process: Process;
 }
 
+/**
+ * An encoded value from a peer. `unavailable` means that a peer that may have it could not tell, and
+ * undefined that no peer has it.
+ */
+export type RepairResult = Uint8Array | "unavailable" | undefined;
+
 /** The replica that a set of value files belongs to. */
 export interface ValueOwner {
   /** Returns the live cold index, or undefined while the replica has none. */
   cold(): ColdValues | undefined;
   /** Implements `ValueLog.isOverBudget`. The default is false. */
   isOverBudget?(): boolean;
-  /**
-   * Gets the encoded value with this key and revision from a peer, in bounded time. Resolves with
-   * undefined if no peer has it.
-   */
-  repair?(value: ColdValue): Promise<Uint8Array | undefined>;
+  /** Implements `ValueLog.isDiskShort`. The default is false. */
+  isDiskShort?(): boolean;
+  /** Gets the value with this key and revision from a peer, in bounded time. */
+  repair?(value: ColdValue): Promise<RepairResult>;
 }
 
 /** Class of a read. Apply is served first and background work last. */
@@ -51,6 +56,8 @@ export class ValueReadError extends Error {
   readonly code: ValueReadErrorCode;
   /** The value that could not be read, if the cause is specific to one. */
   readonly value: ColdValue | undefined;
+  /** Whether a peer that may have the damaged value was unavailable, so a retry may succeed. */
+  isTransient = false;
 
   constructor(code: ValueReadErrorCode, reason: string, value?: ColdValue) {
     super(`Cannot read a value from disk: ${reason}`);

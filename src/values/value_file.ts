@@ -27,6 +27,8 @@ export class ValueFile {
   pins = 0;
   /** Whether a value failed its check twice. Compaction then empties the file first. */
   isDamaged = false;
+  /** Outcomes of repairs that have been logged for this file. */
+  readonly loggedRepairs: ("repaired" | "unavailable" | "lost")[] = [];
   /** Monotonic time before which compaction skips the file, because it failed to empty it. */
   skippedUntilMs = -Infinity;
 

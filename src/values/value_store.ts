@@ -58,6 +58,11 @@ export class ValueStore {
     return this.#resources.writer.hasRoom && this.#starvedReads === 0;
   }
 
+  /** Whether the last write failed, so that eviction cannot free memory. */
+  get isWriteStalled(): boolean {
+    return this.#resources.writer.isStalled;
+  }
+
   /** Resolves when `hasRoom` is true, or the store is closed. */
   async whenRoom(): Promise<void> {
     while (!this.hasRoom && !this.#resources.isClosed) await this.#resources.whenChanged();

@@ -37,6 +37,8 @@ export class RetainedSegments {
   readonly holds = new Map<PartitionId, LogIndex>();
   /** Source of the size of the replicated data. Nothing new is retained while it is undefined. */
   dataBytes: (() => number) | undefined;
+  /** Free space that does not count as spare, in addition to `reservedBytes`. */
+  extraReserveBytes = 0;
   readonly #deps: RetainedSegmentsDeps;
   /** Retained segments, oldest first. */
   readonly #segments: (SegmentEntry & { readonly sinceMs: number })[] = [];
@@ -77,7 +79,8 @@ export class RetainedSegments {
   /** Recomputes the budget, which is 0 if `isDiskFull`. */
   updateBudget(isDiskFull: boolean): void {
     if (this.dataBytes === undefined) return;
-    const { disk, reservedBytes } = this.#deps;
+    const { disk } = this.#deps;
+    const reservedBytes = this.#deps.reservedBytes + this.extraReserveBytes;
     const dataBytes = this.dataBytes();
     const spareBytes = Math.max(0, disk.freeBytes() + this.#sizeBytes - reservedBytes);
     this.#budgetBytes = isDiskFull || dataBytes === 0 ? 0 : Math.min(

@@ -15,6 +15,7 @@ class Fixture {
     new SimClock(new Incarnation(this.scheduler, "node")),
     this.budget,
     this.buffers,
+    { admitsEviction: () => true },
   );
 
   /** Adds a partition that frees 100 bytes per step, down to `pinnedBytes`. */

@@ -12,7 +12,7 @@ const PUT = encodeEnvelope({
 const DELETE = encodeEnvelope({ timeMs: 0, command: { kind: "delete", key: "k" } });
 
 /** Creates a guard on a machine with 1,000 bytes of memory, with the limit `maxBytes` if given. */
-function guardOf(maxBytes?: number) {
+function guardOf(maxBytes?: number, tiering?) {
   const process = {
     resident: 100,
     /** Bytes that a garbage collection frees. */
@@ -40,6 +40,7 @@ function guardOf(maxBytes?: number) {
     log: { log: (_: string, message: string) => void lines.push(message) } as never,
     process,
     maxBytes,
+    tiering,
     hosting: { stores: () => [[3, store]] },
     hasFullFollower: () => followers.isFull,
     makeRoom: () => void calls.room++,
@@ -155,4 +156,22 @@ Deno.test("a full node rejects a touch only if it would copy a cold value into m
   assertEquals(refuses({ fill: 1 }), true);
   assertEquals(guard.checkAdmission(3, touch("hot")), undefined);
   assertEquals(guard.checkAdmission(3, touch("cold"))?.code, "memory-full");
+});
+
+Deno.test("memory that eviction can free lowers the budget instead of rejecting writes", () => {
+  const tiering = {
+    evictableBytes: 300,
+    limitBytes: Infinity,
+    measureEvictable: () => tiering.evictableBytes,
+    limitData: (sizeBytes) => void (tiering.limitBytes = sizeBytes),
+  };
+  const { guard, calls, refuses } = guardOf(1000, tiering);
+  assert(!refuses({ resident: 1100, sizeBytes: 500 }));
+  assertEquals([Math.round(tiering.limitBytes), calls.room, guard.isShort], [269, 0, false]);
+  // The evicted pages are garbage until the next collection, and must not lower the budget again.
+  tiering.evictableBytes = 50;
+  assert(!refuses({ sizeBytes: 250 }));
+  assertEquals([Math.round(tiering.limitBytes), calls.room], [269, 0]);
+  assert(refuses({ resident: 1100, sizeBytes: 500 }), "eviction cannot free enough");
+  assert(calls.room > 0);
 });

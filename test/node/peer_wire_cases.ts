@@ -36,6 +36,12 @@ import {
   RequestKind,
 } from "../../src/node/peer_codec.ts";
 import {
+  decodeValueResponse,
+  encodeValueRequest,
+  encodeValueResponse,
+  readValueRequest,
+} from "../../src/node/value_codec.ts";
+import {
   decodeMultiPageResponse,
   decodePageResponse,
   encodeMultiPageRequest,
@@ -281,6 +287,14 @@ async function encodeBroadcastReplies() {
   return broadcast.receive(await encodeBroadcast());
 }
 
+const VALUE_QUERY = { partition: PARTITION, revision: 12, key: "key" };
+const peerValue = (value) =>
+  sample(
+    value,
+    () => encodeValueResponse(VALUE_QUERY, value),
+    (bytes) => decodeValueResponse(VALUE_QUERY, bytes),
+  );
+
 /** Samples by name. A name is `<case> request` or `<case> response`, with an optional variant. */
 export const SAMPLES = {
   "write request": encodeOnly(() =>
@@ -440,6 +454,16 @@ export const SAMPLES = {
 
   "memory request": encodeOnly(() => encodeMemoryRequest(2)),
   "memory response": OK,
+  "memory request: disk reserve": encodeOnly(() => encodeMemoryRequest(4)),
+
+  "value request": sample(
+    VALUE_QUERY,
+    encodeValueRequest,
+    (bytes) => readValueRequest(openRequest(bytes).reader),
+  ),
+  "value response": peerValue(Uint8Array.of(0, 0, 0, 0, 1, 118)),
+  "value response: absent": peerValue("absent"),
+  "value response: unavailable": peerValue("unavailable"),
 
   "changes request": encodeOnly(() =>
     encodeRequest(RequestKind.Changes, PARTITION, encodeChanges([PUT, PUT]))

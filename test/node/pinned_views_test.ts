@@ -5,7 +5,8 @@ import { MOMENTS_PER_TOKEN_MAX, PINNED_VIEWS_MAX } from "../../src/base/limits.t
 import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
 import { formatCutName } from "../../src/node/cut_name.ts";
 import { Scheduler } from "../sim/clock.ts";
-import { Driver } from "../store/support.ts";
+import { TieredDriver } from "../store/cold/support.ts";
+import { Driver, put } from "../store/support.ts";
 
 const AT = { appliedIndex: 1, timeMs: 0 };
 
@@ -90,4 +91,21 @@ Deno.test("one token can neither use up a node's snapshots nor evict those of an
     moments.release(keepMany(moments, driver, `churn${i}-`, 1, ADA)[0]);
   }
   assertEquals(bobs.filter((name) => moments.get(name, 1) === undefined), []);
+});
+
+Deno.test("a view's value files count only against a disk that is short of space", async () => {
+  const { scheduler, moments } = rig();
+  const driver = new TieredDriver();
+  driver.apply(put("k", "v".repeat(100)));
+  driver.spill();
+  // The view then names far more than the memory limit, in a file that the store no longer needs.
+  driver.store.cold.liveBytes.set(99, 20 * 2 ** 30);
+  moments.keep("a", 1, driver.store, AT);
+  moments.prove("a", 1);
+  driver.store.cold.liveBytes.delete(99);
+  await scheduler.runFor(2000);
+  assertEquals(moments.get("a", 1)?.appliedIndex, 1);
+  Object.assign(driver.log, { isDiskShort: true });
+  await scheduler.runFor(2000);
+  assertEquals(moments.get("a", 1), undefined);
 });

@@ -2,7 +2,7 @@
 // what was acknowledged, and compares the replicas with that.
 
 import { assert, assertEquals, fail } from "@std/assert";
-import { type Command, encodeEnvelope } from "../../src/store/mod.ts";
+import { type Command, encodeEnvelope, FILE_SPAN_BYTES } from "../../src/store/mod.ts";
 import type { IdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 
@@ -27,6 +27,16 @@ export function valueStats(node: SimNode) {
 
 export function pathsOn(node: SimNode, prefix: string): string[] {
   return [...node.files().keys()].filter((path) => path.startsWith(prefix)).sort();
+}
+
+/** Flips a bit of a key's cold value. Flipping it again repairs it. */
+export function flipValue(node: SimNode, number: number): void {
+  const { machine, replicaId } = hostedOn(node)!;
+  const { address } = machine.store.cold!.locate(keyAt(number))!;
+  const path = pathsOn(node, `values/${PARTITION}-${replicaId}/`).find((one) =>
+    parseInt(one.split("/")[2]) === Math.floor(address / FILE_SPAN_BYTES)
+  )!;
+  node.flipBit(path, address % FILE_SPAN_BYTES + 100);
 }
 
 export class TieredPartition {
@@ -62,6 +72,16 @@ export class TieredPartition {
     return new Promise((resolve) => {
       const envelope = encodeEnvelope({ timeMs: 0, command });
       hostedOn(node)!.data.write(envelope, deadlineMs, ({ ok }) => resolve(ok));
+    });
+  }
+
+  /** Works like `submit`, but skips the checks that precede a proposal. */
+  propose(node: SimNode, command: Command): Promise<boolean> {
+    const deadlineMs = node.life!.clock.monotonicMs() + WAIT_MS / 2;
+    return new Promise((resolve) => {
+      const envelope = encodeEnvelope({ timeMs: 0, command });
+      const settle = ({ kind }) => resolve(kind === "applied");
+      hostedOn(node)!.replica.propose(envelope, deadlineMs, settle, false);
     });
   }
 

@@ -3,10 +3,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { FILE_SPAN_BYTES } from "../../src/store/mod.ts";
 import { type IdleOptions, ignoringProcessExit, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 import {
+  flipValue,
   hostedOn,
   keyAt,
   PARTITION,
@@ -34,16 +34,6 @@ function coldCount(node: SimNode): number {
 
 function snapshotKind(node: SimNode) {
   return hostedOn(node)!.snapshots.latest?.kind;
-}
-
-/** Flips a bit of a key's cold value. Flipping it again repairs it. */
-function flipValue(node: SimNode, number: number): void {
-  const { machine, replicaId } = hostedOn(node)!;
-  const { address } = machine.store.cold!.locate(keyAt(number))!;
-  const path = pathsOn(node, `values/${PARTITION}-${replicaId}/`).find((one) =>
-    parseInt(one.split("/")[2]) === Math.floor(address / FILE_SPAN_BYTES)
-  )!;
-  node.flipBit(path, address % FILE_SPAN_BYTES + 100);
 }
 
 Deno.test("tiered and untiered replicas have equal states, also after power cuts", async () => {
@@ -209,7 +199,7 @@ Deno.test("apply fetches a value that was evicted while its entry waited", async
     const then = [0, 1].map((number) => ({ kind: "get", key: keyAt(number) } as const));
     const written = { ok: false };
     await partition.on(node, () => {
-      partition.submit(node, { kind: "txn", compares: [], then, else: [] })
+      partition.propose(node, { kind: "txn", compares: [], then, else: [] })
         .then((ok) => written.ok = ok);
     });
     await partition.cluster.run(100);
@@ -227,15 +217,16 @@ Deno.test("a leader whose entry needs a lost value hands over and fetches a snap
     const leader = partition.leader!;
     await partition.checkpoint(leader);
     flipValue(leader, 7);
-    const then = [{ kind: "get", key: keyAt(7) } as const];
-    await partition.on(leader, () => {
-      partition.submit(leader, { kind: "txn", compares: [], then, else: [] });
-    });
+    // The followers apply the touch first, which replaces the revision that the leader needs.
+    leader.valueReadDelayMs = 100;
+    await partition.on(leader, () => void partition.submit(leader, partition.touch(7)));
     await partition.cluster.until(
       "a new leader",
       1000,
       () => ![leader, undefined].includes(partition.leader),
     );
+    leader.valueReadDelayMs = 0;
+    await partition.cluster.run(100);
     await partition.fill([1000]);
     await partition.assertWhole();
     assert(events.includes("replica.value_lost") && events.includes("snapshot.sent"));
@@ -249,7 +240,7 @@ Deno.test("a sole replica applies nothing while a value is unreadable, and then 
     const { replica } = hostedOn(node)!;
     const { appliedIndex } = replica;
     flipValue(node, 7);
-    await partition.on(node, () => void partition.submit(node, partition.touch(7)));
+    await partition.on(node, () => void partition.propose(node, partition.touch(7)));
     await partition.cluster.run(2500);
     assertEquals([replica.appliedIndex, replica.awaitingSnapshot], [appliedIndex, true]);
     flipValue(node, 7);

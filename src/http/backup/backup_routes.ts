@@ -26,6 +26,7 @@ import {
   PARTITION_COPIES_MAX,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
 } from "../../base/limits.ts";
+import { PINNED_FILE_BYTES_MAX } from "../../base/limits/values.ts";
 import type { RequestClient } from "../../node/response_budget.ts";
 import type { FetchSteps, NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
@@ -194,18 +195,29 @@ export class BackupRoutes {
     source.state.records.release();
   }
 
-  /** Releases the largest dumps until the memory that only dumps retain is within the limit. */
+  /** Bounds the memory that only dumps retain, and their value files if the disk needs the space. */
   #boundMemory(): void {
+    this.#bound(
+      "outlivedBytes",
+      this.#outlivedBytesMax,
+      "the copy retained too much memory because the partition changed heavily",
+    );
+    this.#bound(
+      "contendedFileBytes",
+      PINNED_FILE_BYTES_MAX,
+      "the copy retained deleted values while the disk was almost full",
+    );
+  }
+
+  /** Releases the largest dumps until the rest fit a limit. */
+  #bound(measure: "outlivedBytes" | "contendedFileBytes", bytesMax: number, reason: string): void {
     const sizes = [...this.#copies.values()]
-      .map((kept) => ({ kept, sizeBytes: kept.source.state.records.outlivedBytes }))
+      .map((kept) => ({ kept, sizeBytes: kept.source.state.records[measure] }))
       .sort((a, b) => b.sizeBytes - a.sizeBytes);
     let sum = sizes.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
     for (const { kept, sizeBytes } of sizes) {
-      if (sum <= this.#outlivedBytesMax) return;
-      this.#release(
-        kept,
-        "the copy retained too much memory because the partition changed heavily",
-      );
+      if (sum <= bytesMax) return;
+      this.#release(kept, reason);
       sum -= sizeBytes;
     }
   }

@@ -94,9 +94,9 @@ export class Maintenance {
       (sum, { snapshotSizeBytesMax }) => sum + SNAPSHOT_COST_BYTES + snapshotSizeBytesMax,
       0,
     );
-    if (sizeBytes < this.#logSizeBytesMax() && costBytes > sizeBytes * EARLY_SNAPSHOTS_SHARE) {
-      return;
-    }
+    // At the disk reserve, a snapshot is worth taking as soon as it frees more than it writes.
+    const share = wal.diskLow && wal.extraReserveBytes > 0 ? 1 : EARLY_SNAPSHOTS_SHARE;
+    if (sizeBytes < this.#logSizeBytesMax() && costBytes > sizeBytes * share) return;
     for (const replica of replicas) replica.wantSnapshot();
   }
 

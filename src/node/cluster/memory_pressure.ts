@@ -3,7 +3,8 @@
 //
 // A node that is short of memory repeatedly notifies the leaders of its partitions, which trim
 // their watch history and, once the node is full, reject writes that store values. It also notifies
-// the meta group, which assigns no new replica to a full node.
+// the meta group, which assigns no new replica to a full node. A node that has reached its disk
+// reserve cannot evict, and reports that in the same way.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -19,6 +20,9 @@ export const enum MemoryPressure {
   Short = 2,
 }
 
+/** Flag that is added to the pressure by a member at its disk reserve. Requires `Level.Tiering`. */
+const AT_DISK_RESERVE = 4;
+
 /** Interval between notifications while a member is short of memory. */
 const TELL_INTERVAL_MS = 500;
 /** Age at which a notification expires: the member is gone, or its all-clear was lost. */
@@ -33,9 +37,9 @@ export class MemoryPressureTracker {
   /**
    * The last notification of each member that is short of memory, with its monotonic arrival time.
    */
-  readonly #reported = new Map<NodeId, { readonly need: MemoryPressure; readonly atMs: number }>();
+  readonly #reported = new Map<NodeId, { readonly need: number; readonly atMs: number }>();
   /** The pressure that this node last reported. */
-  #said = MemoryPressure.None;
+  #said: number = MemoryPressure.None;
   #nextMs = 0;
 
   constructor(deps: MemoryNewsDeps) {
@@ -43,18 +47,19 @@ export class MemoryPressureTracker {
   }
 
   /** Records a member's notification. */
-  heard(from: NodeId, need: MemoryPressure): void {
+  heard(from: NodeId, need: number): void {
     if (need === MemoryPressure.None) this.#reported.delete(from);
     else this.#reported.set(from, { need, atMs: this.#deps.clock.monotonicMs() });
   }
 
-  /** Returns whether a member, which may be this node, has no memory for more values. */
+  /** Returns whether a member, which may be this node, has no room for more values. */
   isFull(nodeId: NodeId): boolean {
-    if (nodeId === this.#deps.nodeId) return this.#deps.memory.isFull;
-    return this.#needOf(nodeId) === MemoryPressure.Full;
+    const { memory, hosting, nodeId: own } = this.#deps;
+    if (nodeId === own) return memory.isFull || hosting.tiering.reserve.isReached;
+    return (this.#needOf(nodeId) & (MemoryPressure.Full | AT_DISK_RESERVE)) !== 0;
   }
 
-  #needOf(nodeId: NodeId): MemoryPressure {
+  #needOf(nodeId: NodeId): number {
     const reported = this.#reported.get(nodeId);
     if (reported === undefined) return MemoryPressure.None;
     if (this.#deps.clock.monotonicMs() - reported.atMs < NEWS_MS_MAX) return reported.need;
@@ -67,7 +72,12 @@ export class MemoryPressureTracker {
    * values.
    */
   hasFullFollower(partition: PartitionId): boolean {
-    return this.#hasFollower(partition, (need) => need === MemoryPressure.Full);
+    return this.#hasFollower(partition, MemoryPressure.Full);
+  }
+
+  /** Returns whether another replica of the partition is on a node at its disk reserve. */
+  hasFollowerAtReserve(partition: PartitionId): boolean {
+    return this.#hasFollower(partition, AT_DISK_RESERVE);
   }
 
   /** Whether another member has reported memory pressure. */
@@ -77,28 +87,32 @@ export class MemoryPressureTracker {
 
   /** Returns whether another replica of the partition is on a node that is short of memory. */
   hasShortFollower(partition: PartitionId): boolean {
-    return this.#hasFollower(partition, (need) => need !== MemoryPressure.None);
+    return this.#hasFollower(partition, MemoryPressure.Full | MemoryPressure.Short);
   }
 
-  #hasFollower(partition: PartitionId, isMeant: (need: MemoryPressure) => boolean): boolean {
+  #hasFollower(partition: PartitionId, flags: number): boolean {
     if (this.#reported.size === 0) return false;
     const { nodeId, topology: { map } } = this.#deps;
     return map.partitions[partition]?.replicas
-      .some((replica) => replica.nodeId !== nodeId && isMeant(this.#needOf(replica.nodeId))) ??
+      .some((replica) =>
+        replica.nodeId !== nodeId && (this.#needOf(replica.nodeId) & flags) !== 0
+      ) ??
       false;
   }
 
   /** Sends this node's notification if it has changed or is due again. Call once per tick. */
   tick(): void {
-    const { clock, memory, topology, transport, nodeId } = this.#deps;
+    const { clock, hosting, memory, topology, transport, nodeId } = this.#deps;
     const { level } = topology.map;
     const isShort = level >= Level.HistoryTrimAndReplicaCount &&
       memory.memoryFill >= MEMORY_RESUME_SHARE;
-    const need = memory.isFull
+    const pressure = memory.isFull
       ? MemoryPressure.Full
       : isShort
       ? MemoryPressure.Short
       : MemoryPressure.None;
+    const isAtReserve = level >= Level.Tiering && hosting.tiering.reserve.isReached;
+    const need = pressure | (isAtReserve ? AT_DISK_RESERVE : 0);
     const nowMs = clock.monotonicMs();
     if (need === this.#said && (need === MemoryPressure.None || nowMs < this.#nextMs)) return;
     this.#said = need;

@@ -1,6 +1,9 @@
 // Memory-based admission control. Measures the stores and the process and, at the limit, rejects
 // writes that store values before they are proposed. It never delays committed entries, which every
 // replica must apply.
+//
+// With tiering, memory that eviction can free does not count. The guard lowers the tiering budget
+// instead, and writes slow down to the pace of eviction (invariant: evict-before-rejecting).
 
 import type { PartitionId } from "../../base/ids.ts";
 import {
@@ -20,6 +23,7 @@ import { failure } from "../errors.ts";
 import type { Failure } from "../api_types.ts";
 import type { MemoryState } from "../metrics.ts";
 import type { TieringState } from "./tiering/activation.ts";
+import type { Tiering } from "./tiering/tiering.ts";
 
 /** Interval between measurements, unless a large volume of writes triggers one earlier. */
 const LOOK_INTERVAL_TICKS = 5;
@@ -51,6 +55,9 @@ const REMEDIES: Record<TieringState, string> = {
   on: "delete keys, or start it with a larger --memory-max",
 };
 
+/** Fraction of the limit that eviction keeps the process below, if it can. */
+const EVICTION_SHARE = MEMORY_SHORT_SHARE - 1 / 32;
+
 /** The part of a store that the guard uses. */
 interface GuardedStore {
   readonly sizeBytes: number;
@@ -72,6 +79,8 @@ interface MemoryGuardDeps {
     stores(): Iterable<readonly [PartitionId, GuardedStore]>;
     readonly tiering?: { readonly activation: { readonly state: TieringState } };
   };
+  /** The node's eviction, if tiering is on. */
+  readonly tiering?: Pick<Tiering, "measureEvictable" | "limitData"> | undefined;
   /** Called after each measurement that finds memory short. */
   readonly makeRoom: () => void;
   /** Returns whether another replica of the partition is on a node whose memory is full. */
@@ -96,6 +105,8 @@ export class MemoryGuard {
   #releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
   /** Memory in use other than data after the last collection, which is therefore not garbage. */
   #keptBytes = 0;
+  /** Largest data size since the last collection. What the data has shrunk by is garbage. */
+  #peakDataBytes = 0;
 
   constructor(deps: MemoryGuardDeps) {
     this.#deps = deps;
@@ -191,11 +202,17 @@ export class MemoryGuard {
     const bound = this.#isFull ? MEMORY_RESUME_SHARE : 1;
     let usedBytes = this.#resident.usedBytes(dataBytes);
     if (usedBytes >= MEMORY_SHORT_SHARE * this.#maxBytes) this.#trim();
-    if (usedBytes >= bound * this.#maxBytes && this.#collectGarbage(usedBytes - dataBytes)) {
+    this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
+    // Garbage alone must not shorten the history of a tiered node.
+    const collectedFrom = this.#deps.tiering ? MEMORY_SHORT_SHARE : bound;
+    if (
+      usedBytes >= collectedFrom * this.#maxBytes && this.#collectGarbage(usedBytes - dataBytes)
+    ) {
+      this.#peakDataBytes = dataBytes;
       usedBytes = this.#resident.usedBytes(dataBytes);
       this.#keptBytes = usedBytes - dataBytes;
     }
-    const memoryFill = usedBytes / this.#maxBytes;
+    const memoryFill = (usedBytes - this.#evictExcess(usedBytes, dataBytes)) / this.#maxBytes;
     const isFull = memoryFill >= bound;
     if (isFull !== this.#isFull) {
       this.#isFull = isFull;
@@ -214,6 +231,18 @@ export class MemoryGuard {
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);
     if (this.#fill >= MEMORY_SHORT_SHARE) this.#deps.makeRoom();
+  }
+
+  /** Sets how much data may stay in memory, and returns how much of `usedBytes` will be freed. */
+  #evictExcess(usedBytes: number, dataBytes: number): number {
+    const { tiering } = this.#deps;
+    if (tiering === undefined) return 0;
+    const evictedBytes = Math.min(this.#peakDataBytes, usedBytes) - dataBytes;
+    const targetBytes = EVICTION_SHARE * this.#maxBytes;
+    const excessBytes = usedBytes - evictedBytes - targetBytes;
+    tiering.limitData(dataBytes - excessBytes);
+    if (usedBytes <= targetBytes) return 0;
+    return Math.min(usedBytes - targetBytes, evictedBytes + tiering.measureEvictable());
   }
 
   /**

@@ -12,6 +12,7 @@ import {
   PINNED_VIEWS_MAX,
   PINNED_VIEWS_RETAINED_BYTES_MAX,
 } from "../../base/limits.ts";
+import { PINNED_FILE_BYTES_MAX } from "../../base/limits/values.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { Store, type StoreState } from "../../store/mod.ts";
 import { parseCutOwner } from "../cut_name.ts";
@@ -130,26 +131,27 @@ export class PinnedViews {
     return snapshot;
   }
 
-  /** Checks the memory limit periodically for as long as there are views. */
+  /** Checks the memory and disk limits periodically for as long as there are views. */
   #watchMemory(): void {
     this.#isWatched = true;
     this.#clock.setTimer(MEMORY_CHECK_INTERVAL_MS, () => {
-      this.#boundMemory();
+      this.#bound("outlivedBytes", PINNED_VIEWS_RETAINED_BYTES_MAX);
+      this.#bound("contendedFileBytes", PINNED_FILE_BYTES_MAX);
       this.#isWatched = false;
       if (this.#snapshots.size > 0) this.#watchMemory();
     });
   }
 
-  /** Drops views until the rest fit the memory limit: released views first, then the largest. */
-  #boundMemory(): void {
+  /** Drops views until the rest fit a limit: released views first, then the largest. */
+  #bound(measure: "outlivedBytes" | "contendedFileBytes", bytesMax: number): void {
     const views = [...this.#snapshots.values()].flatMap(({ name, isPinned, views }) =>
       Array.from(views, ([partition, { state }]) => {
-        return { name, partition, isPinned, sizeBytes: state.records.outlivedBytes };
+        return { name, partition, isPinned, sizeBytes: state.records[measure] };
       })
     ).sort((a, b) => Number(a.isPinned) - Number(b.isPinned) || b.sizeBytes - a.sizeBytes);
     let totalBytes = views.reduce((total, { sizeBytes }) => total + sizeBytes, 0);
     for (const { name, partition, sizeBytes } of views) {
-      if (totalBytes <= PINNED_VIEWS_RETAINED_BYTES_MAX) return;
+      if (totalBytes <= bytesMax) return;
       if (sizeBytes > 0) this.drop(name, partition);
       totalBytes -= sizeBytes;
     }

@@ -127,6 +127,7 @@ export class ReplicaFactory {
       refusal,
       this.#deps.moments,
       this.#deps.tiering.valueStore,
+      tier.verifier,
     );
     return { kind: "data", ...base, replica, machine, tier, data };
   }

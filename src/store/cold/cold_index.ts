@@ -126,7 +126,7 @@ export class ColdIndex implements ColdValues, ColdManifest {
     return sizeBytes;
   }
 
-  /** Size of the leaves, and of the entries in value files, that only this clone retains. */
+  /** Memory of the leaves that only this clone retains. */
   get outlivedBytes(): number {
     const origin = this.#origin ?? this;
     const present = origin.#leaves;
@@ -137,8 +137,15 @@ export class ColdIndex implements ColdValues, ColdManifest {
       if (present[i] === leaf) i++;
       else sizeBytes += leaf.sizeBytes;
     }
+    return sizeBytes;
+  }
+
+  /** Size of this clone's entries in the value files that the live index no longer names. */
+  get outlivedFileBytes(): number {
+    const origin = this.#origin ?? this;
+    let sizeBytes = 0;
     for (const [file, liveBytes] of this.liveBytes) {
-      if (present.length === 0 || !origin.liveBytes.has(file)) sizeBytes += liveBytes;
+      if (origin.#leaves.length === 0 || !origin.liveBytes.has(file)) sizeBytes += liveBytes;
     }
     return sizeBytes;
   }

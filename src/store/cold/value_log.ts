@@ -33,6 +33,8 @@ export interface ValueFetch {
 export interface ValueLog {
   /** Whether a snapshot that is being loaded should put its records into the cold tier. */
   readonly isOverBudget: boolean;
+  /** Whether the disk needs the space of the files that only clones retain. */
+  readonly isDiskShort?: boolean;
   /**
    * Appends an encoded value, which is readable immediately. Copies its arguments and never throws.
    * Callers wait between steps while the write buffers are full.

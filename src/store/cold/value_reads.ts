@@ -2,6 +2,8 @@
 // before it applies the entry, and a transaction that names too many fails in either tier once the
 // partition is marked as tiered (invariant: bounded-value-reads).
 
+import { BytesWriter } from "../../base/codec.ts";
+import type { Revision } from "../../base/ids.ts";
 import { BATCHED_WRITES_MAX, TXN_READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { getOperationRow } from "../commands/operations.ts";
 import { isLiveAt } from "../comparisons.ts";
@@ -11,7 +13,7 @@ import type { StoredRecord } from "../records/record_page.ts";
 import type { PartitionState } from "../state.ts";
 import { isBinding } from "../txn/participant_state.ts";
 import type { Command, Envelope, Key, PartitionTimeMs, TxnCommand } from "../types.ts";
-import { storedLength } from "../value.ts";
+import { isCollectionMarker, storedLength, writeCommandValue } from "../value.ts";
 import { ColdRecord } from "./cold_record.ts";
 import type { ColdValue } from "./value_log.ts";
 
@@ -156,6 +158,25 @@ export function findValuesReadBy(state: PartitionState, data: Uint8Array): ColdV
     }
   }
   return [...found.values()];
+}
+
+/**
+ * Returns one version of a key's value in the layout of `value.ts`, or its location if it is in a
+ * file. Returns undefined if the key has another revision. An expired record still counts.
+ */
+export function findValue(
+  { records }: PartitionState,
+  key: Key,
+  revision: Revision,
+): Uint8Array | ColdValue | undefined {
+  const record = records.get(key);
+  if (record?.revision !== revision) return undefined;
+  if (record instanceof ColdRecord && record.location !== undefined) return record.location;
+  const value = record.commandValue;
+  if (isCollectionMarker(value)) return undefined;
+  const writer = new BytesWriter();
+  writeCommandValue(writer, value);
+  return writer.view();
 }
 
 function* listTouches(entry: Uint8Array): Generator<Uint8Array> {

@@ -124,7 +124,7 @@ Deno.test("a numbered key takes at most 24 bytes of the index, in any insertion 
   }
 });
 
-Deno.test("a clone's outlivedBytes counts the leaves and files that only it retains", () => {
+Deno.test("a clone counts the leaves and the files that only it retains separately", () => {
   const index = new ColdIndex(new StrictValueLog());
   for (let i = 0; i < 2000; i++) add(index, numbered(i));
   const clone = new ColdIndex(index.log, index);
@@ -132,5 +132,5 @@ Deno.test("a clone's outlivedBytes counts the leaves and files that only it reta
   index.remove(viewOf(numbered(1000).key));
   assert(clone.outlivedBytes > 2048 && clone.outlivedBytes < 8192, "one leaf was copied");
   for (let i = 0; i < 2000; i++) index.remove(viewOf(numbered(i).key));
-  assertEquals(clone.outlivedBytes, clone.sizeBytes + clone.fileBytes);
+  assertEquals([clone.outlivedBytes, clone.outlivedFileBytes], [clone.sizeBytes, clone.fileBytes]);
 });

@@ -8,6 +8,7 @@ import { EVICTION_STEP_BYTES, EVICTION_WAIT_MS_MAX } from "../../../base/limits.
 import type { Clock, TimerHandle } from "../../../platform/ports.ts";
 import type { ValueStore } from "../../../values/mod.ts";
 import { TimeSlices } from "../../time_slices.ts";
+import type { DiskReserve } from "./disk_reserve.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
 
 /** The part of a tier that eviction uses. */
@@ -17,11 +18,13 @@ export interface Evictable {
 }
 
 type WriteBuffers = Pick<ValueStore, "hasRoom" | "whenRoom">;
+type Reserve = Pick<DiskReserve, "admitsEviction">;
 
 export class Eviction {
   readonly #clock: Clock;
   readonly #budget: MemoryBudget;
   readonly #buffers: WriteBuffers;
+  readonly #reserve: Reserve;
   /** Tiers that have changed since they last had nothing to evict. */
   readonly #candidates = new Set<Evictable>();
   /** Growth since the last run. */
@@ -33,7 +36,8 @@ export class Eviction {
   #isStuck = false;
   #isStopped = false;
 
-  constructor(clock: Clock, budget: MemoryBudget, buffers: WriteBuffers) {
+  constructor(clock: Clock, budget: MemoryBudget, buffers: WriteBuffers, reserve: Reserve) {
+    this.#reserve = reserve;
     this.#clock = clock;
     this.#budget = budget;
     this.#buffers = buffers;
@@ -53,6 +57,7 @@ export class Eviction {
   /** Starts a run if one is needed. */
   tick(): void {
     if (this.#isRunning || !this.#budget.isExceeded || this.#candidates.size === 0) return;
+    if (!this.#reserve.admitsEviction()) return;
     this.#isRunning = true;
     this.#run();
   }
@@ -80,6 +85,7 @@ export class Eviction {
     // The caller may be in the middle of a step that holds records in place.
     await slices.rest();
     while (!this.#isStopped && !this.#budget.hasHeadroom && this.#candidates.size > 0) {
+      if (!this.#reserve.admitsEviction()) break;
       if (!this.#buffers.hasRoom) {
         await this.#buffers.whenRoom();
         await slices.rest();

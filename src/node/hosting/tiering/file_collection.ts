@@ -2,6 +2,7 @@
 // the previous checkpoint keeps enough dead files. It visits only partitions that have changed.
 
 import type { Clock } from "../../../platform/ports.ts";
+import type { DiskReserve } from "./disk_reserve.ts";
 import type { PartitionTier } from "./partition_tier.ts";
 
 const INTERVAL_MS = 1000;
@@ -20,13 +21,15 @@ interface Activity {
 
 export class FileCollection {
   readonly #clock: Clock;
+  readonly #reserve: DiskReserve;
   readonly #onVisit: (tier: PartitionTier) => void;
   /** Tiers to visit, with their activity at the last visit. */
   readonly #pending = new Map<PartitionTier, Activity | undefined>();
   #dueMs = 0;
 
   /** Creates the job. `onVisit` is called for each changed tier that has files. */
-  constructor(clock: Clock, onVisit: (tier: PartitionTier) => void) {
+  constructor(clock: Clock, reserve: DiskReserve, onVisit: (tier: PartitionTier) => void) {
+    this.#reserve = reserve;
     this.#clock = clock;
     this.#onVisit = onVisit;
   }
@@ -56,7 +59,7 @@ export class FileCollection {
     this.#onVisit(tier);
     const { checkpointBytes, pinnedBytes, damagedFiles } = values.usage();
     if (replica.isWritingSnapshot) return true;
-    const ratio = isIdle ? IDLE_GAIN_RATIO : GAIN_RATIO;
+    const ratio = this.#reserve.isReached ? 0 : isIdle ? IDLE_GAIN_RATIO : GAIN_RATIO;
     if (checkpointBytes > ratio * machine.store.sizeBytes) replica.wantCheckpoint();
     // Nothing reports the release of a clone, or that a damaged file can be tried again.
     return pinnedBytes > 0 || damagedFiles > 0 || (checkpointBytes > 0 && !isIdle);

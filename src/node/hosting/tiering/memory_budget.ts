@@ -24,11 +24,18 @@ export function deriveBudgetBytes(memoryMaxBytes: number): number {
 export class MemoryBudget {
   /** The budget, or Infinity if tiering is off. */
   readonly sizeBytes: number;
+  /** The budget in effect, which is lower while the process is short of memory. */
+  #limitBytes: number;
   /** Memory of all stores, including their cold indexes, and of the snapshots being loaded. */
   usedBytes = 0;
 
   constructor(sizeBytes: number) {
-    this.sizeBytes = sizeBytes;
+    this.sizeBytes = this.#limitBytes = sizeBytes;
+  }
+
+  /** Sets the budget in effect, which never exceeds `sizeBytes`. */
+  lowerTo(limitBytes: number): void {
+    this.#limitBytes = Math.max(0, Math.min(this.sizeBytes, limitBytes));
   }
 
   get isLimited(): boolean {
@@ -40,16 +47,16 @@ export class MemoryBudget {
   }
 
   get isExceeded(): boolean {
-    return this.usedBytes > this.sizeBytes;
+    return this.usedBytes > this.#limitBytes;
   }
 
   /** Whether eviction has fallen so far behind that apply should wait for it. */
   get isOverrun(): boolean {
-    return this.usedBytes > this.sizeBytes * (1 + OVERRUN_SHARE);
+    return this.usedBytes > this.#limitBytes * (1 + OVERRUN_SHARE);
   }
 
   /** Whether eviction has freed enough to stop. */
   get hasHeadroom(): boolean {
-    return this.usedBytes <= this.sizeBytes - this.batchBytes;
+    return this.usedBytes <= this.#limitBytes - this.batchBytes;
   }
 }

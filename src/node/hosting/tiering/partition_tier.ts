@@ -2,13 +2,21 @@
 // node's background jobs.
 
 import type { LogIndex, PartitionId, ReplicaId } from "../../../base/ids.ts";
+import type { Clock } from "../../../platform/ports.ts";
 import type { Entry } from "../../../raft/mod.ts";
 import type { Checkpoint, ColdTier, StreamedImage } from "../../../replica/cold_tier.ts";
 import { type ColdValue, Store, StoreMachine, type ValueFetch } from "../../../store/mod.ts";
-import type { ReplicaValues, ValueStore } from "../../../values/mod.ts";
+import {
+  type RepairResult,
+  type ReplicaValues,
+  ValueReadError,
+  type ValueStore,
+} from "../../../values/mod.ts";
 import { ApplyPrefetcher } from "./apply_prefetcher.ts";
 import { fetchSteps } from "./fetched_steps.ts";
+import type { DiskReserve } from "./disk_reserve.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
+import { WriteVerifier } from "./write_verifier.ts";
 
 /** Approximate size of a cold record in an image, beyond its entry in a value file. */
 const IMAGE_RECORD_BYTES = 32;
@@ -17,6 +25,8 @@ const IMAGE_RECORD_BYTES = 32;
 export interface TierHost {
   readonly valueStore: ValueStore;
   readonly budget: MemoryBudget;
+  readonly reserve: DiskReserve;
+  readonly clock: Clock;
   readonly isStopped: boolean;
   /** Called when the tier's memory has changed by `growthBytes`, or more of it can be evicted. */
   onMemoryChanged(tier: PartitionTier, growthBytes: number): void;
@@ -24,7 +34,7 @@ export interface TierHost {
   onFilesChanged(tier: PartitionTier): void;
   waitForEviction(): Promise<void> | undefined;
   /** Implements `ValueOwner.repair`. */
-  repair(partition: PartitionId, value: ColdValue): Promise<Uint8Array | undefined>;
+  repair(partition: PartitionId, value: ColdValue): Promise<RepairResult>;
 }
 
 /** The part of a replica that background jobs use. */
@@ -37,6 +47,7 @@ export class PartitionTier implements ColdTier {
   readonly partition: PartitionId;
   readonly machine: StoreMachine;
   readonly values: ReplicaValues;
+  readonly verifier: WriteVerifier;
   /** The replica, from the end of recovery until it stops. Background jobs require it. */
   replica: TieredReplica | undefined;
   /** Number of applied batches, which shows whether the partition is idle. */
@@ -63,8 +74,10 @@ export class PartitionTier implements ColdTier {
     this.values = host.valueStore.open(partition, replicaId, {
       cold: () => this.machine.store.cold,
       isOverBudget: () => host.budget.isExceeded,
+      isDiskShort: () => host.reserve.isReached,
       repair: (value) => host.repair(partition, value).finally(() => host.onFilesChanged(this)),
     });
+    this.verifier = new WriteVerifier(host.clock, host.valueStore, this.values);
     this.machine = new StoreMachine(level, levelKnown, this.values);
     this.#prefetcher = this.createPrefetcher(this.machine);
   }
@@ -79,6 +92,13 @@ export class PartitionTier implements ColdTier {
     steps: Generator<Result | ValueFetch, Return>,
   ): AsyncGenerator<Result, Return> {
     return fetchSteps(steps, this.values, this.#host.valueStore.createScope());
+  }
+
+  /** Reads a value for a peer. If it is damaged here too, compaction repairs it later. */
+  async readOwn(value: ColdValue): Promise<RepairResult> {
+    const result = await this.values.readOwn(value);
+    if (result === undefined) this.#host.onFilesChanged(this);
+    return result;
   }
 
   /** Deletes the value files that the loaded checkpoint, or else an empty state, does not name. */
@@ -102,7 +122,9 @@ export class PartitionTier implements ColdTier {
   /** Runs one eviction step, and returns false if nothing can be evicted. */
   evict(sizeBytes: number): boolean {
     if (this.replica === undefined) return false;
-    const hasEvicted = this.machine.store.evict(sizeBytes) > 0;
+    const examinedBytes = this.machine.store.evict(sizeBytes);
+    const hasEvicted = examinedBytes > 0;
+    this.#host.reserve.spend(examinedBytes);
     this.#measure();
     if (hasEvicted) this.#host.onFilesChanged(this);
     return hasEvicted;
@@ -116,6 +138,10 @@ export class PartitionTier implements ColdTier {
 
   prefetch(entry: Entry, queued: () => Iterable<Entry>): Promise<void> | undefined {
     return this.#prefetcher.prefetch(entry, queued);
+  }
+
+  isTransient(cause: unknown): boolean {
+    return cause instanceof ValueReadError && cause.isTransient;
   }
 
   withValues<T>(apply: () => T): T {

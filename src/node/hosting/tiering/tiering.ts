@@ -6,40 +6,60 @@
 // data fits in memory.
 
 import type { PartitionId, ReplicaId } from "../../../base/ids.ts";
-import type { Platform } from "../../../platform/ports.ts";
+import type { Clock, Platform } from "../../../platform/ports.ts";
 import type { ColdValue } from "../../../store/mod.ts";
-import { ValueStore } from "../../../values/mod.ts";
+import { type RepairResult, ValueStore } from "../../../values/mod.ts";
+import type { Wal } from "../../../wal/mod.ts";
 import type { NodeConfig } from "../../config.ts";
 import { Activation } from "./activation.ts";
 import { Compaction } from "./compaction.ts";
+import { DiskReserve } from "./disk_reserve.ts";
 import { Eviction } from "./eviction.ts";
 import { FileCollection } from "./file_collection.ts";
 import { MemoryBudget } from "./memory_budget.ts";
 import { PartitionTier, type TierHost } from "./partition_tier.ts";
+import type { PeerRepair } from "./peer_repair.ts";
 import { Scrubbing } from "./scrubbing.ts";
 
 export class Tiering implements TierHost {
   readonly valueStore: ValueStore;
   readonly budget: MemoryBudget;
   readonly activation: Activation;
+  readonly reserve: DiskReserve;
+  readonly clock: Clock;
   isStopped = false;
-  /** Source of good copies of damaged values. By default there is none. */
-  repair: (partition: PartitionId, value: ColdValue) => Promise<Uint8Array | undefined> = () =>
-    Promise.resolve(undefined);
+  readonly #peers: PeerRepair;
   /** Tiers by partition. The tier of an ended replica stays until its deletion is durable. */
   readonly #tiers = new Map<PartitionId, PartitionTier>();
   readonly #eviction: Eviction;
   readonly #collection: FileCollection;
   readonly #scrubbing: Scrubbing;
 
-  constructor({ disk, clock, log, process }: Platform, config: NodeConfig["tiering"]) {
+  constructor(
+    { disk, clock, log, process }: Platform,
+    config: NodeConfig["tiering"],
+    wal: Wal,
+    peers: PeerRepair,
+  ) {
+    this.clock = clock;
+    this.#peers = peers;
     this.valueStore = new ValueStore({ disk, clock, log, process });
     this.budget = new MemoryBudget(config?.budgetBytes ?? Infinity);
     this.activation = new Activation(clock, log, config !== undefined);
-    this.#eviction = new Eviction(clock, this.budget, this.valueStore);
+    const reserve = this.reserve = new DiskReserve({
+      clock,
+      disk,
+      log,
+      wal,
+      spills: this.budget.isLimited,
+      stats: () => this.valueStore.stats(),
+      checkpointBytes: () => this.#sum(({ machine }) => machine.store.sizeBytes),
+      onReached: () => this.#tiers.forEach((tier) => this.onFilesChanged(tier)),
+    });
+    this.#eviction = new Eviction(clock, this.budget, this.valueStore, reserve);
     this.#scrubbing = new Scrubbing(clock, () => this.#tiers.values());
-    const compaction = new Compaction((tier) => this.onFilesChanged(tier));
-    this.#collection = new FileCollection(clock, (tier) => {
+    const compaction = new Compaction(reserve, (tier) => this.onFilesChanged(tier));
+    this.#collection = new FileCollection(clock, reserve, (tier) => {
       compaction.consider(tier);
       this.#scrubbing.arm();
     });
@@ -64,6 +84,27 @@ export class Tiering implements TierHost {
     this.valueStore.removeOrphans((other, otherId) => other !== partition || otherId > id);
   }
 
+  repair(partition: PartitionId, value: ColdValue): Promise<RepairResult> {
+    return this.#peers.fetch(partition, value);
+  }
+
+  /** Returns the memory that eviction can free now. */
+  measureEvictable(): number {
+    if (this.reserve.isReached || this.valueStore.isWriteStalled) return 0;
+    return this.#sum(({ machine }) => machine.store.evictableBytes);
+  }
+
+  /** Lowers the budget to `sizeBytes` while other memory needs the rest, and starts eviction. */
+  limitData(sizeBytes: number): void {
+    this.budget.lowerTo(sizeBytes);
+    this.#eviction.tick();
+  }
+
+  /** Adds up a measure of the running tiers. */
+  #sum(measure: (tier: PartitionTier) => number): number {
+    return this.#tiers.values().reduce((sum, tier) => tier.replica ? sum + measure(tier) : sum, 0);
+  }
+
   onMemoryChanged(tier: PartitionTier, growthBytes: number): void {
     this.#eviction.changed(tier, growthBytes);
   }
@@ -78,6 +119,7 @@ export class Tiering implements TierHost {
 
   /** Runs the jobs that are due. Call once per tick. */
   tick(): void {
+    this.reserve.tick();
     this.#eviction.tick();
     this.#collection.tick();
   }

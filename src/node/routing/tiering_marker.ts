@@ -5,13 +5,13 @@
 // Eviction does not wait for the mark: an entry that precedes it can only fetch values that would
 // otherwise have stayed in memory.
 
-import { META_PARTITION, type PartitionId } from "../../../base/ids.ts";
-import { Level } from "../../../base/levels.ts";
-import type { Clock } from "../../../platform/ports.ts";
-import { encodeEnvelope } from "../../../store/mod.ts";
-import type { Router } from "../../routing/router.ts";
-import type { Topology } from "../../topology.ts";
-import type { ReplicaManager } from "../replica_manager.ts";
+import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { encodeEnvelope } from "../../store/mod.ts";
+import type { Router } from "./router.ts";
+import type { Topology } from "../topology.ts";
+import type { ReplicaManager } from "../hosting/replica_manager.ts";
 
 /** Timeout of a mark, and the interval between passes over the unmarked partitions. */
 const RETRY_MS = 1000;

@@ -1,0 +1,43 @@
+// Admission control for disk space. While space is low, the leader rejects only writes that grow
+// the data, because deletes are the way to make room.
+
+import type { PartitionId } from "../../base/ids.ts";
+import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
+import type { Wal } from "../../wal/mod.ts";
+import type { Failure } from "../api_types.ts";
+import { failure } from "../errors.ts";
+import type { ReplicaManager } from "./replica_manager.ts";
+
+/** Response to every write while the leader cannot even append to its log. */
+export const LOG_STALLED = failure("disk-full", "none", "the leader's disk is full: add space");
+
+const LEADER_LOW = failure(
+  "disk-full",
+  "none",
+  "the leader's disk is almost full: delete keys or add space",
+);
+const FOLLOWER_LOW = failure(
+  "disk-full",
+  "none",
+  "a follower's disk is almost full: delete keys or add space",
+);
+
+interface DiskAdmissionDeps {
+  readonly wal: Wal;
+  readonly hosting: ReplicaManager;
+  readonly pressure: { hasFollowerAtReserve(partition: PartitionId): boolean };
+}
+
+/** Returns why an encoded command cannot be proposed to the partition, or undefined if it can. */
+export function checkDiskAdmission(
+  { wal, hosting, pressure }: DiskAdmissionDeps,
+  partition: PartitionId,
+  envelope: Uint8Array,
+): Failure | undefined {
+  if (!wal.diskLow && !pressure.hasFollowerAtReserve(partition)) return undefined;
+  if (wal.isStalled) return LOG_STALLED;
+  const { command } = decodeEnvelope(envelope);
+  const grows = mayGrow(command) || hosting.data(partition)?.data.store.copiesColdValue(command);
+  if (!grows) return undefined;
+  return wal.diskLow ? LEADER_LOW : FOLLOWER_LOW;
+}

@@ -10,6 +10,7 @@ import { CONFIGURATION_MUTANTS } from "./catalogue/configuration.ts";
 import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
 import { ELECTION_MUTANTS } from "./catalogue/election.ts";
+import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
 import { LOG_MUTANTS } from "./catalogue/log.ts";
@@ -54,4 +55,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_CONTENTION_MUTANTS,
   ...MAINTENANCE_MUTANTS,
   ...TOOL_MUTANTS,
+  ...GUARANTEE_MUTANTS,
 ];

@@ -19,6 +19,11 @@ export function findMutant(name: string): Mutant {
   return mutant;
 }
 
+/** Returns the mutant once for each of its edits. */
+export function splitEdits(mutant: Mutant): Mutant[] {
+  return mutant.also === undefined ? [mutant] : [mutant, { ...mutant, ...mutant.also }];
+}
+
 /** Applies the mutant to `text`. Throws unless its target occurs exactly once. */
 export function mutate(mutant: Mutant, text: string): string {
   const count = text.split(mutant.target).length - 1;
@@ -29,10 +34,10 @@ export function mutate(mutant: Mutant, text: string): string {
 export class MutatedCheckout {
   readonly folder: string;
   /**
-   * Original contents of the mutated file. The source checkout may have changed since it was
-   * copied.
+   * Original contents of the mutated files, by path. The source checkout may have changed since it
+   * was copied.
    */
-  #original: { readonly path: string; readonly text: string } | undefined;
+  readonly #originals = new Map<string, string>();
 
   private constructor(folder: string) {
     this.folder = folder;
@@ -45,22 +50,21 @@ export class MutatedCheckout {
     return new MutatedCheckout(folder);
   }
 
-  /** Reverts the mutant from the previous call, then applies `mutant`, if given. */
+  /** Reverts all mutants, then applies `mutant`, if given. */
   switchTo(mutant: Mutant | undefined): void {
-    if (this.#original !== undefined) {
-      Deno.writeTextFileSync(this.#original.path, this.#original.text);
-    }
-    this.#original = undefined;
-    if (mutant === undefined) return;
-    const path = this.#path(mutant.file);
-    this.#original = { path, text: Deno.readTextFileSync(path) };
-    this.add(mutant);
+    for (const [path, text] of this.#originals) Deno.writeTextFileSync(path, text);
+    this.#originals.clear();
+    if (mutant !== undefined) this.add(mutant);
   }
 
   /** Applies a mutant in addition to those already applied. */
   add(mutant: Mutant): void {
-    const path = this.#path(mutant.file);
-    Deno.writeTextFileSync(path, mutate(mutant, Deno.readTextFileSync(path)));
+    for (const edit of splitEdits(mutant)) {
+      const path = this.#path(edit.file);
+      const text = Deno.readTextFileSync(path);
+      if (!this.#originals.has(path)) this.#originals.set(path, text);
+      Deno.writeTextFileSync(path, mutate(edit, text));
+    }
   }
 
   remove(): void {

@@ -5,7 +5,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills } from "./kills.ts";
 import { OPEN } from "./open.ts";
-import { mutate } from "../../chaos/mutants/mutated_checkout.ts";
+import { mutate, splitEdits } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -18,7 +18,7 @@ Deno.test("every mutant has a unique name, a property and a target that occurs o
   const names = MUTANTS.map(({ name }) => name);
   assertEquals(names.length, new Set(names).size, "duplicate names");
   assert(names.length >= 34, `only ${names.length} mutants`);
-  for (const mutant of MUTANTS) {
+  for (const mutant of MUTANTS.flatMap(splitEdits)) {
     assertMatch(mutant.name, /^[a-z0-9]+(-[a-z0-9]+)*$/);
     assert(mutant.breaks.length > 0, mutant.name);
     assert(mutate(mutant, textOf(mutant.file)) !== textOf(mutant.file), mutant.name);

@@ -3,7 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
-import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
+import { MutatedCheckout, splitEdits } from "../../chaos/mutants/mutated_checkout.ts";
 import type { Mutant } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -50,7 +50,7 @@ Deno.test("every mutant type-checks", async () => {
       trees.push(tree);
       for (const mutant of set) {
         tree.add(mutant);
-        files.add(`${tree.folder}/${mutant.file}`);
+        for (const { file } of splitEdits(mutant)) files.add(`${tree.folder}/${file}`);
       }
       leaveUnchecked(tree.folder, files);
     }

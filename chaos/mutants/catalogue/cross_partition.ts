@@ -115,7 +115,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "commit-compares-again",
     breaks: "transactions are atomic",
     seenIn: "a watch history that is trimmed between prepare and commit",
-    recipe: BINDING,
+    theme: "whole-api",
     file: "src/store/txn/participant.ts",
     target: "const binds = isBinding(entry);\n  const now =",
     replacement: "const binds = entry.length < 0;\n  const now =",

@@ -126,7 +126,8 @@ export class FileSet {
     for (const file of files) file.pins++;
     try {
       // The unwritten bytes of a file that nothing names must not fail a checkpoint on a full disk.
-      const needed = files.filter(({ number }) => this.#isRetained(number));
+      // A missing file is empty, and its folder may be missing too.
+      const needed = files.filter((file) => file.sizeBytes > 0 && this.#isRetained(file.number));
       for (const file of needed) await writer.sync(file);
       if (!needed.some((file) => file.number >= this.#durableBelow)) return;
       // A file that is still unwritten has no directory entry yet.

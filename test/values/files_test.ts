@@ -189,6 +189,21 @@ Deno.test("the number of a missing file is not reused while the checkpoint names
   assertEquals([replica.missing, fileNumberAt(replica.put("a").address)], [[1], 2]);
 });
 
+Deno.test("a checkpoint succeeds although the folder of its value files is missing", async () => {
+  const rig = new ValuesRig();
+  const checkpoint = await rig.open().fill(1);
+  rig.restart();
+  rig.disk.remove("values/1-1/1.val");
+  rig.disk.remove("values/1-1");
+  const replica = rig.recover(1, checkpoint);
+  await rig.settle(replica.checkpoint()).catch(() => {});
+  assertEquals(rig.fatalReasons, []);
+  const added = replica.put("a");
+  await rig.settle(replica.checkpoint());
+  rig.restart(true);
+  await rig.recover(1, [added]).verify();
+});
+
 Deno.test("a failed deletion is retried by the next collection", async () => {
   const rig = new ValuesRig();
   const replica = rig.open();

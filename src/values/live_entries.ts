@@ -118,10 +118,10 @@ export async function walkIndex(
     const start: Key = next;
     const batch: ColdValue[] = [];
     let sizeBytes = 0;
-    let count = 0;
-    next = undefined;
-    for (const value of owner.cold()!.values(start)) {
-      if (count++ === VALUE_STEP_ENTRIES || sizeBytes >= VALUE_READ_BYTES) {
+    // Inline values count towards a step, because they may be nearly all of the index.
+    next = owner.cold()!.findKeyAfter(start, VALUE_STEP_ENTRIES);
+    for (const value of owner.cold()!.values(start, next)) {
+      if (sizeBytes >= VALUE_READ_BYTES) {
         next = value.key;
         break;
       }

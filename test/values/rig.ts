@@ -62,9 +62,13 @@ export class FakeCold {
     return true;
   }
 
-  values(start = "") {
-    return [...this.entries.keys()].filter((key) => key >= start).sort()
+  values(start = "", end = "\uffff") {
+    return [...this.entries.keys()].filter((key) => key >= start && key < end).sort()
       .map((key) => this.entries.get(key));
+  }
+
+  findKeyAfter(start, count) {
+    return this.values(start)[count]?.key;
   }
 
   #count(value, sign) {

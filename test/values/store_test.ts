@@ -1,8 +1,11 @@
 // Tests the value files under the real store and its cold index.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
+import { VALUE_FETCHED_BYTES_MAX, VALUE_STEP_ENTRIES } from "../../src/base/limits.ts";
+import { ApplyPrefetcher } from "../../src/node/hosting/tiering/apply_prefetcher.ts";
+import { EntryType } from "../../src/raft/mod.ts";
 import { encodeEnvelope, StoreMachine } from "../../src/store/mod.ts";
 import { ValuesRig } from "./rig.ts";
 
@@ -35,4 +38,54 @@ Deno.test("overwrites of a store's cold values keep the files within 1.6 times t
   const { compactions, coldReads, blockingReads, damagedReads } = rig.store.stats();
   assert(compactions > 0 && coldReads > 0);
   assertEquals([blockingReads, damagedReads], [0, 0]);
+});
+
+/** Returns a replica whose keys have values of the given sizes, all cold and on the disk. */
+async function spilled(rig, partition, sizes) {
+  const values = rig.store.open(partition, 1, { cold: () => machine.store.cold });
+  const machine = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL, values);
+  let index = 0;
+  const apply = (command) =>
+    machine.apply(++index, 1, encodeEnvelope({ timeMs: 1, command }), true);
+  for (const [key, sizeBytes] of sizes) {
+    apply({ kind: "put", key, value: new Uint8Array(sizeBytes), contentType: "text/plain" });
+  }
+  apply({ kind: "trimHistory", sizeBytes: 0, limit: 10_000 });
+  while (machine.store.evict(Infinity) > 0);
+  await rig.settle(values.sync());
+  return { values, machine };
+}
+
+Deno.test("a replica that waits for a lost value does not block the apply of others", async () => {
+  const rig = new ValuesRig();
+  const keys = ["a", "b", "c", "d"];
+  const sizes = keys.map((key) => [key, VALUE_FETCHED_BYTES_MAX / keys.length]);
+  const [stuck, healthy] = [await spilled(rig, 1, sizes), await spilled(rig, 2, sizes)].map(
+    ({ machine, values }) => new ApplyPrefetcher(machine, values, rig.store.createScope()),
+  );
+  const then = keys.map((key) => ({ kind: "get", key }));
+  const command = { kind: "txn", compares: [], then, else: [] };
+  const entry = { index: 9, type: EntryType.Normal, data: encodeEnvelope({ timeMs: 1, command }) };
+  rig.disk.rot("values/1-1/1.val", 100, 1);
+  await rig.settle(stuck.prefetch(entry, () => []));
+  await assertRejects(() => rig.settle(stuck.prefetch(entry, () => [])), Error, "damaged");
+  assertEquals(rig.store.stats().fetchedBytes, 0);
+  await rig.settle(healthy.prefetch(entry, () => []));
+  assertEquals(healthy.prefetch(entry, () => []), undefined);
+});
+
+Deno.test("the search for a damaged entry yields to the event loop between inline values", async () => {
+  const rig = new ValuesRig();
+  const inline = Array.from({ length: 8 * VALUE_STEP_ENTRIES }, (_, i) => [`inline-${i}`, 1]);
+  const { values } = await spilled(rig, 1, [...inline, ["large", 100]]);
+  const countTurns = async () => {
+    let turns = 0;
+    rig.scheduler.afterEvent = () => turns++;
+    await rig.settle(values.scrub());
+    return turns;
+  };
+  const intactTurns = await countTurns();
+  rig.disk.rot("values/1-1/1.val", 50, 1);
+  assert(await countTurns() >= intactTurns + inline.length / VALUE_STEP_ENTRIES);
+  assertEquals(rig.store.stats().damagedFiles, 1);
 });

@@ -52,8 +52,8 @@ export const CHECKPOINT_MUTANTS: readonly Mutant[] = [
     breaks: "the step that applies an entry checks that its values are in memory",
     recipe: tieringTest("evicted"),
     file: "src/node/hosting/tiering/apply_prefetcher.ts",
-    target: '      return this.#scope.fetch(this.#values, needed, "apply");',
-    replacement: "      return undefined;",
+    target: "return this.#fetchAgain(needed);",
+    replacement: "return needed.length < 0 ? this.#fetchAgain(needed) : undefined;",
   },
   {
     name: "stuck-follower-takes-every-append",

@@ -237,10 +237,14 @@ export class ColdIndex implements ColdValues, ColdManifest {
     }
   }
 
-  *values(start: Key): Generator<ColdValue, void> {
-    for (const { location } of this.#ascend(start, undefined)) {
+  *values(start: Key, end?: Key): Generator<ColdValue, void> {
+    for (const { location } of this.#ascend(start, end)) {
       if (location !== undefined) yield location;
     }
+  }
+
+  findKeyAfter(start: Key, count: number): Key | undefined {
+    return this.#ascend(start, undefined).drop(count).next().value?.key;
   }
 
   /** Earliest expiry of any record, or undefined if none has one. */

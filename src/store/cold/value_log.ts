@@ -65,6 +65,8 @@ export interface ColdValues extends FileUser {
   locate(key: Key): ColdValue | undefined;
   /** Moves a key's value to `to`. Returns false, and changes nothing, if it is not at `from`. */
   relocate(key: Key, from: ValueAddress, to: ValueAddress): boolean;
-  /** Yields the values in files in key order, from `start`. The index must stay unchanged. */
-  values(start: Key): Iterable<ColdValue>;
+  /** Yields the values in files of [start, end) in key order. The index must stay unchanged. */
+  values(start: Key, end?: Key): Iterable<ColdValue>;
+  /** Returns the key that follows the first `count` records from `start`, if there is one. */
+  findKeyAfter(start: Key, count: number): Key | undefined;
 }

@@ -6,7 +6,7 @@ import type { LogIndex } from "../../../base/ids.ts";
 import { APPLY_PREFETCH_BYTES } from "../../../base/limits.ts";
 import { type Entry, EntryType } from "../../../raft/mod.ts";
 import type { ColdValue, StoreMachine } from "../../../store/mod.ts";
-import type { FetchScope, ReplicaValues } from "../../../values/mod.ts";
+import { type FetchScope, type ReplicaValues, ValueReadError } from "../../../values/mod.ts";
 
 /** Approximate memory of the objects that describe one fetched value. */
 const VALUE_OVERHEAD_BYTES = 256;
@@ -30,10 +30,7 @@ export class ApplyPrefetcher {
   prefetch(entry: Entry, queued: () => Iterable<Entry>): Promise<void> | undefined {
     const needed = this.#machine.valuesReadBy(entry.data);
     if (needed.length === 0 || this.#scope.has(this.#values, needed)) return undefined;
-    if (entry.index === this.#waitedIndex) {
-      // The scope keeps what it has, so each attempt leaves fewer values that eviction can take.
-      return this.#scope.fetch(this.#values, needed, "apply");
-    }
+    if (entry.index === this.#waitedIndex) return this.#fetchAgain(needed);
     if (this.#scope.sizeBytes >= APPLY_PREFETCH_BYTES) this.release();
     this.#waitedIndex = entry.index;
     this.#requestedIndex = Math.max(this.#requestedIndex, entry.index);
@@ -55,6 +52,17 @@ export class ApplyPrefetcher {
   release(): void {
     this.#scope.release();
     this.#waitedIndex = this.#requestedIndex = 0;
+  }
+
+  /** Adds to the scope, so that each attempt leaves fewer values that eviction can take. */
+  async #fetchAgain(needed: readonly ColdValue[]): Promise<void> {
+    try {
+      await this.#scope.fetch(this.#values, needed, "apply");
+    } catch (error) {
+      // The replica may wait indefinitely for a lost value, and all replicas share one budget.
+      if (error instanceof ValueReadError && error.code === "damaged") this.#scope.release();
+      throw error;
+    }
   }
 
   /** Adds the values of later entries to `values`, as far as they fit. */

@@ -71,6 +71,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/snapshot_recovery_test.ts",
   "test/sim/tiering_limits_test.ts",
   "test/sim/tiering_repair_test.ts",
+  "test/sim/cold_reads_test.ts",
   "test/sim/tiering_test.ts",
   "test/sim/txn_contention_test.ts",
   "test/mutants/catalogue_types_test.ts",

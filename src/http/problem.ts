@@ -112,6 +112,7 @@ export const PROBLEMS: Readonly<Record<AnyProblemCode, ProblemKind>> = {
   "overloaded": { status: 503, title: "Overloaded", retryable: true, retryAfter: 1 },
   "disk-full": { status: 503, title: "Disk full", retryable: true, retryAfter: 1 },
   "memory-full": { status: 503, title: "Memory full", retryable: true, retryAfter: 1 },
+  "value-damaged": { status: 503, title: "Value is damaged", retryable: true, retryAfter: 1 },
   "stopping": { status: 503, title: "Node is stopping", retryable: true, retryAfter: 1 },
   "busy": { status: 503, title: "Keys are locked", retryable: true, retryAfter: 1 },
   "unavailable": {

@@ -17,8 +17,13 @@ export class KvConnectError extends Error {
   }
 }
 
-/** Failure codes for which a retry cannot succeed. */
-const FINAL: ReadonlySet<string> = new Set(["feature-level", "conflict", "read-too-large"]);
+/** Failure codes that may last indefinitely. */
+const FINAL: ReadonlySet<string> = new Set([
+  "feature-level",
+  "conflict",
+  "read-too-large",
+  "value-damaged",
+]);
 
 export function toKvConnectError(failure: Failure): KvConnectError {
   if (failure.outcome === "unknown") {

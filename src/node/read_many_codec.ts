@@ -4,7 +4,7 @@
 //   request:   kind u8 = 11 | partition u32 | keys: u16 count, keys | ranges: u8 count, then per range
 //              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
 //              | after the ranges, optionally the size limit in bytes u32, and then
-//                optionally u8 1, if the read must not wait for locks
+//                optionally flags u8 (1 must not wait for locks, 2 ignores values)
 //   next:      kind u8 = 12 | read ID f64 | items received u32
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
 //   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
@@ -38,6 +38,8 @@ import type { Failure, ReadAt, ReadManyResponse } from "./api_types.ts";
 
 const REVERSE = 1;
 const HAS_END = 2;
+const FAILS_FAST = 1;
+const IGNORES_VALUES = 2;
 /** Approximate encoded size of an item in addition to its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
@@ -70,7 +72,7 @@ function readKey(reader: BytesReader): string {
 
 export function encodeManyReadRequest(
   partition: PartitionId,
-  { keys, ranges, sizeBytesMax, failsFast }: ManyReadQuery,
+  { keys, ranges, sizeBytesMax, failsFast, ignoresValues }: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
@@ -80,7 +82,8 @@ export function encodeManyReadRequest(
     writeKey(writer, start);
     writeKey(writer, end ?? "");
   }
-  if (failsFast) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(1);
+  const flags = (failsFast ? FAILS_FAST : 0) | (ignoresValues ? IGNORES_VALUES : 0);
+  if (flags !== 0) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(flags);
   else if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
   return writer.take();
 }
@@ -98,9 +101,16 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
     return { start, end: flags & HAS_END ? end : undefined, limit, reverse };
   });
   const bound = reader.remaining === 0 ? {} : { sizeBytesMax: reader.u32() };
-  const failsFast = reader.remaining > 0 && reader.boolean();
+  const flags = reader.remaining === 0 ? 0 : reader.u8();
+  if (flags > 3) throw new CodecError(`multi-key read with unknown flags ${flags}`);
   reader.end();
-  return { keys, ranges, ...bound, ...(failsFast ? { failsFast } : {}) };
+  return {
+    keys,
+    ranges,
+    ...bound,
+    ...(flags & FAILS_FAST ? { failsFast: true } : {}),
+    ...(flags & IGNORES_VALUES ? { ignoresValues: true } : {}),
+  };
 }
 
 export function encodeNextRequest(read: number, received: number): Uint8Array<ArrayBuffer> {

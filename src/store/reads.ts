@@ -143,7 +143,10 @@ export function readKeysAndRanges(
   if (found === undefined || state.leases.keyCount + state.records.longCount === 0) return found;
   const works = [...found.records, ...found.ranges.flat()]
     .map((record) => record ? measureRenderWork(state, record) : 0).filter((work) => work > 0);
-  if (works.length > 1 && works.reduce((a, b) => a + b) > READ_DOCUMENTS_WORK_BYTES_MAX) {
+  if (
+    !query.ignoresValues && works.length > 1 &&
+    works.reduce((a, b) => a + b) > READ_DOCUMENTS_WORK_BYTES_MAX
+  ) {
     found.release?.();
     return undefined;
   }

@@ -12,6 +12,7 @@ Deno.test("each node failure has its status and reports the write's outcome", as
     ["no-leader", "none", 503],
     ["overloaded", "none", 503],
     ["disk-full", "none", 503],
+    ["value-damaged", "none", 503],
     ["memory-full", "none", 503],
     ["stopping", "none", 503],
     ["unavailable", "none", 503],

@@ -319,6 +319,11 @@ export const SAMPLES = {
     encodeManyReadRequest,
     readManyRequest,
   ),
+  "read-many request: ignores values": partitionRequest(
+    { keys: ["a"], ranges: [], sizeBytesMax: 1000, ignoresValues: true },
+    encodeManyReadRequest,
+    readManyRequest,
+  ),
   "write response: failure": sample(FAILURE, encodeWriteResponse, decodeWriteResponse),
 
   "read request": partitionRequest(

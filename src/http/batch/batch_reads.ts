@@ -9,6 +9,13 @@ import type { Failure, NodeService, ReadResponse, RequestOptions } from "../../n
 import type { Key } from "../../store/types.ts";
 import { plainLength } from "../../store/mod.ts";
 
+/** Failures that a read of fewer keys may avoid. */
+const SPLIT_CODES: ReadonlySet<string> = new Set([
+  "read-too-large",
+  "feature-level",
+  "value-damaged",
+]);
+
 export class BatchReads {
   readonly #service: NodeService;
   readonly #options: RequestOptions;
@@ -110,7 +117,7 @@ export class BatchReads {
         own.forEach((place, i) =>
           responses[place] = { ok: true, partition, appliedIndex, timeMs, record: records[i] }
         );
-      } else if (found.code === "read-too-large" || found.code === "feature-level") fits = false;
+      } else if (SPLIT_CODES.has(found.code)) fits = false;
       else for (const place of own) responses[place] = found;
     }));
     if (!fits || this.#isOver) this.#release();

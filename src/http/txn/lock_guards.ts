@@ -35,6 +35,7 @@ export async function resolveLockGuards(
     const query = {
       keys: [],
       ranges: [{ start, end: prefixEnd(start), limit: 1, reverse: false }],
+      ignoresValues: true,
     };
     const read = await service.readMany(service.partitionOf(start), query, {
       ...options,

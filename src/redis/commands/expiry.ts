@@ -8,7 +8,7 @@ import type { Reply } from "../../redis_data/resp/reply.ts";
 import { INT64_MAX, parseInt64 } from "./arguments.ts";
 import type { Call, Command, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { readOne } from "./read_helpers.ts";
+import { readMetadata } from "./read_helpers.ts";
 
 const SECOND_MS = 1000n;
 const TIME_MS_MAX = BigInt(Number.MAX_SAFE_INTEGER);
@@ -138,7 +138,7 @@ function remaining(
     if (record === undefined) return -2;
     return record.expiresAtMs === undefined ? -1 : how(record.expiresAtMs, nowMs);
   };
-  return ({ words }) => readOne(words[1], result);
+  return ({ words }) => readMetadata(words[1], result);
 }
 
 function expireCommand(name: string, unit: ExpiryUnit, since: string, summary: string): Command {

@@ -10,9 +10,10 @@ import { OK, Status } from "../../redis_data/resp/reply.ts";
 import { toCommandValue, typeOf } from "../values.ts";
 import { parseInteger } from "./arguments.ts";
 import type { Call, Command, OperationPlan, ReadModifyWrite, SourceRecord } from "./command.ts";
+import { getMetadata } from "../execution/keyspace_results.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { parseDatabase } from "./connection.ts";
-import { readMany, readOne } from "./read_helpers.ts";
+import { readMany, readMetadata } from "./read_helpers.ts";
 
 const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;
@@ -29,10 +30,9 @@ function remove({ words }: Call): OperationPlan {
 
 /** Counts the keys that exist. A key that is named twice counts twice. */
 function count({ words }: Call): OperationPlan {
-  return readMany(
-    words.slice(1),
-    (records) => records.filter((record) => record !== undefined).length,
-  );
+  const keys = words.slice(1);
+  const plan = readMany(keys, (records) => records.filter((one) => one !== undefined).length);
+  return { ...plan, operations: keys.map(getMetadata) };
 }
 
 /** Returns a put that stores a record's value and expiry under another key. */
@@ -161,7 +161,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     flags: ["readonly", "fast"],
     summary: "Returns the type of a key's value.",
     keys: ONE_KEY,
-    work: ({ words }) => readOne(words[1], (record) => new Status(typeOf(record))),
+    work: ({ words }) => readMetadata(words[1], (record) => new Status(typeOf(record))),
   },
   {
     ...BASE,

@@ -131,7 +131,7 @@ async function scan(call: Call): Promise<Reply> {
     const after = partition === position.partition ? position.after : undefined;
     for (const range of ranges) {
       if (after !== undefined && range.end !== undefined && after >= range.end) continue;
-      const first = { ...queryKeys(range), want: type === undefined ? "keys" : "records" } as const;
+      const first = queryKeys(range);
       let query: PageQuery | undefined = after !== undefined && after >= range.start
         ? pageAfter(first, after)
         : first;

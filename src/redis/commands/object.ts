@@ -12,7 +12,7 @@ import { readString } from "../values.ts";
 import { parseIntegerAtLeast, tryParseInt64 } from "./arguments.ts";
 import type { Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { readOne } from "./read_helpers.ts";
+import { readMetadata, readOne } from "./read_helpers.ts";
 
 /** Maximum length of a string that Redis stores with the `embstr` encoding. */
 const EMBEDDED_LENGTH_MAX = 44;
@@ -62,13 +62,13 @@ export const OBJECT_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "object|refcount",
     summary: "Returns 1 for every existing key.",
-    work: ({ words }) => readOne(words[1], (record) => record === undefined ? null : 1),
+    work: ({ words }) => readMetadata(words[1], (record) => record === undefined ? null : 1),
   },
   {
     ...BASE,
     name: "object|idletime",
     summary: "Returns 0 for every existing key: access times are not tracked.",
-    work: ({ words }) => readOne(words[1], (record) => record === undefined ? null : 0),
+    work: ({ words }) => readMetadata(words[1], (record) => record === undefined ? null : 0),
   },
   {
     ...BASE,

@@ -3,6 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
+import { getMetadata } from "../execution/keyspace_results.ts";
 import type { DecodedCache } from "../structures/decoded_cache.ts";
 import {
   type CollectionAccessor,
@@ -34,6 +35,11 @@ export function readOne(
     operations: [{ kind: "get", key }],
     reply: ([result], timeMs) => answer(recordOf(result), timeMs),
   };
+}
+
+/** Like `readOne`, for a command that ignores the record's value. */
+export function readMetadata(key: Key, answer: Parameters<typeof readOne>[1]): OperationPlan {
+  return { ...readOne(key, answer), operations: [getMetadata(key)] };
 }
 
 /** Builds a divisible read of keys that may span partitions. The read as a whole is not atomic. */

@@ -47,6 +47,7 @@ const REQUEST_FAILURE_CODES: ReadonlySet<string> = new Set([
   "feature-level",
   "conflict",
   "read-too-large",
+  "value-damaged",
 ]);
 
 /**
@@ -59,6 +60,18 @@ export function isCausedByRequest({ outcome, code }: Failure): boolean {
 
 export function isRead(operation: TxnOperation): boolean {
   return operation.kind === "get";
+}
+
+const IGNORES_VALUE = Symbol("ignores value");
+
+/** Returns a `get` whose value is ignored, and may therefore be empty rather than read from disk. */
+export function getMetadata(key: Key): TxnOperation {
+  const operation = { kind: "get", key, [IGNORES_VALUE]: true } as const;
+  return operation;
+}
+
+export function isMetadataRead(operation: TxnOperation): operation is TxnOperation & { key: Key } {
+  return IGNORES_VALUE in operation;
 }
 
 /** Returns whether an executed operation changed its key. */

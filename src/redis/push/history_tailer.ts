@@ -18,7 +18,7 @@ export interface HistoryTailerOptions {
 export interface TailTarget {
   readonly partition: PartitionId;
   readonly filter: WatchFilter;
-  /** Keys whose records are read at the starting position and passed to `began`. */
+  /** Keys whose metadata is read at the starting position and passed to `began`. */
   readonly keys: readonly Key[];
   /**
    * Receives the records of `keys` at the starting position. Called again whenever the reader
@@ -55,7 +55,8 @@ export class HistoryTailer {
     while (!this.#isStopped) {
       if (position === undefined) {
         const options = { forward: "forward", timeoutMs } as const;
-        const result = await service.readMany(partition, { keys, ranges: [] }, options);
+        const query = { keys, ranges: [], ignoresValues: true };
+        const result = await service.readMany(partition, query, options);
         if (this.#isStopped) return;
         if (result.ok) {
           const revision: number = result.appliedIndex;

@@ -32,6 +32,7 @@ function toFailure(error: unknown): Failure {
     case "too-large":
       return failure("read-too-large", "none", error.message);
     case "damaged":
+      return failure("value-damaged", "none", error.message);
     case "timeout":
     case "aborted":
       return failure("unavailable", "none", error.message);

@@ -212,7 +212,7 @@ Deno.test("a sole replica refuses a write that needs a damaged value, and contin
     ];
     for (const write of writes) {
       const { code, outcome } = await partition.on(node, () => new Promise(write));
-      assertEquals([code, outcome, replica.core.lastIndex], ["unavailable", "none", lastIndex]);
+      assertEquals([code, outcome, replica.core.lastIndex], ["value-damaged", "none", lastIndex]);
     }
     await partition.fill([7]);
     await partition.assertWhole();

@@ -20,11 +20,12 @@ export function readValues<Result>(
   kept?: FetchScope,
 ): Result | Promise<Result | Failure> {
   const result = values.read(read, { deadlineMs }, kept);
-  return result instanceof Promise ? result.catch(toFailure) : result;
+  return result instanceof Promise ? result.catch(toReadFailure) : result;
 }
 
-function toFailure(error: unknown): Failure {
-  // The callers have no way to pass on an exception, and the read has had no effect.
+/** Converts the rejection of a fetch to the failure of a request that has had no effect. */
+export function toReadFailure(error: unknown): Failure {
+  // The callers have no way to pass on an exception.
   if (!(error instanceof ValueReadError)) return failure("internal", "none", String(error));
   switch (error.code) {
     case "closed":

@@ -7,7 +7,7 @@ import type { Clock } from "../../../platform/ports.ts";
 import type { ColdValue } from "../../../store/mod.ts";
 import { type ReplicaValues, ValueReadError, type ValueStore } from "../../../values/mod.ts";
 import type { Failure } from "../../api_types.ts";
-import { failure } from "../../errors.ts";
+import { toReadFailure } from "./value_reads.ts";
 
 export class WriteVerifier {
   readonly #clock: Clock;
@@ -51,7 +51,7 @@ export class WriteVerifier {
       return undefined;
     } catch (error) {
       if (!(error instanceof ValueReadError)) throw error;
-      return failure("unavailable", "none", error.message);
+      return toReadFailure(error);
     } finally {
       timer.cancel();
       scope.release();

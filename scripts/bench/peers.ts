@@ -2,14 +2,22 @@
 //
 // All clients generate the same closed-loop load from this process: uniformly random keys, 128-byte
 // values, durable writes, linearizable reads, and requests spread over all nodes. Ratios are medians
-// over alternating rounds.
+// over alternating rounds. Plain HTTP needs a connection per request in flight, like etcd's `separate`
+// client, while the SDK and etcd's `multiplexed` client send many requests in one write.
 //
 // Usage: `deno task bench:peers [ROUNDS [SECONDS [CONNECTIONS,…]]]`.
 
 import { cpuMs, TestCluster } from "../support/cluster.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { readNumbers } from "./support/flags.ts";
-import { alternateRounds, closedLoop, median, quantile, ratio } from "./support/measure.ts";
+import {
+  alternateRounds,
+  closedLoop,
+  median,
+  ownCpuMs,
+  quantile,
+  ratio,
+} from "./support/measure.ts";
 import { hasPrograms } from "./support/programs.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { connectByHttp, connectBySdk, connectToEtcd, pick, type Store } from "./support/stores.ts";
@@ -53,6 +61,8 @@ interface Round {
   readonly p99Ms: number;
   /** CPU time of the busiest node per successful operation. */
   readonly busiestUs: number;
+  /** CPU time of this process per successful operation. It competes with the nodes for cores. */
+  readonly clientUs: number;
   readonly failed: number;
 }
 
@@ -63,17 +73,20 @@ async function measure(
   seconds: number,
 ): Promise<Round> {
   const beforeMs = store.pids.map(cpuMs);
+  const ownBeforeMs = ownCpuMs();
   const latenciesMs: number[] = [];
   const { count, perSecond } = await closedLoop(inFlight, seconds, async () => {
     const startedMs = performance.now();
     if (await WORKLOADS[workload](store)) latenciesMs.push(performance.now() - startedMs);
   });
+  const clientMs = ownCpuMs() - ownBeforeMs;
   const busiestMs = Math.max(...store.pids.map((pid, i) => cpuMs(pid) - beforeMs[i]));
   const succeeded = latenciesMs.length;
   return {
     perSecond: perSecond * succeeded / count,
     p99Ms: quantile(latenciesMs, 0.99),
     busiestUs: 1000 * busiestMs / succeeded,
+    clientUs: 1000 * clientMs / succeeded,
     failed: count - succeeded,
   };
 }
@@ -133,6 +146,7 @@ async function compare(): Promise<void> {
           ...Object.fromEntries(compared),
           "p99 ms": median(column(rounds, "p99Ms")).toFixed(1),
           "µs": Math.round(median(column(rounds, "busiestUs"))),
+          "client µs": Math.round(median(column(rounds, "clientUs"))),
           failed: column(rounds, "failed").reduce((sum, count) => sum + count),
         });
       }
@@ -140,7 +154,9 @@ async function compare(): Promise<void> {
   }
   printTable(rows);
   writeJson("peers", rows);
-  console.log(`\nµs: CPU time of the busiest node per operation`);
+  console.log(
+    `\nµs: CPU time of the busiest node per operation; client µs: that of the load generator`,
+  );
   for (const [pair, values] of Object.entries(ratios)) {
     console.log(`geometric mean, ${pair}: ${geometricMean(values).toFixed(2)}`);
   }

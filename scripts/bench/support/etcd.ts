@@ -69,29 +69,36 @@ export function benchDir(): string | undefined {
   return Deno.env.get("PONTOON_BENCH_DIR");
 }
 
-/** Encodes a gRPC request whose protobuf message has the given bytes fields, numbered from 1. */
-export function grpcBody(...fields: readonly Uint8Array[]): Uint8Array {
-  return framed(fields.flatMap((field, i) => lengthDelimited(i + 1, field)));
+/**
+ * Encodes a gRPC request whose protobuf message has the given bytes fields, numbered from 1. The
+ * fields and the result have one character per byte.
+ */
+export function grpcBody(...fields: readonly string[]): string {
+  return framed(fields.reduce((message, field, i) => message + lengthDelimited(i + 1, field), ""));
 }
 
 /** Encodes a gRPC transaction that puts `value` to each of `keys`. */
-export function grpcTxnBody(keys: readonly Uint8Array[], value: Uint8Array): Uint8Array {
-  const put = (key: Uint8Array) => [...lengthDelimited(1, key), ...lengthDelimited(2, value)];
-  return framed(keys.flatMap((key) => lengthDelimited(2, lengthDelimited(2, put(key)))));
+export function grpcTxnBody(keys: readonly string[], value: string): string {
+  const put = (key: string) => lengthDelimited(1, key) + lengthDelimited(2, value);
+  return framed(keys.map((key) => lengthDelimited(2, lengthDelimited(2, put(key)))).join(""));
 }
 
 /** Encodes a length-delimited protobuf field. */
-function lengthDelimited(field: number, bytes: Iterable<number>): number[] {
-  const content = [...bytes];
-  const message = [(field << 3) | 2];
+function lengthDelimited(field: number, content: string): string {
+  let head = String.fromCharCode((field << 3) | 2);
   let { length } = content;
-  for (; length > 0x7f; length >>>= 7) message.push((length & 0x7f) | 0x80);
-  return [...message, length, ...content];
+  for (; length > 0x7f; length >>>= 7) head += String.fromCharCode((length & 0x7f) | 0x80);
+  return head + String.fromCharCode(length) + content;
 }
 
-function framed(message: readonly number[]): Uint8Array {
-  const body = new Uint8Array(5 + message.length);
-  new DataView(body.buffer).setUint32(1, message.length);
-  body.set(message, 5);
-  return body;
+function framed(message: string): string {
+  const { length } = message;
+  return String.fromCharCode(
+    0,
+    length >>> 24,
+    length >> 16 & 255,
+    length >> 8 & 255,
+    length & 255,
+  ) +
+    message;
 }

@@ -1,5 +1,6 @@
 // Loads an etcd leader over gRPC with single-key puts, linearizable gets, or transactions.
 
+import { Buffer } from "node:buffer";
 import { type EtcdCluster, grpcBody, grpcTxnBody } from "./etcd.ts";
 import { h2load, type LoadResult } from "./h2load.ts";
 
@@ -21,16 +22,16 @@ export async function loadEtcd(
   folder: string,
   { method, connections, streams, seconds }: EtcdLoad,
 ): Promise<LoadResult> {
-  const key = new TextEncoder().encode("bench");
-  const value = new TextEncoder().encode("v".repeat(128));
+  const key = "bench";
+  const value = "v".repeat(128);
   const bodyFile = `${folder}/${method}.grpc`;
-  const keys = ["one", "two", "three"].map((text) => new TextEncoder().encode(text));
+  const keys = ["one", "two", "three"];
   const body = method === "Txn"
     ? grpcTxnBody(keys, value)
     : method === "Put"
     ? grpcBody(key, value)
     : grpcBody(key);
-  Deno.writeFileSync(bodyFile, body);
+  Deno.writeFileSync(bodyFile, Buffer.from(body, "latin1"));
   const before = await cluster.revision();
   const result = await h2load({
     url: `${await cluster.leader()}/etcdserverpb.KV/${method}`,

@@ -11,47 +11,33 @@ const END_HEADERS = 4;
 const FRAME_HEADER_SIZE_BYTES = 9;
 const INITIAL_WINDOW_BYTES = 65_535;
 const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/** Index of the newest field in the HPACK dynamic table (RFC 7541 §2.3.3). */
+const DYNAMIC_TABLE_START = 62;
 
 interface Call {
   hasMessage: boolean;
   readonly resolve: (succeeded: boolean) => void;
 }
 
-function encodeFrame(type: number, flags: number, stream: number, payload: Uint8Array): Buffer {
-  const frame = Buffer.allocUnsafe(FRAME_HEADER_SIZE_BYTES + payload.length);
-  frame.writeUIntBE(payload.length, 0, 3);
-  frame[3] = type;
-  frame[4] = flags;
-  frame.writeUInt32BE(stream, 5);
-  frame.set(payload, FRAME_HEADER_SIZE_BYTES);
-  return frame;
-}
+const chars = String.fromCharCode;
 
-/** Encodes the request headers as HPACK literals. Each string must be shorter than 127 bytes. */
-function encodeHeaders(host: string, path: string): Buffer {
-  const headers = {
-    ":method": "POST",
-    ":scheme": "http",
-    ":path": path,
-    ":authority": host,
-    "content-type": "application/grpc",
-  };
-  const literal = (text: string) => String.fromCharCode(text.length) + text;
-  const fields = Object.entries(headers).map(([name, value]) =>
-    `\0${literal(name)}${literal(value)}`
-  );
-  return Buffer.from(fields.join(""), "latin1");
+/** Encodes a frame. Strings with one character per byte are cheaper to create than buffers. */
+function encodeFrame(type: number, flags: number, stream: number, payload: string): string {
+  const { length } = payload;
+  return chars(0, length >> 8, length & 255, type, flags) +
+    chars(stream >>> 24, stream >> 16 & 255, stream >> 8 & 255, stream & 255) + payload;
 }
 
 export class GrpcConnection {
   readonly #connection: Deno.TcpConn;
   readonly #host: string;
   readonly #calls = new Map<number, Call>();
-  readonly #headers = new Map<string, Buffer>();
+  /** Position of each header value in the server's dynamic table, in order of insertion. */
+  readonly #indexed = new Map<string, number>();
   /** Frames to write next. */
-  #output: Buffer[] = [];
+  #output = "";
   /** DATA frames that wait for the connection's flow-control window. */
-  readonly #blocked: Buffer[] = [];
+  readonly #blocked: string[] = [];
   #windowBytes = INITIAL_WINDOW_BYTES;
   #nextStream = 1;
   #isWriting = false;
@@ -60,10 +46,9 @@ export class GrpcConnection {
   private constructor(connection: Deno.TcpConn, host: string) {
     this.#connection = connection;
     this.#host = host;
-    this.#send(Buffer.from(PREFACE));
-    this.#send(encodeFrame(Frame.Settings, 0, 0, new Uint8Array()));
+    this.#send(PREFACE + encodeFrame(Frame.Settings, 0, 0, ""));
     // One increment of almost 2 GiB outlasts any benchmark round.
-    this.#send(encodeFrame(Frame.WindowUpdate, 0, 0, Uint8Array.of(0x7f, 0, 0, 0)));
+    this.#send(encodeFrame(Frame.WindowUpdate, 0, 0, chars(0x7f, 0, 0, 0)));
     this.#read().catch(() => {}).finally(() => this.close());
   }
 
@@ -75,13 +60,18 @@ export class GrpcConnection {
     return new GrpcConnection(connection, host);
   }
 
-  /** Sends a framed message of at most 16 KiB, and resolves to whether the call succeeded. */
-  call(path: string, message: Uint8Array): Promise<boolean> {
+  /**
+   * Sends a framed message of less than 16 KiB, with one character per byte. Resolves to whether the
+   * call succeeded.
+   */
+  call(path: string, message: string): Promise<boolean> {
     if (this.#isClosed) return Promise.resolve(false);
     const stream = this.#nextStream;
     this.#nextStream += 2;
-    if (!this.#headers.has(path)) this.#headers.set(path, encodeHeaders(this.#host, path));
-    this.#send(encodeFrame(Frame.Headers, END_HEADERS, stream, this.#headers.get(path)!));
+    const headers = this.#encodeField(":method", "POST") + this.#encodeField(":scheme", "http") +
+      this.#encodeField(":path", path) + this.#encodeField(":authority", this.#host) +
+      this.#encodeField("content-type", "application/grpc");
+    this.#send(encodeFrame(Frame.Headers, END_HEADERS, stream, headers));
     this.#blocked.push(encodeFrame(Frame.Data, END_STREAM, stream, message));
     this.#sendBlocked();
     return new Promise((resolve) => this.#calls.set(stream, { hasMessage: false, resolve }));
@@ -95,6 +85,20 @@ export class GrpcConnection {
     for (const { resolve } of this.#calls.values()) resolve(false);
   }
 
+  /**
+   * Encodes a header field as a literal the first time and as an index afterwards, as etcd's clients
+   * do. The few fields of a benchmark never fill the table, and have distinct values shorter than 127
+   * bytes.
+   */
+  #encodeField(name: string, value: string): string {
+    const position = this.#indexed.get(value);
+    if (position !== undefined) {
+      return chars(0x80 | DYNAMIC_TABLE_START + this.#indexed.size - 1 - position);
+    }
+    this.#indexed.set(value, this.#indexed.size);
+    return chars(0x40, name.length) + name + chars(value.length) + value;
+  }
+
   #sendBlocked(): void {
     while (this.#blocked.length > 0) {
       const sizeBytes = this.#blocked[0].length - FRAME_HEADER_SIZE_BYTES;
@@ -104,8 +108,8 @@ export class GrpcConnection {
     }
   }
 
-  #send(bytes: Buffer): void {
-    this.#output.push(bytes);
+  #send(frames: string): void {
+    this.#output += frames;
     if (this.#isWriting) return;
     this.#isWriting = true;
     queueMicrotask(() => this.#write().catch(() => this.close()));
@@ -113,8 +117,8 @@ export class GrpcConnection {
 
   async #write(): Promise<void> {
     while (this.#output.length > 0) {
-      const bytes = Buffer.concat(this.#output);
-      this.#output = [];
+      const bytes = Buffer.from(this.#output, "latin1");
+      this.#output = "";
       for (let at = 0; at < bytes.length;) at += await this.#connection.write(bytes.subarray(at));
     }
     this.#isWriting = false;
@@ -145,7 +149,9 @@ export class GrpcConnection {
         this.#windowBytes += payload.readUInt32BE(0);
         this.#sendBlocked();
       } else if ((type === Frame.Settings || type === Frame.Ping) && (flags & ACK) === 0) {
-        this.#send(encodeFrame(type, ACK, 0, type === Frame.Ping ? payload : new Uint8Array()));
+        this.#send(
+          encodeFrame(type, ACK, 0, type === Frame.Ping ? payload.toString("latin1") : ""),
+        );
       }
       return;
     }

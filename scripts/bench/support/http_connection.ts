@@ -1,6 +1,8 @@
 // Minimal HTTP/1.1 client for load generators. A general client would use as much CPU time as the
 // nodes under test.
 
+import { Buffer } from "node:buffer";
+
 /** A request to send. */
 export interface HttpRequest {
   /** Server address as host:port. */
@@ -16,13 +18,13 @@ const CONTENT_TYPE_HEADERS = {
   PUT: "content-type: text/plain\r\n",
   POST: "content-type: application/json\r\n",
 } as const;
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const BUFFER_SIZE_BYTES = 16 * 1024;
 
 /** An HTTP/1.1 connection with one request in flight at a time. */
 export class HttpConnection {
   readonly #connection: Deno.TcpConn;
-  readonly #buffer = new Uint8Array(16 * 1024);
+  /** Buffer for the request and then for the response. Allocating one costs a microsecond. */
+  #buffer = Buffer.alloc(BUFFER_SIZE_BYTES);
 
   private constructor(connection: Deno.TcpConn) {
     this.#connection = connection;
@@ -47,30 +49,29 @@ export class HttpConnection {
   async send({ host, method, path, body }: HttpRequest): Promise<number> {
     const length = method === "GET" ? "" : `content-length: ${body?.length ?? 0}\r\n`;
     const type = CONTENT_TYPE_HEADERS[method];
-    const head = encoder.encode(
-      `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\n${type}${length}\r\n`,
-    );
-    const bytes = new Uint8Array(head.length + (body?.length ?? 0));
-    bytes.set(head);
-    if (body !== undefined) bytes.set(body, head.length);
-    for (let sent = 0; sent < bytes.length;) {
-      sent += await this.#connection.write(bytes.subarray(sent));
+    const head = `${method} ${path} HTTP/1.1\r\nhost: ${host}\r\n${type}${length}\r\n`;
+    const sizeBytes = head.length + (body?.length ?? 0);
+    if (sizeBytes > this.#buffer.length) this.#buffer = Buffer.alloc(sizeBytes);
+    const buffer = this.#buffer;
+    buffer.write(head, "latin1");
+    if (body !== undefined) buffer.set(body, head.length);
+    for (let sent = 0; sent < sizeBytes;) {
+      sent += await this.#connection.write(new Uint8Array(buffer.buffer, sent, sizeBytes - sent));
     }
-    return await this.#readStatus();
-  }
-
-  async #readStatus(): Promise<number> {
-    let text = "";
-    for (;;) {
-      const count = await this.#connection.read(this.#buffer);
+    for (let text = "";;) {
+      const count = await this.#connection.read(buffer);
       if (count === null) throw new Error("the connection was closed");
-      text += decoder.decode(this.#buffer.subarray(0, count));
-      const end = text.indexOf("\r\n\r\n");
-      if (end < 0) continue;
-      const length = Number(/\r\ncontent-length: (\d+)/i.exec(text)?.[1] ?? 0);
-      if (/\r\ntransfer-encoding: chunked/i.test(text) && !text.endsWith("0\r\n\r\n")) continue;
-      // Response bodies are ASCII, so the character count equals the byte count.
-      if (text.length >= end + 4 + length) return Number(text.slice(9, 12));
+      text += buffer.toString("latin1", 0, count);
+      if (isComplete(text)) return Number(text.slice(9, 12));
     }
   }
+}
+
+/** Returns whether `text`, with one character per byte, is a whole response. */
+function isComplete(text: string): boolean {
+  const end = text.indexOf("\r\n\r\n");
+  if (end < 0) return false;
+  const length = /\r\ncontent-length: (\d+)/i.exec(text);
+  if (length !== null) return text.length >= end + 4 + Number(length[1]);
+  return !/\r\ntransfer-encoding: chunked/i.test(text) || text.endsWith("0\r\n\r\n");
 }

@@ -86,12 +86,11 @@ export async function connectToEtcd(
       return use(shared[node], hosts[node]);
     };
   }
-  const call = (method: string, body: Uint8Array) =>
-    lend((connection) => connection.call(`/etcdserverpb.KV/${method}`, body));
+  const call = (path: string, body: string) => lend((connection) => connection.call(path, body));
   return {
     pids: [...cluster.pids.values()],
-    put: (key) => call("Put", grpcBody(encoder.encode(key), VALUE)),
-    get: (key) => call("Range", grpcBody(encoder.encode(key))),
-    putAll: (keys) => call("Txn", grpcTxnBody(keys.map((key) => encoder.encode(key)), VALUE)),
+    put: (key) => call("/etcdserverpb.KV/Put", grpcBody(key, TEXT)),
+    get: (key) => call("/etcdserverpb.KV/Range", grpcBody(key)),
+    putAll: (keys) => call("/etcdserverpb.KV/Txn", grpcTxnBody(keys, TEXT)),
   };
 }

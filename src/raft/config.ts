@@ -83,6 +83,10 @@ export interface RaftConfig {
   readonly disableConfChangeValidation?: boolean;
   /** If true, a leader steps down when it applies its own removal or demotion. */
   readonly stepDownOnRemoval?: boolean;
+  /** If true, a lone read asks one follower for confirmation if that suffices (`read_only.ts`). */
+  readonly thriftyReads?: boolean;
+  /** If true, a follower does not acknowledge an empty append that advances its commit index. */
+  readonly silentCommitUpdates?: boolean;
 }
 
 /** A {@linkcode RaftConfig} with every option filled in. */
@@ -113,6 +117,8 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     disableProposalForwarding: config.disableProposalForwarding ?? false,
     disableConfChangeValidation: config.disableConfChangeValidation ?? false,
     stepDownOnRemoval: config.stepDownOnRemoval ?? false,
+    thriftyReads: config.thriftyReads ?? false,
+    silentCommitUpdates: config.silentCommitUpdates ?? false,
   };
   const require = (condition: boolean, problem: string) => {
     if (!condition) throw new RangeError(`Cannot create a replica: ${problem}`);

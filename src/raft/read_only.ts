@@ -11,11 +11,15 @@
 // A read that a follower forwards can carry the follower's acknowledgement as a `ReadVote`. If the
 // two replicas are a quorum, step 2 needs no heartbeat.
 //
+// With `thriftyReads`, step 2 asks only the follower that confirmed the previous read, if the two
+// are a quorum and no other read is pending. If that follower stalls, the next read or the next
+// periodic heartbeat asks all followers, so the delay is at most one heartbeat interval.
+//
 // Source: Raft dissertation §6.4.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Raft } from "./raft.ts";
-import { bcastHeartbeat } from "./replication.ts";
+import { bcastHeartbeat, sendHeartbeat } from "./replication.ts";
 import { type Message, MessageType, newMessage, NONE, Role } from "./types.ts";
 
 /** A read that waits for a quorum to confirm the leadership. */
@@ -39,6 +43,11 @@ export class ReadQueue {
   sequence = 0;
   pending: PendingRead[] = [];
   postponed: PostponedRead[] = [];
+  /**
+   * The follower whose response confirmed the latest read, or `NONE`. Each periodic heartbeat resets
+   * it, so that the next read finds the fastest follower again.
+   */
+  confirmer: ReplicaId = NONE;
 
   get length(): number {
     return this.pending.length + this.postponed.length;
@@ -46,6 +55,7 @@ export class ReadQueue {
 
   clear(): void {
     this.sequence = 0;
+    this.confirmer = NONE;
     if (this.pending.length > 0) this.pending = [];
     if (this.postponed.length > 0) this.postponed = [];
   }
@@ -104,7 +114,9 @@ export function acknowledgeReads(raft: Raft, from: ReplicaId, sequence: number):
   const progress = raft.tracker.progress(from);
   if (progress === undefined || sequence <= progress.readAck) return;
   progress.readAck = sequence;
+  const pendingBefore = raft.reads.pending.length;
   answerConfirmedReads(raft);
+  if (raft.reads.pending.length < pendingBefore) raft.reads.confirmer = from;
 }
 
 /** Completes the reads that a quorum of the current configuration has confirmed. */
@@ -137,7 +149,16 @@ function startRead(raft: Raft, from: ReplicaId, context: number): void {
   if (self !== undefined) self.readAck = sequence;
   answerConfirmedReads(raft);
   // A single voter has already confirmed the read and needs no heartbeat.
-  if (raft.reads.pending.length > 0) bcastHeartbeat(raft);
+  if (raft.reads.pending.length > 0) requestConfirmation(raft);
+}
+
+function requestConfirmation(raft: Raft): void {
+  const { confirmer, pending } = raft.reads;
+  const follower = raft.tracker.progress(confirmer);
+  const suffices = raft.config.thriftyReads && pending.length === 1 && follower !== undefined &&
+    raft.tracker.isQuorumOfTwo(raft.id, confirmer);
+  if (suffices) sendHeartbeat(raft, follower);
+  else bcastHeartbeat(raft);
 }
 
 function answer(raft: Raft, from: ReplicaId, index: LogIndex, context: number): void {

@@ -72,18 +72,20 @@ function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
 
 /** Sends each follower a heartbeat. The responses also confirm pending reads. */
 export function bcastHeartbeat(raft: Raft): void {
-  const context = raft.reads.pending.length > 0 ? raft.reads.sequence : 0;
   const members = raft.tracker.members;
   for (let i = 0; i < members.length; i++) {
-    const progress = members[i];
-    if (progress.id === raft.id) continue;
-    const message = newMessage(MessageType.Heartbeat, progress.id, raft.id);
-    // Cap the commit index at `match`, because later entries on the follower may differ.
-    message.commit = Math.min(progress.match, raft.log.committed);
-    message.context = context;
-    raft.send(message);
-    progress.sentCommit = message.commit;
+    if (members[i].id !== raft.id) sendHeartbeat(raft, members[i]);
   }
+}
+
+/** Sends a heartbeat to one follower. Its response counts toward all pending reads. */
+export function sendHeartbeat(raft: Raft, progress: Progress): void {
+  const message = newMessage(MessageType.Heartbeat, progress.id, raft.id);
+  // Cap the commit index at `match`, because later entries on the follower may differ.
+  message.commit = Math.min(progress.match, raft.log.committed);
+  message.context = raft.reads.pending.length > 0 ? raft.reads.sequence : 0;
+  raft.send(message);
+  progress.sentCommit = message.commit;
 }
 
 /**

@@ -46,6 +46,8 @@ export function createRawNode(
     disableProposalForwarding: true,
     readOnly: "safe",
     stepDownOnRemoval: true,
+    thriftyReads: true,
+    silentCommitUpdates: true,
     random: (bound: number) => random.int(bound),
   });
   const { disableProposalForwarding, readOnly } = core.config;

@@ -142,3 +142,27 @@ Deno.test("an unresponsive follower is not sent a snapshot", () => {
   cluster.tick(1, 3);
   assertEquals(snapshots, 0);
 });
+
+Deno.test("with silent commit updates, a follower acknowledges an entry only once", () => {
+  const cluster = new Cluster([1, 2, 3], { silentCommitUpdates: true });
+  const leader = cluster.elect(1);
+  const acknowledgers: number[] = [];
+  cluster.filter = (m) => m.type !== MessageType.AppendResponse || acknowledgers.push(m.from) > 0;
+  cluster.propose(1, "a");
+  cluster.pump();
+  assertEquals(acknowledgers, [2, 3]);
+  for (const id of [2, 3]) assertEquals(cluster.raw(id).committed, leader.raw.committed);
+});
+
+Deno.test("with silent commit updates, a heartbeat recovers a lost acknowledgement", () => {
+  const cluster = new Cluster([1, 2, 3], { silentCommitUpdates: true });
+  const leader = cluster.elect(1);
+  // Replica 3 receives the entry but no commit update, and its acknowledgement is lost.
+  cluster.filter = (m) => m.from !== 3 && (m.to !== 3 || m.entries.length > 0);
+  cluster.propose(1, "a");
+  cluster.pump();
+  cluster.heal();
+  assert(!leader.raw.quiesce(), "the leader does not know that replica 3 has caught up");
+  cluster.tick(1, 2);
+  assert(leader.raw.quiesce());
+});

@@ -172,3 +172,61 @@ Deno.test("a follower's read vote confirms a read only in its term and with a qu
   const ofFive = new Cluster([1, 2, 3, 4, 5]).elect(1).raw;
   assertEquals(ofFive.readIndexByVote({ from: 2, term: ofFive.term }), undefined);
 });
+
+/** Returns a cluster with thrifty reads whose leader is 1 and whose last read was confirmed by 3. */
+function thriftyCluster(voters = [1, 2, 3]) {
+  const cluster = new Cluster(voters, { thriftyReads: true });
+  const leader = cluster.elect(1);
+  cluster.filter = (m) => m.from !== 2;
+  leader.raw.readIndex(1);
+  cluster.pump();
+  cluster.heal();
+  /** Starts a read, drops its heartbeats and returns their recipients. */
+  const ask = (context: number) => {
+    leader.raw.readIndex(context);
+    return leader.drain().map((m) => m.to);
+  };
+  return { cluster, leader, ask, confirmed: () => leader.reads.map((r) => r.context) };
+}
+
+Deno.test("a thrifty read needs only the follower that confirmed the previous read", () => {
+  const { cluster, leader, confirmed } = thriftyCluster();
+  const recipients: number[] = [];
+  cluster.filter = (m) => recipients.push(m.to) > 0;
+  leader.raw.readIndex(2);
+  cluster.pump();
+  assertEquals(recipients, [3, 1]);
+  assertEquals(confirmed(), [1, 2]);
+});
+
+Deno.test("the next read confirms a thrifty read whose follower has stalled", () => {
+  const { cluster, leader, ask, confirmed } = thriftyCluster();
+  cluster.isolate(3);
+  assertEquals(ask(2), [3]);
+  assertEquals(confirmed(), [1]);
+  leader.raw.readIndex(3);
+  cluster.pump();
+  assertEquals(confirmed(), [1, 2, 3]);
+  assertEquals(ask(4), [2]);
+});
+
+Deno.test("the next heartbeat confirms a thrifty read whose follower has stalled", () => {
+  const { cluster, ask, confirmed } = thriftyCluster();
+  cluster.isolate(3);
+  ask(2);
+  cluster.tick(1);
+  assertEquals(confirmed(), [1, 2]);
+});
+
+Deno.test("a thrifty read asks all followers after a heartbeat or a lost link", () => {
+  const ticked = thriftyCluster();
+  ticked.cluster.tick(1);
+  assertEquals(ticked.ask(2), [2, 3]);
+  const unlinked = thriftyCluster();
+  unlinked.leader.raw.reportUnreachable(3);
+  assertEquals(unlinked.ask(2), [2, 3]);
+});
+
+Deno.test("a thrifty read asks all followers if one is not enough for a quorum", () => {
+  assertEquals(thriftyCluster([1, 2, 3, 4, 5]).ask(2), [2, 3, 4, 5]);
+});

@@ -26,6 +26,10 @@ const KINDS: Record<string, Omit<GroupOptions, "seed">> = {
     options: { preVote: true, checkQuorum: true, appliesUnstable: true },
     membership: true,
   },
+  "thrifty reads and silent commit updates": {
+    options: { preVote: true, checkQuorum: true, thriftyReads: true, silentCommitUpdates: true },
+    membership: true,
+  },
 };
 
 for (const [name, kind] of Object.entries(KINDS)) {

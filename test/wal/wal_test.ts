@@ -101,6 +101,25 @@ Deno.test("Wal.afterSync() waits for the sync in flight but not for later append
   await rig.close(wal);
 });
 
+Deno.test("a record appended when a sync ends shares the next sync with earlier records", async () => {
+  const rig = new WalRig("share", { syncDelayMs: () => 1 });
+  let syncs = 0;
+  const { wal } = await rig.open({ onSynced: () => syncs++ });
+  wal.createGroup(1, 1);
+  await rig.settle(wal);
+  syncs = 0;
+  const durableAt: number[] = [];
+  const append = (index: number) =>
+    wal.append({ group: 1, entries: entriesFrom(index, 1, 1) }, () => durableAt.push(syncs));
+  append(1);
+  wal.flush();
+  append(2);
+  wal.afterSync(() => append(3));
+  await rig.settle(wal);
+  assertEquals(durableAt, [1, 2, 2]);
+  await rig.close(wal);
+});
+
 Deno.test("Wal rolls through segments and removes those that no group needs", async () => {
   const rig = new WalRig("roll");
   const { wal } = await rig.open();

@@ -33,6 +33,15 @@ export const FULL_MAX = 64;
 /** Number of consecutive event loop iterations without a request that end the wait. */
 export const EMPTY_ROUNDS = 3;
 
+// Scheduler turns (`../scheduler.ts`).
+
+/**
+ * Number of client requests in flight from which peer messages wait for the end of the event loop
+ * iteration instead of starting a turn at once. The messages of all peers and the new requests then
+ * share one sync and one write per peer. A node with fewer requests saves that iteration instead.
+ */
+export const BUSY_REQUESTS = 8;
+
 // ReadIndex rounds (`read_index_batcher.ts`).
 
 /**

@@ -367,7 +367,7 @@ class CacheClient {
     return [...records as IterableIterator<RecordView>].map(({ key }) => key);
   }
 
-  /** Applies the partition's log up to `index`. */
+  /** Applies the partition's log up to the applied index `index` (invariant: revision-offset). */
   #advance(partition: PartitionId, index: number): void {
     let truth = this.#truths.get(partition);
     if (truth === undefined) {
@@ -375,7 +375,7 @@ class CacheClient {
       this.#truths.set(partition, truth);
     }
     const { entries, committedTerms } = this.#host.factsOf(partition);
-    while (truth.index < index) {
+    while (truth.index + truth.machine.store.revisionOffset < index) {
       const data = entries.get(++truth.index);
       if (data === undefined) continue;
       const term = committedTerms[truth.index];

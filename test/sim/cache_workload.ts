@@ -320,6 +320,7 @@ class CacheClient {
    */
   #mustServe(key: string, partition: PartitionId): boolean {
     if (this.#keepsReads || !this.#known.has(partition)) return false;
+    if (this.#truths.get(partition)!.machine.store.isLong(key)) return false;
     const record = this.#recordOf(key, partition);
     return record === undefined || record.expiresAtMs === undefined && record.contentType !== HASH;
   }

@@ -39,6 +39,12 @@ const CALM_MOVE_INTERVAL_MS = 2000;
  */
 const LEADER_BALANCE_INTERVAL_MS = 5000;
 /**
+ * Time for which a change of leaders postpones a balancing pass, and the longest delay of a pass. A
+ * node that hands over its partitions because its disk is full would otherwise get them back. It
+ * publishes its free space within 2 s, and gossip needs a few probes to spread it.
+ */
+const LEADER_SETTLE_MS = 4000;
+/**
  * Delay between lowering the replication factor and dropping the first replica. By then, a node
  * that had failed before the change has lost its connection, so its replicas are the ones dropped.
  */
@@ -54,6 +60,8 @@ export class Rebalancer {
   readonly #deps: MoveStarterDeps;
   #nextPlanMs = 0;
   #nextLeadersMs = 0;
+  /** The leaders at the last planning pass, and the time at which they last changed. */
+  #leaders = { text: "", sinceMs: 0 };
   /** Whether proposals of the last plan are in flight. */
   #planning = false;
   /** For each node, the time at which this node last started a non-urgent move to it. */
@@ -91,12 +99,16 @@ export class Rebalancer {
     const leads = this.#deps.hosting.meta()?.replica.isLeader ?? false;
     if (leads && !this.#ledMeta) this.#deps.health.resetDowntimes();
     this.#ledMeta = leads;
+    // A node that takes over from another leader of the meta group lets leaders settle first.
+    if (!leads && this.#deps.leaders.metaLeader() !== undefined) {
+      this.#nextLeadersMs = nowMs + LEADER_SETTLE_MS;
+    }
     if (!leads) this.#lastPlan = undefined;
     else if (!this.#planning) this.#plan(nowMs);
   }
 
   #plan(nowMs: number): void {
-    const { topology: { map }, health, log, leaders, metaProposals } = this.#deps;
+    const { topology: { map }, health, log, metaProposals } = this.#deps;
     const status = health.status();
     const { steps, blocked } = this.#planMoves(status);
     for (const { partition, reason } of blocked) {
@@ -127,10 +139,17 @@ export class Rebalancer {
     health.forgetReplaced();
     // Non-urgent moves are spaced out, so more may follow even when none is in progress.
     if (steps.length > 0 || map.partitions.some(({ move }) => move !== undefined)) return;
-    if (nowMs >= this.#nextLeadersMs) {
-      this.#nextLeadersMs = nowMs + LEADER_BALANCE_INTERVAL_MS;
-      this.#transferLeaders(planLeaders(map, leaders.known(), status));
-    }
+    this.#balanceLeaders(status, nowMs);
+  }
+
+  #balanceLeaders(status: ClusterStatus, nowMs: number): void {
+    const known = this.#deps.leaders.known();
+    const text = [...known.values()].join();
+    if (text !== this.#leaders.text) this.#leaders = { text, sinceMs: nowMs };
+    const changedMs = Math.min(this.#leaders.sinceMs, this.#nextLeadersMs);
+    if (nowMs < Math.max(this.#nextLeadersMs, changedMs + LEADER_SETTLE_MS)) return;
+    this.#nextLeadersMs = nowMs + LEADER_BALANCE_INTERVAL_MS;
+    this.#transferLeaders(planLeaders(this.#deps.topology.map, known, status));
   }
 
   /**

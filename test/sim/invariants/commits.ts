@@ -127,16 +127,19 @@ function describeEffect(
   { txn, revision }: Trial,
   isIgnored: (key: string) => boolean,
 ) {
+  // `Store.lists` hides the items of a collection that expired while the part was prepared.
+  const table = store.freeze().records;
   const records = touchedBy(txn).flatMap(({ start, end, isRange }) => {
     const range = { ...INDEX_ONLY_QUERY, start, end: isRange ? end : `${start}\0` };
     return Iterator.from(store.recordsIn(range)).toArray();
   }).filter(({ key }) => !isIgnored(key)).map((record) => {
-    const lists = store.lists(record.key);
+    const lists = table.lists(record.key);
     return {
       record,
       items: lists && Array.from(encodeItemChunks(lists), latin1FromBytes).join(""),
     };
   });
+  table.release();
   return JSON.stringify({ result, records }, (name, value) => {
     if (name === "revision" || name === "createRevision") return value > revision ? "new" : value;
     if (name !== "record" || !value) return value;

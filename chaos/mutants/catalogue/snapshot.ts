@@ -1,6 +1,8 @@
 // Mutants of snapshots: their contents, their durability and their installation.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
+
+const recoveryTest = killedBy("test/sim/snapshot_recovery_test.ts");
 
 export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
@@ -81,7 +83,7 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: "gap-between-log-and-snapshot",
     breaks: "no gap between snapshot and log",
     seenIn: "Jepsen, Redis-Raft 1b3fbf6, on snapshots and log compaction",
-    theme: "power-cuts",
+    recipe: recoveryTest("sole"),
     file: "src/replica/snapshotting.ts",
     target: "      await snapshots.write(point, { kind,",
     replacement: `      log.snapshotTaken(point, () => {});

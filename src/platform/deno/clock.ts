@@ -1,7 +1,7 @@
 // Implements `Clock` with `performance.now`, `Date.now` and the runtime's timers.
 
-import { clearImmediate, setImmediate } from "node:timers";
 import type { Clock, TimerHandle } from "../ports.ts";
+import { defer } from "./defer.ts";
 
 export class DenoClock implements Clock {
   monotonicMs(): number {
@@ -18,7 +18,6 @@ export class DenoClock implements Clock {
   }
 
   defer(callback: () => void): TimerHandle {
-    const id = setImmediate(callback);
-    return { cancel: () => clearImmediate(id) };
+    return defer(callback);
   }
 }

@@ -21,8 +21,7 @@ export function applyExtendedTxn(
   const { result, changes, leases = state.leases } = evaluateTxn(state, command, limits);
   for (const change of changes) {
     if ("removed" in change) removeKey(state, change, change.removed);
-    else if (change.lists) emitChange(state, state.records.setLists(change, change.lists));
-    else emitChange(state, state.records.set(change));
+    else emitChange(state, state.records.setWithEvent(change));
   }
   state.leases = leases;
   return result;

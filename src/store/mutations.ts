@@ -77,24 +77,13 @@ export function removeKey(
 export function emitChange(state: PartitionState, place: RecordAddress): void {
   if (state.leases.keyCount > 0) {
     const { heap } = state.records;
-    const key = heap.pageOf(place).key(heap.offsetOf(place));
-    rememberLease(state, key);
-    state.leases.detach(key);
+    state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));
   }
   const subIndex = state.subIndex++;
   state.history.append(place, subIndex);
   state.pastVersions.record(place, subIndex, state.documentSizeBytesMax);
   state.pastVersions.evictBefore(state.history.floorRevision);
-  state.pastLeases.evictBefore(state.history.floorRevision);
   state.onEvent?.(state.history.eventAt(place, subIndex));
-}
-
-/** Keeps the expiry of a key that is about to leave its lease, for the readers of the history. */
-function rememberLease(state: PartitionState, key: Key): void {
-  const leased = state.leases.findAttachment(key);
-  if (leased === undefined) return;
-  const expiresAtMs = state.leases.get(leased.lease)!.endMs + state.stepsMs;
-  state.pastLeases.add(key, leased.revision, { expiresAtMs, detachedAt: state.index });
 }
 
 /** Advances to the partition time of a command, and purges state whose retention has expired. */
@@ -121,7 +110,6 @@ export function endDueLeases(state: PartitionState): void {
   if ((state.leases.nextEndMs ?? Infinity) > state.steadyMs) return;
   for (const lease of [...state.leases.due(state.steadyMs)]) {
     if (isPinned(state, lease)) continue;
-    for (const key of state.leases.keysOf(lease)) rememberLease(state, key);
     for (const key of state.leases.end(lease)) removeKey(state, { key }, "expire");
   }
 }

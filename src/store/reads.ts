@@ -29,7 +29,6 @@ import { findMany, type ManyRead, readMany } from "./read_many.ts";
 import { plainRecord } from "./records/record_page.ts";
 import type { StoredRecord } from "./records/records.ts";
 import { findFirstLocked, isLockedForReading } from "./txn/conflicts.ts";
-import type { HistoryFilter } from "./past_leases.ts";
 import type { PartitionState } from "./state.ts";
 import type {
   ItemsPosition,
@@ -40,6 +39,7 @@ import type {
   RecordView,
   TxnCompare,
   WatchEvent,
+  WatchFilter,
 } from "./types.ts";
 import { isCollectionMarker } from "./value.ts";
 
@@ -220,12 +220,12 @@ export function liveInRange(
 export function readHistory(
   state: PartitionState,
   position: WatchPosition,
-  filter: HistoryFilter,
+  filter: WatchFilter,
   bounds: HistoryBounds,
 ): HistoryBatch | undefined {
   const piece = state.history.read(position, filter, bounds);
-  if (piece === undefined || state.leases.keyCount === 0 && !filter.pastLeases) return piece;
-  return { ...piece, events: piece.events.map((event) => prepareEvent(state, event, filter)) };
+  if (piece === undefined || state.leases.keyCount === 0) return piece;
+  return { ...piece, events: piece.events.map((event) => prepareEvent(state, event)) };
 }
 
 /** Returns the version of a large collection after `event`, if it is available and `wanted`. */
@@ -241,13 +241,8 @@ export function findVersionAfter(
   return wanted === "all" ? state.pastVersions.find(key, event) : undefined;
 }
 
-function prepareEvent(state: PartitionState, event: WatchEvent, filter: HistoryFilter): WatchEvent {
-  if (event.kind !== "put" || event.expiresAtMs !== undefined) return event;
-  const expiresAtMs = filter.pastLeases
-    ? state.pastLeases.findExpiryMs(event.key, event.revision)
-    : undefined;
-  if (expiresAtMs !== undefined) return { ...event, expiresAtMs };
-  return withLeaseExpiry(state, event as WatchEvent & RecordView);
+function prepareEvent(state: PartitionState, event: WatchEvent): WatchEvent {
+  return event.kind === "put" ? withLeaseExpiry(state, event as WatchEvent & RecordView) : event;
 }
 
 /** Prepares a stored record for clients. An ordinary record is returned as is, without a copy. */

@@ -6,7 +6,7 @@ import { CodecError } from "../../src/base/codec.ts";
 import { Level } from "../../src/base/levels.ts";
 import { LEASED_KEYS_MAX, LEASES_MAX } from "../../src/base/limits.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import type { TxnCommand, TxnOperation } from "../../src/store/mod.ts";
+import type { Store, TxnCommand, TxnOperation } from "../../src/store/mod.ts";
 import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
 import { scanStore } from "./scan.ts";
 
@@ -29,8 +29,13 @@ function renew(lease: number): TxnOperation {
   return { kind: "renew", key: "any", lease };
 }
 
-function leased(): Driver {
-  const driver = new Driver(Level.Leases);
+function listEventExpiries(store: Store): (number | undefined)[] {
+  return store.eventsAfter({ revision: 0, subIndex: 0 }, 10)!
+    .filter(({ kind }) => kind === "put").map(({ expiresAtMs }) => expiresAtMs);
+}
+
+function leased(level: number = Level.Leases): Driver {
+  const driver = new Driver(level);
   driver.apply(txn(grant(100), held("a"), held("b")), 1000);
   return driver;
 }
@@ -159,19 +164,43 @@ Deno.test("a prefix comparison tests whether any live key has the prefix", () =>
   assertEquals(asks("a", false), true);
 });
 
-Deno.test("a backup reads the expiry of a leased write after its key has left the lease", () => {
+Deno.test("the history keeps the expiry of a leased write, also across a snapshot", () => {
   const endings = {
     expiry: (driver: Driver) => driver.put("other", "v", {}, 1100),
     drop: (driver: Driver) => driver.apply(txn({ kind: "drop", key: "any", lease: 1 })),
     overwrite: (driver: Driver) => driver.put("a", "mine"),
   };
   for (const [name, end] of Object.entries(endings)) {
-    const driver = leased();
+    const driver = leased(Level.Tiering);
     end(driver);
-    const filter = { kind: "prefix", prefix: "", pastLeases: true } as const;
-    const bounds = { eventsMax: 10, examinedMax: Infinity, sizeBytesMax: Infinity };
-    const { events } = driver.store.history({ revision: 0, subIndex: 0 }, filter, bounds)!;
-    const expiries = events.filter(({ kind }) => kind === "put").map((put) => put.expiresAtMs);
-    assertEquals(expiries, name === "drop" ? [1100, 1100] : [1100, 1100, undefined], name);
+    for (const store of [driver.store, loaded(imageOf(driver.store))]) {
+      const expected = name === "drop" ? [1100, 1100] : [1100, 1100, undefined];
+      assertEquals(listEventExpiries(store), expected, name);
+    }
   }
+});
+
+Deno.test("the expiry in the event of a leased write does not limit the key", () => {
+  const driver = leased(Level.Tiering);
+  driver.apply(txn(renew(1)), 1090);
+  driver.apply({ kind: "expire", limit: 10 }, 1150);
+  for (const store of [driver.store, loaded(imageOf(driver.store))]) {
+    assertEquals([store.get("a")?.expiresAtMs, store.nextExpiryMs()], [1190, 1190]);
+    assertEquals(listEventExpiries(store), [1190, 1190]);
+  }
+});
+
+Deno.test("the event of a leased write has an expiry that a snapshot can encode", () => {
+  const driver = new Driver(Level.Tiering);
+  driver.store.applyEnvelope(++driver.index, { timeMs: 1000, command: { kind: "time" } }, 1);
+  driver.apply(txn(grant(Number.MAX_SAFE_INTEGER), held("a")), 1000);
+  driver.put("a", "mine");
+  const store = loaded(imageOf(driver.store));
+  assertEquals(listEventExpiries(store), [Number.MAX_SAFE_INTEGER, undefined]);
+});
+
+Deno.test("below level 23, the history records no expiry for a leased write", () => {
+  const driver = leased(Level.Tiering - 1);
+  driver.apply(txn({ kind: "drop", key: "any", lease: 1 }));
+  assertEquals(listEventExpiries(driver.store), [undefined, undefined]);
 });

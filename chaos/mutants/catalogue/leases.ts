@@ -39,8 +39,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     seenIn: "a lease's key list that only lease operations update",
     recipe: LEASES,
     file: "src/store/mutations.ts",
-    target: "state.leases.detach(key);",
-    replacement: "",
+    target: "state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));",
+    replacement: "heap.pageOf(place).key(heap.offsetOf(place));",
   },
   {
     name: "clearing-takes-later-writes",

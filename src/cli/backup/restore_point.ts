@@ -171,8 +171,8 @@ export function isLive({ expiresAtMs }: Pick<RecordView, "expiresAtMs">, timeMs:
 
 /**
  * Reports whether a change leaves its key in place at partition time `timeMs`. A waiter of a lock
- * or election lacks an expiry if its lease had ended when the change was read, and the node did not
- * remember that lease. Restoring such a waiter would block the lock forever.
+ * or election lacks an expiry if it was written below feature level `Tiering`, and its lease had
+ * ended when the change was read. Restoring such a waiter would block the lock forever.
  */
 export function isLivePut(event: WatchEvent, timeMs: number): boolean {
   const { kind, key, expiresAtMs } = event;

@@ -31,7 +31,6 @@ import type { RequestClient } from "../../node/response_budget.ts";
 import type { FetchSteps, NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";
 import { plainLength, type WatchPosition, WHOLE_REVISION } from "../../store/mod.ts";
-import type { HistoryFilter } from "../../store/past_leases.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { decodeBase64Url } from "../base64url.ts";
 import { DumpStream, type Probe } from "./dump_stream.ts";
@@ -50,7 +49,6 @@ const COPY_IDLE_MS_MAX = 60_000;
  * transit.
  */
 const COPY_TAKEN_MS_MAX = 5_000;
-const ALL_CHANGES: HistoryFilter = { kind: "prefix", prefix: "", pastLeases: true };
 const SWEEP_MS = 5_000;
 /** Time for which the node counts as busy after a client request. */
 const BUSY_MS = 1_000;
@@ -311,7 +309,7 @@ export class BackupRoutes {
     let timeMs = 0;
     for (let sizeBytes = 0; sizeBytes < CHANGES_SIZE_BYTES_MAX;) {
       const batch = await service
-        .events(partition, to, ALL_CHANGES, false).result;
+        .events(partition, to, { kind: "prefix", prefix: "" }, false).result;
       if (!batch.ok) {
         if (events.length > 0) break;
         return failureResponse(batch, "", false);

@@ -10,6 +10,7 @@ import type { ListsChange } from "../collections/change.ts";
 import type { CollectionVersion } from "../collections/documents.ts";
 import { CountedLists, type Lists } from "../collections/edits.ts";
 import { plainRecord } from "../records/record_page.ts";
+import type { EventDetails } from "../records/records.ts";
 import { compareKeys } from "../tree.ts";
 import type {
   ContentType,
@@ -28,8 +29,7 @@ import { COLLECTION_MARKER, isCollectionMarker, type StoredValue } from "../valu
 
 /** A buffered write: a new record or a removal. */
 export type Change =
-  /** `lists` describes the change to the items of a large collection. */
-  | RecordView & { readonly lists?: ListsChange }
+  | RecordView & EventDetails
   | { readonly removed: "delete" | "expire"; readonly key: Key };
 
 /** Read access to the records under an overlay, including expired records. */
@@ -193,10 +193,21 @@ export class Overlay {
     const createRevision = live?.createRevision ?? revision;
     const record = { key, value, contentType, revision, createRevision, expiresAtMs };
     this.#written.set(key, record);
-    this.changes.push(lists === undefined ? record : { ...record, lists });
+    const leaseExpiresAtMs = lease === undefined ? undefined : this.#findEventExpiry(lease);
+    const isPlain = lists === undefined && leaseExpiresAtMs === undefined;
+    this.changes.push(isPlain ? record : { ...record, lists, leaseExpiresAtMs });
     if (lease !== undefined) this.#changedLeases().attach({ key, lease, revision });
     else if (this.#leases.of(key) !== undefined) this.#changedLeases().detach(key);
     return revision;
+  }
+
+  /**
+   * Returns the expiry that the history records for a write under `lease`. Without it, the write
+   * looks permanent once its key has left the lease, and a backup restores it as such.
+   */
+  #findEventExpiry(lease: Revision): PartitionTimeMs | undefined {
+    if (this.level < Level.Tiering) return undefined;
+    return Math.min(this.#leases.get(lease)!.endMs + this.#stepsMs, Number.MAX_SAFE_INTEGER);
   }
 
   /** Returns the lease that `key` is attached to after the write. */

@@ -1,5 +1,6 @@
 // The oracle of all routes: the target must hold a state that the source has had.
 
+import { Level } from "../../../src/base/levels.ts";
 import { Violation } from "../invariants.ts";
 import type { Item, Items } from "./ledger.ts";
 import type { Scene } from "./scene.ts";
@@ -54,6 +55,7 @@ function isCopy(
   copy: Item | undefined,
   expectation: Expectation,
   slackMs: number,
+  sourceLevel: number,
 ): boolean {
   const { fromMs, toMs, expiry, missesRenewals, isSameType = Object.is } = expectation;
   if (original === undefined) return !isLive(copy);
@@ -61,7 +63,11 @@ function isCopy(
     isSameType(original.contentType, copy.contentType);
   const { expiresAtMs } = original;
   if (expiresAtMs === undefined) return isSame && copy.expiresAtMs === undefined;
-  const earlyMs = missesRenewals && isLeased(key) ? Infinity : slackMs;
+  const isFromChanges = missesRenewals && isLeased(key);
+  // At older levels, a change has no expiry once its key has left the lease.
+  const mayLackExpiry = isFromChanges && sourceLevel < Level.Tiering;
+  if (mayLackExpiry && isSame && copy.expiresAtMs === undefined) return true;
+  const earlyMs = isFromChanges ? Infinity : slackMs;
   if (!isLive(copy) && expiresAtMs - earlyMs <= toMs) return true;
   // A collection may expire before it is complete.
   if (copy?.expiresAtMs === undefined || isLive(copy) && !isSame) return false;
@@ -74,7 +80,8 @@ function isCopy(
 }
 
 /** Throws `Violation` unless the target meets `expectation`. */
-export function checkCopy({ source, target, nemesis }: Scene, expectation: Expectation): void {
+export function checkCopy(scene: Scene, expectation: Expectation): void {
+  const { source, sourceLevel, target, nemesis } = scene;
   const { fromMs, toMs, scope, rename = (key) => key, ignores, kept = new Map() } = expectation;
   const fail = (message: string) => {
     throw new Violation(
@@ -95,7 +102,7 @@ export function checkCopy({ source, target, nemesis }: Scene, expectation: Expec
       return name !== undefined && !kept.has(name) && explained.add(name) && !ignores?.(name);
     });
     const differs = (items: Items, key: string) =>
-      !isCopy(key, items.get(key), copies.get(rename(key)!), expectation, slackMs);
+      !isCopy(key, items.get(key), copies.get(rename(key)!), expectation, slackMs, sourceLevel);
     for (const unit of scope === "key" ? keys.map((key) => [key]) : [keys]) {
       if (states.some((items) => !unit.some((key) => differs(items, key)))) continue;
       const [{ items, wrong }] = states.toReversed()

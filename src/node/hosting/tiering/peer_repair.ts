@@ -1,7 +1,7 @@
 // Repair of damaged values from the partition's other replicas. A key and revision identify the
 // same bytes on every replica, so any replica can supply them, whatever its role or tier.
 //
-// A replica supplies only its own copy and never asks a third one, so damaged replicas cannot wait
+// A replica supplies only its own copy and never queries a third, so damaged replicas cannot wait
 // for each other (invariant: peer-repair).
 
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
@@ -34,7 +34,7 @@ export class PeerRepair {
     this.#deps = deps;
   }
 
-  /** Implements `ValueOwner.repair`. It asks one peer at a time, connected peers first. */
+  /** Implements `ValueOwner.repair`. It queries one peer at a time, connected peers first. */
   async fetch(partition: PartitionId, { key, revision }: ColdValue): Promise<RepairResult> {
     const { nodeId: own, topology: { map }, transport } = this.#deps;
     const replicas = map.partitions[partition]?.replicas;

@@ -1,5 +1,5 @@
 // Reads the cold values that a write needs before a sole replica proposes it. No peer could repair
-// them, so a committed entry that needs a damaged value would stop the partition for good.
+// them, so a committed entry that needs a damaged value would stop the partition permanently.
 //
 // The reads run concurrently, but writes continue in their order of arrival.
 

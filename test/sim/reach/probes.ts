@@ -101,7 +101,34 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   PARTITION_COPIES_OUTLIVED_BYTES_MAX: [
     "http/backup/backup_routes.ts",
-    "the copy retained too much memory",
+    "sum -= sizeBytes;",
+    'measure === "outlivedBytes"',
+  ],
+  PINNED_VIEWS_RETAINED_BYTES_MAX: [
+    "node/hosting/pinned_views.ts",
+    "if (sizeBytes > 0) this.drop(name, partition);",
+    'measure === "outlivedBytes"',
+  ],
+  EVICTION_STEP_BYTES: [
+    "node/hosting/tiering/partition_tier.ts",
+    "const hasEvicted = examinedBytes > 0;",
+    "examinedBytes >= LIMIT",
+  ],
+  VALUE_COMPACTIONS_MAX: [
+    "node/hosting/tiering/compaction.ts",
+    "this.#running++;",
+    "this.#running + 1 === LIMIT",
+  ],
+  VALUE_READS_IN_FLIGHT_MAX: ["values/reader.ts", "if (turn !== undefined) await turn;", "turn"],
+  VALUE_REPAIRS_IN_FLIGHT_MAX: [
+    "values/priority_slots.ts",
+    "if (this.#free === 0) return new Promise",
+    `this.#free === 0 && ${calledFrom("#repair")}`,
+  ],
+  VALUE_SCRUB_BYTES_PER_SECOND: [
+    "values/scrub.ts",
+    "await resources.sleep(startMs - nowMs);",
+    "startMs > nowMs",
   ],
   CLEAR_BATCH_KEYS: [
     "store/range_deletions.ts",

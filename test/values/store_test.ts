@@ -3,10 +3,18 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { latin1FromBytes } from "../../src/base/bytes.ts";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { VALUE_FETCHED_BYTES_MAX, VALUE_STEP_ENTRIES } from "../../src/base/limits.ts";
+import {
+  VALUE_BUFFERED_BYTES_MAX,
+  VALUE_FETCHED_BYTES_MAX,
+  VALUE_STEP_ENTRIES,
+} from "../../src/base/limits.ts";
 import { ApplyPrefetcher } from "../../src/node/hosting/tiering/apply_prefetcher.ts";
+import { MemoryBudget } from "../../src/node/hosting/tiering/memory_budget.ts";
+import { PartitionTier } from "../../src/node/hosting/tiering/partition_tier.ts";
 import { EntryType } from "../../src/raft/mod.ts";
+import { loadSnapshot } from "../../src/replica/snapshot_loader.ts";
 import { encodeEnvelope, StoreMachine } from "../../src/store/mod.ts";
+import { NO_QUOTA_BYTES } from "../sim/disk.ts";
 import { ValuesRig } from "./rig.ts";
 
 Deno.test("overwrites of a store's cold values keep the files within 1.6 times their size", async () => {
@@ -88,4 +96,38 @@ Deno.test("the search for a damaged entry yields to the event loop between inlin
   rig.disk.rot("values/1-1/1.val", 50, 1);
   assert(await countTurns() >= intactTurns + inline.length / VALUE_STEP_ENTRIES);
   assertEquals(rig.store.stats().damagedFiles, 1);
+});
+
+Deno.test("loading an image on a full disk waits instead of buffering the partition", async () => {
+  const source = new StoreMachine(NEWEST_LEVEL, NEWEST_LEVEL);
+  const value = new Uint8Array(VALUE_BUFFERED_BYTES_MAX / 64);
+  const commands = [
+    ...Array.from(
+      { length: 96 },
+      (_, i) => ({ kind: "put", key: `k${i}`, value, contentType: "" }),
+    ),
+    { kind: "trimHistory", sizeBytes: 0, limit: 10_000 },
+  ];
+  for (const [i, command] of commands.entries()) {
+    source.apply(i + 1, 1, encodeEnvelope({ timeMs: 1, command }), false);
+  }
+  const rig = new ValuesRig(1, { quotaBytes: 100_000 });
+  const host = {
+    valueStore: rig.store,
+    budget: new MemoryBudget(0),
+    clock: rig.clock,
+    onMemoryChanged() {},
+    onFilesChanged() {},
+  };
+  const tier = new PartitionTier(host, 1, 1, NEWEST_LEVEL, NEWEST_LEVEL);
+  const snapshots = { read: () => source.image().chunks() };
+  const file = { sizeBytes: 0, kind: "image" };
+  const loaded = loadSnapshot({ machine: tier.machine, snapshots, tier }, file);
+  await rig.scheduler.runFor(1000);
+  const { bufferedBytes, isWriteStalled } = rig.store.stats();
+  assertEquals([isWriteStalled, tier.machine.store.size], [true, 0]);
+  assert(bufferedBytes <= VALUE_BUFFERED_BYTES_MAX + 2 * value.length, `${bufferedBytes} bytes`);
+  rig.disk.quotaBytes = NO_QUOTA_BYTES;
+  await rig.settle(loaded);
+  assertEquals(tier.machine.stateHash(), source.stateHash());
 });

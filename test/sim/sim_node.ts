@@ -404,7 +404,6 @@ export class SimNode {
   /** Cancels pending and ongoing faults, except a wall clock offset. */
   healFaults(): void {
     this.isHealed = true;
-    this.onDiskCall = undefined;
     this.valueReadDelayMs = 0;
     this.#failNextSync = undefined;
     this.#slowUntilMs = 0;

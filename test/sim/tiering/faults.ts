@@ -49,6 +49,8 @@ type Of<Kind> = Extract<TieringFault, { readonly kind: Kind }>;
 
 /** Downtime of a node while a file is removed. */
 const REMOVAL_MS = 20;
+/** Time after which a crash is cancelled if the checkpoint has made fewer calls. */
+const ARMED_MS = 500;
 
 export function injectTieringFault(scheduler: Scheduler, node: SimNode, fault: TieringFault): void {
   const restart = (downMs: number) => void scheduler.schedule(downMs, () => node.start());
@@ -63,7 +65,7 @@ export function injectTieringFault(scheduler: Scheduler, node: SimNode, fault: T
       return restart(fault.downMs);
     }
     case "checkpoint":
-      return checkpoint(node, fault, restart);
+      return checkpoint(scheduler, node, fault);
     case "damage-values":
       return damageValues(node, fault, restart);
   }
@@ -73,28 +75,25 @@ function listDataReplicas(node: SimNode): DataReplica[] {
   return replicasOf([node]).filter((hosted) => hosted.kind === "data");
 }
 
-function checkpoint(
-  node: SimNode,
-  { call, power, downMs }: Of<"checkpoint">,
-  restart: (downMs: number) => void,
-): void {
+function checkpoint(scheduler: Scheduler, node: SimNode, fault: Of<"checkpoint">): void {
+  const { call, power, downMs } = fault;
+  const untilMs = scheduler.nowMs + ARMED_MS;
   let calls = 0;
   let isRenamed = false;
   const countCall: SimNode["onDiskCall"] = ({ kind, path }) => {
     // Until the file has its name, the calls on the WAL belong to requests.
     if (path.startsWith("wal") && !isRenamed) return;
     isRenamed ||= kind === "rename";
-    if (++calls !== call) return;
-    node.onDiskCall = undefined;
+    if (++calls !== call || scheduler.nowMs > untilMs || node.isHealed) return;
     if (power) node.powerCut(false);
     else node.crash();
-    restart(downMs);
+    scheduler.schedule(downMs, () => node.start());
   };
   node.life?.incarnation.run(() => {
     for (const { tier } of listDataReplicas(node)) {
       // Compaction moves values that no log entry can restore.
       tier.values.compact(true).then(() => {
-        if (call !== undefined && calls === 0 && !node.isHealed) node.onDiskCall = countCall;
+        if (call !== undefined) node.onDiskCall = countCall;
         tier.replica?.wantCheckpoint();
       });
     }

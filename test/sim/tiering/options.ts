@@ -5,6 +5,7 @@ import type { Fault, Target } from "../faults.ts";
 import { drawTieringLimits } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import type { Plot } from "../themes.ts";
+import type { ClusterFault } from "../tools/options.ts";
 import type { ArchiveOptions } from "./archive.ts";
 
 export interface TieringOptions {
@@ -44,13 +45,15 @@ export function withTiering(random: SeededRandom, { options, faults }: Plot): Pl
   const tiered = { ...options, tiering, limits };
   // The checks are stricter for a plot without faults.
   if (faults.length === 0) return { options: tiered, faults };
-  const added: Fault[] = [];
+  const added: ClusterFault[] = [];
   const everyMs = random.pick([300, 600, 1500]);
   for (let atMs = random.int(everyMs); atMs < options.safetyMs; atMs += random.int(2 * everyMs)) {
     const node: Target = random.chance(0.4)
       ? { leaderOf: 1 + random.int(options.partitions) }
       : random.int(options.nodes - options.spares);
-    added.push(drawTieringFault(random, atMs, node));
+    const inTarget = options.tools !== undefined && random.chance(0.4);
+    const fault = drawTieringFault(random, atMs, inTarget ? { leaderOf: 1 } : node);
+    added.push(inTarget ? { ...fault, inTarget } : fault);
   }
   return { options: tiered, faults: [...faults, ...added] };
 }

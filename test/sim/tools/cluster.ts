@@ -9,6 +9,7 @@ import { Injector } from "../injector.ts";
 import { Invariants } from "../invariants.ts";
 import type { SimNetwork } from "../network.ts";
 import { type SimHost, SimNode } from "../sim_node.ts";
+import { tieringConfig, type TieringOptions } from "../tiering/options.ts";
 import { Ledger } from "./ledger.ts";
 
 const SEGMENT_SIZE_BYTES = 256 * 1024;
@@ -19,6 +20,7 @@ export interface ClusterShape {
   readonly nodes: number;
   readonly partitions: number;
   readonly config: Pick<NodeConfig, "valueSizeBytesMax" | "snapshotLogBytes"> & Partial<NodeConfig>;
+  readonly tiering?: TieringOptions | undefined;
   /** Function that decides whether an applied proposal is reported as unknown. */
   readonly losesOutcome?: () => boolean;
 }
@@ -34,7 +36,7 @@ export class Cluster {
   constructor(host: SimHost & { readonly network: SimNetwork }, shape: ClusterShape) {
     const { prefix, partitions, losesOutcome } = shape;
     const names = Array.from({ length: shape.nodes }, (_, i) => `${prefix}${i}`);
-    const nodes = this.nodes = names.map((name) =>
+    const nodes = this.nodes = names.map((name, i) =>
       new SimNode(host, {
         name,
         peer: `${name}:1`,
@@ -54,6 +56,7 @@ export class Cluster {
         deadAfterMs: 600_000,
         raiseLevelAfterMs: 0,
         requestTimeoutMs: 2000,
+        ...tieringConfig(shape.tiering, i),
         ...shape.config,
       })
     );

@@ -7,6 +7,7 @@ import { itemsAfter } from "../../../src/store/collections/layouts.ts";
 import type { Store, StoreMachine } from "../../../src/store/mod.ts";
 import type { RecordView } from "../../../src/store/types.ts";
 import { isCollectionMarker, plainValue } from "../../../src/store/value.ts";
+import { inspect } from "../tiering/inspection.ts";
 
 /** The last write of a key. It stays after its expiry, so that its TTL can still be checked. */
 export interface Item {
@@ -97,7 +98,7 @@ export class Ledger {
       const last = versions.at(-1)!;
       const revision = index + machine.store.revisionOffset;
       if (revision <= last.revision) return;
-      const items = readItems(machine.store, last.items);
+      const items = inspect(() => readItems(machine.store, last.items));
       versions.push({ items, revision, atMs: this.#wallMs() });
     };
     if (replica.serving) record(replica.appliedIndex);

@@ -14,6 +14,7 @@ import { SeededRandom } from "../random.ts";
 import type { RunResult } from "../run.ts";
 import type { SimSchedule } from "../schedule.ts";
 import type { SimNode } from "../sim_node.ts";
+import { waitForCleanup } from "../tiering/leftovers.ts";
 import { Trace } from "../trace.ts";
 import { Cluster, type ClusterShape } from "./cluster.ts";
 import { Machine, Process } from "./machine.ts";
@@ -56,6 +57,7 @@ export async function runTools(schedule: SimSchedule, record: boolean): Promise<
     operations: run.requests,
     unknown: 0,
     elections: run.source.invariants.elections + run.target.invariants.elections,
+    coldReads: run.coldReads,
     undecided: false,
     failure,
     lines: run.trace.lines,
@@ -113,18 +115,21 @@ class ToolsRun {
     const { scheduler, trace } = this;
     const { syncDelayMsMean, tokens, snapshotLogBytes, compressionThresholdBytes: thresholdBytes } =
       this.#schedule.options;
+    const { tiering } = this.#schedule.options;
     const host = {
       scheduler,
       trace,
       network: this.#network,
       random: this.#random.stream(`cluster ${this.#clusterCount++}`),
       syncDelayMsMean,
+      readDelayMsMean: tiering?.readDelayMsMean,
       tokens,
       onEnd: ({ name }: SimNode, reason: string) =>
         this.fail("no node ends itself", `${name}: ${reason}`),
     };
     const cluster = new Cluster(host, {
       ...shape,
+      tiering,
       config: {
         snapshotLogBytes,
         valueSizeBytesMax: this.#tools.valueSizeBytesMax,
@@ -143,6 +148,10 @@ class ToolsRun {
     return this.#addCluster({ ...target, prefix: "m", losesOutcome });
   }
 
+  get coldReads(): number {
+    return this.#nodes.reduce((sum, { coldReads }) => sum + coldReads, 0);
+  }
+
   fail(invariant: string, message: string): void {
     this.#failure ??= new Violation(invariant, message);
   }
@@ -156,6 +165,9 @@ class ToolsRun {
       this.#operate(operator).then(() => isDone = true, (error) => this.#failure ??= error);
     });
     await this.scheduler.runUntil("the migration ends", RUN_MS_MAX, () => isDone);
+    if (this.#schedule.options.tiering === undefined) return;
+    this.#nemesis.heal();
+    await waitForCleanup(this.scheduler, this.#nodes);
   }
 
   async #boot(cluster: Cluster): Promise<void> {

@@ -4,6 +4,7 @@ import { Level, READABLE_LEVEL } from "../../../../src/base/levels.ts";
 import { EntryType } from "../../../../src/raft/mod.ts";
 import { StoreMachine } from "../../../../src/store/mod.ts";
 import { replicasOf } from "../../cluster_state.ts";
+import { inspect } from "../../tiering/inspection.ts";
 import { checkCopy, checkRevisions } from "../compare.ts";
 import { type Items, readItems } from "../ledger.ts";
 import { maybe, require, type Scene } from "../scene.ts";
@@ -29,7 +30,9 @@ function listSalvageable({ source }: Scene, partition: number): { items: Items }
       if (type === EntryType.Normal && data.length > 0) machine.apply(index, term, data, false);
       if (committedTerms[index] === term) committed = index;
     }
-    return [{ committed, items: readItems(machine.store, new Map()) }];
+    const items = readItems(machine.store, new Map());
+    machine.store.release();
+    return [{ committed, items }];
   });
   const most = Math.max(...logs.map(({ committed }) => committed));
   return logs.length === 0 ? [{ items: new Map() }] : logs.filter((log) => log.committed === most);
@@ -93,7 +96,7 @@ export async function recoverSurvivors(scene: Scene): Promise<void> {
     scope: "partition",
     expiry: "remaining",
     missesRenewals: true,
-    states: (id) => listSalvageable(scene, id),
+    states: (id) => inspect(() => listSalvageable(scene, id)),
   });
   checkRevisions(scene);
 }

@@ -5,7 +5,7 @@
 // again in the step that applies the entry (invariant: values-before-apply).
 
 import type { LogIndex } from "../base/ids.ts";
-import { VALUE_REPAIR_PATIENCE_MS } from "../base/limits/values.ts";
+import { VALUE_REPAIR_PATIENCE_MS } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Entry } from "../raft/mod.ts";
 import type { ColdTier } from "./cold_tier.ts";

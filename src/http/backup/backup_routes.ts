@@ -25,8 +25,8 @@ import {
   CHANGES_SIZE_BYTES_MAX,
   PARTITION_COPIES_MAX,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
+  PINNED_FILE_BYTES_MAX,
 } from "../../base/limits.ts";
-import { PINNED_FILE_BYTES_MAX } from "../../base/limits/values.ts";
 import type { RequestClient } from "../../node/response_budget.ts";
 import type { FetchSteps, NodeService, RequestOptions } from "../../node/service.ts";
 import type { TimerHandle } from "../../platform/ports.ts";

@@ -9,10 +9,10 @@
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
   MOMENTS_PER_TOKEN_MAX,
+  PINNED_FILE_BYTES_MAX,
   PINNED_VIEWS_MAX,
   PINNED_VIEWS_RETAINED_BYTES_MAX,
 } from "../../base/limits.ts";
-import { PINNED_FILE_BYTES_MAX } from "../../base/limits/values.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { Store, type StoreState } from "../../store/mod.ts";
 import { parseCutOwner } from "../cut_name.ts";

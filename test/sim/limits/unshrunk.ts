@@ -104,6 +104,7 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
   [
     "no workload exceeds it yet",
     "VALUE_SCOPE_BYTES_MAX",
+    "PINNED_FILE_BYTES_MAX",
     "TXN_READ_SIZE_BYTES_MAX",
   ],
   [

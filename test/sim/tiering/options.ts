@@ -55,7 +55,22 @@ export function withTiering(random: SeededRandom, { options, faults }: Plot): Pl
     const fault = drawTieringFault(random, atMs, inTarget ? { leaderOf: 1 } : node);
     added.push(inTarget ? { ...fault, inTarget } : fault);
   }
+  // The theme `tiering` draws its own losses, and a migration may lose the intact replicas.
+  if (options.api !== undefined && random.chance(0.4)) {
+    added.push(...drawDamage(random, random.int(options.nodes), options.safetyMs));
+  }
   return { options: tiered, faults: [...faults, ...added] };
+}
+
+/** Draws any damage to the value files of one node. The other nodes must lose nothing. */
+export function drawDamage(random: SeededRandom, node: number, untilMs: number): Fault[] {
+  return Array.from({ length: 1 + random.int(3) }, () => ({
+    atMs: random.int(untilMs),
+    kind: "damage-values",
+    node,
+    how: random.pick(["flip", "flip", "truncate", "remove"] as const),
+    places: Array.from({ length: random.pick([1, 3, 10]) }, () => random.float()),
+  }));
 }
 
 function drawTieringFault(random: SeededRandom, atMs: number, node: Target): Fault {

@@ -2,11 +2,16 @@
 // almost none of the data.
 
 import { Level } from "../../../src/base/levels.ts";
+import { DISK_FREE_BYTES_MIN, VALUE_FILE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { drawFault, drawLosingFault, drawOperatorFault, type Fault } from "../faults.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { Plot } from "../themes.ts";
-import { withTiering } from "./options.ts";
+import { listConstantKeys } from "./archive.ts";
+import { drawDamage, withTiering } from "./options.ts";
+
+/** The production value, copied before a run can shrink it. */
+const FILE_BYTES_MAX = VALUE_FILE_BYTES_MAX;
 
 const GENERAL_KINDS = [
   "crash",
@@ -36,7 +41,9 @@ export function tieringTheme(random: SeededRandom, drawn: SimOptions): Plot {
     // Watchers need the whole history, which no budget may shorten. Only the archive is then cold.
     ...base.readers!.watchers > 0 && { limits: wholeHistory },
   };
-  return { options, faults: [...plot.faults, ...drawLosses(random.stream("losses"), options)] };
+  const fullDisk = drawFullDisk(random.stream("full disk"), options);
+  const losses = drawLosses(random.stream("losses"), options);
+  return { options, faults: [...plot.faults, ...fullDisk, ...losses] };
 }
 
 function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {
@@ -85,9 +92,52 @@ function drawGeneralFaults(random: SeededRandom, options: SimOptions): Fault[] {
   });
 }
 
+/** Fills a disk, or leaves it so little beyond the reserve that eviction uses up the rest. */
+function drawFullDisk(random: SeededRandom, { nodes, safetyMs, limits }: SimOptions): Fault[] {
+  if (!random.chance(0.3)) return [];
+  const reserveBytes = DISK_FREE_BYTES_MIN + (limits!.VALUE_FILE_BYTES_MAX ?? FILE_BYTES_MAX);
+  return [{
+    atMs: random.int(safetyMs),
+    kind: "disk-full",
+    node: random.int(nodes),
+    freeBytes: random.pick([0, reserveBytes]) + random.pick([0, 4096, 16_384, 65_536]),
+    durationMs: 300 + random.int(1500),
+  }];
+}
+
 /** Draws faults that destroy data, as far as three replicas can survive them. */
-function drawLosses(random: SeededRandom, { nodes, safetyMs }: SimOptions): Fault[] {
-  if (!random.chance(0.25)) return [];
-  const kind = random.pick(["wipe", "rot"] as const);
-  return [drawLosingFault(random, kind, random.int(safetyMs), random.int(nodes))];
+function drawLosses(random: SeededRandom, options: SimOptions): Fault[] {
+  const { nodes, safetyMs } = options;
+  const victim = random.int(nodes);
+  const loseReplicas = () =>
+    drawLosingFault(random, random.pick(["wipe", "rot"] as const), random.int(safetyMs), victim);
+  switch (random.int(8)) {
+    case 0:
+      return [loseReplicas()];
+    case 1:
+      return [loseReplicas(), ...drawDamage(random, victim, safetyMs)];
+    case 2:
+    case 3:
+      return drawDamage(random, victim, safetyMs);
+    case 4:
+    case 5:
+      return drawDamageEverywhere(random, options);
+    default:
+      return [];
+  }
+}
+
+/** Flips bits on all nodes, in values that every replica has. Each value keeps one intact copy. */
+function drawDamageEverywhere(random: SeededRandom, options: SimOptions): Fault[] {
+  const { nodes, safetyMs, tiering } = options;
+  const constant = listConstantKeys(tiering!.archive!);
+  const atMs = random.int(safetyMs / 2 | 0);
+  return Array.from({ length: nodes }, (_, node) => ({
+    atMs: atMs + random.int(200),
+    kind: "damage-values",
+    node,
+    how: "flip",
+    places: Array.from({ length: 6 }, () => random.float()),
+    keys: constant.filter((_, i) => (i + node) % nodes < 2),
+  }));
 }

@@ -3,11 +3,11 @@
 //
 // Eviction stops at the reserve, and the WAL then reports low disk space, which rejects growth.
 
-import { DISK_FREE_BYTES_MIN } from "../../../base/limits.ts";
 import {
+  DISK_FREE_BYTES_MIN,
   DISK_RESERVE_MARGIN_BYTES_MAX,
   VALUE_FILE_BYTES_MAX,
-} from "../../../base/limits/values.ts";
+} from "../../../base/limits.ts";
 import type { Clock, Disk, Log } from "../../../platform/ports.ts";
 import type { ValueStats } from "../../../values/mod.ts";
 import type { Wal } from "../../../wal/mod.ts";

@@ -6,7 +6,7 @@
 
 import type { NodeId, PartitionId } from "../../../base/ids.ts";
 import { Level } from "../../../base/levels.ts";
-import { VALUE_REPAIR_TIMEOUT_MS, VALUE_REPAIRS_SERVED_MAX } from "../../../base/limits/values.ts";
+import { VALUE_REPAIR_TIMEOUT_MS, VALUE_REPAIRS_SERVED_MAX } from "../../../base/limits.ts";
 import type { ColdValue } from "../../../store/mod.ts";
 import type { Transport } from "../../../transport/mod.ts";
 import type { RepairResult } from "../../../values/mod.ts";

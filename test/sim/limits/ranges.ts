@@ -189,6 +189,8 @@ export const SMALL_VALUES = {
   WATCH_BATCH_SIZE_BYTES_MAX: [64],
   WATCH_EXAMINED_MAX: [1, 3],
   // Value files
+  SCRUB_DELAY_MS: [300],
+  SCRUB_INTERVAL_MS: [2000],
   VALUE_BUFFERED_BYTES_MAX: [1024, 1_048_576],
   VALUE_FETCHED_BYTES_MAX: [1, 4096],
   VALUE_FILES_OPEN_MAX: [2, 8],
@@ -339,7 +341,7 @@ export function drawTieringLimits(random: SeededRandom): LimitOverrides {
   return drawSubset(random, (name) => {
     if (/^(HISTORY_EVENTS_MAX|HEAP_PAGE_SIZE_BYTES_MIN)$/.test(name)) return 1;
     if (/^(COLD_INLINE_|COLD_LEAF_|VALUE_FILE_BYTES_MIN)/.test(name)) return 0.8;
-    return /^(APPLY_PREFETCH_|COLD_|EVICTION_|HEAP_|SNAPSHOT|VALUE_)/.test(name) ? share : 0;
+    return /^(APPLY_PREFETCH_|COLD_|EVICTION_|HEAP_|SCRUB_|SNAPSHOT|VALUE_)/.test(name) ? share : 0;
   });
 }
 

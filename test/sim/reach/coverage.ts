@@ -53,6 +53,7 @@ export function sumByFolder(files: Map<string, Lines>): FolderCoverage[] {
   const rows: [string, RegExp][] = [
     ...[...folders].map((folder): [string, RegExp] => [folder, new RegExp(`^${folder}`)]),
     ["backup and migration", BACKUP_AND_MIGRATION],
+    ["tiering", /^src\/(values|store\/cold|node\/hosting\/tiering)\//],
     ["total", /^/],
   ];
   return rows.map(([name, pattern]) => {

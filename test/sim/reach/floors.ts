@@ -5,7 +5,11 @@ import { sumByFolder } from "./coverage.ts";
 import type { Reach } from "./measure.ts";
 
 /** The file with the floors of each theme. */
-const FILES = { "whole-api": "floors.json", tools: "tools_floors.json" } as const;
+const FILES = {
+  "whole-api": "floors.json",
+  tools: "tools_floors.json",
+  tiering: "tiering_floors.json",
+} as const;
 export type GateTheme = keyof typeof FILES;
 export const GATE_THEMES = Object.keys(FILES) as GateTheme[];
 
@@ -14,8 +18,8 @@ export function gateCampaign(theme: GateTheme): string[] {
   return ["--theme", theme, "--seeds", "1..30", "--stop-after", "30"];
 }
 
-/** The rows that have a floor in the theme `tools`. It reaches the others only incidentally. */
-const TOOL_FOLDERS = /backup|\/cli\//;
+/** The rows that have a floor in each theme. It reaches the others only incidentally. */
+const FOLDERS = { "whole-api": /^/, tools: /backup|\/cli\//, tiering: /values|tiering/ } as const;
 
 /** Percentage points by which a folder's line coverage may fall. */
 const MARGIN_POINTS = 5;
@@ -43,7 +47,7 @@ export function readFloors(theme: GateTheme): Floors {
 export function recordFloors(theme: GateTheme, { lines, reached }: Reach): void {
   const floors: Floors = {
     folders: Object.fromEntries(
-      sumByFolder(lines).filter(({ name }) => theme !== "tools" || TOOL_FOLDERS.test(name)).map(
+      sumByFolder(lines).filter(({ name }) => FOLDERS[theme].test(name)).map(
         ({ name, percent }) => {
           return [name, Math.max(0, Math.floor(percent - MARGIN_POINTS))];
         },

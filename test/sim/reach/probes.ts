@@ -474,11 +474,31 @@ const BUGS: Readonly<Record<string, Place>> = {
   ],
 };
 
+/** Rare paths of tiered storage, on which a mistake would lose data. */
+const TIERING: Readonly<Record<string, Place>> = {
+  "apply-fetches-again-after-its-wait": [
+    "node/hosting/tiering/apply_prefetcher.ts",
+    'await this.#scope.fetch(this.#values, needed, "apply");',
+  ],
+  "apply-lacks-a-value": ["replica/replica.ts", "this.#lacksValue = true;"],
+  "checkpoint-replaces-its-index": [
+    "replica/snapshotting.ts",
+    "this.#writing = true;",
+    "rewrites && latestIndex === point.index",
+  ],
+  "cold-snapshot-is-streamed": ["replica/snapshotting.ts", "return this.#streams.begin(to);"],
+  "compaction-empties-a-file": ["values/compaction.ts", "counters.compactions++;"],
+  "eviction-reaches-the-disk-reserve": ["node/hosting/tiering/disk_reserve.ts", "onReached();"],
+  "peer-repairs-a-value": ["values/reader.ts", "counters.repairs++;"],
+  "value-file-is-missing": ["values/file_set.ts", "file.isDamaged = true;"],
+  "value-write-fails": ["values/writer.ts", "this.#counters.failedWrites++;"],
+};
+
 function toProbes(places: Readonly<Record<string, Place>>): Probe[] {
   return Object.entries(places).map(([name, [file, before, when]]) => {
     return { name, file: `src/${file}`, before, when };
   });
 }
 
-export const BUG_PROBES = toProbes(BUGS);
+export const BUG_PROBES = toProbes({ ...BUGS, ...TIERING });
 export const PROBES = [...toProbes(LIMITS), ...BUG_PROBES];

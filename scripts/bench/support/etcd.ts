@@ -10,7 +10,7 @@ export class EtcdCluster implements AsyncDisposable {
   readonly #children: Background[] = [];
   readonly #dir = Deno.makeTempDirSync({ prefix: "pontoon-etcd-", dir: benchDir() });
 
-  static async start(nodes: number): Promise<EtcdCluster> {
+  static async start(nodes: number, flags: readonly string[] = []): Promise<EtcdCluster> {
     const cluster = new EtcdCluster();
     const ports = freePorts(2 * nodes);
     const peers = Array.from({ length: nodes }, (_, i) => `http://127.0.0.1:${ports[2 * i + 1]}`);
@@ -25,6 +25,7 @@ export class EtcdCluster implements AsyncDisposable {
           ...["--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i]],
           ...["--initial-cluster", initial, "--initial-cluster-state", "new"],
           ...["--logger", "zap", "--log-level", "error"],
+          ...flags,
         ]),
       );
     }

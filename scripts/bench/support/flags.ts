@@ -53,7 +53,8 @@ export function parseFlags<const Of extends Defaults>(
   }
 }
 
-function exitWithUsage(usage: string): never {
+/** Prints `usage` and exits, successfully only if the user asked for help. */
+export function exitWithUsage(usage: string): never {
   console.log(usage);
   return Deno.exit(Deno.args.includes("--help") ? 0 : 64);
 }

@@ -1,10 +1,10 @@
 // The node-wide memory budget for data. Each partition reports its size when it changes, so the
 // total is known without visiting all partitions.
 
-import { MEMORY_MAX_BYTES_MIN } from "../../../base/limits.ts";
-
-/** Fraction of the memory limit, beyond an empty node's needs, that data may use. */
-const DATA_SHARE = 0.65;
+/** Memory that a busy node needs beside its data: the runtime, garbage, caches and requests. */
+const OVERHEAD_BYTES = 192 * 1024 * 1024;
+/** Fraction of the memory limit, beyond the overhead, that data may use. */
+const DATA_SHARE = 0.7;
 /** Smallest budget, as a fraction of the memory limit. */
 const DATA_SHARE_MIN = 1 / 8;
 /** Fraction of the budget that eviction frees beyond the excess, so that it runs in batches. */
@@ -13,11 +13,11 @@ const BATCH_SHARE = 1 / 64;
 const OVERRUN_SHARE = 1 / 16;
 
 /**
- * Returns the budget of a node with the given memory limit. The rest is for the runtime, garbage,
- * log caches, requests in flight and the pages that a checkpoint keeps alive.
+ * Returns the budget of a node with the given memory limit. It leaves room for the pages that clones
+ * keep alive, and stays below the point at which the memory guard trims the watch history.
  */
 export function deriveBudgetBytes(memoryMaxBytes: number): number {
-  const spareBytes = memoryMaxBytes - MEMORY_MAX_BYTES_MIN;
+  const spareBytes = memoryMaxBytes - OVERHEAD_BYTES;
   return Math.floor(Math.max(spareBytes * DATA_SHARE, memoryMaxBytes * DATA_SHARE_MIN));
 }
 

@@ -1,5 +1,6 @@
 // Renders the metrics reference by scraping a placeholder node that has a value for every metric.
 
+import { DurationHistogram } from "../../src/base/histogram.ts";
 import { renderPrometheusText } from "../../src/http/metrics.ts";
 import { NodeMetrics, OPERATIONS } from "../../src/node/metrics.ts";
 import type { NodeService } from "../../src/node/service.ts";
@@ -12,11 +13,12 @@ function withOnes(fields: Record<PropertyKey, unknown> = {}): object {
 
 function createPlaceholderNode(): NodeService {
   const partitions = [withOnes({ replicas: [withOnes()] })];
+  const tiering = withOnes({ values: withOnes({ readDuration: new DurationHistogram() }) });
   return {
     clusterId: "placeholder",
     meters: { ...new NodeMetrics(), answers: new Map([[OPERATIONS[0], new Map([[200, 1]])]]) },
     cluster: () => withOnes({ partitions, members: [], moves: [], routing: [] }),
-    stats: () => withOnes({ partitions, memory: withOnes(), links: [withOnes()] }),
+    stats: () => withOnes({ partitions, memory: withOnes(), tiering, links: [withOnes()] }),
   } as unknown as NodeService;
 }
 

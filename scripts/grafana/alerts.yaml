@@ -74,6 +74,17 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} is above 90% of its memory limit, at which it will reject writes"
+      - alert: PontoonValuesDamaged
+        expr: pontoon_value_files_damaged > 0 or increase(pontoon_value_damaged_reads_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged value files: it repairs them from other replicas, but check its disk"
+      - alert: PontoonSlowColdReads
+        expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(pontoon_cold_read_duration_seconds_bucket[5m]))) > 0.25
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "p99 latency of cold reads on {{ $labels.instance }} exceeds 250 ms: its disk is slow, or too little of its data is in memory"
       - alert: PontoonEventLoopDelayed
         expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(pontoon_event_loop_delay_seconds_bucket[5m]))) > 0.25
         for: 5m

@@ -89,6 +89,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/faulty/faulty_disk_test.ts", ...SLOW_UNIT },
   { path: "test/sim/expiry_test.ts", ...UNIT },
   { path: "test/sim/metrics_test.ts", ...UNIT },
+  { path: "test/sim/tiering_status_test.ts", ...UNIT },
   { path: "test/sim/clock_test.ts", ...UNIT },
   { path: "test/sim/network_test.ts", ...UNIT },
   { path: "test/sim/disk_test.ts", ...UNIT },

@@ -229,6 +229,12 @@ export function fullDisks(view: DashboardView): Finding[] {
   }];
 }
 
+function adviseOnMemory(members: readonly MemberRow[]): string {
+  return members.every(({ tiering }) => tiering !== undefined && tiering.state !== "off")
+    ? "Delete keys, add a node, or raise --memory-max."
+    : "Delete keys, add a node, raise --memory-max, or turn on --tiering.";
+}
+
 /** Reports members that are at or near their memory limit. */
 export function fullMemories(view: DashboardView): Finding[] {
   const findings: Finding[] = [];
@@ -241,7 +247,7 @@ export function fullMemories(view: DashboardView): Finding[] {
       what: `The memory of ${list(names)} is full.`,
       doing: holdsData
         ? "Writes that store values in its partitions are rejected with “memory-full”. No data is " +
-          "lost; reads, deletes and expiry continue. Delete keys, add a node, or raise --memory-max."
+          "lost; reads, deletes and expiry continue. " + adviseOnMemory(full)
         : "It holds no partitions and will not be assigned any. Raise --memory-max.",
       members: names,
     });
@@ -256,7 +262,7 @@ export function fullMemories(view: DashboardView): Finding[] {
       tone: "degraded",
       what: `The memory of ${list(names)} is almost full (${percent}\u00a0%).`,
       doing: "All requests are served; at 100\u00a0% writes that store values are rejected. " +
-        "Delete keys, add a node, or raise --memory-max.",
+        adviseOnMemory(short),
       members: names,
     });
   }
@@ -348,4 +354,32 @@ export function slowDisks(view: DashboardView): Finding[] {
       : "A write needs only a majority of disks, but is delayed if that majority includes a slow one.",
     members: names,
   }];
+}
+
+/** Reports damaged value files, and members whose `--tiering` has no effect yet. */
+export function tieringFaults(view: DashboardView): Finding[] {
+  const findings: Finding[] = [];
+  const damaged = view.members.filter(({ tiering }) => tiering?.damagedFiles).map(({ name }) =>
+    name
+  );
+  if (damaged.length > 0) {
+    findings.push({
+      tone: "degraded",
+      what: `Value files of ${list(damaged)} are damaged.`,
+      doing:
+        "Damaged values are never served, and are repaired from other replicas. Check the disk.",
+      members: damaged,
+    });
+  }
+  const waiting = view.members.filter(({ tiering }) => tiering?.state === "waiting")
+    .map(({ name }) => name);
+  if (waiting.length > 0) {
+    findings.push({
+      tone: "note",
+      what: `Tiering has no effect yet on ${list(waiting)}.`,
+      doing: "All values stay in memory until the cluster's feature level is raised.",
+      members: waiting,
+    });
+  }
+  return findings;
 }

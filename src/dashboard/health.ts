@@ -9,6 +9,7 @@ import {
   leaderless,
   lockedKeys,
   slowDisks,
+  tieringFaults,
   unreachableMembers,
 } from "./faults.ts";
 import { dataPartitions, type Finding, type Tone } from "./finding.ts";
@@ -49,6 +50,7 @@ export function summarizeHealth(view: DashboardView): Health {
     ...fullDisks(view),
     ...fullMemories(view),
     ...damagedReplicas(view),
+    ...tieringFaults(view),
     ...laggingReplicas(view),
     ...slowDisks(view),
     ...leavingMembers(view),

@@ -16,6 +16,25 @@ export interface OperationStatsRow {
 
 export type WorkName = "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply";
 
+/** A member's tiered storage. The counters start with its process. */
+export interface TieringRow {
+  /** `waiting` means that `--tiering` is set, but the feature level is too low. */
+  readonly state: "off" | "waiting" | "on";
+  /** Hot and index bytes beyond which values move to disk. Absent without `--tiering`. */
+  readonly budgetBytes?: number;
+  readonly hotBytes: number;
+  readonly indexBytes: number;
+  /** Size of the live entries in value files. */
+  readonly coldBytes: number;
+  readonly fileBytes: number;
+  readonly coldReads: number;
+  /** Mean duration of a disk read. Absent before the first read. */
+  readonly readMs?: number;
+  readonly compactedBytes: number;
+  readonly repairs: number;
+  readonly damagedFiles: number;
+}
+
 /** A member. Fields that come from its own report are omitted if there is no recent report. */
 export interface MemberRow {
   readonly nodeId: string;
@@ -52,6 +71,8 @@ export interface MemberRow {
   readonly memoryFill?: number;
   /** Whether it rejects writes that store values because its memory is full. */
   readonly memoryFull?: boolean;
+  /** Omitted if it has neither `--tiering` nor value files. */
+  readonly tiering?: TieringRow;
   readonly requestsInFlight?: number;
   /** Offset of its wall clock from the median of all known clocks. */
   readonly clockErrorMs?: number;

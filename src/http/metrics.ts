@@ -211,6 +211,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     view.members.filter(({ reachable }) => !reachable).length,
   );
   gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
+  addTiering(families, stats.tiering);
   addLinks(families, stats.links);
   addSums(gauge, view, stats.partitions);
   if (!(isDetailed ?? view.partitions.length <= METRICS_DETAILED_MAX)) return;
@@ -274,6 +275,46 @@ function addSums(
     "Reads waiting for ReadIndex confirmation or for entries to be applied.",
     sum((one) => one.reads),
   );
+}
+
+function addTiering(families: Families, tiering: NodeStats["tiering"]): void {
+  const { values } = tiering;
+  const gauge = families.gauge.bind(families);
+  const counter = families.counter.bind(families);
+  gauge(
+    "tiering_on",
+    "1 if `--tiering` is set and the feature level allows it.",
+    tiering.state === "on",
+  );
+  gauge(
+    "tiering_budget_bytes",
+    "Hot and index bytes beyond which values move to disk.",
+    tiering.budgetBytes,
+  );
+  gauge("hot_bytes", "Data in memory, without the cold index.", tiering.hotBytes);
+  gauge("cold_bytes", "Live data in value files.", values.liveBytes);
+  gauge("cold_keys", "Keys in the cold index.", tiering.coldKeys);
+  gauge("cold_index_bytes", "Memory of the cold index.", tiering.indexBytes);
+  counter("cold_reads_total", "Values fetched from value files.", values.coldReads);
+  counter(
+    "cold_blocking_reads_total",
+    "Disk reads that blocked the event loop.",
+    values.blockingReads,
+  );
+  families.timed(
+    "cold_read_duration_seconds",
+    "Time of a disk read for a request, including queueing.",
+    values.readDuration,
+  );
+  gauge("value_file_bytes", "Size of the value files.", values.fileBytes);
+  counter("value_written_bytes_total", "Bytes written to value files.", values.writtenBytes);
+  gauge("value_writes_stalled", "1 while value files cannot be written.", values.isWriteStalled);
+  counter("value_compactions_total", "Files emptied by compaction.", values.compactions);
+  counter("value_compacted_bytes_total", "Bytes copied by compaction.", values.compactedBytes);
+  counter("value_scrubbed_bytes_total", "Bytes verified by scrubbing.", values.scrubbedBytes);
+  gauge("value_files_damaged", "Damaged files that still hold live values.", values.damagedFiles);
+  counter("value_damaged_reads_total", "Reads that found damage.", values.damagedReads);
+  counter("value_repairs_total", "Damaged values repaired from a peer.", values.repairs);
 }
 
 function addLinks(families: Families, links: NodeStats["links"]): void {

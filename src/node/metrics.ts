@@ -3,6 +3,7 @@
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { PeerStatus } from "../transport/mod.ts";
+import type { TieringStats } from "./report/tiering_stats.ts";
 
 /** Memory usage as the node reports it. */
 export interface MemoryState {
@@ -100,6 +101,7 @@ export interface NodeStats {
   /** Resident memory, or undefined if the runtime does not report it. */
   readonly memoryBytes: number | undefined;
   readonly memory: MemoryState;
+  readonly tiering: TieringStats;
   readonly heapBytes: number | undefined;
   readonly cpuSeconds: number | undefined;
   /**

@@ -115,7 +115,8 @@ export class Reader implements ValueSource {
     priority: ReadPriority,
     sink?: ValueSink,
   ): Promise<Uint8Array> {
-    const { counters, openFiles, readSlots } = this.#resources;
+    const { counters, openFiles, readSlots, options: { clock } } = this.#resources;
+    const startedMs = clock.monotonicMs();
     for (;;) {
       const turn = readSlots.acquire(priority);
       if (turn !== undefined) await turn;
@@ -127,6 +128,9 @@ export class Reader implements ValueSource {
         const length = await descriptor.handle.read(bytes, offset);
         counters.diskReads++;
         counters.readBytes += length;
+        if (priority !== "background") {
+          counters.readDuration.observeMs(clock.monotonicMs() - startedMs);
+        }
         return length === sizeBytes ? bytes : bytes.subarray(0, length);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;

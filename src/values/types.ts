@@ -1,5 +1,6 @@
 // Options, statistics and errors of the value files.
 
+import { DurationHistogram } from "../base/histogram.ts";
 import type { Clock, Disk, Log, Process } from "../platform/ports.ts";
 import type { ColdValue, ColdValues } from "../store/cold/value_log.ts";
 
@@ -73,6 +74,8 @@ export class ValueCounters {
   /** Read calls, including those of compaction and scrubbing. One call may cover many values. */
   diskReads = 0;
   readBytes = 0;
+  /** Duration of the read calls for requests and entries, including the wait for a slot. */
+  readonly readDuration: DurationHistogram = new DurationHistogram();
   /** Values read on the event loop because nothing had fetched them. It should stay zero. */
   blockingReads = 0;
   writtenBytes = 0;

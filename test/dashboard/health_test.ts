@@ -184,6 +184,20 @@ const CASES: readonly {
     doing: "It holds no partitions and will not be assigned any",
   },
   {
+    name: "memory is full on a node without tiering",
+    view: withMember(HEALTHY, "n3", { memoryFill: 1.01, memoryFull: true }),
+    tone: "broken",
+    sentence: "The memory of n3 is full.",
+    doing: "or turn on --tiering",
+  },
+  {
+    name: "a value file is damaged",
+    view: withMember(HEALTHY, "n2", { tiering: { state: "on", damagedFiles: 1 } }),
+    tone: "degraded",
+    sentence: "Value files of n2 are damaged.",
+    doing: "are repaired from other replicas",
+  },
+  {
     name: "a replica is corrupt",
     view: withPartitions(HEALTHY, of(2), ({ replicas }) => ({
       replicas: replicas.map((cell) =>

@@ -41,6 +41,11 @@ const CALM: Series = {
   [`pontoon_disk_free_bytes{${NODE}}`]: "900000000000-1000x{n}",
   [`pontoon_memory_full{${NODE}}`]: "0x{n}",
   [`pontoon_memory_fill_ratio{${NODE}}`]: "0.5x{n}",
+  [`pontoon_value_files_damaged{${NODE}}`]: "0x{n}",
+  [`pontoon_value_damaged_reads_total{${NODE}}`]: "0x{n}",
+  [`pontoon_cold_read_duration_seconds_bucket{${NODE},le="0.01"}`]: "0+100x{n}",
+  [`pontoon_cold_read_duration_seconds_bucket{${NODE},le="0.5"}`]: "0+100x{n}",
+  [`pontoon_cold_read_duration_seconds_bucket{${NODE},le="+Inf"}`]: "0+100x{n}",
   [`pontoon_event_loop_delay_seconds_bucket{${NODE},le="0.01"}`]: "0+100x{n}",
   [`pontoon_event_loop_delay_seconds_bucket{${NODE},le="0.5"}`]: "0+100x{n}",
   [`pontoon_event_loop_delay_seconds_bucket{${NODE},le="+Inf"}`]: "0+100x{n}",
@@ -74,6 +79,11 @@ const TROUBLES: Readonly<Record<string, Series>> = {
   PontoonDiskFillsUp: { [`pontoon_disk_free_bytes{${NODE}}`]: "900000000-8000000x{n}" },
   PontoonMemoryFull: { [`pontoon_memory_full{${NODE}}`]: "1x{n}" },
   PontoonMemoryAlmostFull: { [`pontoon_memory_fill_ratio{${NODE}}`]: "0.95x{n}" },
+  // The damage is repaired between two scrapes.
+  PontoonValuesDamaged: { [`pontoon_value_damaged_reads_total{${NODE}}`]: "0x80 1x{n}" },
+  PontoonSlowColdReads: {
+    [`pontoon_cold_read_duration_seconds_bucket{${NODE},le="0.01"}`]: "0+10x{n}",
+  },
   PontoonEventLoopDelayed: {
     [`pontoon_event_loop_delay_seconds_bucket{${NODE},le="0.01"}`]: "0+10x{n}",
   },

@@ -350,6 +350,7 @@ function describeHealth(health: HealthDocument | undefined): string {
 async function status(context: Context): Promise<void> {
   const endpoints = await discoverEndpoints(context);
   const responses = await queryAllNodes<ClusterView>(context, endpoints, "/cluster");
+  const usesTiering = responses.some(({ body }) => body?.tiering !== undefined);
   print(
     context,
     responses.map(({ endpoint, body, error }) => {
@@ -365,6 +366,13 @@ async function status(context: Context): Promise<void> {
         replicas: data?.length,
         committed: data?.reduce((sum, { commitIndex }) => sum + commitIndex, 0),
         behind: data?.reduce((sum, one) => sum + one.commitIndex - one.appliedIndex, 0),
+        ...(usesTiering
+          ? {
+            tiering: body && (body.tiering?.state ?? "off"),
+            hotBytes: body?.tiering?.hotBytes,
+            coldBytes: body?.tiering?.coldBytes,
+          }
+          : {}),
         problem: error ?? sick?.join(", "),
       };
     }),

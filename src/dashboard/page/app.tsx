@@ -18,6 +18,7 @@ import { Members } from "./members.tsx";
 import { Moves } from "./moves.tsx";
 import { PartitionMap } from "./partition_map.tsx";
 import { SlotStrips } from "./slot_strips.tsx";
+import { Tiering } from "./tiering.tsx";
 import { Timeline } from "./timeline.tsx";
 import { Dialog, useLive } from "./ui.tsx";
 
@@ -197,6 +198,7 @@ function Cluster({ live, view }: { live: Live; view: DashboardView }) {
       <PartitionMap live={live} view={view} />
       <SlotStrips live={live} view={view} />
       <Members view={view} />
+      <Tiering view={view} />
       <Charts live={live} />
       <Timeline view={view} />
     </div>

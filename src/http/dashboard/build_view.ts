@@ -119,6 +119,7 @@ function memberRow(
     memoryBytes: report?.memoryBytes,
     memoryFill: report?.memoryFill,
     memoryFull: report?.memoryFull,
+    tiering: report?.tiering,
     requestsInFlight: report?.requestsInFlight,
     clockErrorMs: clocks.get(isSelf ? "" : member.name),
     distanceMs: distances.get(member.name),

@@ -229,6 +229,23 @@ export const ClusterSchema = z.object({
       description: "Milliseconds until the level is raised automatically.",
     }),
   }).openapi("FeatureLevel"),
+  tiering: z.object({
+    state: z.enum(["off", "waiting", "on"]).openapi({
+      description: "`waiting`: `--tiering` is set, but the feature level is too low.",
+    }),
+    budgetBytes: z.number().optional(),
+    hotBytes: z.number(),
+    indexBytes: z.number(),
+    coldBytes: z.number(),
+    fileBytes: z.number(),
+    coldReads: z.int(),
+    readMs: z.number().optional().openapi({ description: "Mean duration of a disk read." }),
+    compactedBytes: z.number(),
+    repairs: z.int(),
+    damagedFiles: z.int(),
+  }).optional().openapi({
+    description: "The responding node's tiered storage, if it has `--tiering` or value files.",
+  }),
   copies: z.int().openapi({ description: "Target replication factor of data partitions." }),
   members: z.array(
     z.object({

@@ -20,6 +20,7 @@ import type {
 } from "../api_types.ts";
 import type { Topology } from "../topology.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
+import { describeTiering } from "./tiering_stats.ts";
 
 interface ViewDeps extends NodeDeps {
   readonly config: NodeConfig;
@@ -72,6 +73,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
       entry.move === undefined ? [] : [moveView(entry, entry.move, deps)]
     ),
     plan: deps.planner.plan,
+    ...describeTiering(hosting),
   };
 }
 

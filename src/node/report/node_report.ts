@@ -5,6 +5,7 @@ import type { DurationHistogram } from "../../base/histogram.ts";
 import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/ids.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
+import type { TieringView } from "../api_types.ts";
 import type { Liveness } from "../cluster/liveness.ts";
 import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
@@ -18,6 +19,7 @@ import type { Elections } from "./elections.ts";
 import type { ClusterEvent } from "./event_log.ts";
 import type { NodeMetrics } from "../metrics.ts";
 import type { Topology } from "../topology.ts";
+import { describeTiering } from "./tiering_stats.ts";
 
 /** The timed activities: client operations, WAL syncs and applying entries. */
 const WORKS = ["put", "get", "scan", "txn", "delete", "batch", "sync", "apply"] as const;
@@ -80,6 +82,7 @@ export interface NodeReport {
   readonly memoryFill?: number;
   /** Whether writes that store values are rejected for lack of memory. */
   readonly memoryFull?: boolean;
+  readonly tiering?: TieringView;
   readonly logBytes: number;
   readonly diskFreeBytes: number;
   /** Whether writes are rejected for lack of disk space. */
@@ -133,6 +136,7 @@ export function nodeReport(
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
     memoryFill: memory.state.fill,
     memoryFull: memory.state.isFull,
+    ...describeTiering(hosting),
     logBytes: wal.sizeBytes + wal.retainedBytes,
     diskFreeBytes: platform.disk.freeBytes(),
     diskLow: wal.diskLow,

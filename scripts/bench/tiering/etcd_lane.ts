@@ -61,7 +61,7 @@ export class EtcdLane implements Lane {
   async #call(method: string, fields: readonly Uint8Array[]): Promise<void> {
     const message = Buffer.concat([Buffer.alloc(5), ...fields]);
     message.writeUInt32BE(message.length - 5, 1);
-    if (!await this.#connection.call(`/etcdserverpb.KV/${method}`, message)) {
+    if (!await this.#connection.call(`/etcdserverpb.KV/${method}`, message.toString("latin1"))) {
       throw new Error(`etcd failed a ${method} call`);
     }
   }

@@ -13,6 +13,7 @@ import {
   type ValueStore,
 } from "../../../values/mod.ts";
 import { ApplyPrefetcher } from "./apply_prefetcher.ts";
+import type { CheckpointGate } from "./checkpoint_gate.ts";
 import { fetchSteps } from "./fetched_steps.ts";
 import type { DiskReserve } from "./disk_reserve.ts";
 import type { MemoryBudget } from "./memory_budget.ts";
@@ -25,6 +26,7 @@ const IMAGE_RECORD_BYTES = 32;
 export interface TierHost {
   readonly valueStore: ValueStore;
   readonly budget: MemoryBudget;
+  readonly checkpoints: CheckpointGate;
   readonly reserve: DiskReserve;
   readonly clock: Clock;
   readonly isStopped: boolean;
@@ -174,6 +176,10 @@ export class PartitionTier implements ColdTier {
     this.#loadingBytes = 0;
     this.#changed();
     this.#host.onFilesChanged(this);
+  }
+
+  tryBeginCheckpoint(wake: () => void): (() => void) | undefined {
+    return this.#host.checkpoints.tryEnter(this.machine.store.sizeBytes, wake);
   }
 
   checkpoint(): Checkpoint {

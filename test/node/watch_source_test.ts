@@ -108,3 +108,15 @@ Deno.test("a cancelled wait leaves no waiter registered", () => {
   replica.put("a");
   assertEquals(listened, 0);
 });
+
+Deno.test("a wait does not pass the changes in a snapshot that is not loaded yet", async () => {
+  const replica = new Replica();
+  const pending = replica.after(0);
+  // A snapshot that a newer one supersedes advances the applied index, but not the state.
+  replica.serving = false;
+  replica.index = 10;
+  assertEquals(pending.seen(), undefined);
+  pending.nudge();
+  const response = await pending.result;
+  assertEquals(response.ok && response.position.revision, 0);
+});

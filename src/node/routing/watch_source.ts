@@ -95,11 +95,12 @@ export class LocalEvents implements PendingEvents {
 
   /**
    * Returns the position up to which there is no matching change, since one would have ended the
-   * wait.
+   * wait. While snapshots load, the applied index can be ahead of the state and proves nothing.
    */
   seen(): WatchPosition | undefined {
-    if (this.#waiter === undefined) return undefined;
-    const head = this.#hosted.data.hub.head();
+    const { hub, replica } = this.#hosted.data;
+    if (this.#waiter === undefined || !replica.serving) return undefined;
+    const head = hub.head();
     return head.revision > this.#query.position.revision ? head : undefined;
   }
 

@@ -160,8 +160,8 @@ export class SnapshotStore {
       if (sizeBytes === undefined || isAbandoned()) {
         throw new SnapshotError("abandoned", "Cannot finish the snapshot: it is no longer needed");
       }
-      written = true;
       const installed = await this.install(temporary, { metadata, kind, sizeBytes });
+      written = true;
       this.#options.onWritten?.(clock.monotonicMs() - startedMs);
       return installed;
     } finally {

@@ -186,3 +186,12 @@ Deno.test("SnapshotStore.removeOtherCheckpoints() keeps images and the named che
     assertEquals([5, 10, 15, 20].filter((index) => one.find(1, index)), [10, 15]);
   }
 });
+
+Deno.test("SnapshotStore.write() removes its temporary file if the rename fails", async () => {
+  const rig = new SnapshotRig("rename");
+  const store = rig.open();
+  rig.disk.onCall = ({ kind }) => kind === "rename" ? "no-space" : undefined;
+  const write = store.write(source(10, chunksOf(10, [200])));
+  await assertRejects(() => rig.scheduler.settle(write), DiskError);
+  assertEquals(rig.disk.list("snapshots"), []);
+});

@@ -12,8 +12,8 @@
 // two replicas are a quorum, step 2 needs no heartbeat.
 //
 // With `thriftyReads`, step 2 asks only the follower that confirmed the previous read, if the two
-// are a quorum and no other read is pending. If that follower stalls, the next read or the next
-// periodic heartbeat asks all followers, so the delay is at most one heartbeat interval.
+// are a quorum and no other read is pending. If that follower stalls, `hedgeRead`, the next read or
+// the next periodic heartbeat asks the others.
 //
 // Source: Raft dissertation §6.4.
 
@@ -48,6 +48,13 @@ export class ReadQueue {
    * it, so that the next read finds the fastest follower again.
    */
   confirmer: ReplicaId = NONE;
+  /** The only follower that was asked to confirm the latest read, or `NONE` if all were. */
+  asked: ReplicaId = NONE;
+
+  /** Whether a read depends on the response of one follower. */
+  get awaitsOneFollower(): boolean {
+    return this.asked !== NONE && this.pending.length > 0;
+  }
 
   get length(): number {
     return this.pending.length + this.postponed.length;
@@ -55,7 +62,7 @@ export class ReadQueue {
 
   clear(): void {
     this.sequence = 0;
-    this.confirmer = NONE;
+    this.confirmer = this.asked = NONE;
     if (this.pending.length > 0) this.pending = [];
     if (this.postponed.length > 0) this.postponed = [];
   }
@@ -132,6 +139,15 @@ export function answerConfirmedReads(raft: Raft): void {
   if (done > 0) raft.reads.pending = pending.slice(done);
 }
 
+/** Asks the other followers to confirm a read that still depends on one follower. */
+export function hedgeRead(raft: Raft): void {
+  if (!raft.reads.awaitsOneFollower) return;
+  for (const progress of raft.tracker.members) {
+    if (progress.id !== raft.id && progress.id !== raft.reads.asked) sendHeartbeat(raft, progress);
+  }
+  raft.reads.asked = NONE;
+}
+
 /** Records the leader's response to a read that this follower forwarded. */
 export function handleReadIndexResponse(raft: Raft, message: Message): void {
   raft.readStates.push({ index: message.index, context: message.context });
@@ -157,6 +173,7 @@ function requestConfirmation(raft: Raft): void {
   const follower = raft.tracker.progress(confirmer);
   const suffices = raft.config.thriftyReads && pending.length === 1 && follower !== undefined &&
     raft.tracker.isQuorumOfTwo(raft.id, confirmer);
+  raft.reads.asked = suffices ? confirmer : NONE;
   if (suffices) sendHeartbeat(raft, follower);
   else bcastHeartbeat(raft);
 }

@@ -71,3 +71,29 @@ Deno.test("leadership moves from nodes with full disks to nodes with free space"
     assert(cluster.failures.length === 0);
   });
 });
+
+Deno.test("deletes that free nothing do not take the last disk space from the log", async () => {
+  const events: unknown[] = [];
+  const onLog = (_node, _message, { event }) => void events.push(event);
+  await withIdleCluster({ nodes: 1, partitions: 1, onLog }, async (cluster) => {
+    const [node] = cluster.nodes;
+    const remove = async (key: string) => {
+      const response = await cluster.fetch(node, `/key/${key}`, { method: "DELETE" });
+      return response.status === 503 ? (await response.json()).code : response.status;
+    };
+    node.limitSpace(100 * 1024 * 1024);
+    await cluster.run(1100);
+    assertEquals(await remove("absent"), 404);
+
+    node.limitSpace(64 * 1024);
+    await cluster.run(1100);
+    const outcomes = new Set();
+    for (let i = 0; i < 600; i++) outcomes.add(await remove("k".repeat(1000)));
+    assertEquals(events.includes("disk.full"), false);
+    assertEquals([...outcomes], ["disk-full"]);
+
+    node.limitSpace(100 * 1024 * 1024);
+    await cluster.run(1100);
+    assertEquals(await remove("absent"), 404);
+  });
+});

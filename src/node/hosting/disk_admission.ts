@@ -1,5 +1,6 @@
 // Admission control for disk space. While space is low, the leader rejects only writes that grow
-// the data, because deletes are the way to make room.
+// the data, because deletes are the way to make room. The last space is kept for the log's own
+// records.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { decodeEnvelope, mayGrow } from "../../store/mod.ts";
@@ -8,8 +9,8 @@ import type { Failure } from "../api_types.ts";
 import { failure } from "../errors.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
 
-/** Response to every write while the leader cannot even append to its log. */
-export const LOG_STALLED = failure("disk-full", "none", "the leader's disk is full: add space");
+/** Response to every write while the leader's log needs the remaining space. */
+export const DISK_FULL = failure("disk-full", "none", "the leader's disk is full: add space");
 
 const LEADER_LOW = failure(
   "disk-full",
@@ -34,8 +35,8 @@ export function checkDiskAdmission(
   partition: PartitionId,
   envelope: Uint8Array,
 ): Failure | undefined {
+  if (wal.diskFull) return DISK_FULL;
   if (!wal.diskLow && !pressure.hasFollowerAtReserve(partition)) return undefined;
-  if (wal.isStalled) return LOG_STALLED;
   const { command } = decodeEnvelope(envelope);
   const grows = mayGrow(command) || hosting.data(partition)?.data.store.copiesColdValue(command);
   if (!grows) return undefined;

@@ -67,6 +67,16 @@ Deno.test("a newer commit update replaces an older update without extending the 
   assertEquals(sent, [[2, 6], [2, 7]]);
 });
 
+Deno.test("a waiting recipient gets its commit update at once, and the others later", async () => {
+  const { scheduler, sent, notices } = rig();
+  notices.take(append(2, 5, 0));
+  notices.take(append(3, 5, 0));
+  notices.releaseTo((replica) => replica === 3);
+  assertEquals(sent, [[3, 5]]);
+  await scheduler.runFor(10);
+  assertEquals(sent, [[3, 5], [2, 5]]);
+});
+
 Deno.test("no commit update is sent after stop()", async () => {
   const { scheduler, sent, notices } = rig();
   notices.take(append(2, 5, 0));

@@ -3,7 +3,7 @@
 // An empty append mainly carries the commit index, which the next non-empty append also carries.
 // Sending it separately costs about as much CPU time as sending entries, just when the next request
 // needs the CPU. Delayed updates of all groups on a node are flushed together, with another group's
-// entries if possible.
+// entries if possible. A follower that is known to wait for an update gets it at once.
 //
 // Raft tolerates delayed and dropped messages, so this does not affect safety.
 
@@ -98,9 +98,22 @@ export class DeferredCommitUpdates {
       this.#held.set(message.to, message);
       return this.#board.held(this);
     }
-    if (this.#held.delete(message.to) && this.#held.size === 0) this.#board.dropped(this);
+    this.#drop(message.to);
     this.#send(message);
     this.#board.entriesSent(this);
+  }
+
+  #drop(to: ReplicaId): void {
+    if (this.#held.delete(to) && this.#held.size === 0) this.#board.dropped(this);
+  }
+
+  /** Sends the delayed updates of the recipients that are waiting for them. */
+  releaseTo(isWaiting: (replica: ReplicaId) => boolean): void {
+    for (const [to, notice] of this.#held) {
+      if (!isWaiting(to)) continue;
+      this.#drop(to);
+      this.#send(notice);
+    }
   }
 
   /** Sends all delayed updates. */

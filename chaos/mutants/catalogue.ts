@@ -26,6 +26,7 @@ import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
 import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
 import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
+import { TIERING_MUTANTS } from "./catalogue/tiering.ts";
 import { TOOL_MUTANTS } from "./catalogue/tools.ts";
 import type { Mutant } from "./types.ts";
 
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DATA_MUTANTS,
   ...COLD_TIER_MUTANTS,
   ...REPAIR_MUTANTS,
+  ...TIERING_MUTANTS,
   ...LEVEL_MUTANTS,
   ...LEASE_MUTANTS,
   ...CALL_MUTANTS,

@@ -341,7 +341,11 @@ export function drawTieringLimits(random: SeededRandom): LimitOverrides {
   return drawSubset(random, (name) => {
     if (/^(HISTORY_EVENTS_MAX|HEAP_PAGE_SIZE_BYTES_MIN)$/.test(name)) return 1;
     if (/^(COLD_INLINE_|COLD_LEAF_|VALUE_FILE_BYTES_MIN)/.test(name)) return 0.8;
-    return /^(APPLY_PREFETCH_|COLD_|EVICTION_|HEAP_|SCRUB_|SNAPSHOT|VALUE_)/.test(name) ? share : 0;
+    return /^(APPLY_PREFETCH_|COLD_|EVICTION_|HEAP_|SCRUB_|SNAPSHOT|VALUE_|WAL_RETAINED_)/.test(
+        name,
+      )
+      ? share
+      : 0;
   });
 }
 

@@ -14,6 +14,8 @@ export interface ArchiveOptions {
   readonly keys: number;
   /** Size of the largest value. */
   readonly valueBytes: number;
+  /** Whether some scans are snapshot scans, whose views keep value files until the run ends. */
+  readonly pinsViews?: boolean;
 }
 
 const PREFIX = "archive";
@@ -94,6 +96,10 @@ export class ArchiveWorkload {
     const fate = fateOf(number);
     switch (this.#random.int(8)) {
       case 0:
+        if (this.#options.pinsViews && this.#random.chance(0.5)) {
+          // A scan of one page releases its view, which then counts against no limit.
+          return this.#scan(this.#options.keys + 1, "&moment=new");
+        }
         return this.#scan(1 + this.#random.int(this.#options.keys));
       case 1:
       case 2:
@@ -144,8 +150,8 @@ export class ArchiveWorkload {
   }
 
   /** Reads the first page of a scan. Returns undefined if there is no definite result. */
-  async #scan(limit: number): Promise<true | undefined> {
-    const response = await this.#send("GET", `/keys?prefix=${PREFIX}&limit=${limit}`);
+  async #scan(limit: number, more = ""): Promise<true | undefined> {
+    const response = await this.#send("GET", `/keys?prefix=${PREFIX}&limit=${limit}${more}`);
     if (response === undefined) return undefined;
     const { keys: records, cursor } = JSON.parse(response.body);
     const found = new Map<string, unknown>();

@@ -31,6 +31,8 @@ export type TieringFault =
     readonly kind: "checkpoint";
     readonly node: Target;
     readonly call?: number;
+    /** Whether to count only the calls that record the checkpoint in the WAL. */
+    readonly inLog?: boolean;
     readonly power: boolean;
     readonly downMs: number;
   }
@@ -76,14 +78,14 @@ function listDataReplicas(node: SimNode): DataReplica[] {
 }
 
 function checkpoint(scheduler: Scheduler, node: SimNode, fault: Of<"checkpoint">): void {
-  const { call, power, downMs } = fault;
+  const { call, inLog, power, downMs } = fault;
   const untilMs = scheduler.nowMs + ARMED_MS;
   let calls = 0;
   let isRenamed = false;
   const countCall: SimNode["onDiskCall"] = ({ kind, path }) => {
-    // Until the file has its name, the calls on the WAL belong to requests.
-    if (path.startsWith("wal") && !isRenamed) return;
     isRenamed ||= kind === "rename";
+    // Until the file has its name, the calls on the WAL belong to requests.
+    if (path.startsWith("wal") ? !isRenamed : inLog) return;
     if (++calls !== call || scheduler.nowMs > untilMs || node.isHealed) return;
     if (power) node.powerCut(false);
     else node.crash();

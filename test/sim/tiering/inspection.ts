@@ -6,7 +6,12 @@
 
 import type { HostedReplica } from "../../../src/node/hosting/hosted_replica.ts";
 import type { PinnedViews } from "../../../src/node/hosting/pinned_views.ts";
-import { type ColdValue, FILE_SPAN_BYTES, type FileUser } from "../../../src/store/mod.ts";
+import {
+  type ColdValue,
+  type ColdValues,
+  FILE_SPAN_BYTES,
+  type FileUser,
+} from "../../../src/store/mod.ts";
 import {
   entrySize,
   fileNumberAt,
@@ -75,11 +80,15 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
     watched.report(violation);
     return violation;
   };
-  const readStored = (value: ColdValue) => {
+  const findStored = (value: ColdValue) => {
     const path = valuePath(hosted, value);
     const bytes = source.readBuffered(value) ?? readUndamaged(node, path, value);
-    if (bytes !== undefined) return bytes;
-    throw report("cold values are on disk", `${path} lacks ${JSON.stringify(value)}`);
+    return bytes ?? report("cold values are on disk", `${path} lacks ${JSON.stringify(value)}`);
+  };
+  const readStored = (value: ColdValue) => {
+    const found = findStored(value);
+    if (found instanceof Violation) throw found;
+    return found;
   };
   const valueOf = values.valueOf.bind(values);
   values.valueOf = (value) => isInspecting ? readStored(value) : valueOf(value);
@@ -100,8 +109,12 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
     const release = retain(user);
     if (isInspecting) return release;
     users.set(user, new Error("a clone"));
+    const isClone = user.liveBytes.size > 0;
     return () => {
-      users.delete(user);
+      // A clone's files must last until now, whether or not anything has read them.
+      if (users.delete(user) && isClone && node.life?.number === watched.life) {
+        for (const value of (user as ColdValues).values("")) findStored(value);
+      }
       release();
     };
   };

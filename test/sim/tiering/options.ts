@@ -21,6 +21,8 @@ const BUDGETS_BYTES = [1, 1, 1, 1, 12_000, 40_000];
 const UNTIERED_CHANCE = 0.2;
 /** More than the disk calls of one checkpoint, including the deletions that follow it. */
 const CHECKPOINT_CALLS_MAX = 24;
+/** The write of a record, its sync, and the next call. */
+const LOG_CALLS_MAX = 3;
 
 /** Returns the part of the configuration of node number `i` that turns tiering on. */
 export function tieringConfig(
@@ -52,8 +54,8 @@ export function withTiering(random: SeededRandom, { options, faults }: Plot): Pl
       ? { leaderOf: 1 + random.int(options.partitions) }
       : random.int(options.nodes - options.spares);
     const inTarget = options.tools !== undefined && random.chance(0.4);
-    const fault = drawTieringFault(random, atMs, inTarget ? { leaderOf: 1 } : node);
-    added.push(inTarget ? { ...fault, inTarget } : fault);
+    const drawn = drawTieringFaults(random, atMs, inTarget ? { leaderOf: 1 } : node);
+    added.push(...drawn.map((fault) => inTarget ? { ...fault, inTarget } : fault));
   }
   // The theme `tiering` draws its own losses, and a migration may lose the intact replicas.
   if (options.api !== undefined && random.chance(0.4)) {
@@ -73,23 +75,24 @@ export function drawDamage(random: SeededRandom, node: number, untilMs: number):
   }));
 }
 
-function drawTieringFault(random: SeededRandom, atMs: number, node: Target): Fault {
+function drawTieringFaults(random: SeededRandom, atMs: number, node: Target): Fault[] {
   const downMs = 10 + random.int(300);
-  const power = random.chance(0.7);
+  const checkpoint = { atMs, kind: "checkpoint", node, power: random.chance(0.6), downMs } as const;
   switch (random.int(8)) {
     case 0:
     case 1: {
       const delayMs = random.pick([20, 50, 400]);
-      return { atMs, kind: "slow-reads", node, delayMs, durationMs: 200 + random.int(1200) };
+      return [{ atMs, kind: "slow-reads", node, delayMs, durationMs: 200 + random.int(1200) }];
     }
     case 2:
-      return { atMs, kind: "change-budget", node, budgetBytes: drawBudget(random), downMs };
+      return [{ atMs, kind: "change-budget", node, budgetBytes: drawBudget(random), downMs }];
     case 3:
-    case 4:
-      return { atMs, kind: "checkpoint", node, power, downMs };
+      return [checkpoint];
     default: {
-      const call = 1 + random.int(CHECKPOINT_CALLS_MAX);
-      return { atMs, kind: "checkpoint", node, call, power, downMs };
+      const inLog = random.chance(0.4);
+      const call = 1 + random.int(inLog ? LOG_CALLS_MAX : CHECKPOINT_CALLS_MAX);
+      // Recovery then falls back on the first checkpoint, whose files the second one frees.
+      return [checkpoint, { ...checkpoint, atMs: atMs + 100 + random.int(200), call, inLog }];
     }
   }
 }

@@ -33,7 +33,11 @@ export function tieringTheme(random: SeededRandom, drawn: SimOptions): Plot {
     options: base,
     faults: drawGeneralFaults(random.stream("faults"), base),
   });
-  const archive = { keys: random.pick([12, 24, 48]), valueBytes: random.pick([40, 200, 900]) };
+  const archive = {
+    keys: random.pick([12, 24, 48]),
+    valueBytes: random.pick([40, 200, 900]),
+    pinsViews: random.chance(0.3),
+  };
   const { HISTORY_EVENTS_MAX: _, ...wholeHistory } = plot.options.limits!;
   const options: SimOptions = {
     ...plot.options,
@@ -76,7 +80,7 @@ function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {
     snapshotLogBytes: random.pick([4, 16, 200]) * 1024,
     safetyMs: 1500 + random.int(1500),
     lostNode: -1,
-    ...random.chance(0.4) && { logWindowBytes: 2048 },
+    ...random.chance(0.4) && { logWindowBytes: 2048, segmentSizeBytes: 64 * 1024 },
     ...random.chance(0.2) && { compressionThresholdBytes: 64 },
     ...random.chance(0.08) && { beginsOld: true, oldLevel: Level.Tiering - 1 },
   };
@@ -85,11 +89,13 @@ function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {
 function drawGeneralFaults(random: SeededRandom, options: SimOptions): Fault[] {
   const { nodes, partitions, safetyMs } = options;
   const scene = { nodes, partitions, skewed: 0 };
-  return Array.from({ length: 1 + random.int(4) }, () => {
-    const atMs = random.int(safetyMs);
-    if (nodes > 3 && random.chance(0.4)) return drawOperatorFault(random, "move", atMs, scene);
-    return drawFault(random, random.pick(GENERAL_KINDS), atMs, scene);
+  const faults = Array.from({ length: 1 + random.int(3) }, () => {
+    return drawFault(random, random.pick(GENERAL_KINDS), random.int(safetyMs), scene);
   });
+  // With three nodes, no node is free to receive a replica.
+  if (nodes === 3) return faults;
+  const move = drawOperatorFault(random, "move", random.int(safetyMs), scene);
+  return [...faults, { ...move, partition: 1 } as Fault];
 }
 
 /** Fills a disk, or leaves it so little beyond the reserve that eviction uses up the rest. */

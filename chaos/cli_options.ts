@@ -53,6 +53,7 @@ Usage: deno task chaos [options]
   --leader PATH      HTTP path that reports the leader                  [none]
   --mutant NAME      inject a bug into a copy of pontoon; list the names with
                      deno task mutants --list                           [none]
+  --tiering          run pontoon with more data than its memory holds
   --workload A,B     workloads to run, or "${EACH}"
                            [register; for your own program, those it supports]
   --consistency C    weaker consistency model to check: sequential,
@@ -348,6 +349,7 @@ function parseFlags(args: readonly string[]) {
         ready: { type: "string" },
         leader: { type: "string" },
         mutant: { type: "string" },
+        tiering: { type: "boolean" },
         workload: { type: "string", short: "w" },
         consistency: { type: "string" },
         nemesis: { type: "string" },
@@ -428,12 +430,16 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   const isSeries = wanted === undefined && (isForeign || flags.series === true);
   const recoveryTime = flags["recovery-time"] ??
     (isForeign || isSeries ? RECOVERY_TIME : undefined);
+  if (flags.tiering && system !== "pontoon") {
+    throw new UsageError(`--tiering requires --system pontoon: got ${system}`);
+  }
   const pacing = parsePacing(flags);
   const base = {
     system,
     ...path("ready"),
     ...path("leader"),
     ...(flags.mutant === undefined ? {} : { mutant: parseMutant(flags.mutant, system) }),
+    ...(flags.tiering && { tiering: true }),
     ...(faults.length > 0 ? { faults } : {}),
     nodes,
     concurrency: parseConcurrency(flags.concurrency ?? speaks.concurrency, nodes),

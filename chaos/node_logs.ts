@@ -9,8 +9,8 @@ export type NodeLogs = ReadonlyMap<string, string>;
 
 /** Logged by a node after it has sent a snapshot. */
 const SNAPSHOT_SENT = '"event":"snapshot.sent"';
-/** Logged by a node whose WAL is corrupt or ends before its durable mark. */
-const DAMAGED = '"event":"wal.damaged"';
+/** Logged by a node whose WAL is corrupt or ends before its durable mark, or that lost a value. */
+const DAMAGED = /"event":"(wal\.damaged|values\.file_damaged|values\.file_missing)"/;
 
 /** Reads all `*.log` files in `folder`. Returns an empty map if the folder does not exist. */
 export function readNodeLogs(folder: string): NodeLogs {
@@ -39,7 +39,8 @@ export function damagesFiles(nemesis: string): boolean {
 
 function parseDamageReason(line: string): string {
   try {
-    return JSON.parse(line).damage?.reason ?? "no reason given";
+    const { damage, path } = JSON.parse(line);
+    return damage?.reason ?? path ?? "no reason given";
   } catch {
     return "the log line is truncated";
   }
@@ -57,7 +58,7 @@ export function unexplainedDamage(logs: NodeLogs, faults: readonly Fault[]): Vio
   const violations: Violation[] = [];
   for (const [node, log] of [...logs].sort(([a], [b]) => a < b ? -1 : 1)) {
     if (touched.has(node)) continue;
-    for (const line of log.split("\n").filter((line) => line.includes(DAMAGED))) {
+    for (const line of log.split("\n").filter((line) => DAMAGED.test(line))) {
       violations.push({
         anomaly: "lost write",
         message: `${node} lost acknowledged data although no fault corrupted its files: ${

@@ -40,6 +40,8 @@ export interface RunOptions {
   readonly schedule?: "concurrent" | "sequential";
   /** True if `bank` transfers may overdraw accounts. */
   readonly negativeBalances?: boolean;
+  /** True if Pontoon runs with `--tiering` and holds more data than its memory budget. */
+  readonly tiering?: boolean;
   readonly seed: number;
   /** Additional options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
@@ -110,5 +112,6 @@ export function formatCommand(options: RunOptions): string {
     ...(options.expect.length > 0 ? [["expect", options.expect.join(",")] as const] : []),
   ];
   return `deno task chaos ${flags.map(([name, value]) => `--${name} ${value}`).join(" ")}` +
-    (options.negativeBalances ? " --negative-balances" : "");
+    (options.negativeBalances ? " --negative-balances" : "") +
+    (options.tiering ? " --tiering" : "");
 }

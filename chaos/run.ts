@@ -14,6 +14,7 @@ import { RunClock } from "./run_clock.ts";
 import { isModulePath } from "./systems/module/system.ts";
 import { COMMAND_PREFIX } from "./systems/program/command.ts";
 import { runBackgroundLoad } from "./background_load.ts";
+import { ColdData, TIERING_FLAGS } from "./cold_data.ts";
 import { checkCoverage } from "./coverage_checks.ts";
 import { HistoryFile } from "./history_file.ts";
 import { type CheckResult, checkRunInWorker, isViolation } from "./check.ts";
@@ -100,6 +101,7 @@ class Run implements RunView {
   #originMs = performance.now();
   #observer: LeaderObserver | undefined;
   #run: WorkloadRun | undefined;
+  #coldData: ColdData | undefined;
   #versions: Readonly<Record<string, string>> = {};
   #nodes: readonly string[] = [];
   #ends: readonly NodeExit[] = [];
@@ -215,6 +217,7 @@ class Run implements RunView {
       flags: [
         ...["--partitions", String(this.#workload.partitions ?? 1)],
         ...(this.options.expect.includes("snapshot-sent") ? SNAPSHOT_FLAGS : []),
+        ...(this.options.tiering ? TIERING_FLAGS : []),
       ],
     });
   }
@@ -266,6 +269,11 @@ class Run implements RunView {
       this.#onOffers(await detectCapabilities(system, String(options.seed)));
       this.#probeExits = system.ends.length;
       await system.ready(HEAL_TIMEOUT_MS);
+    }
+    if (options.tiering) {
+      this.phase = "writing cold data";
+      this.#coldData = new ColdData(() => system.nodes, seededRandom(options.seed + 4));
+      await this.#coldData.fill(() => this.#signal?.aborted === true);
     }
     this.#nodes = system.nodes.map(({ name }) => name);
     this.#promisesApplied = system.features.has("applied");
@@ -364,6 +372,7 @@ class Run implements RunView {
       : undefined;
     const parts = await Promise.allSettled([
       orStop(bounded(filling, "the background load", stopped)),
+      orStop(bounded(this.#coldData?.cycle(stopped), "the load on cold data", stopped)),
       orStop(bounded(clients.drive(), "the clients", stopped)),
       orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
       orStop(bounded(broken, "the final heal", stopped)),
@@ -385,6 +394,7 @@ class Run implements RunView {
       );
     await read();
     while (run.settled?.() === false && !await this.#isOver(settleByMs)) await read();
+    await this.#coldData?.finish();
     this.#isComplete = this.#signal?.aborted !== true;
     await run.finish?.();
   }
@@ -475,6 +485,7 @@ class Run implements RunView {
       ...checked.flaws,
       ...damage,
       ...brokenInvariants(logs),
+      ...this.#coldData?.violations ?? [],
       ...(availability === undefined ? [] : unavailability(calls, availability)),
     ];
     const judgement = { ...checked, flaws: violations };
@@ -491,6 +502,7 @@ class Run implements RunView {
       snapshotsSent: sent,
       expect: this.options.expect,
     });
+    if (this.#coldData !== undefined) gates.push(this.#coldData.coverageCheck);
     if (bypass !== undefined) gates.unshift(bypassCheck(bypass));
     const outcome = decideVerdict(judgement, gates, interrupted, problem);
     const anomalies = summarizeAnomalies(judgement, calls, faults);

@@ -168,6 +168,7 @@ Deno.test("parseCommand() rejects invalid values and names the flag", () => {
       ["--mutant none-such", "--mutant must be a name"],
       ["--series --nemesis kill", "--series cannot be used with --nemesis"],
       ["--system etcd --mutant ack-before-fsync", "--mutant requires --system pontoon"],
+      ["--system etcd --tiering", "--tiering requires --system pontoon"],
       ["--frobnicate", "--frobnicate"],
       ["extra", "extra"],
     ] as const
@@ -205,7 +206,7 @@ Deno.test("a cmd: run is named after its program, and its command survives shell
 
 Deno.test("commandOf() returns a command that plans the same run", () => {
   const { runs } = runsOf(
-    "--mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s " +
+    "--tiering --mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s " +
       "--fault-duration 1s..4s --fault-interval 2s --recovery-time 1m --schedule sequential --negative-balances",
   );
   const again = formatCommand(runs[0]!).replace("deno task chaos ", "");

@@ -1,0 +1,125 @@
+// Checked background load for `--tiering`. It writes more data than the nodes' memory budget holds,
+// and then reads and rewrites it in a cycle. Each read thus finds one of the oldest values, and the
+// rewrites push the workload's own older keys to disk and leave garbage for compaction.
+//
+// A key always has the same value, so each read is checked on its own.
+
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import type { CoverageCheck } from "./coverage_checks.ts";
+import { pick } from "./random.ts";
+import { sleep, sleepUnlessAborted } from "./sleep.ts";
+import type { Random, SystemNode } from "./types.ts";
+import type { Violation } from "./workloads/types.ts";
+
+/** Node flags. They give a budget of about 42 MiB, of which a watch history can pin 16 MiB. */
+export const TIERING_FLAGS: readonly string[] = ["--tiering", "--memory-max", "192M"];
+
+const KEYS = 640;
+const VALUE_BYTES = 128 * 1024;
+const FILL_WRITERS = 4;
+const FILL_TIMEOUT_MS = 120_000;
+const INTERVAL_MS = 25;
+const TIMEOUT_MS = 2000;
+const COLD_READS = /^pontoon_cold_reads_total (\d+)$/m;
+
+/** Returns the value of a key: pseudorandom bytes, which compression cannot shrink. */
+function valueAt(number: number): Uint8Array<ArrayBuffer> {
+  const hash = createHash("shake128", { outputLength: VALUE_BYTES }).update(String(number));
+  return new Uint8Array(hash.digest());
+}
+
+export class ColdData {
+  readonly violations: Violation[] = [];
+  readonly #nodes: () => readonly SystemNode[];
+  readonly #random: Random;
+  /** Highest count of cold reads that each node has reported. A restart resets a node's count. */
+  readonly #coldReads = new Map<string, number>();
+
+  constructor(nodes: () => readonly SystemNode[], random: Random) {
+    this.#nodes = nodes;
+    this.#random = random;
+  }
+
+  /** Writes every key, unless the run is interrupted. Throws if that takes too long. */
+  async fill(interrupted: () => boolean): Promise<void> {
+    const endMs = performance.now() + FILL_TIMEOUT_MS;
+    let next = 0;
+    await Promise.all(Array.from({ length: FILL_WRITERS }, async () => {
+      for (let number; !interrupted() && (number = next++) < KEYS;) {
+        while (!await this.#write(number) && !interrupted()) {
+          if (performance.now() > endMs) throw new Error("Cannot write the data for --tiering");
+          await sleep(INTERVAL_MS);
+        }
+      }
+    }));
+  }
+
+  /** Reads the keys in order and rewrites every second one, until `stopped` returns true. */
+  async cycle(stopped: () => boolean): Promise<void> {
+    for (let i = 0; !stopped(); i++) {
+      await this.#check(i % KEYS);
+      if (this.#random() < 0.5) await this.#write(i % KEYS);
+      if (i % 10 === 0) await this.#countColdReads();
+      await sleepUnlessAborted(INTERVAL_MS, stopped);
+    }
+  }
+
+  /** Reads a sample of the keys, after the faults have healed. */
+  async finish(): Promise<void> {
+    for (let number = KEYS - 1; number >= 0; number -= 16) await this.#check(number);
+    await this.#countColdReads();
+  }
+
+  get coverageCheck(): CoverageCheck {
+    const count = this.#coldReads.values().reduce((sum, one) => sum + one, 0);
+    return {
+      name: "values were read from disk",
+      passed: count > 0,
+      detail: `the nodes reported ${count} cold reads`,
+    };
+  }
+
+  async #write(number: number): Promise<boolean> {
+    const response = await this.#send(pick(this.#random, this.#nodes()), `/key/cold-${number}`, {
+      method: "PUT",
+      body: valueAt(number),
+      headers: { "Content-Type": "application/octet-stream" },
+    });
+    return response !== undefined && response.status < 300;
+  }
+
+  async #check(number: number): Promise<void> {
+    const node = pick(this.#random, this.#nodes());
+    const response = await this.#send(node, `/key/cold-${number}`, {
+      headers: { Accept: "application/octet-stream" },
+    });
+    const report = (anomaly: string, what: string) =>
+      this.violations.push({ anomaly, message: `${node.name} ${what} cold-${number}`, calls: [] });
+    if (response?.status === 404) report("lost write", "did not find the key");
+    if (response?.status === 200 && !response.body.equals(valueAt(number))) {
+      report("corrupt value", "returned bytes that were never written to the key");
+    }
+  }
+
+  async #countColdReads(): Promise<void> {
+    await Promise.all(
+      this.#nodes().map(async (node) => {
+        const text = (await this.#send(node, "/metrics"))?.body.toString() ?? "";
+        const count = Number(COLD_READS.exec(text)?.[1] ?? 0);
+        this.#coldReads.set(node.name, Math.max(count, this.#coldReads.get(node.name) ?? 0));
+      }),
+    );
+  }
+
+  /** Sends a request. Returns undefined if it fails, as is expected during faults. */
+  async #send({ http }: SystemNode, path: string, init: RequestInit = {}) {
+    try {
+      const signal = AbortSignal.timeout(TIMEOUT_MS);
+      const response = await fetch(`http://${http}${path}`, { ...init, signal });
+      return { status: response.status, body: Buffer.from(await response.arrayBuffer()) };
+    } catch {
+      return undefined;
+    }
+  }
+}

@@ -179,6 +179,8 @@ export class ArchiveWorkload {
     trace.note(scheduler.nowMs, "archive", `${method} ${path} ${node.name} -> ${outcome}`);
     if (attempt.kind !== "decided") return undefined;
     const { status, body: text } = attempt.answer;
+    // A fault can take the view of a snapshot scan away.
+    if (status === 410 && path.includes("moment")) return undefined;
     assert(status < 300 || status === 404, `${method} ${path} returned ${status}: ${text}`);
     return attempt.answer;
   }

@@ -31,8 +31,8 @@ export type TieringFault =
     readonly kind: "checkpoint";
     readonly node: Target;
     readonly call?: number;
-    /** Whether to count only the calls that record the checkpoint in the WAL. */
-    readonly inLog?: boolean;
+    /** Whether to count from the deletion of a value file, which recovery must no longer need. */
+    readonly afterDeletion?: boolean;
     readonly power: boolean;
     readonly downMs: number;
   }
@@ -78,14 +78,17 @@ function listDataReplicas(node: SimNode): DataReplica[] {
 }
 
 function checkpoint(scheduler: Scheduler, node: SimNode, fault: Of<"checkpoint">): void {
-  const { call, inLog, power, downMs } = fault;
+  const { call, afterDeletion, power, downMs } = fault;
   const untilMs = scheduler.nowMs + ARMED_MS;
   let calls = 0;
-  let isRenamed = false;
+  let isInstalled = false;
+  let hasDeleted = false;
   const countCall: SimNode["onDiskCall"] = ({ kind, path }) => {
-    isRenamed ||= kind === "rename";
-    // Until the file has its name, the calls on the WAL belong to requests.
-    if (path.startsWith("wal") ? !isRenamed : inLog) return;
+    isInstalled ||= kind === "sync-directory" && path.startsWith("snapshots");
+    const hadDeleted = hasDeleted;
+    hasDeleted ||= kind === "remove" && path.startsWith("values");
+    // Until the file is installed, the calls on the WAL belong to requests.
+    if (afterDeletion ? !hadDeleted : path.startsWith("wal") && !isInstalled) return;
     if (++calls !== call || scheduler.nowMs > untilMs || node.isHealed) return;
     if (power) node.powerCut(false);
     else node.crash();

@@ -21,8 +21,6 @@ const BUDGETS_BYTES = [1, 1, 1, 1, 12_000, 40_000];
 const UNTIERED_CHANCE = 0.2;
 /** More than the disk calls of one checkpoint, including the deletions that follow it. */
 const CHECKPOINT_CALLS_MAX = 24;
-/** The write of a record, its sync, and the next call. */
-const LOG_CALLS_MAX = 3;
 
 /** Returns the part of the configuration of node number `i` that turns tiering on. */
 export function tieringConfig(
@@ -89,10 +87,11 @@ function drawTieringFaults(random: SeededRandom, atMs: number, node: Target): Fa
     case 3:
       return [checkpoint];
     default: {
-      const inLog = random.chance(0.4);
-      const call = 1 + random.int(inLog ? LOG_CALLS_MAX : CHECKPOINT_CALLS_MAX);
+      const crash = random.chance(0.4)
+        ? { call: 1, afterDeletion: true, power: false }
+        : { call: 1 + random.int(CHECKPOINT_CALLS_MAX) };
       // Recovery then falls back on the first checkpoint, whose files the second one frees.
-      return [checkpoint, { ...checkpoint, atMs: atMs + 100 + random.int(200), call, inLog }];
+      return [checkpoint, { ...checkpoint, atMs: atMs + 100 + random.int(500), ...crash }];
     }
   }
 }

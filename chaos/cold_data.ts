@@ -12,16 +12,16 @@ import { sleep, sleepUnlessAborted } from "./sleep.ts";
 import type { Random, SystemNode } from "./types.ts";
 import type { Violation } from "./workloads/types.ts";
 
-/** Node flags. They give a budget of about 42 MiB, of which a watch history can pin 16 MiB. */
-export const TIERING_FLAGS: readonly string[] = ["--tiering", "--memory-max", "192M"];
+/** Node flags. They give a budget of about 83 MiB, of which a watch history can pin 16 MiB. */
+export const TIERING_FLAGS: readonly string[] = ["--tiering", "--memory-max", "256M"];
 
-const KEYS = 640;
+const KEYS = 1024;
 const VALUE_BYTES = 128 * 1024;
 const FILL_WRITERS = 4;
 const FILL_TIMEOUT_MS = 120_000;
 const INTERVAL_MS = 25;
 const TIMEOUT_MS = 2000;
-const COLD_READS = /^pontoon_cold_reads_total (\d+)$/m;
+const COLD_READS = /^pontoon_cold_reads_total(?:\{.*\})? (\d+)$/m;
 
 /** Returns the value of a key: pseudorandom bytes, which compression cannot shrink. */
 function valueAt(number: number): Uint8Array<ArrayBuffer> {
@@ -35,6 +35,7 @@ export class ColdData {
   readonly #random: Random;
   /** Highest count of cold reads that each node has reported. A restart resets a node's count. */
   readonly #coldReads = new Map<string, number>();
+  #verifiedCount = 0;
 
   constructor(nodes: () => readonly SystemNode[], random: Random) {
     this.#nodes = nodes;
@@ -55,7 +56,7 @@ export class ColdData {
     }));
   }
 
-  /** Reads the keys in order and rewrites every second one, until `stopped` returns true. */
+  /** Reads the keys in order and rewrites half of them, until `stopped` returns true. */
   async cycle(stopped: () => boolean): Promise<void> {
     for (let i = 0; !stopped(); i++) {
       await this.#check(i % KEYS);
@@ -75,8 +76,9 @@ export class ColdData {
     const count = this.#coldReads.values().reduce((sum, one) => sum + one, 0);
     return {
       name: "values were read from disk",
-      passed: count > 0,
-      detail: `the nodes reported ${count} cold reads`,
+      passed: count > 0 && this.#verifiedCount > 0,
+      detail:
+        `the nodes reported ${count} cold reads, and ${this.#verifiedCount} values were verified`,
     };
   }
 
@@ -97,9 +99,9 @@ export class ColdData {
     const report = (anomaly: string, what: string) =>
       this.violations.push({ anomaly, message: `${node.name} ${what} cold-${number}`, calls: [] });
     if (response?.status === 404) report("lost write", "did not find the key");
-    if (response?.status === 200 && !response.body.equals(valueAt(number))) {
-      report("corrupt value", "returned bytes that were never written to the key");
-    }
+    if (response?.status !== 200) return;
+    if (response.body.equals(valueAt(number))) this.#verifiedCount++;
+    else report("corrupt value", "returned bytes that were never written to the key");
   }
 
   async #countColdReads(): Promise<void> {

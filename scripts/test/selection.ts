@@ -42,6 +42,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/chaos/program_test.ts",
   "test/chaos/signals_test.ts",
   "test/chaos/systems_test.ts",
+  "test/chaos/tiering_test.ts",
   "test/chaos/tmpfs_disks_test.ts",
   "test/scripts/cluster_run_test.ts",
   "test/scripts/cluster_signals_test.ts",

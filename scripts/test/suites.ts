@@ -52,6 +52,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/chaos/external_systems_test.ts", ...PROCESSES },
   { path: "test/chaos/signals_test.ts", ...PROCESSES },
   { path: "test/chaos/systems_test.ts", ...PROCESSES },
+  { path: "test/chaos/tiering_test.ts", ...PROCESSES },
   { path: "test/chaos/netns_test.ts", ...PROCESSES },
   { path: "test/chaos/smoke_test.ts", ...PROCESSES },
   // These files start processes, but tolerate a loaded machine.

@@ -53,6 +53,11 @@ export interface Caller {
 export interface Responder {
   /** Protocol version of the link on which the request arrived. */
   readonly version: number;
+  /**
+   * Counts the request as a long poll, so that it cannot displace the peer's other requests. Returns
+   * false if the peer has too many, in which case the handler must not wait.
+   */
+  admitLongPoll(): boolean;
   /** Queues the response, which leaves with the current turn's flush. Call it once. */
   respond(body: Uint8Array): void;
 }

@@ -29,6 +29,8 @@ class RequestDeduplicator {
   #highestSequence = 0;
   /** Number of requests that are executing. */
   runningCount = 0;
+  /** Number of long polls, which `runningCount` excludes. */
+  pollCount = 0;
 
   constructor(bootNonce: number) {
     this.bootNonce = bootNonce;
@@ -105,17 +107,25 @@ export class RequestServer {
       return;
     }
     gate.runningCount += 1;
+    let counter: "runningCount" | "pollCount" = "runningCount";
     const responder: Responder = {
       version: link.session.version,
+      admitLongPoll() {
+        if (gate.pollCount >= INBOUND_REQUESTS_MAX) return false;
+        gate[counter] -= 1;
+        counter = "pollCount";
+        gate[counter] += 1;
+        return true;
+      },
       respond(body) {
-        gate.runningCount -= 1;
+        gate[counter] -= 1;
         if (send(ResponseStatus.Ok, body)) return;
         send(ResponseStatus.Failed, reasonBytes("the response could not be sent"));
       },
     };
     const promised = this.#handlers.onRequest(nodeId, request.body, budgetMs, responder);
     promised?.then(responder.respond, (cause) => {
-      gate.runningCount -= 1;
+      gate[counter] -= 1;
       if (cause instanceof InvariantError) {
         this.#environment.process.fatal("a forwarded request failed", cause);
       }

@@ -167,7 +167,10 @@ export const INBOUND_HANDSHAKES_MAX = 64;
  * has at most a few hundred nodes.
  */
 export const INBOUND_LINKS_MAX = 1_024;
-/** Maximum number of concurrent requests from one peer. Further requests are rejected. */
+/**
+ * Maximum number of concurrent requests from one peer, and separately of its long polls for watch
+ * events. Further requests are rejected.
+ */
 export const INBOUND_REQUESTS_MAX = 10_000;
 /**
  * Maximum number of responses that are buffered while the link to the requester is down.

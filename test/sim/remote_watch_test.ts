@@ -1,0 +1,38 @@
+// Tests that the long polls of watches do not displace the requests that a node forwards.
+
+import { assertEquals } from "@std/assert";
+import { INBOUND_REQUESTS_MAX } from "../../src/base/limits.ts";
+import { decodeEventsResponse, encodeEventsRequest } from "../../src/node/watch_codec.ts";
+import { WHOLE_REVISION } from "../../src/store/mod.ts";
+import { withIdleCluster } from "./idle_cluster.ts";
+
+Deno.test("a node forwards writes while its long polls are at their limit", async () => {
+  await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
+    const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
+    const other = cluster.nodes.find((node) => node !== leader)!;
+    const { hosting, nodeId } = leader.life!.running!.node;
+    const body = encodeEventsRequest(1, {
+      position: { revision: hosting.data(1)!.data.appliedIndex, subIndex: WHOLE_REVISION },
+      filter: { kind: "key", key: "idle" },
+      waitMs: 4000,
+    });
+    const outcomes: Record<string, number> = {};
+    const poll = async () => {
+      const result = await other.life!.running!.node.transport.request(nodeId, body, 5000, true);
+      const isServed = result.kind === "answered" && decodeEventsResponse(result.body).ok;
+      const outcome = isServed ? "served" : "rejected";
+      outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
+    };
+    other.life!.incarnation.run(() => {
+      for (let i = 0; i < INBOUND_REQUESTS_MAX + 3; i++) poll();
+    });
+    await cluster.run(500);
+    assertEquals((await cluster.fetch(other, "/key/a", { method: "PUT", body: "v" })).status, 201);
+    assertEquals(outcomes, { rejected: 3 });
+
+    await cluster.run(4000);
+    other.life!.incarnation.run(poll);
+    await cluster.run(4500);
+    assertEquals(outcomes, { rejected: 3, served: INBOUND_REQUESTS_MAX + 1 });
+  });
+});

@@ -486,7 +486,7 @@ const TIERING: Readonly<Record<string, Place>> = {
     "this.#writing = true;",
     "rewrites && latestIndex === point.index",
   ],
-  "cold-snapshot-is-streamed": ["replica/snapshotting.ts", "return this.#streams.begin(to);"],
+  "cold-snapshot-is-streamed": ["replica/snapshot_sender.ts", "return this.#streams.begin(to);"],
   "compaction-empties-a-file": ["values/compaction.ts", "counters.compactions++;"],
   "eviction-reaches-the-disk-reserve": ["node/hosting/tiering/disk_reserve.ts", "onReached();"],
   "peer-repairs-a-value": ["values/reader.ts", "counters.repairs++;"],

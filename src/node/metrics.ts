@@ -3,7 +3,21 @@
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
 import type { PeerStatus } from "../transport/mod.ts";
-import type { TieringStats } from "./report/tiering_stats.ts";
+import type { ValueStats } from "../values/mod.ts";
+import type { TieringView } from "./api_types.ts";
+
+/** State of the node's tiered storage. */
+export interface TieringStats {
+  readonly state: TieringView["state"];
+  /** Size of the data in memory beyond which values move to disk. Undefined if tiering is off. */
+  readonly budgetBytes: number | undefined;
+  /** Memory of the stores, without their cold indexes. */
+  readonly hotBytes: number;
+  /** Memory of the cold indexes. */
+  readonly indexBytes: number;
+  readonly coldKeys: number;
+  readonly values: ValueStats;
+}
 
 /** Memory usage as the node reports it. */
 export interface MemoryState {

@@ -1,21 +1,8 @@
 // Samples the state of a node's tiered storage, for its metrics and its status report.
 
-import type { ValueStats } from "../../values/mod.ts";
 import type { TieringView } from "../api_types.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
-import type { TieringState } from "../hosting/tiering/activation.ts";
-
-export interface TieringStats {
-  readonly state: TieringState;
-  /** Size of the data in memory beyond which values move to disk. Undefined if tiering is off. */
-  readonly budgetBytes: number | undefined;
-  /** Memory of the stores, without their cold indexes. */
-  readonly hotBytes: number;
-  /** Memory of the cold indexes. */
-  readonly indexBytes: number;
-  readonly coldKeys: number;
-  readonly values: ValueStats;
-}
+import type { TieringStats } from "../metrics.ts";
 
 export function sampleTiering(hosting: ReplicaManager): TieringStats {
   const { activation, budget, valueStore } = hosting.tiering;

@@ -448,9 +448,8 @@ const BUGS: Readonly<Record<string, Place>> = {
     "The cursor points outside the range of this scan",
   ],
   "ended-lease-keeps-its-expiry": [
-    "store/reads.ts",
-    "if (expiresAtMs !== undefined) return { ...event, expiresAtMs };",
-    "expiresAtMs !== undefined",
+    "store/commands/overlay.ts",
+    "return Math.min(this.#leases.get(lease)!.endMs + this.#stepsMs, Number.MAX_SAFE_INTEGER);",
   ],
   "collection-expires-between-parts": [
     "cli/collection_writer.ts",

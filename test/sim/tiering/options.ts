@@ -18,6 +18,12 @@ export interface TieringOptions {
 
 /** The first budget evicts all that the history does not pin. The others keep some records hot. */
 const BUDGETS_BYTES = [1, 1, 1, 1, 12_000, 40_000];
+/** A migration has only a few keys in each partition, so the history must pin almost none. */
+const TOOL_LIMITS = {
+  COLD_INLINE_SIZE_BYTES_MAX: 0,
+  HEAP_PAGE_SIZE_BYTES_MIN: 64,
+  HISTORY_EVENTS_MAX: 2,
+} as const;
 const UNTIERED_CHANCE = 0.2;
 /** More than the disk calls of one checkpoint, including the deletions that follow it. */
 const CHECKPOINT_CALLS_MAX = 24;
@@ -41,7 +47,11 @@ export function withTiering(random: SeededRandom, { options, faults }: Plot): Pl
     budgetsBytes: Array.from({ length: options.nodes }, (_, i) => i === 0 ? 1 : drawBudget(random)),
     readDelayMsMean: random.pick([0, 0.2, 2, 10]),
   };
-  const limits = { ...options.limits, ...drawTieringLimits(random.stream("limits")) };
+  const limits = {
+    ...options.limits,
+    ...drawTieringLimits(random.stream("limits")),
+    ...options.tools && TOOL_LIMITS,
+  };
   const tiered = { ...options, tiering, limits };
   // The checks are stricter for a plot without faults.
   if (faults.length === 0) return { options: tiered, faults };

@@ -2,6 +2,7 @@
 // restart after SIGKILL. Every value that is read is verified. Linux only.
 
 import { cpuMs, peakResidentBytes } from "../support/cluster.ts";
+import { sleep } from "../support/wait.ts";
 import { EtcdCluster } from "./support/etcd.ts";
 import { exitWithUsage, parseFlags } from "./support/flags.ts";
 import { alternateRounds, median, ratio } from "./support/measure.ts";
@@ -31,6 +32,8 @@ const GiB = 2 ** 30;
 const COMPARED_BYTES_MAX = 2 * GiB;
 /** Number of parts of a long phase. Metrics are sampled, and progress is printed, after each. */
 const PARTS = 10;
+/** Time in which an idle partition takes the checkpoint that frees its dead files. */
+const REST_MS = 15_000;
 
 function parseSize(text: string): number {
   const [, digits, unit] = /^(\d+)([MG])$/i.exec(text) ?? exitWithUsage(USAGE);
@@ -86,6 +89,17 @@ async function runPhases(
 }
 
 const formatMiB = (bytes: number) => `${Math.round(bytes / MiB)} MiB`;
+/** Formats a ratio, which has no value if all data stayed in memory. */
+const formatRatio = (value: number) => Number.isFinite(value) ? value.toFixed(2) : "-";
+
+/** Returns the file bytes per live byte once compaction and the deletion of files have settled. */
+async function measureRestingRatio(node: MeasuredNode): Promise<number> {
+  for (let previousBytes = NaN;; await sleep(REST_MS)) {
+    const metrics = await node.fetchMetrics();
+    if (metrics.value_file_bytes === previousBytes) return previousBytes / metrics.cold_bytes;
+    previousBytes = metrics.value_file_bytes;
+  }
+}
 
 async function measureTiered() {
   const data = createDataset();
@@ -115,6 +129,7 @@ async function measureTiered() {
   await node.workload.readLatest();
   await node.workload.read(reads);
   const after = await sample("read");
+  const restingRatio = await measureRestingRatio(node);
   const peak = Math.max(peakBytes, node.peakBytes);
   const rows = [
     ["keys", data.count, ""],
@@ -126,14 +141,10 @@ async function measureTiered() {
       (costs.overwrite.writtenBytes / valueBytes).toFixed(2),
       "at most 6",
     ],
-    [
-      "file bytes per live byte",
-      (before.value_file_bytes / before.cold_bytes).toFixed(2),
-      "at most 1.6",
-    ],
-    ["  highest sample", Math.max(0, ...fileRatios).toFixed(2), ""],
+    ["file bytes per live byte, at rest", formatRatio(restingRatio), "at most 1.6"],
+    ["  highest sample under load", formatRatio(Math.max(...fileRatios)), ""],
     ["files compacted", before.value_compactions_total, ""],
-    ["index bytes per cold key", (before.cold_index_bytes / before.cold_keys).toFixed(1), ""],
+    ["index bytes per cold key", formatRatio(before.cold_index_bytes / before.cold_keys), ""],
     ["cold reads", before.cold_reads_total + after.cold_reads_total, ""],
     ["blocking reads", before.cold_blocking_reads_total + after.cold_blocking_reads_total, "0"],
     ["rejected and retried", node.workload.rejections, ""],

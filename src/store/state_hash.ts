@@ -6,7 +6,7 @@
 
 import { crc32 } from "node:zlib";
 import type { ValueFetch } from "./cold/value_log.ts";
-import { encodeSnapshotSteps } from "./snapshot_codec.ts";
+import { encodeSnapshotSteps } from "./snapshot_encoder.ts";
 import type { StoreState } from "./state.ts";
 
 /**

@@ -41,7 +41,7 @@ export const COLD_TIER_MUTANTS: readonly Mutant[] = [
     name: "history-record-spilled-by-a-load",
     breaks: "a snapshot equals the replay of the log",
     recipe: TIERING,
-    file: "src/store/snapshot_codec.ts",
+    file: "src/store/snapshot_decoder.ts",
     target: "put.revision >= this.#lastChange.revision;",
     replacement: "put.revision > this.#lastChange.revision;",
   },

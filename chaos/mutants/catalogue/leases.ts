@@ -20,7 +20,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     breaks: "equal state at equal index",
     seenIn: "a replicated counter that is missing from the snapshot",
     recipe: LEASES,
-    file: "src/store/snapshot_codec.ts",
+    file: "src/store/snapshot_decoder.ts",
     target: "this.#steps = { sumMs: reader.integer(), term: reader.integer() };",
     replacement: "this.#steps = { sumMs: 0 * reader.integer(), term: reader.integer() };",
   },

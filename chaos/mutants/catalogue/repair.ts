@@ -67,7 +67,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "snapshot-forgets-the-tiering-mark",
     breaks: "all replicas agree on whether value reads are limited",
     recipe: storeTest("mark"),
-    file: "src/store/snapshot_codec.ts",
+    file: "src/store/snapshot_decoder.ts",
     target: "this.#isTiered = mark === 1;",
     replacement: "this.#isTiered = false;",
   },

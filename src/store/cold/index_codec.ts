@@ -1,5 +1,5 @@
 // Codec of the cold index in a checkpoint. The index comes first, and a snapshot of everything else
-// (`snapshot_codec.ts`) follows in further chunks. Numbers are encoded as in `envelope.ts`.
+// (`snapshot_format.ts`) follows in further chunks. Numbers are encoded as in `envelope.ts`.
 //
 //   first chunk   manifest: format u8 | number of hot records | number of cold records
 //                 | u8 count, content types (u8 length, bytes)

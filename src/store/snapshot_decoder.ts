@@ -1,323 +1,38 @@
-// Snapshot codec: serializes a partition's entire state as chunks of complete items. Equal states
-// produce equal bytes. The snapshot layer adds the surrounding file and its checksums.
-//
-// Each item starts with a type byte. Types appear in ascending order, except that the end item is
-// last. Records and changes are strictly ascending, and other items must be unique. Numbers are
-// encoded as in `envelope.ts` and values as in `value.ts`. A session ID takes 16 bytes.
-//
-//   1 header    feature level u8 | partition time | floor revision | floor sub-index
-//   2 record    key | revision | create revision | expiry (0: none) | content type | value
-//   3 session   ID | acknowledged through | last used, ms
-//   4 result in a session           session ID | sequence | result
-//   5 result of a sessionless key   u8 length, key | expiry, ms | result
-//   6 purge     time | kind u8 (0 key, 1 session) | u8 length, key or session ID in hex
-//   7 change    revision | sub-index u32 | kind u8 (0 put, 1 delete, 2 expire, 3 current) | key
-//               | for a put: create revision | expiry | content type | value
-//               ("current" is the put that wrote the key's record, whose value is not repeated)
-//   8 end       one f64 count for each item type from 2 up that the feature level has
-//   result:     fingerprint 16 | index | command result (`entries/result_codec.ts`)
-//
-// Level `Leases` appends the sum of the clock steps in ms and the last entry's term to the header,
-// and adds:
-//
-//   9 lease            ID | TTL, ms | expiry in steady time | key
-//   10 leased key      lease | revision of its record | key
-//   11 range deletion  ID | next key | end | deleted count | retained until, ms (0: unfinished)
-//
-// Level `Transactions` adds:
-//
-//   12 prepared      feature level u8 | u32 length, log entry
-//                    | veto (`txn/veto.ts`), if the entry has level `BindingVotes` or above
-//                    | lost participants, if the state has level `RangeComparisons` or above
-//   13 committed     attempt | participants (`txn/codec.ts`) | time, ms
-//   14 abort marker  attempt
-//
-// Level `LargeCollections` adds:
-//
-//   15 collection items  key | u32 length, an edit that appends to one list (`collections/edits.ts`)
-//
-// At level `Owners` and above, items 3 to 6 and 9 have an owner (`owners.ts`) after their type.
-//
-// Level `RevisionFloor` appends the revision offset to the header, and level `Tiering` a u8 that is
-// 1 if the partition is marked as tiered.
-//
-// The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
-// with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.
+// Snapshot decoder: validates chunks in the format of `snapshot_format.ts` and builds a new state
+// from them. The target store does not change until the last chunk has been loaded.
 
 import { assert } from "../base/assert.ts";
-import { bytesFromHex, hexFromBytes, NO_BYTES } from "../base/bytes.ts";
-import { BytesReader, BytesWriter, checkSafeInteger, CodecError } from "../base/codec.ts";
+import { hexFromBytes, NO_BYTES } from "../base/bytes.ts";
+import { BytesReader, checkSafeInteger, CodecError } from "../base/codec.ts";
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
-import { STORE_SNAPSHOT_CHUNK_BYTES } from "../base/limits.ts";
-import { ColdRecord, withFetches } from "./cold/cold_record.ts";
-import { ColdIndexDecoder, encodeColdIndex } from "./cold/index_codec.ts";
-import type { ValueFetch } from "./cold/value_log.ts";
+import { ColdIndexDecoder } from "./cold/index_codec.ts";
 import { RangeDeletions } from "./range_deletions.ts";
-import {
-  type CachedResult,
-  IdempotencyTable,
-  ownedName,
-  type Purge,
-  splitOwnedName,
-} from "./idempotency_table.ts";
+import { type CachedResult, IdempotencyTable, ownedName } from "./idempotency_table.ts";
 import { FINGERPRINT_SIZE_BYTES } from "./entries/envelope.ts";
 import { WatchHistory, type WatchPosition } from "./watch_history.ts";
 import { Leases } from "./leases.ts";
-import { encodeItemChunks } from "./collections/edits.ts";
-import { ANONYMOUS, readOwner, writeOwner } from "./owners.ts";
+import { ANONYMOUS, readOwner } from "./owners.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
-import type { RecordPage } from "./records/record_page.ts";
 import { type EncodedPut, Records } from "./records/records.ts";
-import { readResult, writeResult } from "./entries/result_codec.ts";
-import type { StoreState, TimeSteps } from "./state.ts";
+import { readResult } from "./entries/result_codec.ts";
+import {
+  CHANGE_KINDS,
+  countedItems,
+  isCounted,
+  Item,
+  PURGE_KINDS,
+  SESSION_ID_SIZE_BYTES,
+  type SnapshotKind,
+} from "./snapshot_format.ts";
+import type { TimeSteps } from "./state.ts";
 import type { Store } from "./store.ts";
 import { isBinding, ParticipantState, readPrepared } from "./txn/participant_state.ts";
 import { ATTEMPT, PARTICIPANTS } from "./txn/codec.ts";
-import { readVeto, writeVeto } from "./txn/veto.ts";
-import { encodedLengthAt, hashedLengthAt, writeCommandValue, writeHashedValue } from "./value.ts";
-
-/** Initial size of the chunk buffer. Most states that are hashed frequently are small. */
-const FIRST_BYTES = 4 * 1024;
-const SESSION_ID_SIZE_BYTES = 16;
-
-const enum Item {
-  Header = 1,
-  Record = 2,
-  Session = 3,
-  Place = 4,
-  Key = 5,
-  Purge = 6,
-  Change = 7,
-  End = 8,
-  Lease = 9,
-  LeasedKey = 10,
-  Clearing = 11,
-  Prepared = 12,
-  Committed = 13,
-  Promise = 14,
-  Items = 15,
-}
-
-/**
- * Returns the sort rank of an item type. `End` is last, although newer types have higher numbers.
- */
-function rankOf(item: number): number {
-  return item === Item.End ? Infinity : item;
-}
-
-/**
- * Returns whether snapshots of `level` have this item type as a repeated item that `End` counts.
- */
-function isCounted(item: Item, level: number): boolean {
-  if (item <= Item.Header || item === Item.End || item > Item.Items) return false;
-  if (item < Item.End) return true;
-  const needed = item < Item.Prepared
-    ? Level.Leases
-    : item < Item.Items
-    ? Level.Transactions
-    : Level.LargeCollections;
-  return level >= needed;
-}
-
-/** Returns the item types that `End` counts at `level`. */
-function countedItems(level: number): Item[] {
-  return Array.from({ length: Item.Items }, (_, i) => i + 1).filter((item) =>
-    isCounted(item, level)
-  );
-}
+import { readVeto } from "./txn/veto.ts";
+import { encodedLengthAt } from "./value.ts";
 
 /** Size of a record item with an empty key, content type and value, excluding its type byte. */
 const RECORD_SIZE_BYTES_MIN = 27;
-const CHANGE_KINDS = ["put", "delete", "expire", "current"] as const;
-const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
-
-/** A full image holds every value. A checkpoint refers to the replica's value files. */
-export type SnapshotKind = "image" | "checkpoint";
-
-/**
- * Yields the chunks of a full image of `state`, which must be frozen (see {@linkcode Store.freeze}).
- * It does not prefetch, so each cold value is a blocking read.
- */
-export function* encodeSnapshot(
-  state: StoreState,
-  use: "loaded" | "hashed" = "loaded",
-): Generator<Uint8Array<ArrayBuffer>> {
-  for (const step of encodeSnapshotSteps(state, use)) if (step instanceof Uint8Array) yield step;
-}
-
-/** Yields the chunks of a checkpoint of the frozen `state`. It reads no cold value. */
-export function* encodeCheckpoint(state: StoreState): Generator<Uint8Array<ArrayBuffer>> {
-  yield* encodeColdIndex(state.records.cold, state.records.hotCount);
-  for (const step of encodeSnapshotSteps(state, "hot")) if (step instanceof Uint8Array) yield step;
-}
-
-/**
- * Yields the chunks of the frozen `state`, and asks for cold values before it reads them. Chunks
- * for "hashed" use omit the zstd frames of compressed values and cannot be loaded. Chunks for "hot"
- * use omit the cold records.
- */
-export function* encodeSnapshotSteps(
-  state: StoreState,
-  use: "loaded" | "hashed" | "hot" = "loaded",
-): Generator<Uint8Array<ArrayBuffer> | ValueFetch, void> {
-  const writer = new BytesWriter(FIRST_BYTES);
-  const counts = new Array<number>(Item.Items + 1).fill(0);
-  const { floor } = state.history;
-  writer.u8(Item.Header).u8(state.level).f64(state.timeMs).f64(floor.revision).f64(floor.subIndex);
-  if (state.level >= Level.Leases) writer.f64(state.steps.sumMs).f64(state.steps.term);
-  if (state.level >= Level.RevisionFloor) writer.f64(state.revisionOffset);
-  if (state.level >= Level.Tiering) writer.u8(Number(state.isTiered));
-  for (const fetch of writeItems(writer, state, counts, use)) {
-    if (fetch) yield fetch;
-    else if (writer.length >= STORE_SNAPSHOT_CHUNK_BYTES) yield writer.take();
-  }
-  writer.u8(Item.End);
-  for (const item of countedItems(state.level)) writer.f64(counts[item]);
-  yield writer.take();
-}
-
-/** Writes all items between the header and the end, and yields after each item or to fetch. */
-function* writeItems(
-  writer: BytesWriter,
-  state: StoreState,
-  counts: number[],
-  use: "loaded" | "hashed" | "hot",
-): Generator<ValueFetch | void> {
-  const hashed = use === "hashed";
-  const { records, dedupe, history } = state;
-  const { heap } = records;
-  const begin = (item: Item) => {
-    counts[item]++;
-    writer.u8(item);
-  };
-  /** Starts an item that has an owner. Returns the key or session ID part of `name`. */
-  const beginOwned = (item: Item, name: string) => {
-    const [id, owner] = splitOwnedName(name);
-    begin(item);
-    if (state.level >= Level.Owners) writeOwner(writer, owner);
-    return id;
-  };
-  const writeKey = (page: RecordPage, at: number) => {
-    const keyAt = page.keyAt(at);
-    const length = page.keyLength(at);
-    writer.u16(length).range(page.bytes, keyAt, keyAt + length);
-  };
-  const writeTypedValue = (page: RecordPage, at: number) => {
-    const contentType = page.contentType(at);
-    writer.u8(contentType.length).latin1(contentType);
-    const valueAt = page.valueAt(at);
-    const length = hashed ? hashedLengthAt(page.bytes, valueAt) : page.valueLength(valueAt);
-    writer.range(page.bytes, valueAt, valueAt + length);
-  };
-  const entries = use === "hot" || records.size === records.hotCount
-    ? records.addresses("", undefined)
-    : withFetches(records.entries("", undefined));
-  for (const entry of entries) {
-    if (typeof entry === "number") {
-      const page = heap.pageOf(entry);
-      const at = heap.offsetOf(entry);
-      begin(Item.Record);
-      writeKey(page, at);
-      writer.f64(page.revision(at)).f64(page.createRevision(at)).f64(page.expiry(at));
-      yield writeTypedValue(page, at);
-    } else if (entry instanceof ColdRecord) {
-      begin(Item.Record);
-      yield writeColdRecord(writer, entry, hashed);
-    } else yield entry;
-  }
-  for (const session of dedupe.sessions()) {
-    const id = beginOwned(Item.Session, session.id);
-    writer.raw(sessionIdBytes(id));
-    yield void writer.f64(session.acknowledgedThrough).f64(session.lastUsedMs);
-  }
-  for (const outcome of dedupe.sessionResults()) {
-    const id = beginOwned(Item.Place, outcome.sessionId);
-    writer.raw(sessionIdBytes(id)).f64(outcome.sequence);
-    yield writeOutcome(writer, outcome);
-  }
-  for (const outcome of dedupe.keys()) {
-    const key = beginOwned(Item.Key, outcome.key);
-    writer.u8(key.length).latin1(key).f64(outcome.endMs);
-    yield writeOutcome(writer, outcome);
-  }
-  for (const purge of dedupe.purges()) {
-    const id = beginOwned(Item.Purge, purge.id);
-    writer.f64(purge.timeMs).u8(PURGE_KINDS.indexOf(purge.kind));
-    yield void writer.u8(id.length).latin1(id);
-  }
-  for (const { place, subIndex } of history.changes()) {
-    begin(Item.Change);
-    const page = heap.pageOf(place);
-    const at = heap.offsetOf(place);
-    const kind = page.removal(at) ?? (records.isCurrent(place) ? "current" : "put");
-    writer.f64(page.revision(at)).u32(subIndex).u8(CHANGE_KINDS.indexOf(kind));
-    writeKey(page, at);
-    if (kind === "put") {
-      writer.f64(page.createRevision(at)).f64(page.expiry(at));
-      writeTypedValue(page, at);
-    }
-    yield;
-  }
-  // The remaining tables are empty below the feature levels that introduced them.
-  for (const { id, key, ttlMs, endMs, owner = ANONYMOUS } of state.leases.leases()) {
-    begin(Item.Lease);
-    if (state.level >= Level.Owners) writeOwner(writer, owner);
-    yield void writer.f64(id).f64(ttlMs).f64(endMs).u16(key.length).latin1(key);
-  }
-  for (const { lease, revision, key } of state.leases.leasedKeys()) {
-    begin(Item.LeasedKey);
-    yield void writer.f64(lease).f64(revision).u16(key.length).latin1(key);
-  }
-  for (const { id, next, end, deletedCount, forgottenMs = 0 } of state.clearings.all()) {
-    begin(Item.Clearing);
-    writer.f64(id).u16(next.length).latin1(next).u16(end.length).latin1(end);
-    yield void writer.f64(deletedCount).f64(forgottenMs);
-  }
-  const { transactions } = state;
-  for (const { entry, level, veto, lost = [] } of transactions.prepared()) {
-    begin(Item.Prepared);
-    writer.u8(level).u32(entry.length).raw(entry);
-    if (isBinding(entry)) writeVeto(writer, veto);
-    if (state.level >= Level.RangeComparisons) PARTICIPANTS.write(writer, lost);
-    yield;
-  }
-  for (const { attempt, participants, timeMs } of transactions.committed()) {
-    begin(Item.Committed);
-    ATTEMPT.write(writer, attempt);
-    PARTICIPANTS.write(writer, participants);
-    yield void writer.f64(timeMs);
-  }
-  for (const attempt of transactions.abortMarkers()) {
-    begin(Item.Promise);
-    yield ATTEMPT.write(writer, attempt);
-  }
-  for (const [key, lists] of records.longValues()) {
-    for (const edits of encodeItemChunks(lists)) {
-      begin(Item.Items);
-      yield void writer.u16(key.length).latin1(key).u32(edits.length).raw(edits);
-    }
-  }
-}
-
-function writeColdRecord(writer: BytesWriter, record: ColdRecord, hashed: boolean): void {
-  const { key, contentType, commandValue } = record;
-  writer.u16(key.length).latin1(key);
-  writer.f64(record.revision).f64(record.createRevision).f64(record.expiresAtMs ?? 0);
-  writer.u8(contentType.length).latin1(contentType);
-  if (hashed) writeHashedValue(writer, commandValue);
-  else writeCommandValue(writer, commandValue);
-}
-
-function sessionIdBytes(id: string): Uint8Array {
-  const bytes = bytesFromHex(id);
-  assert(bytes?.length === SESSION_ID_SIZE_BYTES, "a session ID must have 32 hex digits");
-  return bytes;
-}
-
-function writeOutcome(writer: BytesWriter, outcome: CachedResult): void {
-  writer.latin1(outcome.fingerprint).f64(outcome.index);
-  writeResult(writer, outcome.result);
-}
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
@@ -388,10 +103,7 @@ export class SnapshotDecoder {
     this.#isOver = true;
   }
 
-  /**
-   * Loads the next chunk. Throws `CodecError` on bytes that {@linkcode encodeSnapshot} did not
-   * produce.
-   */
+  /** Loads the next chunk. Throws `CodecError` on bytes that the encoder did not produce. */
   push(chunk: Uint8Array): void {
     assert(!this.#isOver, "a finished or aborted load must take no chunks");
     const records = this.#records;
@@ -686,6 +398,13 @@ export class SnapshotDecoder {
       throw new CodecError("Cannot load state: duplicate commit records or abort markers");
     }
   }
+}
+
+/**
+ * Returns the sort rank of an item type. `End` is last, although newer types have higher numbers.
+ */
+function rankOf(item: number): number {
+  return item === Item.End ? Infinity : item;
 }
 
 function cutOff(): CodecError {

@@ -59,6 +59,7 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   TXN_OPERATIONS_MAX: "and write at most #;",
   TXN_RANGE_KEYS_MAX:
     "ranges contain more than # keys|range-too-large|fits in one log entry|reads or writes too much",
+  TXN_READ_SIZE_BYTES_MAX: TXN_TOO_LARGE,
   TXN_WORK_SIZE_BYTES_MAX: TXN_TOO_LARGE,
   UNCOMMITTED_SIZE_BYTES_MAX: LEADER_OVERLOADED,
 };

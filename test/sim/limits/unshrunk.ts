@@ -105,7 +105,6 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "no workload exceeds it yet",
     "VALUE_SCOPE_BYTES_MAX",
     "PINNED_FILE_BYTES_MAX",
-    "TXN_READ_SIZE_BYTES_MAX",
   ],
   [
     "it only discards the Lua interpreter, as the shrunk `REDIS_LUA_FUNCTIONS_MAX` does more cheaply",

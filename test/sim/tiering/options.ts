@@ -16,7 +16,7 @@ export interface TieringOptions {
   readonly archive?: ArchiveOptions;
 }
 
-/** The first budget evicts all that the history does not pin. The others keep some records hot. */
+/** A budget of 1 evicts every record that the history does not pin. The others keep some hot. */
 const BUDGETS_BYTES = [1, 1, 1, 1, 12_000, 40_000];
 /** A migration has only a few keys in each partition, so the history must pin almost none. */
 const TOOL_LIMITS = {

@@ -9,11 +9,11 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: "leader-local-reads",
     breaks: BREAKS,
     seenIn: "Jepsen, etcd and Consul, 2014; Jepsen, MongoDB stale reads, 2015",
-    file: "src/node/hosting/data_partition.ts",
-    target: "    const serve = (outcome: ReadOutcome) => {",
+    file: "src/node/hosting/linearizable_reader.ts",
+    target: "    const onOutcome = (outcome: ReadOutcome) => {",
     replacement:
       `    if (this.#replica.isLeader && this.#replica.serving) return settle(response());
-    const serve = (outcome: ReadOutcome) => {`,
+    const onOutcome = (outcome: ReadOutcome) => {`,
   },
   {
     name: "read-index-without-quorum",

@@ -1,8 +1,9 @@
 // Tests hashes, lists, sets and sorted sets, and their storage as JSON values.
 
-import { Level } from "../../src/base/levels.ts";
 import { assertEquals, assertRejects } from "@std/assert";
 import fc from "fast-check";
+import { Level } from "../../src/base/levels.ts";
+import { Store } from "../../src/store/mod.ts";
 import {
   bytesFromLatin1,
   latin1FromBytes,
@@ -75,6 +76,7 @@ Deno.test("documents written through other frontends are decoded by their collec
 
 Deno.test("an inline collection is one value whose content type identifies its Redis type", async () => {
   await using test = await TestRedisServer.open();
+  test.node.store.replace(new Store(undefined, test.node.level).freeze());
   const client = await test.client();
   await client.call("HSET", "h", "name", "ann", "city", "Köln");
   const record = test.node.store.get("h")!;
@@ -90,6 +92,14 @@ Deno.test("an inline collection is one value whose content type identifies its R
   const wrong = await assertRejects(() => client.call("INCR", "h"), ServerError);
   assertEquals(wrong.message.split(" ")[0], "WRONGTYPE");
   assertEquals(await client.call("MGET", "h", "t"), [null, "1"]);
+});
+
+Deno.test("INCR of a collection gives WRONGTYPE below the level at which the store says so", async () => {
+  await using test = await TestRedisServer.open();
+  test.node.level = Level.BatchedTransactions;
+  const client = await test.client();
+  await client.call("HSET", "h", "a", "1");
+  await assertRejects(() => client.call("INCR", "h"), ServerError, "WRONGTYPE");
 });
 
 Deno.test("concurrent updates to one collection are not lost", async () => {

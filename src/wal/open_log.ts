@@ -25,8 +25,13 @@ import { type PendingBatch, type Scan, scanLog } from "./recovery.ts";
 import { planReplay, Replay } from "./replay.ts";
 import { deleteRetained } from "./retained_segments.ts";
 import { createSegmentSync, type SegmentIdentity } from "./segment_preallocator.ts";
-import type { SegmentEntry } from "./segment_purger.ts";
-import type { EntryVisitor, Recovered, RecoveredGroup, ReplayPause } from "./types.ts";
+import type {
+  EntryVisitor,
+  Recovered,
+  RecoveredGroup,
+  ReplayPause,
+  SegmentEntry,
+} from "./types.ts";
 
 const TEMPORARY_NAME = "new.tmp";
 /**

@@ -13,7 +13,7 @@ import type { LogIndex, PartitionId } from "../base/ids.ts";
 import { WAL_RETAINED_BYTES_MAX, WAL_RETAINED_BYTES_MIN } from "../base/limits.ts";
 import { type Clock, type Disk, DiskError, type DiskFile } from "../platform/ports.ts";
 import { retainedName, retainedSequence, segmentName } from "./format.ts";
-import type { SegmentEntry } from "./segment_purger.ts";
+import type { SegmentEntry } from "./types.ts";
 
 /** Time for which a segment waits for an absent follower: twice the default `--dead-after-ms`. */
 const KEEP_MS = 600_000;

@@ -7,12 +7,7 @@ import type { Disk } from "../platform/ports.ts";
 import type { LogState } from "./log_state.ts";
 import type { OpenSegment } from "./log_writer.ts";
 import type { RetainedSegments } from "./retained_segments.ts";
-import type { LogPosition } from "./types.ts";
-
-export interface SegmentEntry {
-  readonly sequence: number;
-  readonly sizeBytes: number;
-}
+import type { LogPosition, SegmentEntry } from "./types.ts";
 
 export class SegmentPurger {
   readonly #disk: Disk;

@@ -156,3 +156,9 @@ export class WalError extends Error {
     this.code = code;
   }
 }
+
+/** A segment file of the log. */
+export interface SegmentEntry {
+  readonly sequence: number;
+  readonly sizeBytes: number;
+}

@@ -11,7 +11,8 @@ import { type ClusterStatus, isDamaged } from "./status.ts";
 /**
  * Returns the reason that a member cannot be drained now, or undefined if it can. It may be the
  * last active member, or one of its partitions may lack a quorum or a destination node. Admin
- * operations use this check, and the planner makes the same checks itself.
+ * operations use this check, and the planner makes the same checks itself. A condition counts only
+ * if it persists after each partition shrinks to the replicas that the remaining members can hold.
  */
 export function drainBlocker(
   map: ClusterMap,

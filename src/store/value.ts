@@ -42,7 +42,10 @@ export interface CollectionMarker {
   readonly long: string;
 }
 
-/** Value of a record. */
+/**
+ * Value of a record. The collection marker is a separate variant, so that the compiler finds every
+ * reader: its bytes must never be used as a value.
+ */
 export type StoredValue = InlineValue | CollectionMarker;
 
 /** Marker in the live record of a large collection. */

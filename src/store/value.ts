@@ -34,7 +34,7 @@ export interface CompressedValue extends PlainFacts {
 /** Inline value: plain bytes as a latin1 string, or a compressed value. */
 export type InlineValue = string | CompressedValue;
 
-/** Marker for a large collection, whose items are stored outside the record (`long/`). */
+/** Marker for a large collection, whose items are stored outside the record (`collections/`). */
 export interface CollectionMarker {
   /**
    * Description of the change in a watch event (`collections/change.ts`). It is empty in a live record.

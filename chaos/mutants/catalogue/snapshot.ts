@@ -94,8 +94,8 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: "entries are applied in order, each once",
     seenIn: "etcd-raft: applies wait while a snapshot is restored",
     theme: "late-snapshots",
-    file: "src/replica/replica.ts",
+    file: "src/replica/applier.ts",
     target: "return this.#loading.isLoading || this.#lacksState ||",
-    replacement: "return this.#stopped ||",
+    replacement: "return",
   },
 ];

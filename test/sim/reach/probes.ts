@@ -479,7 +479,7 @@ const TIERING: Readonly<Record<string, Place>> = {
     "node/hosting/tiering/apply_prefetcher.ts",
     'await this.#scope.fetch(this.#values, needed, "apply");',
   ],
-  "apply-lacks-a-value": ["replica/replica.ts", "this.#lacksValue = true;"],
+  "apply-lacks-a-value": ["replica/applier.ts", "this.#lacksValue = true;"],
   "checkpoint-replaces-its-index": [
     "replica/snapshotting.ts",
     "this.#writing = true;",

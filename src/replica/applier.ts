@@ -1,0 +1,252 @@
+// Advances a replica's state machine, by applying committed entries in order, each exactly once, or
+// by loading a snapshot. Entries queue while a snapshot loads or while `apply_gate.ts` waits for
+// cold values. The replica decides when to apply them.
+
+import { assert } from "../base/assert.ts";
+import type { LogIndex, Term } from "../base/ids.ts";
+import {
+  type AnyConfChange,
+  decodeConfChange,
+  decodeConfChangeV2,
+  type Entry,
+  EntryType,
+  type Message,
+  type RawNode,
+} from "../raft/mod.ts";
+import { ApplyGate } from "./apply_gate.ts";
+import type { AppliedConfiguration } from "./configuration.ts";
+import type { ReplicaOptions } from "./options.ts";
+import type { Proposals } from "./proposals.ts";
+import type { Reads } from "./reads.ts";
+import { SnapshotLoader } from "./snapshot_loader.ts";
+import type { StageTimings } from "./stage_timings.ts";
+import type { SharedResults } from "./state_machine.ts";
+import type { SnapshotFile, SnapshotPoint } from "./storage_interfaces.ts";
+
+interface ApplyingReplica<Result> {
+  readonly proposals: Proposals<Result | undefined>;
+  readonly reads: Reads;
+  readonly times: StageTimings;
+  core(): RawNode;
+  isLeader(): boolean;
+  /** Delivers the responses of an apply request that has finished. */
+  deliver(responses: readonly Message[]): void;
+  /** Evicts applied entries from the log cache. */
+  trimLog(): void;
+  /** Called with the time taken to apply a run of entries. */
+  onApplied(durationMs: number): void;
+  /** Called when a new configuration takes effect. */
+  onConfiguration(): void;
+  /** Called each time that the next entry needs a value that cannot be read. */
+  onValueLost(): void;
+}
+
+export class Applier<Result> {
+  readonly #options: ReplicaOptions<Result>;
+  readonly #replica: ApplyingReplica<Result>;
+  #appliedIndex: LogIndex;
+  #appliedTerm: Term;
+  #configuration: AppliedConfiguration;
+  readonly #loading: SnapshotLoader;
+  /** Index of the latest snapshot that replaced the log since this process started. */
+  #restoredIndex: LogIndex = 0;
+  /** Whether the state is missing, because the latest snapshot file is damaged. */
+  #lacksState: boolean;
+  /** Whether the next entry needs a value that neither the disk nor a peer could supply. */
+  #lacksValue = false;
+  readonly #gate: ApplyGate | undefined;
+  /** Apply requests that wait for the flush, for cold values or for a snapshot to load. */
+  readonly #committed: Message[] = [];
+  /** Position of the next entry in the first apply request. */
+  #position = 0;
+
+  constructor(
+    options: ReplicaOptions<Result>,
+    start: SnapshotPoint,
+    replica: ApplyingReplica<Result>,
+  ) {
+    this.#options = options;
+    this.#replica = replica;
+    this.#configuration = start.configuration;
+    this.#appliedIndex = start.index;
+    this.#appliedTerm = start.term;
+    this.#lacksState = options.awaitingSnapshot;
+    this.#gate = options.tier && new ApplyGate(options.tier, options.clock, {
+      queued: () => this.#committed.values().flatMap(({ entries }) => entries),
+      resume: options.wake,
+      onUnreadable: (cause) => this.#onUnreadable(cause),
+    });
+    this.#loading = new SnapshotLoader(
+      options.machine,
+      options.snapshots,
+      options.clock,
+      (reason, cause) => options.onFatal(`Group ${options.group}: ${reason}`, cause),
+      options.tier,
+    );
+  }
+
+  get appliedIndex(): LogIndex {
+    return this.#appliedIndex;
+  }
+
+  get appliedTerm(): Term {
+    return this.#appliedTerm;
+  }
+
+  get configuration(): AppliedConfiguration {
+    return this.#configuration;
+  }
+
+  /** Whether a snapshot load is queued or running. */
+  get isLoading(): boolean {
+    return this.#loading.isLoading;
+  }
+
+  get lacksValue(): boolean {
+    return this.#lacksValue;
+  }
+
+  /** Whether the state is missing or lacks a value. */
+  get awaitingSnapshot(): boolean {
+    return this.#lacksState || this.#lacksValue;
+  }
+
+  /** Whether committed entries cannot be applied now. */
+  get isBlocked(): boolean {
+    return this.#loading.isLoading || this.#lacksState || this.#gate?.isWaiting === true;
+  }
+
+  get canApply(): boolean {
+    return this.#committed.length > 0 && !this.isBlocked;
+  }
+
+  /** Queues an apply request from the core. */
+  enqueue(request: Message): void {
+    this.#committed.push(request);
+  }
+
+  /** Applies the first request up to any entry that has to wait. `canApply` must be true. */
+  applyNext(): void {
+    if (this.#apply(this.#committed[0])) this.#committed.shift();
+  }
+
+  /** Ends any wait for cold values or eviction, because the state is about to be replaced. */
+  cancelWait(): void {
+    this.#gate?.cancel();
+  }
+
+  /**
+   * Loads `file` once `named` has resolved, and calls `loaded`. If no other load is pending, the
+   * state is usable again, and `resume` is called next.
+   */
+  load(file: SnapshotFile, loaded: () => void, resume: () => void, named?: Promise<void>): void {
+    this.#loading.load(file, (isLast) => {
+      const { index, term } = file.point;
+      assert(index >= this.#appliedIndex, "the applied index must not decrease");
+      this.#replica.proposals.coveredBySnapshot(index);
+      this.#appliedIndex = index;
+      this.#appliedTerm = term;
+      loaded();
+      if (!isLast) return;
+      this.#lacksState = this.#lacksValue = false;
+      resume();
+    }, named);
+  }
+
+  /** Adopts the configuration of a loaded snapshot that replaced the log. */
+  restoreConfiguration({ index, configuration }: SnapshotPoint): void {
+    this.#configuration = configuration;
+    this.#restoredIndex = index;
+    this.#replica.onConfiguration();
+  }
+
+  stop(): void {
+    this.#loading.stop();
+    this.cancelWait();
+  }
+
+  /**
+   * Applies the request's remaining entries. Returns false if it stopped at one that has to wait,
+   * in which case it must be called again with the same request.
+   */
+  #apply({ entries, responses }: Message): boolean {
+    const { clock } = this.#options;
+    const replica = this.#replica;
+    if (this.#gate?.admitsBatch() === false) return false;
+    const startedMs = clock.monotonicMs();
+    const first = this.#position;
+    while (this.#position < entries.length && this.#applyEntry(entries[this.#position])) {
+      this.#position++;
+    }
+    if (this.#position > first) {
+      const endedMs = clock.monotonicMs();
+      replica.onApplied(endedMs - startedMs);
+      if (replica.isLeader()) {
+        replica.times.committed(this.#appliedIndex, startedMs);
+        replica.times.applied(this.#appliedIndex, endedMs);
+      }
+    }
+    const isDone = this.#position === entries.length;
+    if (isDone) {
+      this.#position = 0;
+      this.#gate?.endBatch(this.#appliedIndex);
+      replica.deliver(responses);
+    }
+    replica.reads.applied(this.#appliedIndex);
+    if (isDone) replica.trimLog();
+    return isDone;
+  }
+
+  /** Applies one entry, or returns false with no effect if its values must be fetched first. */
+  #applyEntry(entry: Entry): boolean {
+    const { index, term, type, data } = entry;
+    // The core must see every configuration change, even if a loaded state is already past it.
+    // The exception is a change covered by a snapshot that replaced the log.
+    if (type !== EntryType.Normal && index > this.#restoredIndex) {
+      const isSimple = type === EntryType.ConfChange;
+      this.#applyConfChange(index, isSimple ? decodeConfChange(data) : decodeConfChangeV2(data));
+    }
+    if (index <= this.#appliedIndex) return true;
+    assert(index === this.#appliedIndex + 1, "entries must be applied without gaps");
+    let result: Result | SharedResults<Result> | undefined;
+    if (type === EntryType.Normal && data.length > 0) {
+      const { machine, tier } = this.#options;
+      const wanted = this.#replica.proposals.awaits(index);
+      if (tier?.hasColdRecords) {
+        if (!this.#gate!.admitsEntry(entry)) return false;
+        result = tier.withValues(() => machine.apply(index, term, data, wanted));
+      } else result = machine.apply(index, term, data, wanted);
+    }
+    this.#lacksValue = false;
+    this.#appliedIndex = index;
+    this.#appliedTerm = term;
+    this.#replica.proposals.applied(index, term, result);
+    return true;
+  }
+
+  #applyConfChange(index: LogIndex, change: AnyConfChange): void {
+    const confState = this.#replica.core().applyConfChange(change, index);
+    // The entry that automatically leaves a joint configuration has no epoch, so keep the current
+    // epoch.
+    const confEpoch = this.#options.epochOf(change.context) ?? this.#configuration.confEpoch;
+    this.#configuration = { confState, confIndex: index, confEpoch };
+    this.#options.log.recordConfiguration(index, this.#configuration);
+    this.#replica.onConfiguration();
+  }
+
+  /**
+   * Stops serving and hands over leadership, because the next entry needs a value that cannot be
+   * read. The replica continues after a snapshot, or when a later attempt finds the value.
+   */
+  #onUnreadable(cause: unknown): void {
+    if (!this.#lacksValue) {
+      this.#options.logger.log("error", "an entry needs a lost value: a snapshot will be fetched", {
+        event: "replica.value_lost",
+        index: this.#appliedIndex + 1,
+        error: String(cause),
+      });
+    }
+    this.#lacksValue = true;
+    this.#replica.onValueLost();
+  }
+}

@@ -45,7 +45,7 @@ Deno.test("values beyond the budget move to disk, and survive restarts with and 
   await until("a checkpoint", 60_000, async () => {
     const view = await clusterView(node.http);
     const isWritten = view?.partitions.find(({ partition }) => partition === 1)?.snapshotBytes;
-    return isWritten && await Promise.try(hasCheckpoint, node.dataDir).catch(() => false);
+    return Boolean(isWritten) && await Promise.try(hasCheckpoint, node.dataDir).catch(() => false);
   });
   // These writes follow the checkpoint's record in the log, which is therefore durable.
   await workload.overwrite(1000);

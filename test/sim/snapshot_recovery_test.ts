@@ -2,6 +2,7 @@
 // is taken, and replicas that have lost their state but not their log.
 
 import { assert, assertEquals } from "@std/assert";
+import { WAL_REPLAY_PIECE_BYTES } from "../../src/base/limits.ts";
 import { type IdleOptions, ignoringProcessExit, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 import { hostedOn, PARTITION, pathsOn, range, TieredPartition } from "./tiered_partition.ts";
@@ -77,5 +78,31 @@ Deno.test("a follower that lost its state loads a snapshot from far ahead in its
     const [path] = pathsOn(follower, `snapshots/${PARTITION}-`);
     follower.flipBit(path, 1000);
     await partition.assertWhole();
+  });
+});
+
+Deno.test("a restart takes no snapshot until it has replayed the whole log", async () => {
+  await withPartition({ nodes: 1 }, async (partition, [node]) => {
+    const restart = async (snapshotLogBytes: number) => {
+      node.powerCut(false);
+      node.reconfigure({ snapshotLogBytes });
+      partition.cluster.scheduler.schedule(0, () => node.start());
+      await partition.cluster.run(5000);
+    };
+    await partition.fill(range(0, 10));
+    await takeSnapshot(partition, node);
+    await restart(2 ** 30);
+    const value = new Uint8Array(2 ** 20);
+    for (let written = 0; written < 2.5 * WAL_REPLAY_PIECE_BYTES; written += value.length) {
+      await partition.write([{ kind: "put", key: "big", value, contentType: "a/b" }]);
+    }
+    const { appliedIndex } = hostedOn(node)!.replica;
+    const indexes = new Set<number>();
+    node.onDiskCall = ({ path }) => {
+      const index = /snapshots\/1-(\d{16}).*\.tmp$/.exec(path)?.[1];
+      if (index !== undefined) indexes.add(Number(index));
+    };
+    await restart(2 ** 20);
+    assert(indexes.size > 0 && Math.min(...indexes) >= appliedIndex, [...indexes].join());
   });
 });

@@ -81,7 +81,7 @@ Deno.test("a follower that lost its state loads a snapshot from far ahead in its
   });
 });
 
-Deno.test("a restart takes no snapshot until it has replayed the whole log", async () => {
+Deno.test("a restart applies the log while reading it, and takes no snapshot meanwhile", async () => {
   await withPartition({ nodes: 1 }, async (partition, [node]) => {
     const restart = async (snapshotLogBytes: number) => {
       node.powerCut(false);
@@ -103,6 +103,8 @@ Deno.test("a restart takes no snapshot until it has replayed the whole log", asy
       if (index !== undefined) indexes.add(Number(index));
     };
     await restart(2 ** 20);
-    assert(indexes.size > 0 && Math.min(...indexes) >= appliedIndex, [...indexes].join());
+    // The node starts while it applies the last piece.
+    const readIndex = appliedIndex - WAL_REPLAY_PIECE_BYTES / value.length;
+    assert(indexes.size > 0 && Math.min(...indexes) >= readIndex, [...indexes].join());
   });
 });

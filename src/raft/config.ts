@@ -83,8 +83,6 @@ export interface RaftConfig {
   readonly disableConfChangeValidation?: boolean;
   /** If true, a leader steps down when it applies its own removal or demotion. */
   readonly stepDownOnRemoval?: boolean;
-  /** If true, a lone read asks one follower for confirmation if that suffices (`read_only.ts`). */
-  readonly thriftyReads?: boolean;
   /** If true, a follower does not acknowledge an empty append that advances its commit index. */
   readonly silentCommitUpdates?: boolean;
 }
@@ -117,7 +115,6 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     disableProposalForwarding: config.disableProposalForwarding ?? false,
     disableConfChangeValidation: config.disableConfChangeValidation ?? false,
     stepDownOnRemoval: config.stepDownOnRemoval ?? false,
-    thriftyReads: config.thriftyReads ?? false,
     silentCommitUpdates: config.silentCommitUpdates ?? false,
   };
   const require = (condition: boolean, problem: string) => {

@@ -38,7 +38,6 @@ export interface Proposal {
 export function stepLeader(raft: Raft, message: Message): StepError | null {
   switch (message.type) {
     case MessageType.Beat:
-      raft.reads.confirmer = NONE;
       bcastHeartbeat(raft);
       return null;
     case MessageType.CheckQuorum:
@@ -63,7 +62,6 @@ export function stepLeader(raft: Raft, message: Message): StepError | null {
       handleSnapshotStatus(progress, message);
       return null;
     case MessageType.Unreachable:
-      raft.reads.confirmer = NONE;
       // An append was probably lost, so the follower would reject the appends pipelined after it.
       if (progress.state === ProgressState.Replicate) progress.becomeProbe();
       return null;

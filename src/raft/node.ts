@@ -11,13 +11,7 @@ import { type Proposal, propose } from "./leader.ts";
 import { applyConfChange, validateConfChange } from "./membership.ts";
 import { greetLeader, quiesce, wake } from "./quiescence.ts";
 import { Raft } from "./raft.ts";
-import {
-  castReadVote,
-  hedgeRead,
-  leaderRead,
-  readIndexByVote,
-  type ReadVote,
-} from "./read_only.ts";
+import { castReadVote, leaderRead, readIndexByVote, type ReadVote } from "./read_only.ts";
 import {
   storageAppend,
   storageAppendResponse,
@@ -300,16 +294,6 @@ export class RawNode {
     message.context = context;
     raft.step(message);
     return true;
-  }
-
-  /** Whether a read depends on the one follower that was asked to confirm it (`thriftyReads`). */
-  get readAwaitsOneFollower(): boolean {
-    return this.#raft.reads.awaitsOneFollower;
-  }
-
-  /** Asks the other followers too, if `readAwaitsOneFollower`. */
-  hedgeRead(): void {
-    hedgeRead(this.#raft);
   }
 
   /** Returns this follower's vote for a read that has already begun, if it can cast one. */

@@ -11,15 +11,11 @@
 // A read that a follower forwards can carry the follower's acknowledgement as a `ReadVote`. If the
 // two replicas are a quorum, step 2 needs no heartbeat.
 //
-// With `thriftyReads`, step 2 asks only the follower that confirmed the previous read, if the two
-// are a quorum and no other read is pending. If that follower stalls, `hedgeRead`, the next read or
-// the next periodic heartbeat asks the others.
-//
 // Source: Raft dissertation §6.4.
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import type { Raft } from "./raft.ts";
-import { bcastHeartbeat, sendHeartbeat } from "./replication.ts";
+import { bcastHeartbeat } from "./replication.ts";
 import { type Message, MessageType, newMessage, NONE, Role } from "./types.ts";
 
 /** A read that waits for a quorum to confirm the leadership. */
@@ -43,18 +39,6 @@ export class ReadQueue {
   sequence = 0;
   pending: PendingRead[] = [];
   postponed: PostponedRead[] = [];
-  /**
-   * The follower whose response confirmed the latest read, or `NONE`. Each periodic heartbeat resets
-   * it, so that the next read finds the fastest follower again.
-   */
-  confirmer: ReplicaId = NONE;
-  /** The only follower that was asked to confirm the latest read, or `NONE` if all were. */
-  asked: ReplicaId = NONE;
-
-  /** Whether a read depends on the response of one follower. */
-  get awaitsOneFollower(): boolean {
-    return this.asked !== NONE && this.pending.length > 0;
-  }
 
   get length(): number {
     return this.pending.length + this.postponed.length;
@@ -62,7 +46,6 @@ export class ReadQueue {
 
   clear(): void {
     this.sequence = 0;
-    this.confirmer = this.asked = NONE;
     if (this.pending.length > 0) this.pending = [];
     if (this.postponed.length > 0) this.postponed = [];
   }
@@ -121,9 +104,7 @@ export function acknowledgeReads(raft: Raft, from: ReplicaId, sequence: number):
   const progress = raft.tracker.progress(from);
   if (progress === undefined || sequence <= progress.readAck) return;
   progress.readAck = sequence;
-  const pendingBefore = raft.reads.pending.length;
   answerConfirmedReads(raft);
-  if (raft.reads.pending.length < pendingBefore) raft.reads.confirmer = from;
 }
 
 /** Completes the reads that a quorum of the current configuration has confirmed. */
@@ -137,15 +118,6 @@ export function answerConfirmedReads(raft: Raft): void {
     done++;
   }
   if (done > 0) raft.reads.pending = pending.slice(done);
-}
-
-/** Asks the other followers to confirm a read that still depends on one follower. */
-export function hedgeRead(raft: Raft): void {
-  if (!raft.reads.awaitsOneFollower) return;
-  for (const progress of raft.tracker.members) {
-    if (progress.id !== raft.id && progress.id !== raft.reads.asked) sendHeartbeat(raft, progress);
-  }
-  raft.reads.asked = NONE;
 }
 
 /** Records the leader's response to a read that this follower forwarded. */
@@ -165,17 +137,7 @@ function startRead(raft: Raft, from: ReplicaId, context: number): void {
   if (self !== undefined) self.readAck = sequence;
   answerConfirmedReads(raft);
   // A single voter has already confirmed the read and needs no heartbeat.
-  if (raft.reads.pending.length > 0) requestConfirmation(raft);
-}
-
-function requestConfirmation(raft: Raft): void {
-  const { confirmer, pending } = raft.reads;
-  const follower = raft.tracker.progress(confirmer);
-  const suffices = raft.config.thriftyReads && pending.length === 1 && follower !== undefined &&
-    raft.tracker.isQuorumOfTwo(raft.id, confirmer);
-  raft.reads.asked = suffices ? confirmer : NONE;
-  if (suffices) sendHeartbeat(raft, follower);
-  else bcastHeartbeat(raft);
+  if (raft.reads.pending.length > 0) bcastHeartbeat(raft);
 }
 
 function answer(raft: Raft, from: ReplicaId, index: LogIndex, context: number): void {

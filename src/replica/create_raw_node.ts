@@ -46,7 +46,6 @@ export function createRawNode(
     disableProposalForwarding: true,
     readOnly: "safe",
     stepDownOnRemoval: true,
-    thriftyReads: true,
     silentCommitUpdates: true,
     random: (bound: number) => random.int(bound),
   });

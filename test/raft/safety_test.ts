@@ -26,8 +26,8 @@ const KINDS: Record<string, Omit<GroupOptions, "seed">> = {
     options: { preVote: true, checkQuorum: true, appliesUnstable: true },
     membership: true,
   },
-  "thrifty reads and silent commit updates": {
-    options: { preVote: true, checkQuorum: true, thriftyReads: true, silentCommitUpdates: true },
+  "silent commit updates": {
+    options: { preVote: true, checkQuorum: true, silentCommitUpdates: true },
     membership: true,
   },
 };

@@ -24,8 +24,6 @@ export class GroupBatching<Result> {
   readonly #reads: Reads;
   readonly #times: StageTimings;
   readonly #member: BatchMember;
-  /** Time at which the latest round asks the other followers, if it still awaits one. */
-  #hedgeMs = Infinity;
 
   constructor(
     options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log" | "join">,
@@ -77,21 +75,14 @@ export class GroupBatching<Result> {
 
   /**
    * Starts a ReadIndex round for the queued reads, if it is due and the in-flight limit allows it.
-   * Hedges a round that has waited too long for the only follower that it asked.
    */
   read(nowMs: number): void {
-    if (nowMs >= this.#hedgeMs) {
-      this.#hedgeMs = Infinity;
-      this.#core.hedgeRead();
-    }
     if (!this.#reads.isRoundDue(nowMs)) return this.#options.readRounds.leave(this.#member);
     const over = this.#options.readRounds.begin(this.#member);
     if (over === undefined) return;
     const context = this.#reads.beginRound(nowMs, over);
     const requested = this.#core.role === Role.Leader && this.#core.readIndex(context);
     if (!requested) this.#reads.lostLeadership();
-    if (!this.#core.readAwaitsOneFollower) return;
-    this.#hedgeMs = this.#options.readRounds.scheduleHedge(this.#member);
   }
 
   /** Removes the group from the node-wide batches. */

@@ -7,7 +7,7 @@
 import { READ_ROUNDS_IN_FLIGHT_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { BatchMember } from "./proposal_batcher.ts";
-import { READ_HEDGE_MS, READ_ROUND_TIMEOUT_MS } from "./tuning.ts";
+import { READ_ROUND_TIMEOUT_MS } from "./tuning.ts";
 
 /** The ReadIndex rounds that groups started in one turn. */
 interface SharedRound {
@@ -26,10 +26,6 @@ export class ReadIndexBatcher {
   #inFlight: SharedRound[] = [];
   /** Timer for the timeout of the oldest round. It is set only while groups wait at the limit. */
   #timer: TimerHandle | undefined;
-  /** Time at which each group must check whether to hedge its latest round. */
-  readonly #hedges = new Map<BatchMember, number>();
-  /** Timer for the earliest of `#hedges`. Rounds share it, because most end long before it fires. */
-  #hedgeTimer: TimerHandle | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -75,29 +71,6 @@ export class ReadIndexBatcher {
   leave(member: BatchMember): void {
     this.#wanting.delete(member);
   }
-
-  /** Calls `join` after `READ_HEDGE_MS`, instead of at an earlier such time, and returns when. */
-  scheduleHedge(member: BatchMember): number {
-    const dueMs = this.#clock.monotonicMs() + READ_HEDGE_MS;
-    this.#hedges.set(member, dueMs);
-    this.#hedgeTimer ??= this.#clock.setTimer(READ_HEDGE_MS, this.#wakeDueHedges);
-    return dueMs;
-  }
-
-  readonly #wakeDueHedges = (): void => {
-    const nowMs = this.#clock.monotonicMs();
-    let nextMs = Infinity;
-    for (const [member, dueMs] of this.#hedges) {
-      if (dueMs > nowMs) nextMs = Math.min(nextMs, dueMs);
-      else {
-        this.#hedges.delete(member);
-        member.join();
-      }
-    }
-    this.#hedgeTimer = nextMs === Infinity
-      ? undefined
-      : this.#clock.setTimer(Math.ceil(nextMs - nowMs), this.#wakeDueHedges);
-  };
 
   #enter(joint: SharedRound): () => void {
     joint.pending++;

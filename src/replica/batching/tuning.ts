@@ -49,11 +49,6 @@ export const BUSY_REQUESTS = 8;
  * or distant followers.
  */
 export const READ_ROUND_TIMEOUT_MS = 10;
-/**
- * Time after which a round that asked only one follower asks the others. It bounds what a stalled
- * follower adds to a read. A lower value would wake a node with one reader more often.
- */
-export const READ_HEDGE_MS = 2;
 
 // Deferred commit index updates (`commit_piggyback.ts`).
 

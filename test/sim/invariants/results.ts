@@ -210,16 +210,25 @@ function tapReads(
   // A read with a vote began on another node, so it may precede a later leader's commits.
   const neededIndex = (vote: ReadVote | undefined) =>
     vote === undefined ? facts.committedIndex : facts.commits.get(vote.term) ?? 0;
+  // A stale read does not wait, so it returns the keys of an overdue lease until that lease ends.
+  const checkStale = (record: Parameters<typeof checkLive>[1]) => {
+    const { store } = data;
+    if ((record.expiresAtMs ?? Infinity) > store.timeMs) return;
+    const { leases, records } = store.freeze();
+    records.release();
+    const isOverdue = leases.of(record.key) !== undefined && store.transactions.locks.size > 0;
+    if (!isOverdue) checkLive(watched, record, store.timeMs);
+  };
   const readLocal = data.readLocal.bind(data);
   data.readLocal = (key) => {
     const response = readLocal(key);
-    if (response.record !== undefined) checkLive(watched, response.record, data.store.timeMs);
+    if (response.record !== undefined) checkStale(response.record);
     return response;
   };
   const pageLocal = data.pageLocal.bind(data);
   data.pageLocal = (query) => {
     const response = pageLocal(query);
-    for (const record of response.records) checkLive(watched, record, data.store.timeMs);
+    response.records.forEach(checkStale);
     return response;
   };
   const read = data.read.bind(data);

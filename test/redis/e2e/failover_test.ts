@@ -198,11 +198,18 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
       });
       const [pusher, ...waiting] = clients;
       const taken: (string | null)[] = [];
+      // A contended move runs at the leader, so its outcome is unknown if that node dies.
+      let unknownCount = 0;
+      const countUnknown = (error: Error) => {
+        if (!error.message.startsWith("UNKNOWN")) throw error;
+        unknownCount++;
+      };
       const workers = waiting.map(async (client) => {
         for (;;) {
-          const job = await client.blmove("{queue}jobs", "{queue}taken", "LEFT", "RIGHT", 0);
+          const job = await client.blmove("{queue}jobs", "{queue}taken", "LEFT", "RIGHT", 0)
+            .catch(countUnknown);
           if (job === "stop") return;
-          taken.push(job);
+          if (job !== undefined) taken.push(job);
         }
       });
       const jobs = Array.from({ length: 120 }, (_, i) => `job${i}`);
@@ -211,8 +218,13 @@ Deno.test("Redis clients lose no acknowledged write while nodes are killed and r
         await pusher.rpush("{queue}jobs", job);
         await sleep(PAUSE_MS);
       }
-      await until("all jobs are taken", TIMEOUT_MS, () => taken.length >= jobs.length);
-      assertEquals(taken.toSorted(), jobs.toSorted());
+      await until("all jobs are taken", TIMEOUT_MS, async () => {
+        const movedCount = await pusher.llen("{queue}taken");
+        return movedCount >= jobs.length && taken.length + unknownCount >= jobs.length;
+      });
+      assertEquals(await pusher.lrange("{queue}taken", 0, -1), jobs);
+      assertEquals(taken.toSorted(), jobs.filter((job) => taken.includes(job)).toSorted());
+      assert(unknownCount <= waiting.length, `${unknownCount} moves had an unknown outcome`);
       await pusher.rpush("{queue}jobs", ...workers.map(() => "stop"));
       await Promise.all(workers);
       for (const client of clients) client.disconnect();

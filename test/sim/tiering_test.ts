@@ -268,8 +268,10 @@ Deno.test("a follower whose apply is stuck stops taking appends, and catches up 
 });
 
 Deno.test("a leader whose apply waits rejects writes before its log outgrows memory", async () => {
-  await withPartition({ nodes: 1 }, async (partition, [node]) => {
+  // A sole replica would read the value before it proposes the entry.
+  await withPartition({}, async (partition) => {
     await partition.fill(KEYS);
+    const node = partition.leader!;
     await partition.checkpoint(node);
     const { core } = hostedOn(node)!.replica;
     const { lastIndex } = core;
@@ -333,11 +335,12 @@ Deno.test("a moved replica leaves no value files behind, even after a crash", as
           10_000,
           () => cluster.view(nodes[0]).members.length > 3,
         );
-        const { status } = await cluster.post(nodes[0], "/cluster/members", {
+        await cluster.waitForMoves(20_000);
+        const response = await cluster.post(nodes[0], "/cluster/members", {
           action: "drain",
           node: old.name,
         });
-        assert(status < 300, `status ${status}`);
+        assert(response.status < 300, JSON.stringify(response));
         await cluster.until("no files", 60_000, () => pathsOn(old, "values/").length === 0);
         assertEquals(old.onDiskCall === undefined, crashes);
         await partition.assertWhole([nodes[0], nodes[1], joined]);

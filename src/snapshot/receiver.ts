@@ -200,8 +200,11 @@ export class SnapshotReceiver {
       }
     }
     const part = disk.open(path, { create: true, truncate: true });
-    await part.write(header, 0);
-    part.close();
+    try {
+      await part.write(header, 0);
+    } finally {
+      part.close();
+    }
     return { offset: header.length, chain: new FrameChain(seed) };
   }
 

@@ -46,7 +46,11 @@ function findLeftover(node: SimNode): string | undefined {
   }
   const deleted = open.find((path) => !disk.exists(path));
   if (deleted !== undefined) return `${name} keeps the deleted file ${deleted} open`;
-  const snapshot = paths.find((path) => path.startsWith("snapshots"));
+  // The receiver keeps one idle transfer per group, such as that of a repeated offer, until the next
+  // offer arrives.
+  const snapshot = paths.filter((path) => path.startsWith("snapshots")).find((path, i, all) =>
+    !path.endsWith(".part") || all.findIndex((one) => one.split("-")[0] === path.split("-")[0]) < i
+  );
   if (snapshot !== undefined) return `${name} keeps ${snapshot} open`;
   const replicas = replicasOf([node]).filter((hosted) => hosted.kind === "data");
   const folders = replicas.map(({ partition, replicaId }) => formatFolder(partition, replicaId));

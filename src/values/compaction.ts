@@ -53,6 +53,7 @@ export async function compactFile(parts: ReplicaParts, file: ValueFile): Promise
     },
   };
   const hasLiveEntries = () => owner.cold()?.liveBytes.has(file.number) === true;
+  const repairsBefore = counters.repairs;
   if (writer.isStalled) return false;
   files.seal(file);
   file.pins++;
@@ -68,7 +69,10 @@ export async function compactFile(parts: ReplicaParts, file: ValueFile): Promise
     files.unpin(file);
   }
   if (hasLiveEntries()) {
-    file.skippedUntilMs = resources.options.clock.monotonicMs() + VALUE_COMPACTION_RETRY_MS;
+    // A busy peer supplies only some values per pass, so there is no delay while repairs succeed.
+    if (counters.repairs === repairsBefore) {
+      file.skippedUntilMs = resources.options.clock.monotonicMs() + VALUE_COMPACTION_RETRY_MS;
+    }
     return false;
   }
   counters.compactions++;

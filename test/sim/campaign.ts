@@ -124,8 +124,8 @@ export async function runCampaign(
     }
   };
   const openMax = runners.length === 1 ? 1 : runners.length * AHEAD_MAX;
-  const crew = new WorkerPool(runners, schedulesLeft(), openMax);
-  for (let result = await crew.next(); result !== undefined; result = await crew.next()) {
+  const pool = new WorkerPool(runners, schedulesLeft(), openMax);
+  for (let result = await pool.next(); result !== undefined; result = await pool.next()) {
     state.nextSeed++;
     state.simulatedMs += result.simulatedMs;
     state.operations += result.operations + result.unknown;
@@ -139,7 +139,9 @@ export async function runCampaign(
     state.wallMs = earlierMs + performance.now() - startedMs;
     if (result.failure !== undefined) {
       state.failures.push({ seed: result.seed, invariant: result.failure.invariant });
-      if (state.failures.length - earlierFailures >= options.failuresMax) crew.stop();
+      // The report reruns the seed in this process, which replaces the global clock and timers that
+      // the pool and its runners use.
+      await pool.pause();
       const replay = replayLine(result.seed, state.fixed);
       await reportFailure(drawWithFlags(result.seed, state.fixed), result, replay, options);
     }

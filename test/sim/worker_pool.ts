@@ -8,7 +8,7 @@ export class WorkerPool<Job, Result> {
    * Open jobs in order: the result returned last, followed by those of the jobs started after it.
    */
   readonly #open: Promise<Result>[] = [];
-  #stopped = false;
+  #paused = false;
 
   /**
    * Creates a pool that takes the next job whenever a worker is idle and fewer than `openMax` jobs
@@ -27,18 +27,20 @@ export class WorkerPool<Job, Result> {
 
   /** Returns the next result, or undefined if no jobs remain. */
   async next(): Promise<Result | undefined> {
+    this.#paused = false;
     this.#open.shift();
     this.#begin();
     return await this.#open[0];
   }
 
-  /** Stops starting new jobs. */
-  stop(): void {
-    this.#stopped = true;
+  /** Waits for the running jobs, and starts no more until the next call of `next()`. */
+  async pause(): Promise<void> {
+    this.#paused = true;
+    await Promise.allSettled(this.#open);
   }
 
   #begin(): void {
-    while (!this.#stopped && this.#idle.length > 0 && this.#open.length < this.#openMax) {
+    while (!this.#paused && this.#idle.length > 0 && this.#open.length < this.#openMax) {
       const { done, value: job } = this.#jobs.next();
       if (done) return;
       const worker = this.#idle.pop()!;

@@ -57,6 +57,24 @@ Deno.test("a campaign's result does not depend on the number of runners", async 
   }
 });
 
+Deno.test("a parallel campaign continues after it has rerun a failing seed", async () => {
+  const out = Deno.makeTempDirSync();
+  const realSetTimeout = setTimeout;
+  // Unlike `runner`, this one finishes a seed while the rerun has replaced the timers.
+  const slow: Runner = async (schedule) => {
+    const result = await runner(schedule);
+    if (schedule.seed > 5) await new Promise((resolve) => realSetTimeout(resolve, 20));
+    return { ...result, failure: schedule.seed === 5 ? result.failure : undefined };
+  };
+  try {
+    const state = newCampaign(5, 30, { nodes: 3, partitions: 1, rate: 1 });
+    await runCampaign(state, { ...OPTIONS, out, failuresMax: 2 }, [slow, slow]);
+    assertEquals([state.nextSeed, state.failures.length], [31, 1]);
+  } finally {
+    Deno.removeSync(out, { recursive: true });
+  }
+});
+
 Deno.test("an interrupted campaign counts every seed that it started", async () => {
   let requested = 0;
   const { state, begun } = await runWithRunners(3, { ...OPTIONS, stopped: () => ++requested > 4 });
@@ -71,8 +89,8 @@ Deno.test("the worker pool runs at most openMax jobs ahead of the caller", async
     aheads.push(job - taken);
     return Promise.resolve(job);
   };
-  const crew = new WorkerPool([worker, worker], [1, 2, 3, 4, 5, 6, 7, 8, 9].values(), 3);
-  for (let job = await crew.next(); job !== undefined; job = await crew.next()) {
+  const pool = new WorkerPool([worker, worker], [1, 2, 3, 4, 5, 6, 7, 8, 9].values(), 3);
+  for (let job = await pool.next(); job !== undefined; job = await pool.next()) {
     assertEquals(job, ++taken);
     await new Promise((resolve) => setTimeout(resolve));
   }

@@ -156,10 +156,10 @@ async function main(): Promise<boolean> {
   const { mutants, jobs } = options;
   const trees = Array.from({ length: Math.min(jobs, mutants.length) }, MutatedCheckout.create);
   const workers = trees.map((tree) => (mutant: Mutant) => tryMutant(mutant, tree, options));
-  const crew = new WorkerPool(workers, mutants.values(), mutants.length);
-  interrupt.signal.addEventListener("abort", () => crew.stop());
+  const pool = new WorkerPool(workers, mutants.values(), mutants.length);
+  interrupt.signal.addEventListener("abort", () => pool.stop());
   try {
-    for (let verdict = await crew.next(); verdict !== undefined; verdict = await crew.next()) {
+    for (let verdict = await pool.next(); verdict !== undefined; verdict = await pool.next()) {
       console.log(verdict.line);
       counts[verdict.kind]++;
     }

@@ -9,6 +9,7 @@ export class WorkerPool<Job, Result> {
    */
   readonly #open: Promise<Result>[] = [];
   #paused = false;
+  #stopped = false;
 
   /**
    * Creates a pool that takes the next job whenever a worker is idle and fewer than `openMax` jobs
@@ -39,8 +40,14 @@ export class WorkerPool<Job, Result> {
     await Promise.allSettled(this.#open);
   }
 
+  /** Stops starting new jobs. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
   #begin(): void {
-    while (!this.#paused && this.#idle.length > 0 && this.#open.length < this.#openMax) {
+    if (this.#paused || this.#stopped) return;
+    while (this.#idle.length > 0 && this.#open.length < this.#openMax) {
       const { done, value: job } = this.#jobs.next();
       if (done) return;
       const worker = this.#idle.pop()!;

@@ -46,6 +46,12 @@ const CALL_TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 50;
 const POLL_INTERVAL_MS_MAX = 1000;
 /**
+ * Interval from which polls are jittered. A round needs a response from every initial node, and a
+ * node accepts only `INBOUND_HANDSHAKES_MAX` callers at once. Without jitter, nodes that started
+ * together could displace each other's calls in every round.
+ */
+const POLL_JITTER_FROM_MS = 100;
+/**
  * Time before an unreachable initial node is logged. Operators usually start the nodes one at a
  * time.
  */
@@ -163,7 +169,9 @@ export async function bootstrap(
         continue;
       }
     }
-    await pause(deps.platform.clock, pauseMs);
+    const { clock, random } = deps.platform;
+    const jitter = pauseMs < POLL_JITTER_FROM_MS ? 1 : 0.5 + 0.5 * random.float();
+    await pause(clock, pauseMs * jitter);
     pauseMs = Math.min(POLL_INTERVAL_MS_MAX, pauseMs * 1.3);
   }
   return undefined;

@@ -1,16 +1,23 @@
 // Paginated reads and writes of collections that are too large for one request. In an export, each
 // page is a line numbered by `part`, and `more` is true on all but the last.
 
-import { bytesFromLatin1 } from "../base/bytes.ts";
+import { bytesFromLatin1, latin1FromBytes, utf8Bytes } from "../base/bytes.ts";
 import {
   COLLECTION_WRITE_ATTEMPTS_MAX,
   COLLECTION_WRITE_PAGE_SIZE_BYTES,
   ITEMS_PAGE_MAX,
 } from "../base/limits.ts";
-import { type CallOptions, type Entry, type Key, type Kv, PontoonError } from "../client/mod.ts";
+import {
+  type CallOptions,
+  type Entry,
+  type ItemsPage,
+  type Key,
+  type Kv,
+  PontoonError,
+} from "../client/mod.ts";
 import { latin1OfKey } from "../client/encoding/key.ts";
 import type { Lists } from "../store/collections/edits.ts";
-import { itemsAfter } from "../store/collections/layouts.ts";
+import { itemsAfter, parsePageItems } from "../store/collections/layouts.ts";
 import type { ItemsPosition } from "../store/types.ts";
 import type { Context } from "./context.ts";
 import { EXIT, Exit } from "./exit.ts";
@@ -61,7 +68,7 @@ async function* readParts(
   }
 }
 
-/** Returns whether a key exists, also if it is a collection that is too large to be read at once. */
+/** Returns whether a key exists, also if it is a collection that is too large to be read whole. */
 export function keyExists(kv: Kv, key: Key, options?: CallOptions): Promise<boolean> {
   return kv.get(key, { ...options, json: "text" }).then(({ revision }) => revision > 0, (error) => {
     if (error instanceof PontoonError && error.code === "long-value") return true;
@@ -102,14 +109,44 @@ export function* renderPages(
   } while (after !== undefined);
 }
 
-/** Writes large collections part by part, one collection at a time. */
+/**
+ * Result of the parts of a collection so far.
+ *
+ * - `written`: the writer has created or extended the collection.
+ * - `equal`: the key already existed, and starts with the same items.
+ * - `different`: the key already existed as a collection of the same type with other items.
+ * - `existing`: the key already existed, and cannot be a partial copy of the collection.
+ * - `expired`: the key has expired since its first part.
+ *
+ * After one of the last three, the writer ignores the collection's remaining parts.
+ */
+export type PartOutcome = "written" | "equal" | "different" | "existing" | "expired";
+
+/** Warning about the keys with the outcome `different`, worded to follow "N keys". */
+export const DIFFERENT_ITEMS = "are large collections with other items than the source's. " +
+  "If an interrupted import created them, delete them and import again";
+
+/** The collection whose next part the writer expects. */
+interface OpenCollection {
+  readonly key: Key;
+  readonly revision: number;
+  /** Cursor of the existing items that are yet to be compared, or null if there are none. */
+  readonly next: string | null;
+}
+
+/**
+ * Writes large collections part by part, one collection at a time.
+ *
+ * An interrupted run leaves the first parts of a collection behind, and `ifAbsent` must not mistake
+ * them for an older key. The writer therefore compares an existing collection with each part. If
+ * the collection ends exactly after an equal part, the writer appends the remaining parts.
+ */
 export class CollectionWriter {
   readonly #kv: Kv;
   readonly #context: Pick<Context, "interrupted" | "timeoutMs">;
-  /** The partly written collection. */
-  #open: { readonly key: Key; readonly revision: number } | undefined;
-  /** Whether the current collection is skipped, so that its remaining parts are ignored. */
-  #isLeft = false;
+  #open: OpenCollection | undefined;
+  /** Outcome of the current collection, if its remaining parts are ignored. */
+  #skipped: PartOutcome | undefined;
   /** Earliest time at which the current collection can expire, on the `performance.now()` clock. */
   #deadlineMs = Infinity;
 
@@ -118,16 +155,8 @@ export class CollectionWriter {
     this.#context = context;
   }
 
-  /** Key of the partly written collection, if any. */
-  get openKey(): Key | undefined {
-    return this.#open?.key;
-  }
-
-  /**
-   * Writes a part. Returns false if the key is skipped, because it already existed or has expired
-   * since its first part. Throws `TypeError` if the part does not continue the current collection.
-   */
-  async add(given: ItemsPart, ifAbsent: boolean): Promise<boolean> {
+  /** Writes a part. Throws `TypeError` if the part does not continue the current collection. */
+  async add(given: ItemsPart, ifAbsent: boolean): Promise<PartOutcome> {
     const { key, items, contentType = "", part, more, ttlMs } = given;
     const options = bulkCallOptions(this.#context);
     const isFirst = part === 1;
@@ -135,22 +164,22 @@ export class CollectionWriter {
       await this.end();
       if (!ifAbsent) await this.#kv.delete(key, options);
       this.#deadlineMs = performance.now() + (ttlMs ?? Infinity);
-    } else if (this.#isLeft) return false;
+    } else if (this.#skipped !== undefined) return this.#skipped;
     else if (this.#open === undefined || latin1OfKey(this.#open.key) !== latin1OfKey(key)) {
       throw new TypeError(`part ${part} does not follow an earlier part`);
-    }
-    const ifRevision = isFirst ? 0 : this.#open!.revision;
+    } else if (this.#open.next !== null) return await this.#compare(given, this.#open.next);
     const added = await this.#kv.addItems(key, items, {
       ...options,
       contentType,
-      ifRevision,
+      ifRevision: isFirst ? 0 : this.#open!.revision,
       ttlMs: isFirst && ttlMs !== undefined ? Math.max(1, ttlMs) : undefined,
     });
-    const hasExpired = !added.ok && added.revision === 0 &&
+    this.#open = added.ok && more ? { key, revision: added.revision, next: null } : undefined;
+    if (added.ok) return "written";
+    if (isFirst) return ifAbsent && more ? await this.#compare(given, "") : this.#skip("existing");
+    const hasExpired = added.revision === 0 &&
       performance.now() >= this.#deadlineMs - CLOCK_ERROR_MS;
-    this.#isLeft = !added.ok && (isFirst || hasExpired);
-    this.#open = added.ok && more ? { key, revision: added.revision } : undefined;
-    if (added.ok || this.#isLeft) return added.ok;
+    if (hasExpired) return this.#skip("expired");
     throw new PontoonError("Another client is writing to the same key", {
       code: "condition-failed",
       outcome: "none",
@@ -161,8 +190,43 @@ export class CollectionWriter {
   /** Deletes a partly written collection, whose source was deleted while it was being read. */
   async end(): Promise<void> {
     const open = this.#open;
+    this.#open = this.#skipped = undefined;
+    if (open?.next === null) await this.#kv.delete(open.key, bulkCallOptions(this.#context));
+  }
+
+  #skip(outcome: PartOutcome): PartOutcome {
     this.#open = undefined;
-    this.#isLeft = false;
-    if (open !== undefined) await this.#kv.delete(open.key, bulkCallOptions(this.#context));
+    return this.#skipped = outcome;
+  }
+
+  /** Compares a part with the existing key's items after the cursor `after`. */
+  async #compare(given: ItemsPart, after: string): Promise<PartOutcome> {
+    const { key, contentType = "", more } = given;
+    const parse = (json: string | Uint8Array) =>
+      parsePageItems(
+        contentType,
+        latin1FromBytes(typeof json === "string" ? utf8Bytes(json) : json),
+      );
+    const items = parse(given.items) ?? [];
+    const pageSize = Math.max(1, Math.min(items.length, ITEMS_PAGE_MAX));
+    const options = { ...bulkCallOptions(this.#context), json: "text", pageSize, after } as const;
+    let page: ItemsPage<string> | void;
+    try {
+      page = (await this.#kv.items<string>(key, options).next()).value;
+    } catch (cause) {
+      // The list has changed since the previous page, or the token may only write.
+      const isUnknown = cause instanceof PontoonError &&
+        (cause.code === "condition-failed" || cause.code === "forbidden");
+      if (isUnknown) return this.#skip("different");
+      throw cause;
+    }
+    if (!page || page.contentType !== contentType) return this.#skip("existing");
+    const { revision, next, ttlMs = Infinity } = page;
+    const isEqual = revision === (this.#open ?? page).revision && (more || next === null) &&
+      JSON.stringify(parse(page.value)) === JSON.stringify(items);
+    if (!isEqual) return this.#skip("different");
+    this.#deadlineMs = performance.now() + ttlMs;
+    this.#open = more ? { key, revision, next } : undefined;
+    return "equal";
   }
 }

@@ -3,6 +3,7 @@
 
 import { ITEMS_PAGE_MAX, ITEMS_PAGE_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { CollectionEditBuilder, itemsAfter, type ItemsPosition } from "../store/mod.ts";
+import type { ItemsPage } from "../store/collections/layouts.ts";
 import { LargeHash, LargeList, LargeSet, LargeSortedSet } from "./large_collections.ts";
 import { LargeStream } from "./large_stream.ts";
 import { SortedSet } from "./sorted_set.ts";
@@ -19,13 +20,13 @@ const PAGE = { itemsMax: ITEMS_PAGE_MAX / 2, sizeBytesMax: ITEMS_PAGE_SIZE_BYTES
 export function* encodePages(
   kind: Kind,
   structure: InlineCollection,
-): Generator<string, void, void> {
+): Generator<ItemsPage, void, void> {
   const draft = new CollectionEditBuilder();
   for (const _ of copyInto(draft, structure)) draft.take(); // discard the edit log
   let after: ItemsPosition | undefined;
   do {
     const page = itemsAfter(CONTENT_TYPES[kind], draft.lists, after, PAGE)!;
-    yield page.document;
+    yield page;
     after = page.next;
   } while (after !== undefined);
 }

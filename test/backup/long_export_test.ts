@@ -1,7 +1,7 @@
 // Tests `kv export`, `kv import`, `kv scan` and `kv get` on collections that exceed the value size
 // limit, against fake nodes on loopback.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, equal } from "@std/assert";
 import { run } from "../cli/terminal.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { Folder, LoopbackCluster } from "./loopback_cluster.ts";
@@ -85,6 +85,34 @@ Deno.test("large collections are exported and imported in parts, and an interrup
   Deno.writeTextFileSync(file, whole);
   await kv(other, "import", "--if-absent", "--resume", file);
   assertEquals(itemsOf(other), expected);
+});
+
+Deno.test("a repeated import with --if-absent completes a partial collection, but changes no other", async () => {
+  await using source = new LoopbackCluster("source");
+  await fill(source);
+  const whole = (await kv(source, "export")).out;
+  const lines = whole.trim().split("\n");
+  await using target = new LoopbackCluster("target");
+  const importText = (stdin: string) => run(["import", "--if-absent", "-e", target.url], { stdin });
+
+  // Standard input has no checkpoint. Each run stops inside the next collection.
+  for (const [i, line] of lines.entries()) {
+    if (JSON.parse(line).part !== 2) continue;
+    assertEquals((await importText(`${lines.slice(0, i + 1).join("\n")}\nno line`)).code, 1);
+  }
+  const repeated = await importText(whole);
+  assertEquals(repeated.code, 0);
+  assert(equal(itemsOf(target), itemsOf(source)), "the target differs from the source");
+  assertMatch(repeated.err, /2 keys already existed and were skipped\n$/);
+
+  // The hash is a string, and the list has other items. Only the list may be a partial copy.
+  await kv(target, "set", "hash", "own");
+  const before = itemsOf(target);
+  const edit = (line) => JSON.parse(line).key === "list" ? line.replace("x3000", "changed") : line;
+  const changed = await importText(lines.map(edit).join("\n"));
+  assertEquals(changed.code, 0);
+  assertMatch(changed.err, /3 keys already existed.*\n.*1 keys .*other items.*: list\n$/);
+  assertEquals(itemsOf(target), before);
 });
 
 Deno.test("scan shows a placeholder for a large collection, and get suggests --items", async () => {

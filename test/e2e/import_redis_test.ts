@@ -1,13 +1,14 @@
 // Tests `kv import --redis` against real Redis servers: restricted users, clusters, TLS, and keys that
 // change during the copy.
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, equal } from "@std/assert";
 import { Redis } from "ioredis";
 import { TestCluster } from "../../scripts/support/cluster.ts";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_connection.ts";
 import { LOSSES, RedisReader } from "../../src/cli/import/redis_reader.ts";
+import { Kv } from "../../src/client/client.ts";
 import { lacks } from "../support/needs.ts";
 import { run } from "../cli/terminal.ts";
 
@@ -58,6 +59,60 @@ Deno.test(
     assert(await target.ttl("acl:0") > 3e9);
     const copied = await target.pipeline().select(2).lrange("acl:2", 0, -1).select(0).exec();
     assertEquals(copied[1], [null, ["x"]]);
+  },
+);
+
+Deno.test(
+  "--if-absent completes the collections of an interrupted import",
+  { ignore },
+  async () => {
+    await using source = await startRedis();
+    const { client, port } = source;
+    const members = Array.from({ length: 6000 }, (_, i) => `${i}é`.padEnd(200, "x"));
+    await client.rpush("list", members);
+    await client.sadd("set", members);
+    await client.hset("hash", members.flatMap((member) => [member, "v"]));
+    await client.zadd("zset", members.flatMap((member, i) => [i % 7, member]));
+    await client.pipeline(members.map((member) => ["xadd", "stream", "*", "f", member])).exec();
+    await client.xgroup("CREATE", "stream", "group", 0);
+    await client.xreadgroup("GROUP", "group", "reader", "COUNT", 10, "STREAMS", "stream", ">");
+    const readAll = async (redis) => [
+      await redis.lrange("list", 0, -1),
+      (await redis.smembers("set")).sort(),
+      await redis.hgetall("hash"),
+      await redis.zrange("zset", 0, -1, "WITHSCORES"),
+      await redis.xrange("stream", "-", "+"),
+      await redis.xpending("stream", "group"),
+    ];
+
+    // Each run fails at the third page of the first collection that it creates.
+    const args = [`127.0.0.1:${port}`, "--if-absent"];
+    const { addItems } = Kv.prototype;
+    try {
+      for (let i = 0; i < 5; i++) {
+        let pages = -Infinity;
+        Kv.prototype.addItems = async function (key, items, options) {
+          if (pages === 2) throw new Error("interrupted");
+          const result = await addItems.call(this, key, items, options);
+          pages = result.ok && options.ifRevision === 0 ? 1 : pages + 1;
+          return result;
+        };
+        assertMatch((await importFrom(...args)).err, /interrupted/);
+      }
+    } finally {
+      Kv.prototype.addItems = addItems;
+    }
+    const { code, err } = await importFrom(...args);
+    assertEquals(code, 0, err);
+    assert(
+      equal(await readAll(target), await readAll(client)),
+      "the target differs from the source",
+    );
+    assertMatch(err, /4 keys already existed and were skipped\n$/);
+
+    await client.lpush("list", "new");
+    assertMatch((await importFrom(...args)).err, /1 keys .*other items.*: list\n$/);
+    assertEquals(await target.llen("list"), members.length);
   },
 );
 

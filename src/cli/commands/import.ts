@@ -6,11 +6,12 @@ import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
+import { BulkWriter, type Change } from "../bulk_writer.ts";
 import { readDocument, sniffNdjson } from "../import/formats.ts";
+import { KeyTally } from "../import/key_tally.ts";
 import type { DocumentOptions, ParsedDocument } from "../import/records.ts";
 import { detectEncoding, HEAD_BYTES, type Line, readLines } from "../input.ts";
-import { CollectionWriter, type ItemsPart, keyExists } from "../collection_writer.ts";
+import { CollectionWriter, DIFFERENT_ITEMS, type ItemsPart } from "../collection_writer.ts";
 import {
   assertKnown,
   type JsonStrings,
@@ -39,8 +40,6 @@ const PART_FIELDS = [...FIELDS, "part", "more"];
 interface ImportState {
   readonly endBytes: number;
   readonly count: number;
-  /** Key of a collection that starts at the next line and has been partly written. */
-  readonly begun?: string;
   /** Number of lines read. Checkpoints of earlier versions omit it. */
   readonly lines?: number;
 }
@@ -96,11 +95,10 @@ export async function importKeys(
   let isFlushing = false;
   const flush = async () => {
     isFlushing = true;
-    await run.flush((begun) => resumable && writeState(stateFile, { ...whole, begun }));
+    await run.flush();
     isFlushing = false;
-    const { count, openKey: begun } = run;
-    if (!run.expectsPart) whole = { endBytes, count, lines };
-    if (resumable) writeState(stateFile, { ...whole, begun });
+    if (!run.expectsPart) whole = { endBytes, count: run.count, lines };
+    if (resumable) writeState(stateFile, whole);
     progress.update(run.count, resumable ? endBytes : run.count);
   };
   try {
@@ -180,11 +178,9 @@ class Import {
   /** Whether the last line written or skipped is a part of a collection that has more parts. */
   expectsPart = false;
   readonly #context: Context;
-  readonly #kv: Kv;
   readonly #options: ImportOptions;
   readonly #parts: CollectionWriter;
-  /** Key of the collection that an earlier run left incomplete. */
-  readonly #started: string | undefined;
+  readonly #warnings = new KeyTally();
   /** Number of keys that `filler` does not count: those of earlier runs and large collections. */
   #otherCount: number;
   /** Pending part, which must be written after the operations in `filler`. */
@@ -203,22 +199,14 @@ class Import {
 
   constructor(context: Context, kv: Kv, options: ImportOptions, state: ImportState | undefined) {
     this.#context = context;
-    this.#kv = kv;
     this.filler = new BulkWriter(kv, context);
     this.#parts = new CollectionWriter(kv, context);
     this.#options = options;
-    this.#started = state?.begun;
     this.#otherCount = this.#countOfExport = state?.count ?? 0;
   }
 
   get count(): number {
     return this.#otherCount + this.filler.made + this.filler.skipped;
-  }
-
-  /** Key of the collection that is partly written, if any. */
-  get openKey(): string | undefined {
-    const key = this.#parts.openKey;
-    return key === undefined ? undefined : keyText(key);
   }
 
   /** Parses and queues a line. Returns true if the caller should flush. Throws `Exit`. */
@@ -296,11 +284,8 @@ class Import {
     };
   }
 
-  /**
-   * Writes the queued lines. Throws `Exit` for the first line that failed. `onBegin` runs before
-   * `--if-absent` creates a collection in parts, which a resumed import must not skip.
-   */
-  async flush(onBegin: (key: string) => void): Promise<void> {
+  /** Writes the queued lines. Throws `Exit` for the first line that failed. */
+  async flush(): Promise<void> {
     if (this.#revision > this.#coveredRevision) {
       const floor = await raiseRevisionsAbove(this.#context, { revision: this.#revision });
       this.#coveredRevision = (floor ?? Infinity) - REVISION_GAP / 2;
@@ -310,24 +295,19 @@ class Import {
     // Other lines have followed, so an incomplete collection will get no more parts.
     if (next === undefined) await this.#parts.end();
     await this.filler.flush();
-    if (next !== undefined) await this.#addPart(next, onBegin);
+    if (next !== undefined) await this.#addPart(next);
     this.expectsPart = next?.part.more ?? false;
   }
 
-  async #addPart({ part, number }: PendingPart, onBegin: (key: string) => void): Promise<void> {
-    const ifAbsent = this.#options.ifAbsent === true && keyText(part.key) !== this.#started;
-    try {
-      if (ifAbsent && part.part === 1 && part.more) {
-        const exists = await keyExists(this.#kv, part.key, bulkCallOptions(this.#context));
-        if (!exists) onBegin(keyText(part.key));
-      }
-      const isAdded = await this.#parts.add(part, ifAbsent);
-      if (!isAdded && part.part === 1) this.#skippedParts++;
-    } catch (cause) {
-      const why = `Line ${number}, ${keyText(part.key)}: ${errorMessage(cause)}`;
-      throw new Exit(toExitCode(cause), why);
-    }
-    if (!part.more) this.#otherCount++;
+  async #addPart({ part, number }: PendingPart): Promise<void> {
+    const { key, more } = part;
+    const outcome = await this.#parts.add(part, this.#options.ifAbsent === true).catch((cause) => {
+      throw new Exit(toExitCode(cause), `Line ${number}, ${keyText(key)}: ${errorMessage(cause)}`);
+    });
+    if (more) return;
+    this.#otherCount++;
+    if (outcome !== "written" && outcome !== "expired") this.#skippedParts++;
+    if (outcome === "different") this.#warnings.add(DIFFERENT_ITEMS, key);
   }
 
   /** Prints warnings after a completed import. */
@@ -337,6 +317,7 @@ class Import {
     if (skipped > 0) {
       context.note(`${skipped} keys already existed and were skipped`);
     }
+    for (const line of this.#warnings.lines()) context.note(line);
     if (this.#ended) return;
     context.note("The input has no end line: if it is an export, it is truncated");
     if (this.#guesses === 0) return;

@@ -10,7 +10,7 @@ import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.
 import { encodePages } from "../../redis_data/pages.ts";
 import { ServerError } from "../../redis_data/resp/reply_parser.ts";
 import { BulkWriter } from "../bulk_writer.ts";
-import { CollectionWriter } from "../collection_writer.ts";
+import { CollectionWriter, DIFFERENT_ITEMS, type PartOutcome } from "../collection_writer.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode } from "../exit.ts";
 import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
@@ -198,15 +198,17 @@ class RedisImport {
     }
     const writer = new CollectionWriter(this.#kv, this.#context);
     let part = 0;
+    let outcome: PartOutcome = "written";
     try {
-      for (const document of encodePages(kind, structure)) {
+      for (const { document, next } of encodePages(kind, structure)) {
         const items = bytesFromLatin1(document);
-        const one = { key, items, contentType, ttlMs, part: ++part, more: true };
-        if (await writer.add(one, this.#ifAbsent)) continue;
-        if (part === 1) this.#longPresent++;
-        return;
+        const one = { key, items, contentType, ttlMs, part: ++part, more: next !== undefined };
+        outcome = await writer.add(one, this.#ifAbsent);
+        if (outcome !== "written" && outcome !== "equal") break;
       }
-      this.#longCount++;
+      if (outcome === "written") this.#longCount++;
+      else if (outcome !== "expired") this.#longPresent++;
+      if (outcome === "different") this.#warnings.add(DIFFERENT_ITEMS, key);
     } catch (cause) {
       if (!(cause instanceof PontoonError && cause.code === "value-too-large")) {
         throw new Exit(

@@ -1,5 +1,6 @@
 // Counts the keys that an import leaves out or alters, and keeps the first names for its report.
 
+import type { Key } from "../../client/mod.ts";
 import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
 
 /** Maximum number of keys named per reason. */
@@ -9,10 +10,11 @@ export class KeyTally {
   readonly #byReason = new Map<string, { count: number; readonly names: string[] }>();
 
   /** Records a key. `reason` is worded to follow "N keys". */
-  add(reason: string, key: Uint8Array<ArrayBuffer>): void {
+  add(reason: string, key: Key): void {
     const tally = this.#byReason.get(reason) ?? { count: 0, names: [] };
     this.#byReason.set(reason, tally);
-    if (tally.count++ < NAMES_MAX) tally.names.push(keyText(tryDecodeUtf8(key) ?? key));
+    if (tally.count++ >= NAMES_MAX) return;
+    tally.names.push(keyText(typeof key === "string" ? key : tryDecodeUtf8(key) ?? key));
   }
 
   /** Returns one sentence per reason. */

@@ -209,6 +209,23 @@ export function itemsAfter(
   return { document: out.take(), next: isFull ? last : undefined };
 }
 
+/** Returns the items of a page, without derived items. Returns undefined if the JSON is invalid. */
+export function parsePageItems(contentType: ContentType, document: string): Pair[] | undefined {
+  const layout = LAYOUTS.get(contentType);
+  const lists = layout && parseLists(layout, document);
+  return lists && layout.paged.flatMap((number) => lists[number]);
+}
+
+/** Returns the items of each list in a JSON value, or undefined if the JSON is invalid. */
+function parseLists(layout: Layout, document: string): Pair[][] | undefined {
+  try {
+    const { value, bytesOf } = parseByteJson(document);
+    return layout.read(value, bytesOf);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Minimum size of an item in JSON: two quotes and a comma. */
 const ITEM_TEXT_BYTES_MIN = 3;
 /** Maximum ratio of item bytes to JSON bytes. A stream repeats group names in its items. */
@@ -269,13 +286,8 @@ export function editsFromJson(
 ): DocumentEdits | undefined {
   const layout = LAYOUTS.get(contentType);
   if (layout === undefined) return undefined;
-  let lists: readonly (readonly Pair[])[];
-  try {
-    const { value, bytesOf } = parseByteJson(document);
-    lists = layout.read(value, bytesOf);
-  } catch {
-    return undefined;
-  }
+  const lists = parseLists(layout, document);
+  if (lists === undefined) return undefined;
   const writer = new BytesWriter(document.length);
   let itemCount = 0;
   lists.forEach((pairs, number) => {

@@ -453,10 +453,13 @@ const BUGS: Readonly<Record<string, Place>> = {
   ],
   "collection-expires-between-parts": [
     "cli/collection_writer.ts",
-    "this.#isLeft = !added.ok &&",
+    "if (hasExpired) return",
     "hasExpired",
   ],
-  "import-notes-a-begun-collection": ["cli/commands/import.ts", "onBegin(keyText(part.key));"],
+  "import-compares-an-existing-collection": [
+    "cli/collection_writer.ts",
+    "const items = parse(given.items)",
+  ],
   "revisions-rise-above-the-source": ["cli/revision_floor.ts", "await setFloor(target, floor);"],
   "follow-notices-a-new-target": ["cli/follow/start.ts", "const replaced ="],
   "follow-keeps-foreign-writes": [

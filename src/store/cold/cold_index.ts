@@ -7,6 +7,7 @@
 import { assert } from "../../base/assert.ts";
 import { latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 import { Heap } from "../../base/heap.ts";
+import type { Revision } from "../../base/ids.ts";
 import { COLD_LEAF_SIZE_BYTES } from "../../base/limits.ts";
 import { KeyView } from "../records/key_view.ts";
 import { compareKeys, newTreeSet, type TreeSet } from "../tree.ts";
@@ -152,14 +153,27 @@ export class ColdIndex implements ColdValues, ColdManifest {
 
   // --------------------------------------------------------------------------------------- reading
 
-  #findLeaf(key: KeyView): number {
+  #findLeaf({ bytes, at, length }: KeyView): number {
     const leaves = this.#leaves;
     let low = 0;
     let high = leaves.length;
+    // Every fence between two others shares with the key the prefix that both of them share.
+    let sharedLow = 0;
+    let sharedHigh = 0;
     while (high - low > 1) {
       const middle = (low + high) >>> 1;
-      if (key.compareText(leaves[middle].fence) >= 0) low = middle;
-      else high = middle;
+      const { fence } = leaves[middle];
+      const end = length < fence.length ? length : fence.length;
+      let same = sharedLow < sharedHigh ? sharedLow : sharedHigh;
+      let order = 0;
+      while (same < end && (order = bytes[at + same] - fence.charCodeAt(same)) === 0) same++;
+      if (order > 0 || order === 0 && length >= fence.length) {
+        low = middle;
+        sharedLow = same;
+      } else {
+        high = middle;
+        sharedHigh = same;
+      }
     }
     return low;
   }
@@ -322,6 +336,22 @@ export class ColdIndex implements ColdValues, ColdManifest {
   /** Removes a key without reading its value. Returns false if it is absent. */
   remove(key: KeyView): boolean {
     if (!this.has(key)) return false;
+    this.#removeFound(key);
+    return true;
+  }
+
+  /**
+   * Removes the key that `has` has just found, and returns its create revision. Returns undefined,
+   * and changes nothing, if it has expired at `timeMs`.
+   */
+  removeFoundIfLive(key: KeyView, timeMs: PartitionTimeMs): Revision | undefined {
+    if (readExpiry(this.#leaves[this.#position].bytes, sought.at) <= timeMs) return undefined;
+    this.#removeFound(key);
+    return body.createRevision;
+  }
+
+  /** Removes the entry of the most recent `#seek`, and leaves its fields in `body`. */
+  #removeFound(key: KeyView): void {
     const position = this.#position;
     const leaf = this.#beginChange(position);
     body.read(leaf.bytes, sought.at);
@@ -331,7 +361,6 @@ export class ColdIndex implements ColdValues, ColdManifest {
     if (body.expiresAtMs === leaf.dueMs) this.#setDue(leaf, leaf.findEarliestExpiry(leaf.dueMs));
     this.#endChange(position);
     if (leaf.used < COLD_LEAF_SIZE_BYTES / 4 && !this.#join(position - 1)) this.#join(position);
-    return true;
   }
 
   relocate(key: Key, from: ValueAddress, to: ValueAddress): boolean {

@@ -61,6 +61,25 @@ Deno.test("snapshot writing runs in short slices and pauses for three quarters o
   assert(clock.pausedMs >= 0.95 * 3 * CHUNKS * CHUNK_MS, `${clock.pausedMs} ms of pauses`);
 });
 
+Deno.test("a checkpoint encodes longer slices when its pauses last longer than it asked", async () => {
+  const clock = new WorkClock();
+  let turns = 0;
+  const { setTimer } = clock;
+  clock.setTimer = (delayMs, callback) => (turns++, setTimer(Math.max(delayMs, 50), callback));
+  const file = { write: () => Promise.resolve() } as unknown as DiskFile;
+  function* chunks(): Iterator<Uint8Array> {
+    for (let i = 0; i < CHUNKS; i++) {
+      clock.work(CHUNK_MS);
+      yield CHUNK;
+    }
+  }
+  const pace = { clock, bytesPerSecondMax: Infinity };
+  const writer = new SnapshotFileWriter(file, pace, () => Promise.resolve());
+  await writer.write({ ...source(1, []), kind: "checkpoint", chunks }, () => false);
+  assert(turns <= 10, `${turns} turns of the event loop`);
+  assert(clock.longestMs <= 9 + CHUNK_MS, `longest slice: ${clock.longestMs} ms`);
+});
+
 Deno.test("snapshot loading runs in short slices and pauses for two thirds of the time", async () => {
   const clock = new WorkClock();
   let pushed = 0;

@@ -1,9 +1,10 @@
 // Periodic maintenance of a node's replicas: reports damaged replicas, requests missing snapshots,
-// triggers snapshots so that the shared WAL can be truncated, and transfers leadership away while
-// the disk is full.
+// triggers snapshots so that the shared WAL can be truncated and a restart has little to replay,
+// and transfers leadership away while the disk is full.
 
 import { META_PARTITION } from "../../base/ids.ts";
 import { LOG_SIZE_BYTES_MAX, WAL_SEGMENT_SIZE_BYTES } from "../../base/limits.ts";
+import type { Replica } from "../../replica/replica.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { encodeReplicaRequest, RequestKind } from "../peer_codec.ts";
 import { transferLeaderships } from "./leadership_drain.ts";
@@ -17,6 +18,8 @@ const HELP_INTERVAL_TICKS = 20;
 const HELP_TIMEOUT_MS = 1000;
 /** Interval between checks of the WAL's size. */
 const LOG_SIZE_INTERVAL_TICKS = 40;
+/** Interval between checks of how much a restart would replay. */
+const REPLAY_INTERVAL_TICKS = 5;
 /** Fixed cost of a snapshot (creating and syncing its file), expressed as bytes written. */
 const SNAPSHOT_COST_BYTES = 1024 * 1024;
 /**
@@ -25,10 +28,10 @@ const SNAPSHOT_COST_BYTES = 1024 * 1024;
  */
 const EARLY_SNAPSHOTS_SHARE = 1 / 8;
 /**
- * WAL size limit as a fraction of the checkpoints' size. A higher value writes fewer checkpoints,
- * but a restart has more to replay.
+ * Log between two checkpoints of a partition, as a fraction of the checkpoint's size. A higher value
+ * writes fewer checkpoints, but a restart has more to replay.
  */
-const LOG_PER_CHECKPOINT_SHARE = 2 / 3;
+const LOG_PER_CHECKPOINT_SHARE = 3 / 4;
 /** Interval between attempts to transfer leadership while the disk is full. */
 const DISK_HANDOVER_INTERVAL_MS = 2000;
 
@@ -36,6 +39,16 @@ interface HousekeepingDeps extends NodeDeps {
   readonly wal: Wal;
   readonly memberWatch: Liveness;
   readonly health: ClusterHealth;
+}
+
+/** A replica whose latest snapshot is a checkpoint of `sizeBytes`. */
+interface Checkpointed {
+  readonly replica: Pick<Replica, "logBytes" | "isWritingSnapshot" | "wantSnapshot">;
+  readonly sizeBytes: number;
+}
+
+function sumSizes(checkpointed: readonly Checkpointed[]): number {
+  return checkpointed.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
 export class Maintenance {
@@ -52,6 +65,7 @@ export class Maintenance {
     this.#ticks++;
     if (this.#ticks % HELP_INTERVAL_TICKS === 0) this.#askForHelp();
     if (this.#ticks % LOG_SIZE_INTERVAL_TICKS === 0) this.#releaseOldSegments();
+    if (this.#ticks % REPLAY_INTERVAL_TICKS === 0) this.#limitReplay();
     if (this.#deps.wal.diskLow) this.#handOverForSpace();
   }
 
@@ -96,20 +110,53 @@ export class Maintenance {
     );
     // At the disk reserve, a snapshot is worth taking as soon as it frees more than it writes.
     const share = wal.diskLow && wal.extraReserveBytes > 0 ? 1 : EARLY_SNAPSHOTS_SHARE;
-    if (sizeBytes < this.#logSizeBytesMax() && costBytes > sizeBytes * share) return;
-    for (const replica of replicas) replica.wantSnapshot();
+    // The limit grows with the checkpoints, because otherwise a large cold index would be rewritten
+    // for every `LOG_SIZE_BYTES_MAX` of writes.
+    const checkpointed = this.#listCheckpointed();
+    const sizeBytesMax = Math.max(LOG_SIZE_BYTES_MAX, sumSizes(checkpointed));
+    if (sizeBytes < sizeBytesMax && costBytes > sizeBytes * share) return;
+    // A request during a checkpoint would start another as soon as it ends.
+    const busy = new Set(
+      checkpointed.map(({ replica }) => replica).filter((replica) => replica.isWritingSnapshot),
+    );
+    for (const replica of replicas) if (!busy.has(replica)) replica.wantSnapshot();
   }
 
   /**
-   * Returns the WAL size that forces snapshots. It grows with the checkpoints, because otherwise a
-   * large cold index would be rewritten for every `LOG_SIZE_BYTES_MAX` of writes.
+   * Triggers checkpoints while a restart would replay too much, starting with those that save the
+   * most replay per byte written. This staggers the partitions, so the log to replay stays near half
+   * of the log between two rounds of checkpoints.
    */
-  #logSizeBytesMax(): number {
-    let checkpointBytes = 0;
-    for (const { snapshots: { latest } } of this.#deps.hosting.all()) {
-      if (latest?.kind === "checkpoint") checkpointBytes += latest.sizeBytes;
+  #limitReplay(): void {
+    if (this.#deps.wal.sizeBytes < LOG_SIZE_BYTES_MAX / 2) return;
+    const checkpointed = this.#listCheckpointed();
+    if (checkpointed.length === 0) return;
+    const roundBytes = Math.max(
+      LOG_SIZE_BYTES_MAX,
+      sumSizes(checkpointed) * LOG_PER_CHECKPOINT_SHARE,
+    );
+    // Evenly staggered, n partitions are 1/n, 2/n, … n/n of a round past their checkpoints.
+    const replayBytesMax = roundBytes * (1 + 1 / checkpointed.length) / 2;
+    const idle = checkpointed.filter(({ replica }) => !replica.isWritingSnapshot);
+    let replayBytes = idle.reduce((sum, { replica }) => sum + replica.logBytes, 0);
+    if (replayBytes <= replayBytesMax) return;
+    const gain = ({ replica, sizeBytes }: Checkpointed) =>
+      replica.logBytes / (SNAPSHOT_COST_BYTES + sizeBytes);
+    for (const { replica } of idle.sort((a, b) => gain(b) - gain(a))) {
+      replayBytes -= replica.logBytes;
+      replica.wantSnapshot();
+      if (replayBytes <= replayBytesMax) return;
     }
-    return Math.max(LOG_SIZE_BYTES_MAX, checkpointBytes * LOG_PER_CHECKPOINT_SHARE);
+  }
+
+  #listCheckpointed(): Checkpointed[] {
+    const checkpointed: Checkpointed[] = [];
+    for (const hosted of this.#deps.hosting.all()) {
+      const { latest } = hosted.snapshots;
+      if (hosted.kind === "damaged" || latest?.kind !== "checkpoint") continue;
+      checkpointed.push({ replica: hosted.replica, sizeBytes: latest.sizeBytes });
+    }
+    return checkpointed;
   }
 
   /**

@@ -9,13 +9,25 @@ import {
   REDIS_REPLY_SIZE_BYTES_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../base/limits.ts";
+import { failure } from "../../node/errors.ts";
 import type { Failure } from "../../node/service.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, TxnOperation, TxnOperationResult } from "../../store/types.ts";
 import type { Call, OperationPlan } from "../commands/command.ts";
 import { isRead, type KeyspaceSuccess } from "./keyspace_results.ts";
-import { NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
+import { type ErrorReply, NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
 import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
+
+/** A failure without effect, for which the optimistic executor has chosen the reply. */
+interface Rejection extends Failure {
+  readonly reply: ErrorReply;
+}
+
+export function toRejection(reply: ErrorReply): Rejection {
+  // The detail is shown if another part was applied, so it must not claim that nothing was done.
+  const detail = reply.text.replace(/^[A-Z]+ |; nothing was done.*/g, "");
+  return { ...failure("conflict", "none", detail), reply };
+}
 
 /** A command whose store operations are in flight. */
 export interface PendingCommand {
@@ -25,7 +37,8 @@ export interface PendingCommand {
   readonly results: TxnOperationResult[];
   /** Number of operations that have no result yet. */
   missing: number;
-  failure: Failure | undefined;
+  /** First failure of an operation. A failure of unknown outcome takes precedence. */
+  failure: Failure | Rejection | undefined;
   /** Final reply, if it is decided without `results`, for example by an error. */
   reply: Reply | undefined;
   /** Whether at least one operation has been executed. */
@@ -145,8 +158,10 @@ export function deliver({ owners, places }: OperationBatch, outcome: Delivered):
   let readBytes = 0;
   owners.forEach((owner, i) => {
     owner.missing--;
-    if (!outcome.ok) owner.failure ??= outcome;
-    else if (!outcome.succeeded) owner.reply = NULL_ARRAY;
+    if (!outcome.ok) {
+      const isWorse = outcome.outcome === "unknown" && owner.failure?.outcome === "none";
+      if (owner.failure === undefined || isWorse) owner.failure = outcome;
+    } else if (!outcome.succeeded) owner.reply = NULL_ARRAY;
     else {
       const result = outcome.results[i];
       owner.results[places[i]] = result;

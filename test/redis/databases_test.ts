@@ -142,3 +142,20 @@ Deno.test("a key prefix restricts a token to one database", async () => {
   assertEquals([await client.call("DBSIZE"), await client.call("FLUSHDB")], [1, "OK"]);
   await assertRejects(() => client.call("FLUSHALL"), ServerError, "NOPERM");
 });
+
+Deno.test("an invalid script call in a selected database fails alone, even behind a slow command", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await selected(test, 1);
+  // The cross-partition command runs before the pipeline gets to the scripts.
+  const replies = await client.pipeline([
+    ["MSETNX", "{a}", 1, "{far}", 2],
+    ["GET", "{a}"],
+    ["EVALSHA", "0".repeat(40), 0],
+    ["EVAL", "return 1", -1],
+    ["GET", "{far}"],
+  ]);
+  assertEquals(
+    replies.map((reply) => reply instanceof ServerError ? reply.message.split(" ")[0] : reply),
+    [1, "1", "NOSCRIPT", "ERR", "2"],
+  );
+});

@@ -47,6 +47,17 @@ export function latin1FromBytes(bytes: Uint8Array): string {
   return latin1FromRange(bytes, 0, bytes.length);
 }
 
+const { charCodeAt } = String.prototype;
+
+/**
+ * Returns `text.charCodeAt(index)`, for loops that see strings of many origins. V8 has several
+ * representations of strings. Once a call site has seen more than four, it looks the method up for
+ * every character and does not inline it, which makes the loop five times slower.
+ */
+export function codeAt(text: string, index: number): number {
+  return charCodeAt.call(text, index);
+}
+
 /** Length up to which a JavaScript loop is faster than a native call. */
 const LATIN1_LOOP_LENGTH_MAX = 64;
 /** Length from which a native round trip through base64 is faster than a loop. */
@@ -68,7 +79,7 @@ export function writeLatin1(into: Uint8Array, offset: number, text: string): voi
   const looped = length <= LATIN1_LOOP_LENGTH_MAX ? length : LATIN1_LOOP_LENGTH_MAX;
   let i = 0;
   for (; i < looped; i++) {
-    const code = text.charCodeAt(i);
+    const code = codeAt(text, i);
     seen |= code;
     into[offset + i] = code;
   }
@@ -82,7 +93,7 @@ export function writeLatin1(into: Uint8Array, offset: number, text: string): voi
     const part = into.subarray(offset, offset + length);
     return (part as unknown as FromBase64).setFromBase64(btoa(text));
   }
-  for (; i < length; i++) into[offset + i] = text.charCodeAt(i);
+  for (; i < length; i++) into[offset + i] = codeAt(text, i);
 }
 
 /** Inverts {@linkcode latin1FromBytes}. The string must not contain characters above U+00FF. */

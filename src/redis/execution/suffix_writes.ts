@@ -2,7 +2,7 @@
 // stream or a list then adds a few bytes to the log and to replication, regardless of the
 // collection's size.
 
-import { bytesFromLatin1 } from "../../base/bytes.ts";
+import { bytesFromLatin1, codeAt } from "../../base/bytes.ts";
 import { REDIS_SUFFIX_CHUNK_LENGTH, REDIS_SUFFIX_LENGTH_MIN } from "../../base/limits.ts";
 import { expectInlineValue, isCollectionMarker, plainValue } from "../../store/mod.ts";
 import type { PutOperation, RecordView, SpliceOperation } from "../../store/types.ts";
@@ -19,7 +19,7 @@ function commonLength(a: string, b: string): number {
   while (length + REDIS_SUFFIX_CHUNK_LENGTH <= most && isSame(length + REDIS_SUFFIX_CHUNK_LENGTH)) {
     length += REDIS_SUFFIX_CHUNK_LENGTH;
   }
-  while (length < most && a.charCodeAt(length) === b.charCodeAt(length)) length++;
+  while (length < most && codeAt(a, length) === codeAt(b, length)) length++;
   return length;
 }
 

@@ -1,14 +1,17 @@
 // The Lua `cmsgpack` library, implemented from the MessagePack specification. It chooses the same
 // encoding for each value as Redis does.
 
-import { bytesFromLatin1, latin1FromBytes } from "../../base/bytes.ts";
-import { BytesReader, BytesWriter, CodecError } from "../../base/codec.ts";
+import { latin1FromBytes } from "../../base/bytes.ts";
+import { BytesReader, BytesWriter, CodecError, Slab } from "../../base/codec.ts";
 import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
 import { toInt32 } from "./numbers.ts";
 
 /** Maximum nesting of encoded tables. Deeper tables are encoded as nil, as in Redis. */
 const DEPTH_MAX = 16;
 const READ_DEPTH_MAX = 1000;
+
+/** Allocator for the bytes of a string while it is decoded. */
+const slab = new Slab();
 
 /** Thrown when the input is not valid MessagePack. */
 class PackError extends Error {}
@@ -139,10 +142,11 @@ function unpackValues(
   if (offset > text.length) {
     lua.fail(state, `Start offset ${offset} greater than input length ${text.length}.`);
   }
-  const reader = new BytesReader(bytesFromLatin1(text.slice(offset)));
+  const unpacker = new Unpacker(lua, state, text.slice(offset));
+  const { reader } = unpacker;
   let count = 0;
   try {
-    for (; reader.remaining > 0 && count < limit; count++) unpackValue(lua, state, reader, 0);
+    for (; reader.remaining > 0 && count < limit; count++) unpacker.push(0);
   } catch (error) {
     if (error instanceof CodecError) return lua.fail(state, "Missing bytes in input.");
     if (error instanceof PackError) return lua.fail(state, "Bad data format in input.");
@@ -164,47 +168,78 @@ function signed(reader: BytesReader, size: number): number {
   return unsigned(reader, size) << unused >> unused;
 }
 
-function unpackValue(lua: Interpreter, state: LuaState, reader: BytesReader, depth: number): void {
-  if (depth > READ_DEPTH_MAX || !lua.reserve(state, 4)) throw new PackError();
-  const pushText = (length: number) => lua.pushString(state, reader.latin1(length));
-  const pushList = (count: number) => {
+/** Decodes the values of one string onto the Lua stack. */
+class Unpacker {
+  readonly reader: BytesReader;
+  readonly #lua: Interpreter;
+  readonly #state: LuaState;
+  readonly #text: string;
+
+  constructor(lua: Interpreter, state: LuaState, text: string) {
+    this.reader = new BytesReader(slab.latin1(text));
+    this.#lua = lua;
+    this.#state = state;
+    this.#text = text;
+  }
+
+  /** Decodes and pushes the next value. */
+  push(depth: number): void {
+    const { reader } = this;
+    const lua = this.#lua;
+    const state = this.#state;
+    if (depth > READ_DEPTH_MAX || !lua.reserve(state, 4)) throw new PackError();
+    const tag = reader.u8();
+    if (tag < 0x80) lua.pushNumber(state, tag);
+    else if (tag < 0x90) this.#pushMap(depth, tag & 0x0f);
+    else if (tag < 0xa0) this.#pushList(depth, tag & 0x0f);
+    else if (tag < 0xc0) this.#pushText(tag & 0x1f);
+    else if (tag === Tag.Nil) lua.pushNil(state);
+    else if (tag === Tag.False || tag === Tag.True) lua.pushBoolean(state, tag === Tag.True);
+    else if (tag >= Tag.Bytes && tag < Tag.Bytes + 3) {
+      this.#pushText(unsigned(reader, tag - Tag.Bytes));
+    } else if (tag === Tag.Float32) {
+      lua.pushNumber(state, new Float32Array(Uint32Array.of(reader.u32()).buffer)[0]);
+    } else if (tag === Tag.Float64) lua.pushNumber(state, reader.f64());
+    else if (tag >= Tag.Unsigned && tag < Tag.Signed) {
+      lua.pushNumber(state, unsigned(reader, tag - Tag.Unsigned));
+    } else if (tag >= Tag.Signed && tag < Tag.Signed + 4) {
+      lua.pushNumber(state, signed(reader, tag - Tag.Signed));
+    } else if (tag >= Tag.Text && tag < Tag.List16) {
+      this.#pushText(unsigned(reader, tag - Tag.Text));
+    } else if (tag >= Tag.List16 && tag < Tag.Map16) {
+      this.#pushList(depth, unsigned(reader, tag - Tag.List16 + 1));
+    } else if (tag >= Tag.Map16 && tag < 0xe0) {
+      this.#pushMap(depth, unsigned(reader, tag - Tag.Map16 + 1));
+    } else if (tag >= 0xe0) lua.pushNumber(state, tag - 0x100);
+    else throw new PackError();
+  }
+
+  #pushText(length: number): void {
+    const start = this.reader.skip(length);
+    this.#lua.pushString(this.#state, this.#text.slice(start, start + length));
+  }
+
+  #pushList(depth: number, count: number): void {
     // Do not trust the declared count for preallocation. Each element takes at least one byte.
-    lua.pushTable(state, Math.min(count, reader.remaining));
+    this.#lua.pushTable(this.#state, Math.min(count, this.reader.remaining));
     for (let index = 1; index <= count; index++) {
-      unpackValue(lua, state, reader, depth + 1);
-      lua.setElement(state, -2, index);
+      this.push(depth + 1);
+      this.#lua.setElement(this.#state, -2, index);
     }
-  };
-  const pushMap = (count: number) => {
+  }
+
+  #pushMap(depth: number, count: number): void {
+    const lua = this.#lua;
+    const state = this.#state;
     lua.pushTable(state);
     for (let i = 0; i < count; i++) {
-      unpackValue(lua, state, reader, depth + 1);
+      this.push(depth + 1);
       const isKey = mayBeKey(lua, state);
-      unpackValue(lua, state, reader, depth + 1);
+      this.push(depth + 1);
       if (isKey) lua.setPair(state, -3);
       else lua.setTop(state, -3);
     }
-  };
-  const tag = reader.u8();
-  if (tag < 0x80) lua.pushNumber(state, tag);
-  else if (tag < 0x90) pushMap(tag & 0x0f);
-  else if (tag < 0xa0) pushList(tag & 0x0f);
-  else if (tag < 0xc0) pushText(tag & 0x1f);
-  else if (tag === Tag.Nil) lua.pushNil(state);
-  else if (tag === Tag.False || tag === Tag.True) lua.pushBoolean(state, tag === Tag.True);
-  else if (tag >= Tag.Bytes && tag < Tag.Bytes + 3) pushText(unsigned(reader, tag - Tag.Bytes));
-  else if (tag === Tag.Float32) {
-    lua.pushNumber(state, new Float32Array(Uint32Array.of(reader.u32()).buffer)[0]);
-  } else if (tag === Tag.Float64) lua.pushNumber(state, reader.f64());
-  else if (tag >= Tag.Unsigned && tag < Tag.Signed) {
-    lua.pushNumber(state, unsigned(reader, tag - Tag.Unsigned));
-  } else if (tag >= Tag.Signed && tag < Tag.Signed + 4) {
-    lua.pushNumber(state, signed(reader, tag - Tag.Signed));
-  } else if (tag >= Tag.Text && tag < Tag.List16) pushText(unsigned(reader, tag - Tag.Text));
-  else if (tag >= Tag.List16 && tag < Tag.Map16) pushList(unsigned(reader, tag - Tag.List16 + 1));
-  else if (tag >= Tag.Map16 && tag < 0xe0) pushMap(unsigned(reader, tag - Tag.Map16 + 1));
-  else if (tag >= 0xe0) lua.pushNumber(state, tag - 0x100);
-  else throw new PackError();
+  }
 }
 
 /** Returns whether the top value can be a table key, which excludes nil and NaN. */

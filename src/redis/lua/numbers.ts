@@ -35,8 +35,9 @@ function significantDigits(value: number, count: number): { digits: string; expo
 /** Formats a number like `%.Ng`, with at most `count` significant digits. */
 export function formatGeneral(value: number, count: number): string {
   // Fast path for integers that need no rounding.
-  if (Number.isSafeInteger(value) && Math.abs(value) < 10 ** count && !Object.is(value, -0)) {
-    return String(value);
+  if (Number.isSafeInteger(value) && !Object.is(value, -0)) {
+    const text = String(value);
+    if (text.length <= count) return text;
   }
   if (Number.isNaN(value)) return "nan";
   const sign = value < 0 || Object.is(value, -0) ? "-" : "";

@@ -61,7 +61,21 @@ export function pushReply(
   } else if (reply === null || reply === NULL_ARRAY || reply === NOTHING) {
     if (resp === 3) lua.pushNil(state);
     else lua.pushBoolean(state, false);
-  } else pushStructured(lua, state, reply, resp);
+  } else if (Array.isArray(reply)) pushArray(lua, state, reply, resp);
+  else pushStructured(lua, state, reply, resp);
+}
+
+function pushArray(
+  lua: Interpreter,
+  state: LuaState,
+  items: readonly Reply[],
+  resp: RespVersion,
+): void {
+  lua.pushTable(state, items.length);
+  for (let i = 0; i < items.length; i++) {
+    pushReply(lua, state, items[i], resp);
+    lua.setElement(state, -2, i + 1);
+  }
 }
 
 /** Pushes any other reply. It is separate so that the common replies allocate no closures. */
@@ -72,13 +86,7 @@ function pushStructured(lua: Interpreter, state: LuaState, reply: Reply, resp: R
     pushValue();
     lua.setField(state, -2, name);
   };
-  const pushList = (items: readonly Reply[]) => {
-    lua.pushTable(state, items.length);
-    items.forEach((item, i) => {
-      push(item);
-      lua.setElement(state, -2, i + 1);
-    });
-  };
+  const pushList = (items: readonly Reply[]) => pushArray(lua, state, items, resp);
   const pushPairs = (pairs: readonly (readonly [Reply, Reply])[]) => {
     lua.pushTable(state);
     for (const [key, value] of pairs) {

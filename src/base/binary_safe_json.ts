@@ -37,7 +37,7 @@ function quoteBytes(text: string): string {
  */
 export function writeByteJson(write: (quote: Quote) => string): string {
   const document = write(JSON.stringify);
-  return isUtf8(bytesFromLatin1(document)) ? document : write(quoteBytes);
+  return isAscii(document) || isUtf8(bytesFromLatin1(document)) ? document : write(quoteBytes);
 }
 
 function unescapeBytes(text: string): string {

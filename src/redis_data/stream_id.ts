@@ -8,6 +8,8 @@ const NUMBER_MAX = 2n ** 64n - 1n;
 const ID = /^(?:0|[1-9]\d{0,19})-(?:0|[1-9]\d{0,19})$/;
 /** Minimum length of an ID that contains a 20-digit number, which may exceed 64 bits. */
 const WIDE_LENGTH = 22;
+/** Number of decimal digits that a double always holds exactly. */
+const EXACT_DIGITS = 15;
 /** ID syntax accepted from clients, which allows leading zeros and a missing sequence number. */
 const LOOSE_ID = /^(\d{1,100})(?:-(\d{1,100}))?$/;
 
@@ -55,6 +57,11 @@ export function millisecondsOf(id: StreamId): string {
 
 /** Returns the successor of an ID, or undefined if it is the greatest. */
 export function idAfter(id: StreamId): StreamId | undefined {
+  const start = id.indexOf("-") + 1;
+  // XADD gets here for all but the first entry of a millisecond, and big integers are slow.
+  if (id.length - start <= EXACT_DIGITS) {
+    return `${id.slice(0, start - 1)}-${Number(id.slice(start)) + 1}`;
+  }
   const [ms, sequence] = splitId(id);
   if (sequence < NUMBER_MAX) return `${ms}-${sequence + 1n}`;
   return ms < NUMBER_MAX ? `${ms + 1n}-0` : undefined;

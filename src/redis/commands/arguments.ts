@@ -24,7 +24,8 @@ export function parseInt64(text: string): bigint {
 
 /** Parses a count, offset or index. Values beyond 2^53 are rounded. Throws `CommandError`. */
 export function parseInteger(text: string): number {
-  return Number(parseInt64(text));
+  // Up to 15 characters cannot overflow or be rounded.
+  return text.length <= 15 && INTEGER.test(text) ? Number(text) : Number(parseInt64(text));
 }
 
 /**

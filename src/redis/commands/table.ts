@@ -96,7 +96,10 @@ function find(request: readonly string[]): QueuedCommand {
   }
   if (!hasArity(command, request.length)) throw wrongArguments(command.name);
   checkRequestSize(command, words);
-  return { command: command.variant?.(words) ?? command, words: words.with(0, command.name) };
+  // `with` takes several times as long.
+  const named = words.slice();
+  named[0] = command.name;
+  return { command: command.variant?.(words) ?? command, words: named };
 }
 
 /** Bounds the work before a command runs: parsing its arguments, and routing and checking its keys. */

@@ -65,8 +65,8 @@ function parseAddOptions(words: readonly string[]): AddOptions {
     members.push({ score: parseScore(pairs[i]), member: pairs[i + 1] });
   }
   return {
-    ...(options.has("NX") ? { only: "NX" } : options.has("XX") ? { only: "XX" } : {}),
-    ...(options.has("GT") ? { direction: "GT" } : options.has("LT") ? { direction: "LT" } : {}),
+    only: options.has("NX") ? "NX" : options.has("XX") ? "XX" : undefined,
+    direction: options.has("GT") ? "GT" : options.has("LT") ? "LT" : undefined,
     countsChanges: options.has("CH"),
     increments,
     members,

@@ -76,24 +76,29 @@ export function parseStreamOptions({ words, context }: Call, isAdding: boolean):
       break;
     }
   }
-  const others = { needsStream, newId, end: at + 1 };
+  const end = at + 1;
   if (keeps === undefined) {
     if (limit) {
       throw new CommandError(
         "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
       );
     }
-    if (isAdding) return others;
+    if (isAdding) return { needsStream, newId, end };
     throw new CommandError("ERR syntax error, XTRIM must be called with a trimming strategy");
   }
   if (!isLoose) {
     if (limit === undefined) {
-      return { ...others, trimming: { keeps, pieceLength: 1, countMax: Infinity } };
+      return { needsStream, newId, end, trimming: { keeps, pieceLength: 1, countMax: Infinity } };
     }
     throw new CommandError("ERR syntax error, LIMIT cannot be used without the special ~ option");
   }
   const pieceLength = context.encodings.streamPieceLength;
   const countMax = limit ??
     Math.min(REDIS_STREAM_PIECES_MAX * pieceLength, REDIS_STREAM_TRIMMED_MAX);
-  return { ...others, trimming: { keeps, pieceLength, countMax: countMax || Infinity } };
+  return {
+    needsStream,
+    newId,
+    end,
+    trimming: { keeps, pieceLength, countMax: countMax || Infinity },
+  };
 }

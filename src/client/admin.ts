@@ -1,6 +1,7 @@
 // Types of the cluster administration API: membership, replica placement and leadership. The
 // cluster executes an accepted change asynchronously, and `ClusterView` shows its progress.
 
+import type { TieringView } from "../base/tiering_view.ts";
 import type { CallOptions } from "./types.ts";
 
 /** Response of `GET /cluster`: the cluster as one node sees it. Unknown fields are preserved. */
@@ -24,23 +25,7 @@ export interface ClusterView {
     readonly raisesInMs?: number;
   };
   /** This node's tiered storage. Absent if it has neither `--tiering` nor value files. */
-  readonly tiering?: {
-    /** `waiting` means that `--tiering` is set, but the feature level is too low. */
-    readonly state: "off" | "waiting" | "on";
-    /** Hot and index bytes beyond which values move to disk. Absent without `--tiering`. */
-    readonly budgetBytes?: number;
-    readonly hotBytes: number;
-    readonly indexBytes: number;
-    /** Size of the live entries in value files. */
-    readonly coldBytes: number;
-    readonly fileBytes: number;
-    readonly coldReads: number;
-    /** Mean duration of a disk read. Absent before the first read. */
-    readonly readMs?: number;
-    readonly compactedBytes: number;
-    readonly repairs: number;
-    readonly damagedFiles: number;
-  };
+  readonly tiering?: TieringView;
   /** Replication factor of each data partition. Older versions omit it. */
   readonly copies?: number;
   readonly members: readonly {

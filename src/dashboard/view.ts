@@ -1,6 +1,8 @@
 // Types of the cluster view that a node streams to its dashboard, and the function that applies a
 // delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
+import type { TieringView } from "../base/tiering_view.ts";
+
 /** Index of a member in {@linkcode DashboardView.members}. */
 type MemberIndex = number;
 
@@ -16,24 +18,8 @@ export interface OperationStatsRow {
 
 export type WorkName = "put" | "get" | "scan" | "txn" | "delete" | "batch" | "sync" | "apply";
 
-/** A member's tiered storage. The counters start with its process. */
-export interface TieringRow {
-  /** `waiting` means that `--tiering` is set, but the feature level is too low. */
-  readonly state: "off" | "waiting" | "on";
-  /** Hot and index bytes beyond which values move to disk. Absent without `--tiering`. */
-  readonly budgetBytes?: number;
-  readonly hotBytes: number;
-  readonly indexBytes: number;
-  /** Size of the live entries in value files. */
-  readonly coldBytes: number;
-  readonly fileBytes: number;
-  readonly coldReads: number;
-  /** Mean duration of a disk read. Absent before the first read. */
-  readonly readMs?: number;
-  readonly compactedBytes: number;
-  readonly repairs: number;
-  readonly damagedFiles: number;
-}
+/** A member's tiered storage. */
+export type TieringRow = TieringView;
 
 /** A member. Fields that come from its own report are omitted if there is no recent report. */
 export interface MemberRow {

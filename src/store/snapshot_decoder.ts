@@ -5,6 +5,7 @@ import { assert } from "../base/assert.ts";
 import { hexFromBytes, NO_BYTES } from "../base/bytes.ts";
 import { BytesReader, checkSafeInteger, CodecError } from "../base/codec.ts";
 import { Level, READABLE_LEVEL } from "../base/levels.ts";
+import type { SnapshotKind } from "../base/snapshot_kind.ts";
 import { ColdIndexDecoder } from "./cold/index_codec.ts";
 import { RangeDeletions } from "./range_deletions.ts";
 import { type CachedResult, IdempotencyTable, ownedName } from "./idempotency_table.ts";
@@ -22,7 +23,6 @@ import {
   Item,
   PURGE_KINDS,
   SESSION_ID_SIZE_BYTES,
-  type SnapshotKind,
 } from "./snapshot_format.ts";
 import type { TimeSteps } from "./state.ts";
 import type { Store } from "./store.ts";

@@ -90,6 +90,3 @@ export function countedItems(level: number): Item[] {
 
 export const CHANGE_KINDS = ["put", "delete", "expire", "current"] as const;
 export const PURGE_KINDS: readonly Purge["kind"][] = ["key", "session"];
-
-/** A full image holds every value. A checkpoint refers to the replica's value files. */
-export type SnapshotKind = "image" | "checkpoint";

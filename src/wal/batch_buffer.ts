@@ -13,7 +13,7 @@ import {
   NO_GROUP,
   setFrameHeader,
   setU64,
-  SnapshotKind,
+  SnapshotOrigin,
   viewOf,
 } from "./format.ts";
 import type { Entry, HardState, SnapshotMarker } from "./types.ts";
@@ -92,7 +92,7 @@ export class BatchBuffer {
   snapshot(group: PartitionId, kind: "taken" | "installed", marker: SnapshotMarker): void {
     const { index, term, confState } = marker;
     const at = this.begin(FrameType.Snapshot, group, 24 + confState.length);
-    this.view.setUint32(at, SnapshotKind[kind], true);
+    this.view.setUint32(at, SnapshotOrigin[kind], true);
     this.view.setUint32(at + 4, confState.length, true);
     setU64(this.view, at + 8, index);
     setU64(this.view, at + 16, term);

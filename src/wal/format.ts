@@ -99,7 +99,7 @@ export const ContentFlag = {
 } as const;
 
 export const CommitFlag = { checkpoint: 1 } as const;
-export const SnapshotKind = { taken: 1, installed: 2 } as const;
+export const SnapshotOrigin = { taken: 1, installed: 2 } as const;
 export const GroupStateFlag = { damaged: 1, configuration: 2, snapshot: 4 } as const;
 
 const SEGMENT_MAGIC = [0x50, 0x4f, 0x4e, 0x54, 0x4f, 0x57, 0x41, 0x4c];

@@ -19,7 +19,7 @@ import {
   GroupStateFlag,
   NO_GROUP,
   setU64,
-  SnapshotKind,
+  SnapshotOrigin,
 } from "./format.ts";
 import { GroupState } from "./group_state.ts";
 
@@ -47,7 +47,7 @@ export class LogState {
       case FrameType.Append:
         return this.#applyAppend(view, at, group, segment, position, frameBytes(view, offset));
       case FrameType.Snapshot: {
-        const installed = view.getUint32(at, true) === SnapshotKind.installed;
+        const installed = view.getUint32(at, true) === SnapshotOrigin.installed;
         return this.#seen(group).recordSnapshot(installed, {
           index: getU64(view, at + 8),
           term: getU64(view, at + 16),

@@ -21,7 +21,7 @@ import {
   getU64,
   readFrameType,
   SEGMENT_HEADER_BYTES,
-  SnapshotKind,
+  SnapshotOrigin,
   viewOf,
 } from "./format.ts";
 import type { LogPosition } from "./types.ts";
@@ -159,7 +159,7 @@ export class SegmentIndex {
       return;
     }
     const isInstalled = type === FrameType.Snapshot &&
-      view.getUint32(payload, true) === SnapshotKind.installed;
+      view.getUint32(payload, true) === SnapshotOrigin.installed;
     if (isInstalled || type === FrameType.Created) this.#startSpan(group, true);
   }
 

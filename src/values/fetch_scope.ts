@@ -92,7 +92,7 @@ export class FetchScope implements ActiveScope {
    * Fetches the misses of the last trial, as far as they fit. After its first miss a trial runs on
    * placeholders, so only that miss is certainly needed, and only its failure rejects.
    */
-  fetchMisses(priority: ReadPriority = "request"): Promise<void> {
+  fetchMisses(): Promise<void> {
     const misses = this.#misses ?? [];
     if (misses.length === 0) return Promise.resolve();
     const [first] = misses;
@@ -108,7 +108,7 @@ export class FetchScope implements ActiveScope {
       if (count === 0) return Promise.reject(tooLargeError());
       if (count > 0) wanted.length = count;
     }
-    return this.#load(wanted, priority);
+    return this.#load(wanted, "request");
   }
 
   /**

@@ -35,9 +35,6 @@ export type ReadPriority = "apply" | "request" | "background";
 export interface ReadOptions {
   /** Monotonic time at which the read stops waiting. By default it waits indefinitely. */
   readonly deadlineMs?: number;
-  readonly signal?: AbortSignal;
-  /** The default is `request`. */
-  readonly priority?: ReadPriority;
 }
 
 /**
@@ -47,7 +44,7 @@ export interface ReadOptions {
  * - `closed`: the store is closed, or the value's file was deleted because nothing retained it.
  * - `too-large`: the read needs more than `VALUE_SCOPE_BYTES_MAX` of cold values.
  * - `timeout`: the deadline passed.
- * - `aborted`: the signal fired, or the scope was released.
+ * - `aborted`: the scope was released.
  */
 export type ValueReadErrorCode = "damaged" | "closed" | "too-large" | "timeout" | "aborted";
 

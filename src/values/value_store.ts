@@ -113,20 +113,17 @@ export class ValueStore {
     options: ReadOptions,
     isKept: boolean,
   ): Promise<T> {
-    const { deadlineMs = Infinity, signal, priority } = options;
+    const { deadlineMs = Infinity } = options;
     const { clock } = this.#resources.options;
     let failure: ValueReadError | undefined;
-    const abort = () => scope.release(failure = new ValueReadError("aborted", "it was cancelled"));
     const expire = () => scope.release(failure = new ValueReadError("timeout", "it timed out"));
     const timer = deadlineMs === Infinity
       ? undefined
       : clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), expire);
-    if (signal?.aborted) abort();
-    signal?.addEventListener("abort", abort);
     let isStarved = false;
     try {
       for (;;) {
-        const fetched = scope.fetchMisses(priority);
+        const fetched = scope.fetchMisses();
         // While eviction pauses, a value that is overwritten stays hot, so the read must finish.
         if (!isStarved && scope.refetches >= VALUE_REFETCHES_MAX) {
           isStarved = true;
@@ -139,7 +136,6 @@ export class ValueStore {
       }
     } finally {
       timer?.cancel();
-      signal?.removeEventListener("abort", abort);
       if (!isKept) scope.release();
       if (isStarved && --this.#starvedReads === 0) this.#resources.notifyChange();
     }

@@ -102,7 +102,7 @@ export async function runModel(seed: number, options: ModelOptions): Promise<num
       spawn(undefined, async () => {
         const cold = replica.clone();
         for (const key of [...cold.entries.keys()].slice(0, 6)) {
-          assertEquals(await replica.read([key], { cold, priority: "background" }), 1);
+          assertEquals(await replica.readInBackground(key, cold), true);
         }
         cold.release();
       });

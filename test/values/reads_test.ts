@@ -85,16 +85,15 @@ Deno.test("a value that nothing fetched is a counted blocking read", async () =>
   assertEquals([rig.store.stats().blockingReads, rig.wrongReads], [2, 0]);
 });
 
-Deno.test("a read ends at its deadline, on abort, and when the store closes", async () => {
+Deno.test("a read ends at its deadline, when its scope is released, and when the store closes", async () => {
   const { rig, replica } = await filled(1);
   rig.readDelayMs = () => 1000;
   const deadlineMs = rig.clock.monotonicMs() + 10;
   assertEquals(await failureOf(rig, replica.read(["k0"], { deadlineMs })), "timeout");
-  const controller = new AbortController();
-  const aborted = replica.read(["k0"], { signal: controller.signal });
-  controller.abort();
+  const scope = rig.store.createScope();
+  const aborted = rig.store.read(() => replica.get("k0"), {}, scope);
+  scope.release();
   assertEquals(await failureOf(rig, aborted), "aborted");
-  assertEquals(await failureOf(rig, replica.read(["k0"], controller)), "aborted");
   assertEquals([rig.io.reads, rig.store.stats().fetchedBytes], [2, 0]);
   rig.store.close();
   assertEquals(await failureOf(rig, replica.read(["k0"])), "closed");

@@ -128,6 +128,19 @@ export class FakeReplica {
     return found;
   }
 
+  /** Reads a key of a retained index as a snapshot does. Resolves with whether it was found. */
+  async readInBackground(key, cold) {
+    const scope = this.rig.store.createScope();
+    try {
+      await scope.fetch(this.values, [cold.locate(key)], "background");
+      const bytes = scope.run(() => this.get(key, cold));
+      assert(this.rig.wrongReads === 0, "a read returned wrong bytes");
+      return bytes !== undefined;
+    } finally {
+      scope.release();
+    }
+  }
+
   /** Reads every key of an index, and asserts that all are there. */
   async verify(cold = this.cold) {
     for (const keys = [...cold.entries.keys()]; keys.length > 0;) {

@@ -1,6 +1,7 @@
 // Unchecked background write load, on keys that no workload uses. It grows the Raft logs until they
 // are compacted, so that a lagging node needs a snapshot.
 
+import { tryPut } from "./load_requests.ts";
 import { pick } from "./random.ts";
 import type { Random, SystemNode } from "./types.ts";
 import { sleepUnlessAborted } from "./sleep.ts";
@@ -8,7 +9,6 @@ import { sleepUnlessAborted } from "./sleep.ts";
 const KEYS = 8;
 const VALUE_BYTES = 256 * 1024;
 const INTERVAL_MS = 50;
-const TIMEOUT_MS = 2000;
 /** Maximum number of writes in flight. */
 const OPEN_MAX = 3;
 
@@ -24,30 +24,16 @@ function randomBytes(count: number): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-async function write(node: SystemNode, key: string): Promise<void> {
-  const body = randomBytes(VALUE_BYTES);
-  try {
-    const response = await fetch(`http://${node.http}/key/${key}`, {
-      method: "PUT",
-      body,
-      headers: { "Content-Type": "application/octet-stream" },
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-    });
-    await response.body?.cancel();
-  } catch {
-    // Failures are expected while faults are being injected.
-  }
-}
-
 /** Writes to random nodes until `stopped` returns true. */
 export async function runBackgroundLoad(
   nodes: () => readonly SystemNode[],
   random: Random,
   stopped: () => boolean,
 ): Promise<void> {
-  const open = new Set<Promise<void>>();
+  const open = new Set<Promise<boolean>>();
   for (let i = 0; !stopped(); i++) {
-    const one = write(pick(random, nodes()), `filler-${i % KEYS}`).finally(() => open.delete(one));
+    const one = tryPut(pick(random, nodes()), `filler-${i % KEYS}`, randomBytes(VALUE_BYTES))
+      .finally(() => open.delete(one));
     open.add(one);
     if (open.size >= OPEN_MAX) await Promise.race(open);
     await sleepUnlessAborted(INTERVAL_MS, stopped);

@@ -4,9 +4,9 @@
 //
 // A key always has the same value, so each read is checked on its own.
 
-import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { CoverageCheck } from "./coverage_checks.ts";
+import { tryPut, tryRequest } from "./load_requests.ts";
 import { pick } from "./random.ts";
 import { sleep, sleepUnlessAborted } from "./sleep.ts";
 import type { Random, SystemNode } from "./types.ts";
@@ -20,7 +20,6 @@ const VALUE_BYTES = 128 * 1024;
 const FILL_WRITERS = 4;
 const FILL_TIMEOUT_MS = 120_000;
 const INTERVAL_MS = 25;
-const TIMEOUT_MS = 2000;
 const COLD_READS = /^pontoon_cold_reads_total(?:\{.*\})? (\d+)$/m;
 
 /** Returns the value of a key: pseudorandom bytes, which compression cannot shrink. */
@@ -82,18 +81,13 @@ export class ColdData {
     };
   }
 
-  async #write(number: number): Promise<boolean> {
-    const response = await this.#send(pick(this.#random, this.#nodes()), `/key/cold-${number}`, {
-      method: "PUT",
-      body: valueAt(number),
-      headers: { "Content-Type": "application/octet-stream" },
-    });
-    return response !== undefined && response.status < 300;
+  #write(number: number): Promise<boolean> {
+    return tryPut(pick(this.#random, this.#nodes()), `cold-${number}`, valueAt(number));
   }
 
   async #check(number: number): Promise<void> {
     const node = pick(this.#random, this.#nodes());
-    const response = await this.#send(node, `/key/cold-${number}`, {
+    const response = await tryRequest(node, `/key/cold-${number}`, {
       headers: { Accept: "application/octet-stream" },
     });
     const report = (anomaly: string, what: string) =>
@@ -107,21 +101,10 @@ export class ColdData {
   async #countColdReads(): Promise<void> {
     await Promise.all(
       this.#nodes().map(async (node) => {
-        const text = (await this.#send(node, "/metrics"))?.body.toString() ?? "";
+        const text = (await tryRequest(node, "/metrics"))?.body.toString() ?? "";
         const count = Number(COLD_READS.exec(text)?.[1] ?? 0);
         this.#coldReads.set(node.name, Math.max(count, this.#coldReads.get(node.name) ?? 0));
       }),
     );
-  }
-
-  /** Sends a request. Returns undefined if it fails, as is expected during faults. */
-  async #send({ http }: SystemNode, path: string, init: RequestInit = {}) {
-    try {
-      const signal = AbortSignal.timeout(TIMEOUT_MS);
-      const response = await fetch(`http://${http}${path}`, { ...init, signal });
-      return { status: response.status, body: Buffer.from(await response.arrayBuffer()) };
-    } catch {
-      return undefined;
-    }
   }
 }

@@ -7,6 +7,7 @@ import { useState } from "hono/jsx/dom";
 import type { DashboardView, MemberRow } from "../view.ts";
 import { bytes, counted, duration, short } from "../format.ts";
 import { isUnreachable } from "../finding.ts";
+import { type Column, type NodeState, NodeTable, orDash } from "./node_table.tsx";
 import { Fact } from "./partition_map.tsx";
 import { Dialog, Section } from "./ui.tsx";
 import {
@@ -21,12 +22,7 @@ import {
 const CLOCK_ERROR_SHOWN_MS = 100;
 const CLOCK_ERROR_BAD_MS = 1_000;
 
-interface State {
-  readonly tone: "good" | "bad" | "change" | "plain";
-  readonly words: string;
-}
-
-function stateOf(member: MemberRow): State {
+function stateOf(member: MemberRow): NodeState {
   const { status, statusForMs, reachable, isSelf, state, diskLow, memoryFull } = member;
   if (!isSelf && (status !== "alive" || !reachable)) {
     const since = status === "alive" || statusForMs === undefined
@@ -49,17 +45,7 @@ function clockText({ clockErrorMs }: MemberRow): string {
   return `${clockErrorMs > 0 ? "+" : "−"}${duration(off)}`;
 }
 
-function orDash<T>(value: T | undefined, text: (value: T) => string): string {
-  return value === undefined ? "–" : text(value);
-}
-
-interface Column {
-  readonly name: string;
-  readonly text: (member: MemberRow) => string;
-  readonly isBad?: (member: MemberRow) => boolean;
-}
-
-const COLUMNS: readonly Column[] = [
+const COLUMNS: readonly Column<MemberRow>[] = [
   { name: "Leads", text: ({ leads }) => String(leads) },
   { name: "Replicas", text: ({ replicas }) => String(replicas) },
   { name: "Requests/s", text: (one) => orDash(one.requestsPerSecond, short) },
@@ -108,6 +94,21 @@ export function Members({ view }: { view: DashboardView }) {
   const ordered = inOrder(view.members);
   const shown = view.members.find(({ nodeId }) => nodeId === open);
   const silent = view.members.filter(isUnreachable).length;
+  const rows = (all || !many ? ordered : ordered.slice(0, SHOWN_OF_MANY)).map((member) => ({
+    nodeId: member.nodeId,
+    heading: (
+      <>
+        <button type="button" class="link" onClick={() => setOpen(member.nodeId)}>
+          {member.name}
+        </button>
+        {member.isSelf ? <span class="tag">this node</span> : null}
+        <small>{place(member)}</small>
+      </>
+    ),
+    state: stateOf(member),
+    data: member,
+    className: isUnreachable(member) ? "silent" : "",
+  }));
   return (
     <Section
       id="members"
@@ -118,42 +119,7 @@ export function Members({ view }: { view: DashboardView }) {
       side={<button type="button" onClick={() => setAdding(true)}>Add a node…</button>}
     >
       <div class="card scroll">
-        <table class="members">
-          <thead>
-            <tr>
-              <th scope="col">Node</th>
-              <th scope="col">State</th>
-              {COLUMNS.map(({ name }) => <th key={name} scope="col" class="num">{name}</th>)}
-            </tr>
-          </thead>
-          <tbody>
-            {(all || !many ? ordered : ordered.slice(0, SHOWN_OF_MANY)).map((member) => {
-              const { tone, words } = stateOf(member);
-              return (
-                <tr key={member.nodeId} class={isUnreachable(member) ? "silent" : ""}>
-                  <th scope="row">
-                    <button type="button" class="link" onClick={() => setOpen(member.nodeId)}>
-                      {member.name}
-                    </button>
-                    {member.isSelf ? <span class="tag">this node</span> : null}
-                    <small>{place(member)}</small>
-                  </th>
-                  <td data-name="State">
-                    <span class={`state ${tone}`}>
-                      <i />
-                      {words}
-                    </span>
-                  </td>
-                  {COLUMNS.map(({ name, text, isBad }) => (
-                    <td key={name} data-name={name} class={`num${isBad?.(member) ? " bad" : ""}`}>
-                      {text(member)}
-                    </td>
-                  ))}
-                </tr>
-              );
-            })}
-          </tbody>
-        </table>
+        <NodeTable columns={COLUMNS} rows={rows} />
         {!many ? null : (
           <p class="under">
             {all

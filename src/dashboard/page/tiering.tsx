@@ -6,6 +6,7 @@
 
 import type { DashboardView, TieringRow } from "../view.ts";
 import { bytes, latency, short } from "../format.ts";
+import { type Column, NodeTable, orDash } from "./node_table.tsx";
 import { Section } from "./ui.tsx";
 
 const STATES = {
@@ -14,20 +15,14 @@ const STATES = {
   off: { tone: "plain", words: "off" },
 } as const;
 
-interface Column {
-  readonly name: string;
-  readonly text: (row: TieringRow) => string;
-  readonly isBad?: (row: TieringRow) => boolean;
-}
-
-const COLUMNS: readonly Column[] = [
+const COLUMNS: readonly Column<TieringRow>[] = [
   { name: "Hot", text: (row) => bytes(row.hotBytes) },
   { name: "Index", text: (row) => bytes(row.indexBytes) },
-  { name: "Budget", text: (row) => row.budgetBytes === undefined ? "–" : bytes(row.budgetBytes) },
+  { name: "Budget", text: (row) => orDash(row.budgetBytes, bytes) },
   { name: "Cold", text: (row) => bytes(row.coldBytes) },
   { name: "Files", text: (row) => bytes(row.fileBytes) },
   { name: "Cold reads", text: (row) => short(row.coldReads) },
-  { name: "Mean read", text: (row) => row.readMs === undefined ? "–" : latency(row.readMs) },
+  { name: "Mean read", text: (row) => orDash(row.readMs, latency) },
   { name: "Compacted", text: (row) => bytes(row.compactedBytes) },
   { name: "Repaired", text: (row) => short(row.repairs) },
   {
@@ -39,7 +34,9 @@ const COLUMNS: readonly Column[] = [
 
 export function Tiering({ view }: { view: DashboardView }) {
   const rows = view.members.flatMap(({ nodeId, name, tiering }) =>
-    tiering === undefined ? [] : [{ nodeId, name, tiering }]
+    tiering === undefined
+      ? []
+      : [{ nodeId, heading: name, state: STATES[tiering.state], data: tiering }]
   );
   if (rows.length === 0) return null;
   return (
@@ -49,33 +46,7 @@ export function Tiering({ view }: { view: DashboardView }) {
       note="hot data and the index are in memory; counters start with each process"
     >
       <div class="card scroll">
-        <table class="members">
-          <thead>
-            <tr>
-              <th scope="col">Node</th>
-              <th scope="col">State</th>
-              {COLUMNS.map(({ name }) => <th key={name} scope="col" class="num">{name}</th>)}
-            </tr>
-          </thead>
-          <tbody>
-            {rows.map(({ nodeId, name, tiering }) => (
-              <tr key={nodeId}>
-                <th scope="row">{name}</th>
-                <td data-name="State">
-                  <span class={`state ${STATES[tiering.state].tone}`}>
-                    <i />
-                    {STATES[tiering.state].words}
-                  </span>
-                </td>
-                {COLUMNS.map(({ name, text, isBad }) => (
-                  <td key={name} data-name={name} class={`num${isBad?.(tiering) ? " bad" : ""}`}>
-                    {text(tiering)}
-                  </td>
-                ))}
-              </tr>
-            ))}
-          </tbody>
-        </table>
+        <NodeTable columns={COLUMNS} rows={rows} />
       </div>
     </Section>
   );

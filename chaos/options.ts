@@ -34,7 +34,7 @@ export interface RunOptions {
   readonly faultMs?: Pace["faultMs"];
   /** Range of the pause before a fault. Default: each nemesis's own pace. */
   readonly quietMs?: Pace["quietMs"];
-  /** Longest wait for a successful operation between two faults. Default: no wait. */
+  /** Maximum wait for a successful operation between two faults. Default: no wait. */
   readonly recoveryMs?: number;
   /** Whether faults overlap, or are injected one at a time in order. Default: "concurrent". */
   readonly schedule?: "concurrent" | "sequential";

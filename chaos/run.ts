@@ -404,7 +404,7 @@ class Run implements RunView {
     const isProgram = system.name.startsWith(COMMAND_PREFIX);
     const { layer } = this.#nemeses.find(({ name }) => name === fault.kind)!;
     if (system.links?.net !== "proxy" || layer !== "links" || fault.kind === "clients") return;
-    // A module's client may choose nodes by itself, so its calls prove nothing about the links.
+    // A module's client may do its own routing, so its calls prove nothing about the links.
     if (isProgram && fault.kind.startsWith("partition")) {
       this.#cuts.push({
         links: fault.targets,

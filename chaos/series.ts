@@ -36,7 +36,7 @@ const RESTARTS: Step = {
   quietMs: [1000, 1400],
 };
 
-/** The faults that no tour has come first, so that a system with many workloads meets them early. */
+/** Faults absent from the tours run first, so that a system with many workloads gets them early. */
 const DEEP_STEPS: readonly Step[] = [
   { nemeses: ["lag"], timeLimitMs: 6000, faultMs: [6000, 6000], quietMs: [100, 200] },
   // These provoke retries, an election that a stale node could win, and late messages.
@@ -83,7 +83,7 @@ const SINGLE_NODE: Step = { nemeses: ["kill"], timeLimitMs: 7000 };
 const DEEP_WORKLOADS: readonly string[] = ["register", "cas-register"];
 /** Clients per node in those workloads. At this number, each node has a client that only reads. */
 const CLIENTS_PER_NODE = 6;
-/** The tours are spread over this many of the deeper runs, with at least two before each. */
+/** Number of deep runs over which the tours are spread, with at least two tours before each. */
 const TOUR_STEPS = 5;
 const TOURS_PER_STEP_MIN = 2;
 

@@ -1,5 +1,5 @@
-// Shutdown watchdog. Fails a run, naming the task, if a task keeps running long after it was told
-// to stop.
+// Shutdown watchdog. Fails a run, naming the task, if a task keeps running long after its stop
+// signal.
 
 import { sleepUnlessAborted } from "./sleep.ts";
 

@@ -1,4 +1,4 @@
-// TCP proxy for one directed link. Owns the listener, the open connections and the current fault.
+// TCP proxy for one directed link. It applies the current fault to its open connections.
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { LinkEffect, Random } from "../types.ts";

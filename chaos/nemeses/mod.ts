@@ -77,9 +77,7 @@ export function requiredSetup(nemeses: readonly Nemesis[]): Needs {
   };
 }
 
-/**
- * Splits `nemeses` into those that a system with `abilities` supports and those that it does not.
- */
+/** Splits `nemeses` by whether a system with `abilities` supports them. */
 export function partitionBySupport(
   nemeses: readonly Nemesis[],
   abilities: ReadonlySet<Ability>,

@@ -17,7 +17,7 @@ const ELEMENTS_MAX = 60;
 const ATTEMPTS_MAX = 10;
 /** Every fifth client repeats each acknowledged write, as if the response had been lost. */
 const REPEATER_EVERY = 5;
-/** Longest wait before such a repeat. Faults that start in the meantime separate the attempts. */
+/** Maximum delay before a repeat. Faults that start in the meantime separate the attempts. */
 const REPEAT_AFTER_MS_MAX = 1000;
 /** Maximum number of read-modify-write rounds in one call. */
 const ROUNDS_MAX = 6;

@@ -1,4 +1,4 @@
-// Divides the test files into the short suite (`deno task test`) and the long one (`test:long`).
+// Divides the test files into the short suite (`deno task test`) and the long suite (`test:long`).
 //
 // The short suite must finish within four minutes on two cores, need nothing but Node, and pass on
 // a loaded machine. It covers every source folder, and includes a real three-node cluster, a short
@@ -9,7 +9,7 @@ import type { TestFile } from "./suites.ts";
 /** The set of files that a run covers. The gate is a subset of the short suite. */
 export type Selection = "gate" | "short" | "long" | "all";
 
-/** Files and folders of the long suite. A file that is not under one of them is in the short one. */
+/** Files and folders of the long suite. All other files are in the short suite. */
 export const LONG_PATHS: readonly string[] = [
   // These need other programs, the network, the git history or data outside the repository.
   "test/client/e2e",
@@ -80,7 +80,7 @@ export const LONG_PATHS: readonly string[] = [
   "test/mutants/own_tests_test.ts",
 ];
 
-/** Files that are in the short suite although their folder is in the long one. */
+/** Files that are in the short suite although their folder is in the long suite. */
 export const SHORT_PATHS: readonly string[] = ["test/e2e/durability_test.ts"];
 
 /** Returns whether `selection` includes the file. */

@@ -2,7 +2,7 @@
 //
 // Stamped keys, fencing tokens, lease IDs and ETags are made of revisions, so a cluster that takes
 // over from another must not repeat them. The source may have issued more revisions since they were
-// last seen, and so may an earlier target of the same backup. Neither can be asked. The floor
+// last seen, and so may an earlier target of the same backup. Neither can be queried. The floor
 // therefore grows with the wall clock, faster than any partition's log, and has a fixed gap in case
 // the clock is wrong.
 

@@ -1,8 +1,8 @@
 // Decides when a replica with cold values may apply its next entry. Only that replica's apply
 // waits: its votes, appends and heartbeats continue.
 //
-// Eviction and compaction run during a wait, so a finished wait proves nothing. The replica asks
-// again in the step that applies the entry (invariant: values-before-apply).
+// Eviction and compaction run during a wait, so the values may be cold again when it ends. The
+// replica repeats the check in the step that applies the entry (invariant: values-before-apply).
 
 import type { LogIndex } from "../base/ids.ts";
 import { VALUE_REPAIR_PATIENCE_MS } from "../base/limits.ts";
@@ -10,15 +10,15 @@ import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Entry } from "../raft/mod.ts";
 import type { ColdTier } from "./cold_tier.ts";
 
-/** Delay before a value that could not be read is tried again. A peer may have returned by then. */
+/** Delay before a failed read is retried. A peer may have become available in the meantime. */
 const RETRY_MS = 1000;
 
 interface GatedReplica {
-  /** Yields the committed entries that wait to be applied. */
+  /** Yields the committed entries that are not yet applied. */
   readonly queued: () => Iterable<Entry>;
-  /** Called when a wait is over. */
+  /** Called when a wait ends. */
   resume(): void;
-  /** Called each time that a value of the next entry is lost, or has been unavailable too long. */
+  /** Called after each failed fetch, if the value is lost or its repair has timed out. */
   onUnreadable(cause: unknown): void;
 }
 
@@ -29,7 +29,7 @@ export class ApplyGate {
   #wait: Promise<void> | undefined;
   #retry: TimerHandle | undefined;
   /** Whether the current batch has already waited for eviction. */
-  #hasYielded = false;
+  #hasWaitedForEviction = false;
   /** Monotonic time of the first failed fetch for the next entry. */
   #failingSinceMs: number | undefined;
 
@@ -45,8 +45,8 @@ export class ApplyGate {
 
   /** Returns true if a batch may start now. Otherwise starts a wait for eviction. */
   admitsBatch(): boolean {
-    if (this.#hasYielded) return true;
-    this.#hasYielded = true;
+    if (this.#hasWaitedForEviction) return true;
+    this.#hasWaitedForEviction = true;
     return this.#admits(this.#tier.waitForEviction());
   }
 
@@ -58,11 +58,11 @@ export class ApplyGate {
   }
 
   endBatch(appliedIndex: LogIndex): void {
-    this.#hasYielded = false;
+    this.#hasWaitedForEviction = false;
     this.#tier.applied(appliedIndex);
   }
 
-  /** Ends the wait without an event, because the state is being replaced or the replica stops. */
+  /** Cancels the wait without calling `resume`, because a snapshot loads or the replica stops. */
   cancel(): void {
     this.#wait = this.#failingSinceMs = undefined;
     this.#retry?.cancel();
@@ -81,8 +81,8 @@ export class ApplyGate {
       if (this.#wait !== wait) return;
       this.#retry = this.#clock.setTimer(RETRY_MS, resume);
       const nowMs = this.#clock.monotonicMs();
-      const isPatient = nowMs - (this.#failingSinceMs ??= nowMs) < VALUE_REPAIR_PATIENCE_MS;
-      if (!isPatient || !this.#tier.isTransient(cause)) this.#replica.onUnreadable(cause);
+      const mayAwaitRepair = nowMs - (this.#failingSinceMs ??= nowMs) < VALUE_REPAIR_PATIENCE_MS;
+      if (!mayAwaitRepair || !this.#tier.isTransient(cause)) this.#replica.onUnreadable(cause);
     });
     return false;
   }

@@ -7,7 +7,7 @@ import { SnapshotError } from "./types.ts";
 
 /**
  * Complete frames, or the footer if `last` is true. `seeking` means that the source moved towards
- * the offset and must be asked again, and `misaligned` that no frame starts there.
+ * the offset and the request must be repeated, and `misaligned` that no frame starts there.
  */
 export type PieceResult =
   | { readonly bytes: Uint8Array; readonly last: boolean }

@@ -39,7 +39,7 @@ function mayHaveChanged(state: PartitionState, query: ComparisonCheck): boolean 
     const record = state.records.get(key);
     const ignoresUpdates = target === "exists" || target === "createRevision";
     if (record === undefined) absent.add(key);
-    // The history does not tell when an expired record stopped being live.
+    // The history does not record when an expired record stopped being live.
     else if (!isLiveAt(record, state.timeMs)) return true;
     else if ((ignoresUpdates ? record.createRevision : record.revision) > since) return true;
   }

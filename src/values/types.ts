@@ -12,8 +12,8 @@ export interface ValueStoreOptions {
 }
 
 /**
- * An encoded value from a peer. `unavailable` means that a peer that may have it could not tell, and
- * undefined that no peer has it.
+ * An encoded value from a peer. `unavailable` means that a peer that may have the value gave no
+ * definite response, and undefined that no peer has it.
  */
 export type RepairResult = Uint8Array | "unavailable" | undefined;
 

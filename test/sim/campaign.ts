@@ -6,7 +6,7 @@ import { takeReached } from "./reach/recorder.ts";
 import { WorkerPool } from "./worker_pool.ts";
 import { runSchedule, type RunSummary } from "./run.ts";
 import { drawSchedule, type FixedFlags, type SimSchedule, toOverrides } from "./schedule.ts";
-import { ENDS } from "./run_process.ts";
+import { TERMINATION } from "./run_process.ts";
 import { shrink } from "./shrink.ts";
 import { writeReport } from "./report.ts";
 
@@ -37,7 +37,7 @@ export type Runner = (
 ) => Promise<RunSummary & { readonly reached?: readonly string[] }>;
 
 /** Runs a schedule in this process, and adds the probes that it reached. */
-export const runHere: Runner = async (schedule) => {
+export const runInProcess: Runner = async (schedule) => {
   // Discard the probes of earlier reruns, such as those of shrinking.
   takeReached();
   return { ...await runSchedule(schedule), reached: takeReached() };
@@ -110,7 +110,7 @@ export function loadCampaign(folder: string): CampaignState {
 export async function runCampaign(
   state: CampaignState,
   options: CampaignOptions,
-  runners: readonly Runner[] = [runHere],
+  runners: readonly Runner[] = [runInProcess],
 ): Promise<boolean> {
   const startedMs = performance.now();
   const earlierMs = state.wallMs;
@@ -206,7 +206,7 @@ export async function reportFailure(
   console.log(`seed ${schedule.seed} FAILED (${invariant}): ${message.slice(0, MESSAGE_LENGTH)}`);
   console.log(`  replay: ${replay}`);
   // Rerunning a schedule that hung or killed its worker would do the same to this process.
-  if (invariant === ENDS) return;
+  if (invariant === TERMINATION) return;
   let smallest = schedule;
   if (options.shrink) {
     const untilMs = performance.now() + options.shrinkMinutes * 60_000;

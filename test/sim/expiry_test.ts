@@ -30,21 +30,21 @@ class Keys {
     return this.#cluster.scheduler.nowMs;
   }
 
-  async isThere(node: SimNode, key: string): Promise<boolean> {
+  async exists(node: SimNode, key: string): Promise<boolean> {
     const { status } = await this.#cluster.fetch(node, `/key/${key}`);
     assert(status === 200 || status === 404, `${status}`);
     return status === 200;
   }
 
   /** Puts a key and asserts that every node serves it for its TTL and no longer. */
-  async livesItsTime(key: string, ttlMs: number): Promise<void> {
+  async assertExpiresOnTime(key: string, ttlMs: number): Promise<void> {
     const { nodes, scheduler } = this.#cluster;
     const putMs = await this.put(nodes[0], key, ttlMs);
     await this.#cluster.run(ttlMs - 100);
-    for (const node of nodes) assert(await this.isThere(node, key), `${key} expired early`);
+    for (const node of nodes) assert(await this.exists(node, key), `${key} expired early`);
     assert(scheduler.nowMs < putMs + ttlMs, "the reads took too long");
     await this.#cluster.run(putMs + ttlMs + VISIBLE_MS - scheduler.nowMs);
-    for (const node of nodes) assert(!await this.isThere(node, key), `${key} did not expire`);
+    for (const node of nodes) assert(!await this.exists(node, key), `${key} did not expire`);
     assert(
       scheduler.nowMs < putMs + ttlMs + VISIBLE_MS + SLACK_MS,
       "the reads took too long",
@@ -52,7 +52,7 @@ class Keys {
   }
 }
 
-function leaderOf(cluster: IdleCluster): SimNode {
+function findLeader(cluster: IdleCluster): SimNode {
   const leader = cluster.nodes.find((node) =>
     node.life!.running!.node.hosting!.get(PARTITION)?.kind === "data" &&
     node.life!.running!.node.hosting!.data(PARTITION)!.replica.isLeader
@@ -61,8 +61,8 @@ function leaderOf(cluster: IdleCluster): SimNode {
   return leader;
 }
 
-async function handOver(cluster: IdleCluster, to: SimNode): Promise<void> {
-  await cluster.fetch(leaderOf(cluster), "/cluster/transfer", {
+async function transferLeadership(cluster: IdleCluster, to: SimNode): Promise<void> {
+  await cluster.fetch(findLeader(cluster), "/cluster/transfer", {
     method: "POST",
     body: JSON.stringify({ partition: PARTITION, to: to.name }),
     headers: { "content-type": "application/json" },
@@ -78,7 +78,7 @@ Deno.test("a key expires at its deadline rather than at the next tick", async ()
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
     const keys = new Keys(cluster);
-    const leader = leaderOf(cluster);
+    const leader = findLeader(cluster);
     const { store } = leader.life!.running!.node.hosting!.data(PARTITION)!.data;
     for (let ttlMs = 100; ttlMs < 150; ttlMs += 7) {
       const putMs = await keys.put(leader, "k", ttlMs);
@@ -90,31 +90,31 @@ Deno.test("a key expires at its deadline rather than at the next tick", async ()
 });
 
 for (const offsetMs of [DAY_MS, -DAY_MS]) {
-  const words = offsetMs > 0 ? "a day ahead" : "a day behind";
-  Deno.test(`TTLs are honoured across leader changes when one wall clock is ${words}`, async () => {
+  const skew = offsetMs > 0 ? "a day ahead" : "a day behind";
+  Deno.test(`TTLs are honoured across leader changes when one wall clock is ${skew}`, async () => {
     await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
       const keys = new Keys(cluster);
-      const first = leaderOf(cluster);
-      const odd = cluster.nodes.find((node) => node !== first)!;
-      odd.jumpWall(offsetMs);
+      const first = findLeader(cluster);
+      const skewed = cluster.nodes.find((node) => node !== first)!;
+      skewed.jumpWall(offsetMs);
       await keys.put(first, "steady", 3_600_000);
-      await keys.livesItsTime("before", 3000);
+      await keys.assertExpiresOnTime("before", 3000);
       const putMs = await keys.put(first, "across", 4000);
-      await handOver(cluster, odd);
+      await transferLeadership(cluster, skewed);
       await cluster.run(putMs + 3900 - cluster.scheduler.nowMs);
-      assert(await keys.isThere(first, "across"), "the key expired early under the new leader");
+      assert(await keys.exists(first, "across"), "the key expired early under the new leader");
       await cluster.run(1000);
-      assert(!await keys.isThere(first, "across"), "the key did not expire under the new leader");
-      await keys.livesItsTime("while", 2000);
-      await handOver(cluster, first);
-      await keys.livesItsTime("after", 2000);
-      assert(await keys.isThere(odd, "steady"), "a key with a one-hour TTL expired");
+      assert(!await keys.exists(first, "across"), "the key did not expire under the new leader");
+      await keys.assertExpiresOnTime("while", 2000);
+      await transferLeadership(cluster, first);
+      await keys.assertExpiresOnTime("after", 2000);
+      assert(await keys.exists(skewed, "steady"), "a key with a one-hour TTL expired");
     });
   });
 }
 
 /** Fetches `path` and returns the response body. */
-async function textOf(cluster: IdleCluster, node: SimNode, path: string): Promise<string> {
+async function fetchText(cluster: IdleCluster, node: SimNode, path: string): Promise<string> {
   const response = await cluster.fetch(node, path);
   let text: string | undefined;
   response.text().then((read) => text = read);
@@ -126,17 +126,17 @@ Deno.test("the reported TTL counts down in an idle partition", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const keys = new Keys(cluster);
     const putMs = await keys.put(cluster.nodes[0], "k", 20_000);
-    for (const quietMs of [15_000, 1000]) {
-      await cluster.run(quietMs);
+    for (const idleMs of [15_000, 1000]) {
+      await cluster.run(idleMs);
       for (const node of cluster.nodes) {
         for (const path of ["/key/k", "/key/k?consistency=stale", "/keys", "/keys?keysOnly"]) {
-          const text = await textOf(cluster, node, path);
+          const text = await fetchText(cluster, node, path);
           const ttlMs = Number(/"ttlMs":(\d+)/.exec(text)?.[1]);
-          const leftMs = putMs + 20_000 - cluster.scheduler.nowMs;
+          const remainingMs = putMs + 20_000 - cluster.scheduler.nowMs;
           // A follower observes an entry's timestamp only at its next tick.
           assert(
-            Math.abs(ttlMs - leftMs) < 100,
-            `${node.name} ${path}: TTL is ${ttlMs}, expected ${leftMs}`,
+            Math.abs(ttlMs - remainingMs) < 100,
+            `${node.name} ${path}: TTL is ${ttlMs}, expected ${remainingMs}`,
           );
         }
       }
@@ -147,15 +147,15 @@ Deno.test("the reported TTL counts down in an idle partition", async () => {
 Deno.test("keys do not expire early after a leader was elected with a slow disk", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const keys = new Keys(cluster);
-    const slow = cluster.nodes.find((node) => node !== leaderOf(cluster))!;
+    const slow = cluster.nodes.find((node) => node !== findLeader(cluster))!;
     const other = cluster.nodes.find((node) => node !== slow)!;
     // The other votes arrive long before the candidate's own vote is durable.
     slow.slowSyncs(400, 1000);
-    await handOver(cluster, slow);
+    await transferLeadership(cluster, slow);
     await cluster.run(1000);
     const putMs = await keys.put(slow, "k", 2000);
-    await handOver(cluster, other);
+    await transferLeadership(cluster, other);
     await cluster.run(putMs + 1900 - cluster.scheduler.nowMs);
-    assert(await keys.isThere(slow, "k"), "the key expired early under the next leader");
+    assert(await keys.exists(slow, "k"), "the key expired early under the next leader");
   });
 });

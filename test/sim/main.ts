@@ -91,16 +91,16 @@ function readFlags() {
       },
     }).values;
   } catch (cause) {
-    throw new UsageError(messageOf(cause));
+    throw new UsageError(errorMessage(cause));
   }
 }
 
 type Flags = ReturnType<typeof readFlags>;
 
-function parseInteger(name: string, text: string, least: number, most: number): number {
+function parseInteger(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
-  if (!Number.isInteger(value) || value < least || value > most) {
-    throw new UsageError(`Invalid --${name} ${text}: expected an integer from ${least} to ${most}`);
+  if (!Number.isInteger(value) || value < min || value > max) {
+    throw new UsageError(`Invalid --${name} ${text}: expected an integer from ${min} to ${max}`);
   }
   return value;
 }
@@ -109,7 +109,7 @@ function parseFixedFlags({ nodes, partitions, rate, theme, limit }: Flags): Camp
   try {
     if (limit !== undefined) parseLimits(limit);
   } catch (cause) {
-    throw new UsageError(`Invalid --limit ${limit}: ${messageOf(cause)}`);
+    throw new UsageError(`Invalid --limit ${limit}: ${errorMessage(cause)}`);
   }
   if (theme !== undefined && !isThemeName(theme)) {
     throw new UsageError(`Invalid --theme ${theme}: expected a theme name from test/sim/themes.ts`);
@@ -149,11 +149,11 @@ function parseCampaignOptions(flags: Flags): CampaignOptions {
 }
 
 /** Returns `read(file)`, reporting any failure as a usage error for `flag`. */
-function readGiven<T>(flag: string, file: string, read: (file: string) => T): T {
+function readFlagFile<T>(flag: string, file: string, read: (file: string) => T): T {
   try {
     return read(file);
   } catch (cause) {
-    throw new UsageError(`Cannot read --${flag} ${file}: ${messageOf(cause)}`);
+    throw new UsageError(`Cannot read --${flag} ${file}: ${errorMessage(cause)}`);
   }
 }
 
@@ -163,7 +163,7 @@ function readSchedule(file: string): SimSchedule {
   throw new Error("the file is not a schedule");
 }
 
-function messageOf(cause: unknown): string {
+function errorMessage(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
@@ -179,7 +179,7 @@ async function main(flags: Flags): Promise<number> {
 async function run(flags: Flags): Promise<boolean> {
   const options = parseCampaignOptions(flags);
   if (flags.schedule !== undefined) {
-    const schedule = readGiven("schedule", flags.schedule, readSchedule);
+    const schedule = readFlagFile("schedule", flags.schedule, readSchedule);
     const replay = `${COMMAND} --schedule ${flags.schedule}`;
     return await runOne(schedule, flags, options, replay);
   }
@@ -191,7 +191,7 @@ async function run(flags: Flags): Promise<boolean> {
   }
   const state: CampaignState = flags.resume === undefined
     ? newCampaign(...parseSeedRange(flags.seeds), parseFixedFlags(flags))
-    : readGiven("resume", flags.resume, loadCampaign);
+    : readFlagFile("resume", flags.resume, loadCampaign);
   const jobs = flags.jobs === undefined ? defaultJobs() : parseInteger("jobs", flags.jobs, 1, 1024);
   if (jobs === 1) return await runCampaign(state, options);
   const processes = Array.from({ length: jobs }, () => new RunProcess());
@@ -230,7 +230,7 @@ async function runOne(
 }
 
 /** Converts flags to arguments, with absolute paths so that they work in another directory. */
-function argumentsFor(flags: Flags): string[] {
+function formatArguments(flags: Flags): string[] {
   return Object.entries(flags).flatMap(([name, value]) => {
     if (value === undefined || value === false) return [];
     if (value === true) return [`--${name}`];
@@ -242,22 +242,22 @@ function argumentsFor(flags: Flags): string[] {
  * Reruns this command in a copy of the source tree with the mutant applied. Returns its exit code.
  */
 async function runMutated(name: string, flags: Flags): Promise<number> {
-  const { findMutant: mutantNamed, MutatedCheckout: MutantTree } = await import(
+  const { findMutant, MutatedCheckout } = await import(
     "../../chaos/mutants/mutated_checkout.ts"
   );
   let mutant;
   try {
-    mutant = mutantNamed(name);
+    mutant = findMutant(name);
   } catch (cause) {
-    throw new UsageError(messageOf(cause));
+    throw new UsageError(errorMessage(cause));
   }
-  const tree = MutantTree.create();
+  const checkout = MutatedCheckout.create();
   try {
-    tree.switchTo(mutant);
-    const args = argumentsFor({ out: DEFAULT_OUT, ...flags, mutant: undefined });
+    checkout.switchTo(mutant);
+    const args = formatArguments({ out: DEFAULT_OUT, ...flags, mutant: undefined });
     const child = new Deno.Command(Deno.execPath(), {
       args: ["task", "--quiet", "sim", ...args],
-      cwd: tree.folder,
+      cwd: checkout.folder,
       stdout: "piped",
     }).spawn();
     const lines = child.stdout.pipeThrough(new TextDecoderStream())
@@ -268,7 +268,7 @@ async function runMutated(name: string, flags: Flags): Promise<number> {
     }
     return (await child.status).code;
   } finally {
-    tree.remove();
+    checkout.remove();
   }
 }
 

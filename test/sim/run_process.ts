@@ -1,5 +1,5 @@
 // Runs schedules one at a time in a child process, so that a run that hangs or crashes V8 affects
-// no other run. A web worker is not enough, because an infinite loop in one cannot be terminated.
+// no other run. A web worker is not enough, because it cannot be terminated in an infinite loop.
 
 import { fileURLToPath } from "node:url";
 import { TextLineStream } from "@std/streams";
@@ -12,12 +12,12 @@ const SCRIPT = fileURLToPath(new URL("run_process_main.ts", import.meta.url));
 /** Real-time limit of a run, far above the longest run on a busy machine. */
 const RUN_MS_MAX = 5 * 60_000;
 /** Invariant name reported for a run that hangs or crashes before reaching a verdict. */
-export const ENDS = "the run terminates";
+export const TERMINATION = "the run terminates";
 
 interface Child {
   readonly process: Deno.ChildProcess;
-  readonly orders: WritableStreamDefaultWriter<Uint8Array<ArrayBuffer>>;
-  readonly answers: ReadableStreamDefaultReader<string>;
+  readonly requests: WritableStreamDefaultWriter<Uint8Array<ArrayBuffer>>;
+  readonly responses: ReadableStreamDefaultReader<string>;
 }
 
 export class RunProcess {
@@ -37,16 +37,16 @@ export class RunProcess {
    */
   async run(schedule: SimSchedule): Promise<RunSummary> {
     this.#child ??= this.#start();
-    const { process, orders, answers } = this.#child;
-    let isLate = false;
+    const { process, requests, responses } = this.#child;
+    let hasTimedOut = false;
     this.#isIdle = false;
     const timer = setTimeout(() => {
-      isLate = true;
+      hasTimedOut = true;
       process.kill("SIGKILL");
     }, this.#runMsMax);
     try {
-      await orders.write(new TextEncoder().encode(JSON.stringify(schedule) + "\n"));
-      const { value } = await answers.read();
+      await requests.write(new TextEncoder().encode(JSON.stringify(schedule) + "\n"));
+      const { value } = await responses.read();
       this.#isIdle = value !== undefined;
       if (value !== undefined) return JSON.parse(value);
     } catch {
@@ -56,7 +56,7 @@ export class RunProcess {
     }
     await this.end();
     const { code, signal } = await process.status;
-    const reason = isLate
+    const reason = hasTimedOut
       ? `the worker process was killed after ${this.#runMsMax / 1000} s`
       : `the worker process exited unexpectedly: ${signal ?? `exit code ${code}`}`;
     return {
@@ -68,23 +68,23 @@ export class RunProcess {
       unknown: 0,
       elections: 0,
       undecided: false,
-      failure: { invariant: ENDS, message: reason },
+      failure: { invariant: TERMINATION, message: reason },
     };
   }
 
-  /** Ends the child process and waits for it to exit. */
+  /** Stops the child process and waits for it to exit. */
   async end(): Promise<void> {
     const child = this.#child;
     this.#child = undefined;
     if (child === undefined) return;
     try {
-      // A process writes its coverage only if it exits by itself, which it does when stdin closes.
+      // A process writes its coverage only if it exits normally, which it does when stdin closes.
       if (!this.#isIdle || !Deno.env.has("DENO_COVERAGE_DIR")) child.process.kill("SIGKILL");
     } catch {
       // The process has already exited.
     }
-    child.orders.close().catch(() => {});
-    child.answers.cancel().catch(() => {});
+    child.requests.close().catch(() => {});
+    child.responses.cancel().catch(() => {});
     await child.process.status;
   }
 
@@ -97,6 +97,6 @@ export class RunProcess {
     }).spawn();
     const lines = process.stdout.pipeThrough(new TextDecoderStream())
       .pipeThrough(new TextLineStream());
-    return { process, orders: process.stdin.getWriter(), answers: lines.getReader() };
+    return { process, requests: process.stdin.getWriter(), responses: lines.getReader() };
   }
 }

@@ -2,7 +2,7 @@
 // result per line. It exits when stdin closes, which happens if the parent dies.
 
 import { TextLineStream } from "@std/streams";
-import { runHere } from "./campaign.ts";
+import { runInProcess } from "./campaign.ts";
 
 // A terminal signals the entire process group. Leave the handling to the parent.
 for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(signal, () => {});
@@ -10,15 +10,15 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(sign
 const print = console.log;
 console.log = console.error;
 
-async function answer(order: string): Promise<void> {
-  const result = await runHere(JSON.parse(order));
+async function handleRequest(request: string): Promise<void> {
+  const result = await runInProcess(JSON.parse(request));
   print(JSON.stringify({ ...result, lines: undefined, recorder: undefined, calls: undefined }));
 }
 
-const orders = Deno.stdin.readable.pipeThrough(new TextDecoderStream())
+const requests = Deno.stdin.readable.pipeThrough(new TextDecoderStream())
   .pipeThrough(new TextLineStream());
-for await (const order of orders) {
+for await (const request of requests) {
   // Do not await, so that EOF is noticed during a run. The parent sends one schedule at a time.
-  answer(order);
+  handleRequest(request);
 }
 Deno.exit();

@@ -4,7 +4,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { type CampaignOptions, newCampaign, runCampaign, type Runner } from "./campaign.ts";
 import { WorkerPool } from "./worker_pool.ts";
-import { ENDS, RunProcess } from "./run_process.ts";
+import { RunProcess, TERMINATION } from "./run_process.ts";
 import { drawSchedule } from "./schedule.ts";
 
 const OPTIONS: CampaignOptions = {
@@ -32,27 +32,27 @@ const runner: Runner = async ({ seed }) => {
   };
 };
 
-/** Runs a campaign with `width` runners. Returns its final state and the seeds that it started. */
-async function runWithRunners(width: number, options: CampaignOptions) {
+/** Runs a campaign. Returns its final state and the seeds that it started. */
+async function runWithRunners(runnerCount: number, options: CampaignOptions) {
   const state = newCampaign(1, 12, {});
   const started: number[] = [];
   const observed: Runner = (schedule) => {
     started.push(schedule.seed);
     return runner(schedule);
   };
-  const isGood = await runCampaign(state, options, Array(width).fill(observed));
-  return { state: { ...state, wallMs: 0 }, isGood, begun: started };
+  const passed = await runCampaign(state, options, Array(runnerCount).fill(observed));
+  return { state: { ...state, wallMs: 0 }, passed, started };
 }
 
 Deno.test("a campaign's result does not depend on the number of runners", async () => {
   for (const failuresMax of [1, 2, 3]) {
-    const alone = await runWithRunners(1, { ...OPTIONS, failuresMax });
-    assertEquals(alone.state.nextSeed, [6, 8, 13][failuresMax - 1]);
-    assertEquals(alone.begun.length, alone.state.nextSeed - 1);
-    for (const width of [2, 5]) {
-      const together = await runWithRunners(width, { ...OPTIONS, failuresMax });
-      assertEquals(together.state, alone.state);
-      assertEquals(together.isGood, false);
+    const serial = await runWithRunners(1, { ...OPTIONS, failuresMax });
+    assertEquals(serial.state.nextSeed, [6, 8, 13][failuresMax - 1]);
+    assertEquals(serial.started.length, serial.state.nextSeed - 1);
+    for (const runnerCount of [2, 5]) {
+      const parallel = await runWithRunners(runnerCount, { ...OPTIONS, failuresMax });
+      assertEquals(parallel.state, serial.state);
+      assertEquals(parallel.passed, false);
     }
   }
 });
@@ -60,7 +60,7 @@ Deno.test("a campaign's result does not depend on the number of runners", async 
 Deno.test("a parallel campaign continues after it has rerun a failing seed", async () => {
   const out = Deno.makeTempDirSync();
   const realSetTimeout = setTimeout;
-  // Unlike `runner`, this one finishes a seed while the rerun has replaced the timers.
+  // Unlike `runner`, `slow` finishes a seed while the rerun has replaced the timers.
   const slow: Runner = async (schedule) => {
     const result = await runner(schedule);
     if (schedule.seed > 5) await new Promise((resolve) => realSetTimeout(resolve, 20));
@@ -77,16 +77,19 @@ Deno.test("a parallel campaign continues after it has rerun a failing seed", asy
 
 Deno.test("an interrupted campaign counts every seed that it started", async () => {
   let requested = 0;
-  const { state, begun } = await runWithRunners(3, { ...OPTIONS, stopped: () => ++requested > 4 });
-  assertEquals(begun, [1, 2, 3, 4]);
+  const { state, started } = await runWithRunners(3, {
+    ...OPTIONS,
+    stopped: () => ++requested > 4,
+  });
+  assertEquals(started, [1, 2, 3, 4]);
   assertEquals(state.nextSeed, 5);
 });
 
 Deno.test("the worker pool runs at most openMax jobs ahead of the caller", async () => {
   let taken = 0;
-  const aheads: number[] = [];
+  const leads: number[] = [];
   const worker = (job: number) => {
-    aheads.push(job - taken);
+    leads.push(job - taken);
     return Promise.resolve(job);
   };
   const pool = new WorkerPool([worker, worker], [1, 2, 3, 4, 5, 6, 7, 8, 9].values(), 3);
@@ -95,7 +98,7 @@ Deno.test("the worker pool runs at most openMax jobs ahead of the caller", async
     await new Promise((resolve) => setTimeout(resolve));
   }
   assertEquals(taken, 9);
-  assertEquals(Math.max(...aheads), 3);
+  assertEquals(Math.max(...leads), 3);
 });
 
 Deno.test("a worker process that exits or hangs fails its seed and is replaced", async () => {
@@ -114,9 +117,9 @@ Deno.test("a worker process that exits or hangs fails its seed and is replaced",
     const results = [];
     for (const seed of [1, 2, 3, 4, 5]) results.push(await process.run(drawSchedule(seed)));
     assertEquals(results.map(({ seed }) => seed), [1, 2, 3, 4, 5]);
-    const [, died, , hung] = results.map(({ failure }) => failure);
-    assertEquals([died?.invariant, hung?.invariant], [ENDS, ENDS]);
-    assertMatch(died!.message, /exit code 7/);
+    const [, exited, , hung] = results.map(({ failure }) => failure);
+    assertEquals([exited?.invariant, hung?.invariant], [TERMINATION, TERMINATION]);
+    assertMatch(exited!.message, /exit code 7/);
     assertMatch(hung!.message, /killed after 5 s/);
     assertEquals(results.filter(({ failure }) => failure === undefined).length, 3);
   } finally {

@@ -9,7 +9,7 @@ import { KiB, MiB } from "./units.ts";
 export const VALUE_FILE_BYTES_MIN = 1 * MiB;
 /** Maximum size at which a value file is closed. The last entry may extend beyond it. */
 export const VALUE_FILE_BYTES_MAX = 32 * MiB;
-/** Size of one write buffer, and thus of one write. A larger entry gets a buffer of its own. */
+/** Size of one write buffer, and thus of one write. A larger entry gets a dedicated buffer. */
 export const VALUE_WRITE_BYTES = 256 * KiB;
 /** Maximum size of a node's write buffers. At the limit, eviction, compaction and loading wait. */
 export const VALUE_BUFFERED_BYTES_MAX = 16 * MiB;
@@ -28,7 +28,7 @@ export const VALUE_READS_IN_FLIGHT_MAX = 16;
 export const VALUE_READ_BYTES = 256 * KiB;
 /** Maximum distance between two entries that one read covers. Beyond it, each gets its own read. */
 export const VALUE_READ_GAP_BYTES_MAX = 4 * KiB;
-/** Maximum number of values that a node requests from peers at once. Further repairs wait. */
+/** Maximum number of concurrent requests to peers for damaged values. Further repairs wait. */
 export const VALUE_REPAIRS_IN_FLIGHT_MAX = 8;
 /**
  * Maximum size of the cold values that one request holds. It exceeds the largest response. A
@@ -60,9 +60,9 @@ export const VALUE_COMPACTION_RETRY_MS = 60_000;
 export const VALUE_DELETION_SLICE_MS = 4;
 /** Rate at which a node scrubs value files. A pass over 20 GiB takes about six hours. */
 export const VALUE_SCRUB_BYTES_PER_SECOND = 1 * MiB;
-/** Time that one peer has to supply a damaged value. Then the next peer is asked. */
+/** Timeout of a request for a damaged value, after which the repair tries the next peer. */
 export const VALUE_REPAIR_TIMEOUT_MS = 2000;
-/** Maximum number of values that a node reads for peers at once. Further peers must retry. */
+/** Maximum number of repair requests that a node serves concurrently. Further peers must retry. */
 export const VALUE_REPAIRS_SERVED_MAX = 32;
 /**
  * Time for which apply waits for an unavailable peer that may have a damaged value. Then the replica

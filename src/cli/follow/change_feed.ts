@@ -44,7 +44,7 @@ export class ChangeFeed {
   #sizeBytes = 0;
   #readTo: WatchPosition;
   #isGone = false;
-  /** The last call of `fill`. Calls run one after the other. */
+  /** The last call of `fill`. Calls run sequentially. */
   #filling: Promise<void> = Promise.resolve();
 
   /** Starts after the revision `position`. */

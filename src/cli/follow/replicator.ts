@@ -101,7 +101,7 @@ export class Replicator {
   readonly #partitions: readonly Partition[];
   /** The keys of `state.edited`. */
   readonly #edited: Set<string>;
-  /** The last step that writes to the target. Steps run one after the other. */
+  /** The last step that writes to the target. Steps run sequentially. */
   #writing: Promise<unknown> = Promise.resolve();
 
   constructor(deps: ReplicatorDeps) {
@@ -287,7 +287,7 @@ export class Replicator {
       if (progress.isCopied) continue;
       const { copiedTo = "" } = progress;
       const dump = readDump(this.#deps.source.api, id, (applied) => {
-        // What an earlier dump wrote is kept, and `verify` repairs whatever has changed since.
+        // Keys from an earlier dump are kept, and `verify` repairs any later changes.
         if (progress.position !== undefined) this.#damageAll(partition);
         this.#restartAt(partition, applied);
       });
@@ -416,7 +416,7 @@ export class Replicator {
 
   // The cutover. These methods expect an idle source, and no concurrent `catchUp`.
 
-  /** Compares the collections written since the first copy, and marks those that differ. */
+  /** Compares the collections written since the first copy, and marks the differing keys. */
   async compareEdited(isSame: (key: string) => Promise<boolean>): Promise<void> {
     const { writer, state } = this.#deps;
     if (this.#edited.size > FOLLOW_EDITED_MAX) {

@@ -50,7 +50,7 @@ type Write =
   | Timed & { readonly kind: "put"; readonly value: InlineValue; readonly contentType: string }
   | CollectionWrite;
 
-/** What the audit expects as a key's last change. */
+/** The last change of a key that the audit expects. */
 interface Expected extends Timed {
   readonly fingerprint: string;
   /** The revision, if the key is a large collection. */
@@ -277,7 +277,7 @@ export class TargetWriter {
   ): Promise<void> {
     const isWhole = await this.#writePages(name, contentType, expiry, pages);
     if (!isWhole) this.damage(name);
-    // Every request has been answered, so any other change is another client's.
+    // Every request has a response, so any other change is another client's.
     this.#intents.remove(fingerprint.rewrite(name));
   }
 

@@ -1,4 +1,4 @@
-// Write-ahead intent log that tells the migration's own writes to the target from other clients'.
+// Write-ahead intent log that distinguishes the migration's writes from other clients' writes.
 //
 // Each write's fingerprint is in the checkpoint before the write is sent, and stays there until the
 // audit has read the target's history. A killed run's writes are therefore recognized as well.

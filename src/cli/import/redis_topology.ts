@@ -64,7 +64,7 @@ export async function isResharding(shard: RedisConnection): Promise<boolean> {
 export interface DatabaseCopy {
   readonly from: number;
   readonly to: number;
-  /** Number of keys, or NaN if the server does not tell. */
+  /** Number of keys, or NaN if the server does not report it. */
   readonly keys: number;
 }
 
@@ -103,7 +103,7 @@ async function readSizes(server: RedisConnection): Promise<Map<number, number> |
   return sizes.size > 0 ? sizes : undefined;
 }
 
-/** Returns the key count of each non-empty database by selecting one after the other. */
+/** Returns the key count of each non-empty database by selecting each in turn. */
 async function probeSizes(
   server: RedisConnection,
   report: ReportGap,

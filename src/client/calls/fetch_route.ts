@@ -1,5 +1,5 @@
 // Decides whether a socket reaches a URL by the same route as `fetch`. A socket would bypass a
-// forward proxy, and a wrapper of `fetch` for tracing or mocking. In doubt, the answer is no.
+// forward proxy, and a wrapper of `fetch` for tracing or mocking. If unsure, it returns false.
 
 interface Globals {
   readonly process?: { readonly env?: Readonly<Record<string, string | undefined>> };

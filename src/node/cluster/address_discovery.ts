@@ -45,8 +45,8 @@ const LOOK_INTERVAL_MS_MAX = 5000;
 /**
  * Returns the address of another process that has this node's ID, which means that it runs on a
  * copy of this data directory. Call before the replicas start: two processes that vote under one ID
- * can lose acknowledged writes. The function asks the seeds for this node's address in the cluster
- * map, and then asks that address for its identity.
+ * can lose acknowledged writes. The function queries the seeds for this node's address in the
+ * cluster map, and then queries that address for its identity.
  */
 export async function findDuplicateProcess(
   deps: MembershipDeps,
@@ -170,8 +170,8 @@ export async function takeAnnouncement(
 }
 
 /**
- * While a member is unreachable, asks each seed address for its identity and dials the members that
- * it finds. After all addresses of a cluster have changed, the map can be corrected only once a
+ * While a member is unreachable, queries the identity of each seed address and dials the members
+ * found. After all addresses of a cluster have changed, the map can be corrected only once a
  * quorum has reconnected in this way.
  */
 export async function rediscoverPeers(

@@ -6,7 +6,7 @@
 import type { Clock } from "../../platform/ports.ts";
 import type { PartitionTimeMs } from "../../store/types.ts";
 
-/** How long one reading is extrapolated; this bounds the effect of clock drift. */
+/** Maximum age of an extrapolated reading, which bounds the effect of clock drift. */
 const READING_AGE_MS_MAX = 10_000;
 
 export class LeaderClock {

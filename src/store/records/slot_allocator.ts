@@ -1,8 +1,8 @@
 // Allocator of slot numbers, which index the table of record addresses (`records.ts`).
 //
-// A deleted key's slot goes on a stack, for the next insert. Eviction can free most slots for good,
-// so an evicted key's slot is only counted as a vacancy of its segment of the table. Vacancies are
-// refilled from the lowest segment up, and a segment that is entirely vacant is freed.
+// A deleted key's slot is pushed onto a free list for the next insert. Eviction can free most slots
+// permanently, so an evicted key's slot is only counted as a vacancy of its segment of the table.
+// Vacancies are refilled from the lowest segment up, and an entirely vacant segment is freed.
 
 import { CowUint32Array, SEGMENT_WORDS } from "./cow_uint32_array.ts";
 

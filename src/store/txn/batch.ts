@@ -120,7 +120,7 @@ class BatchTrial {
     const state = this.#state;
     const { idempotency, txn } = member;
     if (idempotency !== undefined) {
-      // Otherwise a retry beside its original would apply twice (invariant: one-request-per-batch).
+      // A retry in the same batch would apply twice (invariant: one-request-per-batch).
       const request = formatRequest(idempotency);
       if (this.#requests.has(request)) return "deferred";
       this.#requests.add(request);
@@ -140,7 +140,7 @@ class BatchTrial {
   #evaluate({ idempotency, txn }: MemberPart, isDependent: boolean): MemberVerdict {
     const state = this.#state;
     const isFirst = this.#workBytes + this.#answerBytes === 0;
-    // Comparisons read the committed state, so a false one is final whatever becomes of the batch.
+    // Comparisons read the committed state, so their failure is final even if the batch fails.
     const checked = txn.compares.length === 0
       ? NOTHING_COMPARED
       : this.#run({ ...txn, then: [] }, state.records).result;

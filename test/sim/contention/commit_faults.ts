@@ -13,8 +13,8 @@ const ABANDON_OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
 
 type Send = (partition: PartitionId, envelope: Uint8Array, ...rest: never[]) => Promise<unknown>;
 
-/** Returns the kind of a command, and tells the two kinds of `settle` apart. */
-function nameStep(envelope: Uint8Array): string {
+/** Returns the kind of a command. A `settle` counts as `commit` or `abort`. */
+function classifyStep(envelope: Uint8Array): string {
   if (isBatchedEntry(envelope)) return "batch";
   const { command } = decodeEnvelope(envelope);
   return command.kind !== "settle" ? command.kind : command.commits ? "commit" : "abort";
@@ -27,7 +27,7 @@ export class CommitFaults {
   readonly abandoned = new Set<PartitionId>();
   readonly #scheduler: Scheduler;
   readonly #nodes: readonly SimNode[];
-  /** For each stall in progress, the function that ends it. */
+  /** Functions that end the stalls in progress. */
   readonly #stalls = new Set<() => void>();
   #isDisarmed = false;
 
@@ -36,7 +36,7 @@ export class CommitFaults {
     this.#nodes = nodes;
   }
 
-  /** Ends all stalls without a crash, and cancels those that have not begun. */
+  /** Ends all stalls without a crash, and cancels the stalls that have not started. */
   disarm(): void {
     this.#isDisarmed = true;
     for (const end of this.#stalls) end();
@@ -50,20 +50,23 @@ export class CommitFaults {
     };
   }
 
-  /** Asks a node to abandon a partition, and ignores the result. */
+  /** Sends an `abandon` request for a partition to a running node, and ignores the result. */
   abandon(partition: PartitionId): void {
     this.abandoned.add(partition);
     const life = this.#nodes.find(({ life }) => life?.running?.node.api.hasMap)?.life;
     life?.incarnation.run(() => void life.running?.node.api.abandon(partition, ABANDON_OPTIONS));
   }
 
-  /** Delays a node's two-phase commit commands from a given one on, even within a fan-out. */
+  /**
+   * Lets `skip` commands of the kind `step` pass. From the next such command, delays the node's
+   * two-phase commit commands, even within a fan-out. With `downMs`, the node then crashes.
+   */
   stall({ node: index, step, skip, durationMs, downMs }: Fault & { kind: "stall-commits" }): void {
     const node = this.#nodes[index];
     const { life } = node;
     const router = life?.running?.node.api.router as unknown as Record<string, Send> | undefined;
     if (life === undefined || router === undefined) return;
-    let left = skip;
+    let skipsLeft = skip;
     let delayed: (() => void)[] | undefined;
     const end = () => {
       if (!this.#stalls.delete(end)) return;
@@ -78,9 +81,9 @@ export class CommitFaults {
     for (const method of ["prepare", "write"]) {
       const send = router[method].bind(router);
       router[method] = (...args) => {
-        const isOver = delayed === undefined && (left < 0 || this.#isDisarmed);
-        const kind = isOver ? "" : nameStep(args[1]);
-        if (kind === step && left-- === 0) {
+        const isFinished = delayed === undefined && (skipsLeft < 0 || this.#isDisarmed);
+        const kind = isFinished ? "" : classifyStep(args[1]);
+        if (kind === step && skipsLeft-- === 0) {
           delayed = [];
           this.#stalls.add(end);
           this.#scheduler.schedule(durationMs, end);

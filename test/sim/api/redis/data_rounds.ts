@@ -23,7 +23,7 @@ export async function checkTranscript(round: Round, topic: Topic): Promise<void>
     random,
     prefix: random.chance(0.3) ? `{${name}}` : `${name}/`,
     send: (requests) => session.send(requests),
-    excuse(words, reply) {
+    throwIfExplained(words, reply) {
       round.endIfFailed(reply);
       // A blocking command times out if its partition is slow to respond.
       const blocks = /^(b[lrz]|x.* block )/.test(words.join(" "));

@@ -1,6 +1,6 @@
-// Record and replay against a real Redis server. A transcript is a sequence of requests on keys of
-// its own, with the exact replies of Redis 7.0. It checks what the model leaves out: rare options,
-// error texts, RESP3 types, Lua libraries and large collections. `record.ts` writes the recording.
+// Record-and-replay tests against Redis 7.0. A transcript is a sequence of requests on dedicated
+// keys, with a real server's exact replies. It covers behaviour that the model omits: rare options,
+// error messages, RESP3 types, Lua libraries and large collections. `record.ts` records them.
 
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
@@ -10,10 +10,10 @@ import { ordered, plain } from "../../../redis/comparable_replies.ts";
 import type { SeededRandom } from "../../random.ts";
 import type { Words } from "../model/database.ts";
 
-/** Start of every key in the recording. A replay replaces it with a prefix of its own. */
+/** Placeholder at the start of every recorded key. Each replay substitutes a unique prefix. */
 export const KEY_MARK = "<key>";
 export const RECORDING = new URL("transcripts.json.gz", import.meta.url);
-/** Length of a reply above which the recording has only its start and its digest. */
+/** Maximum length of a recorded reply. A longer reply is recorded as its start and its digest. */
 const REPLY_LENGTH_MAX = 600;
 
 export interface Request {
@@ -48,7 +48,7 @@ export function withPrefix({ words }: Request, prefix: string): Words {
 /** Returns a reply as text that does not depend on the key prefix or on an unspecified order. */
 export function describeReply(request: Request, reply: ParsedReply, prefix: string): string {
   const value = request.isUnordered ? ordered(plain(reply)) : plain(reply);
-  const text = JSON.stringify(value, (_, one) => typeof one === "bigint" ? `${one}n` : one)
+  const text = JSON.stringify(value, (_, item) => typeof item === "bigint" ? `${item}n` : item)
     .replaceAll(prefix, KEY_MARK).replace(/script: [0-9a-f]{40}/g, "script: DIGEST");
   if (text.length <= REPLY_LENGTH_MAX) return text;
   return `${text.slice(0, 80)}… ${createHash("sha1").update(text).digest("hex").slice(0, 12)}`;
@@ -59,10 +59,10 @@ export interface Replayer {
   readonly prefix: string;
   send(requests: readonly Words[]): Promise<ParsedReply[]>;
   /** Throws if a fault or a limit explains a reply that differs from the recording. */
-  excuse(words: Words, reply: ParsedReply): void;
+  throwIfExplained(words: Words, reply: ParsedReply): void;
 }
 
-/** Errors with which Redis rejects a request before it would queue it. */
+/** Errors with which Redis rejects a request instead of queuing it in MULTI. */
 const REJECTED_EARLY = /wrong number of arg|unknown (sub)?command/;
 
 /** Returns whether a request has the same reply inside MULTI as outside. */
@@ -72,7 +72,7 @@ function mayQueue({ words, reply }: Exchange): boolean {
 
 /** Replays a transcript in pipelines and transactions of random lengths, and checks each reply. */
 export async function replay({ topic, exchanges }: Transcript, replayer: Replayer): Promise<void> {
-  const { random, prefix, send, excuse } = replayer;
+  const { random, prefix, send, throwIfExplained } = replayer;
   const lengthMax = random.pick([3, 12]);
   for (let at = 0; at < exchanges.length;) {
     const batch = exchanges.slice(at, at += 1 + random.int(lengthMax));
@@ -80,16 +80,16 @@ export async function replay({ topic, exchanges }: Transcript, replayer: Replaye
     const isAtomic = topic !== "connection" && batch.every(mayQueue) && random.chance(0.3);
     let replies: readonly ParsedReply[];
     if (isAtomic) {
-      const all = await send([["MULTI"], ...requests, ["EXEC"]]);
-      const reply = all.at(-1)!;
-      if (!Array.isArray(reply)) all.forEach((one) => excuse(["EXEC"], one));
+      const replyList = await send([["MULTI"], ...requests, ["EXEC"]]);
+      const reply = replyList.at(-1)!;
+      if (!Array.isArray(reply)) replyList.forEach((queued) => throwIfExplained(["EXEC"], queued));
       assertEquals(Array.isArray(reply) && reply.length, batch.length, `EXEC returned ${reply}`);
       replies = reply as ParsedReply[];
     } else replies = await send(requests);
     batch.forEach((exchange, i) => {
       const actual = describeReply(exchange, replies[i], prefix);
       if (actual === exchange.reply) return;
-      excuse(requests[i], replies[i]);
+      throwIfExplained(requests[i], replies[i]);
       throw new Error(
         `${JSON.stringify(requests[i])} returned ${actual}, but Redis returned ${exchange.reply}`,
       );

@@ -17,7 +17,7 @@ async function replayAll(connect: (index: number) => Promise<Replayer["send"]>):
   for (const [i, transcript] of readTranscripts().entries()) {
     const send = await connect(i);
     await send([["HELLO", `${transcript.resp}`]]);
-    const replayer = { random: new SeededRandom(i), prefix: `t${i}/`, send, excuse() {} };
+    const replayer = { random: new SeededRandom(i), prefix: `t${i}/`, send, throwIfExplained() {} };
     await replay(transcript, replayer).catch((error) => differences.push(error.message));
   }
   return differences;

@@ -31,11 +31,15 @@ const [[ROUNDS], [SECONDS], IN_FLIGHT] = readNumbers(
 
 const KEY_COUNT = 20_000;
 const DEFAULT_PARTITION_COUNT = 8;
-/** Duration of each client's warm-up per workload. V8 needs about 20 s of load to finish compiling. */
-const WARM_UP_SECONDS = 2;
+/**
+ * Duration of each client's warm-up per workload. On two cores, V8 needs about a minute of load to
+ * finish compiling three nodes, while etcd only has to open its connections.
+ */
+const WARM_UP_SECONDS = { pontoon: 8, etcd: 2 } as const;
 const PONTOON_CLIENTS = ["HTTP", "SDK"] as const;
 const ETCD_CLIENTS = ["multiplexed", "separate"] as const;
 
+const isPontoon = (name: string): boolean => PONTOON_CLIENTS.some((client) => client === name);
 const randomKey = (): string => `k${pick(KEY_COUNT)}`;
 const mix = (readShare: number) => (store: Store): Promise<boolean> =>
   Math.random() < readShare ? store.get(randomKey()) : store.put(randomKey());
@@ -92,14 +96,14 @@ async function measure(
 }
 
 /** Writes every key, then runs each workload so that the JIT compiler has finished. */
-async function warmUp(store: Store): Promise<void> {
+async function warmUp(store: Store, seconds: number): Promise<void> {
   let next = 0;
   await Promise.all(Array.from({ length: 64 }, async () => {
     while (next < KEY_COUNT) {
       if (!await store.put(`k${next++}`)) throw new Error("Cannot load the keys: a put failed");
     }
   }));
-  for (const name of Object.keys(WORKLOADS)) await measure(store, name, 64, WARM_UP_SECONDS);
+  for (const name of Object.keys(WORKLOADS)) await measure(store, name, 64, seconds);
 }
 
 function column(rounds: readonly Round[], name: keyof Round): number[] {
@@ -119,7 +123,9 @@ async function compare(): Promise<void> {
   if (etcd === undefined) {
     console.log("skipped: needs etcd (apt-get install etcd-server): no comparison");
   } else for (const name of ETCD_CLIENTS) stores[name] = await connectToEtcd(etcd, name);
-  for (const store of Object.values(stores).reverse()) await warmUp(store);
+  for (const [name, store] of Object.entries(stores).reverse()) {
+    await warmUp(store, WARM_UP_SECONDS[isPontoon(name) ? "pontoon" : "etcd"]);
+  }
 
   const rows: Record<string, unknown>[] = [];
   /** The throughput ratio of every cell, by pair of clients. */
@@ -131,9 +137,8 @@ async function compare(): Promise<void> {
       );
       const results = await alternateRounds(ROUNDS, Object.fromEntries(runs));
       for (const [name, rounds] of Object.entries(results)) {
-        const isPontoon = PONTOON_CLIENTS.some((client) => client === name);
         const compared = ETCD_CLIENTS.map((other) => {
-          if (!isPontoon || etcd === undefined) return [`x ${other}`, ""];
+          if (!isPontoon(name) || etcd === undefined) return [`x ${other}`, ""];
           const value = ratio(column(rounds, "perSecond"), column(results[other], "perSecond"));
           (ratios[`${name} against ${other} connections`] ??= []).push(value);
           return [`x ${other}`, value.toFixed(2)];
@@ -141,7 +146,7 @@ async function compare(): Promise<void> {
         rows.push({
           workload,
           "in flight": inFlight,
-          client: `${isPontoon ? "Pontoon" : "etcd"}, ${name}`,
+          client: `${isPontoon(name) ? "Pontoon" : "etcd"}, ${name}`,
           "per second": Math.round(median(column(rounds, "perSecond"))),
           ...Object.fromEntries(compared),
           "p99 ms": median(column(rounds, "p99Ms")).toFixed(1),

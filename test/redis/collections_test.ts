@@ -253,3 +253,27 @@ Deno.test("the next command sees a write to a collection through another fronten
   assertEquals(await client.call("HGET", "h", "a"), "2");
   assertEquals(await client.call("HINCRBY", "h", "a", 1), 3);
 });
+
+Deno.test("storing an identical result clears the TTL and aborts a watching transaction", async () => {
+  await using test = await TestRedisServer.open();
+  const [client, watcher] = [await test.client(), await test.client()];
+  // The documents are long enough to be written as splices.
+  const members = Array.from({ length: 30 }, (_, i) => `${i}`.padStart(80, "m"));
+  await client.call("SADD", "{t}set", ...members);
+  for (
+    const store of [
+      ["SINTERSTORE", "{t}a", "{t}set"],
+      ["ZUNIONSTORE", "{t}b", "1", "{t}set"],
+      ["SORT", "{t}set", "ALPHA", "STORE", "{t}c"],
+      ["COPY", "{t}set", "{t}d", "REPLACE"],
+    ]
+  ) {
+    const key = store.find((word) => /^\{t\}.$/.test(word))!;
+    await client.pipeline([store, ["EXPIRE", key, 100]]);
+    await client.call(...store);
+    assertEquals(await client.call("TTL", key), -1, store[0]);
+    await watcher.call("WATCH", key);
+    await client.call(...store);
+    assertEquals((await watcher.pipeline([["MULTI"], ["PING"], ["EXEC"]]))[2], null, store[0]);
+  }
+});

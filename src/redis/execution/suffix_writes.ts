@@ -45,7 +45,8 @@ export function partialWrite(
   ];
   const padding = old.length - next.length;
   if (next.length < REDIS_SUFFIX_LENGTH_MIN || padding > next.length * PADDING_MAX) return put;
-  const offset = commonLength(old, next);
+  // Write at least one byte, because an empty splice changes neither the expiry nor the revision.
+  const offset = Math.min(commonLength(old, next), next.length - 1);
   if (offset < next.length / 2 || old.length > lengthMax) return put;
   const bytes = bytesFromLatin1(next.slice(offset).padEnd(old.length - offset));
   return { kind: "splice", key, offset, bytes, contentType, expiry };

@@ -1,5 +1,6 @@
 // Measures one node that holds more data than memory: a load, random reads, random overwrites, and a
-// restart after SIGKILL. Every value that is read is verified. Linux only.
+// restart after SIGKILL. Every value that is read is verified. Linux only. With `--cluster`, it
+// runs `tiering/cluster_run.ts` instead.
 
 import { cpuMs, peakResidentBytes } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
@@ -7,6 +8,7 @@ import { EtcdCluster } from "./support/etcd.ts";
 import { exitWithUsage, parseFlags } from "./support/flags.ts";
 import { alternateRounds, median, ratio } from "./support/measure.ts";
 import { printTable, writeJson } from "./support/report.ts";
+import { measureCluster } from "./tiering/cluster_run.ts";
 import { Dataset, STAMP_BYTES } from "./tiering/dataset.ts";
 import { ETCD_VALUE_BYTES_MAX, EtcdLane } from "./tiering/etcd_lane.ts";
 import { type Cost, measureCost, MeasuredNode } from "./tiering/measured_node.ts";
@@ -14,7 +16,7 @@ import { Workload } from "./tiering/workload.ts";
 
 const USAGE = `usage: deno task bench:tiering [SIZE] [options]
 
-  SIZE               total size of the values, like 512M or 20G [2G, or 128M with --fits]
+  SIZE               total size of the values, like 512M or 20G [2G; --fits 128M; --cluster 2.5G]
   --memory-max SIZE  the tiered node's limit [850M, or 4G with --fits]
   --value-bytes N    size of a value [1024]
   --uuid             use UUIDs in keys instead of numbers
@@ -23,6 +25,8 @@ const USAGE = `usage: deno task bench:tiering [SIZE] [options]
   --alone            skip the comparisons: a node without --tiering, and etcd, both up to 2G
   --fits             compare --tiering with no flag instead, on data that fits in memory
   --rounds N         rounds of --fits [5]
+  --cluster          run one partition on three nodes instead: under steady writes, followers join,
+                     all nodes restart in turn, and a flipped bit is repaired
 
 The data goes to PONTOON_BENCH_DIR, or to the temporary directory.`;
 
@@ -36,8 +40,9 @@ const PARTS = 10;
 const REST_MS = 15_000;
 
 function parseSize(text: string): number {
-  const [, digits, unit] = /^(\d+)([MG])$/i.exec(text) ?? exitWithUsage(USAGE);
-  return Number(digits) * (unit.toUpperCase() === "G" ? GiB : MiB) || exitWithUsage(USAGE);
+  const [, digits, unit] = /^(\d+(?:\.\d+)?)([MG])$/i.exec(text) ?? exitWithUsage(USAGE);
+  const unitBytes = unit.toUpperCase() === "G" ? GiB : MiB;
+  return Math.round(Number(digits) * unitBytes) || exitWithUsage(USAGE);
 }
 
 const { flags, words } = parseFlags(Deno.args, {
@@ -49,13 +54,14 @@ const { flags, words } = parseFlags(Deno.args, {
   alone: false,
   fits: false,
   rounds: 5,
+  cluster: false,
 }) ?? exitWithUsage(USAGE);
 const { reads, overwrites, rounds, "value-bytes": valueBytes } = flags;
 const isCount = (n: number) => Number.isSafeInteger(n) && n > 0;
 const isValid = [reads, overwrites, rounds, valueBytes - STAMP_BYTES].every(isCount) &&
-  valueBytes <= ETCD_VALUE_BYTES_MAX && words.length <= 1;
+  valueBytes <= ETCD_VALUE_BYTES_MAX && words.length <= 1 && !(flags.fits && flags.cluster);
 if (!isValid) exitWithUsage(USAGE);
-const sizeBytes = parseSize(words[0] ?? (flags.fits ? "128M" : "2G"));
+const sizeBytes = parseSize(words[0] ?? (flags.fits ? "128M" : flags.cluster ? "2.5G" : "2G"));
 const memoryMax = String(parseSize(flags["memory-max"] ?? (flags.fits ? "4G" : "850M")));
 
 type Phase = "load" | "read" | "overwrite";
@@ -167,7 +173,9 @@ async function measureInMemory(nodeFlags: readonly string[]) {
 
 async function measureEtcd() {
   const data = createDataset();
-  await using etcd = await EtcdCluster.start(1, ["--quota-backend-bytes", String(8 * GiB)]);
+  // etcd keeps every revision, in pages that may be half empty.
+  const quotaBytes = Math.max(8 * GiB, 3 * (sizeBytes + overwrites * valueBytes));
+  await using etcd = await EtcdCluster.start(1, ["--quota-backend-bytes", String(quotaBytes)]);
   const [pid] = etcd.pids.values();
   const workload = new Workload(data, () => EtcdLane.open(new URL(etcd.clients[0]).host, data));
   return { costs: await runPhases(pid, workload, data.count), peakBytes: peakResidentBytes(pid) };
@@ -177,7 +185,9 @@ async function compareStores(): Promise<void> {
   const { rows, result: tiered } = await measureTiered();
   const results = new Map([["tiered", tiered]]);
   if (!flags.alone && sizeBytes <= COMPARED_BYTES_MAX) {
+    console.error("measuring the node in memory");
     results.set("in memory", await measureInMemory([]));
+    console.error("measuring etcd");
     results.set("etcd", await measureEtcd());
   }
   const costs = [...results].flatMap(([store, { costs, peakBytes }]) =>
@@ -218,4 +228,10 @@ async function compareFlag(): Promise<void> {
   writeJson("tiering-fits", rows);
 }
 
-await (flags.fits ? compareFlag() : compareStores());
+async function reportCluster(): Promise<void> {
+  const rows = await measureCluster(createDataset(), ["--tiering", "--memory-max", memoryMax]);
+  printTable(rows);
+  writeJson("tiering-cluster", { sizeBytes, flags, rows });
+}
+
+await (flags.cluster ? reportCluster() : flags.fits ? compareFlag() : compareStores());

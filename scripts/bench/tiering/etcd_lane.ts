@@ -2,6 +2,7 @@
 // entries in Pontoon. Replies are not decoded, so values are not verified.
 
 import { Buffer } from "node:buffer";
+import { sleep } from "../../support/wait.ts";
 import { GrpcConnection } from "../support/grpc_connection.ts";
 import type { Dataset } from "./dataset.ts";
 import type { Lane } from "./workload.ts";
@@ -9,6 +10,9 @@ import type { Lane } from "./workload.ts";
 /** The largest message that `GrpcConnection` sends, less the framing of one put. */
 const MESSAGE_BYTES_MAX = 16_000;
 const PUT_FRAMING_BYTES = 64;
+/** A call fails if it times out in etcd, as it does while the disk or the CPU is saturated. */
+const RETRIES_MAX = 10;
+const RETRY_MS = 500;
 export const ETCD_VALUE_BYTES_MAX = MESSAGE_BYTES_MAX - PUT_FRAMING_BYTES;
 
 /** Encodes a length-delimited protobuf field of less than 16 KiB. */
@@ -16,6 +20,10 @@ function encodeField(field: number, ...parts: Uint8Array[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   const varint = length < 0x80 ? [length] : [length & 0x7f | 0x80, length >>> 7];
   return Buffer.concat([Uint8Array.of(field << 3 | 2, ...varint), ...parts]);
+}
+
+async function sumRetries(calls: readonly Promise<number>[]): Promise<number> {
+  return (await Promise.all(calls)).reduce((sum, retries) => sum + retries, 0);
 }
 
 export class EtcdLane implements Lane {
@@ -41,13 +49,11 @@ export class EtcdLane implements Lane {
     const each = Math.floor(MESSAGE_BYTES_MAX / (value.length + PUT_FRAMING_BYTES));
     const calls = [];
     while (puts.length > 0) calls.push(this.#call("Txn", puts.splice(0, each)));
-    await Promise.all(calls);
-    return 0;
+    return await sumRetries(calls);
   }
 
-  async get(numbers: readonly number[]): Promise<number> {
-    await Promise.all(numbers.map((n) => this.#call("Range", [this.#encodeKey(n)])));
-    return 0;
+  get(numbers: readonly number[]): Promise<number> {
+    return sumRetries(numbers.map((n) => this.#call("Range", [this.#encodeKey(n)])));
   }
 
   [Symbol.dispose](): void {
@@ -58,11 +64,15 @@ export class EtcdLane implements Lane {
     return encodeField(1, Buffer.from(this.#data.formatKey(n)));
   }
 
-  async #call(method: string, fields: readonly Uint8Array[]): Promise<void> {
+  /** Repeats a call until it succeeds, and returns the number of retries. */
+  async #call(method: string, fields: readonly Uint8Array[]): Promise<number> {
     const message = Buffer.concat([Buffer.alloc(5), ...fields]);
     message.writeUInt32BE(message.length - 5, 1);
-    if (!await this.#connection.call(`/etcdserverpb.KV/${method}`, message.toString("latin1"))) {
-      throw new Error(`etcd failed a ${method} call`);
+    const body = message.toString("latin1");
+    for (let retries = 0; retries <= RETRIES_MAX; retries++) {
+      if (await this.#connection.call(`/etcdserverpb.KV/${method}`, body)) return retries;
+      await sleep(RETRY_MS);
     }
+    throw new Error(`etcd keeps failing a ${method} call`);
   }
 }

@@ -1,6 +1,12 @@
 // One node process under `bench:tiering`, with its metrics and the kernel's counters for it.
 
-import { cpuMs, isReady, peakResidentBytes, TestCluster } from "../../support/cluster.ts";
+import {
+  cpuMs,
+  isReady,
+  peakResidentBytes,
+  TestCluster,
+  type TestNode,
+} from "../../support/cluster.ts";
 import { until } from "../../support/wait.ts";
 import { benchDir } from "../support/etcd.ts";
 import type { Dataset } from "./dataset.ts";
@@ -34,6 +40,22 @@ export async function measureCost(
     wallUs: 1000 * (performance.now() - startMs) / count,
     writtenBytes: (readWrittenBytes(pid) - startBytes) / count,
   };
+}
+
+/** Returns the last sample of each metric, by its name without the `pontoon_` prefix. */
+export async function fetchMetrics({ http }: TestNode): Promise<Record<string, number>> {
+  const text = await (await fetch(`http://${http}/metrics`)).text();
+  const samples = text.matchAll(/^pontoon_(\w+)\S* (\S+)$/gm);
+  return Object.fromEntries(samples.map(([, name, value]) => [name, Number(value)]));
+}
+
+/** Prints a node's first warnings and errors. */
+export function printTroubles({ logFile }: TestNode): void {
+  const lines = Deno.readTextFileSync(logFile).split("\n");
+  const troubles = lines.filter((line) =>
+    line !== "" && !/"level":"info"|slow|"event":"(peer|member)\./.test(line)
+  );
+  for (const line of troubles.slice(0, 10)) console.error(line);
 }
 
 export class MeasuredNode implements AsyncDisposable {
@@ -71,19 +93,14 @@ export class MeasuredNode implements AsyncDisposable {
     return cpuMs(this.pid);
   }
 
-  /** Returns the last sample of each metric, by its name without the `pontoon_` prefix. */
-  async fetchMetrics(): Promise<Record<string, number>> {
-    const text = await (await fetch(`http://${this.#cluster.nodes[0].http}/metrics`)).text();
-    const samples = text.matchAll(/^pontoon_(\w+)\S* (\S+)$/gm);
-    return Object.fromEntries(samples.map(([, name, value]) => [name, Number(value)]));
+  fetchMetrics(): Promise<Record<string, number>> {
+    return fetchMetrics(this.#cluster.nodes[0]);
   }
 
   /** Stops the node, prints its first warnings and errors, and deletes its data. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#cluster[Symbol.asyncDispose]();
-    const lines = Deno.readTextFileSync(this.#cluster.nodes[0].logFile).split("\n");
-    const troubles = lines.filter((line) => line !== "" && !/"level":"info"|slow/.test(line));
-    for (const line of troubles.slice(0, 10)) console.error(line);
+    printTroubles(this.#cluster.nodes[0]);
     Deno.removeSync(this.#dir, { recursive: true });
   }
 }

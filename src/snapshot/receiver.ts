@@ -36,6 +36,8 @@ interface ReceiverOptions {
   readonly isWanted: (metadata: SnapshotMetadata) => boolean;
   /** Whether loading a snapshot may write its values to disk again, which doubles the space. */
   readonly spills?: boolean;
+  /** Returns the disk space that must remain free after the snapshot has been loaded. */
+  readonly reserveBytes?: (metadata: SnapshotMetadata) => number;
   /** Called once a received file is durable, with the `context` from the sender's offer. */
   readonly onInstalled: (file: SnapshotFile, context: Uint8Array) => void;
 }
@@ -130,7 +132,8 @@ export class SnapshotReceiver {
     if (!this.#hasCapacity()) return reject("busy");
     const path = store.partPath(metadata);
     store.removeParts(metadata.group, path);
-    const neededBytes = offer.sizeBytes * (this.#options.spills ? 2 : 1);
+    const { spills, reserveBytes } = this.#options;
+    const neededBytes = offer.sizeBytes * (spills ? 2 : 1) + (reserveBytes?.(metadata) ?? 0);
     if (store.disk.freeBytes() + this.#partBytes(path) < neededBytes) return reject("no-space");
     // Verifying a large file again takes longer than the interval between repeated offers.
     const isRepeated = earlier?.path === path &&

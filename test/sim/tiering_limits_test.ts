@@ -87,6 +87,23 @@ Deno.test("eviction leaves the reserve, in which expiry and range deletes still 
   });
 });
 
+Deno.test("a new follower takes no snapshot that would spill into the reserve", async () => {
+  await withPartition({ nodes: 2, logWindowBytes: 4096 }, async (partition, nodes, events) => {
+    const { cluster } = partition;
+    await partition.fill(range(0, 2000));
+    for (const node of nodes) await partition.checkpoint(node);
+    const joined = cluster.join("n2");
+    await cluster.until("a new replica", 20_000, () => hostedOn(joined) !== undefined);
+    joined.limitSpace(tieringOn(joined).reserve.sizeBytes + MiB);
+    await cluster.run(5000);
+    assertEquals(hostedOn(joined)!.machine.store.size, 0);
+    assert(!events.includes("values.reserve_reached"));
+    joined.freeSpace();
+    await cluster.waitForMoves(60_000);
+    await partition.assertWhole();
+  });
+});
+
 Deno.test("compaction does not take the last space of the log", async () => {
   await withPartition({}, async (partition, [node]) => {
     await partition.fill(range(0, 400));

@@ -36,6 +36,8 @@ interface Trial {
   readonly txn: TxnCommand;
   /** Revision of the prepare. The check does not distinguish later revisions. */
   readonly revision: number;
+  /** Partition time of the prepare. */
+  readonly timeMs: number;
   /** Copy of the records to which the part was applied. */
   readonly copy: Store;
   readonly result: CommandResult;
@@ -102,7 +104,7 @@ function runTrial(store: Store, index: LogIndex, prepare: PrepareCommand): Trial
     if (all.kind !== "txn") return all;
     return one.kind === "txn" ? { ...one, results: [...all.results, ...one.results] } : one;
   });
-  return { txn: prepare.txn, revision, copy, result };
+  return { txn: prepare.txn, revision, timeMs: store.timeMs, copy, result };
 }
 
 const EMPTY = new Store().freeze();
@@ -124,14 +126,17 @@ function copyRecords(store: Store): Store {
 function describeEffect(
   store: Store,
   result: CommandResult,
-  { txn, revision }: Trial,
+  { txn, revision, timeMs }: Trial,
   isIgnored: (key: string) => boolean,
 ) {
   // `Store.lists` hides the items of a collection that expired while the part was prepared.
   const table = store.freeze().records;
   const records = touchedBy(txn).flatMap(({ start, end, isRange }) => {
     const range = { ...INDEX_ONLY_QUERY, start, end: isRange ? end : `${start}\0` };
-    return Iterator.from(store.recordsIn(range)).toArray();
+    // A range locks only its live keys, so those that expired before the prepare may be reaped.
+    return Iterator.from(store.recordsIn(range)).filter((record) =>
+      !isRange || record.revision > revision || (record.expiresAtMs ?? Infinity) > timeMs
+    ).toArray();
   }).filter(({ key }) => !isIgnored(key)).map((record) => {
     const lists = table.lists(record.key);
     return {

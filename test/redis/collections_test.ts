@@ -277,3 +277,12 @@ Deno.test("storing an identical result clears the TTL and aborts a watching tran
     assertEquals((await watcher.pipeline([["MULTI"], ["PING"], ["EXEC"]]))[2], null, store[0]);
   }
 });
+
+Deno.test("a transaction that changes only the TTL of a long document twice keeps the last TTL", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  await client.call("HSET", "h", "field", "v".repeat(3000));
+  const commands = [["EXPIRE", "h", 100], ["HLEN", "h"], ["EXPIRE", "h", 200]];
+  await client.pipeline([["MULTI"], ...commands, ["EXEC"]]);
+  assertEquals(await client.call("TTL", "h"), 200);
+});

@@ -76,6 +76,17 @@ export function keyExists(kv: Kv, key: Key, options?: CallOptions): Promise<bool
   });
 }
 
+/** Works like `keyExists`, but also with a token that may only write. */
+export async function probeKey(kv: Kv, key: Key, options: CallOptions): Promise<boolean> {
+  try {
+    return await keyExists(kv, key, options);
+  } catch (cause) {
+    if (!(cause instanceof PontoonError && cause.code === "forbidden")) throw cause;
+  }
+  // No key has this revision, so the delete fails and reports the current revision.
+  return (await kv.delete(key, { ...options, ifRevision: Number.MAX_SAFE_INTEGER })).revision > 0;
+}
+
 /** Yields the export lines of a large collection. */
 export async function* linesOfParts(
   kv: Kv,
@@ -114,32 +125,51 @@ export function* renderPages(
  *
  * - `written`: the writer has created or extended the collection.
  * - `equal`: the key already existed, and starts with the same items.
+ * - `partial`: the key already existed, and holds exactly the first parts of the collection.
  * - `different`: the key already existed as a collection of the same type with other items.
+ * - `unreadable`: the key already existed, and the token may not read it.
  * - `existing`: the key already existed, and cannot be a partial copy of the collection.
  * - `expired`: the key has expired since its first part.
  *
- * After one of the last three, the writer ignores the collection's remaining parts.
+ * After any but the first two, the writer ignores the collection's remaining parts.
  */
-export type PartOutcome = "written" | "equal" | "different" | "existing" | "expired";
+export type PartOutcome =
+  | "written"
+  | "equal"
+  | "partial"
+  | "different"
+  | "unreadable"
+  | "existing"
+  | "expired";
 
-/** Warning about the keys with the outcome `different`, worded to follow "N keys". */
-export const DIFFERENT_ITEMS = "are large collections with other items than the source's. " +
-  "If an interrupted import created them, delete them and import again";
+const ADVICE = "If an interrupted import created them, delete them and import again";
+
+/** Error about the keys with the outcome `partial`, worded to follow "N keys". */
+export const PARTIAL_COPIES = `hold only the first pages of the source's collection. ${ADVICE}`;
+
+/** Warnings about skipped keys that are probably older, worded to follow "N keys". */
+export const SKIP_WARNINGS: Partial<Record<PartOutcome, string>> = {
+  different: `are large collections with other items than the source's. ${ADVICE}`,
+  unreadable: `could not be compared with the source, because the token may not read. ${ADVICE}`,
+};
 
 /** The collection whose next part the writer expects. */
 interface OpenCollection {
   readonly key: Key;
   readonly revision: number;
-  /** Cursor of the existing items that are yet to be compared, or null if there are none. */
-  readonly next: string | null;
+  /**
+   * Cursor of the existing items that are yet to be compared, or null if there are no more. It is
+   * absent if the writer has created the collection.
+   */
+  readonly next?: string | null;
 }
 
 /**
  * Writes large collections part by part, one collection at a time.
  *
- * An interrupted run leaves the first parts of a collection behind, and `ifAbsent` must not mistake
- * them for an older key. The writer therefore compares an existing collection with each part. If
- * the collection ends exactly after an equal part, the writer appends the remaining parts.
+ * With `ifAbsent`, the writer never changes an existing key. An interrupted run leaves the first
+ * parts of a collection behind, so the writer compares the key with each part to detect that. It
+ * does not append the rest, because equal items do not prove that an import created the key.
  */
 export class CollectionWriter {
   readonly #kv: Kv;
@@ -167,14 +197,14 @@ export class CollectionWriter {
     } else if (this.#skipped !== undefined) return this.#skipped;
     else if (this.#open === undefined || latin1OfKey(this.#open.key) !== latin1OfKey(key)) {
       throw new TypeError(`part ${part} does not follow an earlier part`);
-    } else if (this.#open.next !== null) return await this.#compare(given, this.#open.next);
+    } else if (this.#open.next !== undefined) return await this.#compare(given, this.#open.next);
     const added = await this.#kv.addItems(key, items, {
       ...options,
       contentType,
       ifRevision: isFirst ? 0 : this.#open!.revision,
       ttlMs: isFirst && ttlMs !== undefined ? Math.max(1, ttlMs) : undefined,
     });
-    this.#open = added.ok && more ? { key, revision: added.revision, next: null } : undefined;
+    this.#open = added.ok && more ? { key, revision: added.revision } : undefined;
     if (added.ok) return "written";
     if (isFirst) return ifAbsent && more ? await this.#compare(given, "") : this.#skip("existing");
     const hasExpired = added.revision === 0 &&
@@ -191,7 +221,8 @@ export class CollectionWriter {
   async end(): Promise<void> {
     const open = this.#open;
     this.#open = this.#skipped = undefined;
-    if (open?.next === null) await this.#kv.delete(open.key, bulkCallOptions(this.#context));
+    if (open === undefined || open.next !== undefined) return;
+    await this.#kv.delete(open.key, bulkCallOptions(this.#context));
   }
 
   #skip(outcome: PartOutcome): PartOutcome {
@@ -200,7 +231,7 @@ export class CollectionWriter {
   }
 
   /** Compares a part with the existing key's items after the cursor `after`. */
-  async #compare(given: ItemsPart, after: string): Promise<PartOutcome> {
+  async #compare(given: ItemsPart, after: string | null): Promise<PartOutcome> {
     const { key, contentType = "", more } = given;
     const parse = (json: string | Uint8Array) =>
       parsePageItems(
@@ -208,24 +239,25 @@ export class CollectionWriter {
         latin1FromBytes(typeof json === "string" ? utf8Bytes(json) : json),
       );
     const items = parse(given.items) ?? [];
+    // A part is empty if the source's last items were deleted while it was being read.
+    if (after === null) return this.#skip(items.length > 0 ? "partial" : "existing");
     const pageSize = Math.max(1, Math.min(items.length, ITEMS_PAGE_MAX));
     const options = { ...bulkCallOptions(this.#context), json: "text", pageSize, after } as const;
     let page: ItemsPage<string> | void;
     try {
       page = (await this.#kv.items<string>(key, options).next()).value;
     } catch (cause) {
-      // The list has changed since the previous page, or the token may only write.
-      const isUnknown = cause instanceof PontoonError &&
-        (cause.code === "condition-failed" || cause.code === "forbidden");
-      if (isUnknown) return this.#skip("different");
+      const code = cause instanceof PontoonError ? cause.code : undefined;
+      if (code === "forbidden") return this.#skip("unreadable");
+      // The list has changed since the previous page.
+      if (code === "condition-failed") return this.#skip("different");
       throw cause;
     }
     if (!page || page.contentType !== contentType) return this.#skip("existing");
-    const { revision, next, ttlMs = Infinity } = page;
+    const { revision, next } = page;
     const isEqual = revision === (this.#open ?? page).revision && (more || next === null) &&
       JSON.stringify(parse(page.value)) === JSON.stringify(items);
     if (!isEqual) return this.#skip("different");
-    this.#deadlineMs = performance.now() + ttlMs;
     this.#open = more ? { key, revision, next } : undefined;
     return "equal";
   }

@@ -87,7 +87,7 @@ Deno.test("large collections are exported and imported in parts, and an interrup
   assertEquals(itemsOf(other), expected);
 });
 
-Deno.test("a repeated import with --if-absent completes a partial collection, but changes no other", async () => {
+Deno.test("a repeated import with --if-absent names partial collections, and changes no existing key", async () => {
   await using source = new LoopbackCluster("source");
   await fill(source);
   const whole = (await kv(source, "export")).out;
@@ -100,10 +100,18 @@ Deno.test("a repeated import with --if-absent completes a partial collection, bu
     if (JSON.parse(line).part !== 2) continue;
     assertEquals((await importText(`${lines.slice(0, i + 1).join("\n")}\nno line`)).code, 1);
   }
+  const partial = itemsOf(target);
+  const refused = await importText(whole);
+  assertEquals(refused.code, 1);
+  assertMatch(refused.err, /3 keys .*first pages.*: hash, list, zset\n.*import is incomplete/);
+  assert(equal(itemsOf(target), partial), "an existing collection was changed");
+
+  for (const key of Object.keys(partial)) await kv(target, "delete", key);
+  assertEquals((await importText(whole)).code, 0);
+  assert(equal(itemsOf(target), itemsOf(source)), "the target differs from the source");
   const repeated = await importText(whole);
   assertEquals(repeated.code, 0);
-  assert(equal(itemsOf(target), itemsOf(source)), "the target differs from the source");
-  assertMatch(repeated.err, /2 keys already existed and were skipped\n$/);
+  assertMatch(repeated.err, /3 keys already existed and were skipped\n$/);
 
   // The hash is a string, and the list has other items. Only the list may be a partial copy.
   await kv(target, "set", "hash", "own");

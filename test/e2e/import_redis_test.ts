@@ -63,7 +63,7 @@ Deno.test(
 );
 
 Deno.test(
-  "--if-absent completes the collections of an interrupted import",
+  "--if-absent names the partial collections of an interrupted import",
   { ignore },
   async () => {
     await using source = await startRedis();
@@ -102,13 +102,20 @@ Deno.test(
     } finally {
       Kv.prototype.addItems = addItems;
     }
+    const refused = await importFrom(...args);
+    assertEquals(refused.code, 1);
+    assertMatch(refused.err, /5 keys .*first pages.*\n.*import is incomplete/);
+    assert(await target.llen("list") < members.length, "an existing collection was extended");
+
+    await target.del("list", "set", "hash", "zset", "stream");
+    assertEquals((await importFrom(...args)).code, 0);
     const { code, err } = await importFrom(...args);
     assertEquals(code, 0, err);
     assert(
       equal(await readAll(target), await readAll(client)),
       "the target differs from the source",
     );
-    assertMatch(err, /4 keys already existed and were skipped\n$/);
+    assertMatch(err, /5 keys already existed and were skipped\n$/);
 
     await client.lpush("list", "new");
     assertMatch((await importFrom(...args)).err, /1 keys .*other items.*: list\n$/);

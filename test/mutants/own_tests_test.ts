@@ -17,7 +17,7 @@ function commandOf({ recipe }) {
 /** Copies the tests and their helpers, which a simulator tree does not include. */
 function copyTests(tree) {
   const folders = OWN.map((mutant) => commandOf(mutant).at(-1).replace(/\/[^/]*$/, ""));
-  const helpers = ["test/store", "test/http", "test/support", "scripts/support"];
+  const helpers = ["test/cli", "test/store", "test/http", "test/support", "scripts/support"];
   for (const folder of new Set([...folders, ...helpers])) {
     Deno.mkdirSync(`${tree.folder}/${folder}`, { recursive: true });
     for (const { name, isFile } of Deno.readDirSync(new URL(folder, ROOT))) {

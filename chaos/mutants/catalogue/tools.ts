@@ -1,9 +1,10 @@
-// Mutants of the backup and migration tools. The theme `tools` kills all of them.
+// Mutants of the backup and migration tools. The theme `tools` kills those without a recipe.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 const RELEASED = "a bug of an earlier release";
 const SIMULATED = "a bug that the theme tools found";
+const parts = killedBy("test/backup/import_parts_test.ts");
 
 const BUGS: readonly Omit<Mutant, "theme">[] = [
   {
@@ -153,13 +154,15 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
     file: "src/cli/commands/import.ts",
     target: "if (!run.expectsPart) whole =",
     replacement: "whole =",
+    recipe: parts("restarts"),
   },
   {
     name: "import-skips-its-own-partial-collection",
-    breaks: "a repeated import with --if-absent completes the collection that it began",
-    file: "src/cli/collection_writer.ts",
-    target: "if (isFirst) return ifAbsent && more ?",
-    replacement: "if (isFirst) return ifAbsent && more && part < 0 ?",
+    breaks: "a resumed import with --if-absent completes the collection that it started",
+    file: "src/cli/commands/import.ts",
+    target: "this.#leftover = state?.begun;",
+    replacement: "this.#leftover = undefined;",
+    recipe: parts("restarts"),
   },
   {
     name: "expired-collection-counts-as-a-conflict",
@@ -167,6 +170,7 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
     file: "src/cli/collection_writer.ts",
     target: "if (hasExpired) return",
     replacement: "if (hasExpired && part < 0) return",
+    recipe: parts("disappears"),
   },
   {
     name: "follow-reads-its-sample-whole",

@@ -6,12 +6,19 @@ import type { Kv } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
-import { BulkWriter, type Change } from "../bulk_writer.ts";
+import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
 import { readDocument, sniffNdjson } from "../import/formats.ts";
-import { KeyTally } from "../import/key_tally.ts";
+import { KeyTally, type SavedTally } from "../import/key_tally.ts";
 import type { DocumentOptions, ParsedDocument } from "../import/records.ts";
 import { detectEncoding, HEAD_BYTES, type Line, readLines } from "../input.ts";
-import { CollectionWriter, DIFFERENT_ITEMS, type ItemsPart } from "../collection_writer.ts";
+import {
+  CollectionWriter,
+  type ItemsPart,
+  PARTIAL_COPIES,
+  type PartOutcome,
+  probeKey,
+  SKIP_WARNINGS,
+} from "../collection_writer.ts";
 import {
   assertKnown,
   type JsonStrings,
@@ -42,6 +49,11 @@ interface ImportState {
   readonly count: number;
   /** Number of lines read. Checkpoints of earlier versions omit it. */
   readonly lines?: number;
+  /** Key of a later collection that `--if-absent` has started to create, and so may replace. */
+  readonly begun?: string;
+  /** Keys of the lines read that the final report names. */
+  readonly warnings?: SavedTally;
+  readonly problems?: SavedTally;
 }
 
 export interface ImportOptions extends DocumentOptions {
@@ -89,16 +101,19 @@ export async function importKeys(
   const kv = await context.kv();
   const progress = new Progress(context.io.err, "imported", size);
   const run = new Import(context, kv, options, state);
-  let whole: ImportState = { endBytes: offset, count: run.count, lines: state?.lines };
+  let whole: ImportState = state ?? { endBytes: 0, count: 0 };
+  const checkpoint = () => {
+    if (resumable) writeState(stateFile, { ...whole, begun: run.begun });
+  };
   let endBytes = offset;
   let lines = state?.lines ?? 0;
   let isFlushing = false;
   const flush = async () => {
     isFlushing = true;
-    await run.flush();
+    await run.flush(checkpoint);
     isFlushing = false;
-    if (!run.expectsPart) whole = { endBytes, count: run.count, lines };
-    if (resumable) writeState(stateFile, whole);
+    if (!run.expectsPart) whole = { endBytes, lines, ...run.save() };
+    checkpoint();
     progress.update(run.count, resumable ? endBytes : run.count);
   };
   try {
@@ -178,9 +193,15 @@ class Import {
   /** Whether the last line written or skipped is a part of a collection that has more parts. */
   expectsPart = false;
   readonly #context: Context;
+  readonly #kv: Kv;
   readonly #options: ImportOptions;
   readonly #parts: CollectionWriter;
-  readonly #warnings = new KeyTally();
+  readonly #warnings: KeyTally;
+  readonly #problems: KeyTally;
+  /** Key of the collection that an earlier run started, until this run reaches it. */
+  #leftover: string | undefined;
+  /** Key of the collection that this run is creating with `--if-absent`. */
+  #creating: string | undefined;
   /** Number of keys that `filler` does not count: those of earlier runs and large collections. */
   #otherCount: number;
   /** Pending part, which must be written after the operations in `filler`. */
@@ -201,12 +222,26 @@ class Import {
     this.#context = context;
     this.filler = new BulkWriter(kv, context);
     this.#parts = new CollectionWriter(kv, context);
+    this.#kv = kv;
     this.#options = options;
+    this.#warnings = new KeyTally(state?.warnings);
+    this.#problems = new KeyTally(state?.problems);
+    this.#leftover = state?.begun;
     this.#otherCount = this.#countOfExport = state?.count ?? 0;
   }
 
   get count(): number {
     return this.#otherCount + this.filler.made + this.filler.skipped;
+  }
+
+  /** Key of the collection that a resumed import must replace in spite of `--if-absent`. */
+  get begun(): string | undefined {
+    return this.#creating ?? this.#leftover;
+  }
+
+  /** Returns the results so far, for a checkpoint. */
+  save(): Pick<ImportState, "count" | "warnings" | "problems"> {
+    return { count: this.count, warnings: this.#warnings.save(), problems: this.#problems.save() };
   }
 
   /** Parses and queues a line. Returns true if the caller should flush. Throws `Exit`. */
@@ -284,8 +319,11 @@ class Import {
     };
   }
 
-  /** Writes the queued lines. Throws `Exit` for the first line that failed. */
-  async flush(): Promise<void> {
+  /**
+   * Writes the queued lines. Throws `Exit` for the first line that failed. `checkpoint` runs when
+   * `begun` must become durable, before `--if-absent` creates a collection in parts.
+   */
+  async flush(checkpoint: () => void): Promise<void> {
     if (this.#revision > this.#coveredRevision) {
       const floor = await raiseRevisionsAbove(this.#context, { revision: this.#revision });
       this.#coveredRevision = (floor ?? Infinity) - REVISION_GAP / 2;
@@ -293,32 +331,60 @@ class Import {
     const next = this.#part;
     this.#part = undefined;
     // Other lines have followed, so an incomplete collection will get no more parts.
-    if (next === undefined) await this.#parts.end();
+    if (next === undefined || next.part.part === 1) {
+      await this.#parts.end();
+      this.#creating = undefined;
+    }
     await this.filler.flush();
-    if (next !== undefined) await this.#addPart(next);
+    if (next !== undefined) await this.#addPart(next, checkpoint);
     this.expectsPart = next?.part.more ?? false;
   }
 
-  async #addPart({ part, number }: PendingPart): Promise<void> {
+  async #addPart({ part, number }: PendingPart, checkpoint: () => void): Promise<void> {
     const { key, more } = part;
-    const outcome = await this.#parts.add(part, this.#options.ifAbsent === true).catch((cause) => {
+    const outcome = await this.#writePart(part, checkpoint).catch((cause) => {
       throw new Exit(toExitCode(cause), `Line ${number}, ${keyText(key)}: ${errorMessage(cause)}`);
     });
+    if (!more || outcome !== "written") this.#creating = undefined;
     if (more) return;
     this.#otherCount++;
     if (outcome !== "written" && outcome !== "expired") this.#skippedParts++;
-    if (outcome === "different") this.#warnings.add(DIFFERENT_ITEMS, key);
+    if (outcome === "partial") this.#problems.add(PARTIAL_COPIES, key);
+    const warning = SKIP_WARNINGS[outcome];
+    if (warning !== undefined) this.#warnings.add(warning, key);
   }
 
-  /** Prints warnings after a completed import. */
+  async #writePart(part: ItemsPart, checkpoint: () => void): Promise<PartOutcome> {
+    const { ifAbsent = false } = this.#options;
+    if (!ifAbsent || part.part !== 1) return await this.#parts.add(part, ifAbsent);
+    const name = keyText(part.key);
+    if (name === this.#leftover) {
+      this.#creating = name;
+      this.#leftover = undefined;
+      return await this.#parts.add(part, false);
+    }
+    if (part.more && !await probeKey(this.#kv, part.key, bulkCallOptions(this.#context))) {
+      this.#creating = name;
+      checkpoint();
+    }
+    return await this.#parts.add(part, true);
+  }
+
+  /** Prints warnings after the last line. Throws `Exit` if a collection may be incomplete. */
   report(): void {
     const context = this.#context;
     const skipped = this.#skippedParts + this.filler.skipped;
     if (skipped > 0) {
       context.note(`${skipped} keys already existed and were skipped`);
     }
-    for (const line of this.#warnings.lines()) context.note(line);
-    if (this.#ended) return;
+    if (!this.#ended) this.#reportMissingEnd();
+    const problems = this.#problems.lines();
+    for (const line of [...this.#warnings.lines(), ...problems]) context.note(line);
+    if (problems.length > 0) throw new Exit(EXIT.error, "The import is incomplete");
+  }
+
+  #reportMissingEnd(): void {
+    const context = this.#context;
     context.note("The input has no end line: if it is an export, it is truncated");
     if (this.#guesses === 0) return;
     const more = this.#guesses === 1 ? "" : `, and ${this.#guesses - 1} like it`;

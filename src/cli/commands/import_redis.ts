@@ -10,7 +10,12 @@ import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.
 import { encodePages } from "../../redis_data/pages.ts";
 import { ServerError } from "../../redis_data/resp/reply_parser.ts";
 import { BulkWriter } from "../bulk_writer.ts";
-import { CollectionWriter, DIFFERENT_ITEMS, type PartOutcome } from "../collection_writer.ts";
+import {
+  CollectionWriter,
+  PARTIAL_COPIES,
+  type PartOutcome,
+  SKIP_WARNINGS,
+} from "../collection_writer.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode } from "../exit.ts";
 import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
@@ -208,7 +213,9 @@ class RedisImport {
       }
       if (outcome === "written") this.#longCount++;
       else if (outcome !== "expired") this.#longPresent++;
-      if (outcome === "different") this.#warnings.add(DIFFERENT_ITEMS, key);
+      if (outcome === "partial") this.#losses.add(PARTIAL_COPIES, key);
+      const warning = SKIP_WARNINGS[outcome];
+      if (warning !== undefined) this.#warnings.add(warning, key);
     } catch (cause) {
       if (!(cause instanceof PontoonError && cause.code === "value-too-large")) {
         throw new Exit(

@@ -6,8 +6,24 @@ import { formatCount, keyText, tryDecodeUtf8 } from "../format.ts";
 /** Maximum number of keys named per reason. */
 const NAMES_MAX = 100;
 
+interface Tally {
+  count: number;
+  readonly names: string[];
+}
+
+/** The contents of a `KeyTally` as plain data, for a checkpoint. */
+export type SavedTally = readonly (readonly [reason: string, Tally])[];
+
 export class KeyTally {
-  readonly #byReason = new Map<string, { count: number; readonly names: string[] }>();
+  readonly #byReason: Map<string, Tally>;
+
+  constructor(saved: SavedTally = []) {
+    this.#byReason = new Map(structuredClone(saved));
+  }
+
+  save(): SavedTally {
+    return structuredClone([...this.#byReason]);
+  }
 
   /** Records a key. `reason` is worded to follow "N keys". */
   add(reason: string, key: Key): void {

@@ -105,11 +105,13 @@ export function importFile(
   flags: readonly string[],
   isFinal?: (result: Result) => boolean,
 ): Promise<Result> {
-  const isPiped = random.chance(0.25);
+  // Without a checkpoint, `--if-absent` cannot tell a partly written collection from an older key.
+  const needsCheckpoint = flags.includes("--if-absent");
+  const isPiped = !needsCheckpoint && random.chance(0.25);
   machine.write(FILE, bytes);
   machine.write(`${FILE}.imported`, undefined);
   return shell.retry(() => {
-    const resumes = machine.exists(`${FILE}.imported`) && random.chance(0.9);
+    const resumes = machine.exists(`${FILE}.imported`) && (needsCheckpoint || random.chance(0.9));
     const args = ["import", isPiped ? "-" : FILE, "-e", target.urls, ...flags];
     return shell.run([...args, ...resumes ? ["--resume"] : []], { steps: 50, stdin: bytes });
   }, isFinal);

@@ -104,6 +104,36 @@ Deno.test("a new follower takes no snapshot that would spill into the reserve", 
   });
 });
 
+Deno.test("a damaged replica is replaced in place on a node at its reserve", async () => {
+  await withPartition({ nodes: 3, logWindowBytes: 4096 }, async (partition, all) => {
+    const { cluster } = partition;
+    const nodes = all.slice(0, 3);
+    await partition.fill(range(0, 2000));
+    for (const node of nodes) await partition.checkpoint(node);
+    const damaged = nodes.find((node) => node !== partition.leader)!;
+    const { replicaId } = hostedOn(damaged)!;
+    const { sizeBytes: reserveBytes } = tieringOn(damaged).reserve;
+    // Restoring an older data directory loses acknowledged entries.
+    const backup = cluster.join("backup");
+    backup.retired = true;
+    damaged.crash();
+    backup.copyDisk(damaged);
+    damaged.start();
+    await partition.fill(range(2000, 2010));
+    await cluster.run(3000);
+    damaged.crash();
+    damaged.copyDisk(backup);
+    damaged.limitSpace(reserveBytes - MiB);
+    damaged.start();
+    await cluster.until("a whole replacement", 30_000, () => {
+      const hosted = hostedOn(damaged);
+      return hosted?.replicaId !== replicaId && hosted?.machine.store.size === 2010;
+    });
+    await cluster.waitForMoves(60_000);
+    await partition.assertWhole(nodes);
+  });
+});
+
 Deno.test("compaction does not take the last space of the log", async () => {
   await withPartition({}, async (partition, [node]) => {
     await partition.fill(range(0, 400));

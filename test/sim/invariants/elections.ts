@@ -5,6 +5,7 @@
 import type { LogIndex, ReplicaId } from "../../../src/base/ids.ts";
 import { CONTEXT_TRANSFER, type Message, MessageType, Role } from "../../../src/raft/mod.ts";
 import { ELECTION_TICKS } from "../../../src/replica/create_raw_node.ts";
+import { formatFolder } from "../../../src/values/format.ts";
 import type { SimNode } from "../sim_node.ts";
 import { describeReplica, type Watched } from "./facts.ts";
 import { checkAcknowledged, getCommitments, recordCommittedAck } from "./logs.ts";
@@ -142,9 +143,16 @@ function takeVote(watched: Watched, { from, term }: Message): void {
   promises.term = Math.max(promises.term, term);
 }
 
+/** Returns whether a fault damaged the node's log or snapshots, or a value file of this replica. */
+function mayBeDamaged({ node, replica }: Watched): boolean {
+  // The replay of the log may need a damaged value that the peers have since overwritten.
+  const folder = `${formatFolder(replica.group, replica.id)}/`;
+  return node.mayBeDamaged || node.undamagedFiles.keys().some((path) => path.startsWith(folder));
+}
+
 /** Checks that a restarted replica retains the term, vote and entries that it reported before. */
 export function checkRestart(watched: Watched): void {
-  if (watched.replica.awaitingSnapshot && !watched.node.mayBeDamaged) {
+  if (watched.replica.awaitingSnapshot && !mayBeDamaged(watched)) {
     throw new Violation("no state is lost without damage", describeReplica(watched));
   }
   const { core, id } = watched.replica;

@@ -74,8 +74,8 @@ export interface OperationPlan {
    */
   reply(results: readonly TxnOperationResult[], timeMs: PartitionTimeMs): Reply;
   /**
-   * Whether the operations need not be atomic, so that they can be split across batches and
-   * partitions.
+   * Whether the operations need to be atomic only within each partition, and may be split further
+   * if they exceed the limits of one read or transaction.
    */
   readonly divisible?: boolean;
   /**

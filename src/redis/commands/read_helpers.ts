@@ -42,7 +42,7 @@ export function readMetadata(key: Key, answer: Parameters<typeof readOne>[1]): O
   return { ...readOne(key, answer), operations: [getMetadata(key)] };
 }
 
-/** Builds a divisible read of keys that may span partitions. The read as a whole is not atomic. */
+/** Builds a divisible read of keys that may span partitions. It is atomic in each partition. */
 export function readMany(
   keys: readonly Key[],
   result: (records: readonly (RecordView | undefined)[]) => Reply,

@@ -1,6 +1,6 @@
 // Batches of store operations for one connection's pipeline. Consecutive commands for a partition
-// are merged into a batch, which can be split between commands or within a divisible command such
-// as MGET.
+// are merged into a batch, which can be split between commands. A divisible command such as MGET
+// stays atomic within its partition, and is split only if it exceeds a limit on its own.
 
 import { markAtomic } from "./blind_writes.ts";
 import { assert } from "../../base/assert.ts";
@@ -78,9 +78,14 @@ export class OperationBatchBuilder implements OperationBatch {
   readonly places: number[] = [];
   #onlyReads = true;
 
-  /** Returns whether `count` operations of a task, starting with `next`, may join the batch. */
-  hasRoom(task: PendingCommand, next: TxnOperation, count: number): boolean {
+  /**
+   * Returns whether the operation at index `place` of a task may join the batch. The task's first
+   * operation in the batch needs room for all later ones, so that they stay together.
+   */
+  hasRoom(task: PendingCommand, place: number): boolean {
     const last = this.owners.at(-1);
+    const next = task.work.operations[place];
+    const count = last === task ? 1 : task.work.operations.length - place;
     const isGuarded = (task.work.requires ?? last?.work.requires) !== undefined;
     if (isGuarded && last !== undefined && last !== task) return false;
     const max = this.#onlyReads && isRead(next) ? READ_RECORDS_MAX : TXN_OPERATIONS_MAX;
@@ -115,7 +120,17 @@ function part(
 }
 
 function isSplitPoint({ owners }: OperationBatch, at: number): boolean {
-  return owners[at] !== owners[at - 1] || owners[at].work.divisible === true;
+  return owners[at] !== owners[at - 1] || owners[0] === owners.at(-1);
+}
+
+/**
+ * Returns whether a batch of reads may be split merely to limit the size of its result. That
+ * excludes a single command that fits in one read, because it must see a single state.
+ */
+export function canPace(portion: OperationBatch): boolean {
+  const { owners } = portion;
+  return canSplit(portion) &&
+    (owners[0] !== owners.at(-1) || owners[0].work.operations.length > READ_RECORDS_MAX);
 }
 
 /** Returns whether the batch can be split without breaking an atomic command. */
@@ -125,8 +140,8 @@ export function canSplit({ owners }: OperationBatch): boolean {
 }
 
 /**
- * Splits a batch in two, after `count` operations if allowed and otherwise at a nearby command
- * boundary. Returns undefined if it cannot be split.
+ * Splits a batch in two: a single command after `count` operations, and several commands at a
+ * nearby command boundary. Returns undefined if it cannot be split.
  */
 export function split(
   portion: OperationBatch,

@@ -1,6 +1,8 @@
-// Checks the outcome that a command reports when its parts in different partitions end differently.
+// Tests commands such as MSET and MGET, which run as one part per partition. Each part must be
+// atomic, and the reply must not deny the effect of any part.
 
 import { assertEquals, assertRejects } from "@std/assert";
+import { READ_RECORDS_MAX, TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { TestRedisServer } from "./harness.ts";
 
@@ -38,4 +40,37 @@ Deno.test("DEL returns UNKNOWN if one part is applied and the other has too many
   assertEquals(await remove("{a}key"), "TRYAGAIN");
   assertEquals(await remove("{a}key", "far"), "UNKNOWN");
   assertEquals(await client.call("MGET", "{a}key", "far"), ["1", null]);
+});
+
+Deno.test("MGET reads one state, whatever the size of its values and of the reads before it", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const value = "x".repeat(700_000);
+  await client.call("MSET", "{t}a", value, "{t}b", value, "{t}c", value);
+  const reads: (readonly string[])[] = [];
+  const readMany = test.node.readMany.bind(test.node);
+  test.node.readMany = async (partition, query, options) => {
+    const response = await readMany(partition, query, options);
+    if (response.ok) reads.push(query.keys);
+    return response;
+  };
+  for (const keys of [["{t}a", "{t}b", "{t}c"], ["{t}x", "{t}y", "{t}z"]]) {
+    for (const count of [0, 2, READ_RECORDS_MAX - 2]) {
+      const before = Array(count).fill(["GET", count === 2 ? "{t}a" : "{t}none"]);
+      await client.pipeline([...before, ["MGET", ...keys]]);
+      assertEquals(reads.at(-1)!.slice(-3), keys, `after ${count} reads`);
+    }
+  }
+});
+
+Deno.test("MSET is one transaction even if the pipeline before it almost fills one", async () => {
+  await using test = await TestRedisServer.open();
+  test.node.isLeader = false;
+  const client = await test.client();
+  const pairs = (count: number) => Array.from({ length: count }, (_, i) => [`{t}${i}`, 1]).flat();
+  await client.pipeline([["MSET", ...pairs(TXN_OPERATIONS_MAX - 1)], ["MSET", ...pairs(3)]]);
+  assertEquals(
+    test.node.writes.map(({ command }) => command.kind === "txn" && command.then.length),
+    [TXN_OPERATIONS_MAX - 1, 3],
+  );
 });

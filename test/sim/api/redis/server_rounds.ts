@@ -100,7 +100,8 @@ export async function checkClients(round: Round): Promise<void> {
   const endings = [
     () => other.expect(["QUIT", "OK"]),
     () => expectBytes(other, 'ECHO "a\r\n', [/Protocol error: unbalanced quotes/]),
-    () => expectBytes(other, "*1\r\n+a\r\n", [/Protocol error: expected '\$'/]),
+    // Bytes after the invalid one could reach a closed socket, whose reset discards the reply.
+    () => expectBytes(other, "*1\r\n+", [/Protocol error: expected '\$'/]),
     () => expectBytes(other, "*1\r\n$x\r\n", [/Protocol error: invalid bulk length/]),
     () => expectBytes(other, "*x\r\n", [/Protocol error: invalid multibulk length/]),
     // A fault may have closed the connection already.

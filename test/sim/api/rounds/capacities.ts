@@ -6,6 +6,9 @@ import { connectSdk } from "../environment.ts";
 import { Interrupted, Round as RedisRound } from "../redis/round.ts";
 import type { NodeClient } from "./round.ts";
 
+/** Time within which a healed network delivers the close of a connection. */
+const CLOSE_DELAY_MS = 200;
+
 export type Program = (client: NodeClient) => Promise<unknown>;
 
 export function openStreams(count: number, path: string): Program {
@@ -25,6 +28,9 @@ export function openWatches(count: number, key: string): Program {
 /** Sends `bytes` on each of `count` Redis connections, which stay open together. */
 export function openConnections(count: number, bytes: string): Program {
   return async ({ round: { env, name }, node }) => {
+    // The node counts a connection until its close arrives, which the next request could overtake.
+    await using closing = new AsyncDisposableStack();
+    if (count > 1) closing.defer(() => env.sleep(CLOSE_DELAY_MS));
     using round = new RedisRound(env, name, true);
     for (let i = 0; i < count; i++) {
       const session = await round.connect({ node, token: null }).catch((error) => {

@@ -163,3 +163,27 @@ Deno.test("a stream is aborted if one of its watches is, so that the client resu
   await assertRejects(() => shared.stream.getReader().read(), Error, "stalled");
   assertEquals(cancelled.sort(), ["healthy", "stream"]);
 });
+
+// An unhandled rejection fails the tests below, and would end a node.
+
+/** Returns a watch that was aborted for its backlog. */
+function abortedWatch() {
+  return { stream: new ReadableStream({ start: (one) => one.error(new Error("stalled")) }) };
+}
+
+Deno.test("an aborted watch can be added to a stream that has ended", async () => {
+  let ends = 0;
+  const shared = new MultiplexedStream(() => ends++);
+  await shared.stream.cancel();
+  shared.add("late", abortedWatch());
+  await new Promise((resolve) => setTimeout(resolve, 0));
+  assertEquals([shared.has("late"), ends], [false, 1]);
+});
+
+Deno.test("a watch can be removed just after it was aborted", async () => {
+  const shared = new MultiplexedStream(() => {});
+  shared.add("stalled", abortedWatch());
+  shared.remove("stalled");
+  await assertRejects(() => shared.stream.getReader().read(), Error, "stalled");
+  await new Promise((resolve) => setTimeout(resolve, 0));
+});

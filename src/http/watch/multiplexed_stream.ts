@@ -7,6 +7,11 @@
 import { WATCH_AHEAD_BYTES_MAX } from "../../base/limits.ts";
 import type { WatchSession } from "./watch_session.ts";
 
+/** Cancels a watch's stream. That fails if the watch was aborted, which can happen at any time. */
+export function cancelWatch(source: { cancel(): Promise<void> } | undefined): void {
+  source?.cancel().catch(() => {});
+}
+
 export class MultiplexedStream {
   readonly stream: ReadableStream<Uint8Array>;
   readonly #readers = new Map<string, ReadableStreamDefaultReader<Uint8Array>>();
@@ -33,14 +38,14 @@ export class MultiplexedStream {
   /** Adds a started watch, whose events must already be labelled with `name`. */
   add(name: string, session: WatchSession): void {
     const reader = session.stream.getReader();
-    if (this.#isOver) return void reader.cancel();
+    if (this.#isOver) return cancelWatch(reader);
     this.#readers.set(name, reader);
     this.#carry(name, reader);
   }
 
   /** Cancels a watch without sending a final event. Does nothing if the name is unknown. */
   remove(name: string): void {
-    this.#readers.get(name)?.cancel();
+    cancelWatch(this.#readers.get(name));
   }
 
   async #carry(name: string, reader: ReadableStreamDefaultReader<Uint8Array>): Promise<void> {
@@ -76,7 +81,7 @@ export class MultiplexedStream {
   #end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    for (const reader of this.#readers.values()) reader.cancel().catch(() => {});
+    for (const reader of this.#readers.values()) cancelWatch(reader);
     this.#proceed();
     this.#onEnd();
   }

@@ -195,6 +195,22 @@ Deno.test("a file truncated at any offset is rejected until --resume completes i
   assertEquals(seen(target), seen(source));
 });
 
+Deno.test("--unfinished ignores whatever a power failure left after the last valid block", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await using target = new LoopbackCluster("target");
+  // With keys that expire, the content hash takes a second pass over the file.
+  await fill(source, 50);
+  await good(source, "put", "expiring", "value", "--ttl", "1h");
+  const file = folder.file("a.kvb");
+  await good(source, "backup", file);
+  const trailerBytes = [...readBlocks(file)].at(-2)!.endBytes;
+  Deno.writeFileSync(file, Deno.readFileSync(file).fill(0, trailerBytes));
+  await good(target, "verify", file, "--unfinished");
+  await good(target, "restore", file, "--unfinished");
+  assertEquals([...seen(target).keys()].sort(), [...seen(source).keys()].sort());
+});
+
 Deno.test("a corrupt file is reported with its first bad block, and nothing is restored", async () => {
   const random = randomFrom("damaged files");
   using folder = new Folder();

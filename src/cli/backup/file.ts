@@ -61,15 +61,18 @@ export function* readBlocks(
 
 /**
  * Yields the blocks of the given types in file order, each with its partition's restore point.
- * Skips the blocks of superseded runs.
+ * Skips the blocks of superseded runs. Stops at the end of the validated prefix, because an
+ * unfinished file may have a torn tail, or may still be growing.
  */
 export function* readCurrentBlocks(
-  { path, state, moments }: TargetState,
+  { path, state, moments, endBytes: validBytes }: TargetState,
   ...types: readonly number[]
 ) {
-  for (const { block } of readBlocks(path)) {
-    if (!types.includes(block.type) || !state.isCurrent(block)) continue;
-    yield { ...block, moment: moments.get(block.partition)! };
+  for (const { block, endBytes } of readBlocks(path)) {
+    if (types.includes(block.type) && state.isCurrent(block)) {
+      yield { ...block, moment: moments.get(block.partition)! };
+    }
+    if (endBytes >= validBytes) return;
   }
 }
 

@@ -205,7 +205,9 @@ class RestoreRun {
       this.#progress.clear();
       // The full command is given because `kv recover --into` also gets here.
       const at = this.#state.at === "end" ? "" : ` --at ${this.#state.at}`;
-      const command = `kv restore ${this.#wanted.path}${at} -e ${this.#context.endpoints.join()}`;
+      const { path, state } = this.#wanted;
+      const flags = state.trailer === undefined ? `${at} --unfinished` : at;
+      const command = `kv restore ${path}${flags} -e ${this.#context.endpoints.join()}`;
       this.#context.note(`kv: restore incomplete; continue with --resume: ${command} --resume`);
       throw error;
     }

@@ -19,7 +19,7 @@ type WatchSourceDeps = Pick<NodeDeps, "clock" | "hosting" | "leaders" | "topolog
 /** Duration of a long poll to another node. */
 export const REMOTE_WAIT_MS = 10_000;
 /** Extra time allowed for the response to a long poll. */
-const REMOTE_GRACE_MS = 2_000;
+export const REMOTE_GRACE_MS = 2_000;
 /** Delay between attempts while no replica is reachable. */
 const RETRY_MS = 200;
 

@@ -3,13 +3,13 @@
 import { Level } from "../../../src/base/levels.ts";
 import { Violation } from "../invariants.ts";
 import type { Item, Items } from "./ledger.ts";
-import type { Scene } from "./scene.ts";
+import { hasShortHistory, type Scene } from "./scene.ts";
 import { isLeased, TWIN_KEYS } from "./workload.ts";
 
 /** Errors of a TTL that the delays of requests explain, without and with faults. */
 const SLACK_MS = 1000;
 const FAULTY_SLACK_MS = 8000;
-/** Documented difference by which `kv follow` may extend a deadline. */
+/** Documented difference between two deadlines that `kv follow` does not repair. */
 const DEADLINE_TOLERANCE_MS = 5000;
 
 export interface Expectation {
@@ -79,6 +79,17 @@ function isCopy(
   return readMs >= fromMs - slackMs && readMs <= toMs + earlyMs;
 }
 
+/**
+ * Returns whether `later` only extends the deadline of `earlier`, by so little that the checksums
+ * of `kv follow` do not tell them apart.
+ */
+function isSlightRenewal(earlier: Item | undefined, later: Item | undefined): boolean {
+  if (earlier?.expiresAtMs === undefined || later?.expiresAtMs === undefined) return false;
+  const extensionMs = later.expiresAtMs - earlier.expiresAtMs;
+  return earlier.value === later.value && earlier.contentType === later.contentType &&
+    extensionMs > 0 && extensionMs <= DEADLINE_TOLERANCE_MS + SLACK_MS;
+}
+
 /** Throws `Violation` unless the target meets `expectation`. */
 export function checkCopy(scene: Scene, expectation: Expectation): void {
   const { source, sourceLevel, target, nemesis } = scene;
@@ -90,6 +101,8 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
     );
   };
   const slackMs = nemesis.hasStruckSince(0) ? FAULTY_SLACK_MS : SLACK_MS;
+  // Only checksums can find the changes that the source's history has dropped.
+  const reliesOnChecksums = expectation.expiry === "deadline" && hasShortHistory(scene);
   const copies = target.ledger.items();
   checkKept(copies, kept);
   const explained = new Set(kept.keys());
@@ -101,8 +114,13 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
       const name = rename(key);
       return name !== undefined && !kept.has(name) && explained.add(name) && !ignores?.(name);
     });
+    const matches = (key: string, original: Item | undefined) =>
+      isCopy(key, original, copies.get(rename(key)!), expectation, slackMs, sourceLevel);
     const differs = (items: Items, key: string) =>
-      !isCopy(key, items.get(key), copies.get(rename(key)!), expectation, slackMs, sourceLevel);
+      !matches(key, items.get(key)) &&
+      !(reliesOnChecksums && source.ledger.versions(partition).some(({ items: earlier }) =>
+        isSlightRenewal(earlier.get(key), items.get(key)) && matches(key, earlier.get(key))
+      ));
     for (const unit of scope === "key" ? keys.map((key) => [key]) : [keys]) {
       if (states.some((items) => !unit.some((key) => differs(items, key)))) continue;
       const [{ items, wrong }] = states.toReversed()

@@ -195,6 +195,29 @@ Deno.test("a file truncated at any offset is rejected until --resume completes i
   assertEquals(seen(target), seen(source));
 });
 
+Deno.test({
+  name: "--resume syncs the file's directory, which the killed run may not have done",
+  ignore: Deno.build.os === "windows",
+}, async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  const file = folder.file("a.kvb");
+  Deno.writeFileSync(file, new Uint8Array());
+  const { prototype } = Deno.FsFile;
+  const { syncSync } = prototype;
+  let isDirectorySynced = false;
+  prototype.syncSync = function () {
+    isDirectorySynced ||= this.statSync().isDirectory;
+    syncSync.call(this);
+  };
+  try {
+    await good(source, "backup", file, "--resume");
+  } finally {
+    prototype.syncSync = syncSync;
+  }
+  assertEquals(isDirectorySynced, true);
+});
+
 Deno.test("--unfinished ignores whatever a power failure left after the last valid block", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");

@@ -3,7 +3,6 @@
 // Blocks are never modified. Resuming a backup only truncates the bytes after the last valid block.
 
 import { createHash, type Hash } from "node:crypto";
-import { dirname } from "node:path";
 import {
   BACKUP_FORMAT_VERSION,
   type Block,
@@ -17,6 +16,7 @@ import {
 import { CodecError } from "../../base/codec.ts";
 import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
 import { EXIT, Exit } from "../exit.ts";
+import { syncDirectoryOf } from "../resume_file.ts";
 import type { TargetState } from "./restore_point.ts";
 import { BackupState } from "./state.ts";
 
@@ -150,6 +150,8 @@ export class BackupWriter implements Disposable {
     this.#file = Deno.openSync(path, { write: true, create: true });
     this.#file.truncateSync(this.#sizeBytes);
     this.#file.seekSync(this.#sizeBytes, Deno.SeekMode.Start);
+    // A resumed file needs this too, because its creator may have been killed before this point.
+    syncDirectoryOf(path);
   }
 
   /** Creates an empty file. Throws `Exit` if the file exists, unless `force` is set. */
@@ -160,16 +162,7 @@ export class BackupWriter implements Disposable {
         `${path} exists: continue it with --resume, or replace it with --force`,
       );
     }
-    const writer = new BackupWriter(path, undefined);
-    // Sync the directory so that the new file survives a power failure.
-    using folder = Deno.openSync(dirname(path));
-    try {
-      folder.syncSync();
-    } catch (cause) {
-      // Windows cannot sync a directory, and denies access instead.
-      if (!(cause instanceof Deno.errors.PermissionDenied)) throw cause;
-    }
-    return writer;
+    return new BackupWriter(path, undefined);
   }
 
   /** Reopens a file and truncates it after the last valid block. */

@@ -22,7 +22,7 @@ import {
 import type { ReplicaValues } from "../../../src/values/mod.ts";
 import { describeReplica, type Watched } from "../invariants/facts.ts";
 import { Violation } from "../invariants/violation.ts";
-import type { SimNode } from "../sim_node.ts";
+import { ProcessEnded, type SimNode } from "../sim_node.ts";
 
 export type DataReplica = Extract<HostedReplica, { readonly kind: "data" }>;
 
@@ -80,14 +80,18 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
     watched.report(violation);
     return violation;
   };
+  const isAlive = () => node.life?.number === watched.life;
   const findStored = (value: ColdValue) => {
     const path = valuePath(hosted, value);
     const bytes = source.readBuffered(value) ?? readUndamaged(node, path, value);
-    return bytes ?? report("cold values are on disk", `${path} lacks ${JSON.stringify(value)}`);
+    if (bytes !== undefined) return bytes;
+    // A process that is killed in a disk call runs on until its turn ends, without its unsynced data.
+    if (!isAlive()) return new ProcessEnded(`${node.name} has ended`);
+    return report("cold values are on disk", `${path} lacks ${JSON.stringify(value)}`);
   };
   const readStored = (value: ColdValue) => {
     const found = findStored(value);
-    if (found instanceof Violation) throw found;
+    if (found instanceof Error) throw found;
     return found;
   };
   const valueOf = values.valueOf.bind(values);
@@ -112,7 +116,7 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
     const isClone = user.liveBytes.size > 0;
     return () => {
       // A clone's files must last until now, whether or not anything has read them.
-      if (users.delete(user) && isClone && node.life?.number === watched.life) {
+      if (users.delete(user) && isClone && isAlive()) {
         for (const value of (user as ColdValues).values("")) findStored(value);
       }
       release();

@@ -14,7 +14,7 @@ import type { Failure } from "../../node/service.ts";
 import { storedLength } from "../../store/mod.ts";
 import type { Key, TxnOperation, TxnOperationResult } from "../../store/types.ts";
 import type { Call, OperationPlan } from "../commands/command.ts";
-import { isRead, type KeyspaceSuccess } from "./keyspace_results.ts";
+import { isCausedByRequest, isRead, type KeyspaceSuccess } from "./keyspace_results.ts";
 import { type ErrorReply, NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
 import { REPLY_TOO_LARGE } from "../../redis_data/budget.ts";
 
@@ -84,6 +84,7 @@ export class OperationBatchBuilder implements OperationBatch {
    */
   hasRoom(task: PendingCommand, place: number): boolean {
     const last = this.owners.at(-1);
+    if (last === task && !task.work.divisible) return true;
     const next = task.work.operations[place];
     const count = last === task ? 1 : task.work.operations.length - place;
     const isGuarded = (task.work.requires ?? last?.work.requires) !== undefined;
@@ -131,6 +132,17 @@ export function canPace(portion: OperationBatch): boolean {
   const { owners } = portion;
   return canSplit(portion) &&
     (owners[0] !== owners.at(-1) || owners[0].work.operations.length > READ_RECORDS_MAX);
+}
+
+/**
+ * Returns whether a failed batch may be retried in halves. A single command gives up its atomicity
+ * only if it is too large.
+ */
+export function canBisect(portion: OperationBatch, failed: Failure): boolean {
+  const { owners } = portion;
+  const isTooLarge = failed.code === "read-too-large" || failed.code === "conflict";
+  return isCausedByRequest(failed) && canSplit(portion) &&
+    (isTooLarge || owners[0] !== owners.at(-1));
 }
 
 /** Returns whether the batch can be split without breaking an atomic command. */

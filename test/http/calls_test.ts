@@ -3,6 +3,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ANSWER_STALLED_MS_MAX } from "../../src/base/limits.ts";
+import { StreamedResponse } from "../../src/node/response_budget.ts";
 import { failureOf } from "./fake_node.ts";
 import { Api, assertProblem } from "./harness.ts";
 
@@ -381,4 +382,43 @@ Deno.test("a large batch has a bounded number of calls in flight", async () => {
   gate.resolve();
   for (let i = 0; i < 100 && responses === undefined; i++) await api.scheduler.runFor(1000);
   assertEquals(responses?.filter(([, status]) => status === 404).length, 5000);
+});
+
+Deno.test("a path that merely starts with /key does not name a key", async () => {
+  const api = new Api();
+  await api.put("/key/a", "1");
+  const [scan, read, removal] = await ask(api, [
+    ["GET", "/keys", 1000],
+    ["GET", "/keysa", 1000],
+    ["DELETE", "/keysa", 1000, 1, 0],
+  ]);
+  assertEquals(scan[3].keys, (await api.get("/keys")).json.keys);
+  assertEquals([read[1], removal[1], (await api.get("/key/a")).status], [404, 404, 200]);
+});
+
+Deno.test("a call whose response is aborted midway fails alone", async () => {
+  const api = new Api();
+  for (const key of ["a", "b", "c"]) await api.put(`/key/${key}`, "x".repeat(500_000));
+  // Abort the long responses, as the node does when memory is short or their token is revoked.
+  const { prototype } = StreamedResponse;
+  const { stream } = prototype;
+  prototype.stream = function (chunks, first, inTurns) {
+    const body = stream.call(this, chunks, first, inTurns);
+    if (inTurns !== false) this.abort();
+    return body;
+  };
+  try {
+    const then = [{ op: "put", key: "d", value: "1" }, { op: "get", key: "a" }];
+    const [scan, lines, txn, other] = await ask(api, [
+      ["GET", "/keys", 1000],
+      ["GET", "/keys", 1000, 0, 0, null, { accept: "application/x-ndjson" }],
+      ["POST", "/txn", 1000, 1, 0, JSON.stringify({ then }), JSON_BODY],
+      ["GET", "/key/none", 1000],
+    ]);
+    assertEquals([scan[1], scan[3].outcome], [500, "none"]);
+    assertEquals([txn[1], txn[3].outcome], [500, "unknown"]);
+    assertEquals([lines[1], other[1]], [0, 404]);
+  } finally {
+    prototype.stream = stream;
+  }
 });

@@ -284,7 +284,7 @@ class Stream {
       const id = await this.#id;
       if (this.#isOver) return;
       this.#sendControl("DELETE", `stream=${id}&name=${name}`)
-        .then((response) => response.body?.cancel(), () => {});
+        .then((response) => response.body?.cancel()).catch(() => {});
     });
   }
 

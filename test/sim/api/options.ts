@@ -64,6 +64,7 @@ export const ROUNDS = [
   "access",
   "transact",
   "bounds",
+  "bursts",
 ] as const;
 export type RoundName = typeof ROUNDS[number];
 
@@ -137,7 +138,10 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     probesStartups: random.chance(0.5),
     outlastsRetention: random.chance(0.02),
     // Only some runs have tokens, and without them the access rounds do nothing.
-    rounds: ROUNDS.filter((name) => random.chance(name === "access" ? 0.5 : 0.2)),
+    rounds: ROUNDS.filter((name) => {
+      if (name === "bursts") return random.stream(name).chance(0.15);
+      return random.chance(name === "access" ? 0.5 : 0.2);
+    }),
     administers: random.chance(0.15),
     streams: random.chance(0.5),
     sdk: { maxInFlight: random.pick([1, 2, 256]), ...random.chance(0.5) && { hedgeAfterMs: 1 } },

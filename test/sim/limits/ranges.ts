@@ -64,9 +64,9 @@ export const SMALL_VALUES = {
   READ_MANY_PIECE_BYTES: [128, 1024],
   REQUESTS_IN_FLIGHT_MAX: [6, 16],
   RETIRED_KEPT_MAX: [1],
-  SCAN_PAGES_SIZE_BYTES_MAX: [256, 2048],
+  SCAN_PAGES_SIZE_BYTES_MAX: [140, 2048],
   SCAN_PAGE_SIZE_BYTES_MAX: [64, 512],
-  SCAN_PAGE_SIZE_BYTES_MIN: [48],
+  SCAN_PAGE_SIZE_BYTES_MIN: [72],
   SNAPSHOT_TRANSFERS_MAX: [1],
   STALENESS_AWAITED_MAX: [1],
   APPLY_PREFETCH_BYTES: [1, 2048],
@@ -235,7 +235,6 @@ export const SMALL_VALUES = {
   REDIS_BATCH_SIZE_BYTES_MAX: [16, 256],
   REDIS_BULK_READ_COUNT_MIN: [1, 3],
   REDIS_CONFLICTS_MAX: [1, 3],
-  REDIS_COUNT_PAGE_SIZE_BYTES: [1, 64],
   REDIS_DOCUMENT_SIZE_BYTES_MAX: [1, 24, 64, 512],
   REDIS_FORWARDED_SIZE_BYTES_MAX: [2048, 16_384],
   REDIS_ITEMS_CHANGED_MAX: [1, 2],
@@ -282,6 +281,18 @@ export type ShrinkableLimit = keyof typeof SMALL_VALUES;
 
 /** Values that replace the production limits in one run. */
 export type LimitOverrides = { readonly [Name in ShrinkableLimit]?: number };
+
+/** Limits that matter only in the few runs that idle for minutes, which always shrink them. */
+export const RETENTION_LIMITS: LimitOverrides = {
+  IDEMPOTENCY_PURGES_WHEN_FULL_MAX: 1,
+  IDEMPOTENCY_SESSIONS_MAX_SHARED: 12,
+};
+
+/** Limits that matter when several replicas are added at once. */
+export const GROWTH_LIMITS: LimitOverrides = {
+  MAP_CHANGES_PER_ENTRY_MAX: 1,
+  SNAPSHOTS_RECEIVING_MAX: 1,
+};
 
 /**
  * Relations between limits: `larger` must be at least `factor` times `smaller`. The ranges of the

@@ -59,6 +59,10 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "it must fit the window of a snapshot transfer, whose frames the disk format sizes",
     "DATAGRAM_QUEUE_BYTES_MAX",
   ],
+  [
+    "every page query needs a size limit, but a page that only counts keys has no size",
+    "REDIS_COUNT_PAGE_SIZE_BYTES",
+  ],
   ["only the assertions between limits use it", "ENTRY_SIZE_BYTES_MAX"],
   [
     "it must fit the simulated nodes' largest value of 1 MiB, and no run sends that much at once",

@@ -161,6 +161,11 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     'return { kind: "expired", count: doomed.length };',
     "doomed.length === LIMIT",
   ],
+  GOSSIP_CONFIRMATIONS_MAX: [
+    "gossip/suspicions.ts",
+    "due.push(nodeId);",
+    "confirmations === LIMIT",
+  ],
   GOSSIP_UPDATES_PER_MESSAGE_MAX: [
     "gossip/member_table.ts",
     "const fresh = [...this.#sendCounts]",
@@ -181,8 +186,8 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   IDEMPOTENCY_PURGES_WHEN_FULL_MAX: [
     "store/idempotency_table.ts",
-    "if (first === undefined || first.timeMs > timeMs) return;",
-    "i === LIMIT - 1 && limit === LIMIT && first?.timeMs <= timeMs",
+    "const { id, purgeMs } = session;",
+    "i === LIMIT - 1",
   ],
   IDEMPOTENCY_SESSIONS_MAX: [...SESSIONS, "!isShared && isFull()"],
   IDEMPOTENCY_SESSIONS_MAX_SHARED: [...SESSIONS, "isShared && isFull()"],
@@ -258,6 +263,11 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "this.#queuedBytes + sizeBytes > LIMIT && this.#queue.length > 0",
   ],
   QUEUE_CANDIDATES_MAX: ["client/coordination/queue.ts", "return free;", "free.length >= LIMIT"],
+  READ_RECORDS_MAX: [
+    "redis/execution/operation_batch.ts",
+    "return this.operations.length + count <= max;",
+    "this.#onlyReads && isRead(next) && this.operations.length + count > LIMIT",
+  ],
   READ_SIZE_BYTES_MAX: [
     "store/reads.ts",
     "return found === undefined",
@@ -267,11 +277,6 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "transport/frame.ts",
     "if (lengthBytes > this.payloadBytesMax)",
     "this.#bufferBytes === LIMIT && lengthBytes > LIMIT",
-  ],
-  REDIS_COUNT_PAGE_SIZE_BYTES: [
-    "redis/key_counts.ts",
-    "sum += page.count;",
-    "page.resume !== undefined && page.count < $reach.limit('SCAN_EXAMINED_MAX') && sum + page.count < most",
   ],
   REDIS_LANE_BATCH_COMMANDS_MAX: [
     "redis/execution/optimistic_executor.ts",
@@ -378,6 +383,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   WATCH_AHEAD_BYTES_MAX: ["http/watch/multiplexed_stream.ts", "const room = new Promise<boolean>"],
   WATCH_BATCH_EVENTS_MAX: [...HISTORY, "events.length >= LIMIT"],
+  WATCH_BATCH_SIZE_BYTES_MAX: [...HISTORY, "bounds.sizeBytesMax === LIMIT && sizeBytes >= LIMIT"],
   WATCH_EXAMINED_MAX: [...HISTORY, "examined >= LIMIT"],
   WATCH_QUEUES_SIZE_BYTES_MAX: [
     "http/watch/watch_route.ts",

@@ -2,7 +2,7 @@
 
 import { Level } from "../../../src/base/levels.ts";
 import { drawFault, type Fault, type REPEATED_KINDS } from "../faults.ts";
-import { drawToolLimits } from "../limits/ranges.ts";
+import { drawToolLimits, type LimitOverrides } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { Plot } from "../themes.ts";
@@ -31,6 +31,8 @@ export interface ToolsOptions {
   readonly interruptChance: number;
   /** Probability that a replica of the target reports an applied proposal as unknown. */
   readonly lostOutcomeChance: number;
+  /** Time for which the source frees its pinned views, once an export has begun. Defaults to 0. */
+  readonly evictionMs?: number;
 }
 
 /** A fault of one cluster. Its `atMs` counts only the time in which a tool sends requests. */
@@ -68,6 +70,20 @@ function drawFaults(
   return faults;
 }
 
+/** Delays all messages to one of three nodes, so that its replicas are behind each consistent cut. */
+function drawLaggard(random: SeededRandom, durationMs: number): Fault[] {
+  const to = random.int(3);
+  const delayMs = random.pick([150, 400]);
+  return [1, 2].map((i) => {
+    return { atMs: 0, kind: "slow-link", from: (to + i) % 3, to, delayMs, durationMs };
+  });
+}
+
+function drawEviction(random: SeededRandom, limits: LimitOverrides): { evictionMs?: number } {
+  if (!random.chance("EXPORT_LOSSES_MAX" in limits ? 0.6 : 0.15)) return {};
+  return { evictionMs: random.pick([50, 1000, 3000, 3000]) };
+}
+
 export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
   const route = random.pick(ROUTES);
   const isCalm = random.chance(0.35);
@@ -91,12 +107,17 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     stallChance: unlessCalm(0, 0, 0.005),
     interruptChance: random.pick([0, 0.5, 0.8, 0.8]),
     lostOutcomeChance: unlessCalm(0, 0, 0.1),
+    ...route === "export" && drawEviction(random.stream("eviction"), limits),
   };
   const safetyMs = 2000 + random.int(4000);
   const faults: ClusterFault[] = isCalm ? [] : [
     ...drawFaults(random, source, safetyMs),
     ...drawFaults(random, tools.target, safetyMs).map((fault) => ({ ...fault, inTarget: true })),
   ];
+  const hasLaggard = route === "backup" && source.nodes === 3 && !isCalm;
+  if (hasLaggard && "BACKUP_FOLLOWER_PAUSES_MAX" in limits) {
+    faults.unshift(...drawLaggard(random.stream("laggard"), 4 * safetyMs));
+  }
   const oldLevel = random.pick([Level.Leases, Level.LargeCollections, Level.MultiPartitionScans]);
   const options: SimOptions = {
     ...drawn,

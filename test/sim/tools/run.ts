@@ -178,7 +178,7 @@ class ToolsRun {
   async #operate(operator: Process): Promise<void> {
     const { limits = {}, oldLevel = NEWEST_LEVEL, tokens: hasTokens = false } =
       this.#schedule.options;
-    const { route, writeShare: share, interruptChance } = this.#tools;
+    const { route, writeShare: share, interruptChance, evictionMs = 0 } = this.#tools;
     const [machine, nemesis, { source, trace }] = [this.#machine, this.#nemesis, this];
     const random = this.#random.stream("operator");
     await Promise.all([this.#boot(source), this.#boot(this.target)]);
@@ -226,6 +226,7 @@ class ToolsRun {
       limits,
       sourceLevel: oldLevel,
       hasTokens,
+      evictionMs,
       replaceTarget: async () => {
         this.target.lose();
         await this.#boot(scene.target = this.target = this.#addTarget());

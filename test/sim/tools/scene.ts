@@ -24,6 +24,7 @@ export interface Scene {
   readonly limits: LimitOverrides;
   readonly sourceLevel: number;
   readonly hasTokens: boolean;
+  readonly evictionMs: number;
   /** Replaces the target with a new, empty cluster at the same addresses. */
   replaceTarget(): Promise<void>;
 }

@@ -9,6 +9,12 @@ import {
   checkScan,
   checkTranscript,
 } from "./data_rounds.ts";
+import {
+  checkKeyChain,
+  checkManyReads,
+  checkPendingEntries,
+  checkSpreadCollections,
+} from "./limit_rounds.ts";
 import { checkNotifications, checkPubSub, checkTracking } from "./push_rounds.ts";
 import { Interrupted, Round } from "./round.ts";
 import { checkAccess, checkClients, checkServer, checkTopology } from "./server_rounds.ts";
@@ -32,6 +38,10 @@ const CHECKS = {
   clients: checkClients,
   topology: checkTopology,
   access: checkAccess,
+  "many-reads": checkManyReads,
+  "pending-entries": checkPendingEntries,
+  "key-chain": checkKeyChain,
+  "spread-collections": checkSpreadCollections,
 } as const;
 export type RedisRoundName = keyof typeof CHECKS;
 export const REDIS_ROUNDS = Object.keys(CHECKS) as readonly RedisRoundName[];
@@ -42,6 +52,10 @@ export function drawRedisRounds(random: Environment["random"]): RedisRoundName[]
     commands: 0.6,
     collections: 0.3,
     "batched-reads": 0.4,
+    "many-reads": 0.1,
+    "pending-entries": 0.1,
+    "key-chain": 0.1,
+    "spread-collections": 0.08,
   };
   return REDIS_ROUNDS.filter((name) => random.chance(chances[name] ?? 0.2));
 }

@@ -86,6 +86,11 @@ const setReplicationFactor: Change = async (round, { members, copies }) => {
   const { missing, survives } = await admin.setReplicationFactor(5);
   assertEquals([missing, survives], [Math.max(0, 5 - members.length), 2]);
   await expectView(round, "the factor was 5", ({ copies }) => copies === 5);
+  await expectView(
+    round,
+    "a partition got its further replicas",
+    ({ routing }) => routing.some((row: Json) => row.replicas.length === 5 - missing),
+  );
 };
 
 const raiseRevisions: Change = async ({ env, kv, name }) => {

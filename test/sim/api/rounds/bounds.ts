@@ -6,7 +6,14 @@ import type { LimitName } from "../../limits/names.ts";
 import { limit, probe } from "../../reach/recorder.ts";
 import { type HttpRequest, HttpUser, JSON_BODY } from "../http_user.ts";
 import { RedisUser } from "../redis_user.ts";
-import { openConnections, openStreams, openWatches, type Program, transact } from "./capacities.ts";
+import {
+  deleteRange,
+  openConnections,
+  openStreams,
+  openWatches,
+  type Program,
+  transact,
+} from "./capacities.ts";
 import { NodeClient, type Round } from "./round.ts";
 
 /** One HTTP request, a Redis pipeline, or a program. */
@@ -106,6 +113,7 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
         then: [write(key)],
       }),
   ],
+  TXN_RANGE_KEYS_MAX: ["more than # keys", deleteRange, 8],
   TXN_REQUEST_COMPARES_MAX: [
     "at most # keys",
     (n, key) => txn({ if: times(n, () => ({ key, revision: 0 })), then: [write(key)] }),

@@ -1,7 +1,8 @@
 // Programs that exceed a limit on open resources or on the arguments of an SDK call, for
 // `bounds.ts`. Each uses `count` of something, releases all of it, and throws the limit's error.
 
-import type { Transaction } from "../../../../src/client/mod.ts";
+import { assertEquals } from "@std/assert";
+import type { PontoonError, Transaction } from "../../../../src/client/mod.ts";
 import { connectSdk } from "../environment.ts";
 import { Interrupted, Round as RedisRound } from "../redis/round.ts";
 import type { NodeClient } from "./round.ts";
@@ -38,6 +39,22 @@ export function openConnections(count: number, bytes: string): Program {
       });
       const [reply] = await session.exchange(bytes, 1);
       if (reply instanceof Error && !reply.message.startsWith("NOAUTH")) throw reply;
+    }
+  };
+}
+
+/** Deletes a range of `count` keys in a transaction. If that fails, all keys must remain. */
+export function deleteRange(count: number, name: string): Program {
+  return async ({ round: { kv } }) => {
+    const prefix = `{${name}}range/`;
+    for (let i = 0; i < count; i++) await kv.set(prefix + i, i);
+    try {
+      await kv.txn({ then: [{ op: "deleteRange", start: prefix, end: `${prefix}~` }] });
+    } catch (error) {
+      if ((error as PontoonError).outcome === "none") {
+        assertEquals(await kv.count({ prefix }), count, "a rejected transaction deleted keys");
+      }
+      throw error;
     }
   };
 }

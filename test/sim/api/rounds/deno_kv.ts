@@ -6,12 +6,15 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { bytesFromLatin1, latin1FromBytes } from "../../../../src/base/bytes.ts";
 import { Encoding, MutationType } from "../../../../src/kv_connect/messages.ts";
 import { MessageWriter, readFields } from "../../../../src/kv_connect/protobuf.ts";
+import { limit } from "../../reach/recorder.ts";
 import { LONG_TTL_MS } from "../model/database.ts";
 import { listFields } from "../http_user.ts";
+import { runBurst } from "./bursts.ts";
 import { expectEventually, NodeClient, type Round } from "./round.ts";
 
 const WRITES = 7;
 const WATCHED = ["a", "u64", "number"];
+const CONCURRENT_SUMS = 6;
 const SHORT_TTL_MS = 1000;
 
 /** Encoding and bytes of a value, with one character per byte. */
@@ -233,6 +236,26 @@ class ModelledDatabase {
     this.#generation += 8;
   }
 
+  /** Adds to one number concurrently. A write that runs out of attempts must add nothing. */
+  async checkConcurrentSums(): Promise<void> {
+    const key = "total";
+    const sum = (amount: number): Mutation => ({ type: "Sum", key, value: toNumber(amount) });
+    await this.write([sum(0)]);
+    const outcomes = await runBurst(CONCURRENT_SUMS, async (i) => {
+      try {
+        const reply = await this.#call("atomic_write", encodeWrite([], [sum(2 ** i)]));
+        return { amount: 2 ** i, revision: parseVersionstamp(listFields(reply, 2)[0])[1] };
+      } catch (error) {
+        const isExhausted = /Not applied: too many conflicts/.test(`${error}`);
+        if (!isExhausted || limit("KV_CONNECT_ATTEMPTS_MAX") >= CONCURRENT_SUMS) throw error;
+        return { amount: 0, revision: this.#revision };
+      }
+    });
+    this.#revision = Math.max(...outcomes.map(({ revision }) => revision));
+    const total = outcomes.reduce((total, { amount }) => total + amount, 0);
+    this.#rows.set(key, [key, toNumber(total), this.#revision]);
+  }
+
   async checkExpiry(): Promise<void> {
     const expiresAtMs = Date.now() + SHORT_TTL_MS;
     await this.write([{ type: "Set", key: "brief", value: toU64(1n), expiresAtMs }]);
@@ -260,6 +283,7 @@ export async function checkDenoKv(round: Round): Promise<void> {
     if (env.random.chance(0.3)) await database.read();
     await (env.random.chance(0.2) ? database.writeInvalid() : database.write());
   }
+  if (isLast) await database.checkConcurrentSums();
   if (isLast && !env.hasClockFaults) await database.checkExpiry();
   await database.read();
   const { states } = database;

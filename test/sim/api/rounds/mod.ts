@@ -5,6 +5,7 @@ import type { RoundName } from "../options.ts";
 import type { Scenario } from "../scenario.ts";
 import { checkAccess } from "./access.ts";
 import { checkBounds } from "./bounds.ts";
+import { checkBursts } from "./bursts.ts";
 import { checkCollection } from "./collections.ts";
 import { checkCoordination } from "./coordination.ts";
 import { checkDenoKv } from "./deno_kv.ts";
@@ -24,4 +25,5 @@ export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => S
   access: (env) => inRounds(env, "access", checkAccess),
   transact: (env) => inRounds(env, "transact", checkTransact),
   bounds: (env) => inRounds(env, "bounds", checkBounds),
+  bursts: (env) => inRounds(env, "burst", checkBursts),
 };

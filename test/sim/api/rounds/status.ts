@@ -2,6 +2,7 @@
 // view, health, state hashes, metrics, the dashboard and the API description.
 
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { limit } from "../../reach/recorder.ts";
 import { expectEventually, type Json, NodeClient, type Round } from "./round.ts";
 
 const SLOT_COUNT = 16_384;
@@ -60,10 +61,21 @@ async function readMetrics(http: NodeClient): Promise<Map<string, number>> {
   return samples;
 }
 
+/** Checks that a plain scrape has per-partition metrics only if the node has few replicas. */
+async function checkDefaultDetail(http: NodeClient): Promise<void> {
+  const hasFew = async () =>
+    (await http.get("/cluster")).partitions.length <= limit("METRICS_DETAILED_MAX");
+  const hadFew = await hasFew();
+  const { text } = await http.send({ method: "GET", path: "/metrics" }, 200);
+  // A replica may have moved in the meantime.
+  if (hadFew === await hasFew()) assertEquals(/\bpartition="/.test(text), hadFew);
+}
+
 async function checkMetrics(http: NodeClient, view: Json): Promise<void> {
   const { name, isLast } = http.round;
   const before = await readMetrics(http);
   if (!isLast) return;
+  await checkDefaultDetail(http);
   assert(before.get("pontoon_map_epoch")! >= view.epoch, "the epoch went back");
   assertEquals(before.get("pontoon_partitions"), view.routing.length + 1);
   await http.send({ method: "PUT", path: `/key/${name}-counted`, body: "" }, 201);

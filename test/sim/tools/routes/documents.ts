@@ -9,6 +9,7 @@ import type { Result } from "../shell.ts";
 const FILE = "input";
 const TEXTS = ["plain", "", 'a "quoted", text; |', "two\nlines", "é😀", " 007 ", "null"];
 const ROUNDS = 4;
+const LIST = "application/x-redis-list+json";
 
 interface Row {
   readonly key: string;
@@ -179,7 +180,38 @@ async function writeOperations({ shell, target, limits }: Scene): Promise<void> 
   }
 }
 
+/** Returns the export lines of a list that has one item in each part. */
+function formatParts(key: string, items: readonly string[], ttlMs?: number): Uint8Array {
+  const lines = items.map((item, i) => {
+    const page = { key, value: JSON.stringify([item]), encoding: "json", contentType: LIST, ttlMs };
+    return `${JSON.stringify({ ...page, part: i + 1, more: i < items.length - 1 })}\n`;
+  });
+  return utf8Bytes(lines.join(""));
+}
+
+/** Imports lists in parts: one that expires on the way, and one whose key exists already. */
+async function importParts(scene: Scene): Promise<void> {
+  const { target, random } = scene;
+  const items = [..."abcde"];
+  await importFile(scene, formatParts("parts/brief", items, 1), []);
+  const brief = target.ledger.items().get("parts/brief");
+  require(!brief || brief.ttlMs !== undefined, "an import writes its input", "a list lost its TTL");
+  await importFile(scene, formatParts("parts/kept", items), []);
+  const given = random.pick([items, items.with(random.int(items.length), "other")]);
+  await leavingTarget(scene, async () => {
+    await importFile(scene, formatParts("parts/kept", given), ["--if-absent"]);
+  });
+}
+
+async function rejectLongLine({ shell, target }: Scene, sizeBytes: number): Promise<void> {
+  const line = utf8Bytes(`{"key":"long","value":"${"x".repeat(sizeBytes)}"}\n`);
+  await shell.expectRefusal(["import", "-e", target.urls, "--format", "ndjson"], /too long/, line);
+}
+
 export async function importDocuments(scene: Scene): Promise<void> {
   for (let i = 0; i < ROUNDS; i++) await importDocument(scene, `doc${i}/`);
   await writeOperations(scene);
+  const { CLI_LINE_SIZE_BYTES_MAX: lineBytesMax } = scene.limits;
+  if (lineBytesMax !== undefined) await rejectLongLine(scene, lineBytesMax);
+  await importParts(scene);
 }

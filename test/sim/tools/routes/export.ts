@@ -17,6 +17,19 @@ const RANGES: readonly (readonly [args: string[], has: (key: string) => boolean]
   [["--start", "hash/0", "--end", "twin/c"], (key) => key >= "hash/0" && key < "twin/c"],
 ];
 
+/** Frees the source's pinned views for a while, as a node does when it is short of memory. */
+async function evictSnapshots({ source, nemesis, evictionMs }: Scene): Promise<void> {
+  nemesis.noteFault(evictionMs);
+  for (const endMs = Date.now() + evictionMs; Date.now() < endMs; await sleep(1)) {
+    for (const { life } of source.nodes) {
+      const views = life?.running?.node.hosting?.moments;
+      for (const name of views?.pinned ?? []) {
+        for (const partition of source.partitions) views!.drop(name, partition);
+      }
+    }
+  }
+}
+
 export async function exportAndImport(scene: Scene): Promise<void> {
   const { shell, source, machine, random, workload, limits } = scene;
   const [range, has] = random.chance(0.25) ? random.pick(RANGES) : [[], () => true];
@@ -25,6 +38,12 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   const mayEvictSnapshot = "PINNED_VIEWS_RETAINED_BYTES_MAX" in limits;
   const startMs = Date.now();
   let fromMs = startMs;
+  // The checkpoint appears after the first page, so the export loses a snapshot that it has used.
+  let mayEvict = scene.evictionMs > 0;
+  const evicting = (async () => {
+    while (mayEvict && !machine.exists(`${FILE}.resume`)) await sleep(2);
+    if (mayEvict) await evictSnapshots(scene);
+  })();
   const last = await shell.retry(async (earlier) => {
     if (earlier.length > 0) await workload.write(random.int(4));
     const resumes = machine.exists(`${FILE}.resume`) && random.chance(0.8);
@@ -32,6 +51,8 @@ export async function exportAndImport(scene: Scene): Promise<void> {
     if (!machine.exists(`${FILE}.resume`)) fromMs = Date.now();
     return await shell.run([...args, ...resumes ? ["--resume"] : []], { steps: 60 });
   });
+  mayEvict = false;
+  await evicting;
   await workload.stop();
   if (!scene.nemesis.hasStruckSince(startMs) && last.startMs === startMs && !mayEvictSnapshot) {
     await sleep(RELEASE_MS);

@@ -4,6 +4,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { ClusterView } from "../../../../src/client/admin.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
+import { limit } from "../../reach/recorder.ts";
 import { type Json, NodeClient, type Round, waitFor } from "./round.ts";
 
 /** Time within which rate-limited moves must finish. */
@@ -131,7 +132,9 @@ export async function checkAdmin(round: Round): Promise<void> {
   ) {
     const view = await kv.admin.view();
     const isWhole = view.members.every(({ state, reachable }) => state === "active" && reachable);
-    if (isWhole && random.chance(0.6)) await change(round, view);
+    // Other changes hardly ever send two snapshots to one node at once.
+    const isWanted = change === setReplicationFactor && limit("SNAPSHOTS_RECEIVING_MAX") === 1;
+    if (isWhole && (random.chance(0.6) || isWanted)) await change(round, view);
   }
   assertEquals((await kv.getMany(keys)).map(({ value }) => value), keys);
 }

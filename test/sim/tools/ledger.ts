@@ -4,9 +4,12 @@
 import { decodeStoredCollection, encodeCollection, kindOf } from "../../../src/redis_data/codec.ts";
 import type { Replica } from "../../../src/replica/replica.ts";
 import { itemsAfter } from "../../../src/store/collections/layouts.ts";
+import { isBatchedEntry } from "../../../src/store/entries/batched_entry.ts";
+import { decodeEnvelope } from "../../../src/store/entries/envelope.ts";
 import type { Store, StoreMachine } from "../../../src/store/mod.ts";
 import type { RecordView } from "../../../src/store/types.ts";
 import { isCollectionMarker, plainValue } from "../../../src/store/value.ts";
+import { envelopesOf } from "../batched_entry.ts";
 import { inspect } from "../tiering/inspection.ts";
 
 /** The last write of a key. It stays after its expiry, so that its TTL can still be checked. */
@@ -58,8 +61,31 @@ function render(store: Store, { key, value, contentType }: RecordView): string {
   return kind === "stream" ? JSON.stringify(JSON.parse(document), sortFields) : document;
 }
 
-/** Returns the items of `store`, which held `before` earlier. Returns `before` if they are equal. */
-export function readItems(store: Store, before: Items): Items {
+/**
+ * Returns the partition time of each write in a batched entry, which advances from `startMs` as the
+ * writes are applied. All writes of any other entry have one time.
+ */
+function findWriteTimes(entry: Uint8Array, startMs: number): Map<string, number> {
+  const timesMs = new Map<string, number>();
+  let nowMs = startMs;
+  for (const envelope of isBatchedEntry(entry) ? envelopesOf(entry) : []) {
+    const { command, timeMs } = decodeEnvelope(envelope);
+    nowMs = Math.max(nowMs, timeMs);
+    if ("key" in command) timesMs.set(command.key, nowMs);
+  }
+  return timesMs;
+}
+
+/**
+ * Returns the items of `store`, which held `before` earlier. Returns `before` if they are equal.
+ *
+ * @param writeTimesMs times of the writes that did not happen at the store's current time
+ */
+export function readItems(
+  store: Store,
+  before: Items,
+  writeTimesMs?: ReadonlyMap<string, number>,
+): Items {
   const { timeMs } = store;
   const live = new Set<string>();
   let items: Map<string, Item> | undefined;
@@ -71,7 +97,8 @@ export function readItems(store: Store, before: Items): Items {
     const old = before.get(key);
     const hasSameExpiry = old !== undefined && old.expiresAtMs === expiresAtMs;
     if (hasSameExpiry && old.revision === revision) continue;
-    const ttlMs = hasSameExpiry ? old.ttlMs : expiresAtMs && expiresAtMs - timeMs;
+    const writtenMs = writeTimesMs?.get(key) ?? timeMs;
+    const ttlMs = hasSameExpiry ? old.ttlMs : expiresAtMs && expiresAtMs - writtenMs;
     const item = { value: render(store, record), contentType, revision, expiresAtMs, ttlMs };
     (items ??= new Map(before)).set(key, item);
   }
@@ -93,18 +120,19 @@ export class Ledger {
   tap(replica: Replica): void {
     const machine = replica.machine as StoreMachine;
     const apply = machine.apply.bind(machine);
-    const record = (index: number) => {
+    const record = (index: number, writeTimesMs?: ReadonlyMap<string, number>) => {
       const versions = this.versions(replica.group);
       const last = versions.at(-1)!;
       const revision = index + machine.store.revisionOffset;
       if (revision <= last.revision) return;
-      const items = inspect(() => readItems(machine.store, last.items));
+      const items = inspect(() => readItems(machine.store, last.items, writeTimesMs));
       versions.push({ items, revision, atMs: this.#wallMs() });
     };
     if (replica.serving) record(replica.appliedIndex);
-    machine.apply = (index, ...rest) => {
-      const result = apply(index, ...rest);
-      record(index);
+    machine.apply = (index, term, data, ...rest) => {
+      const writeTimesMs = findWriteTimes(data, machine.store.timeMs);
+      const result = apply(index, term, data, ...rest);
+      record(index, writeTimesMs);
       return result;
     };
   }

@@ -176,9 +176,7 @@ export class TargetWriter {
       if (write.kind === "collection") {
         collections.push([key, write]);
         if (write.isNew) this.#intendRewrite(key);
-        else {for (const edits of packEdits(write.edits)) {
-            this.#intents.add(fingerprint.edit(key, edits));
-          }}
+        else this.#intendEdits(key, write);
       } else if (write.kind === "delete") {
         sent.set(key, { fingerprint: fingerprint.delete(key), deadlineMs: undefined });
         bulk.add({ op: "delete", key: bytesFromLatin1(key) }, key.length);
@@ -206,8 +204,13 @@ export class TargetWriter {
       ([key, write]) =>
         write.isNew
           ? this.#replaceCollection(key, write.contentType, write, renderEdits(write))
-          : this.#edit(key, write),
+          : this.#edit(key, write).then(() => void this.#intents.remove(fingerprint.editing(key))),
     );
+  }
+
+  #intendEdits(key: string, write: CollectionWrite): void {
+    for (const edits of packEdits(write.edits)) this.#intents.add(fingerprint.edit(key, edits));
+    this.#intents.add(fingerprint.editing(key));
   }
 
   #intendRewrite(key: string): void {
@@ -336,14 +339,14 @@ export class TargetWriter {
     const last = new Map<string, Expected>();
     const foreign = new Set<string>();
     const unclaimed = new WriteIntents(this.#intents);
-    const inspect = (change: TargetChange & Timed) => {
+    const inspect = (change: TargetChange & Timed, mayBeOwnEdit: boolean) => {
       const { key, kind, deadlineMs } = change;
       if (kind === "expire" || isWaiterKey(key)) return;
       const found = fingerprintChange(change);
       last.set(key, { fingerprint: found, deadlineMs });
       if (unclaimed.has(found)) return;
       // An unacknowledged edit must not be replayed, so its collection is repaired instead.
-      if (unclaimed.claimUnacknowledged(change)) this.damage(key);
+      if (mayBeOwnEdit || unclaimed.claimUnacknowledged(change)) this.damage(key);
       else foreign.add(key);
     };
     await forEachLimited(heads, FOLLOW_REQUESTS_MAX, async ([partition, head]) => {
@@ -354,13 +357,16 @@ export class TargetWriter {
       const feed = new ChangeFeed(this.#api, partition, position);
       await feed.fill(head, Infinity);
       if (feed.isGone) unread.push(partition);
-      else feed.peek(head).forEach(inspect);
+      else feed.peek(head).forEach((change) => inspect(change, false));
     });
     // Without the history, a dump still shows every write other than a delete.
     for (const partition of unread) {
       for await (const records of readDump(this.#api, partition)) {
         for (const record of records) {
-          if (record.revision > this.audited[partition]) inspect({ ...record, kind: "put" });
+          if (record.revision <= this.audited[partition]) continue;
+          const mayBeOwnEdit = isCollectionMarker(record.value) &&
+            unclaimed.has(fingerprint.editing(record.key));
+          inspect({ ...record, kind: "put" }, mayBeOwnEdit);
         }
         if (foreign.size > 0 && !this.#deps.force) break;
       }

@@ -19,6 +19,8 @@ export const fingerprint = {
     hash(expires ? "t" : "p", key, value, contentType),
   delete: (key: string): string => hash("d", key),
   edit: (key: string, edits: Uint8Array): string => hash("e", key, latin1FromBytes(edits)),
+  /** Any edit in flight. It serves for a dump, which does not show the bytes of an edit. */
+  editing: (key: string): string => hash("i", key),
   /** Any write of a collection that is being replaced, because the target encodes its pages. */
   rewrite: (key: string): string => hash("w", key),
   /** An acknowledged write of a collection. */

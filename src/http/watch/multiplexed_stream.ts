@@ -49,14 +49,19 @@ export class MultiplexedStream {
   }
 
   async #carry(name: string, reader: ReadableStreamDefaultReader<Uint8Array>): Promise<void> {
-    const closed = reader.closed.then(() => true);
-    closed.catch(() => {});
+    // A watch that stays blocked for too long closes itself. Racing each wait against
+    // `reader.closed` would retain one promise reaction per wait until then.
+    let isClosed = false;
+    let endWait: (() => void) | undefined;
+    const onClosed = () => {
+      isClosed = true;
+      endWait?.();
+    };
+    reader.closed.then(onClosed, onClosed);
     try {
       for (;;) {
-        while (!this.#isOver && (this.#controller!.desiredSize ?? 1) <= 0) {
-          const room = new Promise<boolean>((resolve) => this.#waiting.push(() => resolve(false)));
-          // A watch that stays blocked for too long closes itself.
-          if (await Promise.race([room, closed])) break;
+        while (!isClosed && !this.#isOver && (this.#controller!.desiredSize ?? 1) <= 0) {
+          await new Promise<void>((resolve) => this.#waiting.push(endWait = resolve));
         }
         const { done, value } = await reader.read();
         if (done || this.#isOver) break;

@@ -187,3 +187,14 @@ Deno.test("a watch can be removed just after it was aborted", async () => {
   await assertRejects(() => shared.stream.getReader().read(), Error, "stalled");
   await new Promise((resolve) => setTimeout(resolve, 0));
 });
+
+Deno.test("a watch that is removed while its client reads nothing frees its name", async () => {
+  let ends = 0;
+  const shared = new MultiplexedStream(() => ends++);
+  const stream = new ReadableStream({ pull: (one) => one.enqueue(new Uint8Array(65_536)) });
+  shared.add("blocked", { stream });
+  await new Promise((resolve) => setTimeout(resolve, 0));
+  shared.remove("blocked");
+  await new Promise((resolve) => setTimeout(resolve, 0));
+  assertEquals([shared.has("blocked"), ends], [false, 1]);
+});

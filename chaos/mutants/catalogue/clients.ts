@@ -14,12 +14,12 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "watch-waits-for-room-in-an-ended-stream",
-    breaks: "a disconnected client does not affect other clients",
-    seenIn: "racing against a promise that has already settled",
-    recipe: "deno test -A --filter removes test/http/multiplexed_watch_test.ts",
+    breaks: "a removed watch ends even if its client reads nothing",
+    seenIn: "a wait for room that outlives its watch",
+    recipe: "deno test -A --filter frees test/http/multiplexed_watch_test.ts",
     file: "src/http/watch/multiplexed_stream.ts",
-    target: "if (await Promise.race([room, closed])) break;",
-    replacement: "await Promise.race([room, closed]);",
+    target: "      endWait?.();",
+    replacement: "      void endWait;",
   },
   {
     name: "lock-for-the-dead",

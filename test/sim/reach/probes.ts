@@ -381,7 +381,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "return heldBytes > Math.max(",
     "heldBytes > Math.max(this.#budgetBytes, LIMIT)",
   ],
-  WATCH_AHEAD_BYTES_MAX: ["http/watch/multiplexed_stream.ts", "const room = new Promise<boolean>"],
+  WATCH_AHEAD_BYTES_MAX: ["http/watch/multiplexed_stream.ts", "await new Promise<void>"],
   WATCH_BATCH_EVENTS_MAX: [...HISTORY, "events.length >= LIMIT"],
   WATCH_BATCH_SIZE_BYTES_MAX: [...HISTORY, "bounds.sizeBytesMax === LIMIT && sizeBytes >= LIMIT"],
   WATCH_EXAMINED_MAX: [...HISTORY, "examined >= LIMIT"],

@@ -97,13 +97,13 @@ export function Members({ view }: { view: DashboardView }) {
   const rows = (all || !many ? ordered : ordered.slice(0, SHOWN_OF_MANY)).map((member) => ({
     nodeId: member.nodeId,
     heading: (
-      <>
+      <div>
         <button type="button" class="link" onClick={() => setOpen(member.nodeId)}>
           {member.name}
         </button>
         {member.isSelf ? <span class="tag">this node</span> : null}
         <small>{place(member)}</small>
-      </>
+      </div>
     ),
     state: stateOf(member),
     data: member,

@@ -38,6 +38,11 @@ export function haveApplied(
   );
 }
 
+/** Returns whether any replica has committed entries that it has not applied yet. */
+export function hasBacklog(nodes: readonly SimNode[]): boolean {
+  return replicasOf(nodes).some(({ replica }) => replica.appliedIndex < replica.core.committed);
+}
+
 /** Returns the undamaged replicas of all running nodes. */
 export function replicasOf(nodes: readonly SimNode[]): RunningReplica[] {
   return nodes.flatMap(({ life }) => [...life?.running?.node.hosting?.all() ?? []])

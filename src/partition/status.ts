@@ -10,7 +10,7 @@ export interface ClusterStatus {
    * voters.
    */
   readonly down: ReadonlySet<NodeId>;
-  /** Nodes unreachable for at least `deadAfter`. Their replicas are replaced. */
+  /** Nodes unreachable for at least `deadAfterMs`. Their replicas are replaced. */
   readonly dead: ReadonlySet<NodeId>;
   /**
    * Nodes that reject writes for lack of disk space. They receive no replicas and lead only if no

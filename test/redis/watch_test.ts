@@ -123,3 +123,49 @@ Deno.test("a write to a watched large collection aborts an EXEC in the same batc
   ]]);
   assertEquals(replies, [0, "OK", "QUEUED", null, "0"]);
 });
+
+const LONG = "x".repeat(20_000);
+/** Commands that leave `k` absent. Each list runs as one speculative batch. */
+const TRANSIENTS = {
+  "a list": [["RPUSH", "k", "a"], ["LPOP", "k"]],
+  "a stored result": [["SUNIONSTORE", "k", "{k}set"], ["SREM", "k", "a"]],
+  "a stream": [["XADD", "k", "*", "f", "v"], ["EVAL", "return redis.call('DEL', 'k')", 1, "k"]],
+  "a string": [
+    ["EVAL", "return redis.call('SET', 'k', 1, 'PX', 5000)", 1, "k"],
+    ["EVAL", "return redis.call('DEL', 'k')", 1, "k"],
+  ],
+  "a list too long to stay inline": [["RPUSH", "k", LONG], ["LPOP", "k"]],
+  "a copy of a large list": [["COPY", "{k}large", "k"], ["LPOP", "k"]],
+  "a renamed list": [["RPUSH", "k", "a"], ["RENAME", "k", "{k}renamed"]],
+  "a renamed large list": [["RENAME", "{k}large", "k"], ["LPOP", "k"]],
+};
+
+for (const [name, commands] of Object.entries(TRANSIENTS)) {
+  for (const isOwn of [false, true]) {
+    const author = isOwn ? "the watching client" : "another client";
+    Deno.test(`EXEC aborts if ${author} created and removed ${name} in one batch`, async () => {
+      await using test = await TestRedisServer.open();
+      const [client, other] = [await test.client(), await test.client()];
+      await other.pipeline([["SADD", "{k}set", "a"], ["RPUSH", "{k}large", LONG]]);
+      await client.call("WATCH", "k");
+      if (!isOwn) await other.pipeline(commands);
+      const exec = [["MULTI"], ["SET", "{k}mine", 1], ["EXEC"]];
+      const replies = await client.pipeline([...isOwn ? commands : [], ...exec]);
+      assertEquals(replies.at(-1), null);
+      assertEquals(await client.call("EXISTS", "k", "{k}mine"), 0);
+    });
+  }
+}
+
+Deno.test("EXEC aborts if one batch set and removed the TTL of a large collection", async () => {
+  await using test = await TestRedisServer.open();
+  const [client, other] = [await test.client(), await test.client()];
+  await other.call("RPUSH", "k", LONG);
+  await client.call("WATCH", "k");
+  await other.pipeline([
+    ["EVAL", "return redis.call('EXPIRE', 'k', 100)", 1, "k"],
+    ["EVAL", "return redis.call('PERSIST', 'k')", 1, "k"],
+  ]);
+  assertEquals(await execute(client, BODIES.writes), false);
+  assertEquals(await client.pipeline([["TTL", "k"], ["LLEN", "k"]]), [-1, 1]);
+});

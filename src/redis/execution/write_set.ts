@@ -1,6 +1,7 @@
 // Write set of a speculative execution. It coalesces all changes to a key into one store operation.
-// Only the move of a large collection needs ordering: earlier changes to its source key are emitted
-// before the move.
+// There are two exceptions. The earlier changes to the source key of a move are emitted before the
+// move. A key that one command creates and a later one deletes is put and deleted, so that WATCH
+// finds it in the history (invariant: watch-absent-keys).
 
 import { concatBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { editsFromJson, isCollectionMarker, type Overlay } from "../../store/mod.ts";
@@ -9,6 +10,7 @@ import type {
   Expiry,
   Key,
   MoveOperation,
+  PutOperation,
   RecordView,
   TxnOperation,
 } from "../../store/types.ts";
@@ -28,6 +30,10 @@ function unconditional(operation: TxnOperation): TxnOperation {
   return { kind: "touch", key: operation.key, expiry: operation.expiry };
 }
 
+function toPut({ key, value, contentType }: RecordView, expiry: Expiry): PutOperation {
+  return { kind: "put", key, value: toCommandValue(value), contentType, expiry };
+}
+
 export interface WriteSetOptions {
   /** Returns a key's record from before the execution. */
   before(key: Key): RecordView | undefined;
@@ -42,6 +48,14 @@ export interface WriteSetOptions {
   readonly valueSizeBytesMax: number;
   /** JSON size above which a collection becomes a large collection. */
   readonly documentSizeBytesMax: number;
+}
+
+/** A new key as of the end of the command that created it. */
+interface Creation {
+  readonly record: RecordView;
+  readonly expiry: Expiry;
+  /** The operation that created it, if it is a large collection. */
+  readonly made: EditOperation | undefined;
 }
 
 export class WriteSet {
@@ -60,6 +74,10 @@ export class WriteSet {
    * deadlines come from this node's estimate of partition time.
    */
   readonly #ttlsMs = new Map<Key, number>();
+  /** Keys that the current command has written. */
+  readonly #recent: Key[] = [];
+  /** Keys that were absent before the execution and present between two of its commands. */
+  readonly #created = new Map<Key, Creation>();
 
   constructor(options: WriteSetOptions) {
     this.#options = options;
@@ -93,11 +111,22 @@ export class WriteSet {
   /** Records an operation. Call it after the operation has been applied to the overlay. */
   note(operation: TxnOperation & { readonly key: Key }): void {
     this.#noteTtl(operation);
+    this.#recent.push(operation.key);
     if (operation.kind !== "move") return void this.#of(operation.key).push(operation);
     const { key, from } = operation;
     this.#first.push(operation);
     this.#changes.delete(key);
     this.#moved.set(from, undefined).set(key, this.#options.overlay.get(key));
+  }
+
+  /** Remembers the keys that the current command has created, because another command follows. */
+  endCommand(): void {
+    const { overlay, before } = this.#options;
+    for (const key of this.#recent.splice(0)) {
+      const record = overlay.get(key);
+      if (record === undefined || this.#created.has(key) || before(key) !== undefined) continue;
+      this.#created.set(key, { record, expiry: this.expiryOf(record), made: this.madeBy(key) });
+    }
   }
 
   #noteTtl(operation: TxnOperation & { readonly key: Key }): void {
@@ -149,7 +178,23 @@ export class WriteSet {
   /** Returns the operations to commit if the read set is unchanged. */
   operations(): TxnOperation[] {
     const last = Array.from(this.#changes, ([key, own]) => this.#operationFor(key, own));
-    return [...this.#first, ...last.filter((operation) => operation !== undefined)];
+    return [
+      ...this.#transientOperations(),
+      ...this.#first,
+      ...last.filter((operation) => operation !== undefined),
+    ];
+  }
+
+  /** Returns a write and a delete for each key that existed only between commands. */
+  #transientOperations(): TxnOperation[] {
+    const operations: TxnOperation[] = [];
+    for (const [key, { record, expiry, made }] of this.#created) {
+      // A move already appears in the history, with the writes of its source key.
+      if (this.#options.overlay.get(key) !== undefined || this.#moved.has(key)) continue;
+      const write = isCollectionMarker(record.value) ? made! : this.#sized(toPut(record, expiry));
+      operations.push(write, { kind: "delete", key });
+    }
+    return operations;
   }
 
   #before(key: Key): RecordView | undefined {
@@ -157,29 +202,34 @@ export class WriteSet {
   }
 
   #operationFor(key: Key, own: readonly TxnOperation[]): TxnOperation | undefined {
-    const { overlay, documentSizeBytesMax, valueSizeBytesMax } = this.#options;
+    const { overlay, maySplice, valueSizeBytesMax } = this.#options;
     const after = overlay.get(key);
     if (after !== undefined && isCollectionMarker(after.value)) {
       return this.#largeCollectionOperation(after, own);
     }
     const operation = own.length === 1 ? unconditional(own[0]) : this.#replacing(key, after);
     if (operation?.kind !== "put") return operation;
-    const { contentType, value, expiry = NO_EXPIRY } = operation;
+    const sized = this.#sized(operation);
+    if (sized.kind === "edit" || !maySplice) return sized;
+    return partialWrite(operation, this.#before(key), after!, valueSizeBytesMax);
+  }
+
+  /** Returns `put`, or the creation of a large collection if its JSON is too long to stay inline. */
+  #sized(put: PutOperation): PutOperation | EditOperation {
+    const { key, contentType, value, expiry = NO_EXPIRY } = put;
+    const { documentSizeBytesMax } = this.#options;
     if (value instanceof Uint8Array && value.length > documentSizeBytesMax && kindOf(contentType)) {
       const made = editsFromJson(contentType, latin1FromBytes(value), true);
       if (made) return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
     }
-    if (!this.#options.maySplice) return operation;
-    return partialWrite(operation, this.#before(key), after!, valueSizeBytesMax);
+    return put;
   }
 
   #replacing(key: Key, after: RecordView | undefined): TxnOperation | undefined {
     if (after === undefined) {
       return this.#before(key) === undefined ? undefined : { kind: "delete", key };
     }
-    const { value, contentType } = after;
-    const expiry = this.#expiryChange(after);
-    return { kind: "put", key, value: toCommandValue(value), contentType, expiry };
+    return toPut(after, this.#expiryChange(after));
   }
 
   /** Returns the operation that applies the changes to a large collection's items and expiry. */
@@ -195,7 +245,9 @@ export class WriteSet {
     if (made !== undefined) return { ...made, edits: concatBytes([made.edits, edits]), expiry };
     const isKept = expiry.kind === "keep" ||
       expiry.kind === "none" && this.#before(key)?.expiresAtMs === undefined;
-    if (edits.length === 0) return isKept ? undefined : { kind: "touch", key, expiry };
+    // A TTL that was changed and changed back still needs a new revision, for WATCH.
+    const isUntouched = isKept && own.length === 0;
+    if (edits.length === 0) return isUntouched ? undefined : { kind: "touch", key, expiry };
     return { kind: "edit", key, contentType, isNew: false, edits, ...(isKept ? {} : { expiry }) };
   }
 }

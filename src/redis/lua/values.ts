@@ -127,7 +127,7 @@ function pushStructured(lua: Interpreter, state: LuaState, reply: Reply, resp: R
       !(reply instanceof EncodedReply),
       "a script's commands are never forwarded individually",
     );
-    pushList(reply as readonly Reply[]); // `DryRun.carryOut` has read deferred strings.
+    pushList(reply as readonly Reply[]); // `executeCommand` has read deferred strings.
   }
 }
 

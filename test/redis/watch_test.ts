@@ -169,3 +169,21 @@ Deno.test("EXEC aborts if one batch set and removed the TTL of a large collectio
   assertEquals(await execute(client, BODIES.writes), false);
   assertEquals(await client.pipeline([["TTL", "k"], ["LLEN", "k"]]), [-1, 1]);
 });
+
+Deno.test("EXEC aborts if a batch removed a new key whose deadline precedes the commit", async () => {
+  await using test = await TestRedisServer.open();
+  const [client, other] = [await test.client(), await test.client()];
+  await client.call("WATCH", "k");
+  const { write } = test.node;
+  test.node.write = function (...call) {
+    test.node.write = write;
+    test.node.timeMs = 1000;
+    return write.apply(test.node, call);
+  };
+  const replies = await other.pipeline([
+    ["EVAL", "return redis.call('SET', 'k', 1, 'PXAT', 500)", 1, "k"],
+    ["EVAL", "return redis.call('DEL', 'k')", 1, "k"],
+  ]);
+  assertEquals(replies, ["OK", 1]);
+  assertEquals(await execute(client, BODIES.writes), false);
+});

@@ -53,7 +53,6 @@ export interface WriteSetOptions {
 /** A new key as of the end of the command that created it. */
 interface Creation {
   readonly record: RecordView;
-  readonly expiry: Expiry;
   /** The operation that created it, if it is a large collection. */
   readonly made: EditOperation | undefined;
 }
@@ -125,7 +124,7 @@ export class WriteSet {
     for (const key of this.#recent.splice(0)) {
       const record = overlay.get(key);
       if (record === undefined || this.#created.has(key) || before(key) !== undefined) continue;
-      this.#created.set(key, { record, expiry: this.expiryOf(record), made: this.madeBy(key) });
+      this.#created.set(key, { record, made: this.madeBy(key) });
     }
   }
 
@@ -188,10 +187,13 @@ export class WriteSet {
   /** Returns a write and a delete for each key that existed only between commands. */
   #transientOperations(): TxnOperation[] {
     const operations: TxnOperation[] = [];
-    for (const [key, { record, expiry, made }] of this.#created) {
+    for (const [key, { record, made }] of this.#created) {
       // A move already appears in the history, with the writes of its source key.
       if (this.#options.overlay.get(key) !== undefined || this.#moved.has(key)) continue;
-      const write = isCollectionMarker(record.value) ? made! : this.#sized(toPut(record, expiry));
+      // The write has no expiry, because a deadline that passes before the commit would cancel it.
+      const write = isCollectionMarker(record.value)
+        ? { ...made!, expiry: NO_EXPIRY }
+        : this.#sized(toPut(record, NO_EXPIRY));
       operations.push(write, { kind: "delete", key });
     }
     return operations;

@@ -13,10 +13,11 @@ const TRANSIENT = new RegExp(
 const TXN_TOO_LARGE =
   "txn-too-large|read, write or return too many bytes|fits in one log entry|reads or writes too much";
 /**
- * The SDK retries this error, so an attempt may start just before the deadline, and the client's
- * other calls may stay queued behind it.
+ * The SDK retries this error, so an attempt may start just before the deadline and time out at the
+ * client or the node. The client's other calls may stay queued behind it.
  */
-const TABLE_FULL = "idempotency.table|^deadline .* the (attempt timed out|call was still queued)";
+const TABLE_FULL = "idempotency.table|" +
+  "^deadline .* (the attempt timed out|attempts, last error: timeout|the call was still queued)";
 const LEADER_OVERLOADED = "leader has too many requests in flight";
 const UNRESOLVED = "too many unresolved transactions";
 const TOO_MANY_SCANS = "too many snapshot scans are open";

@@ -2,6 +2,7 @@
 // request would be linearizable.
 
 import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
+import { VALUE_DAMAGED } from "./redis/failures.ts";
 
 /** Errors that a fault can cause, as Redis replies or as `code (status): detail`. */
 const TRANSIENT = new RegExp(
@@ -70,10 +71,13 @@ export interface ClusterCondition {
   /** Whether all nodes are up and the client is alone. */
   readonly isIdle: boolean;
   readonly isUpgrading: boolean;
+  /** Whether a fault damages value files, which a node can repair only while a peer responds. */
+  readonly damagesValues?: boolean;
 }
 
 export function isJustified(message: string, cluster: ClusterCondition): boolean {
   if (!cluster.isIdle && TRANSIENT.test(message)) return true;
+  if (!cluster.isIdle && cluster.damagesValues && VALUE_DAMAGED.test(message)) return true;
   if (cluster.isUpgrading && /feature.level/.test(message)) return true;
   return Object.entries(cluster.limits).some(([name, value]) => {
     const error = CAUSED_BY_LIMIT[name as ShrinkableLimit];

@@ -4,9 +4,12 @@
 const REJECTED =
   /^(TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|UNBLOCKED|EXECABORT) |nothing was done|no replica|Cannot combine|exceeds? (the|\d+ bytes)|too (many|much|large)|more than|feature level/;
 
+/** The form in which the Redis frontend reports `value-damaged`. */
+export const VALUE_DAMAGED = /^ERR Cannot read a value from disk: \S+ is damaged/;
+
 /** Returns the outcome of a failed request, or undefined for any other reply. */
 export function classifyFailure(reply: unknown): "none" | "unknown" | undefined {
   if (!(reply instanceof Error)) return undefined;
   if (/^(UNKNOWN |connection closed)/.test(reply.message)) return "unknown";
-  return REJECTED.test(reply.message) ? "none" : undefined;
+  return REJECTED.test(reply.message) || VALUE_DAMAGED.test(reply.message) ? "none" : undefined;
 }

@@ -1,5 +1,6 @@
 // Route: the source loses most of its nodes under load, and `kv recover` salvages the rest.
 
+import { META_PARTITION } from "../../../../src/base/ids.ts";
 import { Level, READABLE_LEVEL } from "../../../../src/base/levels.ts";
 import { EntryType } from "../../../../src/raft/mod.ts";
 import { StoreMachine } from "../../../../src/store/mod.ts";
@@ -73,6 +74,14 @@ export async function recoverSurvivors(scene: Scene): Promise<void> {
     const wrong = random.pick([names.slice(1), [...names, "n9"]]);
     await shell.expectRefusal(command(wrong), /is unreachable|Unknown member/);
     require(!machine.exists(FILE), "a refused command writes nothing", `${FILE} exists`);
+  }
+  // Among five nodes, the two survivors may be a majority of every data partition.
+  const isLed = (id: number) =>
+    survivors.some(({ life }) => life?.running?.node.hosting?.data(id)?.replica.isLeader);
+  const { partitions } = survivors[0].life?.running?.node.topology.map ?? {};
+  if (partitions?.every((_, id) => id === META_PARTITION || isLed(id))) {
+    await shell.expectRefusal(command(names), /Nothing to recover/);
+    return require(!machine.exists(FILE), "a refused command writes nothing", `${FILE} exists`);
   }
   const args = [...command(names), ...maybe(scene, 0.5, "-o", "json")];
   const into = maybe(scene, 0.6, "--into", target.urls);

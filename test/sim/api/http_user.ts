@@ -8,6 +8,7 @@ import { type Environment, type NamedNode, TIMEOUT_MS } from "./environment.ts";
 import type { Outcome } from "./history.ts";
 import type { KeyGroup } from "./key_group.ts";
 import { UNOBSERVED } from "./model/database.ts";
+import type { Request } from "./model/specification.ts";
 import { encodeU64 } from "./model/transactions.ts";
 import type { STYLES } from "./options.ts";
 import {
@@ -107,7 +108,7 @@ export class HttpUser {
    */
   async call(
     { history }: KeyGroup,
-    requests: readonly TxnRequest[],
+    requests: readonly Request[],
     http: HttpRequest,
     decode: (status: number, body: ReturnType<typeof JSON.parse>) => Outcome[] | undefined,
   ): Promise<void> {

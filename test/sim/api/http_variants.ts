@@ -189,6 +189,19 @@ const largeTxn: Variant = (user, group) => {
   );
 };
 
+/** Deletes a range of keys. The SDK would hide a partial failure by retrying. */
+const clear: Variant = async (user, group) => {
+  if (!user.env.random.chance(0.3)) return;
+  const { keys, prefix } = group;
+  const range = new URLSearchParams({ prefix, end: `${keys.at(-1)}~` });
+  await user.call(
+    group,
+    keys.map((key) => ({ kind: "clear", key })),
+    { method: "DELETE", path: `/keys?${range}` },
+    (status) => status === 200 ? keys.map(() => ({ reply: "OK" })) : undefined,
+  );
+};
+
 /** Returns invalid requests, most of which would overwrite or delete `key` if they were accepted. */
 export function listMalformedRequests(key: string, cutAt: number): HttpRequest[] {
   const path = `/key/${encodeURIComponent(key)}`;
@@ -295,6 +308,7 @@ const VARIANTS: Readonly<Record<typeof STYLES.httpVariants[number], readonly Var
   "http-read": [head, raw, raw, conditional, bounded, streamedScan],
   "http-write": [conditionalWrite, conditionalWrite, conditionalWrite, largeTxn],
   "http-malformed": [malformed],
+  "http-clear": [clear],
 };
 
 export function runHttpVariant(

@@ -23,7 +23,7 @@ export const STYLES = {
     "transact",
   ],
   http: ["http-key", "http-txn", "http-batch", "deno-kv"],
-  httpVariants: ["http-read", "http-write", "http-malformed"],
+  httpVariants: ["http-read", "http-write", "http-malformed", "http-clear"],
 } as const;
 export type Style = typeof STYLES[keyof typeof STYLES][number];
 export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
@@ -98,6 +98,8 @@ export interface ApiOptions {
   readonly interruptChance: number;
   /** Probability that a replica reports the outcome of an applied proposal as unknown. */
   readonly lostOutcomeChance?: number;
+  /** Maximum duration for which one partition rejects all proposals. None does by default. */
+  readonly overloadMsMax?: number;
   /** Maximum duration of the pauses of the SDK's process. There are none by default. */
   readonly clientPauseMsMax?: number;
   /** Whether clients send requests to each node as soon as it listens. */
@@ -149,5 +151,6 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     dropsHistories: random.chance(0.2),
     raisesRevisions: random.chance(0.15),
     restartsWhenIdle: random.chance(0.3),
+    overloadMsMax: random.pick([0, 0, 0, 30, 400]),
   };
 }

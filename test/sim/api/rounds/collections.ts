@@ -2,12 +2,16 @@
 // pages, and a Redis client removes runs of items in between.
 
 import { assert, assertEquals } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
+import { SMALL_VALUES } from "../../limits/ranges.ts";
+import { limit } from "../../reach/recorder.ts";
 import { RedisUser } from "../redis_user.ts";
 import { type Json, NodeClient, type Round } from "./round.ts";
 
 const PAGES = 3;
 const PAGE_ITEMS = 20;
 const ITEMS = PAGES * PAGE_ITEMS;
+const RENDERING_LIMITS = ["TXN_ANSWER_SIZE_BYTES_MAX", "TXN_DOCUMENTS_WORK_BYTES_MAX"] as const;
 
 /** A collection type. An item has a number, which determines its position, and a unique text. */
 interface Kind {
@@ -59,6 +63,20 @@ const KINDS: readonly Kind[] = [{
   remove: (key, items) => ["XTRIM", key, "MINID", `${items.at(-1)![0] + 2}`],
 }];
 
+/** Reads a collection twice in one transaction, which may omit a document only at a limit. */
+async function checkRepeatedRead(round: Round, document: unknown): Promise<void> {
+  const get = { op: "get", key: round.name };
+  const http = await NodeClient.find(round);
+  const mayOmit = round.env.featureLevel() < Level.CollectionDocuments ||
+    RENDERING_LIMITS.some((name) => limit(name) <= Math.max(...SMALL_VALUES[name]));
+  const { results } = await http.post("/txn", { then: [get, get] });
+  assertEquals(results.length, 2);
+  for (const { record } of results) {
+    if (record.long) assert(mayOmit, "a transaction omitted a document that fits");
+    else assertEquals(record.value, document);
+  }
+}
+
 export async function checkCollection(round: Round): Promise<void> {
   const { env, env: { random }, kv, name: key } = round;
   const kind = random.pick(KINDS);
@@ -103,5 +121,6 @@ export async function checkCollection(round: Round): Promise<void> {
   const whole = await kv.get(key);
   const listed = kind.decode(whole.value);
   assertEquals(isAppendOnly || kind.type === "zset" ? listed : listed.sort(), texts(items));
+  if (round.isLast) await checkRepeatedRead(round, whole.value);
   assert((await kv.delete(key)).deleted, "the collection was absent");
 }

@@ -22,6 +22,7 @@ import type { ItemsPosition } from "../store/types.ts";
 import type { Context } from "./context.ts";
 import { EXIT, Exit } from "./exit.ts";
 import { entryDocument, jsonLine } from "./format.ts";
+import type { Output } from "./io.ts";
 import { bulkCallOptions } from "./bulk_writer.ts";
 
 /** Amount by which a key may seem to expire early, because a partition's time can step forward. */
@@ -87,17 +88,23 @@ export async function probeKey(kv: Kv, key: Key, options: CallOptions): Promise<
   return (await kv.delete(key, { ...options, ifRevision: Number.MAX_SAFE_INTEGER })).revision > 0;
 }
 
-/** Yields the export lines of a large collection. */
-export async function* linesOfParts(
+/**
+ * Writes the export lines of a large collection. Returns false if the key was removed before its
+ * last part was read, which is possible only without a snapshot.
+ */
+export async function exportParts(
   kv: Kv,
   { key }: Entry<unknown>,
   options: PartsOptions,
-): AsyncGenerator<string, void, void> {
+  output: Output,
+): Promise<boolean> {
+  let isComplete = false;
   for await (const { page, ...place } of readParts(kv, key, options)) {
-    yield `${
-      jsonLine({ ...entryDocument(page), value: page.value, encoding: "json", ...place })
-    }\n`;
+    const document = { ...entryDocument(page), value: page.value, encoding: "json", ...place };
+    output.write(`${jsonLine(document)}\n`);
+    isComplete = !place.more;
   }
+  return isComplete;
 }
 
 /** Yields the pages of a collection that is in memory. Throws `Exit` if its type is unknown. */

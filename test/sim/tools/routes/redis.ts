@@ -3,6 +3,7 @@
 import { bytesFromLatin1, latin1FromBytes } from "../../../../src/base/bytes.ts";
 import { kindOf } from "../../../../src/redis_data/codec.ts";
 import { splitDatabaseKey } from "../../../../src/redis_data/databases.ts";
+import { replicasOf } from "../../cluster_state.ts";
 import { checkCopy } from "../compare.ts";
 import type { Items } from "../ledger.ts";
 import { maybe, occupyTarget, type Scene } from "../scene.ts";
@@ -18,6 +19,11 @@ function disable(commands: readonly string[]): (bytes: Uint8Array) => Uint8Array
     for (const name of commands) text = text.replaceAll(`\n${name}\r`, `\nX${name.slice(1)}\r`);
     return bytesFromLatin1(text);
   };
+}
+
+/** Returns the terms of the source's replicas, which change with every new leader. */
+function listTerms({ source }: Scene): string {
+  return replicasOf(source.nodes).map(({ replica }) => replica.term).join();
 }
 
 export async function importFromRedis(scene: Scene): Promise<void> {
@@ -46,7 +52,13 @@ export async function importFromRedis(scene: Scene): Promise<void> {
     const server = `${scene.hasTokens ? ":r%6fot@" : ""}${random.pick(source.nodes).name}:90`;
     const address = `redis://${server}${database === undefined ? "" : `/${database}`}`;
     const args = ["import", "--redis", address, "-e", scene.target.urls, ...match, ...ifAbsent];
-    return await shell.run(args, { rewrite, steps: earlier.length === 0 ? 150 : undefined });
+    const terms = listTerms(scene);
+    const result = await shell.run(args, {
+      rewrite,
+      steps: earlier.length === 0 ? 150 : undefined,
+    });
+    // The source balances its leaders without any fault, and a cluster client sees a failover.
+    return isCluster && listTerms(scene) !== terms ? { ...result, isDisturbed: true } : result;
   }, hasLeftOut);
   await workload.stop();
   checkCopy(scene, {

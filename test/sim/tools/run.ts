@@ -234,5 +234,7 @@ class ToolsRun {
       },
     };
     await ROUTES[route](scene);
+    // Renewals of the lease and the lock would keep their partitions from becoming idle.
+    await kv.close();
   }
 }

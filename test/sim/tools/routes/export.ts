@@ -54,7 +54,10 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   mayEvict = false;
   await evicting;
   await workload.stop();
-  if (!scene.nemesis.hasStruckSince(startMs) && last.startMs === startMs && !mayEvictSnapshot) {
+  const isUndisturbed = !scene.nemesis.hasStruckSince(startMs) && last.startMs === startMs;
+  // Older nodes have no message that releases a peer's views, so those views time out.
+  const releasesViews = scene.sourceLevel > Level.MultiPartitionScans || source.nodes.length === 1;
+  if (isUndisturbed && releasesViews && !mayEvictSnapshot) {
     await sleep(RELEASE_MS);
     const pinned = source.nodes.flatMap(({ life }) =>
       life?.running?.node.hosting?.moments.pinned ?? []

@@ -4,12 +4,13 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { createHash } from "node:crypto";
 import { BlockType, type Content } from "../../src/backup/mod.ts";
+import { CHANGES_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { readBlocks, scanBackup } from "../../src/cli/backup/file.ts";
 import { CollectionEditBuilder, type TxnCompare, type TxnOperation } from "../../src/store/mod.ts";
 import type { Io } from "../../src/cli/io.ts";
 import { PARTITION } from "../http/fake_node.ts";
 import { run as runCommand } from "../cli/terminal.ts";
-import { Folder, LoopbackCluster, seen } from "./loopback_cluster.ts";
+import { Folder, LoopbackCluster, seen, writeTransientKeys } from "./loopback_cluster.ts";
 import { randomFrom } from "./support.ts";
 import { scanStore } from "../store/scan.ts";
 
@@ -408,6 +409,55 @@ Deno.test("a restore stops at the last consistent cut by default, even if later 
     const { err } = await good(target, "restore", file, "--at", at);
     assertEquals([[...seen(target).keys()], err.includes("consistent snapshot")], [keys, false]);
   }
+});
+
+/** Restores a file into an empty cluster, verifies the cluster, and returns its keys. */
+async function restoreKeys(file: string, ...flags: string[]): Promise<string[]> {
+  await using target = new LoopbackCluster("target");
+  await good(target, "restore", file, ...flags);
+  await good(target, "verify", file, "--cluster", ...flags);
+  return [...seen(target).keys()];
+}
+
+Deno.test("a backup records the whole revision of its cut, even if a page ends inside it", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await put(source, "early", "1");
+  const file = folder.file("a.kvb");
+  const { node } = source;
+  const find = node.takeConsistentCut.bind(node);
+  node.takeConsistentCut = (options) => writeTransientKeys(source).then(() => find(options));
+  await good(source, "backup", file);
+  assertEquals(await restoreKeys(file), ["early"]);
+  await good(source, "verify", file, "--cluster");
+});
+
+Deno.test("a restore never applies part of a revision that spans two blocks", async (t) => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  await put(source, "early", "1");
+  const file = folder.file("a.kvb");
+  source.cut = (path) => path === "/cluster/moment" ? "refuse" : undefined;
+  const code = await followed(source, file, async () => {
+    await writeTransientKeys(source); // index 2
+    const value = Uint8Array.of(49);
+    source.node.applyAt("late", { kind: "put", key: "late", value, contentType: "text/plain" });
+  });
+  assertEquals(code, 0);
+  await t.step("at the revision's index", async () => {
+    assertEquals(await restoreKeys(file, "--at", `${PARTITION}:2`), ["early"]);
+  });
+  await t.step("at the end of a file that lacks the second block", async () => {
+    const first = [...readBlocks(file)].find(({ block }) =>
+      block.payload.length > CHANGES_SIZE_BYTES_MAX
+    )!;
+    Deno.truncateSync(file, first.endBytes);
+    assertEquals(await restoreKeys(file, "--unfinished"), ["early"]);
+    const { json } = await good(source, "verify", file, "--unfinished");
+    assertEquals(json.partitions[0].changesTo, 1);
+    const { err } = await kv(source, "verify", file, "--unfinished", "--at", `${PARTITION}:2`);
+    assertStringIncludes(err, "can be restored at indexes 1 to 1");
+  });
 });
 
 Deno.test("backup and restore succeed with a warning if the cluster cannot provide a consistent cut", async () => {

@@ -1,10 +1,15 @@
 // Test fixture: a single fake node that serves the real HTTP API and state machine on a loopback
 // socket. Tests can truncate its responses or reject requests.
 
+import { assertEquals } from "@std/assert";
+import { randomBytes } from "node:crypto";
+import { CHANGES_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
 import { createApp } from "../../src/http/app.ts";
 import { problem } from "../../src/http/problem.ts";
 import { DenoClock, DenoRandom, NodeDigest } from "../../src/platform/deno/mod.ts";
 import type { Log } from "../../src/platform/ports.ts";
+import { editsFromJson } from "../../src/store/mod.ts";
+import type { TxnCommand } from "../../src/store/types.ts";
 import { FakeNode } from "../http/fake_node.ts";
 import { scanStore } from "../store/scan.ts";
 
@@ -123,6 +128,29 @@ export function seen(cluster: LoopbackCluster): Map<string, unknown> {
       })
   );
   return new Map(records.sort(([a], [b]) => a < b ? -1 : 1));
+}
+
+/**
+ * Creates and deletes a large collection and a string in one revision, as a batch of Redis commands
+ * does. The string fills a page of changes, which therefore ends before the string's delete.
+ */
+export async function writeTransientKeys({ node }: LoopbackCluster): Promise<void> {
+  const contentType = "application/x-redis-list+json";
+  const { edits } = editsFromJson(contentType, '["item"]', true)!;
+  const value = randomBytes(CHANGES_SIZE_BYTES_MAX);
+  const command: TxnCommand = {
+    kind: "txn",
+    compares: [{ target: "revision", operator: "=", key: "list", revision: 0 }],
+    then: [
+      { kind: "edit", key: "list", contentType, isNew: true, edits },
+      { kind: "delete", key: "list" },
+      { kind: "put", key: "string", value, contentType: "application/octet-stream" },
+      { kind: "delete", key: "string" },
+    ],
+    else: [],
+  };
+  const response = await node.write(command, undefined, { forward: "forward", timeoutMs: 1 });
+  assertEquals(response.ok && response.applied.result.kind, "txn");
 }
 
 /** A temporary directory that is removed on disposal. */

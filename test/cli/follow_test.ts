@@ -1,11 +1,12 @@
 // Tests `kv follow`: live migration between clusters with different partition counts.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { readState } from "../../src/cli/resume_file.ts";
 import { connect } from "../../src/client/mod.ts";
-import { Folder, LoopbackCluster } from "../backup/loopback_cluster.ts";
+import { Folder, LoopbackCluster, seen, writeTransientKeys } from "../backup/loopback_cluster.ts";
 import { failureOf } from "../http/fake_node.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
+import { start, untilCaughtUp } from "./migration/support.ts";
 import { run } from "./terminal.ts";
 
 Deno.test("follow copies all keys, replicates later changes and cuts over", async () => {
@@ -86,4 +87,22 @@ Deno.test("follow --finish fails while a partition of the old cluster has no lea
   old.cut = () => undefined;
   const done = await follow(undefined, "--finish");
   assertEquals(done.code, 0, done.err);
+});
+
+Deno.test("follow leaves out keys that one revision creates and deletes", async () => {
+  await using old = new LoopbackCluster("1".repeat(32));
+  await using fresh = new LoopbackCluster("2".repeat(32));
+  using folder = new Folder();
+  const follow = ["follow", old.url, fresh.url, "--state", folder.file("state")];
+  await using source = await connect([old.url]);
+  await source.set("a", 1);
+  {
+    await using following = start(follow);
+    await untilCaughtUp(following, folder.file("state"));
+  }
+  await writeTransientKeys(old);
+  const { code, err } = await run([...follow, "--finish"]);
+  assertEquals(code, 0, err);
+  assertNotMatch(err, /comparing checksums/);
+  assertEquals([...seen(fresh).keys()], ["a"]);
 });

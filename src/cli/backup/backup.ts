@@ -14,6 +14,7 @@ import {
   type CutRecord,
   decodeBegin,
   encodeMetadata,
+  lastWholeRevision,
   writeChanges,
 } from "../../backup/mod.ts";
 import { BytesWriter, CodecError } from "../../base/codec.ts";
@@ -367,7 +368,7 @@ class BackupRun {
       if (partitions.get(partition) !== state) return;
       const isUpdates = changes.events.length > 0;
       if (isUpdates || upTo !== undefined) this.#appendChanges(state, changes);
-      const { revision } = state.changesTo;
+      const revision = lastWholeRevision(state.changesTo);
       if (isUpdates ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
       if (isUpdates) continue;
       if (++pauses > BACKUP_FOLLOWER_PAUSES_MAX) {

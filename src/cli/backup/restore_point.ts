@@ -9,6 +9,7 @@ import {
   type CutRecord,
   decodeChanges,
   decodeCut,
+  lastWholeRevision,
 } from "../../backup/mod.ts";
 import { isWaiterKey } from "../../base/lock_keys.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
@@ -82,16 +83,13 @@ export class RestorePointFinder {
     }
     const found = this.partitions.get(partition);
     if (type !== BlockType.Changes || found === undefined) return;
-    const { from, to, timeMs, wallMs } = decodeChanges(payload);
+    const { to, timeMs, wallMs } = decodeChanges(payload);
     const moment = this.#moment;
     const limit = moment.kind === "index" ? moment.indexes.get(partition) ?? Infinity : Infinity;
     if (moment.kind === "copy" || moment.kind === "time" && wallMs > moment.wallMs) return;
-    if (to.revision <= limit) {
-      found.upTo = to;
-      found.timeMs = Math.max(found.timeMs, timeMs);
-    } else if (from.revision < limit) {
-      found.upTo = { revision: limit, subIndex: WHOLE_REVISION };
-    }
+    // A block can end inside a transaction, which must not be partly restored.
+    found.upTo = { revision: Math.min(lastWholeRevision(to), limit), subIndex: WHOLE_REVISION };
+    if (to.revision <= limit) found.timeMs = Math.max(found.timeMs, timeMs);
   }
 
   #takeCommon(common: CutRecord): void {
@@ -122,7 +120,8 @@ function checkIndexes(indexes: ReadonlyMap<number, number>, state: BackupState):
   for (const [partition, index] of indexes) {
     const own = state.partitions.get(partition);
     if (own === undefined) throw usage(`--at: there is no partition ${partition} in the backup`);
-    const { begin: { applied }, changesTo: { revision } } = own;
+    const { applied } = own.begin;
+    const revision = lastWholeRevision(own.changesTo);
     if (index >= applied && index <= revision) continue;
     throw new Exit(
       EXIT.error,

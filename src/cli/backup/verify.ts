@@ -1,7 +1,7 @@
 // Implements `kv verify`: validates a backup file, prints a summary, and optionally compares its
 // content hash with a cluster's.
 
-import type { Content } from "../../backup/mod.ts";
+import { type Content, lastWholeRevision } from "../../backup/mod.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { durationText, formatCount, tableLines } from "../format.ts";
@@ -57,7 +57,7 @@ function print(context: Context, { path, state, moments }: TargetState, content:
         copiedMs: begin.wallMs,
         records,
         changes,
-        changesTo: changesTo.revision,
+        changesTo: lastWholeRevision(changesTo),
         at: moments.get(begin.partition)?.upTo.revision,
         stateHash: end?.stateHash,
         content: end?.content,
@@ -71,7 +71,7 @@ function print(context: Context, { path, state, moments }: TargetState, content:
       index: begin.applied,
       keys: records,
       changes,
-      upTo: changesTo.revision,
+      upTo: lastWholeRevision(changesTo),
       stateHash: end?.stateHash ?? "",
     })),
     formatCount,

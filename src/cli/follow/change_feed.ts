@@ -1,6 +1,7 @@
 // Buffered reader of one partition's changes. It hands out whole revisions only, so that a position
 // is a single number and no transaction is split.
 
+import { lastWholeRevision } from "../../backup/mod.ts";
 import { FOLLOW_REPLICA_PAUSES_MAX, FOLLOW_TTL_TOLERANCE_MS } from "../../base/limits.ts";
 import type { WatchEvent } from "../../store/types.ts";
 import { storedLength } from "../../store/value.ts";
@@ -61,8 +62,7 @@ export class ChangeFeed {
 
   /** Revision up to which all changes have been read. */
   get revision(): number {
-    const { revision, subIndex } = this.#readTo;
-    return subIndex === WHOLE_REVISION ? revision : revision - 1;
+    return lastWholeRevision(this.#readTo);
   }
 
   /** Reads up to `revision`, or until the buffer has `sizeBytesMax` and a whole revision. */

@@ -17,11 +17,11 @@ import {
 } from "../client/mod.ts";
 import { latin1OfKey } from "../client/encoding/key.ts";
 import type { Lists } from "../store/collections/edits.ts";
-import { itemsAfter, parsePageItems } from "../store/collections/layouts.ts";
+import { findLayout, itemsAfter, parsePageItems } from "../store/collections/layouts.ts";
 import type { ItemsPosition } from "../store/types.ts";
 import type { Context } from "./context.ts";
 import { EXIT, Exit } from "./exit.ts";
-import { entryDocument, jsonLine } from "./format.ts";
+import { entryDocument, exportDocument, jsonLine } from "./format.ts";
 import type { Output } from "./io.ts";
 import { bulkCallOptions } from "./bulk_writer.ts";
 
@@ -48,7 +48,7 @@ export interface PartsOptions {
 
 /**
  * Yields a collection's pages, or nothing if the key is absent. Restarts at part 1 if a list
- * changes between pages.
+ * changes or the key is replaced between pages.
  */
 async function* readParts(
   kv: Kv,
@@ -57,8 +57,10 @@ async function* readParts(
 ): AsyncGenerator<{ page: Entry<string>; part: number; more: boolean }, void, void> {
   for (let beginnings = 1;; beginnings++) {
     let part = 0;
+    let first: Entry<string> | undefined;
     try {
       for await (const { next, ...page } of kv.items<string>(key, { json: "text", ...options })) {
+        requireSameCollection(first ??= page, page);
         yield { page, part: ++part, more: next !== null };
       }
       return;
@@ -67,6 +69,21 @@ async function* readParts(
       if (!hasChanged || beginnings >= COLLECTION_WRITE_ATTEMPTS_MAX) throw cause;
     }
   }
+}
+
+/**
+ * Throws `PontoonError` if the key was replaced between two pages. A node accepts any cursor for a
+ * collection with keyed items, even a cursor of the key's previous value.
+ */
+function requireSameCollection(first: Entry<string>, page: Entry<string>): void {
+  if (page.createRevision === first.createRevision && page.contentType === first.contentType) {
+    return;
+  }
+  throw new PontoonError("Cannot continue: the collection was replaced since the previous page", {
+    code: "condition-failed",
+    outcome: "none",
+    retryable: false,
+  });
 }
 
 /** Returns whether a key exists, also if it is a collection that is too large to be read whole. */
@@ -100,7 +117,11 @@ export async function exportParts(
 ): Promise<boolean> {
   let isComplete = false;
   for await (const { page, ...place } of readParts(kv, key, options)) {
-    const document = { ...entryDocument(page), value: page.value, encoding: "json", ...place };
+    // Without a snapshot, a value that is not a collection may have replaced the collection.
+    const isPlain = place.part === 1 && !place.more && findLayout(page.contentType) === undefined;
+    const document = isPlain
+      ? exportDocument(page)
+      : { ...entryDocument(page), value: page.value, encoding: "json", ...place };
     output.write(`${jsonLine(document)}\n`);
     isComplete = !place.more;
   }

@@ -1,7 +1,7 @@
 // Tests `kv import` of collections in parts: resuming, `--if-absent` and expiry, against a fake node
 // on loopback.
 
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { Kv } from "../../src/client/client.ts";
 import { run } from "../cli/terminal.ts";
 import { failureOf, FakeNode } from "../http/fake_node.ts";
@@ -136,6 +136,18 @@ Deno.test("a resumed import still fails for a partial collection before its chec
   const { code, err } = await target.import([...LINES, '{"key":"k","value":"v"}'], "--resume");
   assertEquals(code, 1);
   assertMatch(err, /1 keys .*first pages.*: list\n/);
+});
+
+Deno.test("a resumed import counts only the complete keys since the last end line", async () => {
+  const end = '{"done":true,"count":1}';
+  const lines = [...LINES, end, parts("removed", "xy")[0], '{"key":"k","value":"v"}', end];
+  for (let length = 1; length < lines.length; length++) {
+    await using target = new Target();
+    await target.import([...lines.slice(0, length), "no line"]);
+    const { code, err } = await target.import(lines, "--resume");
+    assertEquals([code, await target.list("removed")], [0, undefined], err);
+    assertNotMatch(err, /The export had/);
+  }
 });
 
 Deno.test("a key that follows its own unfinished collection is kept", async () => {

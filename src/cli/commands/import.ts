@@ -47,6 +47,8 @@ const PART_FIELDS = [...FIELDS, "part", "more"];
 interface ImportState {
   readonly endBytes: number;
   readonly count: number;
+  /** Number of keys since the last end line. Checkpoints of earlier versions omit it. */
+  readonly countOfExport?: number;
   /** Number of lines read. Checkpoints of earlier versions omit it. */
   readonly lines?: number;
   /** Key of a later collection that `--if-absent` has started to create, and so may replace. */
@@ -227,7 +229,8 @@ class Import {
     this.#warnings = new KeyTally(state?.warnings);
     this.#problems = new KeyTally(state?.problems);
     this.#leftover = state?.begun;
-    this.#otherCount = this.#countOfExport = state?.count ?? 0;
+    this.#otherCount = state?.count ?? 0;
+    this.#countOfExport = state?.countOfExport ?? this.#otherCount;
   }
 
   get count(): number {
@@ -240,8 +243,13 @@ class Import {
   }
 
   /** Returns the results so far, for a checkpoint. */
-  save(): Pick<ImportState, "count" | "warnings" | "problems"> {
-    return { count: this.count, warnings: this.#warnings.save(), problems: this.#problems.save() };
+  save(): Pick<ImportState, "count" | "countOfExport" | "warnings" | "problems"> {
+    return {
+      count: this.count,
+      countOfExport: this.#countOfExport,
+      warnings: this.#warnings.save(),
+      problems: this.#problems.save(),
+    };
   }
 
   /** Parses and queues a line. Returns true if the caller should flush. Throws `Exit`. */

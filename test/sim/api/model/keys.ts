@@ -23,7 +23,8 @@ export function expire(
 export function rename(db: Database, from: string, to: string): string {
   const value = db.data[from] ?? fail();
   db.delete(from);
-  db.data[to] = value;
+  // The copy marks the key as written, even if the value returns to it within one request.
+  db.data[to] = { ...value };
   return "OK";
 }
 

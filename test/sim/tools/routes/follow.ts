@@ -171,7 +171,10 @@ class Migration {
       nemesis.noteFault(0);
       await Promise.all([workload.stop(), sleep(random.int(1500))]);
     };
-    await shell.retry(() => this.#attempt(false, until), () => source.nodes[0].retired);
+    // Ctrl-C may end a run successfully before the source is lost.
+    while (!source.nodes[0].retired) {
+      await shell.retry(() => this.#attempt(false, until), () => source.nodes[0].retired);
+    }
     const { code, err } = await shell.retry(
       () => shell.run([...this.#args, "--finish"]),
       ({ err }) => /Cannot reach the old cluster|first copy is incomplete/.test(err),

@@ -180,6 +180,15 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
     target: "(key) => keyExists(kv, key)",
     replacement: "(key) => kv.get(key).then(() => keyExists(kv, key))",
   },
+  {
+    name: "backup-stops-inside-a-revision",
+    breaks: "a restore never applies part of a transaction",
+    seenIn: "a page of changes that ends inside the revision of a cut",
+    file: "src/cli/backup/backup.ts",
+    target: "const revision = lastWholeRevision(state.changesTo);",
+    replacement:
+      "const revision = Math.max(lastWholeRevision(state.changesTo), state.changesTo.revision);",
+  },
 ];
 
 export const TOOL_MUTANTS: readonly Mutant[] = BUGS.map((bug) => ({ ...bug, theme: "tools" }));

@@ -53,6 +53,13 @@ const CLUSTER_KINDS: readonly Kind[] = [
   ...["crash-all", "partition", "isolate", "slow-link", "reset", "transfer"] as const,
 ];
 
+/** Limits that end a page of changes inside a revision, which neither does alone. */
+const SPLIT_REVISIONS: LimitOverrides = { CHANGES_SIZE_BYTES_MAX: 1, WATCH_BATCH_EVENTS_MAX: 1 };
+
+export function splitsRevisions(limits: LimitOverrides): boolean {
+  return Object.keys(SPLIT_REVISIONS).every((name) => name in limits);
+}
+
 function drawFaults(
   random: SeededRandom,
   { nodes, partitions }: ToolsOptions["target"],
@@ -94,7 +101,12 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     ),
     partitions: random.pick([1, 2, 3, 4]),
   };
-  const limits = drawToolLimits(random.stream("limits"));
+  let limits = drawToolLimits(random.stream("limits"));
+  if (route === "backup" && random.stream("split").chance(0.35)) {
+    // With a short history, the backup would have a gap and no cut.
+    const { HISTORY_BYTES_MAX: _bytes, HISTORY_EVENTS_MAX: _events, ...others } = limits;
+    limits = { ...others, ...SPLIT_REVISIONS };
+  }
   // An inline collection must fit a value.
   const hasSmallValues = "REDIS_DOCUMENT_SIZE_BYTES_MAX" in limits && random.chance(0.7);
   const tools: ToolsOptions = {

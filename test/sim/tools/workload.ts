@@ -20,6 +20,9 @@ const WRITERS = 2;
 /** Numbers of writes that may be saved up, and that requests of tools may allow in a run. */
 const CREDIT_MAX = 4;
 const WRITES_MAX = 220;
+/** Number of transactions during one command, and their longest pause. */
+const STEADY_WRITES_MAX = 80;
+const STEADY_PAUSE_MS_MAX = 60;
 const REDIS_TIMEOUT_MS = 2500;
 const LEASE_TTL_MS = 4500;
 const LARGE_COUNT = 45;
@@ -87,6 +90,16 @@ export class Workload {
   async write(count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       await this.#deps.random.pick(this.#writes)().catch(ignoreFailure);
+    }
+  }
+
+  /** Writes transactions while a command runs, even if the writers have used up their share. */
+  async transactDuring(command: Promise<unknown>): Promise<void> {
+    let isOver = false;
+    command.catch(() => {}).then(() => isOver = true);
+    for (let i = 0; i < STEADY_WRITES_MAX && !isOver; i++) {
+      await this.#setTwins().catch(ignoreFailure);
+      await sleep(this.#deps.random.int(STEADY_PAUSE_MS_MAX));
     }
   }
 

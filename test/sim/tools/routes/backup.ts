@@ -3,6 +3,7 @@
 import { Level } from "../../../../src/base/levels.ts";
 import { checkCopy, checkRevisions, type Expectation } from "../compare.ts";
 import type { Items } from "../ledger.ts";
+import { splitsRevisions } from "../options.ts";
 import {
   hasShortHistory,
   leavingTarget,
@@ -75,7 +76,10 @@ async function takeBackup(scene: Scene): Promise<Backup> {
     }
     const how = machine.exists(FILE) ? [random.chance(0.85) ? "--resume" : "--force"] : [];
     isResumed = how[0] === "--resume";
-    return await shell.run([...args, ...how], { steps: 120, stop });
+    const command = shell.run([...args, ...how], { steps: 120, stop });
+    // The last cut should fall on a revision with several changes, which have not been read yet.
+    if (splitsRevisions(scene.limits)) await workload.transactDuring(command);
+    return await command;
   }, isComplete);
   // No command has exited with 0, so the operator waits for the operating system to write the file.
   if (!isFinished || isComplete(last)) machine.write(FILE, machine.read(FILE));

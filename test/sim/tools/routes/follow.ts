@@ -16,8 +16,6 @@ const FOREIGN_WRITE = /another client has written|history does not explain/;
 const SHORT_HISTORY = /history does not (reach back|explain)/;
 /** Time after which the lock of a killed run has expired. */
 const LOCK_TTL_MS = 10_000;
-const CUTOVER_WRITES_MAX = 60;
-const CUTOVER_WRITE_PAUSE_MS = 50;
 
 class Migration {
   readonly #scene: Scene;
@@ -127,16 +125,6 @@ class Migration {
     };
   }
 
-  /** Writes steadily, because the workload's own writers may have used up their share by now. */
-  async #writeDuring(attempt: Promise<Result>): Promise<void> {
-    let isOver = false;
-    attempt.catch(() => {}).then(() => isOver = true);
-    for (let i = 0; i < CUTOVER_WRITES_MAX && !isOver; i++) {
-      await this.#scene.workload.write(1);
-      await sleep(CUTOVER_WRITE_PAUSE_MS);
-    }
-  }
-
   /** Cuts over, at first perhaps without stopping the writers. */
   async finish(): Promise<void> {
     const { shell, workload, random, machine, limits } = this.#scene;
@@ -147,7 +135,7 @@ class Migration {
     const last = await shell.retry(async () => {
       if (!isWriting) await workload.stop();
       const attempt = this.#attempt(true);
-      if (isWriting && "FOLLOW_FINAL_ROUNDS_MAX" in limits) await this.#writeDuring(attempt);
+      if (isWriting && "FOLLOW_FINAL_ROUNDS_MAX" in limits) await workload.transactDuring(attempt);
       const result = await attempt;
       const isExplained = isWriting && /still receiving writes|still differs/.test(result.err);
       isWriting = false;

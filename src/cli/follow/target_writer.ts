@@ -204,7 +204,7 @@ export class TargetWriter {
       ([key, write]) =>
         write.isNew
           ? this.#replaceCollection(key, write.contentType, write, renderEdits(write))
-          : this.#edit(key, write).then(() => void this.#intents.remove(fingerprint.editing(key))),
+          : this.#edit(key, write),
     );
   }
 
@@ -248,28 +248,35 @@ export class TargetWriter {
 
   async #edit(key: string, write: CollectionWrite): Promise<void> {
     for (const edits of packEdits(write.edits)) {
-      if (this.damaged.has(hashSlot(key))) return;
-      const revision = await this.#api.edit(this.#partitionOf(key), {
+      if (this.damaged.has(hashSlot(key))) break;
+      const result = await this.#api.edit(this.#partitionOf(key), {
         key,
         contentType: write.contentType,
         since: this.#knownRevision(key),
         ttlMs: remainingMs(write),
         edits,
       }).catch((error) => this.#warnOfRejectedEdits(error));
-      if (revision === undefined) return this.damage(key);
+      if (typeof result !== "number") {
+        this.damage(key);
+        // The intent must stay, because the audit may find this edit in a dump.
+        if (result === "unknown") return;
+        break;
+      }
       this.#intents.remove(fingerprint.edit(key, edits));
-      this.#acknowledge(key, revision, write);
+      this.#acknowledge(key, result, write);
     }
+    this.#intents.remove(fingerprint.editing(key));
   }
 
   /** Handles a target that is too old for edits, or a token without the admin role. */
-  #warnOfRejectedEdits(error: unknown): undefined {
+  #warnOfRejectedEdits(error: unknown): "rejected" {
     if (!(error instanceof Exit) || isTransient(error)) throw error;
-    if (this.#hasWarned) return;
+    if (this.#hasWarned) return "rejected";
     this.#hasWarned = true;
     this.#context.note(
       `kv: large collections are copied again when they change, because the new cluster rejects their edits: ${error.message}`,
     );
+    return "rejected";
   }
 
   async #replaceCollection(

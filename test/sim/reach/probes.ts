@@ -80,7 +80,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   COLLECTION_WRITE_PAGE_SIZE_BYTES: ["cli/collection_writer.ts", "after = page.next;", "page.next"],
   EXPORT_PAGE_SIZE: [
     "cli/commands/export.ts",
-    "const count = this.state.count + entries.length;",
+    "const count = this.state.count + written;",
     "entries.length === LIMIT",
   ],
   FOLLOW_DUMP_CONCURRENCY: limitedBy("#compare"),

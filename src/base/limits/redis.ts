@@ -73,6 +73,10 @@ export const REDIS_BACKLOG_SIZE_BYTES_MAX = 128 * MiB;
  * CPU time, well below the election timeout. Beyond it, the request gets an error.
  */
 export const REDIS_WORK_UNITS_MAX = 60_000_000;
+/** Work after which a bulk command pauses (`redis_data/steps.ts`): about 4 ms of CPU time. */
+export const REDIS_STEP_UNITS = 4_000_000;
+/** Number of members that a bulk command reads, sorts or appends between two checks for a pause. */
+export const REDIS_STEP_MEMBERS = 1_024;
 /**
  * Maximum size of the requests and replies that all Redis connections buffer. Beyond it, the
  * connection with the highest product of buffered bytes and stall time is closed.

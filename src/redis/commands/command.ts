@@ -13,6 +13,7 @@ import type {
 } from "../../store/types.ts";
 import type { Lists } from "../../store/mod.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { MaybeSteps } from "../../redis_data/steps.ts";
 import type { Client, QueuedCommand } from "../client.ts";
 import type { RedisContext } from "../context.ts";
 import type { SpeculativeCommand } from "../execution/speculative_command.ts";
@@ -123,9 +124,9 @@ export interface CollectionAccess {
   readonly keys: readonly Key[];
   /**
    * Executes the command. May be called several times. May throw `CommandError`, but only
-   * before changing anything.
+   * before changing anything. A bulk command returns the steps that compute its reply.
    */
-  run(structures: CollectionAccessor, timeMs: PartitionTimeMs): Reply;
+  run(structures: CollectionAccessor, timeMs: PartitionTimeMs): MaybeSteps<Reply>;
 }
 
 /** A parsed blocking command. */

@@ -13,6 +13,7 @@ import {
 } from "../structures/accessor.ts";
 import type { CollectionAccess, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
+import { finish } from "../../redis_data/steps.ts";
 
 const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
   "the commands around it were applied";
@@ -81,7 +82,7 @@ export function asPlainReads(edit: CollectionAccess, kept: DecodedCache): Operat
         changed: unchangeable,
         replace: unchangeable,
       };
-      return run(structures, timeMs);
+      return finish(run(structures, timeMs));
     },
   };
 }

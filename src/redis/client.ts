@@ -10,12 +10,15 @@ import type { SubscriptionKind } from "./push/channels.ts";
 import type { PushReply, Reply, RespVersion } from "../redis_data/resp/reply.ts";
 import type { Tracked } from "./push/tracking.ts";
 
-/** A request with its resolved command, as queued between MULTI and EXEC. */
-export interface QueuedCommand {
+/** A request with its resolved command. */
+export interface ResolvedCommand {
   readonly command: Command;
   readonly words: readonly string[];
-  /** Database of the request. Defaults to 0. */
-  readonly database?: number;
+}
+
+/** A request that is adapted to its database, as queued between MULTI and EXEC. */
+export interface QueuedCommand extends ResolvedCommand {
+  readonly database: number;
 }
 
 /**
@@ -37,6 +40,8 @@ export interface Transaction {
   sizeBytes: number;
   /** Database of the next queued command, given the queued SELECT commands. */
   database: number;
+  /** Whether a SELECT is queued, so that EXEC decides the database of the requests after it. */
+  selects: boolean;
 }
 
 /** Operations on the connection that are available to commands. */

@@ -159,3 +159,32 @@ Deno.test("an invalid script call in a selected database fails alone, even behin
     [1, "1", "NOSCRIPT", "ERR", "2"],
   );
 });
+
+Deno.test("a queued command runs in the database that was selected when it was queued", async () => {
+  await using test = await TestRedisServer.open();
+  const [zero, one] = [await selected(test, 0), await selected(test, 1)];
+  await zero.call("MSET", "a", "zero", "b", "zero");
+  await one.call("SET", "c", "one");
+  const inZero = async (...command: (string | number)[]) => {
+    const replies = await one.pipeline([["MULTI"], ["SELECT", 0], command, ["SELECT", 1], [
+      "EXEC",
+    ]]);
+    return (replies.at(-1) as unknown[])[1];
+  };
+  assertEquals(await inZero("DBSIZE"), 2);
+  assertEquals(await inZero("KEYS", "a*"), ["a"]);
+  assertEquals(await inZero("SCAN", 0, "MATCH", "b*"), ["0", ["b"]]);
+  assertEquals(await inZero("EVAL", "return redis.call('GET', KEYS[1])", 1, "a"), "zero");
+  assertEquals(await inZero("EVAL", "return redis.call('GET', 'c')", 0), null);
+  assertEquals(/ db=(\d+)/.exec(`${await inZero("CLIENT", "INFO")}`)?.[1], "0");
+  assertEquals(await inZero("FLUSHDB"), "OK");
+  assertEquals([await zero.call("DBSIZE"), await one.call("GET", "c")], [0, "one"]);
+});
+
+Deno.test("a SELECT after EXEC wins over the SELECTs of the transaction", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await selected(test, 0);
+  const transaction = [["MULTI"], ["SELECT", 1], ["SET", "a", 1], ["SELECT", 0], ["EXEC"]];
+  await client.pipeline([...transaction, ["SELECT", 2], ["SET", "b", 2]]);
+  assertEquals(await client.call("GET", "b"), "2");
+});

@@ -41,7 +41,7 @@ function formatFlags(client: Client): string {
  * Formats one line of CLIENT LIST. Fields that Pontoon does not measure are 0, because libraries
  * expect all of them.
  */
-function describe(client: Client, nowMs: number): string {
+function describe(client: Client, nowMs: number, database = client.database): string {
   const { id, remote, local, name, transaction, lastCommand, listening, principal, resp } = client;
   const fields: Record<string, string | number> = {
     id,
@@ -52,7 +52,7 @@ function describe(client: Client, nowMs: number): string {
     age: secondsSince(client.connectedMs, nowMs),
     idle: secondsSince(client.lastUsedMs, nowMs),
     flags: formatFlags(client),
-    db: client.database,
+    db: database,
     sub: listening.channel.size,
     psub: listening.pattern.size,
     ssub: listening.shard.size,
@@ -274,8 +274,8 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns information about this connection.",
-    answer: ({ client, context }) =>
-      new VerbatimReply(`${describe(client, context.clock.monotonicMs())}\n`),
+    answer: ({ client, context, database }) =>
+      new VerbatimReply(`${describe(client, context.clock.monotonicMs(), database)}\n`),
   },
   {
     ...BASE,

@@ -14,7 +14,7 @@ import type {
 import type { Lists } from "../../store/mod.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import type { MaybeSteps } from "../../redis_data/steps.ts";
-import type { Client, QueuedCommand } from "../client.ts";
+import type { Client, ResolvedCommand } from "../client.ts";
 import type { RedisContext } from "../context.ts";
 import type { SpeculativeCommand } from "../execution/speculative_command.ts";
 import type { Waiter } from "../blocking/blocked_clients.ts";
@@ -155,8 +155,8 @@ export interface Call {
   readonly context: RedisContext;
   /** The lowercase command name, followed by the arguments as received. */
   readonly words: readonly string[];
-  /** Selected database. Defaults to 0. */
-  readonly database?: number;
+  /** Database of the command. In a transaction or script, it may differ from the client's. */
+  readonly database: number;
 }
 
 /**
@@ -236,7 +236,7 @@ export interface CommandTable {
    * Resolves a request and replaces its first argument with the command's name. Throws {@linkcode
    * CommandError}.
    */
-  find(request: readonly string[]): QueuedCommand;
+  find(request: readonly string[]): ResolvedCommand;
   all(): Iterable<Command>;
   /** Looks up a command by lowercase name, such as `config|get` for a subcommand. */
   named(name: string): Command | undefined;

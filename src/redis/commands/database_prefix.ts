@@ -2,7 +2,7 @@
 // the database's prefix wherever a key reaches the store.
 
 import type { Key, TxnOperation } from "../../store/types.ts";
-import type { QueuedCommand } from "../client.ts";
+import type { QueuedCommand, ResolvedCommand } from "../client.ts";
 import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.ts";
 import type { CollectionAccessor } from "../structures/accessor.ts";
 import {
@@ -21,12 +21,12 @@ const made = new Map<number, WeakMap<Command, Command>>();
  * Returns a request adapted to a database. Throws `CommandError` if a key belongs to another
  * database.
  */
-export function inDatabase(database: number, found: QueuedCommand): QueuedCommand {
+export function inDatabase(database: number, found: ResolvedCommand): QueuedCommand {
   const { command, words } = found;
   if (database === 0) {
     // Few arguments have the reserved prefix, so the keys are extracted only if one does.
     if (words.some((word) => !belongsToDatabase(0, word))) checkNames(command, words);
-    return found;
+    return { command, words, database };
   }
   let own = made.get(database);
   if (own === undefined) made.set(database, own = new WeakMap());
@@ -68,15 +68,13 @@ function withKeyPrefix(command: Command, database: number): Command {
     keys: keys.map(there),
     run: (structures, timeMs) => run(prefixAccessor(structures, there), timeMs),
   });
-  const own = (call: Call): Call => ({ ...call, database });
 
-  const { keys: _places, blockingCall, after, ...facts } = command;
+  const { keys: _places, blockingCall, ...facts } = command;
   const shared = {
     ...facts,
     keysOf: (words: readonly string[]) => extractKeys(command, words).map(there),
-    after: after && ((call: Call) => after(own(call))),
     blockingCall: blockingCall && ((call: Call) => {
-      const given = blockingCall(own(call));
+      const given = blockingCall(call);
       return {
         ...given,
         keys: given.keys.map(there),
@@ -84,13 +82,13 @@ function withKeyPrefix(command: Command, database: number): Command {
       };
     }),
   };
-  if ("work" in command) return { ...shared, work: (call) => work(command.work(own(call))) };
-  if ("edit" in command) return { ...shared, edit: (call) => edit(command.edit(own(call))) };
+  if ("work" in command) return { ...shared, work: (call) => work(command.work(call)) };
+  if ("edit" in command) return { ...shared, edit: (call) => edit(command.edit(call)) };
   if ("revise" in command) {
     return {
       ...shared,
       revise: (call) => {
-        const { keys, decide } = command.revise(own(call));
+        const { keys, decide } = command.revise(call);
         return {
           keys: keys.map(there),
           decide: (held, timeMs, listsOf) =>
@@ -103,14 +101,12 @@ function withKeyPrefix(command: Command, database: number): Command {
     return {
       ...shared,
       draft: async (call) => {
-        const draft = await command.draft(own(call));
+        const draft = await command.draft(call);
         return { ...draft, keys: draft.keys.map(there) };
       },
     };
   }
-  if ("steps" in command) return { ...shared, steps: (call) => command.steps(own(call)) };
-  if ("answer" in command) return { ...shared, answer: (call) => command.answer(own(call)) };
-  return { ...shared, choose: (call) => command.choose(own(call)) };
+  return shared;
 }
 
 /** Wraps a collection accessor so that it maps the client's key names to store keys. */

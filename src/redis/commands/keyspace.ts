@@ -61,7 +61,7 @@ async function page(call: Call, partition: PartitionId, query: PageQuery): Promi
  */
 function visible(call: Call, pattern: string): (record: RecordView) => Key | undefined {
   const matches = compileMatcher(pattern);
-  const { database = 0 } = call;
+  const { database } = call;
   const prefixLength = prefixOfDatabase(database).length;
   return ({ key }) => {
     const name = key.slice(prefixLength);
@@ -70,7 +70,7 @@ function visible(call: Call, pattern: string): (record: RecordView) => Key | und
 }
 
 /** Returns the ranges that can hold keys which match the pattern and which the client may see. */
-function visibleRanges({ client, database = 0 }: Call, pattern = ""): KeyRange[] {
+function visibleRanges({ client, database }: Call, pattern = ""): KeyRange[] {
   const prefix = prefixOfDatabase(database) + literalPrefix(pattern);
   const prefixEnd = endOfPrefix(prefix);
   return rangesOfDatabase(database).map(({ start, end }) => ({
@@ -210,7 +210,7 @@ async function keys(call: Call): Promise<Reply> {
 }
 
 /** Throws `CommandError` unless the client may access every key that the command covers. */
-function checkWholeDatabase({ client: { principal }, database = 0, words }: Call): void {
+function checkWholeDatabase({ client: { principal }, database, words }: Call): void {
   if (principal?.prefixes === undefined) return;
   if (database > 0 && words[0] !== "flushall" && allowsKey(principal, prefixOfDatabase(database))) {
     return;
@@ -270,7 +270,7 @@ async function randomkey(call: Call): Promise<Reply> {
   while (places.length > 0) {
     const [{ partition, range }] = places.splice(call.context.random.int(places.length), 1);
     const key = await randomIn(call, partition, range);
-    if (key !== undefined) return key.slice(prefixOfDatabase(call.database ?? 0).length);
+    if (key !== undefined) return key.slice(prefixOfDatabase(call.database).length);
   }
   return null;
 }

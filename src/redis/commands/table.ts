@@ -6,7 +6,7 @@ import { BIT_FIELD_COMMANDS } from "./bit_fields.ts";
 import { BIT_COMMANDS } from "./bitmaps.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
-import type { QueuedCommand } from "../client.ts";
+import type { ResolvedCommand } from "../client.ts";
 import { type Command, type CommandTable, extractKeys } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { LCS_COMMANDS } from "./lcs.ts";
@@ -75,7 +75,7 @@ function hasArity({ arity }: Command, count: number): boolean {
 }
 
 /** Looks up and validates the command of a request. Throws `CommandError`. */
-function find(request: readonly string[]): QueuedCommand {
+function find(request: readonly string[]): ResolvedCommand {
   let command = AS_WRITTEN.get(request[0]);
   let words = request;
   if (command === undefined) {

@@ -52,14 +52,14 @@ function parseOptions({ client, context, words }: Call): GivenOptions {
 
 /** Combines the options of CLIENT TRACKING ON with those in effect. Throws CommandError. */
 function combineOptions(
-  client: Client,
+  call: Call,
   { redirect, isBroadcast, noLoop, prefixes, modes }: GivenOptions,
 ): TrackingOptions {
   if (prefixes.length > 0 && !isBroadcast) {
     throw new CommandError("ERR PREFIX option requires BCAST mode to be enabled");
   }
   const [counts] = modes;
-  const before = client.tracked?.wish;
+  const before = call.client.tracked?.wish;
   if (before !== undefined && isBroadcast !== (before.prefixes !== undefined)) {
     throw new CommandError(`ERR You can't switch BCAST mode on/off ${OTHER_MODE}`);
   }
@@ -78,7 +78,7 @@ function combineOptions(
   if (!isBroadcast) return { redirect, prefixes: undefined, counts: counts ?? "all", noLoop };
   const all = [...before?.prefixes ?? []];
   for (const prefix of prefixes.length === 0 ? [""] : new Set(prefixes)) {
-    addPrefix(client, all, prefix, before);
+    addPrefix(call, all, prefix, before);
   }
   return { redirect, prefixes: all, counts: "all", noLoop };
 }
@@ -88,7 +88,7 @@ function combineOptions(
  * forbidden.
  */
 function addPrefix(
-  { principal, database }: Client,
+  { client: { principal }, database }: Call,
   prefixes: string[],
   prefix: string,
   before: TrackingOptions | undefined,
@@ -122,7 +122,7 @@ async function track(call: Call): Promise<Reply> {
   if (mode !== "ON" && mode !== "OFF") throw syntaxError();
   const given = parseOptions(call);
   if (mode === "OFF") context.tracking.end(client);
-  else await context.tracking.begin(client, combineOptions(client, given));
+  else await context.tracking.begin(client, combineOptions(call, given));
   return OK;
 }
 

@@ -24,6 +24,7 @@ function multi({ client }: Call): Reply {
     isBroken: false,
     sizeBytes: 0,
     database: client.database,
+    selects: false,
   };
   return OK;
 }
@@ -62,11 +63,11 @@ export function abortMulti(client: Client, name: string, message: string): strin
 }
 
 async function watch(call: Call): Promise<Reply> {
-  const { client, words } = call;
+  const { client, words, database } = call;
   if (client.transaction !== undefined) {
     throw new CommandError("ERR WATCH inside MULTI is not allowed");
   }
-  const keys = words.slice(1).map((key) => prefixOfDatabase(client.database) + key)
+  const keys = words.slice(1).map((key) => prefixOfDatabase(database) + key)
     .filter((key) => !client.watched.has(key));
   // Keys that are already watched were filtered out: a second WATCH must not hide a change since
   // the first.
@@ -80,7 +81,7 @@ async function watch(call: Call): Promise<Reply> {
 }
 
 /** Queues a request for EXEC. Throws `CommandError` if the transaction would exceed its limits. */
-export function queue(transaction: Transaction, request: QueuedCommand): void {
+export function queue(client: Client, transaction: Transaction, request: QueuedCommand): void {
   const { command, words } = request;
   transaction.sizeBytes += words.reduce(
     (sum, word) => sum + Math.max(WORD_SIZE_BYTES_MIN, word.length),
@@ -95,7 +96,9 @@ export function queue(transaction: Transaction, request: QueuedCommand): void {
     );
   }
   transaction.queued.push(request);
-  if (command.name === "select") {
+  // In cluster mode, EXEC rejects a SELECT of any database but 0.
+  if (command.name === "select" && !client.isClusterMode) {
+    transaction.selects = true;
     transaction.database = parseDatabase(words[1]) ?? transaction.database;
   }
 }

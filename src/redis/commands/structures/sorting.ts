@@ -161,7 +161,7 @@ function* neededKeys({ by, get }: SortOptions, members: readonly string[]): Gene
   }
 }
 
-function sort({ client, words, database = 0 }: Call, mayStore: boolean): CollectionAccess {
+function sort({ client, words, database }: Call, mayStore: boolean): CollectionAccess {
   const prefix = prefixOfDatabase(database);
   const given = parseSortOptions(words, mayStore);
   const { key, into, offset, count, get } = given;

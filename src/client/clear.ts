@@ -29,7 +29,7 @@ export async function clearRange(
 ): Promise<ClearResult> {
   checkOptions(options, OPTIONS.clear);
   const { signal, timeoutMs = TIMEOUT_MS_MAX } = options;
-  const bounds = selectorParameters(normalizeSelector(selector));
+  const bounds = selectorParameters(normalizeSelector(selector, options.strict));
   if (bounds.length === 0) {
     throw new TypeError('Cannot clear: specify prefix, start or end (prefix "" selects all keys)');
   }

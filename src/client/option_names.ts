@@ -1,9 +1,11 @@
-// The option names of each method, and the check that no option is silently ignored.
+// The option names of each method, and the checks that no option is silently ignored.
 //
-// A name that the method does not know is an error if it was evidently meant for the SDK: it is
-// another store's name for an option, it is a misspelling, or it asks a write for a condition or an
-// expiry that the write cannot honor. Unrelated names are allowed, because released versions let
-// callers pass their own fields along.
+// By default, only a few names of other stores are errors, because callers pass their own fields
+// along. With `strict`, an unknown name is an error whenever it was evidently meant for the SDK: it
+// is another store's name for an option, it is a misspelling, or it asks a write for a condition or
+// an expiry that the write cannot honor.
+
+import type { StrictOptions } from "./types.ts";
 
 /** The options of one method. */
 export interface OptionNames {
@@ -16,14 +18,14 @@ function names(known: string, unsupported = ""): OptionNames {
   return { known: new Set(known.split(" ")), unsupported: unsupported.split(" ") };
 }
 
-const CALL = "timeoutMs signal";
+const CALL = "timeoutMs signal strict";
 const READ = `${CALL} json consistency maxStalenessMs`;
 const BOUNDS = "initial min max beyond";
 const WRITE_MODIFIERS = "ifRevision ttlMs lease";
 
 export const OPTIONS = {
   connect: names(
-    "timeoutMs attemptTimeoutMs maxInFlight maxWatches hedgeAfterMs token hooks fetch fetchMayResend",
+    "timeoutMs attemptTimeoutMs maxInFlight maxWatches hedgeAfterMs token hooks fetch fetchMayResend strict",
   ),
   call: names(CALL),
   read: names(READ),
@@ -52,28 +54,56 @@ export const OPTIONS = {
   selector: names("prefix start end"),
 } as const;
 
-/** Maps option names of other stores and of the HTTP API, in lower case, to the SDK's names. */
-const SDK_OPTION_NAMES: Readonly<Record<string, string>> = {
+/**
+ * Maps option names of other stores and of the HTTP API to the SDK's names. They are errors even
+ * without `strict`, so a new entry would break programs.
+ */
+const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map(Object.entries({
   ttl: "ttlMs, in milliseconds",
-  ttlseconds: "ttlMs, in milliseconds",
+  ttlSeconds: "ttlMs, in milliseconds",
   ex: "ttlMs, in milliseconds",
   px: "ttlMs",
-  expirein: "ttlMs",
-  expiresin: "ttlMs, in milliseconds",
-  expiration: "ttlMs, in milliseconds from now",
-  expirationttl: "ttlMs, in milliseconds",
-  nx: "ifRevision, with the value 0",
-  ifnotexists: "ifRevision, with the value 0",
-  ifnonematch: "ifRevision, with the value 0",
+  expireIn: "ttlMs",
+  expiresIn: "ttlMs, in milliseconds",
   timeout: "timeoutMs",
-  abortsignal: "signal",
-  maxstaleness: "maxStalenessMs",
-  ifmatch: "ifRevision",
-  ifversion: "ifRevision",
-};
+  maxStaleness: "maxStalenessMs",
+  ifMatch: "ifRevision",
+  ifVersion: "ifRevision",
+}));
 
-/** Throws `TypeError` for an option that was meant for the SDK, but that the method does not have. */
-export function checkOptions(options: object, { known, unsupported }: OptionNames): void {
+/** The foreign names that `strict` rejects, in lower case. */
+const STRICT_FOREIGN_NAMES: ReadonlyMap<string, string> = new Map([
+  ...Array.from(FOREIGN_NAMES, ([name, meant]) => [name.toLowerCase(), meant] as const),
+  ["expiration", "ttlMs, in milliseconds from now"],
+  ["expirationttl", "ttlMs, in milliseconds"],
+  ["nx", "ifRevision, with the value 0"],
+  ["ifnotexists", "ifRevision, with the value 0"],
+  ["ifnonematch", "ifRevision, with the value 0"],
+  ["abortsignal", "signal"],
+]);
+
+/** Throws `TypeError` for another store's name of an option. */
+export function rejectForeignNames(options: object): void {
+  for (const name in options) {
+    const meant = FOREIGN_NAMES.get(name);
+    if (meant !== undefined) throw new TypeError(`Unknown option "${name}": it is called ${meant}`);
+  }
+}
+
+/** Returns `options` with the `strict` of their client or builder, unless they have their own. */
+export function inheritStrict<Options extends object>(options: Options, strict?: boolean): Options {
+  return strict && (options as StrictOptions)?.strict === undefined
+    ? { ...options, strict }
+    : options;
+}
+
+/** With `strict`, throws `TypeError` for an option that the method does not have. */
+export function checkOptions(
+  options: object,
+  { known, unsupported }: OptionNames,
+  strict: boolean | undefined = (options as StrictOptions)?.strict,
+): void {
+  if (strict !== true) return;
   for (const name in options) {
     if (known.has(name)) continue;
     if (unsupported.includes(name)) {
@@ -83,9 +113,8 @@ export function checkOptions(options: object, { known, unsupported }: OptionName
     }
     if (ALL_NAMES.has(name)) continue;
     const plain = name.toLowerCase().replace(/[_-]/g, "");
-    const meant = Object.hasOwn(SDK_OPTION_NAMES, plain)
-      ? SDK_OPTION_NAMES[plain]
-      : [...known].find((other) => isMisspelling(plain, other.toLowerCase()));
+    const meant = STRICT_FOREIGN_NAMES.get(plain) ??
+      [...known].find((other) => isMisspelling(plain, other.toLowerCase()));
     if (meant !== undefined) throw new TypeError(`Unknown option "${name}": it is called ${meant}`);
   }
 }

@@ -93,11 +93,11 @@ Deno.test("lock() distinguishes a held lock from an unresponsive cluster", async
   assertEquals(lost.code, "deadline");
 });
 
-Deno.test("every method rejects a misspelled option, and a write rejects one that it cannot honor", async () => {
+Deno.test("with strict, every method rejects a misspelled option, and a write rejects one that it cannot honor", async () => {
   const cluster = new FakeCluster();
-  await using kv = await cluster.connect();
+  await using kv = await cluster.connect({ strict: true });
   const calls: (() => unknown)[] = [
-    () => cluster.connect(wrong({ maxInflight: 1 })),
+    () => cluster.connect(wrong({ maxInflight: 1, strict: true })),
     () => kv.set("a", 1, wrong({ ifRevison: 1 })),
     () => kv.set("a", 1, wrong({ ttl_ms: 1 })),
     () => kv.set("a", 1, wrong({ expirationTtl: 60 })),
@@ -126,4 +126,29 @@ Deno.test("every method rejects a misspelled option, and a write rejects one tha
     await assertRejects(async () => await call(), TypeError, "Unknown option", String(call));
   }
   assertEquals(cluster.seen, []);
+});
+
+Deno.test("without strict, one object can be several arguments, and carry the caller's own fields", async () => {
+  await using kv = await new FakeCluster().connect(wrong({ maxInflight: 1, hook: 1 }));
+  const job = wrong({ lease: "mine", only: true, expiration: 1, nx: true, TTL: 1, signals: [] });
+  await kv.set("a1", job, job);
+  await kv.batch([{ op: "put", key: "a2", value: 1, ...job }], wrong({ ttlMs: 1 }));
+  await kv.atomic().set("a3", 1, wrong({ ifRevision: 9 })).increment("n", 1, wrong({ ttl: 1 }))
+    .commit(wrong({ ttlMs: 1 }));
+  const query = wrong({ prefix: "a", limit: 2, starts: 1 });
+  assertEquals((await Array.fromAsync(kv.list(query, query))).map(({ key }) => key), ["a1", "a2"]);
+  assertEquals(await kv.count(query, query), 3);
+  await kv.watch(query, wrong({ ...query, cursor: "c", timeout: 1 })).return();
+  await (await kv.cache(query, wrong({ interval: 100, ttl: 1 }))).close();
+  kv.queue("q", wrong({ visibility: 1, timeout: 1 }));
+  assertEquals((await kv.clear(query, query)).deletedCount, 3);
+});
+
+Deno.test("the strict of a call overrides that of its client", async () => {
+  for (const strict of [false, true]) {
+    await using kv = await new FakeCluster().connect({ strict });
+    await kv.set("a", [NaN], wrong({ ifRevison: 1, strict: false }));
+    await assertRejects(() => kv.set("a", [NaN], { strict: true }), TypeError, "would lose");
+    await assertRejects(() => kv.get("a", wrong({ singal: 1, strict: true })), TypeError, "signal");
+  }
 });

@@ -1,4 +1,4 @@
-// Checks that a value is stored with its whole content, or rejected before anything is sent.
+// Checks how values are stored, and which are rejected before anything is sent.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { runInNewContext } from "node:vm";
@@ -15,7 +15,6 @@ Deno.test("every binary type is stored as bytes by set(), batch() and atomic()",
     BYTES.buffer,
     shared,
     new DataView(padded, 2, 4),
-    new Uint16Array(padded, 2, 2),
     new Blob([BYTES]),
     new File([BYTES], "a.json", { type: "application/json" }),
     runInNewContext("Uint8Array.of(1, 2, 3, 255)"),
@@ -46,14 +45,16 @@ class Secretive {
   }
 }
 
-Deno.test("a value whose content JSON would lose is rejected at any depth", async () => {
+Deno.test("with strict, a value whose content JSON would lose is rejected at any depth", async () => {
   const cluster = new FakeCluster();
-  await using kv = await cluster.connect();
+  await using kv = await cluster.connect({ strict: true });
   const lossy = [
     ...[new Map([[1, 2]]), new Set([1]), new WeakMap(), runInNewContext("new Map([[1, 2]])")],
     ...[Promise.resolve(1), /a/, Object.assign(new Error("a"), { code: 1 }), new Secretive()],
     ...[new Headers({ a: "b" }), new URLSearchParams("a=b"), new Response(), [1].values()],
-    ...[NaN, Infinity, [() => {}], [Symbol()], { a: BYTES }, [BYTES.buffer], [new Blob()]],
+    ...[Float32Array.of(1), NaN, Infinity, [() => {}], [Symbol()], { a: BYTES }, [BYTES.buffer], [
+      new Blob(),
+    ]],
   ];
   for (const value of lossy.flatMap((value) => [value, { a: [value] }])) {
     await assertRejects(() => kv.set("a", value), TypeError, "would lose");
@@ -82,4 +83,53 @@ Deno.test("dates, undefined members, instances and toJSON keep their JSON form",
   };
   await kv.set("a", value);
   assertEquals((await kv.get("a")).value, JSON.parse(JSON.stringify(value)));
+});
+
+/** The ways to store a value, each of which returns what a read then gives. */
+const WRITES = [
+  async (kv, value) => (await kv.set("a", value), (await kv.get("a")).value),
+  async (
+    kv,
+    value,
+  ) => (await kv.batch([{ op: "put", key: "b", value }]), (await kv.get("b")).value),
+  async (kv, value) => (await kv.atomic().set("c", value).commit(), (await kv.get("c")).value),
+  async (kv, json) =>
+    (await kv.txn({ then: [{ op: "put", key: "d", json }, { op: "get", key: "d" }] }))
+      .results[1].entry.value,
+  async (kv, value) => (await kv.transact((tx) => tx.set("e", value)), (await kv.get("e")).value),
+  async (kv, value) => {
+    const queue = kv.queue(crypto.randomUUID());
+    await queue.send(value);
+    return (await queue.tryReceive()).value;
+  },
+];
+
+Deno.test("without strict, members and typed arrays are stored as JSON.stringify gives them", async () => {
+  await using kv = await new FakeCluster().connect();
+  const error = Object.assign(new Error("refused"), { code: "E1" });
+  const members = {
+    mean: NaN,
+    limit: Infinity,
+    error,
+    id: BYTES,
+    seen: new Set([1]),
+    f: [() => {}],
+  };
+  const typed = [Float32Array.of(0.5, 1.5), Int16Array.of(-1), new Float64Array()];
+  for (const value of [members, error, NaN, [new Map()], { gone: undefined }, ...typed]) {
+    for (const write of WRITES) {
+      assertEquals(await write(kv, value), JSON.parse(JSON.stringify(value)), String(write));
+    }
+  }
+});
+
+Deno.test("a value that would be stored as {} as a whole is always rejected", async () => {
+  const cluster = new FakeCluster();
+  await using kv = await cluster.connect();
+  for (const value of [new Map([[1, 2]]), Promise.resolve(1), new Error("a"), new Secretive()]) {
+    for (const write of WRITES) {
+      await assertRejects(() => write(kv, value), TypeError, "would lose");
+    }
+  }
+  assertEquals(cluster.seen, []);
 });

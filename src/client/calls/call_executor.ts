@@ -13,7 +13,7 @@
 
 import { CALL_CONCURRENCY_MAX, CALL_FAULTS_MAX } from "../limits.ts";
 import { isRequestScoped, OrphanReaper } from "./request_scope.ts";
-import { checkOptions, OPTIONS } from "../option_names.ts";
+import { checkOptions, OPTIONS, rejectForeignNames } from "../option_names.ts";
 import { CallOutcome } from "../call_outcome.ts";
 import { type Call, type CallRequest, isBatchable, isWrite } from "./call.ts";
 import { PontoonError } from "../error.ts";
@@ -43,6 +43,7 @@ export interface CallExecutorDeps extends SenderDeps {
   readonly pool: NodePool;
   readonly routing: Routing;
   readonly timeoutMs: number;
+  readonly strict?: boolean;
   readonly hedgeAfterMs: number | undefined;
   /** Returns whether a response or an error may be that of a silent resend by `fetch`. */
   readonly mayResend: () => boolean;
@@ -107,7 +108,8 @@ export class CallExecutor {
 
   /** Returns the deadline of a call with these options. Throws `TypeError` or `RangeError`. */
   computeDeadline(options: CallOptions, startedMs = performance.now()): number {
-    checkOptions(options, OPTIONS.call);
+    rejectForeignNames(options);
+    checkOptions(options, OPTIONS.call, options.strict ?? this.#deps.strict);
     return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#deps.timeoutMs);
   }
 

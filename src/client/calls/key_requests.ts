@@ -43,7 +43,7 @@ export function setRequest(
 ): CallRequest {
   checkOptions(options, OPTIONS.set);
   const latin1 = latin1OfKey(key);
-  const { body, contentType } = encodeValue(value, options.contentType);
+  const { body, contentType } = encodeValue(value, options);
   const { ttlMs } = options;
   return {
     method: "PUT",

@@ -3,7 +3,7 @@
 // Expiry is estimated on the local clock, from the time at which the last successful renewal was
 // first sent. The cluster starts the TTL later than that, so the estimate errs on the early side.
 
-import { checkOptions, OPTIONS } from "../option_names.ts";
+import { checkOptions, OPTIONS, rejectForeignNames } from "../option_names.ts";
 import { TIMEOUT_MS_MAX } from "../calls/failures.ts";
 import { PontoonError } from "../error.ts";
 import { setLongTimer } from "../calls/long_timer.ts";
@@ -16,6 +16,7 @@ const TTL_MS_MIN = 500;
 
 /** Returns the requested TTL or the default. Throws `TypeError` or `RangeError`. */
 export function checkedTtlMs(options: { readonly ttlMs?: number }): number {
+  rejectForeignNames(options);
   checkOptions(options, OPTIONS.lease);
   const { ttlMs = TTL_MS_DEFAULT } = options;
   if (ttlMs >= TTL_MS_MIN) return ttlMs;

@@ -117,7 +117,7 @@ export async function enqueue(
       op: "putStamped",
       prefix,
       suffix,
-      ...encodeValueFields(encodeValue(value)),
+      ...encodeValueFields(encodeValue(value, { strict: options.strict })),
       lease: "new",
     };
     const then = [grantOperation(prefix, ttlMs), put];

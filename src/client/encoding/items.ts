@@ -2,7 +2,7 @@
 // collection of the same type.
 
 import { viewBytes } from "./bytes.ts";
-import { strictJson } from "./strict_json.ts";
+import { encodeJson } from "./strict_json.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
 import { selectSnapshot } from "../validate_options.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
@@ -97,7 +97,7 @@ export async function addItems(
     route: "/key/items",
     target: withQuery(keyTarget(latin1, "/items"), [["ttl", ttlText(options.ttlMs)]]),
     headers: { "content-type": options.contentType, ...conditionHeaders(options) },
-    body: typeof items === "string" ? items : viewBytes(items) ?? strictJson(items),
+    body: typeof items === "string" ? items : viewBytes(items) ?? encodeJson(items, options.strict),
     partition: caller.routing.partitionOf(latin1),
     key: latin1,
     kind: "session",

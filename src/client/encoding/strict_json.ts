@@ -1,6 +1,7 @@
-// `JSON.stringify` that throws instead of losing content, as it does for a Map, a Promise or NaN.
-// An object with `toJSON`, such as a date, defines its own JSON form. Members that are undefined or
-// methods are omitted as usual.
+// `JSON.stringify` that throws instead of losing content. By default, it rejects only a value that
+// would be stored as `{}` as a whole, such as a Map or a Promise. With `strict`, it rejects any loss
+// at any depth, such as NaN. An object with `toJSON`, such as a date, defines its own JSON form.
+// Members that are undefined or methods are omitted as usual.
 
 import { typeTag } from "./bytes.ts";
 
@@ -14,19 +15,39 @@ interface Loss {
   readonly path: (string | number)[];
 }
 
-/** Serializes a value. Throws `TypeError` if any of its content would be lost. */
-export function strictJson(value: unknown): string {
+/** Serializes a value. Throws `TypeError` if content would be lost. */
+export function encodeJson(value: unknown, strict?: boolean): string {
   // Serialize first, which rejects cycles. A replacer function would be slower than a second pass.
   const json = JSON.stringify(value);
   if (json === undefined) {
     throw new TypeError(`Cannot store a value that is not JSON-serializable: got ${typeof value}`);
   }
-  const loss = findLoss(value);
+  const loss = strict === true ? findLoss(value) : json === "{}" ? findTotalLoss(value) : undefined;
   if (loss === undefined) return json;
   const place = loss.path.length === 0 ? "" : ` at "${loss.path.reverse().join(".")}"`;
   throw new TypeError(
     `Cannot store ${loss.what}${place}: JSON would lose its content. Convert it to an array, a plain object or a string`,
   );
+}
+
+/** Throws `TypeError` if a caller's value, which the SDK wraps in an object, would become `{}`. */
+export function checkWrappedValue(value: unknown): void {
+  if (findTotalLoss(value) !== undefined) encodeJson(value);
+}
+
+/** Finds a loss in the value itself, and ignores its members. */
+function findTotalLoss(value: unknown): Loss | undefined {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (typeof (value as Date).toJSON === "function") return undefined;
+  // An empty typed array has no content to lose.
+  if (ArrayBuffer.isView(value) && value.byteLength === 0) return undefined;
+  return findHiddenContent(value, Object.keys(value).length);
+}
+
+function findHiddenContent(value: object, memberCount: number): Loss | undefined {
+  if (Object.getPrototypeOf(value) === Object.prototype) return undefined;
+  if (!hasHiddenContent(value, memberCount)) return undefined;
+  return { what: `an instance of ${value.constructor?.name || typeTag(value)}`, path: [] };
 }
 
 function findLoss(value: unknown): Loss | undefined {
@@ -45,9 +66,8 @@ function findLoss(value: unknown): Loss | undefined {
     return undefined;
   }
   const names = Object.keys(value);
-  if (Object.getPrototypeOf(value) !== Object.prototype && hasHiddenContent(value, names.length)) {
-    return { what: `an instance of ${value.constructor?.name || typeTag(value)}`, path: [] };
-  }
+  const hidden = findHiddenContent(value, names.length);
+  if (hidden !== undefined) return hidden;
   for (const name of names) {
     const loss = findLoss((value as Record<string, unknown>)[name]);
     if (loss !== undefined) return within(name, loss);

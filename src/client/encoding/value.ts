@@ -2,7 +2,7 @@
 // content type lets a string, a byte array or a JSON value be read back as the same type.
 
 import { viewBytes } from "./bytes.ts";
-import { strictJson } from "./strict_json.ts";
+import { encodeJson } from "./strict_json.ts";
 import { base64OfBytes, bytesOfBase64 } from "./base64.ts";
 
 /** A JSON-serializable value. */
@@ -15,9 +15,9 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 /**
- * A value that can be stored. A string is stored as `text/plain`, binary data (a typed
- * array, `DataView`, `ArrayBuffer` or `Blob`) as
- * `application/octet-stream`, and anything else as `application/json`.
+ * A value that can be stored. A string is stored as `text/plain`, binary data (a `Uint8Array`,
+ * `DataView`, `ArrayBuffer` or `Blob`) as `application/octet-stream`, and anything else as
+ * `application/json`.
  */
 export type Value = string | Uint8Array | Json | object;
 
@@ -41,9 +41,12 @@ export interface EncodedValue {
 
 /**
  * Encodes a value, using `contentType` instead of the default if it is given. Throws `TypeError`
- * for a value that cannot be encoded without loss. A `Blob` must be read first.
+ * for a value whose content would be lost. A `Blob` must be read first.
  */
-export function encodeValue(value: unknown, contentType?: string): EncodedValue {
+export function encodeValue(
+  value: unknown,
+  { contentType, strict }: { readonly contentType?: string; readonly strict?: boolean } = {},
+): EncodedValue {
   if (typeof value === "string") {
     if (!value.isWellFormed()) {
       throw new TypeError("Cannot store a string with a lone surrogate: it has no UTF-8 encoding");
@@ -52,7 +55,7 @@ export function encodeValue(value: unknown, contentType?: string): EncodedValue 
   }
   const bytes = viewBytes(value);
   if (bytes !== undefined) return { body: bytes, contentType: contentType ?? BYTES_TYPE };
-  const json = strictJson(value);
+  const json = encodeJson(value, strict);
   if (contentType !== undefined && !isJsonType(contentType)) {
     throw new TypeError(`Cannot store an object as ${contentType}: pass a string or bytes`);
   }

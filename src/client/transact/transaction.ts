@@ -124,7 +124,7 @@ export class BufferedTransaction implements Transaction {
 
   set(key: Key, value: unknown, options: Omit<AtomicSetOptions, "lease"> = {}): void {
     checkOptions(options, OPTIONS.transactSet);
-    const { body, contentType } = encodeValue(value, options.contentType);
+    const { body, contentType } = encodeValue(value, options);
     const encoded = { body: typeof body === "string" ? body : new Uint8Array(body), contentType };
     const ttl = options.ttlMs === undefined ? {} : { ttl: ttlSeconds(options.ttlMs) };
     this.#write(key, encoded, { op: "put", ...encodeValueFields(encoded), ...ttl });

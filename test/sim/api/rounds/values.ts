@@ -63,7 +63,7 @@ function drawSample(random: SeededRandom): Sample {
     () => ({ ...text('{ "a":\n1 }', "application/ld+json"), read: { a: 1 } }),
     () => binary(bytes.subarray(random.int(bytes.length + 1))),
     () => binary(bytes, bytes.buffer, "image/png"),
-    () => binary(bytes.subarray(2, 8), new Uint16Array(bytes.buffer, 2, 3)),
+    () => binary(bytes.subarray(2, 8), new DataView(bytes.buffer, 2, 6)),
     () => binary(utf8Bytes("valid UTF-8")),
   ])();
 }
@@ -101,7 +101,8 @@ export async function checkValues(round: Round): Promise<void> {
   const prefix = random.pick([`${name}/`, `{${name}}`]);
   const names = [...new Set([1, 2, 3, 4].map(() => prefix + random.pick(SUFFIXES)))].sort();
   const [keys, samples] = [names.map(toKey), names.map(() => drawSample(random))];
-  const lossy = random.pick([new Map([[1, 2]]), { a: new Set([1]) }, [1n], "\ud800", undefined]);
+  const lossy = random.pick([new Map([[1, 2]]), [1n], "\ud800", undefined]);
+  await assertRejects(() => kv.set(keys[0], { a: new Set([1]) }, { strict: true }), TypeError);
   await assertRejects(async () => await kv.set(keys[0], lossy), TypeError);
   const { cursor: after } = await kv.changes({ prefix });
   const revisions: number[] = [];

@@ -1,4 +1,4 @@
-// Locates the Deno executable for the npm package.
+// Locates the Deno executable for the npm package, and prepares its environment.
 
 import { spawnSync } from "node:child_process";
 import { createRequire } from "node:module";
@@ -6,6 +6,19 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 
 const VERSION = "2.9.6";
+/**
+ * Variables with which tools instrument or control a program. Deno reads them too, and would load
+ * their modules, open their channels or move its HTTP server.
+ */
+const PROGRAM_VARIABLES =
+  /^(?:NODE_(?:OPTIONS|CHANNEL_\w+|UNIQUE_ID|V8_COVERAGE)|DENO_(?:SERVE_ADDRESS|COVERAGE_DIR))$/i;
+
+/** Returns this process's environment without the variables that are meant for its own program. */
+export function denoEnvironment() {
+  return Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !PROGRAM_VARIABLES.test(name)),
+  );
+}
 
 /**
  * Returns the command that runs Deno. Prefers the package's optional dependency, then

@@ -6,10 +6,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs";
 import { join } from "node:path";
-import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { checkDenoVersion } from "../base/deno_version.ts";
-import { findDeno } from "./find_deno.mjs";
+import { denoEnvironment, findDeno } from "./find_deno.mjs";
 
 /** Time allowed for a graceful stop, after which the node is killed. */
 const STOP_TIMEOUT_MS = 15_000;
@@ -78,7 +77,7 @@ export class LocalNode {
         // In its own session, the node survives Ctrl-C until the program has finished with it.
         detached: true,
         windowsHide: true,
-        env: { ...process.env, NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" },
+        env: { ...denoEnvironment(), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" },
         stdio: ["pipe", "pipe", this.#log],
       });
     } catch (cause) {

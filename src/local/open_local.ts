@@ -3,9 +3,9 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { connect, type ConnectOptions } from "../client/mod.ts";
+import { connect } from "../client/mod.ts";
+import { bypassProxy, type DirectFetch } from "./direct_fetch.ts";
 import { LocalNode } from "./local_node.ts";
 import type { LocalKv, LocalOptions, OpenLocal } from "./types.ts";
 
@@ -16,7 +16,6 @@ const START_TIMEOUT_MS_DEFAULT = 60_000;
 const START_TIMEOUT_MS_MAX = 2 ** 31 - 1;
 /** Number of starts that may fail because another process took one of the chosen ports. */
 const START_ATTEMPTS_MAX = 3;
-const PROXY_VARIABLES = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
 
 export const openLocal: OpenLocal = async (options = {}) => {
   const {
@@ -42,7 +41,7 @@ export const openLocal: OpenLocal = async (options = {}) => {
     try {
       node = new LocalNode({ dir, isTemporary, partitions });
       const url = await node.waitUntilReady(startTimeoutMs);
-      direct = connectOptions.fetch === undefined ? bypassProxy(new URL(url)) : undefined;
+      direct = connectOptions.fetch === undefined ? bypassProxy() : undefined;
       const kv = await connect(url, { ...connectOptions, ...direct && { fetch: direct.fetch } });
       const closeClient = kv.close.bind(kv);
       let closing: Promise<void> | undefined;
@@ -66,21 +65,4 @@ function createDir(dir: string | URL): string {
   const path = typeof dir === "string" ? resolve(dir) : resolve(fileURLToPath(dir));
   mkdirSync(path, { recursive: true });
   return path;
-}
-
-interface DirectFetch {
-  readonly fetch: ConnectOptions["fetch"];
-  close(): void;
-}
-
-/**
- * Returns a `fetch` that connects directly to `url`, or undefined if the default already does.
- * Deno's `fetch` sends even loopback requests to a configured proxy, which cannot reach the node.
- */
-function bypassProxy({ hostname, port }: URL): DirectFetch | undefined {
-  if (!("Deno" in globalThis)) return undefined;
-  if (!PROXY_VARIABLES.some((name) => process.env[name])) return undefined;
-  const proxy = { transport: "tcp", hostname, port: Number(port) } as const;
-  const client = Deno.createHttpClient({ proxy });
-  return { fetch: (input, init) => fetch(input, { ...init, client }), close: () => client.close() };
 }

@@ -61,7 +61,11 @@ for (const [how, ending] of [["returns", ""], ["is killed", 'Deno.kill(Deno.pid,
     const program = `
       import { openLocal } from ${JSON.stringify(MODULE)};
       const kv = await openLocal();
+      await using watch = kv.watch({ key: "k" });
+      await watch.ready;
       await kv.set("k", kv.dir);
+      await watch.next();
+      await watch.return();
       console.log((await kv.get("k")).value);
       ${ending}`;
     const { stdout, stderr, signal } = await new Deno.Command(Deno.execPath(), {
@@ -76,3 +80,25 @@ for (const [how, ending] of [["returns", ""], ["is killed", 'Deno.kill(Deno.pid,
     assertEquals(existsSync(dir), false);
   });
 }
+
+Deno.test("the node ignores the variables that instrument its parent", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pontoon-open-" });
+  Deno.writeTextFileSync(`${dir}/preload.cjs`, "process.env.TRACE;");
+  const program = `
+    import { openLocal } from ${JSON.stringify(MODULE)};
+    Deno.env.set("NODE_OPTIONS", ${JSON.stringify(`--require ${dir}/preload.cjs`)});
+    Deno.env.set("DENO_SERVE_ADDRESS", "tcp:127.0.0.1:0");
+    await using kv = await openLocal({ partitions: 1 });
+    console.log((await kv.set("k", 1)).ok);`;
+  try {
+    const args = ["eval", "--config", CONFIG, program];
+    const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+      args,
+      env: { NO_COLOR: "1" },
+      signal: AbortSignal.timeout(90_000),
+    }).output();
+    assertEquals(new TextDecoder().decode(stdout), "true\n", new TextDecoder().decode(stderr));
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});

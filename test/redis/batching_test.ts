@@ -71,7 +71,7 @@ for (const [place, isLeader] of PLACES) {
 }
 
 Deno.test("pipelined MULTI blocks of simple commands share a store transaction", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   const one = [["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"]];
   const replies = await client.pipeline(Array.from({ length: 50 }, () => one).flat());
@@ -101,7 +101,7 @@ Deno.test("a transaction or script may read and write thousands of keys", async 
 });
 
 Deno.test("a batch with an unknown outcome is not executed again", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   await client.call("RPUSH", "jobs", "a", "b", "c");
   const { write } = test.node;

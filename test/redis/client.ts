@@ -33,6 +33,8 @@ export class TestClient {
   readonly #parser = new ReplyParser();
   #writing: Promise<void> = Promise.resolve();
   readonly pushes: (readonly ParsedReply[])[] = [];
+  /** Observer of all replies and push messages, in the order of their arrival. */
+  onMessage: ((message: ParsedReply) => void) | undefined;
   /** Resolves when the server has closed the connection. */
   readonly closed: Promise<void>;
 
@@ -56,6 +58,7 @@ export class TestClient {
   }
 
   #take(reply: ParsedReply): void {
+    this.onMessage?.(reply);
     if (reply instanceof Push) return void this.pushes.push(reply.items);
     const waiter = this.#waiters.shift();
     if (waiter === undefined) this.#early.push(reply);

@@ -121,7 +121,7 @@ Deno.test("concurrent updates to one collection are not lost", async () => {
 });
 
 Deno.test("before large collections are enabled, an oversized write fails without affecting its batch", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   test.node.level = Level.Calls;
   const client = await test.client();
   const long = "x".repeat(600_000);
@@ -160,7 +160,7 @@ Deno.test("a transaction reads its own writes to a collection and preserves the 
 });
 
 Deno.test("an internal error in one command does not fail the rest of its batch", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   const [caller] = [...test.door.clients()];
   const draft = (tryOut: () => string) =>

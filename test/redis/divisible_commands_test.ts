@@ -107,7 +107,7 @@ Deno.test("MGET is not divided to get past a damaged value, which may be repaire
 });
 
 Deno.test("MULTI is one transaction even if it starts with more reads than one batch holds", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   test.node.isLeader = false;
   const client = await test.client();
   const reads = Array.from({ length: READ_RECORDS_MAX + 1 }, (_, i) => ["GET", `{t}${i}`]);
@@ -119,7 +119,7 @@ Deno.test("MULTI is one transaction even if it starts with more reads than one b
 });
 
 Deno.test("SUNION reads one state even if it has more keys than one batch holds", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   test.node.isLeader = false;
   const [client, other] = [await test.client(), await test.client()];
   const keys = Array.from({ length: READ_RECORDS_MAX + 1 }, (_, i) => `{t}${i}`);

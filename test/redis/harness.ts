@@ -92,6 +92,11 @@ export class TestRedisServer implements AsyncDisposable {
     return test;
   }
 
+  /** Opens a server whose clock stands still, so that no time slice ends a batch. */
+  static openUnhurried(): Promise<TestRedisServer> {
+    return TestRedisServer.open({ clock: new ManualClock() });
+  }
+
   async client({ isClusterMode = false } = {}): Promise<TestClient> {
     return new TestClient(await this.network.dial(isClusterMode ? STRICT : PLAIN));
   }

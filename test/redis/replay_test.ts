@@ -21,7 +21,7 @@ function replayNextWrite({ node }: TestRedisServer, meanwhile = async () => {}):
 const LONG = "v".repeat(5000);
 
 Deno.test("reads batched with a replayed write return the values that they read", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   await client.pipeline([["SET", "long", LONG, "PX", 5000], ["HSET", "h", "f", 1]]);
   replayNextWrite(test);

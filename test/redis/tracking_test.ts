@@ -4,7 +4,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { Client } from "../../src/redis/client.ts";
-import { type ParsedReply, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { type ParsedReply, Push, ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { Authors } from "../../src/redis/push/authors.ts";
 import type { TestClient } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
@@ -87,16 +87,20 @@ Deno.test("a key that changes during a read is invalidated after the reply", asy
   test.node.readMany = async function (...call) {
     const result = await readMany.apply(test.node, call);
     test.node.readMany = readMany;
-    await other.call("SET", "a", "new");
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    const { tracking } = test.door;
+    const changed = tracking.changed.bind(tracking);
+    const seen = Promise.withResolvers<void>();
+    tracking.changed = (event) => (changed(event), seen.resolve());
+    // The invalidation of this write overtakes the reply, so it cannot remove the stale value.
+    await Promise.all([other.call("SET", "a", "new"), seen.promise]);
     return result;
   };
-  const order: unknown[] = [];
-  const reply = client.call("GET", "a").then((value) => order.push(value));
-  await reply;
-  assertEquals(order, [null]);
-  await until("the invalidation arrives", 2000, () => client.pushes.length > 0);
-  assertEquals(client.pushes.at(-1), ["invalidate", ["a"]]);
+  const order: ParsedReply[] = [];
+  client.onMessage = (message) =>
+    order.push(message instanceof Push ? [...message.items] : message);
+  await client.call("GET", "a");
+  await client.call("PING");
+  assertEquals(order, [["invalidate", ["a"]], null, ["invalidate", ["a"]], "PONG"]);
 });
 
 Deno.test("OPTIN, OPTOUT, BCAST and REDIRECT control which invalidations a client receives", async () => {

@@ -110,7 +110,7 @@ Deno.test("EXEC is retried if only a key that is not watched has changed", async
 });
 
 Deno.test("a write to a watched large collection aborts an EXEC in the same batch", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   test.door.encodings.set("structure-max-document-bytes", "0");
   const client = await test.client();
   await client.call("HSET", "stock", "left", 1);
@@ -144,7 +144,7 @@ for (const [name, commands] of Object.entries(TRANSIENTS)) {
   for (const isOwn of [false, true]) {
     const author = isOwn ? "the watching client" : "another client";
     Deno.test(`EXEC aborts if ${author} created and removed ${name} in one batch`, async () => {
-      await using test = await TestRedisServer.open();
+      await using test = await TestRedisServer.openUnhurried();
       const [client, other] = [await test.client(), await test.client()];
       await other.pipeline([["SADD", "{k}set", "a"], ["RPUSH", "{k}large", LONG]]);
       await client.call("WATCH", "k");
@@ -158,7 +158,7 @@ for (const [name, commands] of Object.entries(TRANSIENTS)) {
 }
 
 Deno.test("EXEC aborts if one batch set and removed the TTL of a large collection", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   const [client, other] = [await test.client(), await test.client()];
   await other.call("RPUSH", "k", LONG);
   await client.call("WATCH", "k");
@@ -171,7 +171,7 @@ Deno.test("EXEC aborts if one batch set and removed the TTL of a large collectio
 });
 
 Deno.test("EXEC aborts if a batch removed a new key whose deadline precedes the commit", async () => {
-  await using test = await TestRedisServer.open();
+  await using test = await TestRedisServer.openUnhurried();
   const [client, other] = [await test.client(), await test.client()];
   await client.call("WATCH", "k");
   const { write } = test.node;

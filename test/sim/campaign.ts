@@ -8,6 +8,7 @@ import { runSchedule, type RunSummary } from "./run.ts";
 import { drawSchedule, type FixedFlags, type SimSchedule, toOverrides } from "./schedule.ts";
 import { TERMINATION } from "./run_process.ts";
 import { shrink } from "./shrink.ts";
+import { addTally, formatTally, type Tally } from "./tally.ts";
 import { writeReport } from "./report.ts";
 
 /** Flags that apply to every seed of a campaign. `limit` has the syntax of `parseLimits`. */
@@ -26,6 +27,8 @@ export interface CampaignState {
   undecided: number;
   /** Number of seeds in which a request or an entry read a value file. */
   coldSeeds?: number;
+  /** Number of uses of each excuse and waiver. */
+  tally?: Tally;
   readonly failures: { readonly seed: number; readonly invariant: string }[];
   /** Number of seeds that reached each probe, for `deno task sim:reach`. */
   reached?: Record<string, number>;
@@ -131,6 +134,7 @@ export async function runCampaign(
     state.operations += result.operations + result.unknown;
     state.unknown += result.unknown;
     if (result.undecided) state.undecided++;
+    addTally(state.tally ??= {}, result.tally ?? {});
     if (result.coldReads) state.coldSeeds = (state.coldSeeds ?? 0) + 1;
     for (const name of result.reached ?? []) {
       state.reached ??= {};
@@ -154,6 +158,7 @@ export async function runCampaign(
     if (state.failures.length - earlierFailures >= options.failuresMax) break;
   }
   save(state, options.out);
+  for (const line of formatTally(state.tally ?? {})) console.log(line);
   if (options.stopped()) {
     const done = state.nextSeed - state.firstSeed;
     console.log(

@@ -328,3 +328,14 @@ export function drawOperatorFault(
       return { atMs, kind, node: random.int(nodes), durationMs: 500 + random.int(3000) };
   }
 }
+
+/** Restricts `fault` to a cluster of `nodes` nodes. Returns null if it no longer applies. */
+export function restrictToNodes(fault: Fault, nodes: number): Fault | null {
+  const fits = (target: Target) => typeof target !== "number" || target < nodes;
+  if ("node" in fault && !fits(fault.node)) return null;
+  if ("from" in fault && !fits(fault.from)) return null;
+  if ("to" in fault && !fits(fault.to)) return null;
+  if (!("left" in fault)) return fault;
+  const left = fault.left.filter(fits);
+  return left.length === 0 ? null : { ...fault, left };
+}

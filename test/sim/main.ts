@@ -19,7 +19,8 @@ import { parseLimits } from "./limits/ranges.ts";
 import { writeReport } from "./report.ts";
 import { runSchedule } from "./run.ts";
 import { RunProcess } from "./run_process.ts";
-import type { SimSchedule } from "./schedule.ts";
+import { ShapeError, type SimSchedule } from "./schedule.ts";
+import { formatTally } from "./tally.ts";
 import { isThemeName } from "./themes.ts";
 
 const HELP = `Usage: deno task sim [options]
@@ -34,7 +35,8 @@ Runs the deterministic simulator on a range of seeds and reports the seeds that 
                     [number of CPU cores, limited by available memory]
   --nodes N         Use N nodes for every seed
   --partitions N    Use N partitions for every seed
-  --theme NAME      Use this fault theme for every seed (see test/sim/themes.ts)
+  --theme NAME      Use this fault theme for every seed (see test/sim/themes.ts); with --nodes,
+                    --partitions or --rate, the theme must be able to draw those values
   --limit NAME[=N]  Shrink these comma-separated limits in every seed, by default to the smallest
                     value in test/sim/limits/ranges.ts; meant for the whole-API themes
   --rate N          Run N operations per simulated second, with no readers or lock clients
@@ -219,6 +221,7 @@ async function runOne(
       } simulated s, ${events} events, ${operations} operations ` +
       `decided, ${unknown} unknown, ${elections} elections, trace ${traceHash}`,
   );
+  for (const line of formatTally(result.tally ?? {})) console.log(line);
   if (failure !== undefined) {
     await reportFailure(schedule, result, replay, options);
   } else if (flags.out !== undefined) {
@@ -278,7 +281,7 @@ try {
   if (flags.help) console.log(HELP);
   exitCode = flags.help ? 0 : await main(flags);
 } catch (cause) {
-  if (!(cause instanceof UsageError)) throw cause;
+  if (!(cause instanceof UsageError || cause instanceof ShapeError)) throw cause;
   console.error(`${cause.message}\n\n${HELP}`);
   exitCode = EXIT_USAGE;
 }

@@ -1,7 +1,7 @@
 // Shrinks a failing schedule with delta debugging. It removes faults, operations, nodes, partitions
 // and time while the same invariant still fails. Each candidate is tested with a full run.
 
-import type { Fault, Target } from "./faults.ts";
+import { type Fault, restrictToNodes } from "./faults.ts";
 import { runSchedule } from "./run.ts";
 import type { SimOptions, SimSchedule, WorkloadMix } from "./schedule.ts";
 
@@ -186,15 +186,4 @@ function halveDuration(fault: Fault): Fault | undefined {
     return { ...fault, downMs: fault.downMs >> 1 };
   }
   return undefined;
-}
-
-/** Restricts `fault` to a cluster of `nodes` nodes. Returns null if it no longer applies. */
-function restrictToNodes(fault: Fault, nodes: number): Fault | null {
-  const fits = (target: Target) => typeof target !== "number" || target < nodes;
-  if ("node" in fault && !fits(fault.node)) return null;
-  if ("from" in fault && !fits(fault.from)) return null;
-  if ("to" in fault && !fits(fault.to)) return null;
-  if (!("left" in fault)) return fault;
-  const left = fault.left.filter(fits);
-  return left.length === 0 ? null : { ...fault, left };
 }

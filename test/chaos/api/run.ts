@@ -8,7 +8,7 @@ import { type Environment, TIMEOUT_MS } from "../../sim/api/environment.ts";
 import { type ClockBounds, type Entry, hasReply } from "../../sim/api/history.ts";
 import { KeyGroup } from "../../sim/api/key_group.ts";
 import { ALL_FAMILIES, ALL_STYLES, STYLES } from "../../sim/api/options.ts";
-import { isJustified } from "../../sim/api/rejections.ts";
+import { TRANSIENT } from "../../sim/api/rejections.ts";
 import { Users } from "../../sim/api/users.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { readFrontends } from "../../../chaos/nemeses/misbehaving_clients.ts";
@@ -71,8 +71,9 @@ export class ApiRun implements WorkloadRun {
         Math.max(...Object.values(Level).filter((one) => typeof one === "number")),
       sleep,
       note() {},
+      waives: () => true,
       onError: (message) => {
-        if (isJustified(message, { limits: {}, isIdle: false, isUpgrading: false })) return;
+        if (TRANSIENT.test(message)) return;
         this.#violations.push({ anomaly: "rejected valid request", message, calls: [] });
       },
     };

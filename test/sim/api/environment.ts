@@ -31,6 +31,8 @@ export interface Environment<Node extends NamedNode = NamedNode> {
   note(who: string, what: string): void;
   /** Reports a failed request, and fails the run if nothing justifies the error. */
   onError(message: string): void;
+  /** Returns whether a recent disturbance may have delayed a request, which waives `check`. */
+  waives(check: string): boolean;
 }
 
 /** Connects an SDK client. Returns undefined if the cluster does not respond. */

@@ -114,6 +114,19 @@ export interface ApiOptions {
   readonly outlastsRetention?: boolean;
 }
 
+/** The options that turn off every disturbance. */
+export const CALM_API = {
+  lossChance: 0,
+  interruptChance: 0,
+  lostOutcomeChance: 0,
+  overloadMsMax: 0,
+  clientPauseMsMax: 0,
+  dropsHistories: false,
+  raisesRevisions: false,
+  restartsWhenIdle: false,
+  administers: false,
+} as const satisfies Partial<ApiOptions>;
+
 export const ALL_FAMILIES = Object.keys(FAMILIES) as Family[];
 
 export function drawApiOptions(random: SeededRandom): ApiOptions {

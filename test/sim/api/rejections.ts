@@ -1,11 +1,10 @@
-// Decides which errors a valid request may get. Without this check, a product that rejected every
-// request would be linearizable.
+// The errors that a fault or a shrunk limit can cause. `excuses.ts` decides when they are allowed.
+// Without that check, a product that rejected every request would be linearizable.
 
 import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
-import { VALUE_DAMAGED } from "./redis/failures.ts";
 
 /** Errors that a fault can cause, as Redis replies or as `code (status): detail`. */
-const TRANSIENT = new RegExp(
+export const TRANSIENT = new RegExp(
   "^(TRYAGAIN|CLUSTERDOWN|MISCONF|OOM|UNBLOCKED|UNKNOWN) |\\((429|503|504)\\)|" +
     "^(connection|deadline|aborted|closed|not-leader|history-gone|body-incomplete|lease-lost)\\b|" +
     "no replica",
@@ -22,7 +21,7 @@ const TABLE_FULL = "idempotency.table|" +
 const LEADER_OVERLOADED = "leader has too many requests in flight";
 const UNRESOLVED = "too many unresolved transactions";
 const TOO_MANY_SCANS = "too many snapshot scans are open";
-const WATCH_ABORTED = "EXEC was aborted by WATCH";
+const HISTORY_GONE = "EXEC was aborted by WATCH|^history-gone";
 
 /**
  * The error that each shrunk limit may cause, even on an idle cluster. Each is a regular expression
@@ -33,8 +32,8 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   CLEARINGS_MAX: "too many range deletions",
   COMMITS_REMEMBERED_MAX: UNRESOLVED,
   // Without the history, a node cannot prove that a watched key stayed absent.
-  HISTORY_BYTES_MAX: WATCH_ABORTED,
-  HISTORY_EVENTS_MAX: WATCH_ABORTED,
+  HISTORY_BYTES_MAX: HISTORY_GONE,
+  HISTORY_EVENTS_MAX: HISTORY_GONE,
   IDEMPOTENCY_BYTES_MAX: TABLE_FULL,
   IDEMPOTENCY_OUTCOMES_MAX: TABLE_FULL,
   IDEMPOTENCY_SESSIONS_MAX: TABLE_FULL,
@@ -66,21 +65,15 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   UNCOMMITTED_SIZE_BYTES_MAX: LEADER_OVERLOADED,
 };
 
-export interface ClusterCondition {
-  readonly limits: LimitOverrides;
-  /** Whether all nodes are up and the client is alone. */
-  readonly isIdle: boolean;
-  readonly isUpgrading: boolean;
-  /** Whether a fault damages value files, which a node can repair only while a peer responds. */
-  readonly damagesValues?: boolean;
-}
-
-export function isJustified(message: string, cluster: ClusterCondition): boolean {
-  if (!cluster.isIdle && TRANSIENT.test(message)) return true;
-  if (!cluster.isIdle && cluster.damagesValues && VALUE_DAMAGED.test(message)) return true;
-  if (cluster.isUpgrading && /feature.level/.test(message)) return true;
-  return Object.entries(cluster.limits).some(([name, value]) => {
+/** Returns the shrunk limit whose own error `message` is, if there is one. */
+export function findCausingLimit(message: string, limits: LimitOverrides): string | undefined {
+  return Object.entries(limits).find(([name, value]) => {
     const error = CAUSED_BY_LIMIT[name as ShrinkableLimit];
     return error !== undefined && new RegExp(error.replace("#", `${value}`)).test(message);
-  });
+  })?.[0];
+}
+
+/** Returns `limits` without those that can cause an error on an idle cluster. */
+export function withoutCapacityLimits(limits: LimitOverrides): LimitOverrides {
+  return Object.fromEntries(Object.entries(limits).filter(([name]) => !(name in CAUSED_BY_LIMIT)));
 }

@@ -5,7 +5,7 @@ import { type Kv, PontoonError } from "../../../src/client/mod.ts";
 
 export interface Scenario {
   step(kv: Kv): Promise<void>;
-  /** Checks the final state, after all steps have ended. */
+  /** Checks the final state, after all steps have ended. It runs again if it reports an error. */
   conclude(kv: Kv): Promise<void>;
 }
 

@@ -142,6 +142,7 @@ export function orders(env: Environment): Scenario {
     } catch (error) {
       if (!(error instanceof PontoonError)) throw error;
       if (error.outcome === "unknown") mayBePlaced.add(order);
+      if (error.code === "deadline" && options.timeoutMs < TIMEOUT_MS) return;
       if (error.code !== "out-of-range") throw error;
       if (error.outcome === "none") soldOut.add(order);
     }

@@ -2,6 +2,7 @@
 
 import { Level } from "../../../src/base/levels.ts";
 import { Violation } from "../invariants.ts";
+import { countWaiver } from "../tally.ts";
 import type { Item, Items } from "./ledger.ts";
 import { hasShortHistory, type Scene } from "./scene.ts";
 import { isLeased, TWIN_KEYS } from "./workload.ts";
@@ -101,6 +102,7 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
     );
   };
   const slackMs = nemesis.hasStruckSince(0) ? FAULTY_SLACK_MS : SLACK_MS;
+  if (slackMs > SLACK_MS) countWaiver("exact TTLs of a copy (a fault struck)");
   // Only checksums can find the changes that the source's history has dropped.
   const reliesOnChecksums = expectation.expiry === "deadline" && hasShortHistory(scene);
   const copies = target.ledger.items();

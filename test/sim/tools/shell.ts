@@ -7,6 +7,7 @@ import { runCommandLine } from "../../../src/cli/program.ts";
 import { Violation } from "../invariants.ts";
 import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
+import { countExcuse } from "../tally.ts";
 import type { Trace } from "../trace.ts";
 import { streamChunks } from "./files.ts";
 import { type Machine, Process, type Wire } from "./machine.ts";
@@ -29,6 +30,9 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: RegExp } = {
   PARTITION_COPIES_OUTLIVED_BYTES_MAX: /connection reset/,
   PINNED_VIEWS_RETAINED_BYTES_MAX: /history-gone/,
 };
+
+/** Reports of wrong data, which no fault explains. */
+const FOUND_WRONG_DATA = /does not match (the backup|its node's content hash)/;
 
 export interface CommandOptions {
   readonly stdin?: Uint8Array;
@@ -192,6 +196,8 @@ export class Shell {
       if (result.code === 0 || isFinal(result)) return result;
       const message = `exit code ${result.code}: ${result.err.slice(-600)}`;
       if (!result.isDisturbed) throw new Violation("an undisturbed tool succeeds", message);
+      if (FOUND_WRONG_DATA.test(result.err)) throw new Violation("a tool copies exactly", message);
+      countExcuse(result.isInterrupted ? "an interrupted tool" : "a fault during a tool's run");
       assert(earlier.push(result) < ATTEMPTS_MAX, `a command keeps failing with ${message}`);
       if (earlier.length >= ATTEMPTS_BEFORE_HEALING) nemesis.heal();
       const pauseMs = random.pick([10, 300]) * earlier.length ** 2;

@@ -49,6 +49,7 @@ export class Round implements Disposable {
     const { network, locate, nodes, random } = this.env;
     const { node = random.pick(nodes), resp = 2, token = "root" } = options;
     const connection = await network.dial(options.address ?? locate(node).redis, 500).catch(() => {
+      this.env.onError("connection: refused");
       throw new Interrupted();
     });
     const client = new TestClient(connection);

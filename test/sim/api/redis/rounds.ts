@@ -62,11 +62,13 @@ export function drawRedisRounds(random: Environment["random"]): RedisRoundName[]
 
 export function createRedisRounds(env: Environment, kinds: readonly RedisRoundName[]): Scenario {
   let count = 0;
+  const finished = new Set<RedisRoundName>();
   const play = async (kind: RedisRoundName, isHealed: boolean) => {
     using round = new Round(env, `redis-${kind}-${++count}.`, isHealed);
     try {
       await CHECKS[kind](round);
       env.note(round.name, "is complete");
+      if (isHealed) finished.add(kind);
     } catch (error) {
       if (!(error instanceof Interrupted)) throw error;
     }
@@ -76,7 +78,7 @@ export function createRedisRounds(env: Environment, kinds: readonly RedisRoundNa
       if (env.random.chance(ROUND_CHANCE)) await play(env.random.pick(kinds), false);
     },
     async conclude() {
-      for (const kind of kinds) await play(kind, true);
+      for (const kind of kinds) if (!finished.has(kind)) await play(kind, true);
     },
   };
 }

@@ -209,6 +209,9 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
   ],
 };
 
+/** With shrunk batch sizes, a request at a bound takes thousands of round trips. */
+const REDIS_TIMEOUT_MS = 60_000;
+
 /** Sends a request. Returns its first error, or undefined if it succeeded. */
 async function findError(client: NodeClient, request: Request): Promise<string | undefined> {
   const { round: { env, name }, node } = client;
@@ -234,7 +237,7 @@ async function findError(client: NodeClient, request: Request): Promise<string |
   if (!await redis.connect(node)) return "connection: refused";
   // A cluster without tokens rejects this, which is harmless.
   await redis.send([["AUTH", "root"]]);
-  const replies = await redis.send(request);
+  const replies = await redis.send(request, REDIS_TIMEOUT_MS);
   redis.close();
   return replies.find((reply) => reply instanceof Error)?.message;
 }

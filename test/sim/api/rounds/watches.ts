@@ -173,8 +173,9 @@ export function createWatchScenario(env: Environment): Scenario {
     async conclude(kv) {
       await rounds.conclude(kv);
       await waitFor(env, CATCH_UP_MS_MAX, () => behind.every(({ consumer }) => consumer.isDone));
-      for (const { consumer, mayHaveMore } of behind) consumer.close(mayHaveMore);
+      for (const { consumer, mayHaveMore } of behind.splice(0)) consumer.close(mayHaveMore);
       await (await shared)?.close();
+      shared = undefined;
     },
   };
 }

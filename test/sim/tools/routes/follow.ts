@@ -4,6 +4,7 @@
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
 import { isWaiterKey } from "../../../../src/base/lock_keys.ts";
 import { kindOf } from "../../../../src/redis_data/codec.ts";
+import { countWaiver } from "../../tally.ts";
 import { checkCopy, checkKept, checkRevisions, type Expectation } from "../compare.ts";
 import type { Item } from "../ledger.ts";
 import { hasShortHistory, require, type Scene, withClient } from "../scene.ts";
@@ -142,7 +143,7 @@ class Migration {
       return isExplained ? { ...result, isDisturbed: true } : result;
       // The command removes its checkpoint when the clusters match.
     }, (result) => result.isInterrupted && !machine.exists(STATE) || cannotVerify(result));
-    if (cannotVerify(last)) return;
+    if (cannotVerify(last)) return countWaiver("the copy after a cutover (short history)");
     require(this.#foreign.size === 0, "a cutover notices other clients", last.err);
     checkCopy(this.#scene, this.#expectation(last.startMs));
     checkRevisions(this.#scene);
@@ -169,7 +170,7 @@ class Migration {
     );
     require(code !== 0, "a tool refuses", `a cutover from a lost cluster: ${err}`);
     const time = /acknowledged before (\S+)\./.exec(err)?.[1];
-    if (time === undefined) return;
+    if (time === undefined) return countWaiver("the copy of a lost source (no recovery point)");
     const items = [source, target].map(({ ledger }) => ledger.items());
     const isCollection = (key: string) =>
       items.some((all) => kindOf(all.get(key)?.contentType ?? ""));

@@ -549,28 +549,6 @@ Deno.test("large collections are restored with their item edits at each restore 
   }
 });
 
-Deno.test("trimmed history stops a partition's change recording but does not fail the backup", async () => {
-  using folder = new Folder();
-  await using source = new LoopbackCluster("source");
-  await using target = new LoopbackCluster("target");
-  await fill(source, 100);
-  // Fail the first poll for changes, whichever partition it is for.
-  source.node.nextEventsFailure = {
-    ok: false,
-    code: "history-gone",
-    outcome: "none",
-    detail: "no longer kept",
-  };
-  const file = folder.file("a.kvb");
-  const { err } = await good(source, "backup", file);
-  assertStringIncludes(err, "later changes are missing");
-  const { json } = await good(source, "verify", file);
-  const reasons = json.partitions.map(({ gone }: { gone?: string }) => gone ?? "");
-  assertEquals(reasons.filter((reason: string) => reason.includes("no longer kept")).length, 1);
-  await good(target, "restore", file);
-  assertEquals(seen(target), seen(source));
-});
-
 Deno.test("an interrupted restore resumes, but only into the same cluster", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");

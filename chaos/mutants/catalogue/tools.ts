@@ -137,7 +137,7 @@ const BUGS: readonly Omit<Mutant, "theme">[] = [
     breaks: "a finished export survives a power failure",
     seenIn: SIMULATED,
     file: "src/cli/commands/export.ts",
-    target: "      syncDirectoryOf(file);",
+    target: "      syncDirectoryOf(this.#replacement?.path ?? file);",
     replacement: "      if (sizeBytes > 0) syncDirectoryOf(file);",
   },
   {

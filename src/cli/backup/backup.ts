@@ -2,10 +2,11 @@
 //
 // 1. Dump each partition at one applied index. A broken stream resumes after its last key, or
 //    restarts under a new run number if the node no longer has the frozen state.
-// 2. Concurrently, poll each partition's watch history and append the changes since its dump.
+// 2. Concurrently, poll each partition's watch history and append the changes since its dump. If
+//    the history no longer has them, dump the partition again.
 // 3. Once all dumps are complete, request a consistent cut, append the changes up to it, and then
 //    append the cut itself (invariant: consistent-cut). With `--follow` this repeats.
-// 4. Write the trailer. A file that lacks a partition never gets one, and can be resumed.
+// 4. Write the trailer. A run that fails never writes one, and can be resumed.
 
 import {
   BlockType,
@@ -28,7 +29,8 @@ import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
 import { formatCount, sizeText } from "../format.ts";
 import { Progress } from "../progress.ts";
-import { BackupWriter, fileSize, scanBackup } from "./file.ts";
+import { BackupWriter } from "./file.ts";
+import { formatRestorable } from "./restore_point.ts";
 import { BackupSource, GoneError, isTransient, type SourceMap } from "./source.ts";
 import type { PartitionState } from "./state.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
@@ -50,27 +52,10 @@ const CUT_INTERVAL_MS = 1000;
 const FINAL_CUT_MS_MAX = 5000;
 /** Wait before polling again when a follower has not yet applied the cut's index. */
 const FOLLOWER_PAUSE_MS = 20;
+/** Time without a successful poll after which the user is told. */
+const STALL_MS_MIN = 5000;
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5000;
-
-/** Creates the backup file, or reopens it after its last valid block. Throws `Exit`. */
-function openWriter(context: Context, path: string, options: BackupOptions): BackupWriter {
-  if (!options.resume) return BackupWriter.create(path, options.force ?? false);
-  const size = fileSize(path);
-  if (size === undefined) {
-    throw new Exit(EXIT.error, `Cannot resume: ${path} does not exist`);
-  }
-  const scan = scanBackup(path);
-  if (scan.state.trailer !== undefined) {
-    throw new Exit(EXIT.conflict, `Cannot resume: ${path} is already complete`);
-  }
-  if (scan.damage !== undefined) {
-    context.note(
-      `kv: ${scan.damage}; discarding the last ${sizeText(size - scan.endBytes)} and copying again`,
-    );
-  }
-  return BackupWriter.resume(path, scan);
-}
 
 export async function backup(
   context: Context,
@@ -79,18 +64,27 @@ export async function backup(
 ): Promise<void> {
   const source = new BackupSource(context);
   const map = await source.map();
-  using writer = openWriter(context, path, options);
+  using writer = options.resume
+    ? BackupWriter.resume(path, (line) => context.note(line))
+    : BackupWriter.create(path, options.force ?? false);
   begin(writer, map);
+  if (writer.path !== path) {
+    context.note(`kv: writing ${writer.path}, which replaces ${path} when it is complete`);
+  }
   const run = new BackupRun(context, source, writer, options, map.keys);
   try {
     await run.run();
   } catch (error) {
     writer.sync();
-    const reason = context.interrupted.aborted ? "interrupted" : errorMessage(error);
+    const isInterrupted = context.interrupted.aborted && !(error instanceof Exit);
+    const reason = isInterrupted ? "interrupted" : errorMessage(error);
     const code = error instanceof Exit ? error.code : EXIT.unavailable;
+    const usable = writer.state.segments().length === 0
+      ? ""
+      : `\nWith --unfinished, ${writer.path} covers ${formatRestorable(writer.state)}`;
     throw new Exit(
-      context.interrupted.aborted ? EXIT.error : code,
-      `${reason}\nThe backup is incomplete; continue with --resume`,
+      isInterrupted ? EXIT.error : code,
+      `${reason}\nThe backup is incomplete; continue with --resume${usable}`,
     );
   }
   report(context, path, writer);
@@ -119,7 +113,8 @@ function report(context: Context, path: string, { state, sizeBytes }: BackupWrit
     : computeContent(openTargetState(path, { kind: "end" }, false));
   if (context.form() === "json") {
     const { partitions, sha256 } = trailer;
-    return context.printJson({ file: path, sizeBytes, partitions, content, sha256 });
+    const restorable = state.restorable();
+    return context.printJson({ file: path, sizeBytes, partitions, restorable, content, sha256 });
   }
   const { lasting, expiring } = content;
   context.print(
@@ -128,6 +123,7 @@ function report(context: Context, path: string, { state, sizeBytes }: BackupWrit
     } keys in ${trailer.partitions.length} ` +
       `partitions, ${formatCount(changes)} later changes, ${sizeText(sizeBytes)}`,
   );
+  context.print(`restorable: ${formatRestorable(state)}`);
   context.print(`content ${lasting.hash}, ${formatCount(expiring.count)} keys with a TTL`);
 }
 
@@ -137,8 +133,14 @@ class BackupRun {
   readonly #writer: BackupWriter;
   readonly #options: BackupOptions;
   readonly #progress: Progress;
-  /** Controller that stops the change polling loop. */
-  readonly #stopping = new AbortController();
+  /** Controller that stops the change polling loop. If the loop fails, its error is the reason. */
+  #stopping = new AbortController();
+  /** Number of gaps in each partition's changes since the last cut. */
+  readonly #gapCounts = new Map<number, number>();
+  /** Time at which each dump's changes were last found to be complete. */
+  readonly #caughtUpMs = new WeakMap<PartitionState, number>();
+  /** Time at which `--follow` ends. It is set once all partitions are copied. */
+  #followUntilMs: number | undefined;
   #keys: number;
   /** Applied index of each partition at the last consistent cut. */
   #upTo: ReadonlyMap<number, number> = new Map();
@@ -163,51 +165,71 @@ class BackupRun {
   }
 
   async run(): Promise<void> {
-    const { follow, changes } = this.#options;
-    const following = changes ? this.#poll() : Promise.resolve();
-    // Avoid an unhandled rejection before the promise is awaited below.
-    following.catch(() => {});
     try {
-      await this.#copyAll();
-      this.#writer.sync();
-      if (follow !== undefined && changes) await this.#follow(follow);
-      this.#stopping.abort();
-      await following;
-      if (changes) await this.#recordFinalCut();
+      // The final cut can reveal a gap.
+      do await this.#record(); while (this.#listPending().length > 0);
       this.#progress.finish();
       this.#writer.finish(Date.now());
     } finally {
-      this.#stopping.abort();
       this.#progress.clear();
-      await following.catch(() => {});
     }
   }
 
-  /** Waits for `follow` milliseconds or until the user interrupts. */
+  async #record(): Promise<void> {
+    const { follow, changes } = this.#options;
+    const stopping = this.#stopping = new AbortController();
+    const polling = changes ? this.#poll() : Promise.resolve();
+    const stopped = polling.catch((error) => stopping.abort(error));
+    try {
+      await this.#copyAll();
+      if (follow !== undefined && changes) await this.#follow(follow);
+    } finally {
+      stopping.abort();
+      await stopped;
+    }
+    await polling;
+    if (changes) await this.#recordFinalCut();
+  }
+
+  /** Repairs gaps for `follow` milliseconds, or until the user interrupts or polling fails. */
   async #follow(follow: number | true): Promise<void> {
+    if (this.#followUntilMs === undefined) {
+      this.#followUntilMs = performance.now() + (follow === true ? Infinity : follow);
+      this.#note("all partitions are copied; recording changes. Press Ctrl-C to finish the backup");
+    }
+    for (;;) {
+      const restMs = this.#followUntilMs - performance.now();
+      if (restMs <= 0) return;
+      await this.#context.pause(Math.min(restMs, POLL_INTERVAL_MS));
+      if (this.#context.interrupted.aborted || this.#stopping.signal.aborted) return;
+      await this.#copyAll();
+    }
+  }
+
+  #note(line: string): void {
     this.#progress.clear();
-    this.#context.note(
-      "kv: all partitions are copied; recording changes. Press Ctrl-C to finish the backup",
-    );
-    await this.#context.pause(follow === true ? Infinity : follow);
+    this.#context.note(`kv: ${line}`);
   }
 
   // Partition dumps.
 
+  /** Returns the partitions that need a dump: the first one, or another one after a gap. */
+  #listPending(): number[] {
+    const { state } = this.#writer;
+    return [...new Set([...state.missing(), ...state.gaps().map(({ begin }) => begin.partition)])];
+  }
+
   async #copyAll(): Promise<void> {
-    const waiting = this.#writer.state.missing();
-    const work = async () => {
-      for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-        await this.#copy(next);
+    for (let waiting = this.#listPending(); waiting.length > 0; waiting = this.#listPending()) {
+      for (const partition of waiting) {
+        if ((this.#gapCounts.get(partition) ?? 0) < BACKUP_FAILURES_MAX) continue;
+        throw new Exit(
+          EXIT.unavailable,
+          `Partition ${partition} keeps changing faster than its changes can be recorded: ` +
+            "reduce its writes, or copy each partition on its own with --no-changes",
+        );
       }
-    };
-    const workers = Array.from({ length: this.#options.parallel }, work);
-    try {
-      await Promise.all(workers);
-    } catch (error) {
-      waiting.length = 0;
-      await Promise.allSettled(workers);
-      throw error;
+      await drain(waiting, this.#options.parallel, (partition) => this.#copy(partition));
     }
   }
 
@@ -215,24 +237,33 @@ class BackupRun {
     return this.#writer.state.partitions.get(partition)?.end !== undefined;
   }
 
+  /** Returns the records and item chunks of the current dump, which measure its progress. */
+  #countReceived(partition: number): number {
+    const state = this.#writer.state.partitions.get(partition);
+    return state?.pieces.values().reduce((sum, { next }) => sum + next, state.records) ?? 0;
+  }
+
   /** Dumps a partition, retrying with backoff for as long as attempts make progress. */
   async #copy(partition: number): Promise<void> {
+    const { partitions } = this.#writer.state;
+    // A partition with a complete dump is here because of a gap, and needs a new run.
+    const superseded = this.#isComplete(partition) ? partitions.get(partition) : undefined;
+    const isSuperseded = () => superseded !== undefined && partitions.get(partition) === superseded;
     let mayContinue = true;
-    for (let failures = 0; !this.#isComplete(partition);) {
-      const before = this.#writer.sizeBytes;
+    for (let failures = 0; isSuperseded() || !this.#isComplete(partition);) {
+      const before = this.#countReceived(partition);
       try {
-        await this.#attempt(partition, mayContinue);
+        await this.#attempt(partition, mayContinue && !isSuperseded());
         mayContinue = true;
       } catch (error) {
-        if (this.#context.interrupted.aborted) throw error;
+        if (this.#context.interrupted.aborted || this.#stopping.signal.aborted) throw error;
         const startedAgain = error instanceof GoneError || error instanceof CodecError;
         if (!startedAgain && !isTransient(error)) throw error;
         // Only the original node can resume a dump, so restart if that node keeps failing.
         mayContinue = !startedAgain && failures < BACKUP_CONTINUATIONS_MAX;
-        failures = this.#writer.sizeBytes > before ? 0 : failures + 1;
+        failures = this.#countReceived(partition) > before ? 0 : failures + 1;
         if (failures >= BACKUP_FAILURES_MAX) throw error;
-        this.#progress.clear();
-        this.#context.note(`kv: partition ${partition}: ${errorMessage(error)}; retrying`);
+        this.#note(`partition ${partition}: ${errorMessage(error)}; retrying`);
         await this.#context.pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures));
         await this.#source.map().catch(() => {});
       }
@@ -247,6 +278,7 @@ class BackupRun {
     const from = old && { url: old.begin.url, copy: old.begin.copy, after: old.lastKey };
     const run = old?.run ?? (partitions.get(partition)?.run ?? 0) + 1;
     for await (const { block, url } of this.#source.copy(partition, { want: "records", from })) {
+      this.#stopping.signal.throwIfAborted();
       if (block.type === BlockType.Begin) {
         const begin = decodeBegin(block.payload);
         if (old !== undefined) checkContinued(old, begin);
@@ -268,34 +300,53 @@ class BackupRun {
   // Change recording.
 
   async #poll(): Promise<void> {
-    while (!this.#stopping.signal.aborted) {
+    const { signal } = this.#stopping;
+    const { interrupted } = this.#context;
+    let polledMs = performance.now();
+    let isStalled = false;
+    while (!signal.aborted && !interrupted.aborted) {
       try {
         await this.#readAll();
         const isDue = this.#hasNewChanges && Date.now() >= this.#nextMomentMs;
-        if (isDue && !this.#stopping.signal.aborted && this.#writer.state.missing().length === 0) {
-          await this.#recordCut();
-        }
+        if (isDue && !signal.aborted && this.#listPending().length === 0) await this.#recordCut();
+        if (isStalled) this.#note("the recording has caught up");
+        isStalled = false;
+        polledMs = performance.now();
       } catch (error) {
-        // The next poll catches up, provided that the history still retains the changes.
         if (!isTransient(error)) throw error;
+        // The next poll catches up, or finds a gap. The partitions may have moved to new nodes.
+        if (performance.now() - polledMs >= STALL_MS_MIN && !interrupted.aborted) {
+          if (!isStalled) this.#note(`the recording is behind: ${errorMessage(error)}; retrying`);
+          isStalled = true;
+          await this.#source.map().catch(() => {});
+        }
       }
-      await this.#context.pause(POLL_INTERVAL_MS, this.#stopping.signal);
+      // The first dumps are synced as they complete, and are useless before that.
+      if (this.#followUntilMs !== undefined) this.#writer.sync();
+      await this.#context.pause(POLL_INTERVAL_MS, signal);
     }
   }
 
   /** Records a final consistent cut, at which all partitions can be restored together. */
   async #recordFinalCut(): Promise<void> {
-    // After Ctrl-C, make one time-limited attempt so that the latest changes are kept.
-    const isOver = this.#context.interrupted.aborted;
-    if (isOver) this.#source.signal = AbortSignal.timeout(FINAL_CUT_MS_MAX);
-    for (let failures = 0;; failures++) {
+    // After Ctrl-C, keep trying for a limited time so that the latest changes are kept.
+    if (this.#context.interrupted.aborted) {
+      this.#source.signal = AbortSignal.timeout(FINAL_CUT_MS_MAX);
+    }
+    const { signal } = this.#source;
+    for (let failures = 0; this.#listPending().length === 0; failures++) {
       try {
         return await this.#recordCut();
       } catch (error) {
-        if (isOver) return;
-        if (failures + 1 >= BACKUP_FAILURES_MAX || this.#context.interrupted.aborted) throw error;
-        await this.#context.pause(PAUSE_MS_MIN * 2 ** failures);
-        await this.#source.map().catch(() => {});
+        if (!isTransient(error)) throw error;
+        if (failures + 1 >= BACKUP_FAILURES_MAX || signal.aborted) {
+          throw new Exit(
+            EXIT.unavailable,
+            `Cannot record the last changes: ${errorMessage(error)}`,
+          );
+        }
+        await this.#context.pause(PAUSE_MS_MIN * 2 ** failures, signal);
+        if (!signal.aborted) await this.#source.map().catch(() => {});
       }
     }
   }
@@ -305,6 +356,7 @@ class BackupRun {
    * recorded if the cluster cannot provide one or if a partition's changes have a gap.
    */
   async #recordCut(): Promise<void> {
+    const dumps = [...this.#writer.state.partitions.values()];
     const moment = await this.#findCut();
     this.#upTo = new Map(moment?.partitions.map(({ partition, applied }) => [partition, applied]));
     this.#hasNewChanges = false;
@@ -315,8 +367,9 @@ class BackupRun {
       throw error;
     }
     this.#nextMomentMs = Date.now() + CUT_INTERVAL_MS;
-    const { partitions } = this.#writer.state;
-    if (moment === undefined || partitions.values().some(({ gone }) => gone !== undefined)) return;
+    if (dumps.some(({ gone }) => gone !== undefined)) return;
+    this.#gapCounts.clear();
+    if (moment === undefined) return;
     this.#writer.append(BlockType.Moment, 0, 0, encodeMetadata(moment));
   }
 
@@ -326,10 +379,7 @@ class BackupRun {
     } catch (error) {
       if (!(error instanceof Exit) || isTransient(error)) throw error;
       if (!this.#hasWarned) {
-        this.#progress.clear();
-        this.#context.note(
-          `kv: the backup will not be consistent across partitions: ${errorMessage(error)}`,
-        );
+        this.#note(`the backup will not be consistent across partitions: ${errorMessage(error)}`);
       }
       this.#hasWarned = true;
       return undefined;
@@ -342,12 +392,13 @@ class BackupRun {
    */
   async #readAll(upTo?: ReadonlyMap<number, number>): Promise<void> {
     const waiting = [...this.#writer.state.partitions.keys()];
-    const work = async () => {
-      for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-        await this.#read(next, upTo && (upTo.get(next) ?? 0));
-      }
-    };
-    await Promise.all(Array.from({ length: BACKUP_POLL_CONCURRENCY }, work));
+    // A partition that is unavailable must not keep the others from being recorded.
+    const errors: unknown[] = [];
+    await drain(waiting, BACKUP_POLL_CONCURRENCY, (partition) => {
+      return this.#read(partition, upTo && (upTo.get(partition) ?? 0))
+        .catch((error) => void errors.push(error));
+    });
+    if (errors.length > 0) throw errors.find((error) => !isTransient(error)) ?? errors[0];
   }
 
   /** Records a partition's changes until it has caught up, or has reached `upTo`. */
@@ -367,7 +418,8 @@ class BackupRun {
       // The dump may have restarted during the request, which makes these changes obsolete.
       if (partitions.get(partition) !== state) return;
       const isUpdates = changes.events.length > 0;
-      if (isUpdates || upTo !== undefined) this.#appendChanges(state, changes);
+      if (isUpdates || upTo !== undefined) this.#appendChanges(state, changes, Date.now());
+      else this.#caughtUpMs.set(state, Date.now());
       const revision = lastWholeRevision(state.changesTo);
       if (isUpdates ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
       if (isUpdates) continue;
@@ -382,21 +434,51 @@ class BackupRun {
     }
   }
 
-  #appendChanges({ begin: { partition }, run }: PartitionState, changes: Changes): void {
+  #appendChanges(
+    { begin: { partition }, run }: PartitionState,
+    changes: Changes,
+    wallMs: number,
+  ): void {
     const writer = new BytesWriter(64 * 1024);
-    writeChanges(writer, { ...changes, wallMs: Date.now() });
+    writeChanges(writer, { ...changes, wallMs });
     const last = changes.events.at(-1)?.revision ?? 0;
     if (last > (this.#upTo.get(partition) ?? 0)) this.#hasNewChanges = true;
     this.#writer.append(BlockType.Changes, partition, run, writer.take());
   }
 
-  #endChanges({ begin: { partition }, run }: PartitionState, reason: string): void {
+  /** Marks a gap, after which the partition is dumped again. */
+  #endChanges(state: PartitionState, reason: string): void {
+    const { begin: { partition }, run, changesTo: to, changesTimeMs: timeMs } = state;
+    // Polls without changes leave no trace, although the file is complete up to the last of them.
+    const wallMs = this.#caughtUpMs.get(state) ?? 0;
+    if (wallMs > state.changesWallMs) {
+      this.#appendChanges(state, { from: to, to, timeMs, wallMs, events: [] }, wallMs);
+    }
     this.#writer.append(BlockType.ChangesGone, partition, run, encodeMetadata({ reason }));
-    this.#progress.clear();
-    this.#context.note(
-      `kv: partition ${partition} changed faster than its changes could be recorded; its copy is ` +
-        "complete, but later changes are missing",
+    this.#gapCounts.set(partition, (this.#gapCounts.get(partition) ?? 0) + 1);
+    this.#hasNewChanges = true;
+    this.#note(
+      `partition ${partition} changed faster than its changes could be recorded; copying it again`,
     );
+  }
+}
+
+/** Empties `waiting` with concurrent workers. The first error is thrown once all have stopped. */
+async function drain(
+  waiting: number[],
+  concurrency: number,
+  process: (partition: number) => Promise<void>,
+): Promise<void> {
+  const workers = Array.from({ length: concurrency }, async () => {
+    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
+      await process(next);
+    }
+  });
+  try {
+    await Promise.all(workers);
+  } finally {
+    waiting.length = 0;
+    await Promise.allSettled(workers);
   }
 }
 

@@ -15,20 +15,12 @@ import {
 } from "../../backup/mod.ts";
 import { CodecError } from "../../base/codec.ts";
 import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
-import { EXIT, Exit } from "../exit.ts";
+import { EXIT, Exit, usage } from "../exit.ts";
+import { sizeText } from "../format.ts";
+import { Replacement, statFile } from "../replacement.ts";
 import { syncDirectoryOf } from "../resume_file.ts";
 import type { TargetState } from "./restore_point.ts";
 import { BackupState } from "./state.ts";
-
-/** Returns the file's size in bytes, or undefined if it does not exist. */
-export function fileSize(path: string): number | undefined {
-  try {
-    return Deno.statSync(path).size;
-  } catch (cause) {
-    if (cause instanceof Deno.errors.NotFound) return undefined;
-    throw cause;
-  }
-}
 
 /** A block and the byte offset of its end. */
 interface ReadBlock {
@@ -89,10 +81,14 @@ interface Scan {
   readonly damage: string | undefined;
 }
 
-/** Reads and validates a file up to the first damage. Calls `onBlock` for each valid block. */
+/**
+ * Reads and validates a file up to the first damage, or its first `blocksMax` blocks. Calls
+ * `onBlock` for each valid block.
+ */
 export function scanBackup(
   path: string,
   onBlock: (read: ReadBlock, state: BackupState) => void = () => {},
+  blocksMax = Infinity,
 ): Scan {
   const state = new BackupState();
   const digest = createHash("sha256");
@@ -101,7 +97,7 @@ export function scanBackup(
   let damage: string | undefined;
   const blocks = readBlocks(path);
   try {
-    for (;;) {
+    while (sequence < blocksMax) {
       const { done, value } = blocks.next();
       if (done) {
         if (value > 0) damage = `block ${sequence} at byte ${endBytes} is truncated`;
@@ -116,6 +112,8 @@ export function scanBackup(
   } catch (error) {
     if (!(error instanceof CodecError)) throw error;
     damage = error.message;
+  } finally {
+    blocks.return(0);
   }
   return { state, digest, endBytes, sequence, damage };
 }
@@ -134,40 +132,73 @@ function take(state: BackupState, block: Block, digest: Hash, offset: number): v
   throw new CodecError(`${where}: the file's SHA-256 is ${sha256}, not ${state.trailer.sha256}`);
 }
 
-/** Appends blocks to a backup file. They are durable only after `sync`. */
+/**
+ * Appends blocks to a backup file. They are durable only after `sync`. An existing backup is
+ * replaced only by `finish`.
+ */
 export class BackupWriter implements Disposable {
   readonly state: BackupState;
+  /** Path of the file that is being written. */
+  readonly path: string;
+  readonly #replacement: Replacement | undefined;
   readonly #file: Deno.FsFile;
   readonly #digest: Hash;
   #sequence: number;
   #sizeBytes: number;
+  #syncedBytes = 0;
 
-  private constructor(path: string, scan: Scan | undefined) {
+  private constructor(path: string, replacement: Replacement | undefined, scan: Scan | undefined) {
     this.state = scan?.state ?? new BackupState();
+    this.path = replacement?.path ?? path;
+    this.#replacement = replacement;
     this.#digest = scan?.digest ?? createHash("sha256");
     this.#sequence = scan?.sequence ?? 0;
     this.#sizeBytes = scan?.endBytes ?? 0;
-    this.#file = Deno.openSync(path, { write: true, create: true });
+    this.#file = replacement?.open() ?? Deno.openSync(path, { write: true, create: true });
     this.#file.truncateSync(this.#sizeBytes);
     this.#file.seekSync(this.#sizeBytes, Deno.SeekMode.Start);
     // A resumed file needs this too, because its creator may have been killed before this point.
-    syncDirectoryOf(path);
+    syncDirectoryOf(this.path);
   }
 
   /** Creates an empty file. Throws `Exit` if the file exists, unless `force` is set. */
   static create(path: string, force: boolean): BackupWriter {
-    if (!force && fileSize(path) !== undefined) {
+    const info = statFile(path);
+    if (info?.isFile === false) throw usage(`${path} is not a regular file`);
+    const replacement = new Replacement(path);
+    const existing = info !== undefined ? path : replacement.exists ? replacement.path : undefined;
+    if (existing !== undefined && !force) {
       throw new Exit(
         EXIT.conflict,
-        `${path} exists: continue it with --resume, or replace it with --force`,
+        `${existing} exists: continue it with --resume, or replace it with --force`,
       );
     }
-    return new BackupWriter(path, undefined);
+    return new BackupWriter(path, existing === undefined ? undefined : replacement, undefined);
   }
 
-  /** Reopens a file and truncates it after the last valid block. */
-  static resume(path: string, scan: Scan): BackupWriter {
-    return new BackupWriter(path, scan);
+  /**
+   * Reopens a file, or its unfinished replacement, after the last valid block. `note` receives a
+   * message if later bytes are discarded. Throws `Exit` if there is nothing to continue.
+   */
+  static resume(path: string, note: (line: string) => void): BackupWriter {
+    const staged = new Replacement(path);
+    const replacement = staged.exists ? staged : undefined;
+    const size = statFile(replacement?.path ?? path)?.size;
+    if (size === undefined) throw new Exit(EXIT.error, `Cannot resume: ${path} does not exist`);
+    const scan = scanBackup(replacement?.path ?? path);
+    if (scan.state.trailer !== undefined) {
+      if (replacement !== undefined) {
+        // The earlier run ended between its trailer and the rename.
+        using writer = new BackupWriter(path, replacement, scan);
+        writer.#commit();
+      }
+      throw new Exit(EXIT.conflict, `Cannot resume: ${path} is already complete`);
+    }
+    if (scan.damage !== undefined) {
+      const rest = sizeText(size - scan.endBytes);
+      note(`kv: ${scan.damage}; discarding the last ${rest} and copying again`);
+    }
+    return new BackupWriter(path, replacement, scan);
   }
 
   get sizeBytes(): number {
@@ -202,7 +233,7 @@ export class BackupWriter implements Disposable {
     this.#sizeBytes += bytes.length;
   }
 
-  /** Writes the trailer and syncs the file. */
+  /** Writes the trailer, syncs the file, and moves it to its final path. */
   finish(finishedMs: number): void {
     const { state } = this;
     const trailer: FileTrailer = {
@@ -212,11 +243,19 @@ export class BackupWriter implements Disposable {
       sha256: this.#digest.copy().digest("hex"),
     };
     this.append(BlockType.Trailer, 0, 0, encodeMetadata(trailer));
-    this.sync();
+    this.#commit();
   }
 
+  #commit(): void {
+    this.sync();
+    this.#replacement?.commit();
+  }
+
+  /** Makes all blocks durable. It costs nothing if they are already. */
   sync(): void {
+    if (this.#syncedBytes === this.#sizeBytes) return;
     this.#file.syncSync();
+    this.#syncedBytes = this.#sizeBytes;
   }
 
   [Symbol.dispose](): void {

@@ -22,7 +22,14 @@ import { readBlocks } from "./file.ts";
 import { type LongValue, replayCollections } from "./collections.ts";
 import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
-import { isAtOrBefore, isLive, isLivePut, type TargetState } from "./restore_point.ts";
+import {
+  formatRestorable,
+  formatTime,
+  isAtOrBefore,
+  isLive,
+  isLivePut,
+  type TargetState,
+} from "./restore_point.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
 
 export interface RestoreOptions {
@@ -60,6 +67,11 @@ export async function restore(
       "kv: the backup has no consistent snapshot at this point: cross-partition transactions may be partly restored",
     );
   }
+  if (options.at.kind === "time" && wanted.cutMs !== undefined) {
+    context.note(`kv: the last cut at or before that time is from ${formatTime(wanted.cutMs)}`);
+  } else if (options.at.kind === "end" && wanted.state.gaps().length > 0) {
+    context.note(`kv: changes are missing; the backup covers ${formatRestorable(wanted.whole)}`);
+  }
   const source = new BackupSource(context);
   const { clusterId } = await source.map();
   const stateFile = `${path}.restored`;
@@ -68,7 +80,7 @@ export async function restore(
     ? resumed(stateToResume(stateFile), { clusterId, wanted, options })
     : await fresh(context, kv, { clusterId, wanted, options });
   // Recorded changes after the restore point count too, because clients have seen their revisions.
-  const revision = [...wanted.state.partitions.values()]
+  const revision = [...wanted.whole.partitions.values()]
     .reduce((highest, { changesTo }) => Math.max(highest, changesTo.revision), 0);
   await raiseRevisionsAbove(context, { revision, wallMs: wanted.state.header.createdMs });
   const run = new RestoreRun(context, kv, wanted, stateFile, start);
@@ -205,8 +217,8 @@ class RestoreRun {
       this.#progress.clear();
       // The full command is given because `kv recover --into` also gets here.
       const at = this.#state.at === "end" ? "" : ` --at ${this.#state.at}`;
-      const { path, state } = this.#wanted;
-      const flags = state.trailer === undefined ? `${at} --unfinished` : at;
+      const { path, whole } = this.#wanted;
+      const flags = whole.trailer === undefined ? `${at} --unfinished` : at;
       const command = `kv restore ${path}${flags} -e ${this.#context.endpoints.join()}`;
       this.#context.note(`kv: restore incomplete; continue with --resume: ${command} --resume`);
       throw error;

@@ -15,11 +15,11 @@ import { isWaiterKey } from "../../base/lock_keys.ts";
 import { type WatchPosition, WHOLE_REVISION } from "../../store/watch_history.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
-import type { BackupState } from "./state.ts";
+import type { BackupState, Segment } from "./state.ts";
 
 /** The restore point requested with `--at`. */
 export type RestorePoint =
-  /** The last consistent cut, or all recorded changes if there is no cut or the log has a gap. */
+  /** The last consistent cut, or all recorded changes if there is no cut or they end in a gap. */
   | { readonly kind: "end" }
   /** Each partition as it was dumped, without any changes. */
   | { readonly kind: "copy" }
@@ -79,6 +79,8 @@ export class RestorePointFinder {
     if (type === BlockType.Begin) {
       const { changesTo: upTo, changesTimeMs: timeMs } = own;
       this.partitions.set(partition, { upTo, timeMs });
+      // An earlier cut precedes the new dump.
+      this.#common = undefined;
       return;
     }
     const found = this.partitions.get(partition);
@@ -99,20 +101,22 @@ export class RestorePointFinder {
   }
 
   /**
-   * Finalizes the restore points after the last block, and returns whether they form a consistent
-   * cut. Throws `Exit` if the file does not cover the requested point.
+   * Finalizes the restore points after the last block, and returns the consistent cut that they
+   * form, if any. Throws `Exit` if the file does not cover the requested indexes.
+   *
+   * @param isRecopied whether the file continues with a new dump after the gap that `state` has
    */
-  finish(state: BackupState): boolean {
+  finish(state: BackupState, isRecopied: boolean): CutRecord | undefined {
     const moment = this.#moment;
     if (moment.kind === "index") checkIndexes(moment.indexes, state);
-    if (moment.kind === "time") checkTime(moment.wallMs, state);
-    const hasGap = [...state.partitions.values()].some(({ gone }) => gone !== undefined);
-    if (this.#common === undefined || moment.kind === "end" && hasGap) return false;
+    // Earlier releases went on recording the other partitions, possibly long after the last cut.
+    const isCutStale = moment.kind === "end" && state.gaps().length > 0 && !isRecopied;
+    if (this.#common === undefined || isCutStale) return undefined;
     for (const { partition, applied, timeMs } of this.#common.partitions) {
       const upTo = { revision: applied, subIndex: WHOLE_REVISION };
       this.partitions.set(partition, { upTo, timeMs });
     }
-    return true;
+    return this.#common;
   }
 }
 
@@ -130,37 +134,46 @@ function checkIndexes(indexes: ReadonlyMap<number, number>, state: BackupState):
   }
 }
 
-function checkTime(wallMs: number, state: BackupState): void {
-  const when = (ms: number) => new Date(ms).toISOString();
-  const all = [...state.partitions.values()];
-  const firstMs = Math.max(...all.map(({ begin }) => begin.wallMs));
-  const lastMs = state.trailer?.finishedMs ?? Math.max(...all.map((one) => one.changesWallMs));
-  if (wallMs < firstMs || wallMs > lastMs) {
-    throw new Exit(
-      EXIT.error,
-      `Cannot restore to ${when(wallMs)}: the backup covers ${when(firstMs)} to ${when(lastMs)}`,
-    );
-  }
-  for (const { begin: { partition }, gone, changesWallMs } of all) {
-    if (gone === undefined || wallMs <= changesWallMs) continue;
-    throw new Exit(
-      EXIT.error,
-      `The changes of partition ${partition} end at ${when(changesWallMs)}: ${gone}`,
-    );
-  }
+export function formatTime(wallMs: number): string {
+  return new Date(wallMs).toISOString();
+}
+
+/** Words the intervals of time that a file can restore. */
+export function formatRestorable(state: BackupState): string {
+  const intervals = state.restorable()
+    .map(({ fromMs, toMs }) => `${formatTime(fromMs)} to ${formatTime(toMs)}`);
+  return intervals.join(", and ") || "no common time of all partitions";
+}
+
+/** Returns the segment that holds the restore point. Throws `Exit` if no segment covers a time. */
+export function findSegment(state: BackupState, moment: RestorePoint): Segment {
+  const segments = state.segments();
+  if (moment.kind !== "time") return segments.at(-1)!;
+  const { wallMs } = moment;
+  const found = segments.findLast(({ fromMs, toMs }) => fromMs <= wallMs && wallMs <= toMs);
+  if (found !== undefined) return found;
+  throw new Exit(
+    EXIT.error,
+    `Cannot restore to ${formatTime(wallMs)}: the backup covers ${formatRestorable(state)}`,
+  );
 }
 
 /** A validated backup file and the restore point of each partition. */
 export interface TargetState {
   readonly path: string;
+  /** State of the whole file. */
+  readonly whole: BackupState;
+  /** State of the file up to the end of the segment that holds the restore point. */
   readonly state: BackupState;
   readonly moments: ReadonlyMap<number, PartitionRestorePoint>;
-  /** Length of the file's valid prefix. */
+  /** Length of the valid prefix that `state` describes. */
   readonly endBytes: number;
   /** Whether any restore point is later than its partition's dump. */
   readonly hasChanges: boolean;
   /** Whether the restore points form a consistent cut, with no transaction partly applied. */
   readonly isCommon: boolean;
+  /** Time of the recorded cut that is restored, if there is one. */
+  readonly cutMs: number | undefined;
 }
 
 /** Reports whether a record is unexpired at partition time `timeMs`. */

@@ -16,6 +16,8 @@ import { EXIT, Exit } from "../exit.ts";
 import { readCurrentBlocks, scanBackup } from "./file.ts";
 import { hashCollection, replayCollections } from "./collections.ts";
 import {
+  findSegment,
+  formatRestorable,
   isAtOrBefore,
   isLive,
   isLivePut,
@@ -24,41 +26,48 @@ import {
   RestorePointFinder,
   type TargetState,
 } from "./restore_point.ts";
+import type { BackupState } from "./state.ts";
 
 /**
  * Validates a whole file and resolves the restore point. With `mayBeUnfinished`, accepts a
- * truncated file if all its dumps are complete. Throws `Exit`.
+ * truncated file that has a complete dump of each partition. Throws `Exit`.
  */
 export function openTargetState(
   path: string,
   moment: RestorePoint,
   mayBeUnfinished: boolean,
 ): TargetState {
-  const finder = new RestorePointFinder(moment);
-  const scan = scanBackup(path, ({ block }, state) => finder.take(block, state));
-  const { state, damage, endBytes } = scan;
-  if (state.isEmpty) {
+  const scan = (blocksMax: number) => {
+    const finder = new RestorePointFinder(moment);
+    const found = scanBackup(path, ({ block }, state) => finder.take(block, state), blocksMax);
+    return { ...found, finder };
+  };
+  const all = scan(Infinity);
+  const { state: whole, damage } = all;
+  if (whole.isEmpty) {
     throw new Exit(EXIT.error, `${path} is not a backup: ${damage ?? "it is empty"}`);
   }
-  const missing = state.missing();
-  const isFinished = state.trailer !== undefined && damage === undefined;
-  if (!isFinished && (missing.length > 0 || !mayBeUnfinished)) {
-    throw new Exit(EXIT.error, unfinished(path, damage, missing));
+  const isFinished = whole.trailer !== undefined && damage === undefined;
+  if (!isFinished && (whole.segments().length === 0 || !mayBeUnfinished)) {
+    throw new Exit(EXIT.error, `${path}: ${damage ?? "it was never finished"}${advise(whole)}`);
   }
-  const isCommon = finder.finish(state) || state.partitions.size === 1;
+  const { blocks } = findSegment(whole, moment);
+  const { state, endBytes, finder } = blocks === Infinity ? all : scan(blocks);
+  const cutMs = finder.finish(state, state !== whole)?.wallMs;
+  const isCommon = cutMs !== undefined || state.partitions.size === 1;
   const hasChanges = [...finder.partitions].some(([partition, { upTo }]) =>
     upTo.revision > state.partitions.get(partition)!.begin.applied
   );
-  return { path, state, moments: finder.partitions, endBytes, hasChanges, isCommon };
+  return { path, whole, state, moments: finder.partitions, endBytes, hasChanges, isCommon, cutMs };
 }
 
-function unfinished(path: string, damage: string | undefined, missing: number[]): string {
-  if (missing.length > 0) {
-    const what = damage ?? "it was never finished";
-    return `${path}: ${what}; partitions without a complete copy: ${missing.join(", ")}`;
+/** Says what can be done with an unfinished file. */
+function advise(state: BackupState): string {
+  if (state.segments().length === 0) {
+    return `; partitions without a complete copy: ${state.missing().join(", ")}`;
   }
-  return `${path}: ${damage ?? "it was never finished"}\n` +
-    "All partitions are copied: finish it with kv backup --resume, or use it as it is with --unfinished";
+  return "\nAll partitions are copied: finish it with kv backup --resume, or use it as it is with " +
+    `--unfinished. It covers ${formatRestorable(state)}`;
 }
 
 /** A key's contribution to the content hash after its last change. */

@@ -4,10 +4,14 @@
 import { type Content, lastWholeRevision } from "../../backup/mod.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
-import { durationText, formatCount, tableLines } from "../format.ts";
-import type { RestorePoint } from "./restore_point.ts";
+import { formatCount, tableLines } from "../format.ts";
+import {
+  formatRestorable,
+  formatTime,
+  type RestorePoint,
+  type TargetState,
+} from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
-import type { TargetState } from "./restore_point.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
 
 export interface VerifyOptions {
@@ -24,6 +28,14 @@ export async function verify(
   const wanted = openTargetState(path, options.at, options.unfinished ?? false);
   const content = computeContent(wanted);
   print(context, wanted, content);
+  const gaps = wanted.state.gaps().map(({ begin }) => begin.partition);
+  if (gaps.length > 0 && options.at.kind === "end" && !options.unfinished) {
+    throw new Exit(
+      EXIT.error,
+      `${path} lacks the last changes of partition ${gaps.join(", ")}. It can be restored, but ` +
+        `it covers ${formatRestorable(wanted.whole)}`,
+    );
+  }
   if (!options.cluster) return;
   const source = new BackupSource(context);
   await source.map();
@@ -42,14 +54,17 @@ export async function verify(
   );
 }
 
-function print(context: Context, { path, state, moments }: TargetState, content: Content): void {
-  const { header, trailer } = state;
+function print(context: Context, wanted: TargetState, content: Content): void {
+  const { path, whole, state, moments, cutMs } = wanted;
+  const { header, trailer } = whole;
   const rows = [...state.partitions.values()].sort((a, b) => a.begin.partition - b.begin.partition);
   if (context.form() === "json") {
     return context.printJson({
       file: path,
       clusterId: header.clusterId,
       finished: trailer !== undefined,
+      restorable: whole.restorable(),
+      cutMs,
       content,
       partitions: rows.map(({ begin, records, end, changes, changesTo, gone }) => ({
         partition: begin.partition,
@@ -77,12 +92,9 @@ function print(context: Context, { path, state, moments }: TargetState, content:
     formatCount,
   );
   for (const line of lines) context.print(line);
-  const firstMs = Math.max(...rows.map(({ begin }) => begin.wallMs));
-  const lastMs = trailer?.finishedMs ?? Math.max(...rows.map((row) => row.changesWallMs));
-  context.print(
-    `cluster ${header.clusterId}, copied by ${new Date(firstMs).toISOString()}, changes for ` +
-      `${durationText(Math.max(0, lastMs - firstMs))} more`,
-  );
+  const cut = cutMs === undefined ? "" : `, at the cut of ${formatTime(cutMs)}`;
+  context.print(`cluster ${header.clusterId}${cut}`);
+  context.print(`restorable: ${formatRestorable(whole)}`);
   const { lasting, expiring } = content;
   context.print(
     `content ${lasting.hash}: ${formatCount(lasting.count)} keys without a TTL, ` +

@@ -72,7 +72,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   BACKUP_POLL_CONCURRENCY: [
     "cli/backup/backup.ts",
-    "await Promise.all(Array.from({ length: BACKUP_POLL_CONCURRENCY }",
+    "await drain(waiting, BACKUP_POLL_CONCURRENCY,",
     "waiting.length > LIMIT",
   ],
   BACKUP_READ_SIZE_BYTES: ["cli/backup/file.ts", "reader.push(bytes.subarray", "count === LIMIT"],

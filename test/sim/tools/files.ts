@@ -100,6 +100,7 @@ export function fileGlobals(disk: () => Disk, random: SeededRandom): Record<stri
     "Deno.statSync": (path: string) => {
       return { isFile: true, isDirectory: false, size: disk().open(existing(path)).sizeSync() };
     },
+    "Deno.realPathSync": existing,
     "Deno.readFileSync": read,
     "Deno.readTextFileSync": (path: string) => new TextDecoder().decode(read(path)),
     "Deno.writeTextFileSync": (path: string, text: string) =>

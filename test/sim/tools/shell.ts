@@ -26,6 +26,8 @@ const ATTEMPTS_MAX = 14;
 const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: RegExp } = {
   BACKUP_FOLLOWER_PAUSES_MAX: /its replicas are lagging/,
   FOLLOW_REPLICA_PAUSES_MAX: /its replicas are lagging/,
+  HISTORY_BYTES_MAX: /changed faster/,
+  HISTORY_EVENTS_MAX: /changed faster/,
   PARTITION_COPIES_MAX: /too many copies/,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX: /connection reset/,
   PINNED_VIEWS_RETAINED_BYTES_MAX: /history-gone/,

@@ -40,6 +40,7 @@ interface Backup {
 /** The part of the output of `kv verify -o json` that is used here. */
 interface Summary {
   readonly content: { readonly lasting: { readonly hash: string } };
+  readonly restorable: readonly { readonly fromMs: number; readonly toMs: number }[];
   readonly partitions: readonly {
     readonly partition: number;
     readonly applied: number;
@@ -67,6 +68,10 @@ async function takeBackup(scene: Scene): Promise<Backup> {
   let isResumed = false;
   const isComplete = ({ err }: Result) => /already complete/.test(err);
   const last = await shell.retry(async (earlier) => {
+    // The operator follows the advice to reduce the writes.
+    if (earlier.filter(({ err }) => /keeps changing faster/.test(err)).length === 2) {
+      await workload.stop();
+    }
     if (earlier.length > 0 && machine.exists(FILE)) {
       await workload.write(random.int(4));
       const used = random.chance(0.3) && await shell.run(["verify", FILE, "--unfinished"]);
@@ -83,16 +88,16 @@ async function takeBackup(scene: Scene): Promise<Backup> {
   }, isComplete);
   // No command has exited with 0, so the operator waits for the operating system to write the file.
   if (!isFinished || isComplete(last)) machine.write(FILE, machine.read(FILE));
-  // After Ctrl-C, a backup makes only one attempt to record a last cut.
   const mayMissCuts = last.isDisturbed || "BACKUP_FOLLOWER_PAUSES_MAX" in scene.limits;
-  const mayLackLastCut = last.isInterrupted || mode === "endless" && mayMissCuts;
-  const isCurrent = isFinished && last.code === 0 && !mayLackLastCut && mode !== "no-changes";
+  const isCurrent = isFinished && last.code === 0 && mode !== "no-changes";
   const hasCuts = scene.sourceLevel >= Level.ConsistentCuts;
   return {
     startMs,
     endMs: last.endMs,
     completeMs: !isCurrent || !hasCuts
       ? startMs
+      : last.isInterrupted
+      ? last.startMs
       : Math.max(last.startMs + (mode === "timed" ? followMs : 0), stoppedMs),
     hasCut: isCurrent && hasCuts,
     isSteady: isCurrent && hasCuts && !isResumed && !mayMissCuts,
@@ -119,11 +124,12 @@ async function rejectDamage(scene: Scene): Promise<void> {
 function drawRestorePoint(
   scene: Scene,
   backup: Backup,
-  { partitions }: Summary,
+  { partitions, restorable }: Summary,
 ): { readonly at: string; readonly expectation: Expectation } {
   const { random, source: { ledger } } = scene;
   const hasGap = partitions.some(({ gone }) => gone !== undefined);
-  require(!hasGap || hasShortHistory(scene), "a backup records all changes", "the file has a gap");
+  const mayHaveGap = hasShortHistory(scene) && !backup.isFinished;
+  require(!hasGap || mayHaveGap, "a backup records all changes", "the file has a gap");
   const { startMs: fromMs, endMs: toMs } = backup;
   const base = {
     fromMs,
@@ -152,10 +158,11 @@ function drawRestorePoint(
     const at = [...revisions].map((pair) => pair.join(":")).join();
     return { at, expectation: atRevisions(revisions) };
   }
-  const copiedMs = Math.max(...partitions.map(({ copiedMs }) => copiedMs));
-  // The file's last time is known only if the command that finished it has exited with 0.
-  if (kind === "time" && backup.hasCut && !hasGap && copiedMs < toMs - 20) {
-    const atMs = copiedMs + random.int(toMs - 20 - copiedMs);
+  // The intervals before a gap must stay restorable too.
+  const interval = kind === "time" && restorable.length > 0 ? random.pick(restorable) : undefined;
+  if (interval !== undefined && backup.hasCut) {
+    const copiedMs = interval.fromMs;
+    const atMs = copiedMs + random.int(interval.toMs - copiedMs + 1);
     const oldestMs = backup.isSteady ? Math.max(fromMs, atMs - CUT_AGE_MS_MAX) : fromMs;
     const states = (id: number) => ledger.during(id, oldestMs, atMs + 1);
     const scope = backup.isSteady && atMs > copiedMs + CUT_AGE_MS_MAX ? "cluster" : "partition";
@@ -209,6 +216,15 @@ async function restoreAndCheck(scene: Scene, backup: Backup, summary: Summary): 
   if (kept === undefined && random.chance(0.5)) await verifyCluster(scene, flags);
 }
 
+/** Requires that a run with `--force` that fails leaves a complete file. */
+async function failToReplace(scene: Scene): Promise<void> {
+  const { shell, source } = scene;
+  const { code } = await shell.run(["backup", FILE, "--force", "-e", source.urls], { steps: 60 });
+  // A run that is killed after its rename has replaced the file with a complete one.
+  const isIntact = code === 0 || (await shell.run(["verify", FILE])).code === 0;
+  require(isIntact, "a failed backup keeps the previous one", `exit code ${code}`);
+}
+
 export async function backUpAndRestore(scene: Scene): Promise<void> {
   const { shell, random } = scene;
   const backup = await takeBackup(scene);
@@ -221,7 +237,9 @@ export async function backUpAndRestore(scene: Scene): Promise<void> {
   require(reported.includes(hash), "a file has one content hash", `${hash}, but ${reported}`);
   if (backup.isFinished && random.chance(0.4)) await rejectDamage(scene);
   await restoreAndCheck(scene, backup, summary);
-  if (random.chance(0.4)) return;
-  await scene.replaceTarget();
-  await restoreAndCheck(scene, backup, summary);
+  if (random.chance(0.6)) {
+    await scene.replaceTarget();
+    await restoreAndCheck(scene, backup, summary);
+  }
+  if (backup.isFinished && random.chance(0.5)) await failToReplace(scene);
 }

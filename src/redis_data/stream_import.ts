@@ -5,6 +5,9 @@ import { type Entry, Stream } from "./stream.ts";
 import { ConsumerGroup, type Pending } from "./stream_group.ts";
 import type { StreamId } from "./stream_id.ts";
 
+/** Cap on a delivery count. `XNACK … FATAL` sets it to 2^63 - 1, which a number cannot hold. */
+const DELIVERIES_MAX = 2 ** 31 - 1;
+
 type Fields = ReadonlyMap<ParsedReply, ParsedReply>;
 
 function parseFields(reply: ParsedReply): Fields {
@@ -28,8 +31,18 @@ function parseEntry(reply: ParsedReply): Entry {
 }
 
 function parsePending(reply: ParsedReply): Pending {
-  const [id, consumer, deliveredMs, deliveries] = reply as [StreamId, string, number, number];
-  return { id, consumer, deliveredMs, deliveries };
+  const [id, consumer, deliveredMs, deliveries] = reply as [
+    StreamId,
+    string | null,
+    number,
+    number,
+  ];
+  return {
+    id,
+    consumer: consumer ?? "",
+    deliveredMs,
+    deliveries: Math.min(deliveries, DELIVERIES_MAX),
+  };
 }
 
 function parseGroup(fields: Fields): ConsumerGroup {
@@ -44,7 +57,17 @@ function parseGroup(fields: Fields): ConsumerGroup {
   for (const consumer of listIn(fields, "consumers").map(parseFields)) {
     group.seenMs.set(consumer.get("name") as string, Number(consumer.get("seen-time")));
   }
+  // An entry that `XNACK` has released has no consumer, which Redis shows as an empty name. Such a
+  // consumer is created, so that the entry stays pending and can be claimed.
+  for (const { consumer } of pending) {
+    if (!group.seenMs.has(consumer)) group.seenMs.set(consumer, 0);
+  }
   return group;
+}
+
+/** Returns whether the stream remembers producers' message IDs, which are not imported. */
+export function tracksProducers(reply: ParsedReply): boolean {
+  return Number(parseFields(reply).get("pids-tracked") ?? 0) > 0;
 }
 
 export function parseXinfoStream(reply: ParsedReply): Stream {

@@ -6,6 +6,8 @@ import { Buffer } from "node:buffer";
 import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
 import { readTextFile } from "../../src/cli/input.ts";
 import { watchFiles } from "../../src/platform/deno/mod.ts";
+import { LoopbackCluster, seen } from "../backup/loopback_cluster.ts";
+import { run } from "./terminal.ts";
 
 const streamOf = (input) => new Blob([input]).stream();
 const base64 = (text) => Buffer.from(text, "latin1").toString("base64");
@@ -15,7 +17,8 @@ const etcd = (kvs, rest = {}) =>
 async function read(input, options = {}) {
   const { isNdjson, stream } = await sniffNdjson(streamOf(input));
   assertEquals(isNdjson, false);
-  const { records, warnings } = await readDocument(stream, options);
+  const { records: list, warnings } = await readDocument(stream, options);
+  const records = [...list()];
   const text = (one) => typeof one === "string" ? one : Buffer.from(one).toString("latin1");
   const pairs = records.map(({ key, value }) => [text(key), text(value)]);
   return { pairs, records, warnings: warnings.join("\n") };
@@ -49,7 +52,7 @@ Deno.test("CSV columns can be chosen by name or number, and ignored columns are 
 
 Deno.test("a JSON object keeps strings as text and other values as their exact source", async () => {
   const { pairs, records } = await read(
-    '\n{"s":"1", "n": 12345678901234567890,\n"__proto__":[1.0]}',
+    '\n{"s":"1", "n": 12345678901234567890,\n"__proto__":0, "__proto__":[1.0] }',
   );
   assertEquals(pairs, [["s", "1"], ["n", "12345678901234567890"], ["__proto__", "[1.0]"]]);
   assertEquals(records.map(({ contentType }) => contentType.includes("json")), [false, true, true]);
@@ -72,6 +75,46 @@ Deno.test("etcd and Consul exports keep their bytes, and name what is not kept",
   assertMatch(fromConsul.warnings, /1 keys had Consul flags.*: a\/b/);
 });
 
+Deno.test("a key that a Consul session holds is named", async () => {
+  const entry = { Key: "leader", Flags: 0, Value: base64("n1"), Session: "4ca8e74b", LockIndex: 1 };
+  assertMatch((await read(JSON.stringify([entry]))).warnings, /Consul session.*: leader/);
+});
+
+Deno.test("CSV rows and line numbers are right across the chunks of a large file", async () => {
+  const pairs = Array.from({ length: 9000 }, (_, i) => [`k${i}`, `a\r\n"${i}",\n`]);
+  const rows = pairs.map(([key, value]) => `${key},"${value.replaceAll('"', '""')}"\r\n`);
+  const file = `key,value\r\n${rows.join("")}`;
+  assertEquals((await read(file)).pairs, pairs);
+  assertMatch((await assertRejects(() => read(`${file}a,b,c`))).message, /^Line 27002: expected/);
+});
+
+Deno.test("a document needs a heap of a few times its size", async () => {
+  const rows = Array.from({ length: 300_000 }, (_, i) => `k${i},1\n`);
+  const file = Deno.makeTempFileSync();
+  Deno.writeTextFileSync(file, `key,value\n${rows.join("")}a,b,c\n`);
+  const main = new URL("../../src/cli/main.ts", import.meta.url).pathname;
+  const args = ["run", "-A", "--v8-flags=--max-old-space-size=48", main, "import", file];
+  const { stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+  Deno.removeSync(file);
+  assertMatch(new TextDecoder().decode(stderr), /Line 300002: expected 2 columns/);
+});
+
+Deno.test("a value that the cluster rejects stops an import before its first write", async () => {
+  await using target = new LoopbackCluster("target");
+  const stdin = `key,value\na,1\nlarge,${"x".repeat(target.node.valueSizeBytesMax + 1)}\n`;
+  const { code, err } = await run(["import", "-e", target.url], { stdin });
+  assertEquals([code, seen(target).size], [1, 0]);
+  assertMatch(err, /Line 3: .*exceeds/);
+});
+
+Deno.test("NDJSON is recognized in any field order, and another tool's fields are named", async () => {
+  await using target = new LoopbackCluster("target");
+  const stdin = '{"db":0,"key":"a","ttl":-1,"type":"string","value":"x"}\n'.repeat(2);
+  const { err } = await run(["import", "-e", target.url], { stdin });
+  assertMatch(err, /Line 1: unknown field "db".*import --redis/);
+  assertEquals((await read('{"a":{"key":1,"value":2},"b":"key"}')).pairs.length, 2);
+});
+
 Deno.test("invalid or ambiguous input is rejected with its cause", async () => {
   const causes = [
     ["a,1\nb,2\n", /neither JSON nor CSV.*--key-column/],
@@ -87,7 +130,18 @@ Deno.test("invalid or ambiguous input is rejected with its cause", async () => {
     ['// exported\n{"a":1}', /starts with a comment/],
     ['{"a":1,\n}', /comma after the last item/],
     ['{"a":1,', /not valid JSON/],
-    ['{"a":1}\n{"a":2}\n', /one per line/],
+    ['{"a":1}\n{"a":2}\n', /NDJSON with the fields "a", but a line needs "key"/],
+    ['{\n"a":1}\n{\n"a":2}\n', /one per line/],
+    ["*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n", /Redis protocol/],
+    ['SET a "1,2"\nSET b 2\n', /Redis commands/],
+    ["VALKEY080\xfa", /Valkey RDB/],
+    ["/app/a\n1\n/app/b\n2\n", /no delimiter.*-w json/],
+    ["HOST=a,b\nPORT=80\n", /NAME=VALUE/],
+    ["db:\n  hosts: [a, b]\n", /YAML/],
+    ["-- MySQL dump 10.13\nINSERT INTO t VALUES (1,2);", /SQL/],
+    ['{"action":"get","node":{"dir":true}}', /etcd's v2 API/],
+    ['{"Items":[],"Count":0,"ScannedCount":0}', /DynamoDB/],
+    ['{"header":{"cluster_id":1},"members":[]}', /"members" instead of keys/],
     ['{\n"key":"a",\n"value":"b"}', /--format json/],
     ['[{"key":"a","value":"eA=="}]', /jq -c '\.\[\]'/],
     ['[{"key":"a","flags":0,"value":"@"}]', /Entry 1: the value is not base64/],

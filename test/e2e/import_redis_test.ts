@@ -8,8 +8,10 @@ import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { parseRedisAddress, RedisConnection } from "../../src/cli/import/redis_connection.ts";
 import { LOSSES, RedisReader } from "../../src/cli/import/redis_reader.ts";
+import { parseXinfoStream } from "../../src/redis_data/stream_import.ts";
 import { Kv } from "../../src/client/client.ts";
 import { lacks } from "../support/needs.ts";
+import { Folder } from "../backup/loopback_cluster.ts";
 import { run } from "../cli/terminal.ts";
 
 const ignore = lacks("redis-server");
@@ -163,6 +165,59 @@ Deno.test("rediss:// verifies the server", { ignore: ignore || lacks("openssl") 
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }
+});
+
+for (const announces of [true, false]) {
+  Deno.test(
+    `a TLS cluster is reached by a host name that it ${announces ? "announces" : "does not know"}`,
+    { ignore: ignore || lacks("openssl") },
+    async () => {
+      using folder = new Folder();
+      const [cert, key, [port, bus]] = [folder.file("cert"), folder.file("key"), freePorts(2)];
+      const request =
+        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=redis " +
+        "-addext subjectAltName=DNS:localhost -addext basicConstraints=critical,CA:FALSE";
+      const args = [...request.split(" "), "-keyout", key, "-out", cert];
+      assert((await new Deno.Command("openssl", { args }).output()).success);
+      await using source = await startRedis(
+        ...["--tls-port", `${port}`, "--tls-cluster", "yes", "--tls-ca-cert-file", cert],
+        ...["--tls-cert-file", cert, "--tls-key-file", key, "--cluster-enabled", "yes"],
+        ...["--cluster-port", `${bus}`, "--cluster-announce-ip", "127.0.0.1"],
+        ...announces ? ["--cluster-announce-hostname", "localhost"] : [],
+      );
+      const { client } = source;
+      await client.cluster("ADDSLOTSRANGE", 0, 16383);
+      await until("the cluster", 60_000, async () => /state:ok/.test(await client.cluster("INFO")));
+      const value = `${announces}`.repeat(100_000);
+      await client.set("named", value);
+      const files = ["--redis-ca", cert, "--redis-cert", cert, "--redis-key", key];
+      const { code, err } = await importFrom(`rediss://localhost:${port}`, ...files);
+      assertEquals([code, await target.get("named") === value], [0, true], err);
+    },
+  );
+}
+
+Deno.test("a full Redis is copied, and what cannot be used is named", { ignore }, async () => {
+  await using source = await startRedis();
+  const { client, port } = source;
+  await client.pfadd("visitors", "a");
+  await client.rpush("queue", Array.from({ length: 50_000 }, (_, i) => i));
+  const library = "#!lua name=shop\nredis.register_function('f', function() return 1 end)";
+  await client.call("FUNCTION", "LOAD", library);
+  await client.config("SET", "maxmemory", 1);
+  const { code, err } = await importFrom(`127.0.0.1:${port}`);
+  assertEquals(code, 0, err);
+  assertMatch(err, /functions are not copied: shop\n.*HyperLogLogs.*: visitors/);
+  assertEquals([await target.lpop("queue"), await target.llen("queue")], ["0", 49_999]);
+});
+
+Deno.test("a pending stream entry without a consumer stays pending", () => {
+  const group = ["name", "g", "last-delivered-id", "1-1", "consumers", []];
+  const { groups } = parseXinfoStream([
+    ...["last-generated-id", "1-1", "entries", [["1-1", ["task", "x"]]]],
+    ...["groups", [[...group, "pending", [["1-1", "", 0, 1]]]]],
+  ]);
+  assertEquals([groups.get("g").consumers, groups.get("g").countOf("")], [[""], 1]);
 });
 
 Deno.test("keys that change between the passes keep a consistent state", { ignore }, async () => {

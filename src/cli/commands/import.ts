@@ -2,14 +2,15 @@
 // invalid line stops the import with its line number. `import/formats.ts` reads the other formats.
 
 import type { TextEncoding } from "../../base/text_encoding.ts";
-import type { Kv } from "../../client/mod.ts";
+import { type Kv, PontoonError } from "../../client/mod.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, toExitCode, usage } from "../exit.ts";
 import { keyText } from "../format.ts";
 import { bulkCallOptions, BulkWriter, type Change } from "../bulk_writer.ts";
 import { readDocument, sniffNdjson } from "../import/formats.ts";
+import { adviseOnLine } from "../import/foreign_formats.ts";
 import { KeyTally, type SavedTally } from "../import/key_tally.ts";
-import type { DocumentOptions, ParsedDocument } from "../import/records.ts";
+import type { DocumentOptions, ImportRecord, ValidDocument } from "../import/records.ts";
 import { detectEncoding, HEAD_BYTES, type Line, readLines } from "../input.ts";
 import {
   CollectionWriter,
@@ -49,6 +50,8 @@ interface ImportState {
   readonly count: number;
   /** Number of keys since the last end line. Checkpoints of earlier versions omit it. */
   readonly countOfExport?: number;
+  /** Whether the last line read was an end line. Checkpoints of earlier versions omit it. */
+  readonly ended?: boolean;
   /** Number of lines read. Checkpoints of earlier versions omit it. */
   readonly lines?: number;
   /** Key of a later collection that `--if-absent` has started to create, and so may replace. */
@@ -139,24 +142,38 @@ export async function importKeys(
   run.report();
 }
 
+/**
+ * Throws `Exit` if the cluster rejects a record's value as too large. Its limit is configurable, so
+ * the value is offered under a condition that no key meets.
+ */
+async function checkSize(context: Context, { key, value, where }: ImportRecord): Promise<void> {
+  const options = { ...bulkCallOptions(context), ifRevision: Number.MAX_SAFE_INTEGER };
+  await (await context.kv()).set(key, value, options).catch((cause) => {
+    if (!(cause instanceof PontoonError) || cause.retryable) throw cause;
+    throw new Exit(toExitCode(cause), `${where}: ${errorMessage(cause)}`);
+  });
+}
+
 /** Writes the records of a parsed input. After an interruption, the import is simply repeated. */
 async function importDocument(
   context: Context,
-  { records, warnings }: ParsedDocument,
+  { records, count, largest, warnings }: ValidDocument,
   { ifAbsent }: ImportOptions,
 ): Promise<void> {
+  if (largest !== undefined) await checkSize(context, largest);
   const writer = new BulkWriter(await context.kv(), context);
-  const progress = new Progress(context.io.err, "imported", records.length);
+  const progress = new Progress(context.io.err, "imported", count);
+  let done = 0;
   try {
-    for (const [i, { key, value, contentType, ttlMs }] of records.entries()) {
+    for (const { key, value, contentType, ttlMs } of records()) {
       const ifRevision = ifAbsent ? 0 : undefined;
       writer.add(
         { op: "put", key, value, contentType, ttlMs, ifRevision },
         key.length + value.length,
       );
-      if (!writer.isFull && i < records.length - 1) continue;
+      if (++done < count && !writer.isFull) continue;
       await writer.flush();
-      progress.update(writer.made + writer.skipped, i + 1);
+      progress.update(writer.made + writer.skipped, done);
     }
   } catch (error) {
     progress.clear();
@@ -211,7 +228,7 @@ class Import {
   #skippedParts = 0;
   /** Number of keys since the last end line or the start of the input. */
   #countOfExport: number;
-  #ended = false;
+  #ended: boolean;
   /** Number of string values that were read as the JSON text of a number, boolean or null. */
   #guesses = 0;
   #firstGuess = "";
@@ -231,6 +248,7 @@ class Import {
     this.#leftover = state?.begun;
     this.#otherCount = state?.count ?? 0;
     this.#countOfExport = state?.countOfExport ?? this.#otherCount;
+    this.#ended = state?.ended ?? false;
   }
 
   get count(): number {
@@ -243,10 +261,11 @@ class Import {
   }
 
   /** Returns the results so far, for a checkpoint. */
-  save(): Pick<ImportState, "count" | "countOfExport" | "warnings" | "problems"> {
+  save(): Pick<ImportState, "count" | "countOfExport" | "ended" | "warnings" | "problems"> {
     return {
       count: this.count,
       countOfExport: this.#countOfExport,
+      ended: this.#ended,
       warnings: this.#warnings.save(),
       problems: this.#problems.save(),
     };
@@ -273,7 +292,7 @@ class Import {
     } catch (cause) {
       if (!(cause instanceof TypeError)) throw cause;
       const mayBeObject = number === 1 && cause.message.startsWith("unknown field");
-      const hint = mayBeObject ? ". For a plain JSON object, pass --format json" : "";
+      const hint = mayBeObject ? `. ${adviseOnLine(JSON.parse(text))}` : "";
       throw new Exit(EXIT.error, `Line ${number}: ${cause.message}${hint}`);
     }
     this.#ended = false;

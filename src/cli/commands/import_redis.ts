@@ -31,6 +31,7 @@ import {
   type DatabaseCopy,
   findShards,
   isResharding,
+  listLibraries,
   planDatabases,
 } from "../import/redis_topology.ts";
 import { Progress } from "../progress.ts";
@@ -53,8 +54,18 @@ export async function importFromRedis(
   options: RedisImportOptions,
 ): Promise<void> {
   using connections = new DisposableStack();
-  const connect = async (address: RedisAddress) =>
-    connections.use(await RedisConnection.open(address, context.interrupted));
+  const connect = async (...addresses: readonly RedisAddress[]) => {
+    const problems = new Set<string>();
+    for (const address of addresses) {
+      try {
+        return connections.use(await RedisConnection.open(address, context.interrupted));
+      } catch (error) {
+        if (!(error instanceof Exit)) throw error;
+        problems.add(error.message);
+      }
+    }
+    throw new Exit(EXIT.error, [...problems].join(". "));
+  };
   const seed = await connect(parseRedisAddress(options));
   const run = new RedisImport(context, await context.kv(), options);
   const report = (problem: string) => void run.gaps.add(problem);
@@ -62,7 +73,7 @@ export async function importFromRedis(
   if (shards) context.note(`Reading ${shards.primaries.length} shards of a Redis cluster`);
   const plans = new Map<RedisConnection, DatabaseCopy[]>();
   for (const primary of shards?.primaries ?? [undefined]) {
-    const server = primary === undefined ? seed : await connect(primary).catch((cause) => {
+    const server = primary === undefined ? seed : await connect(...primary).catch((cause) => {
       report(`A shard of the Redis cluster was skipped. ${errorMessage(cause)}`);
     });
     if (server) plans.set(server, await planDatabases(server, report));
@@ -110,6 +121,8 @@ class RedisImport {
   #longPresent = 0;
   readonly #losses = new KeyTally();
   readonly #warnings = new KeyTally();
+  /** Warnings about a server instead of its keys. */
+  readonly #notes = new Set<string>();
 
   constructor(context: Context, kv: Kv, { ifAbsent = false, match }: RedisImportOptions) {
     this.#context = context;
@@ -134,9 +147,6 @@ class RedisImport {
     progress: Progress,
   ): Promise<void> {
     const reader = await RedisReader.open(server);
-    if (!reader.isAtomic) {
-      this.#context.note("Redis denies MULTI, so a key's value and TTL are not read atomically");
-    }
     for (const { from, to } of databases) {
       const selected = await server.attempt("SELECT", String(from));
       // Database 0 is the default, which a user who may not select can still read.
@@ -154,6 +164,13 @@ class RedisImport {
         cursor = next;
       } while (cursor !== "0");
     }
+    if (!reader.isAtomic) {
+      this.#notes.add("Redis refused MULTI, so a key's value and TTL were not read atomically");
+    }
+    const libraries = await listLibraries(server);
+    if (libraries.length > 0) {
+      this.#notes.add(`Redis functions are not copied: ${libraries.join(", ")}`);
+    }
   }
 
   async #copyKeys(reader: RedisReader, database: number, keys: readonly string[]): Promise<void> {
@@ -167,6 +184,7 @@ class RedisImport {
     });
     for await (const one of reader.read(fit, report)) {
       const operation = this.#toPut(prefix, one);
+      if (one.caveat !== undefined) this.#warnings.add(one.caveat, operation.key);
       if (one.structure !== undefined) await this.#putLong(operation, one.structure);
       else this.#filler.add(operation, one.key.length + one.value.length);
       if (this.#filler.isFull) await this.flush();
@@ -243,7 +261,9 @@ class RedisImport {
     const present = this.#longPresent + this.#filler.skipped;
     if (present > 0) this.#context.note(`${present} keys already existed and were skipped`);
     const problems = [...this.gaps, ...this.#losses.lines()];
-    for (const line of [...this.#warnings.lines(), ...problems]) this.#context.note(line);
+    for (const line of [...this.#notes, ...this.#warnings.lines(), ...problems]) {
+      this.#context.note(line);
+    }
     if (problems.length === 0) return;
     const count = formatCount(this.count);
     throw new Exit(EXIT.error, `The import is incomplete: ${count} keys were copied`);

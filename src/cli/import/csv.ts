@@ -5,11 +5,14 @@ import { CsvError, type Options, parse } from "csv-parse/sync";
 import { utf8Bytes } from "../../base/bytes.ts";
 import { TEXT_TYPE } from "../../base/content_type.ts";
 import { TTL_MS_MAX } from "../../base/limits.ts";
+import { describeText } from "./foreign_formats.ts";
 import type { DocumentOptions, ImportRecord, ParsedDocument } from "./records.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 /** Number of leading lines in which the header is searched, because titles may precede it. */
 const HEADER_LINES_MAX = 20;
+/** Number of characters that are parsed at a time. */
+const CHUNK_LENGTH = 64 * 1024;
 const LINE = /([^\r\n]*)(?:\r\n|\r|\n|$)/g;
 
 interface Layout {
@@ -63,47 +66,72 @@ function findLayout(text: string, options: DocumentOptions): Layout {
     if (layouts.length === 1) return layouts[0];
     if (/[^\s,;|]/.test(line) && !/^sep=.$/i.test(line)) titles.push(i + 1);
   }
+  const foreign = describeText(text);
+  if (foreign !== undefined) throw new TypeError(`The input is ${foreign}`);
+  const advice = DELIMITERS.some((delimiter) => text.slice(0, 1000).includes(delimiter))
+    ? "Pass --key-column and --value-column with the columns' names, or with their numbers if " +
+      "there is no header"
+    : "It has no delimiter; if etcdctl get wrote it, repeat that with -w json";
   const first = JSON.stringify(text.trimStart().slice(0, 60).split(/[\r\n]/)[0]);
   throw new TypeError(
     `The input is neither JSON nor CSV with the columns "${columns[0]}" and "${columns[1]}": ` +
-      `it starts with ${first}. Pass --key-column and --value-column with the columns' names, ` +
-      "or with their numbers if there is no header",
+      `it starts with ${first}. ${advice}`,
   );
 }
 
 export function parseCsv(text: string, options: DocumentOptions): ParsedDocument {
   const layout = findLayout(text, options);
-  const { names, key, value, linesBefore } = layout;
+  const { names, key, value } = layout;
   const ttl = names.findIndex((name, i) => name === "ttl" && i !== key && i !== value);
   const twice = [key, value, ttl].find((i) => names[i] && names.lastIndexOf(names[i]) !== i);
   if (twice !== undefined) throw new TypeError(`The CSV header has "${names[twice]}" twice`);
+  const ignored = names.filter((name, i) => name !== "" && ![key, value, ttl].includes(i));
+  const warnings = [...layout.warnings];
+  if (ignored.length > 0) warnings.push(`CSV columns were ignored: ${ignored.join(", ")}`);
+  return { records: () => readRows(text, layout, ttl), warnings };
+}
+
+/** Returns the end of the first row that ends at least `CHUNK_LENGTH` after the row at `start`. */
+function findChunkEnd(text: string, start: number): number {
+  const marks = /"|\r\n?|\n/g;
+  marks.lastIndex = start;
+  let isQuoted = false;
+  for (let mark = marks.exec(text); mark !== null; mark = marks.exec(text)) {
+    if (mark[0] === '"') isQuoted = !isQuoted;
+    else if (!isQuoted && mark.index - start >= CHUNK_LENGTH) return marks.lastIndex;
+  }
+  return text.length;
+}
+
+function* readRows(text: string, layout: Layout, ttl: number): Generator<ImportRecord> {
   const records: ImportRecord[] = [];
-  let nextLine = linesBefore + 1;
+  let nextLine = layout.linesBefore + 1;
   const addRow = (cells: string[]) => {
     const where = `Line ${nextLine}`;
     nextLine += cells.join().split(/\r\n|\r|\n/).length;
     if (cells.some((cell) => cell.trim() !== "")) records.push(toRecord(cells, layout, ttl, where));
     return null;
   };
-  try {
-    parse(text.slice(layout.start), {
-      delimiter: layout.delimiter,
-      record_delimiter: ["\r\n", "\n", "\r"],
-      relax_column_count: true,
-      trim: layout.isPadded,
-      on_record: addRow,
-    });
-  } catch (cause) {
-    if (!(cause instanceof CsvError)) throw cause;
-    const problem = cause.code === "CSV_QUOTE_NOT_CLOSED"
-      ? "a quoted field is never closed"
-      : 'a field with a quote must be enclosed in quotes, with each inner quote written as ""';
-    throw new TypeError(`Line ${nextLine}: ${problem}`);
+  for (let { start } = layout; start < text.length;) {
+    const end = findChunkEnd(text, start);
+    try {
+      parse(text.slice(start, end), {
+        delimiter: layout.delimiter,
+        record_delimiter: ["\r\n", "\n", "\r"],
+        relax_column_count: true,
+        trim: layout.isPadded,
+        on_record: addRow,
+      });
+    } catch (cause) {
+      if (!(cause instanceof CsvError)) throw cause;
+      const problem = cause.code === "CSV_QUOTE_NOT_CLOSED"
+        ? "a quoted field is never closed"
+        : 'a field with a quote must be enclosed in quotes, with each inner quote written as ""';
+      throw new TypeError(`Line ${nextLine}: ${problem}`);
+    }
+    yield* records.splice(0);
+    start = end;
   }
-  const ignored = names.filter((name, i) => name !== "" && ![key, value, ttl].includes(i));
-  const warnings = [...layout.warnings];
-  if (ignored.length > 0) warnings.push(`CSV columns were ignored: ${ignored.join(", ")}`);
-  return { records, warnings };
 }
 
 function toRecord(cells: string[], layout: Layout, ttl: number, where: string): ImportRecord {

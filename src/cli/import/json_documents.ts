@@ -3,10 +3,11 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { BYTES_TYPE, TEXT_TYPE } from "../../base/content_type.ts";
-import { fieldSlices } from "../../client/encoding/json_slices.ts";
+import { skipSpace, skipString, skipValue } from "../../client/encoding/json_slices.ts";
 import { JSON_TYPE } from "../../client/encoding/value.ts";
 import { errorMessage } from "../exit.ts";
 import { decodeBase64, tryDecodeUtf8 } from "../format.ts";
+import { describeDocument } from "./foreign_formats.ts";
 import { KeyTally } from "./key_tally.ts";
 import type { ImportFormat, ImportRecord, ParsedDocument } from "./records.ts";
 
@@ -26,6 +27,7 @@ export function parseJsonDocument(text: string, format: ImportFormat | undefined
   try {
     root = JSON.parse(text);
   } catch (cause) {
+    rejectLines(text);
     const hint = /\}\s*\{/.test(text)
       ? '. Several objects must be one per line, each with "key" and "value": see jq -c . FILE'
       : /[{,]\s*[\u201c\u201e\u00ab]/.test(text)
@@ -39,7 +41,7 @@ export function parseJsonDocument(text: string, format: ImportFormat | undefined
   switch (format ?? detectFormat(root)) {
     case "ndjson":
       // This is the end line of an empty export whose fields were reordered.
-      return { records: [], warnings: [] };
+      return { records: () => [], warnings: [] };
     case "etcd":
       return parseEtcd(root, format !== undefined);
     case "consul":
@@ -47,6 +49,21 @@ export function parseJsonDocument(text: string, format: ImportFormat | undefined
     default:
       return parseObject(root, text);
   }
+}
+
+/** Throws `TypeError` if a text has one object per line, but other fields than NDJSON has. */
+function rejectLines(text: string): void {
+  let first: Members;
+  try {
+    first = JSON.parse(/^\s*(\{.*)\s+\{/.exec(text)?.[1] ?? "");
+  } catch {
+    return;
+  }
+  const names = Object.keys(first).slice(0, 10).map((name) => JSON.stringify(name)).join(", ");
+  const what = describeDocument(first) ??
+    `NDJSON with the fields ${names}, but a line needs "key" and "value": convert it with ` +
+      "jq -c '{key: .NAME, value: .}' FILE";
+  throw new TypeError(`The input is ${what}`);
 }
 
 function detectFormat(root: unknown): ImportFormat {
@@ -60,6 +77,10 @@ function detectFormat(root: unknown): ImportFormat {
   const members = root as Members;
   const { header, kvs } = members;
   if (Array.isArray(kvs) || (isObject(header) && "cluster_id" in header)) return "etcd";
+  const foreign = describeDocument(members);
+  if (foreign !== undefined) {
+    throw new TypeError(`The input is ${foreign}, or pass --format json to import each field`);
+  }
   const names = Object.keys(members);
   const has = (pattern: RegExp) => names.some((name) => pattern.test(name));
   if (members.done === true && has(/^(count|watchCursor)$/) && names.length <= 4) return "ndjson";
@@ -72,18 +93,46 @@ function detectFormat(root: unknown): ImportFormat {
   return "json";
 }
 
+/** Yields the name and the range of the value of each field in a valid JSON object. */
+function* readFields(text: string): Generator<readonly [name: string, start: number, end: number]> {
+  for (let at = skipSpace(text, text.indexOf("{") + 1); text[at] === '"';) {
+    const nameEnd = skipString(text, at);
+    const start = skipSpace(text, skipSpace(text, nameEnd) + 1);
+    const end = skipValue(text, start);
+    yield [JSON.parse(text.slice(at, nameEnd)), start, end];
+    at = skipSpace(text, skipSpace(text, end) + 1);
+  }
+}
+
 /** Imports each field as a key. A string becomes text, and any other value keeps its JSON source. */
 function parseObject(root: unknown, text: string): ParsedDocument {
   if (!isObject(root)) throw new TypeError("The input is not a JSON object");
-  const records = Array.from(fieldSlices(text, text.indexOf("{")), ([name, { start, end }]) => {
-    const where = `Field ${JSON.stringify(name.slice(0, 100))}`;
-    const key = utf8Bytes(requireText(name, where));
-    const value = root[name];
-    return typeof value === "string"
-      ? { key, value: requireText(value, where), contentType: TEXT_TYPE, where }
-      : { key, value: text.slice(start, end).trim(), contentType: JSON_TYPE, where };
-  });
+  // The parsed object is reused as the index of each name's last occurrence, which wins.
+  const starts = root as Record<string, unknown>;
+  for (const [name, start] of readFields(text)) starts[name] = start;
+  function* records(): Generator<ImportRecord> {
+    for (const [name, start, end] of readFields(text)) {
+      if (starts[name] !== start) continue;
+      const where = `Field ${JSON.stringify(name.slice(0, 100))}`;
+      const key = utf8Bytes(requireText(name, where));
+      const source = text.slice(start, end).trim();
+      yield source.startsWith('"')
+        ? { key, value: requireText(JSON.parse(source), where), contentType: TEXT_TYPE, where }
+        : { key, value: source, contentType: JSON_TYPE, where };
+    }
+  }
   return { records, warnings: [] };
+}
+
+/** Returns the records of an array's entries, after one pass that collects the warnings. */
+function parseEntries(
+  entries: readonly unknown[],
+  parse: (entry: unknown, where: string, tally?: KeyTally) => ImportRecord,
+): ParsedDocument {
+  const tally = new KeyTally();
+  entries.forEach((entry, i) => parse(entry, `Entry ${i + 1}`, tally));
+  const records = () => entries.values().map((entry, i) => parse(entry, `Entry ${i + 1}`));
+  return { records, warnings: tally.lines() };
 }
 
 function requireText(value: unknown, where: string): string {
@@ -119,35 +168,37 @@ function readEntry(entry: unknown, known: RegExp, where: string): Members {
 const ETCD_FIELD = /^(key|value|create_revision|mod_revision|version|lease)$/;
 
 function parseEtcd(root: unknown, isExplicit: boolean): ParsedDocument {
-  const { header, kvs = [], more, count = 0 } = isObject(root) ? root : {} as Members;
+  const { header, kvs = [], more, count = 0, ...rest } = isObject(root) ? root : {} as Members;
   if (!isObject(header) || !Array.isArray(kvs)) {
     throw new TypeError(
       'The input lacks the "header" or "kvs" of etcdctl get -w json: for a plain object, pass ' +
         "--format json",
     );
   }
+  const [other] = Object.keys(rest);
+  if (other !== undefined && kvs.length === 0) {
+    throw new TypeError(`The input has "${other}" instead of keys: it is not from etcdctl get`);
+  }
   if (more === true || Number(count) > kvs.length) {
     throw new TypeError(
       `The etcd export has only ${kvs.length} of ${count} keys: repeat it without --limit and --count-only`,
     );
   }
-  const tally = new KeyTally();
-  const records = kvs.map((entry, i) => {
-    const where = `Entry ${i + 1}`;
+  const document = parseEntries(kvs, (entry, where, tally) => {
     const { key: key64, value, lease } = readEntry(entry, ETCD_FIELD, where);
     const key = requireBase64(key64, `${where}: the key`);
     if (Number(lease ?? 0) !== 0) {
-      tally.add("had an etcd lease, whose TTL is not in the export, and will not expire", key);
+      tally?.add("had an etcd lease, whose TTL is not in the export, and will not expire", key);
     }
     return toRecord(key, value, where);
   });
-  if (!isExplicit && records.length > 0 && records.every(({ value }) => value.length === 0)) {
+  if (!isExplicit && kvs.length > 0 && kvs.every(({ value }) => !value)) {
     throw new TypeError(
       "The etcd export has no values: repeat it without --keys-only, or pass --format etcd to " +
         "import empty values",
     );
   }
-  return { records, warnings: tally.lines() };
+  return document;
 }
 
 /** Fields of `consul kv export`, and of the HTTP API's `?recurse` listing. */
@@ -155,10 +206,8 @@ const CONSUL_FIELD = /^(key|value|flags|namespace|partition|session|(lock|create
 
 function parseConsul(root: unknown): ParsedDocument {
   if (!Array.isArray(root)) throw new TypeError("The input is not the array of consul kv export");
-  const tally = new KeyTally();
   let firstScope: string | undefined;
-  const records = root.map((entry, i) => {
-    const where = `Entry ${i + 1}`;
+  return parseEntries(root, (entry, where, tally) => {
     const fields = readEntry(entry, CONSUL_FIELD, where);
     const scope = JSON.stringify([fields.partition, fields.namespace]);
     if (scope !== (firstScope ??= scope)) {
@@ -166,8 +215,13 @@ function parseConsul(root: unknown): ParsedDocument {
     }
     if (!("value" in fields)) throw new TypeError(`${where}: the value is missing`);
     const key = utf8Bytes(requireText(fields.key, `${where}: the key`));
-    if (Number(fields.flags ?? 0) !== 0) tally.add("had Consul flags, which are not kept", key);
+    if (Number(fields.flags ?? 0) !== 0) tally?.add("had Consul flags, which are not kept", key);
+    if (fields.session) {
+      tally?.add(
+        "were locked by a Consul session, which is not kept and will not release them",
+        key,
+      );
+    }
     return toRecord(key, fields.value, where);
   });
-  return { records, warnings: tally.lines() };
 }

@@ -21,7 +21,18 @@ export interface ImportRecord {
 }
 
 export interface ParsedDocument {
-  readonly records: readonly ImportRecord[];
+  /**
+   * Yields the records from the start, on every call. They are parsed on demand, because as objects
+   * they take many times the size of the input.
+   */
+  records(): Iterable<ImportRecord>;
   /** Sentences about parts of the input that are not imported. */
   readonly warnings: readonly string[];
+}
+
+/** A document whose records are all valid. */
+export interface ValidDocument extends ParsedDocument {
+  readonly count: number;
+  /** The record with the largest value, if there is a record. */
+  readonly largest: ImportRecord | undefined;
 }

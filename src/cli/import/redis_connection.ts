@@ -29,7 +29,11 @@ export interface RedisAddress {
   /** Database number in the address, or undefined to import all databases. */
   readonly database: number | undefined;
   readonly tls: { caCerts?: string[]; cert?: string; key?: string } | undefined;
+  /** Name that the server's certificate must have, if it is not `hostname`. */
+  readonly serverName?: string;
 }
+
+type Socket = Pick<Deno.Conn, "read" | "write" | "close">;
 
 /** Parses the source's address and reads its certificates. Throws `Exit`. */
 export function parseRedisAddress(options: RedisOptions): RedisAddress {
@@ -68,17 +72,66 @@ export function formatAddress({ hostname, port }: RedisAddress): string {
   return `${hostname.includes(":") ? `[${hostname}]` : hostname}:${port}`;
 }
 
+/** Opens a connection and completes its TLS handshake, so that a wrong certificate fails here. */
+async function connect(address: RedisAddress, signal: AbortSignal): Promise<Socket> {
+  const { hostname, port, tls, serverName } = address;
+  if (tls === undefined) return await Deno.connect({ hostname, port, signal });
+  if (serverName !== undefined) return await connectByName(address, signal);
+  const socket = await Deno.connectTls({ hostname, port, ...tls });
+  try {
+    await socket.handshake();
+    return socket;
+  } catch (error) {
+    socket.close();
+    throw error;
+  }
+}
+
+/** Connects with `node:tls`, because Deno's API cannot combine a server name with a client key. */
+async function connectByName(address: RedisAddress, signal: AbortSignal): Promise<Socket> {
+  const [nodeTls, { once }] = await Promise.all([import("node:tls"), import("node:events")]);
+  const { hostname: host, port, serverName: servername, tls: { caCerts: ca, cert, key } = {} } =
+    address;
+  const socket = nodeTls.connect({ host, port, servername, ca, cert, key });
+  await once(socket, "secureConnect", { signal }).catch((error) => {
+    socket.destroy();
+    throw error;
+  });
+  // Reads and writes report errors.
+  socket.on("error", () => {});
+  const chunks = socket.iterator();
+  let rest = new Uint8Array();
+  return {
+    async read(into) {
+      if (rest.length === 0) {
+        const { done, value } = await chunks.next();
+        if (done) return null;
+        rest = value;
+      }
+      const count = Math.min(into.length, rest.length);
+      into.set(rest.subarray(0, count));
+      rest = rest.subarray(count);
+      return count;
+    },
+    write: (bytes) =>
+      new Promise((resolve, reject) =>
+        socket.write(bytes, (error) => error ? reject(error) : resolve(bytes.length))
+      ),
+    close: () => void socket.destroy(),
+  };
+}
+
 /** A connection with one pipeline in flight at a time. */
 export class RedisConnection implements Disposable {
   readonly address: RedisAddress;
-  readonly #socket: Deno.Conn;
+  readonly #socket: Socket;
   readonly #signal: AbortSignal;
   readonly #parser = new ReplyParser();
   readonly #buffer = new Uint8Array(READ_SIZE_BYTES);
   /** The read in flight, which outlives a wait that times out. */
   #reading: Promise<number | null> | undefined;
 
-  private constructor(address: RedisAddress, socket: Deno.Conn, signal: AbortSignal) {
+  private constructor(address: RedisAddress, socket: Socket, signal: AbortSignal) {
     this.address = address;
     this.#socket = socket;
     this.#signal = signal;
@@ -86,12 +139,10 @@ export class RedisConnection implements Disposable {
 
   /** Connects and authenticates. `signal` cancels all commands. Throws `Exit` on failure. */
   static async open(address: RedisAddress, signal: AbortSignal): Promise<RedisConnection> {
-    const { hostname, port, user, password, tls } = address;
-    let socket: Deno.Conn;
+    const { user, password } = address;
+    let socket: Socket;
     try {
-      socket = tls === undefined
-        ? await Deno.connect({ hostname, port, signal })
-        : await Deno.connectTls({ hostname, port, ...tls });
+      socket = await connect(address, signal);
     } catch (cause) {
       const why = `Cannot reach Redis at ${formatAddress(address)}: ${errorMessage(cause)}`;
       throw new Exit(EXIT.error, why);

@@ -10,6 +10,7 @@ import {
   IMPORT_MEMORY_BYTES_MAX,
   IMPORT_PIPELINE_SIZE_BYTES,
   IMPORT_UNKNOWN_SIZE_BYTES,
+  REDIS_DOCUMENT_SIZE_BYTES_MAX,
   VALUE_SIZE_BYTES_MAX_HARD,
 } from "../../base/limits.ts";
 import {
@@ -21,7 +22,7 @@ import {
 import { type ParsedReply, ServerError } from "../../redis_data/resp/reply_parser.ts";
 import { SortedSet } from "../../redis_data/sorted_set.ts";
 import { Stream } from "../../redis_data/stream.ts";
-import { parseXinfoStream } from "../../redis_data/stream_import.ts";
+import { parseXinfoStream, tracksProducers } from "../../redis_data/stream_import.ts";
 import type { RedisConnection } from "./redis_connection.ts";
 
 /** Ways in which a key is not copied faithfully, worded to follow "N keys". */
@@ -39,9 +40,17 @@ export interface RedisValue {
   readonly value: Uint8Array<ArrayBuffer>;
   readonly contentType: string;
   readonly ttlMs: number | undefined;
-  /** The parsed collection, set instead of `value` if it exceeds the hard value size limit. */
+  /** The parsed collection, set instead of `value` if it is too large for one document. */
   readonly structure?: InlineCollection;
+  /** The way in which the copy cannot be used like the original, worded to follow "N keys". */
+  readonly caveat?: string;
 }
+
+/**
+ * Factor by which a collection may exceed a node's document size and still be written as one
+ * document. Documents are written in batches, and the first change converts them.
+ */
+const DOCUMENT_SIZE_FACTOR = 4;
 
 /** A key and its type in the first pass. */
 interface TypedKey {
@@ -60,8 +69,8 @@ export type ReportLoss = (reason: string, key: string) => void;
 
 export class RedisReader {
   readonly #server: RedisConnection;
-  /** Whether the user may run MULTI. If not, the TTL is compared before and after the value. */
-  readonly isAtomic: boolean;
+  /** Whether the server runs MULTI. If not, the TTL is compared before and after the value. */
+  isAtomic: boolean;
   /** False once the server has rejected `HPTTL` as unknown, as versions before 7.4 do. */
   #hasFieldExpiry = true;
 
@@ -71,8 +80,12 @@ export class RedisReader {
   }
 
   static async open(server: RedisConnection): Promise<RedisReader> {
-    const isAtomic = !(await server.attempt("MULTI") instanceof ServerError);
-    if (isAtomic) await server.run("EXEC");
+    let isAtomic = !(await server.attempt("MULTI") instanceof ServerError);
+    if (isAtomic && await server.attempt("EXEC") instanceof ServerError) {
+      // Redis has usually discarded the transaction, but not if the command is unknown.
+      await server.attempt("DISCARD");
+      isAtomic = false;
+    }
     return new RedisReader(server, isAtomic);
   }
 
@@ -95,7 +108,7 @@ export class RedisReader {
           const value = type === "string"
             ? asString(reply as string)
             : asStructure(type, reply as string[]);
-          yield { key, ttlMs, ...value };
+          yield { key, ttlMs, ...value, caveat: findCaveat(type, reply) };
         }
       }
       if (isLast) return changed.forEach((key) => report(LOSSES.changing, key));
@@ -152,6 +165,13 @@ export class RedisReader {
       return this.isAtomic ? [["MULTI"], ...reads, ["EXEC"]] : reads;
     });
     const all = await this.#server.pipeline(commands.flat());
+    // At `maxmemory`, Redis 7.0 serves reads but queues no command.
+    if (
+      this.isAtomic && all.some((one) => one instanceof ServerError && /\bOOM /.test(one.message))
+    ) {
+      this.isAtomic = false;
+      return await this.#readValues(group, report, changed);
+    }
     return group.flatMap(({ key, type }, i): KeyRead[] => {
       const own = all.slice(i * commands[i].length, (i + 1) * commands[i].length);
       const executed = this.isAtomic ? own.at(-1) : undefined;
@@ -201,6 +221,19 @@ export class RedisReader {
     }
     return ttls;
   }
+}
+
+/** The first bytes of a HyperLogLog in its dense and sparse encodings. */
+const HYPERLOGLOG_HEADS = ["HYLL\0\0\0\0", "HYLL\x01\0\0\0"];
+
+function findCaveat(type: TypedKey["type"], reply: ParsedReply): string | undefined {
+  if (type === "string" && HYPERLOGLOG_HEADS.includes((reply as string).slice(0, 8))) {
+    return "are HyperLogLogs, whose commands Pontoon lacks: they were copied as strings";
+  }
+  if (type === "stream" && tracksProducers(reply)) {
+    return "are streams with idempotent producers, whose message IDs were not copied";
+  }
+  return undefined;
 }
 
 /** Words an error reply as a loss. Only its code is used, because the rest differs by key. */
@@ -263,7 +296,9 @@ function asStructure(
     ? structure.entries.slice().values().flatMap(({ values }) => values)
     : reply.values();
   const length = texts.reduce((sum, text) => sum + text.length, 0);
-  return length > VALUE_SIZE_BYTES_MAX_HARD
+  const lengthMax = DOCUMENT_SIZE_FACTOR * REDIS_DOCUMENT_SIZE_BYTES_MAX;
+  const document = length > lengthMax ? undefined : encodeCollection(structure);
+  return document === undefined || document.length > lengthMax
     ? { value: new Uint8Array(), contentType, structure }
-    : { value: bytesFromLatin1(encodeCollection(structure)), contentType };
+    : { value: bytesFromLatin1(document), contentType };
 }

@@ -16,12 +16,40 @@ export type ReportGap = (problem: string) => void;
 
 /** The primaries of a Redis cluster. */
 export interface Shards {
-  readonly primaries: readonly RedisAddress[];
+  /** The addresses of each primary, in the order in which to try them. */
+  readonly primaries: readonly (readonly RedisAddress[])[];
   /** Canonical text of the slot assignment, which changes after resharding or a failover. */
   readonly assignment: string;
 }
 
-type SlotRange = [first: number, last: number, primary: [host: string | null, port: number]];
+type SlotRange = [
+  first: number,
+  last: number,
+  primary: [host: string | null, port: number, id?: string, metadata?: readonly string[]],
+];
+
+/**
+ * Returns the ways to reach a shard. A cluster announces IP addresses by default, while certificates
+ * usually have host names: the shard's own, or the one by which the user has named the cluster.
+ */
+function listAddresses(
+  seed: RedisAddress,
+  shard: RedisAddress,
+  metadata: readonly string[],
+): RedisAddress[] {
+  if (seed.tls === undefined) return [shard];
+  const own = metadata.find((name, i) => i % 2 === 1 && metadata[i - 1] === "hostname" && name);
+  const names = new Set([...own === undefined ? [] : [own], seed.hostname]);
+  names.delete(shard.hostname);
+  return [
+    ...own === undefined ? [] : [{ ...shard, hostname: own }],
+    shard,
+    ...[...names].filter((name) => !/^[\d.]+$|:/.test(name)).map((serverName) => ({
+      ...shard,
+      serverName,
+    })),
+  ];
+}
 
 /** Returns the shards of the cluster that `seed` belongs to, or undefined if it is standalone. */
 export async function findShards(
@@ -41,13 +69,13 @@ export async function findShards(
     }
     return undefined;
   }
-  const primaries = new Map<string, RedisAddress>();
+  const primaries = new Map<string, RedisAddress[]>();
   const ranges = (slots as SlotRange[]).toSorted(([a], [b]) => a - b);
-  const assignment = ranges.map(([first, last, [host, port]]) => {
+  const assignment = ranges.map(([first, last, [host, port, , metadata = []]]) => {
     // A node that does not know its own address leaves it empty.
     const hostname = !host || host === "?" ? seed.address.hostname : host;
     const address = { ...seed.address, hostname, port };
-    primaries.set(formatAddress(address), address);
+    primaries.set(formatAddress(address), listAddresses(seed.address, address, metadata));
     return `${first}-${last} ${formatAddress(address)}`;
   }).join();
   const missing = ranges.reduce((rest, [first, last]) => rest - (last - first + 1), SLOTS);
@@ -58,6 +86,12 @@ export async function findShards(
 /** Returns whether a shard is handing slots over, so that its keys may escape the scan. */
 export async function isResharding(shard: RedisConnection): Promise<boolean> {
   return /\[\d+-[<>]-/.test(String(await shard.attempt("CLUSTER", "NODES")));
+}
+
+/** Returns the names of the server's function libraries, or none if it cannot list them. */
+export async function listLibraries(server: RedisConnection): Promise<string[]> {
+  const libraries = await server.attempt("FUNCTION", "LIST");
+  return Array.isArray(libraries) ? libraries.map((fields) => String(fields[1])) : [];
 }
 
 /** A source database and its destination. */

@@ -16,7 +16,7 @@ const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 const COMMA = 0x2c;
 
-function skipSpace(text: string, at: number): number {
+export function skipSpace(text: string, at: number): number {
   for (;; at++) {
     const code = text.charCodeAt(at);
     if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return at;
@@ -24,7 +24,7 @@ function skipSpace(text: string, at: number): number {
 }
 
 /** Returns the index after the string that starts at `at`. */
-function skipString(text: string, at: number): number {
+export function skipString(text: string, at: number): number {
   for (let end = at + 1;; end++) {
     end = text.indexOf('"', end);
     if (end < 0) throw new TypeError("Cannot read JSON: unterminated string");
@@ -35,7 +35,7 @@ function skipString(text: string, at: number): number {
 }
 
 /** Returns the index after the value that starts at `at`. */
-function skipValue(text: string, at: number): number {
+export function skipValue(text: string, at: number): number {
   let depth = 0;
   while (at < text.length) {
     const code = text.charCodeAt(at);

@@ -130,6 +130,19 @@ Deno.test("Ctrl-C is no success if the last changes cannot be recorded", async (
   assertEquals(await restoredValue(file, "--unfinished"), "1");
 });
 
+Deno.test("cuts are recorded although no poll of a partition is ever empty", async () => {
+  using folder = new Folder();
+  await using source = new LoopbackCluster("source");
+  const file = folder.file("a.kvb");
+  const put = { kind: "put", key: "hot", value: Uint8Array.of(49), contentType: "text/plain" };
+  source.cut = (path) => void (path.includes("/changes") && source.node.applyAt("hot", put));
+  const { code, err } = await follow(source, file, async (interrupt) => {
+    await record(source, file, "1");
+    interrupt();
+  });
+  assertEquals(code, 0, err);
+});
+
 Deno.test("--follow syncs the cuts that it records", async () => {
   using folder = new Folder();
   await using source = new LoopbackCluster("source");

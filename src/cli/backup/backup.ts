@@ -50,6 +50,8 @@ const POLL_INTERVAL_MS = 250;
 const CUT_INTERVAL_MS = 1000;
 /** Time allowed for recording the final cut after Ctrl-C. */
 const FINAL_CUT_MS_MAX = 5000;
+/** Time after which the last changes count as read, if the cluster has no cut to read up to. */
+const CATCH_UP_MS_MAX = 2000;
 /** Wait before polling again when a follower has not yet applied the cut's index. */
 const FOLLOWER_PAUSE_MS = 20;
 /** Time without a successful poll after which the user is told. */
@@ -146,6 +148,8 @@ class BackupRun {
   #upTo: ReadonlyMap<number, number> = new Map();
   /** Whether changes have arrived since the last cut. */
   #hasNewChanges = true;
+  /** Whether the last poll left changes unread, so that the next one must not wait. */
+  #isBehind = false;
   #nextMomentMs = 0;
   #hasWarned = false;
 
@@ -305,6 +309,7 @@ class BackupRun {
     let polledMs = performance.now();
     let isStalled = false;
     while (!signal.aborted && !interrupted.aborted) {
+      this.#isBehind = false;
       try {
         await this.#readAll();
         const isDue = this.#hasNewChanges && Date.now() >= this.#nextMomentMs;
@@ -323,7 +328,7 @@ class BackupRun {
       }
       // The first dumps are synced as they complete, and are useless before that.
       if (this.#followUntilMs !== undefined) this.#writer.sync();
-      await this.#context.pause(POLL_INTERVAL_MS, signal);
+      if (!this.#isBehind) await this.#context.pause(POLL_INTERVAL_MS, signal);
     }
   }
 
@@ -401,9 +406,10 @@ class BackupRun {
     if (errors.length > 0) throw errors.find((error) => !isTransient(error)) ?? errors[0];
   }
 
-  /** Records a partition's changes until it has caught up, or has reached `upTo`. */
+  /** Records a partition's changes until it has reached `upTo`, caught up, or had its turn. */
   async #read(partition: number, upTo: number | undefined): Promise<void> {
     const { partitions } = this.#writer.state;
+    const startedMs = performance.now();
     for (let pauses = 0;;) {
       const state = partitions.get(partition);
       if (state === undefined || state.gone !== undefined) return;
@@ -422,7 +428,14 @@ class BackupRun {
       else this.#caughtUpMs.set(state, Date.now());
       const revision = lastWholeRevision(state.changesTo);
       if (isUpdates ? upTo && revision >= upTo : revision >= (upTo ?? 0)) return;
-      if (isUpdates) continue;
+      if (isUpdates) {
+        // A partition with a steady writer never has an empty poll.
+        const isOverdue =
+          performance.now() - startedMs >= (upTo === 0 ? CATCH_UP_MS_MAX : POLL_INTERVAL_MS);
+        if (upTo || !isOverdue) continue;
+        this.#isBehind = true;
+        return;
+      }
       if (++pauses > BACKUP_FOLLOWER_PAUSES_MAX) {
         throw new Exit(
           EXIT.unavailable,
@@ -448,11 +461,13 @@ class BackupRun {
 
   /** Marks a gap, after which the partition is dumped again. */
   #endChanges(state: PartitionState, reason: string): void {
-    const { begin: { partition }, run, changesTo: to, changesTimeMs: timeMs } = state;
+    const { begin: { partition }, run } = state;
     // Polls without changes leave no trace, although the file is complete up to the last of them.
-    const wallMs = this.#caughtUpMs.get(state) ?? 0;
-    if (wallMs > state.changesWallMs) {
-      this.#appendChanges(state, { from: to, to, timeMs, wallMs, events: [] }, wallMs);
+    for (const one of this.#writer.state.partitions.values()) {
+      const { changesTo: to, changesTimeMs: timeMs, changesWallMs, gone } = one;
+      const wallMs = this.#caughtUpMs.get(one) ?? 0;
+      if (gone !== undefined || wallMs <= changesWallMs) continue;
+      this.#appendChanges(one, { from: to, to, timeMs, wallMs, events: [] }, wallMs);
     }
     this.#writer.append(BlockType.ChangesGone, partition, run, encodeMetadata({ reason }));
     this.#gapCounts.set(partition, (this.#gapCounts.get(partition) ?? 0) + 1);

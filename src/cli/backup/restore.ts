@@ -69,8 +69,8 @@ export async function restore(
   }
   if (options.at.kind === "time" && wanted.cutMs !== undefined) {
     context.note(`kv: the last cut at or before that time is from ${formatTime(wanted.cutMs)}`);
-  } else if (options.at.kind === "end" && wanted.state.gaps().length > 0) {
-    context.note(`kv: changes are missing; the backup covers ${formatRestorable(wanted.whole)}`);
+  } else if (options.at.kind === "end" && (wanted.state.gaps().length > 0 || !wanted.isCommon)) {
+    context.note(`kv: with --at, the backup covers ${formatRestorable(wanted.whole)}`);
   }
   const source = new BackupSource(context);
   const { clusterId } = await source.map();

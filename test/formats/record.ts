@@ -146,19 +146,30 @@ async function fillLater(node: TestNode, tag: string): Promise<void> {
   await cleared.body?.cancel();
 }
 
+/** Overwrites a few keys until earlier records have left the watch history and been evicted. */
+async function evict(node: TestNode): Promise<void> {
+  const value = "churn ".repeat(600);
+  for (let round = 0; round < 400; round++) {
+    await Promise.all(Array.from({ length: 40 }, (_, i) => put(node, `churn-${i % 8}`, value)));
+  }
+  const metrics = await (await fetch(`http://${node.http}/metrics`)).text();
+  if (!/^pontoon_cold_keys\S* [1-9]/m.test(metrics)) throw new Error("No value became cold");
+}
+
 const [folder] = Deno.args;
 if (folder === undefined) throw new Error("Specify the output directory, such as test/formats/v13");
 Deno.mkdirSync(folder, { recursive: true });
 await using cluster = TestCluster.start({
   nodes: 1,
   partitions: PARTITIONS,
-  flags: ["--snapshot-log-bytes", String(1024 * 1024)],
+  flags: ["--snapshot-log-bytes", String(1024 * 1024), "--tiering", "--memory-max", "192M"],
 });
 await cluster.ready(120_000);
 const [node] = cluster.nodes;
 await fill(node);
 await post(node, "/cluster/revisions", { floor: 2 ** 40 });
 await fillLater(node, "a");
+await evict(node);
 const backup = `${folder}/backup.kvb`;
 const made = await run(["backup", backup, "--force", "-o", "json", "-e", node.http]);
 if (made.code !== 0) throw new Error(made.err);

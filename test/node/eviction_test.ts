@@ -10,7 +10,7 @@ class Fixture {
   readonly scheduler = new Scheduler();
   readonly budget = new MemoryBudget(6400);
   readonly room = Promise.withResolvers<void>();
-  readonly buffers = { hasRoom: true, whenRoom: () => this.room.promise };
+  readonly buffers = { hasRoom: true, isWriteStalled: false, whenRoom: () => this.room.promise };
   readonly eviction = new Eviction(
     new SimClock(new Incarnation(this.scheduler, "node")),
     this.budget,
@@ -72,6 +72,19 @@ Deno.test("full write buffers stop eviction, and delay apply only once", async (
   room.resolve();
   await scheduler.runFor(10);
   assertEquals(tier.hotBytes, 6300);
+});
+
+Deno.test("replay waits for a slow disk without a time limit, but not for a full one", async () => {
+  const { scheduler, eviction, buffers } = withTier(9000);
+  eviction.isReplaying = true;
+  buffers.hasRoom = false;
+  let hasEnded = false;
+  eviction.waitIfBehind()!.then(() => hasEnded = true);
+  await scheduler.runFor(20 * EVICTION_WAIT_MS_MAX);
+  assertEquals(hasEnded, false);
+  buffers.isWriteStalled = true;
+  await scheduler.runFor(2 * EVICTION_WAIT_MS_MAX);
+  assertEquals(hasEnded, true);
 });
 
 function withTier(hotBytes: number, pinnedBytes = 0) {

@@ -163,7 +163,10 @@ export const SNAPSHOT_TRANSFERS_MAX = 2;
 export const STATE_HASH_STEPS_AT_ONCE = 8;
 /** Bytes of hot records that one eviction step examines, which takes about 1 ms if they are small. */
 export const EVICTION_STEP_BYTES = 64 * KiB;
-/** Maximum time for which apply waits for eviction. A full disk must not keep deletes waiting. */
+/**
+ * Maximum time for which apply waits for eviction once the node serves requests. A full disk must
+ * not keep deletes waiting.
+ */
 export const EVICTION_WAIT_MS_MAX = 250;
 /** Size of the cold values that a replica fetches ahead. One entry alone may need more. */
 export const APPLY_PREFETCH_BYTES = 4 * MiB;

@@ -17,10 +17,12 @@ export interface Evictable {
   evict(sizeBytes: number): boolean;
 }
 
-type WriteBuffers = Pick<ValueStore, "hasRoom" | "whenRoom">;
+type WriteBuffers = Pick<ValueStore, "hasRoom" | "whenRoom" | "isWriteStalled">;
 type Reserve = Pick<DiskReserve, "admitsEviction">;
 
 export class Eviction {
+  /** Whether the node is replaying its log at startup, so that no request waits for apply. */
+  isReplaying = false;
   readonly #clock: Clock;
   readonly #budget: MemoryBudget;
   readonly #buffers: WriteBuffers;
@@ -62,17 +64,26 @@ export class Eviction {
     this.#run();
   }
 
-  /** Returns a wait if writes are outrunning eviction. It lasts `EVICTION_WAIT_MS_MAX` at most. */
+  /**
+   * Returns a wait if writes are outrunning eviction. It lasts `EVICTION_WAIT_MS_MAX` at most,
+   * except during replay, which waits for as long as the disk accepts writes.
+   */
   waitIfBehind(): Promise<void> | undefined {
+    if (this.isReplaying) this.tick();
     if (!this.#isRunning || this.#isStuck || !this.#budget.isOverrun) return undefined;
-    this.#wait ??= {
-      ...Promise.withResolvers<void>(),
-      timer: this.#clock.setTimer(EVICTION_WAIT_MS_MAX, () => {
-        this.#isStuck = true;
-        this.#endWait();
-      }),
-    };
+    this.#wait ??= { ...Promise.withResolvers<void>(), timer: this.#limitWait() };
     return this.#wait.promise;
+  }
+
+  #limitWait(): TimerHandle {
+    return this.#clock.setTimer(EVICTION_WAIT_MS_MAX, () => {
+      if (this.isReplaying && !this.#buffers.isWriteStalled) {
+        this.#wait!.timer = this.#limitWait();
+        return;
+      }
+      this.#isStuck = true;
+      this.#endWait();
+    });
   }
 
   stop(): void {

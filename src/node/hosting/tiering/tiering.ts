@@ -123,6 +123,13 @@ export class Tiering implements TierHost {
     return this.#eviction.waitIfBehind();
   }
 
+  /** Runs the replay of the log, during which apply is held back by memory alone. */
+  async whileReplaying(replay: () => Promise<void>): Promise<void> {
+    this.#eviction.isReplaying = true;
+    await replay();
+    this.#eviction.isReplaying = false;
+  }
+
   /** Runs the jobs that are due. Call once per tick. */
   tick(): void {
     this.reserve.tick();

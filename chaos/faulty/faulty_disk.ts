@@ -46,6 +46,10 @@ export class FaultyDisk implements Disk {
     this.journal = journal;
   }
 
+  get descriptors(): Disk["descriptors"] {
+    return this.#disk.descriptors;
+  }
+
   open(path: string, options: OpenOptions = {}): DiskFile {
     const isNew = !this.#disk.exists(path);
     if (isNew && options.create) this.#journalEntry("create", path);

@@ -104,6 +104,8 @@ export interface OpenOptions {
   exclusive?: boolean;
   /** Whether to truncate the file to zero length. */
   truncate?: boolean;
+  /** Whether the file is only read. Such a file uses one descriptor instead of two. */
+  readOnly?: boolean;
 }
 
 /** A data directory. Paths are relative to it and separated by "/". A ".." segment is rejected. */
@@ -132,6 +134,16 @@ export interface Disk {
   lock(): void;
   /** Returns the free space that the file system reports. */
   freeBytes(): number;
+  /** The process's budget of descriptors, which files share with connections, if it has one. */
+  readonly descriptors?: DescriptorBudget | undefined;
+}
+
+/** Lends free descriptors to caches of open files, and takes them back for other uses. */
+export interface DescriptorBudget {
+  /** Returns whether a cache may keep another file open. */
+  admitsCached(): boolean;
+  /** Registers a function that closes a cache's idle files when descriptors are short. */
+  onShortage(reclaim: () => void): void;
 }
 
 /** Network address in the form `host:port`, with IPv6 hosts in brackets. */

@@ -82,7 +82,7 @@ export class SnapshotFileReader {
   /** Opens the file. Throws `DiskError`, or `SnapshotError` if the header is unreadable. */
   constructor(disk: Disk, path: string) {
     this.path = path;
-    this.#file = disk.open(path);
+    this.#file = disk.open(path, { readOnly: true });
     this.sizeBytes = this.#file.sizeSync();
     this.header = readHeaderSync(this.#file, path);
     this.#offset = this.header.sizeBytes;

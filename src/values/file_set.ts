@@ -255,7 +255,8 @@ export class FileSet {
   /** Returns the size of a file on disk, or 0 if it cannot be opened. Reads do not depend on it. */
   #readSize(number: number): number {
     try {
-      const handle = this.#resources.options.disk.open(formatFilePath(this.#folder, number));
+      const path = formatFilePath(this.#folder, number);
+      const handle = this.#resources.options.disk.open(path, { readOnly: true });
       try {
         return Math.min(handle.sizeSync(), FILE_SPAN_BYTES);
       } finally {

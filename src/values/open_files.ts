@@ -1,5 +1,6 @@
 // LRU pool of the descriptors of a node's value files. Each descriptor has one user at a time,
 // because the calls on one descriptor run in sequence: a read would wait for other reads and syncs.
+// The pool grows only while the process has descriptors to spare, and returns them on demand.
 
 import { VALUE_FILES_OPEN_MAX } from "../base/limits.ts";
 import { type Disk, DiskError, type DiskFile, type OpenOptions } from "../platform/ports.ts";
@@ -26,16 +27,30 @@ export class OpenFiles {
 
   constructor(disk: Disk) {
     this.#disk = disk;
+    disk.descriptors?.onShortage(() => this.#shrink(0));
   }
 
-  /** Returns a descriptor of the file, which the caller must `release`. Throws `DiskError`. */
-  acquire(file: ValueFile, options?: OpenOptions): Descriptor {
+  /** Returns whether the process can afford to keep another file open. */
+  mayGrow(): boolean {
+    return this.#disk.descriptors?.admitsCached() ?? true;
+  }
+
+  /** Returns a read-only descriptor, which the caller must `release`. Throws `DiskError`. */
+  acquire(file: ValueFile): Descriptor {
     const idle = this.#idleByFile.get(file)?.pop();
-    if (idle !== undefined) {
-      this.#idle.delete(idle);
-      return idle;
-    }
-    this.#shrink(VALUE_FILES_OPEN_MAX - 1);
+    if (idle === undefined) return this.#add(file, { readOnly: true });
+    this.#idle.delete(idle);
+    return idle;
+  }
+
+  /** Opens or creates a file for writing. The caller must `discard` it. Throws `DiskError`. */
+  openForWriting(file: ValueFile): Descriptor {
+    return this.#add(file, { create: true });
+  }
+
+  #add(file: ValueFile, options: OpenOptions): Descriptor {
+    const isFull = this.size >= VALUE_FILES_OPEN_MAX || this.#idle.size > 0 && !this.mayGrow();
+    if (isFull) this.#shrink(Math.min(this.size, VALUE_FILES_OPEN_MAX) - 1);
     const handle = this.#open(file, options);
     this.size++;
     return { file, handle };
@@ -51,7 +66,7 @@ export class OpenFiles {
 
   /** Closes the idle descriptors of a file. */
   closeIdle(file: ValueFile): void {
-    for (const descriptor of this.#idleByFile.get(file)?.splice(0) ?? []) this.#close(descriptor);
+    for (const descriptor of this.#idleByFile.get(file)?.splice(0) ?? []) this.discard(descriptor);
   }
 
   /** Closes each descriptor as soon as it is idle. */
@@ -60,7 +75,7 @@ export class OpenFiles {
     this.#shrink(0);
   }
 
-  #open(file: ValueFile, options: OpenOptions | undefined): DiskFile {
+  #open(file: ValueFile, options: OpenOptions): DiskFile {
     try {
       return this.#disk.open(file.path, options);
     } catch (error) {
@@ -73,18 +88,19 @@ export class OpenFiles {
   #shrink(size: number): void {
     if (this.size <= size) return;
     for (const { file } of this.#idle) {
-      this.#close(this.#idleByFile.get(file)!.shift()!);
+      this.discard(this.#idleByFile.get(file)!.shift()!);
       if (this.size <= size) return;
     }
   }
 
-  #close(descriptor: Descriptor): void {
+  /** Closes a descriptor that has no unsynced data that anything needs. */
+  discard(descriptor: Descriptor): void {
     this.#idle.delete(descriptor);
     this.size--;
     try {
       descriptor.handle.close();
     } catch {
-      // An idle descriptor has no unsynced data that anything needs, so nothing is lost.
+      // Nothing is lost.
     }
   }
 }

@@ -187,14 +187,16 @@ export class Writer {
   }
 
   async #markDirty(file: ValueFile): Promise<DirtyFile> {
-    if (this.#dirty.size >= VALUE_FILES_OPEN_MAX / 2) {
+    // A dirty file cannot be closed on demand, so there are few while descriptors are short.
+    const isFull = () => this.#dirty.size >= VALUE_FILES_OPEN_MAX / 2 || !this.#openFiles.mayGrow();
+    while (this.#dirty.size > 0 && isFull()) {
       const [oldest] = this.#dirty.keys();
       oldest.pins++;
       await this.#syncFile(oldest);
       this.#unpin(oldest);
     }
     if (file.writtenBytes === 0) this.#options.disk.mkdir(file.folder);
-    const dirty = { descriptor: this.#openFiles.acquire(file, { create: true }), unsyncedBytes: 0 };
+    const dirty = { descriptor: this.#openFiles.openForWriting(file), unsyncedBytes: 0 };
     this.#dirty.set(file, dirty);
     return dirty;
   }
@@ -203,7 +205,7 @@ export class Writer {
     const dirty = this.#dirty.get(file);
     if (dirty === undefined) return;
     this.#dirty.delete(file);
-    this.#openFiles.release(dirty.descriptor);
+    this.#openFiles.discard(dirty.descriptor);
   }
 
   async #syncFile(file: ValueFile): Promise<void> {

@@ -240,27 +240,40 @@ Deno.test(
 );
 
 Deno.test(
-  "DenoFile.write() uses one handle between syncs, also after a failed write",
+  "DenoFile continues at the right offsets after a failed write",
   withDisk(async (disk, root) => {
     const file = disk.open("a", { create: true });
-    const handles = new Set();
-    const recording = (write) =>
+    const failing = (write) =>
       function (bytes) {
-        handles.add(this);
-        return bytes[0] === 0 ? Promise.reject(new Error("injected")) : write.call(this, bytes);
+        if (bytes[0] === 0) throw new Error("injected");
+        return write.call(this, bytes.subarray(0, 1));
       };
-    await withFileMethod("write", recording, async () => {
-      await file.write(Uint8Array.of(1), 0);
-      disk.rename("a", "b");
-      const [failed, next] = [file.write(Uint8Array.of(0), 5), file.write(Uint8Array.of(2), 1)];
+    await withFileMethod("write", failing, async () => {
+      const [failed, next] = [file.write(Uint8Array.of(0), 5), file.write(Uint8Array.of(4), 3)];
       await assertRejects(() => failed, DiskError, "injected");
       await next;
     });
-    await file.sync();
-    assertEquals(handles.size, 1);
-    assertThrows(() => [...handles][0].statSync(), Deno.errors.BadResource);
+    await withFileMethod("writeSync", failing, () => {
+      assertThrows(() => file.writeSync(Uint8Array.of(9, 0), 0), DiskError, "injected");
+      file.writeSync(Uint8Array.of(1, 2), 0);
+      file.writeSync(Uint8Array.of(3), 2);
+    });
     file.close();
-    assertEquals([...Deno.readFileSync(`${root}/b`)], [1, 2]);
+    assertEquals([...Deno.readFileSync(`${root}/a`)], [1, 2, 3, 4]);
+  }),
+);
+
+Deno.test(
+  "a file that is opened with readOnly reads concurrently and rejects writes",
+  withDisk(async (disk, root) => {
+    Deno.writeFileSync(`${root}/a`, Uint8Array.of(1, 2, 3, 4));
+    const file = disk.open("a", { readOnly: true });
+    const [first, second, third] = [1, 2, 3].map(() => new Uint8Array(2));
+    const reads = Promise.all([file.read(first, 0), file.read(second, 3)]);
+    assertEquals([file.readSync(third, 1), file.sizeSync(), await reads], [2, 4, [2, 1]]);
+    assertEquals([...first, ...second, ...third], [1, 2, 4, 0, 2, 3]);
+    assertThrows(() => file.writeSync(first, 0), Error, "readOnly");
+    file.close();
   }),
 );
 

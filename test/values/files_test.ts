@@ -97,6 +97,19 @@ Deno.test("many replicas share a bounded number of descriptors", async () => {
   for (const [i, { cold }] of replicas.entries()) await rig.recover(i + 1, cold.values()).verify();
 });
 
+Deno.test("value files use only spare descriptors, and return them on demand", async () => {
+  const rig = new ValuesRig();
+  rig.spareDescriptors = 5;
+  const replicas = Array.from({ length: 40 }, (_, i) => rig.open(i + 1));
+  for (const replica of replicas) replica.put("a");
+  await rig.settle(Promise.all(replicas.map((replica) => replica.values.sync())));
+  for (const replica of replicas) await rig.settle(replica.read(["a"]));
+  assertEquals([rig.io.handlesMax, rig.io.handles, rig.io.misuses], [5, 5, []]);
+  rig.reclaimDescriptors();
+  assertEquals(rig.io.handles, 0);
+  for (const replica of replicas) await replica.verify();
+});
+
 Deno.test("a file outlives the live index while a clone names it", async () => {
   const replica = new ValuesRig().open();
   await replica.fill(1);

@@ -182,6 +182,8 @@ export class ValuesRig {
   fatalReasons = [];
   events = [];
   readDelayMs = () => 0;
+  /** Number of open files from which the process has no descriptor to spare. */
+  spareDescriptors = Infinity;
   /** Hook that runs before each read and each open. It may return an error code. */
   onRead = (_path, _offset, _length) => undefined;
   onOpen = (_path) => undefined;
@@ -228,6 +230,10 @@ export class ValuesRig {
     mount.open = (path, options) => {
       fail(this.onOpen(path));
       return this.#observe(open(path, options));
+    };
+    mount.descriptors = {
+      admitsCached: () => this.io.handles < this.spareDescriptors,
+      onShortage: (reclaim) => this.reclaimDescriptors = reclaim,
     };
     const { incarnation } = this;
     const fatal = (reason) => {

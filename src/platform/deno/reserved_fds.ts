@@ -1,10 +1,12 @@
-// Reserves file descriptors for storage, and enforces the connection limit that all listeners
-// share.
+// The process's budget of file descriptors. It keeps a reserve for storage, enforces the connection
+// limit that all listeners share, and lends what is left to the cache of open value files.
 //
 // The limit is the process's descriptor limit minus the reserve. It is probed instead of counted,
 // because `Deno.serve` does not report its connections. The reserved descriptors are held open, and
 // are released when storage needs them or the HTTP server runs out. No listener accepts a client
 // until the entire reserve has been reacquired.
+
+import type { DescriptorBudget } from "../ports.ts";
 
 /**
  * Size of the reserve, for WAL segments, snapshot transfers, peer links and lazily loaded modules.
@@ -20,6 +22,14 @@ const PEER_HEADROOM = 16;
 /** Number of clients that one successful probe admits, which amortizes the cost of probing. */
 const CLIENTS_PER_PROBE = 16;
 
+/**
+ * Descriptors that a cache must leave free. It exceeds the clients' headroom, so that a cache never
+ * takes the descriptor for the next connection or for a call in flight.
+ */
+const CACHE_HEADROOM = 96;
+/** Number of cached files that one successful probe admits. Each may have two descriptors. */
+const CACHED_PER_PROBE = 8;
+
 /** Admission check for a connection that a listener has just accepted. */
 export interface ConnectionLimit {
   admits(): boolean;
@@ -27,7 +37,7 @@ export interface ConnectionLimit {
   readonly rejection?: Uint8Array;
 }
 
-export class ReservedFds {
+export class ReservedFds implements DescriptorBudget {
   /** Directory that is opened repeatedly to occupy descriptors. */
   readonly #path: string;
   #files: Deno.FsFile[] = [];
@@ -35,6 +45,11 @@ export class ReservedFds {
   #closed = false;
   /** Number of clients that may be admitted before the next probe. */
   #credit = 0;
+  /** Number of files that caches may open before the next probe. */
+  #cacheCredit = 0;
+  /** Monotonic time until which caches may not grow, because descriptors were short. */
+  #cacheClosedUntilMs = 0;
+  readonly #reclaimers: (() => void)[] = [];
 
   constructor(path: string) {
     this.#path = path;
@@ -51,7 +66,9 @@ export class ReservedFds {
     if (!this.isHeld && !this.#closed) this.#take();
     if (!this.isHeld) return false;
     if (this.#credit === 0) {
-      const free = this.#countFree(CLIENT_HEADROOM + CLIENTS_PER_PROBE - 1);
+      const wanted = CLIENT_HEADROOM + CLIENTS_PER_PROBE - 1;
+      let free = this.#countFree(wanted);
+      if (free < wanted && this.#reclaim()) free = this.#countFree(wanted);
       this.#credit = Math.max(0, free - CLIENT_HEADROOM + 1);
     }
     if (this.#credit === 0) return false;
@@ -65,6 +82,30 @@ export class ReservedFds {
   admitsPeer(): boolean {
     if (this.#countFree(PEER_HEADROOM) === PEER_HEADROOM) return true;
     return this.release();
+  }
+
+  admitsCached(): boolean {
+    if (this.#cacheCredit === 0) {
+      if (!this.isHeld || performance.now() < this.#cacheClosedUntilMs) return false;
+      if (this.#countFree(CACHE_HEADROOM) < CACHE_HEADROOM) {
+        this.#cacheClosedUntilMs = performance.now() + RETRY_MS;
+        return false;
+      }
+      this.#cacheCredit = CACHED_PER_PROBE;
+    }
+    this.#cacheCredit--;
+    return true;
+  }
+
+  onShortage(reclaim: () => void): void {
+    this.#reclaimers.push(reclaim);
+  }
+
+  /** Makes the caches close their idle files. Returns false if there is no cache. */
+  #reclaim(): boolean {
+    this.#cacheCredit = 0;
+    for (const reclaim of this.#reclaimers) reclaim();
+    return this.#reclaimers.length > 0;
   }
 
   /** Counts the descriptors that can be opened now, up to `countMax`. */
@@ -93,6 +134,7 @@ export class ReservedFds {
 
   /** Releases the reserve until it can be reacquired. Returns false if it was already released. */
   release(): boolean {
+    this.#reclaim();
     const held = this.#files;
     this.#files = [];
     this.#credit = 0;

@@ -24,9 +24,8 @@ export class Trash {
     this.#root = root;
   }
 
-  /** Records an open descriptor. Call the returned function once it is closed. */
-  track(descriptor: number): () => void {
-    const { ino } = fs.fstatSync(descriptor);
+  /** Records that the inode `ino` is open. Call the returned function once it is closed. */
+  track(ino: number): () => void {
     this.#openCounts.set(ino, (this.#openCounts.get(ino) ?? 0) + 1);
     return () => {
       const count = this.#openCounts.get(ino)! - 1;

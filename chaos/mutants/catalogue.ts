@@ -20,6 +20,7 @@ import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
+import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
 import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
 import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
@@ -51,6 +52,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLLECTION_MUTANTS,
   ...CROSS_PARTITION_MUTANTS,
   ...TXN_BATCH_MUTANTS,
+  ...RESERVATION_MUTANTS,
   ...TRANSACT_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,

@@ -19,6 +19,21 @@ export function mergeRanges(ranges: readonly KeyRange[]): KeyRange[] {
   return merged;
 }
 
+/** Returns whether two results of `mergeRanges` have a key in common. */
+export function overlapsAny(a: readonly KeyRange[], b: readonly KeyRange[]): boolean {
+  if (a.length > b.length) return overlapsAny(b, a);
+  return a.some(({ start, end }) => {
+    // Binary search for the first range of `b` that ends after `start`.
+    let [low, high] = [0, b.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (b[middle].end > start) high = middle;
+      else low = middle + 1;
+    }
+    return low < b.length && b[low].start < end;
+  });
+}
+
 export function containsKey({ start, end }: KeyRange, key: string): boolean {
   return start <= key && key < end;
 }

@@ -11,6 +11,7 @@ import type { ControlRequest, ControlResponse } from "./cluster/control_messages
 import type { RequestKind } from "./peer_codec.ts";
 import type { ManyReadPiece } from "./read_many_codec.ts";
 import type { NodeReport } from "./report/node_report.ts";
+import type { ReservationResponse } from "./reservation_codec.ts";
 import type { LeadsResponse } from "./routing/leader_discovery.ts";
 import type * as Wire from "./wire_types.ts";
 
@@ -85,6 +86,7 @@ export type WireChecks = [
       Without<Wire.WireEventsResponse, "eventCount">
     >
   >,
+  AssertNone<Difference<ReservationResponse, Wire.WireReservationResponse>>,
   AssertNone<Difference<Api.CutProbe, Wire.WireCutRequest>>,
   AssertNone<Difference<Api.CutProbeResult, Wire.WireCutResponse>>,
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,

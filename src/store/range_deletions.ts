@@ -4,6 +4,7 @@
 // only keys that were written before its first entry (invariant: incremental-range-deletion).
 
 import type { Revision } from "../base/ids.ts";
+import { Level } from "../base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../base/limits.ts";
 import { isLiveAt } from "./comparisons.ts";
 import type { LockTable } from "./txn/lock_table.ts";
@@ -46,7 +47,7 @@ export class RangeDeletions {
     return this.#all.find((one) => one.id === id);
   }
 
-  /** Oldest unfinished deletion, which the next step advances. */
+  /** Oldest unfinished deletion. */
   get current(): RangeDeletion | undefined {
     return this.#all.length === 0
       ? undefined
@@ -81,6 +82,30 @@ export class RangeDeletions {
       forgottenMs !== undefined && forgottenMs <= steadyMs;
     if (this.#all.some(isOver)) this.#all = this.#all.filter((one) => !isOver(one));
   }
+}
+
+/** An unfinished deletion, and the locked key at which its next step would stop at once. */
+export interface PendingDeletion {
+  readonly deletion: RangeDeletion;
+  readonly lockedKey: Key | undefined;
+}
+
+/**
+ * Returns the deletions that a step may advance, oldest first. Below feature level `Reservations`
+ * that is only the oldest, so a locked key in its range holds up all others.
+ */
+export function listPendingDeletions(
+  deletions: RangeDeletions,
+  records: Records,
+  locks: LockTable,
+  level: number,
+): PendingDeletion[] {
+  const unfinished = deletions.all().filter(({ forgottenMs }) => forgottenMs === undefined);
+  return unfinished.slice(0, level < Level.Reservations ? 1 : Infinity).map((deletion) => {
+    const { next, end } = deletion;
+    const [first] = locks.size === 0 ? [] : records.range(next, end === "" ? undefined : end);
+    return { deletion, lockedKey: first && locks.has(first.key) ? first.key : undefined };
+  });
 }
 
 /**

@@ -36,6 +36,10 @@ import {
   RequestKind,
 } from "../../src/node/peer_codec.ts";
 import {
+  encodeReservationRequest,
+  readReservationRequest,
+} from "../../src/node/reservation_codec.ts";
+import {
   decodeValueResponse,
   encodeValueRequest,
   encodeValueResponse,
@@ -460,6 +464,22 @@ export const SAMPLES = {
   "memory request": encodeOnly(() => encodeMemoryRequest(2)),
   "memory response": OK,
   "memory request: disk reserve": encodeOnly(() => encodeMemoryRequest(4)),
+
+  "reservation request": partitionRequest(
+    {
+      action: "reserve",
+      id: 2 ** 52 + 1,
+      owner: "app",
+      accesses: [
+        { start: "k", isRange: false, writes: true },
+        { start: "a", end: "b", isRange: true, writes: false },
+        { start: "z", isRange: true, writes: true },
+      ],
+    },
+    encodeReservationRequest,
+    readReservationRequest,
+  ),
+  "reservation response": json({ ok: true, isHeld: true, appliedIndex: 9 }),
 
   "value request": sample(
     VALUE_QUERY,

@@ -95,6 +95,25 @@ export function lockedKeys(
   return undefined;
 }
 
+/** Describes a leader that has reservations, turns or writes that wait for them, if there is one. */
+export function findReservations(nodes: readonly SimNode[]): string | undefined {
+  for (const hosted of replicasOf(nodes)) {
+    const count = hosted.kind === "data" ? hosted.data.reservations.size : 0;
+    if (count > 0) return `partition ${hosted.partition}: ${count} in the reservation queue`;
+  }
+  return undefined;
+}
+
+/** Makes each leader drop its reservations if `isDropped` says so. Their waiters try again. */
+export function dropReservations(nodes: readonly SimNode[], isDropped: () => boolean): void {
+  for (const node of nodes) {
+    for (const hosted of replicasOf([node])) {
+      if (hosted.kind !== "data" || hosted.data.reservations.size === 0 || !isDropped()) continue;
+      node.life!.incarnation.run(() => hosted.data.reservations.reset());
+    }
+  }
+}
+
 /** Returns the store of every data replica on the running nodes. */
 export function listStores(nodes: readonly SimNode[]): Store[] {
   return [...replicasOf(nodes)].flatMap((one) => one.kind === "data" ? [one.data.store] : []);

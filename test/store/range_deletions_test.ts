@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import fc from "fast-check";
 import { Level } from "../../src/base/levels.ts";
 import { CLEARINGS_MAX, IDEMPOTENCY_RETENTION_MS } from "../../src/base/limits.ts";
+import { txnLimits } from "../../src/store/mod.ts";
 import { bareKey, Driver, testSeed } from "./support.ts";
 import { scanStore } from "./scan.ts";
 
@@ -63,4 +64,24 @@ Deno.test("a range deletion beyond the limit is rejected, and the rejection is n
   assertEquals(driver.apply(clear, 0, bareKey("k")).result.kind, "idempotency-table-full");
   driver.apply({ kind: "clearStep", limit: 1 });
   assertEquals(driver.apply(clear, 0, bareKey("k")).result.kind, "clearing");
+});
+
+Deno.test("a deletion that a lock has stopped holds up later ones only below level 24", () => {
+  for (const level of [Level.Tiering, Level.Reservations]) {
+    const driver = new Driver(level);
+    for (const key of ["a", "b"]) driver.put(key);
+    const then = [{ kind: "get", key: "a" }];
+    const txn = { kind: "txn", compares: [], then, else: [], limits: txnLimits() };
+    const attempt = { node: "n", boot: 1, number: 1 };
+    driver.apply({ kind: "prepare", attempt, participants: [1, 2], txn });
+    driver.apply({ kind: "clear", start: "", end: "b" });
+    driver.apply({ kind: "clear", start: "b", end: "" });
+    const stepAndList = () => {
+      for (let i = 0; i < 2; i++) driver.apply({ kind: "clearStep", limit: 10 });
+      return [...scanStore(driver.store)].map(({ key }) => key);
+    };
+    assertEquals(stepAndList(), level === Level.Tiering ? ["a", "b"] : ["a"]);
+    driver.apply({ kind: "settle", attempt, commits: false });
+    assertEquals(stepAndList(), []);
+  }
 });

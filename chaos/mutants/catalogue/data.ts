@@ -131,10 +131,8 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "linearizable",
     seenIn: "a non-atomic check-and-set that checks on whichever replica got the request",
     file: "src/node/api_service.ts",
-    target:
-      "    return this.#writeTo(this.#deps.topology.partitionOf(key), command, idempotency, options);",
-    replacement: `    const partition = this.#deps.topology.partitionOf(key);
-    const here = this.#deps.hosting.data(partition)?.data;
+    target: "      return this.#writeTo(partition, command, idempotency, options);",
+    replacement: `    const here = this.#deps.hosting.data(partition)?.data;
     const met = command.kind === "put" && command.condition?.kind === "revision" &&
       command.condition.revision === here?.store.get(command.key)?.revision;
     const bare: Command = met ? { ...command, condition: undefined } as Command : command;

@@ -53,9 +53,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     breaks: "a write takes effect at most once",
     seenIn: "Raft dissertation §6.3: the client identifies a command, not the receiving server",
     file: "src/node/api_service.ts",
-    target: "          : { timeMs: 0, command: packed, idempotency },",
+    target: "          : { timeMs: reservationId, command: packed, idempotency },",
     replacement: `          : {
-            timeMs: 0,
+            timeMs: reservationId,
             command: packed,
             idempotency: idempotency.kind === "key"
               ? { ...idempotency, key: this.#deps.wal.nodeId.slice(0, 8) + idempotency.key }

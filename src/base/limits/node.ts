@@ -185,6 +185,19 @@ export const TXN_LEFT_OVER_MAX = 1_000;
 export const LOCK_QUEUE_WAITERS_MAX = 1000;
 /** Size of the waiting requests of each kind at which a lock queue is full. */
 export const LOCK_QUEUE_SIZE_BYTES_MAX = 8 * MiB;
+/** Time after which a reservation ends unless it is renewed. A dead holder delays writers so long. */
+export const RESERVATION_LEASE_MS = 1_000;
+/** Time after its grant at which a reservation ends. It exceeds the run time of any request. */
+export const RESERVATION_MS_MAX = 30_000;
+/**
+ * Maximum number of granted and waiting reservations in a partition. A further request runs without
+ * a reservation.
+ */
+export const RESERVATIONS_MAX = 1_024;
+/** Maximum memory of the reservations on a node. A further request runs without a reservation. */
+export const RESERVATIONS_SIZE_BYTES_MAX = 64 * MiB;
+/** Share of these two limits that one token may use. */
+export const RESERVATION_TOKEN_SHARE = 0.25;
 /** Maximum number of transactions in one batch. The rest wait for the next batch. */
 export const TXN_BATCH_MEMBERS_MAX = 128;
 /** Maximum estimated size of a batch. A larger transaction runs alone. */

@@ -38,6 +38,7 @@ import type { TxnSyncCoalescer } from "./txn_sync_coalescer.ts";
 import { type Admission, DataPartition } from "./data_partition.ts";
 import { estimateDataBytes, type HostedReplica } from "./hosted_replica.ts";
 import type { PinnedViews } from "./pinned_views.ts";
+import { ReservationMemory } from "./reservations.ts";
 import { SharedGroupLog, SharedGroupSnapshots } from "../../replica/group_storage.ts";
 import type { RecoveredReplica } from "./recovered_replica.ts";
 import { timeoutMultiplier } from "../timeout_multiplier.ts";
@@ -69,6 +70,7 @@ interface ReplicaOpenerDeps {
 
 export class ReplicaFactory {
   readonly #deps: ReplicaOpenerDeps;
+  readonly #reservationMemory = new ReservationMemory();
   /** The highest feature level that this node supports. No entry of a higher level may reach it. */
   readonly #levelKnown: number;
   readonly #proposalRounds: ProposalBatcher;
@@ -128,6 +130,7 @@ export class ReplicaFactory {
       this.#deps.moments,
       this.#deps.tiering.valueStore,
       tier.verifier,
+      this.#reservationMemory,
     );
     return { kind: "data", ...base, replica, machine, tier, data };
   }

@@ -95,6 +95,11 @@ export class TxnLockQueue {
     return this.#plain.all.size > 0 && this.#plain.claims.blocksAny(touchedBy(txn));
   }
 
+  /** Returns whether a waiting read or write claims a key in a way that conflicts with `accesses`. */
+  hasPlainWaiter(accesses: readonly Touched[]): boolean {
+    return this.#plain.all.size > 0 && this.#plain.claims.blocksAny(accesses);
+  }
+
   /** Counts a proposed prepare as a lock holder. Call the result when the proposal completes. */
   enter(prepare: PrepareCommand): () => void {
     const accesses = touchedBy(prepare.txn);

@@ -67,6 +67,11 @@ export class WriteOperation implements Operation<WriteResponse> {
     readonly isPrompt = false,
   ) {}
 
+  /** Keeps the time field for later attempts. A local leader would otherwise overwrite it. */
+  preserveEnvelope(): void {
+    this.#isGiven = true;
+  }
+
   local(
     data: DataPartition,
     deadlineMs: number,

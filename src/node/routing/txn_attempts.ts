@@ -5,7 +5,7 @@ import { CodecError } from "../../base/codec.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { TXN_FORGET_BATCH_MAX } from "../../base/limits.ts";
 import type { Clock, Random } from "../../platform/ports.ts";
-import { type Command, encodeEnvelope } from "../../store/mod.ts";
+import { type Command, encodeEnvelope, touchedBy } from "../../store/mod.ts";
 import type {
   Envelope,
   Idempotency,
@@ -16,6 +16,7 @@ import type {
 import type { Failure, WriteResponse } from "../api_types.ts";
 import { failure } from "../errors.ts";
 import { TicketClock } from "../ticket_clock.ts";
+import { keepReserved, type Reserver } from "./reserver.ts";
 import type { Router } from "./router.ts";
 import type { Part } from "./txn_parts.ts";
 import { holdsLocks, parseVote, refused, type Vote } from "./votes.ts";
@@ -26,6 +27,7 @@ export interface AttemptDeps {
   readonly nodeId: NodeId;
   readonly bootNonce: number;
   readonly router: Pick<Router, "prepare" | "write">;
+  readonly reserver: Pick<Reserver, "acquire" | "renewReservation" | "releaseReservation">;
   /** Returns why nothing can be sent to the partition's leader now, if there is a reason. */
   refusal(partition: PartitionId): Failure | undefined;
 }
@@ -64,13 +66,25 @@ export interface Call {
   omitsDocuments: boolean;
   /** Set once an attempt may have committed. No later rejection overrides it. */
   unknown: Failure | undefined;
+  /** ID of the reservation that the caller holds. */
+  readonly reservationId: number | undefined;
 }
 
-/** The number of times that a transaction or batch has backed off since its first attempt. */
+/** What a transaction or batch carries from one attempt to the next. Call `endTurn` at its end. */
 export class Retries {
+  /** The number of times that it has backed off since its first attempt. */
   count = 0;
+  /** The rejections of the last attempt's prepares that met a reservation. */
+  reserved: Failure[] = [];
+  /** Releases its turn in the reservation queues, if it has one. */
+  releaseTurn: (() => void) | undefined;
 
   constructor(readonly startMs: number) {}
+
+  endTurn(): void {
+    this.releaseTurn?.();
+    this.releaseTurn = undefined;
+  }
 }
 
 export class TxnAttempts {
@@ -108,7 +122,30 @@ export class TxnAttempts {
     return new Promise((resolve) => clock.setTimer(Math.max(1, restMs), resolve));
   }
 
-  async requestVote(partition: PartitionId, prepare: Envelope, deadlineMs: number): Promise<Vote> {
+  /**
+   * Waits behind the reservations of the keys that the calls write, and then holds back later
+   * reservations until `endTurn`. Returns the failure if no turn was granted by `deadlineMs`.
+   */
+  async awaitTurn(
+    calls: readonly Call[],
+    retries: Retries,
+    deadlineMs: number,
+  ): Promise<Failure | undefined> {
+    const { clock, reserver } = this.#deps;
+    retries.endTurn();
+    const accesses = calls.flatMap(({ command }) => touchedBy(command)).filter((one) => one.writes);
+    const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    const turn = await reserver.acquire("turn", { accesses }, { forward: "forward", timeoutMs });
+    if (!turn.ok) return turn;
+    retries.releaseTurn = keepReserved(reserver, clock, turn);
+  }
+
+  async requestVote(
+    partition: PartitionId,
+    prepare: Envelope,
+    deadlineMs: number,
+    retries: Retries,
+  ): Promise<Vote> {
     const { clock, refusal, router } = this.#deps;
     const rejection = refusal(partition);
     if (rejection !== undefined) return { kind: "refused", answer: rejection };
@@ -124,6 +161,7 @@ export class TxnAttempts {
     if (!response.ok && Number.isSafeInteger(response.ticket)) {
       this.#tickets.observe(response.ticket!);
     }
+    if (!response.ok && response.isReserved) retries.reserved.push(response);
     return parseVote(response);
   }
 

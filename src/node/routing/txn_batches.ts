@@ -40,6 +40,8 @@ export interface BatchDeps {
  * leaves its locks to recovery, which would make the queue longer still.
  */
 const WAIT_SHARE_MAX = 0.8;
+/** Maximum time that a member waits for a reservation that concerns only other members. */
+const BYSTANDER_WAIT_MS_MAX = 100;
 /** Estimated size of a comparison or operation, apart from its strings and bytes. */
 const ITEM_OVERHEAD_BYTES = 64;
 
@@ -106,8 +108,16 @@ export class TxnBatches {
 
   /** Runs the members' turn, and returns the deferred members. */
   async #runTurn(batch: readonly Member[]): Promise<readonly Member[]> {
+    const retries = new Retries(this.#deps.clock.monotonicMs());
+    try {
+      return await this.#retry(batch, retries);
+    } finally {
+      retries.endTurn();
+    }
+  }
+
+  async #retry(batch: readonly Member[], retries: Retries): Promise<readonly Member[]> {
     const { clock, attempts } = this.#deps;
-    const retries = new Retries(clock.monotonicMs());
     const deferred = new Set<Member>();
     for (;;) {
       const nowMs = clock.monotonicMs();
@@ -117,12 +127,40 @@ export class TxnBatches {
         if (isLate && member.timer !== undefined) finish(member, CONTENDED);
       }
       const members = batch.filter((member) => !member.isDone && !deferred.has(member));
+      if (members.length <= 1) retries.endTurn();
       if (members.length === 1) await this.#runAlone(members[0]);
       if (members.length <= 1) return batch.filter((member) => deferred.has(member));
       const deadlineMs = Math.max(...members.map(({ call }) => call.deadlineMs));
       const isBusy = await this.#attempt(members, deferred, retries, deadlineMs);
-      if (isBusy) await attempts.backOff(retries, deadlineMs);
+      const left = members.filter((member) => !member.isDone && !deferred.has(member));
+      const hasTurn = retries.reserved.length > 0 &&
+        await this.#awaitReservations(left, retries, deadlineMs);
+      if (isBusy && !hasTurn) await attempts.backOff(retries, deadlineMs);
     }
+  }
+
+  /**
+   * Waits behind the reservations that rejected the batch, and returns whether it is its turn. If
+   * they last long, the members that write none of their keys go on alone.
+   */
+  async #awaitReservations(
+    members: readonly Member[],
+    retries: Retries,
+    deadlineMs: number,
+  ): Promise<boolean> {
+    const { clock, attempts } = this.#deps;
+    const reserved = new Set(retries.reserved.splice(0).flatMap(({ keys = [] }) => keys));
+    const awaitTurn = async (waiting: readonly Member[], untilMs: number) =>
+      await attempts.awaitTurn(waiting.map(({ call }) => call), retries, untilMs) === undefined;
+    const isHeldUp = ({ accesses }: Member) =>
+      accesses.some(({ start, writes }) => writes && reserved.has(start));
+    const bystanders = members.filter((member) => !isHeldUp(member));
+    if (bystanders.length > 0) {
+      const untilMs = Math.min(deadlineMs, clock.monotonicMs() + BYSTANDER_WAIT_MS_MAX);
+      if (await awaitTurn(members, untilMs)) return true;
+      for (const member of bystanders) this.#runAlone(member);
+    }
+    return await awaitTurn(members.filter(isHeldUp), deadlineMs);
   }
 
   async #runAlone(member: Member): Promise<void> {
@@ -154,7 +192,7 @@ export class TxnBatches {
       }));
       const head = { kind: "prepare", attempt, participants, allowance, ticket } as const;
       const command = { ...head, ...joinMembers(own, limits) };
-      return attempts.requestVote(partition, { timeMs: 0, command }, deadlineMs);
+      return attempts.requestVote(partition, { timeMs: 0, command }, deadlineMs, retries);
     });
     const isNo = ({ kind }: Vote) => kind !== "yes" && kind !== "unknown";
     const abort = attempts.abortOn(isNo, attempt, participants, pending);

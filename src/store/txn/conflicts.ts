@@ -12,11 +12,22 @@ import { findFirstOverdueKey, findLeaseConflicts, isOverdueKey } from "../lease_
 import type { ManyRead } from "../read_many.ts";
 import type { PartitionState } from "../state.ts";
 import type { Command, Key, ManyReadQuery, ManyReadRange } from "../types.ts";
+import type { LockTable } from "./lock_table.ts";
 
 /** Returns the keys and ranges that a client's write may access. */
 export function listAccesses(command: Command): Touched[] {
   if ("key" in command) return [{ start: command.key, isRange: false, writes: true }];
   return command.kind === "txn" ? touchedBy(command) : [];
+}
+
+/** Returns whether a prepared transaction may write one of the keys. */
+export function hasWriteLocks(locks: LockTable, accesses: readonly Touched[]): boolean {
+  return locks.size > 0 &&
+    accesses.some(({ start, end, isRange }) =>
+      isRange
+        ? locks.within(start, end).some((key) => locks.isWriting(key))
+        : locks.isWriting(start)
+    );
 }
 
 /** Returns the keys on which `command` conflicts with a prepared cross-partition transaction. */

@@ -1,0 +1,64 @@
+// Mutants of reservations, and of how a range deletion waits for locks.
+
+import type { Mutant } from "../types.ts";
+
+const QUEUE = {
+  recipe: "deno test -A test/sim/reservations_test.ts",
+  file: "src/node/hosting/reservations.ts",
+};
+
+export const RESERVATION_MUTANTS: readonly Mutant[] = [
+  {
+    ...QUEUE,
+    name: "reservation-overtakes-waiters",
+    breaks: "a waiting write gets its turn",
+    target: "if (conflicts(this.#entries[i], entry)) return",
+    replacement:
+      'if (this.#entries[i].kind !== "write" && conflicts(this.#entries[i], entry)) return',
+  },
+  {
+    ...QUEUE,
+    name: "reservation-granted-before-drain",
+    breaks: "a request that keeps conflicting commits under its reservation",
+    target: "if (mark?.()) return this.#proceed(entry);",
+    replacement: "if (mark?.() || entry.sizeBytes > 0) return this.#proceed(entry);",
+  },
+  {
+    ...QUEUE,
+    name: "reservation-outlives-its-lease",
+    breaks: "writers resume within one lease of a holder's crash",
+    target: "Math.min(leaseEndMs, deadlineMs,",
+    replacement: "Math.min(leaseEndMs + RESERVATION_MS_MAX, deadlineMs,",
+  },
+  {
+    ...QUEUE,
+    name: "token-takes-all-reservations",
+    breaks: "one token cannot occupy all reservations",
+    target: "own.length >= RESERVATION_TOKEN_SHARE * RESERVATIONS_MAX",
+    replacement: "own.length >= RESERVATIONS_MAX",
+  },
+  {
+    ...QUEUE,
+    name: "coordinator-takes-no-turn",
+    breaks: "a transaction gets its turn between reservations",
+    file: "src/node/routing/txn_attempts.ts",
+    target: 'reserver.acquire("turn", { accesses },',
+    replacement: 'reserver.acquire("turn", { accesses: accesses.slice(0, 0) },',
+  },
+  {
+    ...QUEUE,
+    name: "holder-waits-for-holder",
+    breaks: "holders of reservations do not deadlock",
+    file: "src/node/routing/reserver.ts",
+    target: "    this.releaseReservation(reservation);\n    return send(",
+    replacement: "    return send(",
+  },
+  {
+    ...QUEUE,
+    name: "range-deletion-claims-no-key",
+    breaks: "a range deletion gets its turn among shared locks",
+    file: "src/node/hosting/range_deleter.ts",
+    target: "queue.waitForLocks(busy([key]), {",
+    replacement: "queue.waitForLocks(busy([]), {",
+  },
+];

@@ -20,14 +20,13 @@ import {
   type Quote,
   writeByteJson,
 } from "../base/binary_safe_json.ts";
-import { type CollectionEditBuilder, editsFromMembers, formatScore } from "../store/mod.ts";
+import { type CollectionEditBuilder, formatScore } from "../store/mod.ts";
 import { LargeHash, LargeList, LargeSet, LargeSortedSet } from "./large_collections.ts";
 import { LargeStream } from "./large_stream.ts";
 import { type Scored, SortedSet } from "./sorted_set.ts";
 import { Stream } from "./stream.ts";
 import { decodeStream, encodeStream } from "./stream_json.ts";
 import { Cost, spend } from "./budget.ts";
-import { REDIS_DOCUMENT_SIZE_BYTES_MAX } from "../base/limits.ts";
 
 /** In-memory type of each kind of collection, either decoded from JSON or large. */
 export interface CollectionKinds {
@@ -131,8 +130,19 @@ function encodeJson(structure: ShortCollection, quote: Quote): string {
   return `[${Array.from(structure, quote).join()}]`;
 }
 
-/** Counts the items and bytes that a collection stores. Its members may share strings. */
-function measure(structure: InlineCollection): { count: number; sizeBytes: number } {
+/** Returns the number of members, fields or entries, in constant time. */
+export function countMembers(structure: Structure): number {
+  return structure instanceof Stream ? structure.entries.length : sizeOf(structure);
+}
+
+/** Length of the quotes and the separator of a string in JSON. */
+export const JSON_STRING_OVERHEAD_BYTES = 3;
+
+/**
+ * Returns a lower bound of the size of a collection's JSON, without building it. The members may
+ * share strings, so the JSON can be far larger than the collection.
+ */
+export function measureJson(structure: InlineCollection): number {
   let count = 0;
   let sizeBytes = 0;
   const add = (text: string) => {
@@ -140,58 +150,25 @@ function measure(structure: InlineCollection): { count: number; sizeBytes: numbe
     sizeBytes += text.length;
   };
   if (structure instanceof Stream) {
-    for (const { fields, values } of structure.entries.slice()) {
-      fields.forEach(add);
+    for (const { id, values } of structure.entries.slice()) {
+      add(id);
       values.forEach(add);
     }
     for (const { pending } of structure.groups.values()) count += 2 * pending.length;
   } else if (structure instanceof SortedSet) {
-    for (const { member } of structure.ranked) add(member);
-    count *= 2; // A large sorted set stores each member in two lists.
+    for (const member of structure.members()) add(member);
   } else if (structure instanceof Map) {
     for (const [field, value] of structure) {
       add(field);
-      sizeBytes += value.length;
+      add(value);
     }
   } else {
     // A loop of its own for each type is several times faster than one that iterates over both.
     const members = Array.isArray(structure) ? structure : [...structure];
     for (let i = 0; i < members.length; i++) add(members[i]);
   }
-  return { count, sizeBytes };
-}
-
-/**
- * Returns the edits that store a collection as a large one, without building its JSON. Returns
- * undefined for a stream, or if the JSON might fit in `documentSizeBytesMax`.
- */
-export function encodeLargeCollection(
-  structure: InlineCollection,
-  documentSizeBytesMax: number,
-): Uint8Array | undefined {
-  if (structure instanceof Stream) return undefined;
-  const { count, sizeBytes } = measure(structure);
-  // The JSON has at least two punctuation characters per item.
-  if (sizeBytes + 2 * count <= documentSizeBytesMax) return undefined;
-  spend(count * Cost.newItem + sizeBytes * Cost.documentByte);
-  return editsFromMembers(
-    structure instanceof Map
-      ? { hash: structure }
-      : structure instanceof Set
-      ? { set: structure }
-      : structure instanceof SortedSet
-      ? { zset: structure.ranked }
-      : { list: structure },
-  );
-}
-
-/** Returns the units of work needed to store a collection as JSON. */
-export function storageCost(structure: InlineCollection): number {
-  const { count, sizeBytes } = measure(structure);
-  const perMember = sizeBytes + count > REDIS_DOCUMENT_SIZE_BYTES_MAX
-    ? Cost.storedMember
-    : Cost.element;
-  return count * perMember + sizeBytes * Cost.documentByte;
+  spend(count * Cost.step);
+  return sizeBytes + count * JSON_STRING_OVERHEAD_BYTES;
 }
 
 /** Encodes a collection as JSON in a latin1 string. */

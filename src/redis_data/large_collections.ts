@@ -7,6 +7,7 @@ import {
   REDIS_BULK_READ_COUNT_MIN,
   REDIS_ITEMS_CHANGED_MAX,
   REDIS_ITEMS_READ_MAX,
+  REDIS_STEP_MEMBERS,
 } from "../base/limits.ts";
 import {
   CollectionEditBuilder,
@@ -17,8 +18,9 @@ import {
   scoreAt,
 } from "../store/mod.ts";
 import { CommandError } from "./command_error.ts";
-import type { Scored } from "./sorted_set.ts";
-import { Cost, spend, spendBytes } from "./budget.ts";
+import { type Scored, SortedSet } from "./sorted_set.ts";
+import { Cost, isPauseDue, spend, spendBytes } from "./budget.ts";
+import type { Steps } from "./steps.ts";
 
 const made = new NewItem();
 const seen = new Item();
@@ -106,6 +108,27 @@ export function readItems<T>(
   return found;
 }
 
+/** Members that can be read by index, inline or in a large collection. */
+export interface Sliceable<T> {
+  slice(from: number, to: number): readonly T[];
+}
+
+/**
+ * Reads the members at indexes [from, to), which must exist, in steps. Throws `CommandError` if
+ * there are too many.
+ */
+export function* readRange<T>(members: Sliceable<T>, from: number, to: number): Steps<T[]> {
+  if (!Array.isArray(members) && !(members instanceof SortedSet)) checkCount(to - from);
+  const found: T[] = [];
+  for (let at = from; at < to; at += REDIS_STEP_MEMBERS) {
+    const piece = members.slice(at, Math.min(to, at + REDIS_STEP_MEMBERS));
+    spend(piece.length * Cost.step);
+    found.push(...piece);
+    if (isPauseDue()) yield;
+  }
+  return found;
+}
+
 /** Base class of large collections, which are modified through a working copy. */
 abstract class LargeCollectionBase {
   readonly draft: CollectionEditBuilder;
@@ -128,6 +151,11 @@ abstract class LargeCollectionBase {
   /** Number of the item list that is keyed by member or field. */
   protected readonly byKey: number = 0;
 
+  /** Number of items in the list that is keyed by member or field. */
+  get indexedCount(): number {
+    return this.draft.list(this.byKey).size;
+  }
+
   /** Returns the index of the first item whose key is greater than `key`. */
   indexAfter(key: string): number {
     const list = this.draft.list(this.byKey);
@@ -144,7 +172,7 @@ abstract class LargeCollectionBase {
   }
 }
 
-export class LargeHash extends LargeCollectionBase implements Iterable<[string, string]> {
+export class LargeHash extends LargeCollectionBase {
   get(field: string): string | undefined {
     const list = this.draft.list(0);
     const place = this.placeOf(list, field);
@@ -173,20 +201,13 @@ export class LargeHash extends LargeCollectionBase implements Iterable<[string, 
     return readItems(this.draft.list(0), from, to, (item) => [keyIn(item), valueIn(item)]);
   }
 
-  keys(): string[] {
-    return readItems(this.draft.list(0), 0, this.size, keyIn);
-  }
-
-  values(): string[] {
-    return readItems(this.draft.list(0), 0, this.size, valueIn);
-  }
-
-  [Symbol.iterator](): ArrayIterator<[string, string]> {
-    return this.slice(0, this.size)[Symbol.iterator]();
+  /** The fields alone, for reading by index. */
+  get fields(): Sliceable<string> {
+    return { slice: (from, to) => readItems(this.draft.list(0), from, to, keyIn) };
   }
 }
 
-export class LargeSet extends LargeCollectionBase implements Iterable<string> {
+export class LargeSet extends LargeCollectionBase {
   has(member: string): boolean {
     const list = this.draft.list(0);
     this.placeOf(list, member);
@@ -207,14 +228,10 @@ export class LargeSet extends LargeCollectionBase implements Iterable<string> {
   slice(from: number, to: number): string[] {
     return readItems(this.draft.list(0), from, to, keyIn);
   }
-
-  [Symbol.iterator](): ArrayIterator<string> {
-    return this.slice(0, this.size)[Symbol.iterator]();
-  }
 }
 
 /** A large list, with the subset of the array interface that list commands use. */
-export class LargeList extends LargeCollectionBase implements Iterable<string> {
+export class LargeList extends LargeCollectionBase {
   get length(): number {
     return this.size;
   }
@@ -266,10 +283,6 @@ export class LargeList extends LargeCollectionBase implements Iterable<string> {
   /** Removes any number of elements without reading them. */
   remove(from: number, count: number): void {
     if (count > 0) this.draft.splice(0, from, count);
-  }
-
-  [Symbol.iterator](): ArrayIterator<string> {
-    return this.slice()[Symbol.iterator]();
   }
 }
 

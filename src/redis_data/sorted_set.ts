@@ -2,7 +2,9 @@
 // to score. New members are merged into the array when the order is next needed, so that adding
 // many takes one sort.
 
-import { Cost, spend } from "./budget.ts";
+import { REDIS_STEP_MEMBERS } from "../base/limits.ts";
+import { Cost, hashCost, spend } from "./budget.ts";
+import { forEachInSteps, sortInSteps, type Steps } from "./steps.ts";
 
 export interface Scored {
   readonly member: string;
@@ -33,7 +35,7 @@ function countBefore(ranked: readonly Scored[], high: number, order: Order): num
 export class SortedSet {
   readonly #scores: Map<string, number>;
   /** Members in ascending order, except for those in `#added`. */
-  readonly #sorted: Scored[];
+  #sorted: Scored[];
   readonly #added: Scored[] = [];
 
   /** `members` must be distinct, and may be in any order. */
@@ -47,6 +49,28 @@ export class SortedSet {
       break;
     }
     this.#scores = new Map(ranked.map(({ member, score }) => [member, score]));
+  }
+
+  /** Builds a sorted set in steps. `members` must be distinct, and may be in any order. */
+  static *from(members: Iterable<Scored>): Steps<SortedSet> {
+    const set = new SortedSet();
+    yield* forEachInSteps(members, ({ member, score }) => {
+      spend(hashCost(member));
+      set.set(member, score);
+    });
+    yield* set.order();
+    return set;
+  }
+
+  /** Sorts many new members in steps. Otherwise the next access by rank sorts them at once. */
+  *order(): Steps<void> {
+    if (this.#added.length <= REDIS_STEP_MEMBERS) return;
+    this.#sorted = yield* sortInSteps(this.#sorted.concat(this.#added.splice(0)), compare);
+  }
+
+  /** Returns the members in no particular order. */
+  members(): Iterable<string> {
+    return this.#scores.keys();
   }
 
   /** All members in ascending order. */

@@ -38,20 +38,6 @@ export function finishBounded<T>(work: MaybeSteps<T>): T {
   }
 }
 
-/** Runs each step under a budget of its own, and awaits `rest` between steps. */
-export async function finishInSlices<T>(
-  work: MaybeSteps<T>,
-  rest: () => Promise<void>,
-): Promise<T> {
-  if (!isSteps(work)) return work;
-  const copied = { bytes: 0 };
-  for (;;) {
-    const step = withStepBudget(() => work.next(), copied);
-    if (step.done) return step.value;
-    await rest();
-  }
-}
-
 /** Passes a result to `next`, at once unless it takes steps. */
 export function afterSteps<T, U>(
   work: MaybeSteps<T>,

@@ -12,6 +12,9 @@ import {
   ZERO_ID,
 } from "./stream_id.ts";
 import type { ConsumerGroup, PendingItems } from "./stream_group.ts";
+import { readRange } from "./large_collections.ts";
+import type { Steps } from "./steps.ts";
+import { Cost, spend } from "./budget.ts";
 
 export interface Entry {
   readonly id: StreamId;
@@ -102,23 +105,24 @@ export class Stream {
   }
 
   /** Returns up to `count` entries with IDs from `first` to `last` inclusive. */
-  range(first: StreamId, last: StreamId, count = Infinity): Entry[] {
+  range(first: StreamId, last: StreamId, count = Infinity): Steps<Entry[]> {
     const [from, to] = this.#placesOf(first, last);
-    return from < to ? this.entries.slice(from, Math.min(to, from + count)) : [];
+    return readRange(this.entries, from, Math.min(to, from + count));
   }
 
   /**
    * Works like `range`, but starts at the greatest ID and returns the entries in descending order.
    */
-  rangeDown(first: StreamId, last: StreamId, count = Infinity): Entry[] {
+  *rangeDown(first: StreamId, last: StreamId, count = Infinity): Steps<Entry[]> {
     const [from, to] = this.#placesOf(first, last);
-    return from < to ? this.entries.slice(Math.max(from, to - count), to).reverse() : [];
+    return (yield* readRange(this.entries, Math.max(from, to - count), to)).reverse();
   }
 
   /** Deletes an entry. Returns false if it did not exist. */
   delete(id: StreamId): boolean {
     const place = indexOfId(this.entries, id);
     if (place === undefined) return false;
+    if (Array.isArray(this.entries)) spend(Cost.search + this.entries.length * Cost.copiedByte);
     this.entries.splice(place, 1);
     if (compareIds(id, this.deleted) > 0) this.deleted = id;
     return true;

@@ -2,7 +2,9 @@
 // the pending entries list until it is acknowledged.
 
 import { compareIds, countBefore, indexOfId, type ItemsById, type StreamId } from "./stream_id.ts";
-import { Cost, spend } from "./budget.ts";
+import { REDIS_STEP_MEMBERS } from "../base/limits.ts";
+import { Cost, isPauseDue, spend } from "./budget.ts";
+import { forEachInSteps, type Steps } from "./steps.ts";
 
 /** A delivered but unacknowledged entry. The entry itself may have been deleted since. */
 export interface Pending {
@@ -57,16 +59,28 @@ export class ConsumerGroup {
   }
 
   /** Returns up to `countMax` pending entries of a consumer, after an ID if one is given. */
-  pendingOf(consumer: string, after?: StreamId, countMax = Infinity): Pending[] {
-    if (this.pending.of !== undefined) return this.pending.of(consumer, after, countMax);
+  *pendingOf(consumer: string, after?: StreamId, countMax = Infinity): Steps<Pending[]> {
+    if (this.pending.of === undefined) return this.#scanFor(consumer, after).slice(0, countMax);
+    const found: Pending[] = [];
+    while (found.length < countMax) {
+      const count = Math.min(REDIS_STEP_MEMBERS, countMax - found.length);
+      const piece = this.pending.of(consumer, found.at(-1)?.id ?? after, count);
+      found.push(...piece);
+      if (piece.length < count) break;
+      if (isPauseDue()) yield;
+    }
+    return found;
+  }
+
+  #scanFor(consumer: string, after?: StreamId): Pending[] {
     spend(this.pending.length * Cost.element);
     return this.pending.slice().filter((one) =>
       one.consumer === consumer && (after === undefined || compareIds(one.id, after) > 0)
-    ).slice(0, countMax);
+    );
   }
 
   countOf(consumer: string): number {
-    return this.pending.countOf?.(consumer) ?? this.pendingOf(consumer).length;
+    return this.pending.countOf?.(consumer) ?? this.#scanFor(consumer).length;
   }
 
   find(id: StreamId): Pending | undefined {
@@ -93,9 +107,9 @@ export class ConsumerGroup {
   }
 
   /** Removes a consumer and discards its pending entries. Returns their number. */
-  removeConsumer(consumer: string): number {
-    const own = this.pendingOf(consumer);
-    for (const { id } of own) this.release(id);
+  *removeConsumer(consumer: string): Steps<number> {
+    const own = yield* this.pendingOf(consumer);
+    yield* forEachInSteps(own, ({ id }) => this.release(id));
     this.seenMs.delete(consumer);
     return own.length;
   }

@@ -78,10 +78,7 @@ Deno.test("a request that multiplies its work is rejected with the CPU limit", a
   const sets = repeat(5000, "set");
   for (
     const request of [
-      ["SUNION", ...sets],
-      ["SINTERSTORE", "out", ...sets],
       ["ZUNIONSTORE", "out", sets.length, ...sets],
-      ["SORT", "set", ...repeat(5000, "GET", "#"), "STORE", "out"],
       ["SSCAN", "large", 0, "MATCH", `*${"a".repeat(2000)}b*`],
       ["ZADD", "out", ...numbered(60_000, "").flatMap((i) => [`-${i}`, i])],
       ["COMMAND", "INFO", ...repeat(100_000, "get")],

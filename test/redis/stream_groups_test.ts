@@ -150,3 +150,16 @@ Deno.test("groups can be created, rewound and destroyed, and report their lag", 
     ],
   );
 });
+
+Deno.test("XREADGROUP without COUNT returns every pending entry of the consumer", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  const ids = Array.from({ length: 6000 }, (_, i) => `1-${i + 1}`);
+  await client.pipeline(ids.map((id) => ["XADD", "jobs", id, "f", "v"]));
+  await client.call("XGROUP", "CREATE", "jobs", "g", 0);
+  const read = (...rest: (string | number)[]) =>
+    client.call("XREADGROUP", "GROUP", "g", "c", ...rest);
+  for (let i = 0; i < 2; i++) await read("COUNT", 3000, "STREAMS", "jobs", ">");
+  const [[, entries]] = await read("STREAMS", "jobs", 0) as [string, [string][]][];
+  assertEquals(entries.map(([id]) => id), ids);
+});

@@ -175,6 +175,11 @@ export const REDIS_FORWARDED_SIZE_BYTES_MAX = 12 * MiB;
  */
 export const REDIS_DOCUMENT_SIZE_BYTES_MAX = 16 * KiB;
 /**
+ * Maximum size of the items with which a large collection is created, which must fit in one log
+ * entry beside their key. Beyond it, the collection stays inline if it fits in a value.
+ */
+export const REDIS_CONVERTED_SIZE_BYTES_MAX = TXN_SIZE_BYTES_MAX - 16 * KiB;
+/**
  * Stored size of the inline collections that a node caches in decoded form, which takes about 20
  * MiB of memory. Beyond it, the oldest are evicted.
  */
@@ -251,7 +256,9 @@ export const REDIS_SCAN_PAGE_SIZE_BYTES = 256 * KiB;
 export const REDIS_SCAN_EXAMINED_KEYS_MIN = 1000;
 /** Maximum table size, which is the product of the lengths. */
 export const REDIS_LCS_CELLS_MAX = 16 * 1024 ** 2;
-/** Maximum number of draws with repetition. */
+/** Maximum number of keys that the patterns of one `SORT` name. Beyond it, it gets an error. */
+export const REDIS_SORT_KEYS_MAX = 100_000;
+/** Maximum number of draws with repetition, and of the values that one `SORT ... GET` returns. */
 export const REDIS_SAMPLE_MAX = 1_000_000;
 /** Number of list elements that are passed in one function call, which bounds stack usage. */
 export const REDIS_LIST_PIECE_LENGTH = 1_000;

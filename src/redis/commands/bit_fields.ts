@@ -1,17 +1,14 @@
 // BITFIELD and BITFIELD_RO: a string as an array of big-endian integers of 1 to 64 bits.
 
-import { writeLatin1 } from "../../base/bytes.ts";
-import { BYTES_TYPE } from "../../base/content_type.ts";
 import { REDIS_BITFIELD_OPERATIONS_MAX } from "../../base/limits.ts";
-import type { Key, TxnOperation } from "../../store/types.ts";
-import { OPERATION_ERRORS, syntaxError } from "../errors.ts";
+import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { checkString, readString } from "../values.ts";
 import { parseInt64 } from "./arguments.ts";
-import { parseBitOffset } from "./bitmaps.ts";
-import type { Call, Command, OperationPlan, ReadModifyWrite } from "./command.ts";
+import { checkLength, parseBitOffset } from "./bitmaps.ts";
+import type { Call, CollectionAccess, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { readOne } from "./read_helpers.ts";
+import { Cost, spend } from "../../redis_data/budget.ts";
+import type { PatchedString } from "../../redis_data/patched_string.ts";
 
 const OVERFLOW_MODES = ["WRAP", "SAT", "FAIL"] as const;
 
@@ -87,24 +84,22 @@ function wrap({ isSigned, bitCount }: Field, value: bigint): bigint {
   return isSigned ? BigInt.asIntN(bitCount, value) : BigInt.asUintN(bitCount, value);
 }
 
-/** A string, followed by any number of zero bytes, with the changes of one command on top. */
+/** The integers in a string, which is followed by any number of zero bytes. */
 class Bits {
-  readonly #text: string;
-  readonly #changes = new Map<number, number>();
+  readonly #text: PatchedString;
+  /** Whether the command has changed the string. A no-op must not trigger WATCH. */
+  isChanged = false;
 
-  constructor(text: string) {
+  constructor(text: PatchedString) {
     this.#text = text;
-  }
-
-  #byteAt(at: number): number {
-    return this.#changes.get(at) ?? (at < this.#text.length ? this.#text.charCodeAt(at) : 0);
   }
 
   /** Returns the bytes that contain the field as one number, and the count of bits after it. */
   #window(field: Field): { bits: bigint; shift: bigint } {
+    spend(Cost.search);
     const [start, end] = byteRange(field);
     let bits = 0n;
-    for (let at = start; at < end; at++) bits = bits << 8n | BigInt(this.#byteAt(at));
+    for (let at = start; at < end; at++) bits = bits << 8n | BigInt(this.#text.byteAt(at));
     return { bits, shift: BigInt(8 * end - field.offset - field.bitCount) };
   }
 
@@ -119,27 +114,14 @@ class Bits {
     if (changed === bits) return;
     const [start, end] = byteRange(field);
     for (let at = end - 1; at >= start; at--, changed >>= 8n) {
-      this.#changes.set(at, Number(changed & 0xffn));
+      this.#text.setByte(at, Number(changed & 0xffn));
     }
+    this.isChanged = true;
   }
 
   /** Extends the string with zeros to at least `length` bytes. */
   grow(length: number): void {
-    if (length > this.#text.length) this.#changes.set(length - 1, 0);
-  }
-
-  /**
-   * Returns one splice that covers all changes, or no operation, so that a no-op does not trigger
-   * WATCH.
-   */
-  toOperations(key: Key): TxnOperation[] {
-    if (this.#changes.size === 0) return [];
-    const offset = this.#changes.keys().reduce((a, b) => Math.min(a, b));
-    const last = this.#changes.keys().reduce((a, b) => Math.max(a, b));
-    const bytes = new Uint8Array(last + 1 - offset);
-    writeLatin1(bytes, 0, this.#text.slice(offset, last + 1));
-    for (const [at, byte] of this.#changes) bytes[at - offset] = byte;
-    return [{ kind: "splice", key, offset, bytes, contentType: BYTES_TYPE }];
+    if (length > this.#text.length) this.isChanged = this.#text.setByte(length - 1, 0);
   }
 }
 
@@ -165,7 +147,8 @@ function apply(bits: Bits, operation: Operation): Reply {
   return kind === "SET" ? before : after;
 }
 
-function bitField({ context, words }: Call): ReadModifyWrite {
+function bitField(call: Call): CollectionAccess {
+  const { words } = call;
   const key = words[1];
   const operations = parseOperations(words);
   // As in Redis, the string grows even for an operation that fails with an overflow.
@@ -174,28 +157,21 @@ function bitField({ context, words }: Call): ReadModifyWrite {
   }, 0);
   return {
     keys: [key],
-    decide: ([record]) => {
-      checkString(record);
-      if (length > context.service.valueSizeBytesMax) {
-        throw new CommandError(OPERATION_ERRORS["value-too-large"].text);
-      }
-      const bits = new Bits(readString(record) ?? "");
+    run: (structures) => {
+      const text = structures.openString(key);
+      checkLength(call, length === 0 ? 0 : Math.max(text.length, length));
+      const bits = new Bits(text);
       bits.grow(length);
       const replies = operations.map((operation) => apply(bits, operation));
-      return { operations: bits.toOperations(key), reply: () => replies };
+      if (bits.isChanged) structures.changed(key);
+      return replies;
     },
   };
 }
 
-function readBitFields({ words }: Call): OperationPlan {
-  const operations = parseOperations(words);
-  if (operations.some(isWrite)) {
-    throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
-  }
-  return readOne(words[1], (record) => {
-    const bits = new Bits(readString(record) ?? "");
-    return operations.map((operation) => bits.get(operation));
-  });
+function readBitFields(call: Call): CollectionAccess {
+  if (!parseOperations(call.words).some(isWrite)) return bitField(call);
+  throw new CommandError("ERR BITFIELD_RO only supports the GET subcommand");
 }
 
 const BASE = { group: "bitmap", arity: -2, keys: { first: 1, last: 1, step: 1 } } as const;
@@ -208,7 +184,7 @@ export const BIT_FIELD_COMMANDS: readonly Command[] = [
     since: "3.2.0",
     summary: "Reads, sets and increments integers of any width in a string.",
     reveals: () => true,
-    revise: bitField,
+    edit: bitField,
   },
   {
     ...BASE,
@@ -216,6 +192,6 @@ export const BIT_FIELD_COMMANDS: readonly Command[] = [
     flags: ["readonly", "fast"],
     since: "6.0.0",
     summary: "Reads integers of any width in a string.",
-    work: readBitFields,
+    edit: readBitFields,
   },
 ];

@@ -3,14 +3,13 @@
 
 import { latin1FromBytes, writeLatin1 } from "../../base/bytes.ts";
 import { REDIS_BITOP_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { NOT_INTEGER, syntaxError } from "../errors.ts";
+import { NOT_INTEGER, OPERATION_ERRORS, syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { checkString, readString, toStoreValue } from "../values.ts";
 import { parseInteger, tryParseInt64 } from "./arguments.ts";
-import type { Call, Command, OperationPlan, ReadModifyWrite } from "./command.ts";
+import type { Call, CollectionAccess, Command, OperationPlan, ReadModifyWrite } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { readOne } from "./read_helpers.ts";
-import { BYTES_TYPE } from "../../base/content_type.ts";
 import { resolveRange } from "./strings.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
 
@@ -29,38 +28,40 @@ function bitAt(text: string, offset: number): number {
   return byte >> (7 - offset % 8) & 1;
 }
 
-function setBit({ words: [, key, place, value] }: Call): ReadModifyWrite {
+/** Throws `CommandError` if a string may not grow to this length. */
+export function checkLength({ context }: Call, length: number): void {
+  if (length <= context.service.valueSizeBytesMax) return;
+  throw new CommandError(OPERATION_ERRORS["value-too-large"].text);
+}
+
+function setBit(call: Call): CollectionAccess {
+  const [, key, place, value] = call.words;
   const offset = parseBitOffset(place);
   if (value !== "0" && value !== "1") {
     throw new CommandError("ERR bit is not an integer or out of range");
   }
   const at = Math.floor(offset / 8);
+  const mask = 1 << (7 - offset % 8);
   return {
     keys: [key],
-    decide: ([record]) => {
-      const text = readString(record) ?? "";
-      const mask = 1 << (7 - offset % 8);
-      const before = at < text.length ? text.charCodeAt(at) : 0;
-      const byte = value === "1" ? before | mask : before & ~mask;
+    run: (structures) => {
+      const bits = structures.openString(key);
+      checkLength(call, Math.max(bits.length, at + 1));
+      const before = bits.byteAt(at);
       // A write that changes nothing must not abort a transaction that watches the key.
-      if (at < text.length && byte === before) {
-        return {
-          operations: [],
-          reply: () => Number(value),
-        };
-      }
-      const bytes = Uint8Array.of(byte);
-      return {
-        operations: [{ kind: "splice", key, offset: at, bytes, contentType: BYTES_TYPE }],
-        reply: () => bitAt(text, offset),
-      };
+      if (bits.setByte(at, value === "1" ? before | mask : before & ~mask)) structures.changed(key);
+      return before & mask ? 1 : 0;
     },
   };
 }
 
-function getBit({ words }: Call): OperationPlan {
-  const offset = parseBitOffset(words[2]);
-  return readOne(words[1], (record) => bitAt(readString(record) ?? "", offset));
+function getBit({ words: [, key, place] }: Call): CollectionAccess {
+  const offset = parseBitOffset(place);
+  return {
+    keys: [key],
+    run: (structures) =>
+      structures.openString(key).byteAt(Math.floor(offset / 8)) >> (7 - offset % 8) & 1,
+  };
 }
 
 /** Parses the BIT or BYTE option and returns whether indexes count bits. Throws `CommandError`. */
@@ -201,7 +202,7 @@ export const BIT_COMMANDS: readonly Command[] = [
     flags: ["write", "denyoom"],
     summary: "Sets a bit and returns its previous value.",
     reveals: () => true,
-    revise: setBit,
+    edit: setBit,
   },
   {
     ...BASE,
@@ -209,7 +210,7 @@ export const BIT_COMMANDS: readonly Command[] = [
     arity: 3,
     flags: ["readonly", "fast"],
     summary: "Returns a bit.",
-    work: getBit,
+    edit: getBit,
   },
   {
     ...BASE,

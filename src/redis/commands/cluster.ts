@@ -11,6 +11,7 @@ import { MapReply, OK, type Reply, VerbatimReply } from "../../redis_data/resp/r
 import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
+import { reportMode } from "./connection.ts";
 
 /** Offset of Redis's cluster bus port. Pontoon has no such port, but clients expect the field. */
 const BUS_PORT_DISTANCE = 10_000;
@@ -127,6 +128,14 @@ function getKeys(call: Call): Promise<Reply> {
   return keysIn(call, slotIn(call.words[1]), count);
 }
 
+/** Restricts a command by which clients detect a cluster to the connections that are told of one. */
+function inClusterMode(describe: (call: Call) => Promise<Reply>): (call: Call) => Promise<Reply> {
+  return async (call) => {
+    if (reportMode(call) === "cluster") return await describe(call);
+    throw new CommandError("ERR This instance has cluster support disabled");
+  };
+}
+
 const BASE = { group: "cluster", flags: ["loading", "stale"], since: "3.0.0" } as const;
 /**
  * Topology commands lack the `loading` flag, so they wait for the first cluster map. Clients would
@@ -140,7 +149,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     name: "cluster|slots",
     arity: 2,
     summary: "Returns the slot ranges and the node that leads each.",
-    steps: slots,
+    steps: inClusterMode(slots),
   },
   {
     ...OF_MAP,
@@ -148,21 +157,21 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "7.0.0",
     summary: "Returns the nodes and the slots that they lead.",
-    steps: shards,
+    steps: inClusterMode(shards),
   },
   {
     ...OF_MAP,
     name: "cluster|nodes",
     arity: 2,
     summary: "Lists the nodes, one per line.",
-    steps: nodes,
+    steps: inClusterMode(nodes),
   },
   {
     ...BASE,
     name: "cluster|info",
     arity: 2,
     summary: "Returns the state of the cluster.",
-    steps: info,
+    steps: inClusterMode(info),
   },
   {
     ...BASE,

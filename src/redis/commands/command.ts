@@ -122,6 +122,8 @@ export interface ReadModifyWrite {
 export interface CollectionAccess {
   /** Keys that the command declares. */
   readonly keys: readonly Key[];
+  /** Whether a read combines collections, so that the size of one value does not bound its work. */
+  readonly isBulk?: boolean;
   /**
    * Executes the command. May be called several times. May throw `CommandError`, but only
    * before changing anything. A bulk command returns the steps that compute its reply.

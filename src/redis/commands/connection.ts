@@ -58,7 +58,16 @@ function parseHelloOptions(options: readonly string[]): HelloOptions {
   return wishes;
 }
 
-function hello({ client, context, words }: Call): Reply {
+/**
+ * Returns the mode that the server reports. A Redis cluster has only database 0, so a tool that
+ * found a cluster would leave the database that it has selected.
+ */
+export function reportMode({ database }: Call): "cluster" | "standalone" {
+  return database === 0 ? "cluster" : "standalone";
+}
+
+function hello(call: Call): Reply {
+  const { client, context, words } = call;
   const [, version, ...options] = words;
   let resp: RespVersion | undefined;
   if (version !== undefined) {
@@ -88,7 +97,7 @@ function hello({ client, context, words }: Call): Reply {
     ["version", REDIS_VERSION],
     ["proto", client.resp],
     ["id", client.id],
-    ["mode", "cluster"],
+    ["mode", reportMode(call)],
     ["role", "master"],
     ["modules", []],
   ]);

@@ -64,7 +64,8 @@ function withKeyPrefix(command: Command, database: number): Command {
     ...one,
     operations: one.operations.map(operation),
   });
-  const edit = ({ keys, run }: CollectionAccess): CollectionAccess => ({
+  const edit = ({ keys, isBulk, run }: CollectionAccess): CollectionAccess => ({
+    isBulk,
     keys: keys.map(there),
     run: (structures, timeMs) => run(prefixAccessor(structures, there), timeMs),
   });
@@ -121,6 +122,7 @@ function prefixAccessor(
     sizeBytes: (key) => structures.sizeBytes(there(key)),
     find: (key, kind) => structures.find(there(key), kind),
     open: (key, kind) => structures.open(there(key), kind),
+    openString: (key) => structures.openString(there(key)),
     changed: (key) => structures.changed(there(key)),
     replace: (key, kind, structure) => structures.replace(there(key), kind, structure),
   };

@@ -14,6 +14,8 @@ import {
 import type { CollectionAccess, OperationPlan } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { finish } from "../../redis_data/steps.ts";
+import { PatchedString } from "../../redis_data/patched_string.ts";
+import { readString } from "../values.ts";
 
 const VALUE_LOST = "UNKNOWN The value that this command read was lost in a failover; " +
   "the commands around it were applied";
@@ -78,6 +80,7 @@ export function asPlainReads(edit: CollectionAccess, kept: DecodedCache): Operat
         text: (key) => textIn(records.get(key)),
         sizeBytes: (key) => sizeBytesIn(records.get(key)),
         find: (key, kind) => kept.read(records.get(key), kind),
+        openString: (key) => new PatchedString(readString(records.get(key)) ?? ""),
         open: unchangeable,
         changed: unchangeable,
         replace: unchangeable,

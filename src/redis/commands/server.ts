@@ -14,6 +14,7 @@ import { REDIS_VERSION } from "../version.ts";
 import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
+import { reportMode } from "./connection.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 
@@ -76,10 +77,10 @@ function statsFields({ channels, clock, tally, tracking }: RedisContext): Fields
 }
 
 /** INFO sections by name, in Redis's order. */
-const SECTIONS: Readonly<Record<string, (context: RedisContext, client: Client) => Fields>> = {
-  Server: ({ clock, service, startedMs, port }) => ({
+const SECTIONS: Readonly<Record<string, (context: RedisContext, call: Call) => Fields>> = {
+  Server: ({ clock, service, startedMs, port }, call) => ({
     redis_version: REDIS_VERSION,
-    redis_mode: "cluster",
+    redis_mode: reportMode(call),
     arch_bits: 64,
     pontoon_version: service.cluster().version,
     run_id: service.cluster().nodeId.padEnd(40, "0").slice(0, 40),
@@ -116,19 +117,20 @@ const SECTIONS: Readonly<Record<string, (context: RedisContext, client: Client) 
     used_cpu_sys: "0.000000",
     used_cpu_user: (service.stats().cpuSeconds ?? 0).toFixed(6),
   }),
-  Cluster: () => ({ cluster_enabled: 1 }),
-  Keyspace: keyspaceFields,
+  Cluster: (_, call) => ({ cluster_enabled: reportMode(call) === "cluster" ? 1 : 0 }),
+  Keyspace: (context, { client }) => keyspaceFields(context, client),
 };
 
 const ALL_SECTIONS: ReadonlySet<string> = new Set(["all", "default", "everything"]);
 
-function info({ client, context, words }: Call): Reply {
+function info(call: Call): Reply {
+  const { context, words } = call;
   const wanted = new Set(words.slice(1).map((name) => name.toLowerCase()));
   const all = wanted.size === 0 || [...wanted].some((name) => ALL_SECTIONS.has(name));
   const parts: string[] = [];
   for (const [name, fieldsOf] of Object.entries(SECTIONS)) {
     if (!all && !wanted.has(name.toLowerCase())) continue;
-    const lines = Object.entries(fieldsOf(context, client)).map(([field, value]) =>
+    const lines = Object.entries(fieldsOf(context, call)).map(([field, value]) =>
       `${field}:${value}\r\n`
     );
     parts.push(`# ${name}\r\n${lines.join("")}`);
@@ -140,12 +142,13 @@ function info({ client, context, words }: Call): Reply {
  * Returns the settings that CONFIG GET exposes. Client libraries read them to detect server
  * behaviour.
  */
-function listSettings({ encodings, notifications, port, service }: RedisContext): Fields {
+function listSettings(call: Call): Fields {
+  const { encodings, notifications, port, service } = call.context;
   return {
     ...encodings.settings(),
     appendfsync: "always",
     appendonly: "yes",
-    "cluster-enabled": "yes",
+    "cluster-enabled": reportMode(call) === "cluster" ? "yes" : "no",
     databases: DATABASES,
     maxclients: REDIS_CLIENTS_MAX,
     maxmemory: Math.floor(service.stats().memory.maxBytes ?? 0),
@@ -158,10 +161,10 @@ function listSettings({ encodings, notifications, port, service }: RedisContext)
   };
 }
 
-function configGet({ context, words }: Call): Reply {
-  const matchers = words.slice(1).map((pattern) => compileMatcher(pattern.toLowerCase()));
+function configGet(call: Call): Reply {
+  const matchers = call.words.slice(1).map((pattern) => compileMatcher(pattern.toLowerCase()));
   return new MapReply(
-    Object.entries(listSettings(context))
+    Object.entries(listSettings(call))
       .filter(([name]) => matchers.some((matches) => matches(name)))
       .map(([name, value]) => [name, String(value)]),
   );
@@ -171,8 +174,9 @@ function configGet({ context, words }: Call): Reply {
  * Handles CONFIG SET. Only notification flags and encoding thresholds can change. Any other setting
  * is accepted only with its current value, because it comes from the node's flags.
  */
-function configSet({ context, words }: Call): Reply {
-  const settings = listSettings(context);
+function configSet(call: Call): Reply {
+  const { context, words } = call;
+  const settings = listSettings(call);
   if (words.length % 2 === 0) throw wrongArguments("config|set");
   for (let at = 1; at < words.length; at += 2) {
     const name = words[at].toLowerCase();

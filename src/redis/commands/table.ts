@@ -90,7 +90,7 @@ function find(request: readonly string[]): ResolvedCommand {
       }
       words = request.slice(1);
     } else {
-      command = COMMANDS.get(name);
+      command = name.includes("|") ? undefined : COMMANDS.get(name);
       if (command === undefined) throw unknownCommand(request, name);
     }
   }

@@ -17,6 +17,7 @@ import type {
 import { kindOf } from "../../redis_data/codec.ts";
 import { toCommandValue } from "../values.ts";
 import { partialWrite } from "./suffix_writes.ts";
+import { REDIS_CONVERTED_SIZE_BYTES_MAX } from "../../base/limits.ts";
 
 const NO_EXPIRY = { kind: "none" } as const;
 const KEEP_EXPIRY = { kind: "keep" } as const;
@@ -41,6 +42,8 @@ export interface WriteSetOptions {
   readonly overlay: Overlay;
   /** Returns the edits made to the key's large collection since the last call. */
   takeEdits(key: Key): Uint8Array;
+  /** Returns whether the key's collection is known to be too large for a conversion. */
+  staysInline(key: Key): boolean;
   /**
    * Whether JSON values are known to be stored inline. A splice of a large collection would fail.
    */
@@ -219,10 +222,14 @@ export class WriteSet {
   /** Returns `put`, or the creation of a large collection if its JSON is too long to stay inline. */
   #sized(put: PutOperation): PutOperation | EditOperation {
     const { key, contentType, value, expiry = NO_EXPIRY } = put;
-    const { documentSizeBytesMax } = this.#options;
+    const { documentSizeBytesMax, staysInline, valueSizeBytesMax } = this.#options;
+    if (staysInline(key)) return put;
     if (value instanceof Uint8Array && value.length > documentSizeBytesMax && kindOf(contentType)) {
       const made = editsFromJson(contentType, latin1FromBytes(value), true);
-      if (made) return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
+      if (made === undefined) return put;
+      const isTooLarge = made.edits.length > REDIS_CONVERTED_SIZE_BYTES_MAX;
+      if (isTooLarge && value.length <= valueSizeBytesMax) return put;
+      return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
     }
     return put;
   }

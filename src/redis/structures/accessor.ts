@@ -4,7 +4,6 @@
 import {
   expectInlineValue,
   isCollectionMarker,
-  plainLength,
   plainValue,
   storedLength,
   type StoredValue,
@@ -15,11 +14,13 @@ import { NO_LOCAL_REPLICA, WRONG_TYPE } from "../errors.ts";
 import {
   type CollectionKind,
   type CollectionKinds,
+  countMembers,
   decodeStoredCollection,
   type Kind,
   kindOf,
 } from "../../redis_data/codec.ts";
-import { Cost, spend, spendBytes } from "../../redis_data/budget.ts";
+import { Cost, runIndivisible, spend, spendBytes } from "../../redis_data/budget.ts";
+import type { PatchedString } from "../../redis_data/patched_string.ts";
 
 /** Type of a key's value as Redis clients see it. */
 export type ValueType = Kind | "string";
@@ -51,7 +52,12 @@ export interface CollectionAccessor {
    */
   open<K extends CollectionKind>(key: Key, kind: K): CollectionKinds[K];
   /**
-   * Marks a collection as modified. The TTL is kept. An empty collection is deleted, unless it is a
+   * Returns a key's string for access by byte, empty if the key is absent. Throws `CommandError` for
+   * a collection.
+   */
+  openString(key: Key): PatchedString;
+  /**
+   * Marks a collection or string as modified. The TTL is kept. An empty collection is deleted, unless it is a
    * stream.
    */
   changed(key: Key): void;
@@ -70,10 +76,19 @@ export function sizeBytesIn(record: RecordView | undefined): number | undefined 
   return record && record.key.length + record.contentType.length + storedLength(record.value);
 }
 
+/** The value that was decompressed last, which the next command often reads again. */
+let lastRead = { zstd: "", plain: "" };
+
 /** Returns a value's plain bytes, and charges their decompression to the request's budget. */
-export function readValue(value: StoredValue): string {
-  if (typeof value !== "string") spendBytes(plainLength(value), Cost.scannedByte);
-  return plainValue(expectInlineValue(value));
+export function readValue(stored: StoredValue): string {
+  const value = expectInlineValue(stored);
+  if (typeof value === "string") return value;
+  if (value.zstd === lastRead.zstd) spend(Cost.key + value.zstd.length * Cost.copiedByte);
+  else {
+    spendBytes(value.plainLength, Cost.scannedByte);
+    lastRead = { zstd: value.zstd, plain: plainValue(value) };
+  }
+  return lastRead.plain;
 }
 
 export function textIn(record: RecordView | undefined): string | undefined {
@@ -81,6 +96,15 @@ export function textIn(record: RecordView | undefined): string | undefined {
     ? readValue(record.value)
     : undefined;
 }
+
+/** Work of decoding one member, apart from its bytes. */
+const DECODED_MEMBER_UNITS: Readonly<Record<Kind, number>> = {
+  list: Cost.element,
+  set: Cost.readMember,
+  hash: Cost.hashedMember,
+  zset: Cost.insertedMember,
+  stream: Cost.search,
+};
 
 /**
  * Decodes a record's inline collection. Throws `CommandError` if it is of another type, large or
@@ -93,8 +117,13 @@ export function decodeRecord<K extends Kind>(
   if (record === undefined) return undefined;
   if (kindOf(record.contentType) !== kind) throw new CommandError(WRONG_TYPE);
   if (isCollectionMarker(record.value)) throw new CommandError(NO_LOCAL_REPLICA);
-  spend(plainLength(record.value) * Cost.documentByte);
-  const structure = decodeStoredCollection(kind, readValue(record.value));
+  const document = readValue(record.value);
+  const structure = runIndivisible(
+    () => decodeStoredCollection(kind, document),
+    (decoded) =>
+      document.length * Cost.documentByte +
+      (decoded === undefined ? 0 : countMembers(decoded) * DECODED_MEMBER_UNITS[kind]),
+  );
   if (structure !== undefined) return structure;
   throw new CommandError(
     `ERR Cannot decode the ${kind}: it was written through another API and is not in the form of a ${kind}`,

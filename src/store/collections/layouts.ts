@@ -307,37 +307,3 @@ function ascending(pairs: readonly Pair[]): Pair[] {
   const sorted = pairs.toSorted((a, b) => a[0] < b[0] ? -1 : a[0] > b[0] ? 1 : 0);
   return sorted.filter((pair, i) => i + 1 === sorted.length || pair[0] !== sorted[i + 1][0]);
 }
-
-/** The members of a hash, list, set or sorted set, from which a large collection is created. */
-export type Members =
-  | { readonly hash: ReadonlyMap<string, string> }
-  | { readonly list: readonly string[] }
-  | { readonly set: ReadonlySet<string> }
-  /** The members must be distinct and ordered by score, then by name. */
-  | { readonly zset: readonly { readonly member: string; readonly score: number }[] };
-
-/** Returns the edits that create a collection. They equal those that its JSON would give. */
-export function editsFromMembers(members: Members): Uint8Array<ArrayBuffer> {
-  const writer = new BytesWriter();
-  const keyed = (key: string) => scratch.begin(key.length).text(key);
-  const append = <T>(list: number, all: readonly T[], toItem: (one: T) => NewItem) => {
-    writeEdit(writer, list, "end", 0, all.length);
-    for (const one of all) writeItem(writer, toItem(one));
-  };
-  if ("hash" in members) {
-    const { hash } = members;
-    append(0, [...hash.keys()].sort(), (field) => keyed(field).text(hash.get(field)!));
-  } else if ("list" in members) append(0, members.list, (value) => scratch.begin(0).text(value));
-  else if ("set" in members) append(0, [...members.set].sort(), keyed);
-  else {
-    const { zset } = members;
-    append(
-      0,
-      zset,
-      (one) => scratch.begin(8 + one.member.length).score(one.score).text(one.member),
-    );
-    const byName = zset.toSorted((a, b) => a.member < b.member ? -1 : 1);
-    append(1, byName, ({ member, score }) => keyed(member).score(score));
-  }
-  return writer.take();
-}

@@ -98,9 +98,11 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
   [
     "its error can be one reply inside `EXEC` or a script, which the model cannot express",
     "REDIS_BITOP_SIZE_BYTES_MAX",
+    "REDIS_CONVERTED_SIZE_BYTES_MAX",
     "REDIS_ITEMS_COMPARED_MAX",
     "REDIS_ITEMS_READ_MAX",
     "REDIS_LCS_CELLS_MAX",
+    "REDIS_SORT_KEYS_MAX",
     "REDIS_REPLY_SIZE_BYTES_MAX",
     "REDIS_WORK_UNITS_MAX",
     "REDIS_SCRIPT_MEMORY_BYTES_MAX",

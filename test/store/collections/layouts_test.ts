@@ -8,14 +8,15 @@ import {
   CONTENT_TYPES,
   decodeStoredCollection,
   encodeCollection,
-  encodeLargeCollection,
   type Kind,
+  measureJson,
   type Structure,
 } from "../../../src/redis_data/codec.ts";
 import { SortedSet } from "../../../src/redis_data/sorted_set.ts";
 import { Stream } from "../../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../../src/redis_data/stream_group.ts";
 import {
+  CollectionEditBuilder,
   editsFromJson,
   type ItemsPosition,
   type Lists,
@@ -26,6 +27,8 @@ import { writeByteJson } from "../../../src/base/binary_safe_json.ts";
 import { JsonWriter } from "../../../src/store/collections/json_writer.ts";
 import { generator } from "../random.ts";
 import { Driver, testSeed } from "../support.ts";
+import { copyInto } from "../../../src/redis_data/conversion.ts";
+import { finish } from "../../../src/redis_data/steps.ts";
 
 const random = generator(testSeed());
 
@@ -208,8 +211,10 @@ Deno.test("the edits built from members equal those built from their JSON", () =
   };
   for (const [kind, structure] of Object.entries(structures)) {
     const expected = editsFromJson(CONTENT_TYPES[kind as Kind], encodeCollection(structure), true);
-    assertEquals(encodeLargeCollection(structure, 1000), expected!.edits, kind);
-    assertEquals(encodeLargeCollection(structure, encodeCollection(structure).length), undefined);
+    const draft = new CollectionEditBuilder();
+    finish(copyInto(draft, structure));
+    assertEquals(draft.take(), expected!.edits, kind);
+    assert(measureJson(structure) <= encodeCollection(structure).length, kind);
   }
 });
 

@@ -10,6 +10,7 @@ import { countedKeysIfAny, type FirstNonEmpty, TWO_KEYS } from "./command_builde
 import { type End, move, parseEnd, popMany, takeFromFirst } from "./lists.ts";
 import { tryParseDouble } from "./scores.ts";
 import { popManyScored, takeScoredFromFirst } from "./sorted_sets.ts";
+import { type Steps } from "../../../redis_data/steps.ts";
 
 /** Key positions: all arguments except the last, which is the timeout. */
 const KEYS_BEFORE_TIME = { first: 1, last: -2, step: 1 } as const;
@@ -63,15 +64,16 @@ function popping<T>(
   take: (
     structures: CollectionAccessor,
     keys: readonly Key[],
-  ) => readonly [Key, readonly T[]] | typeof NULL_ARRAY,
+  ) => Steps<readonly [Key, readonly T[]] | typeof NULL_ARRAY>,
   reply: (key: Key, taken: T) => Reply,
 ) {
   return blockingHandlers(queue, (words) => ({
     keys: words.slice(1, -1),
-    from: (keys) => (structures) => {
-      const found = take(structures, keys);
-      return found === NULL_ARRAY ? found : reply(found[0], found[1][0]);
-    },
+    from: (keys) =>
+      function* (structures) {
+        const found = yield* take(structures, keys);
+        return found === NULL_ARRAY ? found : reply(found[0], found[1][0]);
+      },
   }), -1);
 }
 

@@ -6,18 +6,24 @@ import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { compileMatcher } from "../../glob.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import { checkCount } from "../../../redis_data/large_collections.ts";
+import { checkCount, readRange, type Sliceable } from "../../../redis_data/large_collections.ts";
 import {
   type CollectionKind,
   type CollectionKinds,
   isLargeCollection,
   type Kind,
-  type Structure,
 } from "../../../redis_data/codec.ts";
 import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { Cost, spend } from "../../../redis_data/budget.ts";
+import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import {
+  afterSteps,
+  countInSteps,
+  mapInSteps,
+  type MaybeSteps,
+  type Steps,
+} from "../../../redis_data/steps.ts";
 
 export const ONE_KEY = { first: 1, last: 1, step: 1 } as const;
 export const TWO_KEYS = { first: 1, last: 2, step: 1 } as const;
@@ -30,14 +36,13 @@ export const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
 export function readCommand<K extends Kind>(
   kind: K,
   none: Reply | ((call: Call) => Reply),
-  result: (structure: CollectionKinds[K], call: Call) => Reply,
+  result: (structure: CollectionKinds[K], call: Call) => MaybeSteps<Reply>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
       keys: [key],
       run: (structures) => {
-        spend(call.words.length * Cost.hashedMember);
         const structure = structures.find(key, kind);
         if (structure !== undefined) return result(structure, call);
         return typeof none === "function" ? none(call) : none;
@@ -46,34 +51,60 @@ export function readCommand<K extends Kind>(
   };
 }
 
+/** Result of a command that may modify a collection. */
+export interface Change {
+  readonly reply: Reply;
+  /** Whether the collection was modified. */
+  readonly did: boolean;
+}
+
 /**
  * Builds a handler that modifies the collection under the first key, starting empty if the key is
- * absent. `change` reports in `did` whether it modified anything.
+ * absent.
  */
 export function writeCommand<K extends CollectionKind>(
   kind: K,
   change: (
     structure: CollectionKinds[K],
     call: Call,
-  ) => { readonly reply: Reply; readonly did: boolean },
+  ) => MaybeSteps<Change>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
       keys: [key],
-      run: (structures) => {
-        spend(call.words.length * Cost.hashedMember);
-        const { reply, did } = change(structures.open(key, kind), call);
-        if (did) structures.changed(key);
-        return reply;
-      },
+      run: (structures) =>
+        afterSteps(change(structures.open(key, kind), call), ({ reply, did }) => {
+          if (did) structures.changed(key);
+          return reply;
+        }),
     };
   };
 }
 
-/** Charges insertions into an inline collection in advance. A large one charges its own edits. */
-export function spendOnInsertions(structure: Structure, count: number): void {
-  if (!isLargeCollection(structure)) spend(count * Cost.insertedMember);
+/** Builds the handler of SREM, HDEL or ZREM. */
+export function removeCommand(
+  kind: Exclude<CollectionKind, "list">,
+): (call: Call) => CollectionAccess {
+  return writeCommand(kind, function* (structure, { words }) {
+    const remove = (member: string) => structure.delete(member);
+    const count = yield* countInSteps(words.slice(2), remove, Cost.hashedMember);
+    return { reply: count, did: count > 0 };
+  });
+}
+
+/** Builds the handler of a command that looks up each argument. `none` is an absent key's result. */
+export function lookUpCommand<K extends Kind>(
+  kind: K,
+  none: Reply,
+  lookUp: (structure: CollectionKinds[K], member: string) => Reply,
+): (call: Call) => CollectionAccess {
+  return readCommand(
+    kind,
+    ({ words }) => words.slice(2).map(() => none),
+    (structure, { words }) =>
+      mapInSteps(words.slice(2), (member) => lookUp(structure, member), Cost.hashedMember),
+  );
 }
 
 /** An operation on the first non-empty key of a list of keys. */
@@ -133,16 +164,21 @@ export function resolveIndexRange(
 }
 
 /** A collection whose members can be accessed by index. */
-export interface Indexed<T> {
+export interface Indexed<T> extends Sliceable<T> {
   readonly size: number;
-  slice(from: number, to: number): readonly T[];
 }
 
 function toIndexed<T>(members: Indexed<T> | Iterable<T>): Indexed<T> {
   if ("slice" in members) return members;
   const all = [...members];
   spend(all.length * Cost.step);
-  return { size: all.length, slice: (from, to) => all.slice(from, to) };
+  return Object.assign(all, { size: all.length });
+}
+
+/** Reads all members of a collection in steps. Throws `CommandError` if there are too many. */
+export function readAll<T>(from: Indexed<T> | Iterable<T>): Steps<T[]> {
+  const members = toIndexed(from);
+  return readRange(members, 0, members.size);
 }
 
 type Long<S> = Extract<S, { indexAfter(member: string): number }>;
@@ -150,7 +186,7 @@ type Long<S> = Extract<S, { indexAfter(member: string): number }>;
 /** Type-specific parts of HSCAN, SSCAN and ZSCAN. */
 interface Scanning<S, T> {
   /** Returns all members of an inline collection, which is scanned in one reply. */
-  all(structure: S): Iterable<T>;
+  all(structure: Exclude<S, Long<S>>): Iterable<T>;
   /**
    * Returns a page of a large collection, in an order that changes to other members do not affect.
    */
@@ -185,25 +221,35 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
       else count = Math.min(parseInteger(value), REDIS_ITEMS_READ_MAX - 1);
     }
     const matches = compileMatcher(pattern);
-    return readCommand(kind, ["0", []], (structure) => {
+    return readCommand(kind, ["0", []], function* (structure) {
       let next = "0";
       let members: Iterable<T>;
       if (isLargeCollection(structure)) {
         const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
         const from = after === undefined ? 0 : structure.indexAfter(after);
+        const large = structure as Long<CollectionKinds[K]>;
+        const pages = { slice: (start: number, end: number) => page(large, start, end) };
         // Read one extra member to detect the last page.
-        const found = page(structure as Long<CollectionKinds[K]>, from, from + count + 1);
+        const found = yield* readRange(
+          pages,
+          from,
+          Math.min(from + count + 1, structure.indexedCount),
+        );
         if (found.length > count) {
           next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
         }
         const own = found.slice(0, count);
-        members = membersOf?.(structure as Long<CollectionKinds[K]>, own) ?? own;
-      } else members = all(structure);
+        const live = {
+          slice: (start: number, end: number) => membersOf!(large, own.slice(start, end)),
+        };
+        members = membersOf === undefined ? own : yield* readRange(live, 0, own.length);
+      } else members = all(structure as Parameters<typeof all>[0]);
       const results: Reply[] = [];
       for (const member of members) {
         spend(2 * Cost.element);
         const shown = show(member);
         if (matches(shown[0])) results.push(...shown);
+        if (isPauseDue()) yield;
       }
       return [next, results];
     })(call);
@@ -214,11 +260,11 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
  * Draws random members: `count` distinct ones if it is positive, or `-count` with repetition if it
  * is negative.
  */
-export function sample<T>(
+export function* sample<T>(
   from: Indexed<T> | Iterable<T>,
   count: number,
   { context: { random } }: Call,
-): T[] {
+): Steps<T[]> {
   const members = toIndexed(from);
   const { size } = members;
   if (size === 0) return [];
@@ -231,26 +277,26 @@ export function sample<T>(
     if (-count > REDIS_SAMPLE_MAX) {
       throw new CommandError(`ERR value is out of range: the limit is ${REDIS_SAMPLE_MAX} members`);
     }
-    spend(-count * Cost.element);
     // With more draws than members, each member is read once and then shared.
-    const all = -count >= size ? members.slice(0, size) : undefined;
+    const all = -count >= size ? yield* readAll(members) : undefined;
     const drawn: T[] = [];
     while (drawn.length < -count) {
       const place = random.int(size);
       drawn.push(all === undefined ? at(place) : all[place]);
+      spend(Cost.element);
+      if (isPauseDue()) yield;
     }
     return drawn;
   }
-  spend(Math.min(count, size) * Cost.hashedMember);
-  if (count >= size) return [...members.slice(0, size)];
+  if (count >= size) return yield* readAll(members);
   // Partial Fisher-Yates shuffle, with the swapped positions kept in a sparse map.
   const moved = new Map<number, number>();
-  return Array.from({ length: count }, (_, i) => {
+  return yield* mapInSteps(new Array(count).keys(), (i) => {
     const other = i + random.int(size - i);
     const place = moved.get(other) ?? other;
     moved.set(other, moved.get(i) ?? i);
     return at(place);
-  });
+  }, Cost.hashedMember);
 }
 
 /**
@@ -261,21 +307,27 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
   membersOf: (structure: CollectionKinds[K]) => Indexed<T> | Iterable<T>,
   textOf: (member: T) => string,
-  whole?: { readonly option: string; reply(members: readonly T[]): Reply },
+  whole?: { readonly option: string; reply(members: readonly T[]): MaybeSteps<Reply> },
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const [, , count, ...options] = call.words;
     const isWhole = whole !== undefined && options[0]?.toUpperCase() === whole.option;
     if (count === undefined) {
-      return readCommand(kind, null, (one) => textOf(sample(membersOf(one), 1, call)[0]))(call);
+      return readCommand(kind, null, function* (one) {
+        return textOf((yield* sample(membersOf(one), 1, call))[0]);
+      })(call);
     }
     const wanted = parseInteger(count);
     if (options.length > (isWhole ? 1 : 0)) throw syntaxError();
-    return readCommand(kind, [], (structure) => {
-      const found = sample(membersOf(structure), wanted, call);
-      if (isWhole) spend(found.length * 2 * Cost.nestedReply);
-      return isWhole ? whole.reply(found) : found.map(textOf);
-    })(call);
+    return readCommand(
+      kind,
+      [],
+      (structure) =>
+        afterSteps(sample(membersOf(structure), wanted, call), (found): MaybeSteps<Reply> => {
+          if (isWhole) spend(found.length * 2 * Cost.nestedReply);
+          return isWhole ? whole.reply(found) : found.map(textOf);
+        }),
+    )(call);
   };
 }
 

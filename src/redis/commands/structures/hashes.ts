@@ -1,28 +1,37 @@
 // Hash commands (HSET, HGET, HINCRBY, HSCAN and others).
 
 import { NOT_FLOAT, wrongArguments } from "../../errors.ts";
-import { MapReply, OK, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
+import { MapReply, OK, PairsReply } from "../../../redis_data/resp/reply.ts";
 import { INT64_MAX, INT64_MIN, integerReply, parseInt64, tryParseInt64 } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { decimalSum, parseDecimal } from "../decimal.ts";
 import {
+  type Change,
   family,
+  lookUpCommand,
   ONE_KEY,
+  readAll,
   readCommand,
+  removeCommand,
   sampleCommand,
   scanCommand,
-  spendOnInsertions,
   writeCommand,
 } from "./command_builders.ts";
+import { type Steps } from "../../../redis_data/steps.ts";
+import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
 
 type Hash = CollectionKinds["hash"];
 
-function setFields(hash: Hash, { words }: Call): { reply: Reply; did: boolean } {
-  spendOnInsertions(hash, words.length / 2 - 1);
+function* setFields(hash: Hash, { words }: Call): Steps<Change> {
   const before = hash.size;
-  for (let at = 2; at < words.length; at += 2) hash.set(words[at], words[at + 1]);
+  for (let at = 2; at < words.length; at += 2) {
+    spend(Cost.insertedMember);
+    hash.set(words[at], words[at + 1]);
+    if (isPauseDue()) yield;
+  }
   return { reply: words[0] === "hmset" ? OK : hash.size - before, did: true };
 }
 
@@ -31,7 +40,7 @@ function settingFields(call: Call): CollectionAccess {
   return writeCommand("hash", setFields)(call);
 }
 
-function increment(hash: Hash, { words: [, , field, by] }: Call): { reply: Reply; did: boolean } {
+function increment(hash: Hash, { words: [, , field, by] }: Call): Change {
   const amount = parseInt64(by);
   const before = tryParseInt64(hash.get(field) ?? "0");
   if (before === undefined) throw new CommandError("ERR hash value is not an integer");
@@ -106,32 +115,36 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: READS,
       summary: "Returns the values of several fields.",
-      edit: readCommand(
-        "hash",
-        ({ words }) => words.slice(2).map(() => null),
-        (hash, { words }) => words.slice(2).map((field) => hash.get(field) ?? null),
-      ),
+      edit: lookUpCommand("hash", null, (hash, field) => hash.get(field) ?? null),
     },
     {
       name: "hgetall",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all fields and their values.",
-      edit: readCommand("hash", new MapReply([]), (hash) => new MapReply([...hash])),
+      edit: readCommand("hash", new MapReply([]), function* (hash) {
+        return new MapReply(yield* readAll(hash));
+      }),
     },
     {
       name: "hkeys",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all field names.",
-      edit: readCommand("hash", [], (hash) => [...hash.keys()]),
+      edit: readCommand(
+        "hash",
+        [],
+        (hash) => hash instanceof Map ? [...hash.keys()] : readRange(hash.fields, 0, hash.size),
+      ),
     },
     {
       name: "hvals",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all values.",
-      edit: readCommand("hash", [], (hash) => [...hash.values()]),
+      edit: readCommand("hash", [], function* (hash) {
+        return (yield* readAll(hash)).map(([, value]) => value);
+      }),
     },
     {
       name: "hlen",
@@ -160,10 +173,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Deletes fields and returns the number deleted.",
-      edit: writeCommand("hash", (hash, { words }) => {
-        const count = words.slice(2).filter((field) => hash.delete(field)).length;
-        return { reply: count, did: count > 0 };
-      }),
+      edit: removeCommand("hash"),
     },
     {
       name: "hincrby",

@@ -11,6 +11,7 @@ import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import {
   accessAllKeys,
+  type Change,
   countedKeys,
   countedKeysIfAny,
   countOption,
@@ -22,7 +23,9 @@ import {
   TWO_KEYS,
   writeCommand,
 } from "./command_builders.ts";
-import { Cost, spend } from "../../../redis_data/budget.ts";
+import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import { type Steps } from "../../../redis_data/steps.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
 
 export type End = "left" | "right";
 
@@ -34,20 +37,24 @@ export function parseEnd(word: string): End {
 
 type List = CollectionKinds["list"];
 
-function push(list: List, end: End, members: readonly string[]): void {
+function* push(list: List, end: End, members: readonly string[]): Steps<void> {
   // Push in chunks, because JavaScript limits the number of arguments of a call.
   for (let at = 0; at < members.length; at += REDIS_LIST_PIECE_LENGTH) {
     const piece = members.slice(at, at + REDIS_LIST_PIECE_LENGTH);
     if (end === "left" && Array.isArray(list)) spend(list.length * Cost.copiedByte);
     if (end === "right") list.splice(list.length, 0, ...piece);
     else list.splice(0, 0, ...piece.reverse());
+    spend(piece.length * Cost.element);
+    if (isPauseDue()) yield;
   }
 }
 
-function take(list: List, end: End, count: number): string[] {
-  return end === "left"
-    ? list.splice(0, count)
-    : list.splice(Math.max(0, list.length - count), count).reverse();
+function* take(list: List, end: End, countMax: number): Steps<string[]> {
+  const count = Math.min(countMax, list.length);
+  const from = end === "left" ? 0 : list.length - count;
+  const taken = yield* readRange(list, from, from + count);
+  drop(list, from, count);
+  return end === "left" ? taken : taken.reverse();
 }
 
 function drop(list: List, from: number, count: number): void {
@@ -65,12 +72,19 @@ function searchArray(list: readonly string[], member: string, from: number, to: 
 }
 
 /**
- * Yields the indexes of `member` among the `most` elements nearest to one end, starting at that
- * end. Throws `CommandError` after `REDIS_ITEMS_COMPARED_MAX` elements (invariant:
+ * Returns the first `countMax` indexes of `member` among the `most` elements nearest to one end,
+ * starting at that end. Throws `CommandError` after `REDIS_ITEMS_COMPARED_MAX` elements (invariant:
  * bounded-collection-access).
  */
-function* search(list: List, member: string, from: End, most = Infinity): Generator<number> {
+function* search(
+  list: List,
+  member: string,
+  from: End,
+  countMax: number,
+  most = Infinity,
+): Steps<number[]> {
   const { length } = list;
+  const all: number[] = [];
   for (let done = 0; done < Math.min(length, most); done += REDIS_LIST_PIECE_LENGTH) {
     if (done >= REDIS_ITEMS_COMPARED_MAX) {
       throw new CommandError(
@@ -83,14 +97,16 @@ function* search(list: List, member: string, from: End, most = Infinity): Genera
       ? searchArray(list, member, start, stop)
       : list.search(member, start, stop);
     spend(found.length * Cost.hashedMember);
-    yield* from === "left" ? found : found.reverse();
+    if (all.push(...from === "left" ? found : found.reverse()) >= countMax) break;
+    if (isPauseDue()) yield;
   }
+  return all.slice(0, countMax);
 }
 
 function pushing(end: End, needsList = false): (call: Call) => CollectionAccess {
-  return writeCommand("list", (list, { words }) => {
+  return writeCommand("list", function* (list, { words }) {
     if (needsList && list.length === 0) return { reply: 0, did: false };
-    push(list, end, words.slice(2));
+    yield* push(list, end, words.slice(2));
     return { reply: list.length, did: true };
   });
 }
@@ -105,9 +121,9 @@ function popping(end: End): (call: Call) => CollectionAccess {
     const { words } = call;
     if (words.length > 3) throw wrongArguments(words[0]);
     const count = words[2] === undefined ? undefined : positive(words[2]);
-    return writeCommand("list", (list) => {
+    return writeCommand("list", function* (list) {
       const isMissing = list.length === 0;
-      const taken = take(list, end, count ?? 1);
+      const taken = yield* take(list, end, count ?? 1);
       const reply = count === undefined ? taken[0] ?? null : isMissing ? NULL_ARRAY : taken;
       return { reply, did: taken.length > 0 };
     })(call);
@@ -117,12 +133,12 @@ function popping(end: End): (call: Call) => CollectionAccess {
 export function move(from: Key, to: Key, out: End, into: End): CollectionAccess {
   return {
     keys: [from, to],
-    run: (structures): Reply => {
+    *run(structures): Steps<Reply> {
       const source = structures.find(from, "list");
       if (source === undefined) return null;
       const target = structures.open(to, "list");
-      const taken = take(source, out, 1);
-      push(target, into, taken);
+      const taken = yield* take(source, out, 1);
+      yield* push(target, into, taken);
       structures.changed(from);
       structures.changed(to);
       return taken[0];
@@ -134,16 +150,16 @@ export function move(from: Key, to: Key, out: End, into: End): CollectionAccess 
  * Pops from the first non-empty list. Returns its key and the elements, or `NULL_ARRAY` if all are
  * empty.
  */
-export function takeFromFirst(
+export function* takeFromFirst(
   structures: CollectionAccessor,
   keys: readonly Key[],
   end: End,
   count: number,
-): readonly [Key, string[]] | typeof NULL_ARRAY {
+): Steps<readonly [Key, string[]] | typeof NULL_ARRAY> {
   for (const key of keys) {
     const list = structures.find(key, "list");
     if (list === undefined) continue;
-    const taken = take(list, end, count);
+    const taken = yield* take(list, end, count);
     structures.changed(key);
     return [key, taken];
   }
@@ -164,29 +180,27 @@ export function popMany({ words }: Pick<Call, "words">): FirstNonEmpty {
 function insert(call: Call): CollectionAccess {
   const where = call.words[2].toLowerCase();
   if (where !== "before" && where !== "after") throw syntaxError();
-  return writeCommand("list", (list, { words: [, , , pivot, member] }) => {
+  return writeCommand("list", function* (list, { words: [, , , pivot, member] }) {
     if (list.length === 0) return { reply: 0, did: false };
-    const { value: at } = search(list, pivot, "left").next();
+    const [at] = yield* search(list, pivot, "left", 1);
     if (at === undefined) return { reply: -1, did: false };
     list.splice(where === "before" ? at : at + 1, 0, member);
     return { reply: list.length, did: true };
   })(call);
 }
 
-function remove(
-  list: List,
-  { words: [, , countText, member] }: Call,
-): { reply: Reply; did: boolean } {
+function* remove(list: List, { words: [, , countText, member] }: Call): Steps<Change> {
   const count = parseInteger(countText);
   const most = count === 0 ? Infinity : Math.abs(count);
-  const found = search(list, member, count < 0 ? "right" : "left").take(most).toArray()
-    .sort((a, b) => a - b);
+  const found = yield* search(list, member, count < 0 ? "right" : "left", most);
+  if (count < 0) found.reverse();
   // Remove runs of adjacent matches, last run first, so that the remaining indexes stay valid.
   for (let end = found.length; end > 0;) {
     let first = end - 1;
     while (first > 0 && found[first - 1] === found[first] - 1) first--;
     drop(list, found[first], end - first);
     end = first;
+    if (isPauseDue()) yield;
   }
   return { reply: found.length, did: found.length > 0 };
 }
@@ -223,15 +237,11 @@ function position(call: Call): CollectionAccess {
         throw syntaxError();
     }
   }
-  return readCommand("list", count === undefined ? null : [], (list) => {
-    const found: number[] = [];
+  return readCommand("list", count === undefined ? null : [], function* (list) {
     const wanted = count === undefined ? 1 : count === 0 ? Infinity : count;
-    let left = Math.abs(rank);
-    for (const at of search(list, member, rank > 0 ? "left" : "right", lookedAt)) {
-      if (--left > 0) continue;
-      found.push(at);
-      if (found.length === wanted) break;
-    }
+    const skipped = Math.abs(rank) - 1;
+    const from = rank > 0 ? "left" : "right";
+    const found = (yield* search(list, member, from, skipped + wanted, lookedAt)).slice(skipped);
     return count === undefined ? found[0] ?? null : found;
   })(call);
 }
@@ -304,7 +314,7 @@ export const LIST_COMMANDS: readonly Command[] = family(
         return readCommand(
           "list",
           [],
-          (list) => list.slice(...resolveIndexRange(start, end, list.length)),
+          (list) => readRange(list, ...resolveIndexRange(start, end, list.length)),
         )(
           call,
         );

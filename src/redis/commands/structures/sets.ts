@@ -14,20 +14,23 @@ import {
   countedKeysIfAny,
   countOption,
   family,
+  lookUpCommand,
   ONE_KEY,
+  readAll,
   readCommand,
+  removeCommand,
   sample,
   sampleCommand,
   scanCommand,
-  spendOnInsertions,
   TWO_KEYS,
   writeCommand,
 } from "./command_builders.ts";
-import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
+import { Cost, hashCost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
 
 type Members = CollectionKinds["set"];
 
-type Combine = (sets: readonly Members[]) => Set<string>;
+type Combine = (sets: readonly Members[]) => Steps<Set<string>>;
 
 /**
  * Tests membership and charges the lookup in an inline set. A large set charges its own lookups.
@@ -37,40 +40,52 @@ function contains(set: Members, member: string): boolean {
   return set.has(member);
 }
 
-function listMembers(set: Members): string[] {
-  return set instanceof Set ? [...set] : set.slice(0, set.size);
+function addMember(set: Set<string>, member: string): void {
+  spend(hashCost(member));
+  set.add(member);
 }
 
-function collect(members: Iterable<string>, into = new Set<string>()): Set<string> {
-  for (const member of members) {
-    spend(hashCost(member));
-    into.add(member);
+function* union(sets: readonly Members[]): Steps<Set<string>> {
+  const all = new Set<string>();
+  for (const set of new Set(sets)) {
+    yield* forEachInSteps(yield* readAll(set), (member) => addMember(all, member));
   }
-  return into;
+  return all;
 }
 
-const union: Combine = (sets) =>
-  sets.reduce<Set<string>>((all, set) => collect(set, all), new Set());
+/** Returns the members of `first` that all other sets contain, or that none contains. */
+function* filter([first, ...others]: readonly Members[], isWanted: boolean): Steps<Set<string>> {
+  const kept = new Set<string>();
+  for (const member of yield* readAll(first)) {
+    if (others.every((set) => contains(set, member) === isWanted)) addMember(kept, member);
+    if (isPauseDue()) yield;
+  }
+  return kept;
+}
 
-const difference: Combine = ([first, ...others]) =>
-  collect(listMembers(first).filter((member) => !others.some((set) => contains(set, member))));
+const difference: Combine = (sets) => filter(sets, false);
+const intersection: Combine = (sets) =>
+  filter([...new Set(sets)].sort((a, b) => a.size - b.size), true);
 
-const intersection: Combine = (sets) => {
-  const [smallest, ...others] = [...sets].sort((a, b) => a.size - b.size);
-  return collect(
-    listMembers(smallest).filter((member) => others.every((set) => contains(set, member))),
-  );
-};
-
-function readSets(structures: CollectionAccessor, keys: readonly Key[]): Members[] {
-  spend(keys.length * Cost.hashedMember);
-  return keys.map((key) => structures.find(key, "set") ?? new Set<string>());
+function* combineSets(
+  structures: CollectionAccessor,
+  keys: readonly Key[],
+  combine: Combine,
+): Steps<Set<string>> {
+  const find = (key: Key) => structures.find(key, "set") ?? new Set<string>();
+  return yield* combine(yield* mapInSteps(keys, find, Cost.key));
 }
 
 function combining(combine: Combine): (call: Call) => CollectionAccess {
   return ({ words }) => {
     const keys = words.slice(1);
-    return { keys, run: (structures) => new SetReply([...combine(readSets(structures, keys))]) };
+    return {
+      keys,
+      isBulk: true,
+      *run(structures) {
+        return new SetReply([...yield* combineSets(structures, keys, combine)]);
+      },
+    };
   };
 }
 
@@ -79,8 +94,8 @@ function storing(combine: Combine): (call: Call) => CollectionAccess {
     const [, into, ...keys] = words;
     return {
       keys: [into, ...keys],
-      run: (structures) => {
-        const made = combine(readSets(structures, keys));
+      *run(structures) {
+        const made = yield* combineSets(structures, keys, combine);
         structures.replace(into, "set", made);
         return made.size;
       },
@@ -98,7 +113,10 @@ function intersectionSize({ words }: Call): CollectionAccess {
   const most = countOption(options, "LIMIT", 0, "LIMIT can't be negative") || Infinity;
   return {
     keys,
-    run: (structures) => Math.min(most, intersection(readSets(structures, keys)).size),
+    isBulk: true,
+    *run(structures) {
+      return Math.min(most, (yield* combineSets(structures, keys, intersection)).size);
+    },
   };
 }
 
@@ -108,9 +126,9 @@ function pop(call: Call): CollectionAccess {
   const wanted = count === undefined
     ? 1
     : parseIntegerAtLeast(count, 0, "value is out of range, must be positive");
-  return writeCommand("set", (set) => {
-    const found = sample(set, wanted, call);
-    for (const member of found) set.delete(member);
+  return writeCommand("set", function* (set) {
+    const found = yield* sample(set, wanted, call);
+    yield* forEachInSteps(found, (member) => set.delete(member), Cost.hashedMember);
     const reply = count === undefined ? found[0] ?? null : new SetReply(found);
     return { reply, did: found.length > 0 };
   })(call);
@@ -145,10 +163,9 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "denyoom", "fast"],
       summary: "Adds members and returns the number added.",
-      edit: writeCommand("set", (set, { words }) => {
+      edit: writeCommand("set", function* (set, { words }) {
         const before = set.size;
-        spendOnInsertions(set, words.length - 2);
-        for (const member of words.slice(2)) set.add(member);
+        yield* forEachInSteps(words.slice(2), (member) => set.add(member), Cost.insertedMember);
         return { reply: set.size - before, did: set.size > before };
       }),
     },
@@ -157,17 +174,16 @@ export const SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Removes members and returns the number removed.",
-      edit: writeCommand("set", (set, { words }) => {
-        const count = words.slice(2).filter((member) => set.delete(member)).length;
-        return { reply: count, did: count > 0 };
-      }),
+      edit: removeCommand("set"),
     },
     {
       name: "smembers",
       arity: 2,
       flags: ["readonly"],
       summary: "Returns all members.",
-      edit: readCommand("set", new SetReply([]), (set) => new SetReply(listMembers(set))),
+      edit: readCommand("set", new SetReply([]), function* (set) {
+        return new SetReply(yield* readAll(set));
+      }),
     },
     {
       name: "sismember",
@@ -182,11 +198,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns whether each of several values is a member.",
-      edit: readCommand(
-        "set",
-        ({ words }) => words.slice(2).map(() => 0),
-        (set, { words }) => words.slice(2).map((member) => set.has(member) ? 1 : 0),
-      ),
+      edit: lookUpCommand("set", 0, (set, member) => set.has(member) ? 1 : 0),
     },
     {
       name: "scard",

@@ -8,10 +8,11 @@ import type { CollectionAccessor } from "../../structures/accessor.ts";
 import { SortedSet } from "../../../redis_data/sorted_set.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { countedKeys, countedKeysIfAny, countOption, family } from "./command_builders.ts";
+import { countedKeys, countedKeysIfAny, countOption, family, readAll } from "./command_builders.ts";
 import { tryParseDouble } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
 import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
+import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
 
 /**
  * An input with its weight applied. Intersections and differences list only one input and look its
@@ -19,12 +20,12 @@ import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
  */
 interface Scores {
   readonly size: number;
-  list(): (readonly [member: string, score: number])[];
+  forEach(visit: (member: string, score: number) => void): Steps<void>;
   get(member: string): number | undefined;
 }
 
 type Aggregate = (a: number, b: number) => number;
-type Combine = (all: readonly Scores[], aggregate: Aggregate) => Map<string, number>;
+type Combine = (all: readonly Scores[], aggregate: Aggregate) => Steps<Map<string, number>>;
 
 /** Replaces NaN, from `inf - inf` or `inf * 0`, with 0, as Redis does. */
 function orZero(score: number): number {
@@ -39,49 +40,53 @@ const AGGREGATES: Readonly<Record<string, Aggregate>> = {
   MAX: (a, b) => b > a ? b : a,
 };
 
-const union: Combine = (all, aggregate) => {
+const union: Combine = function* (all, aggregate) {
   const made = new Map<string, number>();
   for (const scores of all) {
-    for (const [member, score] of scores.list()) {
+    yield* scores.forEach((member, score) => {
       const before = made.get(member);
       const own = orZero(score);
       made.set(member, before === undefined ? own : aggregate(before, own));
-    }
+    });
   }
   return made;
 };
 
-const intersection: Combine = (all, aggregate) => {
+const intersection: Combine = function* (all, aggregate) {
   // With infinite scores the order of aggregation matters, and Redis starts with the smallest set.
   const [smallest, ...others] = [...all].sort((a, b) => a.size - b.size);
-  const made = new Map(smallest.list().map(([member, score]) => [member, orZero(score)]));
+  const made = yield* union([smallest], aggregate);
   for (const other of others) {
-    for (const [member, score] of made) {
+    yield* forEachInSteps(made, ([member, score]) => {
       const found = other.get(member);
       if (found === undefined) made.delete(member);
       else made.set(member, aggregate(score, found));
-    }
+    });
   }
   return made;
 };
 
-const difference: Combine = ([first, ...others]) =>
-  new Map(first.list().filter(([member]) => others.every((one) => one.get(member) === undefined)));
-
-/** A member is hashed when its set is read, when the sets are combined, and in the result. */
-const HASHES_PER_MEMBER = 3;
+const difference: Combine = function* ([first, ...others], aggregate) {
+  const made = yield* union([first], aggregate);
+  for (const other of others) {
+    yield* forEachInSteps(made.keys(), (one) => other.get(one) !== undefined && made.delete(one));
+  }
+  return made;
+};
 
 function readScores(structures: CollectionAccessor, key: Key, weight: number): Scores {
   const set = structures.heldBy(key) === "set" ? structures.find(key, "set") : undefined;
   const sorted = set === undefined ? structures.find(key, "zset") : undefined;
   return {
     size: (set ?? sorted)?.size ?? 0,
-    list() {
-      const members = set === undefined
-        ? sorted?.slice(0, sorted.size) ?? []
-        : Array.from(set, (member) => ({ member, score: 1 }));
-      for (const { member } of members) spend(HASHES_PER_MEMBER * hashCost(member));
-      return members.map(({ member, score }) => [member, score * weight]);
+    *forEach(visit) {
+      const weigh = (member: string, score: number) => {
+        spend(hashCost(member));
+        visit(member, score * weight);
+      };
+      if (set !== undefined) yield* forEachInSteps(yield* readAll(set), (one) => weigh(one, 1));
+      if (sorted === undefined) return;
+      yield* forEachInSteps(yield* readAll(sorted), ({ member, score }) => weigh(member, score));
     },
     get(member) {
       spend(hashCost(member));
@@ -128,16 +133,13 @@ function parseOptions(
   return { keys, weights, aggregate, withScores };
 }
 
-function combineSets(
+function* combineSets(
   structures: CollectionAccessor,
   combine: Combine,
   { keys, weights, aggregate }: CombinationOptions,
-): SortedSet {
-  spend(keys.length * Cost.key);
-  const all = keys.map((key, i) => readScores(structures, key, weights[i]));
-  return new SortedSet(
-    Array.from(combine(all, aggregate), ([member, score]) => ({ member, score })),
-  );
+): Steps<Map<string, number>> {
+  const read = (i: number) => readScores(structures, keys[i], weights[i]);
+  return yield* combine(yield* mapInSteps(keys.keys(), read, Cost.key), aggregate);
 }
 
 function replying(combine: Combine): (call: Call) => CollectionAccess {
@@ -145,9 +147,12 @@ function replying(combine: Combine): (call: Call) => CollectionAccess {
     const options = parseOptions(words, 1, combine === difference);
     return {
       keys: options.keys,
-      run: (structures): Reply => {
-        const { ranked } = combineSets(structures, combine, options);
-        return options.withScores ? scoredReply(ranked) : ranked.map(({ member }) => member);
+      isBulk: true,
+      *run(structures): Steps<Reply> {
+        const scores = yield* combineSets(structures, combine, options);
+        const members = scores.entries().map(([member, score]) => ({ member, score }));
+        const { ranked } = yield* SortedSet.from(members);
+        return options.withScores ? yield* scoredReply(ranked) : ranked.map(({ member }) => member);
       },
     };
   };
@@ -159,12 +164,12 @@ function storing(combine: Combine): (call: Call) => CollectionAccess {
     const options = parseOptions(words, 2, combine === difference);
     return {
       keys: [into, ...options.keys],
-      run: (structures) => {
-        const { ranked } = combineSets(structures, combine, options);
+      *run(structures) {
+        const scores = yield* combineSets(structures, combine, options);
         // Weights can produce -0, which appears in replies but is stored as 0.
-        const kept = ranked.map(({ member, score }) => ({ member, score: score + 0 }));
-        structures.replace(into, "zset", new SortedSet(kept));
-        return kept.length;
+        const members = scores.entries().map(([member, score]) => ({ member, score: score + 0 }));
+        structures.replace(into, "zset", yield* SortedSet.from(members));
+        return scores.size;
       },
     };
   };
@@ -177,7 +182,10 @@ function intersectionSize({ words }: Call): CollectionAccess {
   const wish = { keys, weights: keys.map(() => 1), aggregate: sum, withScores: false };
   return {
     keys,
-    run: (structures) => Math.min(most, combineSets(structures, intersection, wish).size),
+    isBulk: true,
+    *run(structures) {
+      return Math.min(most, (yield* combineSets(structures, intersection, wish)).size);
+    },
   };
 }
 

@@ -18,6 +18,8 @@ import {
 } from "./command_builders.ts";
 import { parseLexRange, parseScoreRange, type Range } from "./scores.ts";
 import { scoredReply } from "./sorted_sets.ts";
+import { type Steps } from "../../../redis_data/steps.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
 
 type By = "rank" | "score" | "text";
 
@@ -81,7 +83,7 @@ function parseRangeOptions(
   return { range, isReverse, offset, count, withScores };
 }
 
-function select(set: CollectionKinds["zset"], options: RangeOptions): Scored[] {
+function* select(set: CollectionKinds["zset"], options: RangeOptions): Steps<Scored[]> {
   const { range, isReverse, offset, count } = options;
   if (offset < 0) return [];
   let [from, to] = range(set);
@@ -93,7 +95,7 @@ function select(set: CollectionKinds["zset"], options: RangeOptions): Scored[] {
     if (count >= 0) to = Math.min(to, from + count);
   }
   if (from >= to) return [];
-  const found = set.slice(from, to);
+  const found = yield* readRange(set, from, to);
   return isReverse ? found.reverse() : found;
 }
 
@@ -102,9 +104,9 @@ function ranging(
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const options = parseRangeOptions(call.words.slice(2), fixed);
-    return readCommand("zset", [], (set): Reply => {
-      const found = select(set, options);
-      return options.withScores ? scoredReply(found) : found.map(({ member }) => member);
+    return readCommand("zset", [], function* (set): Steps<Reply> {
+      const found = yield* select(set, options);
+      return options.withScores ? yield* scoredReply(found) : found.map(({ member }) => member);
     })(call);
   };
 }
@@ -113,10 +115,10 @@ function storing({ words: [, into, from, ...rest] }: Call): CollectionAccess {
   const options = parseRangeOptions(rest, undefined, false);
   return {
     keys: [into, from],
-    run: (structures) => {
+    *run(structures) {
       const source = structures.find(from, "zset");
-      const found = source === undefined ? [] : select(source, options);
-      structures.replace(into, "zset", new SortedSet(found));
+      const found = source === undefined ? [] : yield* select(source, options);
+      structures.replace(into, "zset", yield* SortedSet.from(found));
       return found.length;
     },
   };

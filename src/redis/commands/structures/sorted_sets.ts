@@ -5,7 +5,7 @@ import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { CollectionAccessor } from "../../structures/accessor.ts";
-import type { Scored } from "../../../redis_data/sorted_set.ts";
+import { type Scored, SortedSet } from "../../../redis_data/sorted_set.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseIntegerAtLeast } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
@@ -17,18 +17,26 @@ import {
   countOption,
   family,
   type FirstNonEmpty,
+  lookUpCommand,
   ONE_KEY,
   readCommand,
+  removeCommand,
   sampleCommand,
   scanCommand,
-  spendOnInsertions,
   writeCommand,
 } from "./command_builders.ts";
 import { parseScore, scoreReply, scoreText } from "./scores.ts";
+import { mapInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
+
+function withScores(members: readonly Scored[]): Steps<[string, Reply][]> {
+  return mapInSteps(members, ({ member, score }) => [member, scoreReply(score)]);
+}
 
 /** Builds the WITHSCORES form of a reply. */
-export function scoredReply(members: readonly Scored[]): PairsReply {
-  return new PairsReply(members.map(({ member, score }) => [member, scoreReply(score)]));
+export function* scoredReply(members: readonly Scored[]): Steps<PairsReply> {
+  return new PairsReply(yield* withScores(members));
 }
 
 interface AddOptions {
@@ -95,23 +103,28 @@ function addScores(before: number, amount: number): number {
 
 function add(call: Call): CollectionAccess {
   const options = parseAddOptions(call.words);
-  return writeCommand("zset", (set) => {
-    spendOnInsertions(set, options.members.length);
+  return writeCommand("zset", function* (set) {
     let added = 0;
     let changed = 0;
-    let last: Reply = null;
+    let last: number | undefined;
     for (const { member, score } of options.members) {
+      spend(Cost.insertedMember);
+      if (isPauseDue()) yield;
       const before = set.score(member);
       if (!passesExistenceCheck(options, before)) continue;
       const after = options.increments ? addScores(before ?? 0, score) : score;
       if (!passesScoreCheck(options, before, after)) continue;
+      // Moving a member needs the order of the members that were added before it.
+      if (before !== undefined && set instanceof SortedSet) yield* set.order();
       set.set(member, after);
-      last = scoreReply(after);
+      last = after;
       if (before === undefined) added++;
       else if (before !== after) changed++;
     }
+    if (set instanceof SortedSet) yield* set.order();
     const count = options.countsChanges ? added + changed : added;
-    return { reply: options.increments ? last : count, did: added + changed > 0 };
+    const reply = !options.increments ? count : last === undefined ? null : scoreReply(last);
+    return { reply, did: added + changed > 0 };
   })(call);
 }
 
@@ -126,12 +139,10 @@ function increment(call: Call): CollectionAccess {
   })(call);
 }
 
-type SortedSet = CollectionKinds["zset"];
-
-function take(set: SortedSet, isHighest: boolean, count: number): Scored[] {
+function* take(set: CollectionKinds["zset"], isHighest: boolean, count: number): Steps<Scored[]> {
   const from = isHighest ? Math.max(0, set.size - count) : 0;
   const to = isHighest ? set.size : Math.min(count, set.size);
-  const taken = set.slice(from, to);
+  const taken = yield* readRange(set, from, to);
   set.deleteRanks(from, to);
   return isHighest ? taken.reverse() : taken;
 }
@@ -143,10 +154,10 @@ function popping(isHighest: boolean): (call: Call) => CollectionAccess {
     const count = words[2] === undefined
       ? undefined
       : parseIntegerAtLeast(words[2], 0, "value is out of range, must be positive");
-    return writeCommand("zset", (set) => {
-      const taken = take(set, isHighest, count ?? 1);
-      const flat = taken.flatMap(({ member, score }) => [member, scoreReply(score)]);
-      return { reply: count === undefined ? flat : scoredReply(taken), did: taken.length > 0 };
+    return writeCommand("zset", function* (set) {
+      const taken = yield* withScores(yield* take(set, isHighest, count ?? 1));
+      const reply = count === undefined ? taken[0] ?? [] : new PairsReply(taken);
+      return { reply, did: taken.length > 0 };
     })(call);
   };
 }
@@ -155,18 +166,18 @@ function popping(isHighest: boolean): (call: Call) => CollectionAccess {
  * Pops from the first non-empty sorted set. Returns its key and the members, or `NULL_ARRAY` if all
  * are empty.
  */
-export function takeScoredFromFirst(
+export function* takeScoredFromFirst(
   structures: CollectionAccessor,
   keys: readonly Key[],
   isHighest: boolean,
   count: number,
-): readonly [Key, readonly [string, Reply][]] | typeof NULL_ARRAY {
+): Steps<readonly [Key, readonly [string, Reply][]] | typeof NULL_ARRAY> {
   for (const key of keys) {
     const set = structures.find(key, "zset");
     if (set === undefined) continue;
-    const taken = take(set, isHighest, count);
+    const taken = yield* take(set, isHighest, count);
     structures.changed(key);
-    return [key, taken.map(({ member, score }) => [member, scoreReply(score)])];
+    return [key, yield* withScores(taken)];
   }
   return NULL_ARRAY;
 }
@@ -228,10 +239,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Removes members and returns the number removed.",
-      edit: writeCommand("zset", (set, { words }) => {
-        const count = words.slice(2).filter((member) => set.delete(member)).length;
-        return { reply: count, did: count > 0 };
-      }),
+      edit: removeCommand("zset"),
     },
     {
       name: "zcard",
@@ -256,15 +264,10 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns the scores of several members.",
-      edit: readCommand(
-        "zset",
-        ({ words }) => words.slice(2).map(() => null),
-        (set, { words }) =>
-          words.slice(2).map((member) => {
-            const score = set.score(member);
-            return score === undefined ? null : scoreReply(score);
-          }),
-      ),
+      edit: lookUpCommand("zset", null, (set, member) => {
+        const score = set.score(member);
+        return score === undefined ? null : scoreReply(score);
+      }),
     },
     {
       name: "zrank",

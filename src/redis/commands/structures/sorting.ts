@@ -11,9 +11,12 @@ import type { CollectionAccessor } from "../../structures/accessor.ts";
 import { parseInteger } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { ONE_KEY } from "./command_builders.ts";
+import { ONE_KEY, readAll } from "./command_builders.ts";
 import { tryParseDouble } from "./scores.ts";
-import { Cost, hashCost, spend } from "../../../redis_data/budget.ts";
+import { Cost, hashCost, spend, spendBytes } from "../../../redis_data/budget.ts";
+import { forEachInSteps, mapInSteps, sortInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
+import { REDIS_SAMPLE_MAX, REDIS_SORT_KEYS_MAX } from "../../../base/limits.ts";
 
 /** A parsed BY or GET pattern, which maps each member to a string key or to a hash field. */
 interface KeyPattern {
@@ -82,22 +85,23 @@ function parseSortOptions(words: readonly string[], mayStore: boolean): SortOpti
 /**
  * Returns the members under a key in their natural order. Throws `CommandError` for other types.
  */
-function readMembers(
+function* readMembers(
   structures: CollectionAccessor,
   key: Key,
-): { members: string[]; isSet: boolean } {
+): Steps<{ members: string[]; isSet: boolean }> {
   const held = structures.heldBy(key);
   switch (held) {
     case undefined:
       return { members: [], isSet: false };
-    case "list":
-      return { members: [...structures.find(key, held) ?? []], isSet: false };
+    case "list": {
+      const list = structures.find(key, held)!;
+      return { members: yield* readRange(list, 0, list.length), isSet: false };
+    }
     case "set":
-      return { members: [...structures.find(key, held) ?? []], isSet: true };
+      return { members: yield* readAll(structures.find(key, held)!), isSet: true };
     case "zset": {
-      const scored = structures.find(key, held);
-      const members = scored?.slice(0, scored.size).map(({ member }) => member) ?? [];
-      return { members, isSet: false };
+      const scored = yield* readAll(structures.find(key, held)!);
+      return { members: scored.map(({ member }) => member), isSet: false };
     }
     default:
       throw new CommandError(WRONG_TYPE);
@@ -110,20 +114,20 @@ function lookUp(
   member: string,
 ): string | undefined {
   const key = keyOf(member);
-  spend(hashCost(key));
+  spend(Cost.key + hashCost(key));
   if (field === undefined) return structures.text(key);
   return structures.heldBy(key) === "hash" ? structures.find(key, "hash")?.get(field) : undefined;
 }
 
 /** Sorts the members as the options specify. Throws `CommandError` if a weight is not a number. */
-function ordered(
+function* ordered(
   structures: CollectionAccessor,
   members: readonly string[],
   options: SortOptions,
-): string[] {
+): Steps<string[]> {
   const { by, isText, isReverse } = options;
   if (by === "none") return isReverse ? members.toReversed() : [...members];
-  const weighed = members.map((member) => {
+  const weighed = yield* mapInSteps(members, (member) => {
     const text = by === "member" ? member : lookUp(structures, by, member);
     // Redis parses a number only up to the first NUL byte.
     const digits = text?.split("\0", 1)[0];
@@ -139,26 +143,30 @@ function ordered(
         ? Number(a !== undefined) - Number(b !== undefined)
         : compareKeys(a, b)
     : () => 0;
-  weighed.sort((a, b) => {
+  const sorted = yield* sortInSteps(weighed, (a, b) => {
     const comparedBytes = isText ? a.text?.length ?? 0 : a.member.length;
-    spend(Cost.element + comparedBytes * Cost.copiedByte);
+    spend(2 * Cost.element + comparedBytes * Cost.copiedByte);
     const order = a.number === b.number ? compare(a.text, b.text) : a.number < b.number ? -1 : 1;
     const decided = order !== 0 || isText ? order : compareKeys(a.member, b.member);
     return isReverse ? -decided : decided;
   });
-  return weighed.map(({ member }) => member);
+  return sorted.map(({ member }) => member);
 }
 
-/** Yields the keys that the BY and GET patterns refer to. */
-function* neededKeys({ by, get }: SortOptions, members: readonly string[]): Generator<Key> {
+/** Returns the distinct keys that the BY and GET patterns refer to. */
+function* listNeededKeys({ by, get }: SortOptions, members: readonly string[]): Steps<Key[]> {
+  const keys = new Set<Key>();
   for (const place of [by, ...get]) {
     if (typeof place === "string") continue;
-    for (const member of members) {
+    yield* forEachInSteps(members, (member) => {
       const key = place.keyOf(member);
       spend(Cost.key + hashCost(key));
-      yield key;
-    }
+      spendBytes(key.length);
+      if (keys.add(key).size <= REDIS_SORT_KEYS_MAX) return;
+      throw new CommandError(`ERR SORT may look up at most ${REDIS_SORT_KEYS_MAX} keys`);
+    });
   }
+  return [...keys];
 }
 
 function sort({ client, words, database }: Call, mayStore: boolean): CollectionAccess {
@@ -167,13 +175,13 @@ function sort({ client, words, database }: Call, mayStore: boolean): CollectionA
   const { key, into, offset, count, get } = given;
   return {
     keys: into === undefined ? [key] : [key, into],
-    run: (structures): Reply => {
-      const { members, isSet } = readMembers(structures, key);
+    *run(structures): Steps<Reply> {
+      const { members, isSet } = yield* readMembers(structures, key);
       // A set has no natural order, so sort it to make the result deterministic.
       const options: SortOptions = given.by === "none" && isSet
         ? { ...given, by: "member", isText: true }
         : given;
-      const needed = [...neededKeys(options, members)];
+      const needed = yield* listNeededKeys(options, members);
       if (client.principal !== undefined) {
         checkKeys(
           client.principal,
@@ -182,15 +190,18 @@ function sort({ client, words, database }: Call, mayStore: boolean): CollectionA
       }
       structures.need(needed);
       const from = Math.max(0, offset);
-      const chosen = ordered(structures, members, options)
+      const chosen = (yield* ordered(structures, members, options))
         .slice(from, count < 0 ? undefined : from + count);
-      spend(chosen.length * get.length * Cost.readMember);
-      const results = get.length === 0 ? chosen : chosen.flatMap((member) =>
-        get.map((place) => {
-          if (place === "member") return member;
-          return place === "nothing" ? null : lookUp(structures, place, member) ?? null;
-        })
-      );
+      if (chosen.length * get.length > REDIS_SAMPLE_MAX) {
+        throw new CommandError(`ERR SORT may return at most ${REDIS_SAMPLE_MAX} values`);
+      }
+      const results: (string | null)[] = get.length === 0 ? chosen : [];
+      yield* forEachInSteps(get.length === 0 ? [] : chosen, (member) => {
+        for (const place of get) {
+          if (typeof place === "string") results.push(place === "member" ? member : null);
+          else results.push(lookUp(structures, place, member) ?? null);
+        }
+      }, get.length * Cost.readMember);
       if (into === undefined) return results;
       structures.replace(into, "list", results.map((result) => result ?? ""));
       return results.length;

@@ -18,6 +18,9 @@ import {
 import type { Call, CollectionAccess } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
+import { afterSteps, mapInSteps, type MaybeSteps, type Steps } from "../../../redis_data/steps.ts";
+import type { Change } from "./command_builders.ts";
+import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
 
 /** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */
 export function parseId(text: string, sequence?: string): StreamId {
@@ -58,6 +61,15 @@ export function entryReply({ id, fields, values }: Entry): Reply {
   return [id, pairs];
 }
 
+export function entriesReply(entries: readonly Entry[]): Steps<Reply[]> {
+  return mapInSteps(entries, entryReply);
+}
+
+/** Returns how many entries one command may assign to a consumer. */
+export function countDeliveriesMax(_group: string, _consumer: string): number {
+  return REDIS_DELIVERIES_MAX;
+}
+
 /** Builds the error for a subcommand with surplus or unknown arguments. */
 export function subcommandError(name: string): CommandError {
   const [container, own] = name.split("|");
@@ -66,20 +78,13 @@ export function subcommandError(name: string): CommandError {
   );
 }
 
-/** Result of a command on an existing stream. */
-export interface Change {
-  readonly reply: Reply;
-  /** Whether the stream was modified. */
-  readonly did: boolean;
-}
-
 /**
  * Builds a handler that modifies the stream under the first key. The reply is `none` if the key is
  * absent.
  */
 export function streamWriteCommand(
   none: Reply | ((call: Call) => Reply),
-  change: (stream: Stream, call: Call, timeMs: number) => Change,
+  change: (stream: Stream, call: Call, timeMs: number) => MaybeSteps<Change>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
@@ -88,9 +93,10 @@ export function streamWriteCommand(
       run: (structures, timeMs) => {
         const stream = structures.find(key, "stream");
         if (stream === undefined) return typeof none === "function" ? none(call) : none;
-        const { reply, did } = change(stream, call, timeMs);
-        if (did) structures.changed(key);
-        return reply;
+        return afterSteps(change(stream, call, timeMs), ({ reply, did }) => {
+          if (did) structures.changed(key);
+          return reply;
+        });
       },
     };
   };

@@ -8,14 +8,20 @@ import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import { parseInteger } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { family, ONE_KEY } from "./command_builders.ts";
+import { type Change, family, ONE_KEY } from "./command_builders.ts";
 import {
-  type Change,
   parseId,
   parseIdOrBound,
   streamWriteCommand,
   subcommandError,
 } from "./stream_arguments.ts";
+import {
+  afterSteps,
+  countInSteps,
+  mapInSteps,
+  type MaybeSteps,
+} from "../../../redis_data/steps.ts";
+import { Cost } from "../../../redis_data/budget.ts";
 
 interface Options {
   readonly makesStream: boolean;
@@ -57,7 +63,7 @@ function changingGroup(
     call: Call,
     stream: Stream,
     timeMs: number,
-  ) => Change,
+  ) => MaybeSteps<Change>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const [, key, name] = call.words;
@@ -69,9 +75,10 @@ function changingGroup(
         if (group === undefined) {
           throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
         }
-        const { reply, did } = change(group, call, stream, timeMs);
-        if (did) structures.changed(key);
-        return reply;
+        return afterSteps(change(group, call, stream, timeMs), ({ reply, did }) => {
+          if (did) structures.changed(key);
+          return reply;
+        });
       },
     };
   };
@@ -160,9 +167,9 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       arity: 5,
       flags: ADMINISTERS,
       summary: "Removes a consumer and returns the number of its pending entries.",
-      edit: changingGroup((group, { words: [, , , consumer] }) => {
+      edit: changingGroup(function* (group, { words: [, , , consumer] }) {
         const did = group.seenMs.has(consumer);
-        return { reply: group.removeConsumer(consumer), did };
+        return { reply: yield* group.removeConsumer(consumer), did };
       }),
     },
     {
@@ -170,11 +177,11 @@ export const STREAM_GROUP_COMMANDS: readonly Command[] = family(
       arity: -4,
       flags: ["write", "fast"],
       summary: "Acknowledges pending entries and returns the number acknowledged.",
-      edit: streamWriteCommand(0, (stream, { words: [, , name, ...texts] }) => {
+      edit: streamWriteCommand(0, function* (stream, { words: [, , name, ...texts] }) {
         const group = stream.groups.get(name);
         if (group === undefined) return { reply: 0, did: false };
-        const ids = texts.map((text) => parseId(text));
-        const count = ids.filter((id) => group.release(id)).length;
+        const ids = yield* mapInSteps(texts, (text) => parseId(text), Cost.streamId);
+        const count = yield* countInSteps(ids, (id) => group.release(id));
         return { reply: count, did: count > 0 };
       }),
     },

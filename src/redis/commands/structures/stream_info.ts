@@ -8,7 +8,9 @@ import { parseInteger } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY, readCommand } from "./command_builders.ts";
-import { entryReply, subcommandError } from "./stream_arguments.ts";
+import { entriesReply, entryReply, subcommandError } from "./stream_arguments.ts";
+import { type Steps } from "../../../redis_data/steps.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
 
 type Pairs = readonly (readonly [string, Reply])[];
 
@@ -32,42 +34,44 @@ function sharedPairs(stream: Stream, pieceLength: number): Pairs {
   ];
 }
 
-function consumerReply(group: ConsumerGroup, name: string, countMax: number): Reply {
+function* consumerReply(group: ConsumerGroup, name: string, countMax: number): Steps<Reply> {
   return new MapReply([
     ["name", name],
     ["seen-time", group.seenMs.get(name)!],
     ["pel-count", group.countOf(name)],
     [
       "pending",
-      group.pendingOf(name, undefined, countMax)
+      (yield* group.pendingOf(name, undefined, countMax))
         .map((one) => [one.id, one.deliveredMs, one.deliveries]),
     ],
   ]);
 }
 
-function fullGroupReply(
+function* fullGroupReply(
   stream: Stream,
   name: string,
   group: ConsumerGroup,
   countMax: number,
-): Reply {
-  const { pending } = group;
+): Steps<Reply> {
+  const pending = yield* readRange(group.pending, 0, Math.min(countMax, group.pending.length));
+  const consumers: Reply[] = [];
+  for (const one of group.consumers) consumers.push(yield* consumerReply(group, one, countMax));
   return new MapReply([
     ["name", name],
     ["last-delivered-id", group.last],
     ["entries-read", group.read ?? null],
     ["lag", stream.lagOf(group) ?? null],
-    ["pel-count", pending.length],
+    ["pel-count", group.pending.length],
     [
       "pending",
-      pending.slice(0, countMax).map((one) => [
+      pending.map((one) => [
         one.id,
         one.consumer,
         one.deliveredMs,
         one.deliveries,
       ]),
     ],
-    ["consumers", group.consumers.map((consumer) => consumerReply(group, consumer, countMax))],
+    ["consumers", consumers],
   ]);
 }
 
@@ -83,7 +87,7 @@ function describeStream(call: Call): CollectionAccess {
       (options.length === 1 || options.length === 3 && options[1].toUpperCase() === "COUNT");
   const count = options.length === 3 && isKnown ? parseInteger(options[2]) : 10;
   const countMax = count === 0 ? Infinity : count < 0 ? 10 : count;
-  return readCommand("stream", missing, (stream) => {
+  return readCommand("stream", missing, function* (stream) {
     if (!isKnown) throw subcommandError(name);
     const { entries, groups } = stream;
     const pairs = sharedPairs(stream, context.encodings.streamPieceLength);
@@ -96,14 +100,12 @@ function describeStream(call: Call): CollectionAccess {
         ["last-entry", last === undefined ? null : entryReply(last)],
       ]);
     }
-    return new MapReply([
-      ...pairs,
-      ["entries", entries.slice(0, countMax).map(entryReply)],
-      [
-        "groups",
-        sortedGroups(stream).map(([name, group]) => fullGroupReply(stream, name, group, countMax)),
-      ],
-    ]);
+    const shown = yield* readRange(entries, 0, Math.min(countMax, entries.length));
+    const described: Reply[] = [];
+    for (const [name, group] of sortedGroups(stream)) {
+      described.push(yield* fullGroupReply(stream, name, group, countMax));
+    }
+    return new MapReply([...pairs, ["entries", yield* entriesReply(shown)], ["groups", described]]);
   })(call);
 }
 

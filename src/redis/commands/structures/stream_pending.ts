@@ -18,6 +18,9 @@ import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY } from "./command_builders.ts";
 import { entryReply, parseId, rangeEnd, rangeStart, requireGroup } from "./stream_arguments.ts";
 import { REDIS_DELIVERIES_MAX, REDIS_PENDING_PIECE_LENGTH } from "../../../base/limits.ts";
+import { forEachInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import { readRange } from "../../../redis_data/large_collections.ts";
 
 // --------------------------------------------------------------------------------------------- XPENDING
 
@@ -73,13 +76,18 @@ function pending({ words }: Call): CollectionAccess {
   const [from, to] = [rangeStart(first), rangeEnd(last)];
   return {
     keys,
-    run: (structures, timeMs) => {
+    *run(structures, timeMs): Steps<Reply> {
       const { group } = requireGroup(structures, key, name);
-      return pendingBetween(group, from, to)
-        .filter((one) => consumer === undefined || one.consumer === consumer)
-        .filter((one) => idleMs === 0 || timeMs - one.deliveredMs >= idleMs)
-        .take(count)
-        .map((one) => pendingReply(one, timeMs)).toArray();
+      const replies: Reply[] = [];
+      for (const one of pendingBetween(group, from, to)) {
+        if (replies.length === count) break;
+        spend(Cost.streamId);
+        if (isPauseDue()) yield;
+        if (consumer !== undefined && one.consumer !== consumer) continue;
+        if (idleMs !== 0 && timeMs - one.deliveredMs < idleMs) continue;
+        replies.push(pendingReply(one, timeMs));
+      }
+      return replies;
     },
   };
 }
@@ -150,7 +158,7 @@ function claim({ words }: Call): CollectionAccess {
   const [, key, name, consumer, idleText] = words;
   return {
     keys: [key],
-    run: (structures, timeMs) => {
+    *run(structures, timeMs): Steps<Reply> {
       const found = requireGroup(structures, key, name);
       const { stream, group } = found;
       const idleMs = parseIntegerAtLeast(
@@ -163,6 +171,8 @@ function claim({ words }: Call): CollectionAccess {
       if (did) group.last = last;
       const claimed: Reply[] = [];
       for (const id of ids) {
+        spend(Cost.streamId);
+        if (isPauseDue()) yield;
         const before = group.find(id);
         if (stream.find(id) === undefined) {
           did = group.release(id) || did;
@@ -207,12 +217,16 @@ function autoClaim({ words }: Call): CollectionAccess {
   }
   return {
     keys: [key],
-    run: (structures, timeMs) => {
+    *run(structures, timeMs): Steps<Reply> {
       const found = requireGroup(structures, key, name);
       const { stream, group } = found;
       const start = countBefore(group.pending, from);
       const lookedAtMax = Math.min(countMax * EXAMINED_FACTOR, REDIS_DELIVERIES_MAX);
-      const lookedAt = group.pending.slice(start, start + lookedAtMax);
+      const lookedAt = yield* readRange(
+        group.pending,
+        start,
+        Math.min(start + lookedAtMax, group.pending.length),
+      );
       const claimed: Reply[] = [];
       const deleted: StreamId[] = [];
       let next = start + lookedAt.length;
@@ -221,6 +235,7 @@ function autoClaim({ words }: Call): CollectionAccess {
           next = start + i;
           break;
         }
+        if (isPauseDue()) yield;
         const { id, deliveredMs, deliveries } = before;
         if (stream.find(id) === undefined) deleted.push(id);
         else if (idleMs <= 0 || timeMs - deliveredMs >= idleMs) {
@@ -231,7 +246,7 @@ function autoClaim({ words }: Call): CollectionAccess {
         }
       }
       const cursor = group.pending.at(next)?.id ?? ZERO_ID;
-      for (const id of deleted) group.release(id);
+      yield* forEachInSteps(deleted, (id) => group.release(id));
       if (claimed.length + deleted.length > 0) structures.changed(key);
       return [cursor, claimed, deleted];
     },

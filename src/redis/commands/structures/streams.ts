@@ -10,13 +10,15 @@ import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY, readCommand } from "./command_builders.ts";
 import {
-  entryReply,
+  entriesReply,
   parseId,
   rangeEnd,
   rangeStart,
   streamWriteCommand,
 } from "./stream_arguments.ts";
 import { nextId, parseStreamOptions } from "./stream_options.ts";
+import { countInSteps, mapInSteps } from "../../../redis_data/steps.ts";
+import { Cost } from "../../../redis_data/budget.ts";
 
 function add(call: Call): CollectionAccess {
   const { words } = call;
@@ -68,10 +70,10 @@ function range(isDown: boolean): (call: Call) => CollectionAccess {
       if (options[i].toUpperCase() !== "COUNT" || i + 1 === options.length) throw syntaxError();
       count = Math.max(0, parseInteger(options[i + 1]));
     }
-    return readCommand("stream", [], (stream) => {
+    return readCommand("stream", [], function* (stream) {
       if (count === 0) return NULL_ARRAY;
       const found = isDown ? stream.rangeDown(from, to, count) : stream.range(from, to, count);
-      return found.map(entryReply);
+      return yield* entriesReply(yield* found);
     })(call);
   };
 }
@@ -154,9 +156,9 @@ export const STREAM_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: ["write", "fast"],
       summary: "Deletes entries and returns the number deleted.",
-      edit: streamWriteCommand(0, (stream, { words }) => {
-        const ids = words.slice(2).map((text) => parseId(text));
-        const count = ids.filter((id) => stream.delete(id)).length;
+      edit: streamWriteCommand(0, function* (stream, { words }) {
+        const ids = yield* mapInSteps(words.slice(2), (text) => parseId(text), Cost.streamId);
+        const count = yield* countInSteps(ids, (id) => stream.delete(id));
         return { reply: count, did: count > 0 };
       }),
     },

@@ -2,12 +2,12 @@
 // the consumers of a group divide the entries among themselves (see `xreadgroup.ts`).
 
 import type { Key } from "../../../store/types.ts";
-import { KeyedReply, NULL_ARRAY } from "../../../redis_data/resp/reply.ts";
+import { KeyedReply, NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { Stream } from "../../../redis_data/stream.ts";
 import { GREATEST_ID, idAfter, type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
 import type { BlockingCall, Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { entryReply, parseId } from "./stream_arguments.ts";
+import { entriesReply, parseId } from "./stream_arguments.ts";
 import { readForGroup } from "./xreadgroup.ts";
 import {
   extractStreamKeys,
@@ -38,7 +38,7 @@ function read(
   starts: Starts,
 ): CollectionAccess["run"] {
   const known = new Map(starts);
-  return (structures) => {
+  return function* (structures) {
     const found = options.streams.flatMap(({ key, after }, i) => {
       if (!keys.has(key)) return [];
       const stream = structures.find(key, "stream");
@@ -46,10 +46,12 @@ function read(
       starts.set(i, start);
       return stream === undefined ? [] : [{ key, stream, first: idAfter(start) }];
     });
-    const replies = found.flatMap(({ key, stream, first }) => {
-      const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, options.countMax);
-      return entries.length === 0 ? [] : [[key, entries.map(entryReply)] as const];
-    });
+    const replies: [Key, Reply][] = [];
+    for (const { key, stream, first } of found) {
+      if (first === undefined) continue;
+      const entries = yield* stream.range(first, GREATEST_ID, options.countMax);
+      if (entries.length > 0) replies.push([key, yield* entriesReply(entries)]);
+    }
     return replies.length === 0 ? NULL_ARRAY : new KeyedReply(replies);
   };
 }

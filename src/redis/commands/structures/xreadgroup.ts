@@ -9,9 +9,9 @@ import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { GREATEST_ID, idAfter, type StreamId } from "../../../redis_data/stream_id.ts";
 import type { CollectionAccess } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
-import { entryReply, parseId, requireGroup } from "./stream_arguments.ts";
+import { countDeliveriesMax, entryReply, parseId, requireGroup } from "./stream_arguments.ts";
 import type { Consumer, StreamReadOptions } from "./xread_arguments.ts";
-import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
+import { mapInSteps, type Steps } from "../../../redis_data/steps.ts";
 
 interface Shared {
   readonly stream: Stream;
@@ -43,36 +43,38 @@ function sharedIn(
 }
 
 /** Delivers entries that no consumer of the group has received yet. */
-function deliverNew(
+function* deliverNew(
   { stream, group }: Shared,
   options: StreamReadOptions,
   consumer: string,
   timeMs: number,
-): Reply[] {
+): Steps<Reply[]> {
   const first = idAfter(group.last);
-  const entries = first === undefined ? [] : stream.range(first, GREATEST_ID, options.countMax);
-  for (const { id } of entries) {
+  if (first === undefined) return [];
+  const entries = yield* stream.range(first, GREATEST_ID, options.countMax);
+  return yield* mapInSteps(entries, (entry) => {
+    const { id } = entry;
     stream.advance(group, id);
     if (options.staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
-  }
-  return entries.map(entryReply);
+    return entryReply(entry);
+  });
 }
 
 /** Redelivers the consumer's pending entries. */
-function redeliverPending(
+function* redeliverPending(
   { stream, group }: Shared,
   after: StreamId,
   { countMax }: StreamReadOptions,
   consumer: string,
   timeMs: number,
-): Reply[] {
-  return group.pendingOf(consumer, after, countMax)
-    .map((pending): Reply => {
-      const entry = stream.find(pending.id);
-      if (entry === undefined) return [pending.id, NULL_ARRAY];
-      group.put({ ...pending, deliveredMs: timeMs, deliveries: pending.deliveries + 1 });
-      return entryReply(entry);
-    });
+): Steps<Reply[]> {
+  const own = yield* group.pendingOf(consumer, after, countMax);
+  return yield* mapInSteps(own, (pending): Reply => {
+    const entry = stream.find(pending.id);
+    if (entry === undefined) return [pending.id, NULL_ARRAY];
+    group.put({ ...pending, deliveredMs: timeMs, deliveries: pending.deliveries + 1 });
+    return entryReply(entry);
+  });
 }
 
 /** Validates the ID argument of XREADGROUP. Throws `CommandError`. */
@@ -97,22 +99,23 @@ export function readForGroup(
   keys: ReadonlySet<Key>,
   hasWaited: boolean,
 ): CollectionAccess["run"] {
-  return (structures, timeMs) => {
+  return function* (structures, timeMs) {
     const found = options.streams.filter(({ key }) => keys.has(key)).map(({ key, after }) => {
       const shared = sharedIn(structures, key, groupName, hasWaited);
       checkGroupStart(after);
       return { key, after, shared };
     });
     const replies: [Key, Reply][] = [];
-    let deliveriesLeft = REDIS_DELIVERIES_MAX;
+    let deliveriesLeft = countDeliveriesMax(groupName, name);
     for (const { key, after, shared } of found) {
-      // Allow at least one entry per stream, because an empty list would mean that the stream has
-      // none.
-      const own = { ...options, countMax: Math.min(options.countMax, Math.max(1, deliveriesLeft)) };
-      const entries = after === ">"
-        ? deliverNew(shared, own, name, timeMs)
-        : redeliverPending(shared, parseId(after), own, name, timeMs);
-      deliveriesLeft -= entries.length;
+      let entries: Reply[];
+      if (after === ">") {
+        // Allow at least one entry per stream, because an empty list would mean that the stream
+        // has none. The next call delivers the rest.
+        const countMax = Math.min(options.countMax, Math.max(1, deliveriesLeft));
+        entries = yield* deliverNew(shared, { ...options, countMax }, name, timeMs);
+        deliveriesLeft -= entries.length;
+      } else entries = yield* redeliverPending(shared, parseId(after), options, name, timeMs);
       if (entries.length === 0 && after === ">") continue;
       shared.group.seenMs.set(name, timeMs);
       structures.changed(key);

@@ -1,0 +1,63 @@
+// Conversion of an inline collection into the item lists of a large collection
+// (`store/collections/layouts.ts`). It pauses between steps, because a collection that was stored
+// as one JSON value may have hundreds of thousands of members.
+
+import { REDIS_STEP_MEMBERS } from "../base/limits.ts";
+import { type CollectionEditBuilder, NewItem } from "../store/mod.ts";
+import { Cost, isPauseDue, spend } from "./budget.ts";
+import type { InlineCollection } from "./codec.ts";
+import { LargeStream } from "./large_stream.ts";
+import { SortedSet } from "./sorted_set.ts";
+import { forEachInSteps, sortInSteps, type Steps } from "./steps.ts";
+import { Stream } from "./stream.ts";
+import { ConsumerGroup } from "./stream_group.ts";
+
+const made = new NewItem();
+
+function withKey(key: string): NewItem {
+  return made.begin(key.length).text(key);
+}
+
+function compareNames(a: string, b: string): number {
+  spend(2 * Cost.element + Math.min(a.length, b.length) * Cost.copiedByte);
+  return a < b ? -1 : 1;
+}
+
+/** Copies a collection into an empty working copy. */
+export function* copyInto(draft: CollectionEditBuilder, structure: InlineCollection): Steps<void> {
+  function* append<T>(list: number, all: readonly T[], toItem: (one: T) => NewItem): Steps<void> {
+    for (let at = 0; at < all.length; at += REDIS_STEP_MEMBERS) {
+      const piece = all.slice(at, at + REDIS_STEP_MEMBERS);
+      draft.append(list, piece.length, piece.values().map(toItem));
+      if (isPauseDue()) yield;
+    }
+  }
+  if (structure instanceof Stream) yield* copyStream(new LargeStream(draft), structure);
+  else if (structure instanceof Map) {
+    const fields = yield* sortInSteps([...structure.keys()], compareNames);
+    yield* append(0, fields, (field) => withKey(field).text(structure.get(field)!));
+  } else if (structure instanceof Set) {
+    yield* append(0, yield* sortInSteps([...structure], compareNames), withKey);
+  } else if (structure instanceof SortedSet) {
+    yield* structure.order();
+    const { ranked } = structure;
+    yield* append(
+      0,
+      ranked,
+      ({ member, score }) => made.begin(8 + member.length).score(score).text(member),
+    );
+    const byName = yield* sortInSteps(ranked, (a, b) => compareNames(a.member, b.member));
+    yield* append(1, byName, ({ member, score }) => withKey(member).score(score));
+  } else yield* append(0, structure, (value) => made.begin(0).text(value));
+}
+
+function* copyStream(to: LargeStream, from: Stream): Steps<void> {
+  yield* forEachInSteps(from.entries.slice(), (entry) => to.add(entry));
+  for (const [name, { last, read, seenMs, pending }] of from.groups) {
+    const group = new ConsumerGroup(last, read, to.pendingFor(name), seenMs);
+    to.groups.set(name, group);
+    yield* forEachInSteps(pending.slice(), (one) => group.put(one));
+  }
+  const { last, added, deleted } = from;
+  Object.assign(to, { last, added, deleted }).flush();
+}

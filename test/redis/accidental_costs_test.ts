@@ -1,0 +1,74 @@
+// Tests that a request pays for a stored value once, however many of its commands use it.
+
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { crc32, zstdCompressSync } from "node:zlib";
+import { latin1FromBytes } from "../../src/base/bytes.ts";
+import { readValue } from "../../src/redis/structures/accessor.ts";
+import { withBudget } from "../../src/redis_data/budget.ts";
+import { replies } from "./client.ts";
+import { TestRedisServer } from "./harness.ts";
+
+function range<T>(count: number, make: (i: number) => T): T[] {
+  return Array.from({ length: count }, (_, i) => make(i));
+}
+
+Deno.test("a transaction reads and sets hundreds of bits of a large bitmap", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  await client.call("SETBIT", "seen", 8_000_000, 1);
+  await client.call("EXPIRE", "seen", 100);
+  const exec = async (lines: string[]) => (await replies(client, "MULTI", ...lines, "EXEC")).at(-1);
+  const offsets = range(200, (i) => i * 30_001);
+  assertEquals(await exec(offsets.map((at) => `GETBIT seen ${at}`)), range(200, () => 0));
+  const changes = offsets.flatMap((at) => [
+    `SETBIT seen ${at} 1`,
+    `GETBIT seen ${at}`,
+    `BITFIELD seen INCRBY u2 ${at + 8} 2`,
+  ]);
+  assertEquals(await exec([...changes, "BITCOUNT seen"]), [
+    ...offsets.flatMap(() => [0, 1, [2]]),
+    401,
+  ]);
+  assertEquals(await replies(client, "BITCOUNT seen", "TTL seen"), [401, 100]);
+});
+
+Deno.test("bit changes and other commands on the same key see each other in a transaction", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const steps = [
+    ["GETBIT k 1", 0],
+    ["RPUSH k a", 1],
+    ["DEL k", 1],
+    ["SETBIT k 1 1", 0],
+    ["EXISTS k", 1],
+    ["APPEND k b", 2],
+    ["SETBIT k 7 1", 0],
+    ["GET k", "Ab"],
+    ["SETBIT k 6 1", 0],
+    ["SET k x", "OK"],
+    ["SETBIT k 7 1", 0],
+  ] as const;
+  const all = await replies(client, "MULTI", ...steps.map(([line]) => line), "EXEC", "GET k");
+  assertEquals(all.slice(-2), [steps.map(([, reply]) => reply), "y"]);
+});
+
+Deno.test("repeated reads of a compressed value decompress it once", () => {
+  const compress = (fill: number) => {
+    const plain = new Uint8Array(1_000_000).fill(fill);
+    const zstd = latin1FromBytes(zstdCompressSync(plain));
+    return { zstd, plainLength: plain.length, plainChecksum: crc32(plain) };
+  };
+  const [first, second] = [compress(1), compress(2)];
+  withBudget(() => {
+    for (let i = 0; i < 1000; i++) assert(readValue({ ...first }).startsWith("\x01"));
+    assertNotEquals(readValue(second)[0], "\x01");
+  });
+});
+
+Deno.test("a transaction rewrites a thousand hashes with one long field each", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  await client.pipeline(range(1000, (i) => ["HSET", `{q}${i}`, "data", "x".repeat(6000)]));
+  const all = await replies(client, "MULTI", ...range(1000, (i) => `HSET {q}${i} delay 0`), "EXEC");
+  assertEquals(all.at(-1), range(1000, () => 1));
+});

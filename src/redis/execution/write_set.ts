@@ -80,6 +80,8 @@ export class WriteSet {
   readonly #recent: Key[] = [];
   /** Keys that were absent before the execution and present between two of its commands. */
   readonly #created = new Map<Key, Creation>();
+  /** Size of the items of the large collections that this execution creates. */
+  #convertedBytes = 0;
 
   constructor(options: WriteSetOptions) {
     this.#options = options;
@@ -87,6 +89,15 @@ export class WriteSet {
 
   get keyCount(): number {
     return this.#changes.size + this.#moved.size;
+  }
+
+  /**
+   * Size up to which a collection that could stay inline is converted. Only the first may fill the
+   * log entry; the others leave room for the remaining keys, and wait for a later change.
+   */
+  get roomBytes(): number {
+    if (this.#convertedBytes === 0) return REDIS_CONVERTED_SIZE_BYTES_MAX;
+    return REDIS_CONVERTED_SIZE_BYTES_MAX / 2 - this.#convertedBytes;
   }
 
   /** Returns whether a command has written the key. */
@@ -114,6 +125,7 @@ export class WriteSet {
   note(operation: TxnOperation & { readonly key: Key }): void {
     this.#noteTtl(operation);
     this.#recent.push(operation.key);
+    if (operation.kind === "edit") this.#convertedBytes += operation.edits.length;
     if (operation.kind !== "move") return void this.#of(operation.key).push(operation);
     const { key, from } = operation;
     this.#first.push(operation);
@@ -227,8 +239,8 @@ export class WriteSet {
     if (value instanceof Uint8Array && value.length > documentSizeBytesMax && kindOf(contentType)) {
       const made = editsFromJson(contentType, latin1FromBytes(value), true);
       if (made === undefined) return put;
-      const isTooLarge = made.edits.length > REDIS_CONVERTED_SIZE_BYTES_MAX;
-      if (isTooLarge && value.length <= valueSizeBytesMax) return put;
+      if (made.edits.length > this.roomBytes && value.length <= valueSizeBytesMax) return put;
+      this.#convertedBytes += made.edits.length;
       return { kind: "edit", key, contentType, isNew: true, edits: made.edits, expiry };
     }
     return put;

@@ -3,6 +3,7 @@
 
 import { concatBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
+import type { NodeId } from "../base/ids.ts";
 import { HANDSHAKE_FRAME_BYTES_MAX, PEER_CALL_SIZE_BYTES_MAX } from "../base/limits.ts";
 import type { Address, Connection, TimerHandle } from "../platform/ports.ts";
 import { type Caller, errorMessage, type TransportEnvironment } from "./environment.ts";
@@ -21,9 +22,55 @@ import { reasonBytes, reasonText, ResponseStatus } from "./requests.ts";
 
 const CALL_BUFFER_BYTES = 8 * 1024;
 
+/** An authenticated connection of kind `LinkKind.Call`. */
+interface OpenCall {
+  readonly connection: Connection;
+  readonly reader: FrameReader;
+  readonly session: Session;
+}
+
+/** Dials and performs the handshake with the newest version that both nodes support. */
+export async function openCall(
+  environment: TransportEnvironment,
+  dial: () => Promise<Connection>,
+  wantedNodeId: NodeId,
+): Promise<OpenCall> {
+  for (let version = supportedVersions(environment).newest;;) {
+    const connection = await dial();
+    const reader = new FrameReader(CALL_BUFFER_BYTES, HANDSHAKE_FRAME_BYTES_MAX);
+    try {
+      const dialling = { kind: LinkKind.Call, wantedNodeId, version };
+      const session = await dialHandshake(connection, reader, environment, dialling);
+      return { connection, reader, session };
+    } catch (cause) {
+      const older = olderVersion(environment, version, cause);
+      if (older === undefined) throw cause;
+      version = older;
+    }
+  }
+}
+
+export function encodeCallReply(status: number, body: Uint8Array): Uint8Array {
+  return singleFrame(FrameType.CallReply, concatBytes([new Uint8Array([status]), body]));
+}
+
+/** Returns the body of a successful reply, and throws the reason of any other. */
+export async function receiveCallReply(
+  connection: Connection,
+  reader: FrameReader,
+): Promise<Uint8Array> {
+  const reply = await receiveFrame(connection, reader);
+  if (reply.type !== FrameType.CallReply || reply.payload.length === 0) {
+    throw new CodecError(`unexpected frame of type ${reply.type} as a reply`);
+  }
+  const body = reply.payload.slice(1);
+  if (reply.payload[0] !== ResponseStatus.Ok) throw new Error(reasonText(body));
+  return body;
+}
+
 /**
  * Calls the node at `address`. After the handshake, it has `timeoutMs` plus one round trip to
- * reply. `onVersion` receives the negotiated protocol version.
+ * reply. `onVersion` receives the negotiated protocol version. `dial` replaces the direct dial.
  *
  * Rejects with an error that includes the address if the call fails. The node may still have
  * handled the call.
@@ -34,66 +81,49 @@ export async function callAddress(
   body: Uint8Array,
   timeoutMs: number,
   onVersion?: (version: number) => void,
+  dial = (): Promise<Connection> =>
+    environment.network.dial(environment.dialOverride(undefined, address), DIAL_TIMEOUT_MS),
 ): Promise<Uint8Array> {
-  const { clock, network } = environment;
   let waitMs = 0;
   if (body.length > PEER_CALL_SIZE_BYTES_MAX) {
     throw new Error(
       `Cannot call ${address}: ${body.length} bytes exceed the limit of ${PEER_CALL_SIZE_BYTES_MAX}`,
     );
   }
-  let connection: Connection | undefined;
+  let call: OpenCall | undefined;
   let timer: TimerHandle | undefined;
   let late = false;
   try {
-    const target = environment.dialOverride(undefined, address);
-    let reader: FrameReader;
-    for (let version = supportedVersions(environment).newest;;) {
-      connection = await network.dial(target, DIAL_TIMEOUT_MS);
-      reader = new FrameReader(CALL_BUFFER_BYTES, HANDSHAKE_FRAME_BYTES_MAX);
-      try {
-        const dialling = { kind: LinkKind.Call, wantedNodeId: "", version };
-        const session = await dialHandshake(connection, reader, environment, dialling);
-        waitMs = timeoutMs + Math.ceil(session.roundTripMs);
-        onVersion?.(version);
-        break;
-      } catch (cause) {
-        const older = olderVersion(environment, version, cause);
-        if (older === undefined) throw cause;
-        version = older;
-      }
-    }
-    timer = clock.setTimer(waitMs, () => {
+    const { connection, reader, session } = call = await openCall(environment, dial, "");
+    waitMs = timeoutMs + Math.ceil(session.roundTripMs);
+    onVersion?.(session.version);
+    timer = environment.clock.setTimer(waitMs, () => {
       late = true;
-      connection?.close();
+      connection.close();
     });
     await connection.write(singleFrame(FrameType.Call, body));
     reader.payloadBytesMax = PEER_CALL_SIZE_BYTES_MAX + 1;
-    const reply = await receiveFrame(connection, reader);
-    if (reply.type !== FrameType.CallReply || reply.payload.length === 0) {
-      throw new CodecError(`unexpected frame of type ${reply.type} as a reply`);
-    }
-    const replyBody = reply.payload.slice(1);
-    if (reply.payload[0] !== ResponseStatus.Ok) {
-      throw new Error(reasonText(replyBody));
-    }
-    return replyBody;
+    return await receiveCallReply(connection, reader);
   } catch (cause) {
     const reason = late ? `no reply within ${waitMs} ms` : errorMessage(cause);
     throw new Error(`Cannot call ${address}: ${reason}`, { cause });
   } finally {
     timer?.cancel();
-    connection?.close();
+    call?.connection.close();
   }
 }
 
-/** Serves a single call on an accepted connection and then closes it. Never rejects. */
+/**
+ * Serves a single call on an accepted connection and then closes it. `relay` serves a request for a
+ * tunnel. Never rejects.
+ */
 export async function serveCall(
   environment: TransportEnvironment,
   connection: Connection,
   reader: FrameReader,
   session: Session,
   handler: (body: Uint8Array, caller: Caller) => Promise<Uint8Array>,
+  relay: (request: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const { clock, log } = environment;
   const timer = clock.setTimer(HANDSHAKE_TIMEOUT_MS, () => connection.close());
@@ -101,6 +131,8 @@ export async function serveCall(
     reader.payloadBytesMax = PEER_CALL_SIZE_BYTES_MAX;
     const frame = await receiveFrame(connection, reader);
     timer.cancel();
+    if (frame.type === FrameType.Void) return; // the caller only tested the path
+    if (frame.type === FrameType.Relay) return await relay(frame.payload);
     if (frame.type !== FrameType.Call) {
       throw new CodecError(`unexpected frame of type ${frame.type} as a call`);
     }
@@ -113,8 +145,7 @@ export async function serveCall(
       status = ResponseStatus.Failed;
       body = reasonBytes(errorMessage(cause));
     }
-    const reply = concatBytes([new Uint8Array([status]), body]);
-    await connection.write(singleFrame(FrameType.CallReply, reply));
+    await connection.write(encodeCallReply(status, body));
   } catch (cause) {
     log.log("warn", "control call failed", {
       event: "peer.control_call_failed",

@@ -30,8 +30,12 @@ export const FrameType = {
   Response: 34,
   /** Opaque best-effort payload, used for snapshot transfer and gossip. */
   Datagram: 35,
+  /** The sender's broken links (`link_state.ts`). */
+  LinkState: 36,
   Call: 48,
   CallReply: 49,
+  /** Sent in place of `Call` to open a tunnel (`relay.ts`). */
+  Relay: 50,
   /** A frame that was withdrawn before it was sent. Its payload is ignored. */
   Void: 63,
 } as const;

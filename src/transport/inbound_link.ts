@@ -8,6 +8,7 @@ import { errorMessage, type TransportEnvironment } from "./environment.ts";
 import { type Frame, type FrameReader, FrameType } from "./frame.ts";
 import { FrameWriter } from "./frame_writer.ts";
 import type { Session } from "./handshake.ts";
+import { type BrokenLink, decodeBrokenLinks } from "./link_state.ts";
 import { KEEPALIVE_TIMEOUT_MS } from "./parameters.ts";
 import { readTime } from "./payload.ts";
 import { type RaftFrame, readRaftFrame } from "./raft_codec.ts";
@@ -29,6 +30,8 @@ export interface InboundSink {
 
 export class InboundLink {
   readonly session: Session;
+  /** The peer's latest link-state announcement. */
+  brokenLinks: readonly BrokenLink[] = [];
   readonly #connection: Connection;
   readonly #reader: FrameReader;
   readonly #environment: TransportEnvironment;
@@ -135,6 +138,9 @@ export class InboundLink {
         reader.end();
         return this.#responsePing(sentMs, wallMs);
       }
+      case FrameType.LinkState:
+        this.brokenLinks = decodeBrokenLinks(payload);
+        return;
       case FrameType.Void:
         return;
       default:

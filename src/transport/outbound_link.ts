@@ -3,7 +3,11 @@
 //
 // All messages to the peer use this link, and only pongs come back on it. Nothing is queued while
 // the link is down.
+//
+// If the peer cannot be dialled, the link runs through a relay (`relay.ts`). It returns to the
+// direct path without losing a frame.
 
+import { bytesEqual, NO_BYTES } from "../base/bytes.ts";
 import { BytesReader, CodecError } from "../base/codec.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import {
@@ -29,6 +33,7 @@ import {
   BACKOFF_MS_MAX,
   BACKOFF_MS_MIN,
   DIAL_TIMEOUT_MS,
+  DIRECT_PROBE_MS,
   KEEPALIVE_TIMEOUT_MS,
   LINK_STABLE_MS,
   REJECTED_BACKOFF_MS,
@@ -36,6 +41,13 @@ import {
 } from "./parameters.ts";
 import { readTime } from "./payload.ts";
 import { messageBytes, writeMessage } from "./raft_codec.ts";
+import {
+  dialDirectly,
+  dialThrough,
+  type Endpoint,
+  probeDirectPath,
+  RELAY_VERSION,
+} from "./relay.ts";
 import {
   type CallResult,
   OutstandingRequests,
@@ -64,13 +76,37 @@ export interface OutboundEvents {
   onDirty(link: OutboundLink): void;
   /** Returns true if a newer incarnation of that node is already connected. */
   isOutlived(session: Session): boolean;
+  /** Returns the peers that can relay to `target`, nearest first. */
+  findRelays(target: NodeId): readonly Endpoint[];
+}
+
+/** An authenticated connection to the peer. */
+interface Path {
+  readonly connection: Connection;
+  readonly reader: FrameReader;
+  readonly session: Session;
+  /** The address that was dialled, or that could not be dialled. */
+  readonly address: Address;
+  readonly relay: Endpoint | undefined;
+}
+
+/** The emptying of a relayed connection, before the link returns to the direct path. */
+interface Drain {
+  /** The frames that still take the old connection. Newer frames wait for the new connection. */
+  readonly queue: SendQueue;
+  /** Time at which the last of these frames began to be written. */
+  lastWriteMs: number;
+  /** Whether the peer has received them all, so that the old connection is no longer used. */
+  isDone: boolean;
+  onDone(): void;
 }
 
 /** State of an established link. */
-interface EstablishedLink {
-  readonly connection: Connection;
-  readonly session: Session;
-  readonly queue: SendQueue;
+interface EstablishedLink extends Path {
+  queue: SendQueue;
+  drain?: Drain;
+  /** The link-state announcement that the peer has, or will have when the queue is written. */
+  announced: Uint8Array;
   readonly sinceMs: number;
   /** Time of the last pong, or the time at which the first pong is expected. */
   heardMs: number;
@@ -86,6 +122,9 @@ export class OutboundLink {
   /** Connection whose handshake is in progress. `close` also closes it. */
   #attempting: Connection | null = null;
   #retry: TimerHandle | null = null;
+  #probe: TimerHandle | null = null;
+  /** Number of relayed attempts that have failed, by which the next relay is chosen. */
+  #relayFailures = 0;
   #backoffMs = BACKOFF_MS_MIN;
   #lastFailure = "";
   /**
@@ -119,6 +158,18 @@ export class OutboundLink {
 
   get isUp(): boolean {
     return this.#established !== null;
+  }
+
+  /** The peer through which the link runs, or undefined if the link is direct or down. */
+  get relay(): Endpoint | undefined {
+    return this.#established?.relay;
+  }
+
+  /** Where the peer was reached, or undefined if the link is relayed or down. */
+  get directEndpoint(): Endpoint | undefined {
+    const standing = this.#established;
+    if (standing === null || standing.relay !== undefined) return undefined;
+    return { nodeId: this.nodeId, address: standing.address };
   }
 
   /** Boot nonce of the peer process, or undefined while the link is down. */
@@ -197,6 +248,17 @@ export class OutboundLink {
     return true;
   }
 
+  /** Queues this node's link state, unless the peer has it already or cannot read it. */
+  announce(linkState: Uint8Array): void {
+    const standing = this.#established;
+    if (standing === null || standing.session.version < RELAY_VERSION) return;
+    if (standing.drain !== undefined || bytesEqual(standing.announced, linkState)) return;
+    standing.queue.batchFor(linkState.length, Infinity)!.frames
+      .append(FrameType.LinkState, linkState);
+    standing.announced = linkState;
+    this.#markDirty();
+  }
+
   /** Queues a request. `settle` is called exactly once, possibly before this returns. */
   request(
     sequence: number,
@@ -258,21 +320,25 @@ export class OutboundLink {
   flush(): void {
     this.#dirty = false;
     const standing = this.#established;
-    if (standing === null || standing.queue.isWriting) return;
+    if (standing === null) return;
+    const { drain } = standing;
+    const queue = drain?.queue ?? standing.queue;
+    if (queue.isWriting || drain?.isDone) return;
     const { clock } = this.#environment;
+    if (drain !== undefined && queue.queuedBytes > 0) drain.lastWriteMs = clock.monotonicMs();
     const ping = this.#pingDue
       ? { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
       : undefined;
-    const bytes = standing.queue.begin(ping);
+    const bytes = queue.begin(ping);
     if (bytes === undefined) return;
     this.#pingDue = false;
     standing.connection.write(bytes).then(
       () => {
         this.#writtenBytes += bytes.length;
-        standing.queue.written();
+        queue.written();
         if (this.#established === standing) this.flush();
       },
-      (cause) => this.#break(standing, `write failed: ${errorMessage(cause)}`),
+      (cause) => this.#onError(standing, `write failed: ${errorMessage(cause)}`),
     );
   }
 
@@ -284,7 +350,8 @@ export class OutboundLink {
    */
   keepAlive(nowMs: number, stalled: boolean): void {
     const standing = this.#established;
-    if (standing === null) return;
+    // After a drain, the timeouts of the direct handshake apply instead.
+    if (standing === null || standing.drain?.isDone) return;
     // No ping was sent during the pause, so allow a full round trip for the next pong.
     if (stalled) standing.heardMs = nowMs + (this.#distanceMs ?? 0);
     const silenceMs = nowMs - standing.heardMs;
@@ -296,8 +363,9 @@ export class OutboundLink {
     this.flush();
   }
 
-  async #readPongs(standing: EstablishedLink, reader: FrameReader): Promise<void> {
+  async #readPongs(standing: EstablishedLink): Promise<void> {
     const { clock } = this.#environment;
+    const { reader } = standing;
     try {
       while (this.#established === standing) {
         const count = await standing.connection.read(reader.readBuffer());
@@ -311,11 +379,17 @@ export class OutboundLink {
           const sentMs = readTime(new BytesReader(frame.payload));
           this.#roundTripMs = Math.max(0, standing.heardMs - sentMs);
           this.#distanceMs = this.#roundTrips.note(this.#roundTripMs, standing.heardMs);
+          if (standing.drain !== undefined) this.#advanceDrain(standing.drain, sentMs);
         }
       }
     } catch (cause) {
-      this.#break(standing, errorMessage(cause));
+      this.#onError(standing, errorMessage(cause));
     }
+  }
+
+  #onError(standing: EstablishedLink, reason: string): void {
+    // The peer closes a drained connection when it accepts the direct one.
+    if (!standing.drain?.isDone) this.#break(standing, reason);
   }
 
   // ------------------------------------------------------------------------------------ connecting
@@ -331,53 +405,111 @@ export class OutboundLink {
 
   #dial(address: Address = this.address): void {
     this.#retry = null;
-    this.#connect(address).catch((cause) =>
-      this.#environment.process.fatal("peer link failed", cause)
-    );
+    this.#run(this.#connect(address));
+  }
+
+  #run(task: Promise<void>): void {
+    task.catch((cause) => this.#environment.process.fatal("peer link failed", cause));
   }
 
   async #connect(address: Address): Promise<void> {
-    const environment = this.#environment;
-    const reader = new FrameReader(PONG_BUFFER_BYTES, HANDSHAKE_FRAME_BYTES_MAX);
-    let connection: Connection;
-    let session: Session;
+    let path: Path;
     try {
-      if (environment.clusterId() === "") {
-        throw new HandshakeError("not-ready", "this node is in no cluster yet");
-      }
-      const target = environment.dialOverride(this.nodeId, address);
-      connection = await environment.network.dial(target, DIAL_TIMEOUT_MS);
-      if (this.#closed) return connection.close();
-      this.#attempting = connection;
-      const dialling = { kind: LinkKind.Link, wantedNodeId: this.nodeId, version: this.#version };
-      session = await dialHandshake(connection, reader, environment, dialling);
-      if (this.#events.isOutlived(session)) {
-        connection.close();
-        throw supersededError(session);
-      }
+      path = await this.#openAnyPath(address);
     } catch (cause) {
-      this.#attempting = null;
       if (!this.#closed) this.#failed(address, cause);
       return;
     }
-    this.#attempting = null;
-    if (this.#closed) return connection.close();
-    const nowMs = environment.clock.monotonicMs();
-    const standing: EstablishedLink = {
-      connection,
-      session,
-      queue: new SendQueue(PEER_QUEUE_BYTES_MAX),
+    if (this.#closed) return path.connection.close();
+    this.#establish(path, new SendQueue(PEER_QUEUE_BYTES_MAX));
+    this.#events.onUp(this);
+  }
+
+  /** Connects directly, or else through a relay. A peer's rejection is final on any path. */
+  async #openAnyPath(address: Address): Promise<Path> {
+    const { clock, clusterId } = this.#environment;
+    if (clusterId() === "") throw new HandshakeError("not-ready", "this node is in no cluster yet");
+    // A relay counts only if it reached the peer throughout the direct attempt. Otherwise the peer
+    // has just come back, and the next direct attempt will succeed.
+    const before = new Set(this.#events.findRelays(this.nodeId).map(({ nodeId }) => nodeId));
+    const findRelays = () =>
+      this.#events.findRelays(this.nodeId).filter(({ nodeId }) => before.has(nodeId));
+    // A proxy may accept the connection and then pass nothing on. If the distance is known, a
+    // handshake that is overdue need not run into its timeout.
+    const overdue = before.size === 0 || this.#distanceMs === null
+      ? undefined
+      : clock.setTimer(DIAL_TIMEOUT_MS + 4 * this.#distanceMs, () => {
+        if (findRelays().length > 0) this.#attempting?.close();
+      });
+    let relays: readonly Endpoint[];
+    try {
+      return await this.#openPath(address, undefined);
+    } catch (cause) {
+      relays = findRelays();
+      if (cause instanceof HandshakeError || this.#closed || relays.length === 0) throw cause;
+    } finally {
+      overdue?.cancel();
+    }
+    try {
+      return await this.#openPath(address, relays[this.#relayFailures % relays.length]);
+    } catch (cause) {
+      this.#relayFailures++;
+      throw cause;
+    }
+  }
+
+  async #openPath(address: Address, relay: Endpoint | undefined): Promise<Path> {
+    const { nodeId } = this;
+    const environment = this.#environment;
+    const connection = relay === undefined
+      ? await dialDirectly(environment, { nodeId, address })
+      : await dialThrough(environment, relay, nodeId);
+    try {
+      if (this.#closed) throw new Error("the link was closed");
+      this.#attempting = connection;
+      const reader = new FrameReader(PONG_BUFFER_BYTES, HANDSHAKE_FRAME_BYTES_MAX);
+      const dialling = { kind: LinkKind.Link, wantedNodeId: nodeId, version: this.#version };
+      const session = await dialHandshake(connection, reader, environment, dialling);
+      if (this.#events.isOutlived(session)) throw supersededError(session);
+      return { connection, reader, session, address, relay };
+    } catch (cause) {
+      connection.close();
+      throw cause;
+    } finally {
+      if (this.#attempting === connection) this.#attempting = null;
+    }
+  }
+
+  #establish(path: Path, queue: SendQueue): void {
+    const { session, address, relay } = path;
+    const nowMs = this.#environment.clock.monotonicMs();
+    const heardMs = nowMs + session.roundTripMs;
+    const standing = this.#established = {
+      ...path,
+      queue,
+      announced: NO_BYTES,
       sinceMs: nowMs,
-      heardMs: nowMs + session.roundTripMs,
+      heardMs,
     };
-    this.#established = standing;
     this.#lastFailure = "";
     this.#outlivedSinceMs = undefined;
-    this.#log("info", "peer link up", { event: "peer.link_up", address, version: session.version });
-    this.#readPongs(standing, reader);
+    if (relay === undefined) {
+      this.#log("info", "peer link up", {
+        event: "peer.link_up",
+        address,
+        version: session.version,
+      });
+    } else {
+      this.#log("warn", "cannot reach the peer directly: relaying through another member", {
+        event: "peer.link_relayed",
+        address,
+        relay: relay.address,
+      });
+      this.#scheduleProbe(standing);
+    }
+    this.#readPongs(standing);
     this.#pingDue = true;
     this.flush();
-    this.#events.onUp(this);
   }
 
   #failed(address: Address, cause: unknown): void {
@@ -420,6 +552,52 @@ export class OutboundLink {
     this.#retry = clock.setTimer(jitteredMs, () => this.#dial());
   }
 
+  #scheduleProbe(standing: EstablishedLink): void {
+    const { clock } = this.#environment;
+    this.#probe = clock.setTimer(DIRECT_PROBE_MS, () => this.#run(this.#leaveRelay(standing)));
+  }
+
+  /**
+   * Moves a relayed link to the direct path if that works again. The peer reads one link at a time,
+   * so the old connection is drained first, and new frames wait until the handshake has finished.
+   */
+  async #leaveRelay(standing: EstablishedLink): Promise<void> {
+    const { nodeId, address } = this;
+    const works = await probeDirectPath(this.#environment, { nodeId, address });
+    if (this.#established !== standing) return;
+    if (!works) return this.#scheduleProbe(standing);
+    await new Promise<void>((onDone) => {
+      const lastWriteMs = this.#environment.clock.monotonicMs();
+      standing.drain = { queue: standing.queue, lastWriteMs, isDone: false, onDone };
+      standing.queue = new SendQueue(PEER_QUEUE_BYTES_MAX);
+      this.#pingDue = true;
+      this.flush();
+    });
+    if (this.#established !== standing) return;
+    let path: Path;
+    try {
+      path = await this.#openPath(address, undefined);
+    } catch (cause) {
+      return this.#break(standing, errorMessage(cause));
+    }
+    if (this.#established !== standing || path.session.bootNonce !== standing.session.bootNonce) {
+      path.connection.close();
+      return this.#break(standing, "the peer has restarted");
+    }
+    standing.connection.close();
+    this.#establish(path, standing.queue);
+  }
+
+  /** Ends a drain at the pong of a ping that followed its last frame, or else pings again. */
+  #advanceDrain(drain: Drain, pingMs: number): void {
+    if (drain.queue.queuedBytes === 0 && pingMs > drain.lastWriteMs) {
+      drain.isDone = true;
+      return drain.onDone();
+    }
+    this.#pingDue = true;
+    this.flush();
+  }
+
   /**
    * Breaks an established link and schedules a reconnect, for example after the peer has restarted.
    */
@@ -433,6 +611,9 @@ export class OutboundLink {
     // The peer may restart with a newer version.
     this.#version = supportedVersions(this.#environment).newest;
     standing.connection.close();
+    standing.drain?.onDone();
+    this.#probe?.cancel();
+    this.#attempting?.close();
     this.#log("warn", "peer link lost", { event: "peer.link_lost", address: this.address, reason });
     const { clock } = this.#environment;
     if (clock.monotonicMs() - standing.sinceMs >= LINK_STABLE_MS) this.#backoffMs = BACKOFF_MS_MIN;
@@ -446,10 +627,12 @@ export class OutboundLink {
     this.#closed = true;
     this.#retry?.cancel();
     this.#retry = null;
+    this.#probe?.cancel();
     this.#attempting?.close();
     const standing = this.#established;
     this.#established = null;
     standing?.connection.close();
+    standing?.drain?.onDone();
     this.requests.linkLost("the link to the peer was closed");
   }
 

@@ -47,6 +47,11 @@ export const SUPERSEDED_EXIT_MS = 5_000;
 /** Uptime after which a link is considered stable and the backoff is reset. */
 export const LINK_STABLE_MS = 2_000;
 
+/** Interval at which a relayed link tests whether the direct path works again. */
+export const DIRECT_PROBE_MS = 1_000;
+/** Silence after which a relay closes a tunnel whose ends have both vanished. */
+export const TUNNEL_IDLE_MS = 15_000;
+
 /** Interval between the dialler's pings. */
 export const KEEPALIVE_INTERVAL_MS = 200;
 /** Keepalive timeout. With the ping interval, a blackhole is detected within one second. */

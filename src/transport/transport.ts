@@ -3,6 +3,7 @@
 //
 // Links carry Raft messages, forwarded requests and datagrams. This class manages the links, their
 // keepalives and request deadlines. Malformed input from one peer closes only that peer's link.
+// A link that cannot be dialled runs through a third node, which no caller needs to know.
 
 import { assert } from "../base/assert.ts";
 import type { NodeId, PartitionId } from "../base/ids.ts";
@@ -32,20 +33,17 @@ import {
   supportedVersions,
 } from "./handshake.ts";
 import { InboundLink, type InboundSink } from "./inbound_link.ts";
+import { type BrokenLink, dialsDirectly, encodeBrokenLinks } from "./link_state.ts";
 import { type OutboundEvents, OutboundLink } from "./outbound_link.ts";
 import { KEEPALIVE_INTERVAL_MS, KEEPALIVE_STALL_MS, REQUEST_SWEEP_MS } from "./parameters.ts";
 import { isName } from "./payload.ts";
 import { RejectionLog } from "./rejection_log.ts";
+import { dialThrough, type Endpoint, RELAY_VERSION, serveTunnel } from "./relay.ts";
 import { RequestServer } from "./request_server.ts";
 import type { CallResult } from "./requests.ts";
 
-interface Peer {
-  readonly nodeId: NodeId;
-  readonly address: Address;
-}
-
 /** Link statistics for one peer, for operators. */
-export interface PeerStatus extends Peer {
+export interface PeerStatus extends Endpoint {
   readonly outboundUp: boolean;
   /** Protocol version of the outbound link, or null while it is down. */
   readonly version: number | null;
@@ -127,7 +125,7 @@ export class Transport {
    * Sets the peers to dial and closes the outbound links to all others. The list may include this
    * node.
    */
-  setPeers(peers: readonly Peer[]): void {
+  setPeers(peers: readonly Endpoint[]): void {
     if (this.#stopped) return;
     const wanted = new Map(peers.map((peer) => [peer.nodeId, peer.address]));
     wanted.delete(this.#environment.nodeId);
@@ -213,7 +211,10 @@ export class Transport {
     timeoutMs: number,
     onVersion?: (version: number) => void,
   ): Promise<Uint8Array> {
-    return callAddress(this.#environment, address, body, timeoutMs, onVersion);
+    const link = this.#outbound.values().find((link) => link.address === address);
+    const relay = link?.relay;
+    const dial = relay && (() => dialThrough(this.#environment, relay, link.nodeId));
+    return callAddress(this.#environment, address, body, timeoutMs, onVersion, dial);
   }
 
   /** Writes all queued frames. Call this at the end of a turn. */
@@ -249,6 +250,28 @@ export class Transport {
   /** Returns the minimum recent round-trip time to the peer, or 0 if unknown. */
   distanceMs(nodeId: NodeId): number {
     return this.#outbound.get(nodeId)?.distanceMs ?? 0;
+  }
+
+  /** Returns the peers with which this node lacks a direct link in at least one direction. */
+  brokenLinks(): BrokenLink[] {
+    const broken: BrokenLink[] = [];
+    for (const { nodeId, isUp, relay } of this.#outbound.values()) {
+      const outbound = !isUp ? "down" : relay === undefined ? "direct" : "relayed";
+      const isUsable = isUp && this.isInboundUp(nodeId);
+      if (outbound !== "direct" || !isUsable) broken.push({ nodeId, outbound, isUsable });
+    }
+    return broken;
+  }
+
+  /**
+   * Returns the broken links that a peer has announced. Returns undefined if the peer is not
+   * connected or is too old to announce them.
+   */
+  brokenLinksOf(nodeId: NodeId): readonly BrokenLink[] | undefined {
+    const link = this.#inbound.get(nodeId);
+    return link !== undefined && link.session.version >= RELAY_VERSION
+      ? link.brokenLinks
+      : undefined;
   }
 
   /** Returns link statistics for every peer. */
@@ -309,6 +332,18 @@ export class Transport {
       reader,
       session,
       (body, caller) => this.#handlers.onControl(body, caller),
+      (request) =>
+        serveTunnel(
+          this.#environment,
+          connection,
+          request,
+          // Only members are relayed, and only to members.
+          (target) =>
+            session.clusterId === this.#environment.clusterId() &&
+              this.#outbound.has(session.nodeId)
+              ? this.#outbound.get(target)?.directEndpoint
+              : undefined,
+        ),
     );
     this.#calls.delete(connection);
   }
@@ -371,6 +406,15 @@ export class Transport {
 
   readonly #outboundEvents: OutboundEvents = {
     isOutlived: (session) => this.#isSuperseded(session),
+    findRelays: (target) => {
+      const relays: Endpoint[] = [];
+      for (const { nodeId, directEndpoint } of this.#outbound.values()) {
+        const broken = this.brokenLinksOf(nodeId);
+        if (nodeId === target || directEndpoint === undefined || broken === undefined) continue;
+        if (dialsDirectly(broken, target)) relays.push(directEndpoint);
+      }
+      return relays.sort((a, b) => this.distanceMs(a.nodeId) - this.distanceMs(b.nodeId));
+    },
     onUp: (link) => {
       const { nodeId, bootNonce } = link;
       if (bootNonce !== undefined) {
@@ -417,7 +461,11 @@ export class Transport {
     this.#keepAliveTimer = clock.setTimer(KEEPALIVE_INTERVAL_MS, () => {
       const nowMs = clock.monotonicMs();
       const stalled = nowMs - dueMs > KEEPALIVE_STALL_MS;
-      for (const link of [...this.#outbound.values()]) link.keepAlive(nowMs, stalled);
+      const linkState = encodeBrokenLinks(this.brokenLinks());
+      for (const link of [...this.#outbound.values()]) {
+        link.announce(linkState);
+        link.keepAlive(nowMs, stalled);
+      }
       for (const link of [...this.#inbound.values()]) link.keepAlive(nowMs, stalled);
       this.#scheduleKeepAlive();
     });

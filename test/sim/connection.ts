@@ -5,7 +5,7 @@ import { assert } from "../../src/base/assert.ts";
 import { copyRange } from "../../src/base/bytes.ts";
 import type { Address, Connection } from "../../src/platform/ports.ts";
 import type { Incarnation, Scheduler } from "./clock.ts";
-import type { DirectedLink } from "./link.ts";
+import { type DirectedLink, isTunnelTraffic } from "./link.ts";
 import type { SeededRandom } from "./random.ts";
 
 /** Size of the shared buffers that hold bytes in flight. */
@@ -83,6 +83,8 @@ export class SimConnection implements Connection {
   #unreadOffset = 0;
   /** Bytes in flight or unread. The peer's writes block while this exceeds the buffer size. */
   #pendingBytes = 0;
+  /** Whether this end writes another connection's bytes, which must not be read as frames. */
+  #isTunnel = false;
   #ended = false;
   #closed = false;
   #broken: Error | null = null;
@@ -148,8 +150,11 @@ export class SimConnection implements Connection {
     if (this.#broken !== null) return Promise.reject(this.#broken);
     assert(peer.#blockedWriter === null, "only one write may be pending");
     this.#send(copyToSlab(bytes));
-    this.#notifyObserver(bytes);
-    if (this.#isDialler && this.#link.keepsFrames) this.#sendLate(bytes);
+    if (this.#link.keepsFrames || this.#wire.onSend) this.#isTunnel ||= isTunnelTraffic(bytes);
+    if (!this.#isTunnel) {
+      this.#notifyObserver(bytes);
+      if (this.#isDialler && this.#link.keepsFrames) this.#sendLate(bytes);
+    }
     const { random, options } = this.#wire;
     const hasRoom = peer.#pendingBytes <= options.bufferBytes;
     if (hasRoom && !random.chance(options.slowWriteChance)) return Promise.resolve();

@@ -8,6 +8,17 @@ import type { SeededRandom } from "./random.ts";
 /** Number of recent Raft frames that each link keeps for redelivery. */
 const KEPT_FRAMES = 64;
 
+/** Returns whether a write opens a tunnel, or is a fragment that a relay passes on. */
+export function isTunnelTraffic(bytes: Uint8Array): boolean {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  let at = 0;
+  while (at + FRAME_HEADER_BYTES <= bytes.length) {
+    if (view.getUint8(at + 4) === FrameType.Relay) return true;
+    at += FRAME_HEADER_BYTES + view.getUint32(at);
+  }
+  return at !== bytes.length;
+}
+
 /** Fault state and counters of a directed link. `SimNetwork` may change the faults at any time. */
 export class DirectedLink {
   readonly from: string;

@@ -14,7 +14,7 @@ const PONG_FRAME_BYTES = 20;
 
 Deno.test("cutting a directed link blocks all traffic in that direction only", async () => {
   const bench = new TestBench(1);
-  const [a, b, c] = await bench.cluster("a", "b", "c");
+  const [a, b] = await bench.cluster("a", "b");
   const ab = bench.network.link("a", "b");
   const ba = bench.network.link("b", "a");
   a.sendMark("b", 1);
@@ -36,7 +36,6 @@ Deno.test("cutting a directed link blocks all traffic in that direction only", a
   assert(ba.backwardBytes - pongBytes <= 31 * PONG_FRAME_BYTES);
   assertEquals(a.marksFrom("b").length, 300, "the other direction must be unaffected");
   assertEquals(b.transport.isUp("a"), true);
-  assertEquals(c.transport.isUp("a") && c.transport.isUp("b"), true);
 });
 
 Deno.test("one-way packet loss takes down both links until it is healed", async () => {

@@ -59,6 +59,7 @@ export class TestNode {
   readonly clock: SimClock;
   readonly network: Network;
   readonly log = new MemoryLog();
+  readonly environment: TransportEnvironment;
   readonly transport: Transport;
   readonly raft: ReceivedMessage[] = [];
   readonly datagrams: { from: string; body: Uint8Array }[] = [];
@@ -77,7 +78,7 @@ export class TestNode {
     this.clock = new SimClock(this.incarnation);
     this.network = bench.network.forNode(this.incarnation);
     let flushScheduled = false;
-    this.transport = new Transport({
+    this.environment = {
       network: this.network,
       clock: this.clock,
       random: bench.random.stream(`${name}/${bench.scheduler.nowMs}`),
@@ -102,7 +103,8 @@ export class TestNode {
         });
       },
       dialOverride: settings.dialOverride ?? ((_, address) => address),
-    }, {
+    };
+    this.transport = new Transport(this.environment, {
       onRaft: (from, group, message, wallMs) => {
         this.raft.push({ from, group, message, wallMs });
       },

@@ -26,6 +26,7 @@ import { STORAGE_MUTANTS } from "./catalogue/storage.ts";
 import { CROSS_PARTITION_MUTANTS } from "./catalogue/cross_partition.ts";
 import { TXN_BATCH_MUTANTS } from "./catalogue/txn_batches.ts";
 import { MAINTENANCE_MUTANTS } from "./catalogue/maintenance.ts";
+import { PARTIAL_FAILURE_MUTANTS } from "./catalogue/partial_failures.ts";
 import { TRANSACT_MUTANTS } from "./catalogue/transact.ts";
 import { TIERING_MUTANTS } from "./catalogue/tiering.ts";
 import { TOOL_MUTANTS } from "./catalogue/tools.ts";
@@ -58,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_MUTANTS,
   ...REDIS_CONTENTION_MUTANTS,
   ...MAINTENANCE_MUTANTS,
+  ...PARTIAL_FAILURE_MUTANTS,
   ...TOOL_MUTANTS,
   ...GUARANTEE_MUTANTS,
 ];

@@ -20,7 +20,7 @@ interface Movable {
   readonly partition: PartitionId;
   /** Indexes of the nodes that may lead the partition. */
   readonly candidates: readonly number[];
-  /** Whether the candidates are restricted to a preferred zone. */
+  /** Whether the candidates are restricted to a preferred zone or to better links. */
   readonly pinned: boolean;
 }
 
@@ -42,6 +42,11 @@ export function planLeaders(
   plan.leaveIneligible();
   plan.even();
   return plan.transfers();
+}
+
+function keepLowest(nodes: readonly NodeId[], cost: (nodeId: NodeId) => number): NodeId[] {
+  const lowest = Math.min(...nodes.map(cost));
+  return nodes.filter((nodeId) => cost(nodeId) === lowest);
 }
 
 class LeaderPlan {
@@ -78,10 +83,17 @@ class LeaderPlan {
     if (node === undefined) return;
     this.#counts[node]++;
     if (entry.move !== undefined) return;
-    const candidates = entry.replicas
+    const able = entry.replicas
       .filter((ref) => !isDamaged(status, entry.partition, ref.replicaId))
-      .map((ref) => this.#numbers.get(ref.nodeId)!)
-      .filter((candidate) => this.#eligible[candidate]);
+      .map(({ nodeId }) => nodeId)
+      .filter((nodeId) => !status.down.has(nodeId) && !status.full.has(nodeId));
+    // Reaching every member matters more than eligibility, and direct links matter less.
+    const isEligible = (nodeId: NodeId) => this.#eligible[this.#numbers.get(nodeId)!];
+    const reaching = keepLowest(able, (nodeId) => status.linkCosts.get(nodeId)?.unusable ?? 0);
+    const candidates = keepLowest(
+      reaching.filter(isEligible),
+      (nodeId) => status.linkCosts.get(nodeId)?.relayed ?? 0,
+    ).map((nodeId) => this.#numbers.get(nodeId)!);
     if (candidates.length === 0) return;
     const preferred = entry.preferredZone === undefined
       ? []
@@ -89,13 +101,13 @@ class LeaderPlan {
     this.#led[node].add({
       partition: entry.partition,
       candidates: preferred.length > 0 ? preferred : candidates,
-      pinned: preferred.length > 0,
+      pinned: preferred.length > 0 || status.linkCosts.has(leader!),
     });
   }
 
   /**
-   * Moves leadership to preferred zones, and off nodes that are draining, down, low on disk space
-   * or slow.
+   * Moves leadership to preferred zones, and off nodes that are draining, down, low on disk space,
+   * slow or poorly connected.
    */
   leaveIneligible(): void {
     for (let from = 0; from < this.#led.length; from++) {

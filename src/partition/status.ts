@@ -4,6 +4,14 @@
 import type { NodeId, PartitionId, ReplicaId } from "../base/ids.ts";
 import { intendedVoters, type PartitionEntry, type ReplicaRef } from "./map.ts";
 
+/** A node's broken links, beyond those that every node has. */
+export interface LinkCost {
+  /** Number of members that the node cannot reach, even through a relay. */
+  readonly unusable: number;
+  /** Number of members that the node reaches only through a relay. */
+  readonly relayed: number;
+}
+
 export interface ClusterStatus {
   /**
    * Unreachable nodes, including dead nodes. They receive no replicas and do not count as live
@@ -19,6 +27,8 @@ export interface ClusterStatus {
   readonly full: ReadonlySet<NodeId>;
   /** Nodes with slow disks. They lead only if no other node can. */
   readonly slow: ReadonlySet<NodeId>;
+  /** Nodes with broken links. They lead only if no better-connected node can. */
+  readonly linkCosts: ReadonlyMap<NodeId, LinkCost>;
   /** Nodes at their memory limit. They receive no replicas. */
   readonly memoryFull: ReadonlySet<NodeId>;
   /**
@@ -33,6 +43,7 @@ export const ALL_HEALTHY: ClusterStatus = {
   dead: new Set(),
   full: new Set(),
   slow: new Set(),
+  linkCosts: new Map(),
   memoryFull: new Set(),
   damaged: new Map(),
 };

@@ -6,7 +6,9 @@ export const SLOW_SYNC_MS = 500;
 /** Window within which two slow syncs mark the disk as slow. One may be caused by a neighbour. */
 const PAIR_MS = 10_000;
 /** Duration at which a single sync marks the disk as slow. */
-const STALL_MS = 2_000;
+const VERY_SLOW_MS = 2_000;
+/** Duration from which an unfinished sync means that the disk has stopped. */
+const STALL_MS = 4_000;
 /** Time without a slow sync after which the disk is considered healthy again. */
 const QUIET_MS = 60_000;
 
@@ -25,7 +27,7 @@ export class SlowDiskDetector {
     const durationMs = nowMs - (this.#startedMs ?? nowMs);
     this.#startedMs = undefined;
     if (durationMs < SLOW_SYNC_MS) return durationMs;
-    const isSlow = durationMs >= STALL_MS || nowMs - this.#lastSlowMs < PAIR_MS ||
+    const isSlow = durationMs >= VERY_SLOW_MS || nowMs - this.#lastSlowMs < PAIR_MS ||
       nowMs < this.#slowUntilMs;
     this.#lastSlowMs = nowMs;
     if (isSlow) this.#slowUntilMs = nowMs + QUIET_MS;
@@ -33,7 +35,10 @@ export class SlowDiskDetector {
   }
 
   isSlow(nowMs: number): boolean {
-    const isStalled = this.#startedMs !== undefined && nowMs - this.#startedMs >= STALL_MS;
-    return isStalled || nowMs < this.#slowUntilMs;
+    return nowMs - (this.#startedMs ?? nowMs) >= VERY_SLOW_MS || nowMs < this.#slowUntilMs;
+  }
+
+  isStalled(nowMs: number): boolean {
+    return nowMs - (this.#startedMs ?? nowMs) >= STALL_MS;
   }
 }

@@ -26,6 +26,8 @@ export interface IdleOptions {
   /** Protocol versions that the nodes support. Defaults to those of the current build. */
   readonly protocol?: ProtocolVersions;
   readonly slowRequestMs?: number;
+  /** Zones of the nodes, in their order. */
+  readonly zones?: readonly string[];
   /** Whether each node serves the Redis protocol at `NAME:90`. */
   readonly redis?: boolean;
   /** Size of each group's in-memory log window. Defaults to the production value. */
@@ -90,6 +92,7 @@ export class IdleCluster {
       partitions,
       replication: 3,
       weight: 1,
+      ...(this.#options.zones && { zone: this.#options.zones[this.nodes.length] }),
       secret: new Uint8Array(32).fill(7),
       valueSizeBytesMax: 1024 * 1024,
       dialOverrides: new Map(),

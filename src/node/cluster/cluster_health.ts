@@ -6,6 +6,7 @@ import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
 import { ALL_HEALTHY, type ClusterStatus, hasLostQuorum, lostVoters } from "../../partition/mod.ts";
 import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
 import type { MemoryPressureTracker } from "./memory_pressure.ts";
+import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
@@ -24,6 +25,7 @@ const LOST_REMEDY =
 interface ClusterHealthDeps extends NodeDeps {
   readonly memberWatch: Liveness;
   readonly survey: LeaderDiscovery;
+  readonly linkCosts: LinkCosts;
   readonly memoryNews: MemoryPressureTracker;
   /** Time after which an unreachable node is considered dead and its replicas are replaced. */
   readonly deadAfterMs: number;
@@ -83,6 +85,7 @@ export class ClusterHealth {
       dead: new Set(dead),
       full: new Set(members.filter((nodeId) => memberWatch.isFull(nodeId))),
       slow: new Set(members.filter((nodeId) => survey.isSlow(nodeId))),
+      linkCosts: this.#deps.linkCosts.lasting(),
       memoryFull: new Set(members.filter((nodeId) => memoryNews.isFull(nodeId))),
       damaged: this.#damaged,
     };

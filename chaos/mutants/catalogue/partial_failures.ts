@@ -1,0 +1,58 @@
+// Mutants of the handling of partial failures: relays, leader handover and fault tolerance.
+
+import { killedBy, type Mutant } from "../types.ts";
+
+const relayTest = killedBy("test/transport/relay_test.ts");
+const availabilityTest = killedBy("test/sim/partial/availability_test.ts");
+const SCENARIO = "deno test -A test/sim/partial/scenario_test.ts";
+
+export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "broken-link-is-not-relayed",
+    breaks: "a node that reaches a majority through one peer serves every partition",
+    recipe: SCENARIO,
+    file: "src/transport/transport.ts",
+    target: "if (dialsDirectly(broken, target))",
+    replacement: "if (dialsDirectly(broken, target) && target === nodeId)",
+  },
+  {
+    name: "relay-left-before-it-is-drained",
+    breaks: "a link returns to the direct path without losing a frame",
+    recipe: relayTest("reordering"),
+    file: "src/transport/outbound_link.ts",
+    target: "      standing.queue = new SendQueue(PEER_QUEUE_BYTES_MAX);\n",
+    replacement: "      standing.queue = new SendQueue(PEER_QUEUE_BYTES_MAX);\n      onDone();\n",
+  },
+  {
+    name: "relay-serves-strangers",
+    breaks: "a node relays only between members",
+    recipe: relayTest("members"),
+    file: "src/transport/transport.ts",
+    target: "this.#outbound.has(session.nodeId)",
+    replacement: "this.#outbound.size > 0",
+  },
+  {
+    name: "leader-stays-behind-broken-links",
+    breaks: "leaders move to well-connected nodes",
+    recipe: availabilityTest("gather"),
+    file: "src/node/cluster/leader_handover.ts",
+    target: "&& !linkCosts.lasting().has(nodeId)",
+    replacement: "&& !linkCosts.lasting().has(nodeId + nodeId)",
+  },
+  {
+    name: "balancing-ignores-broken-links",
+    breaks: "leaders stay on well-connected nodes",
+    recipe: availabilityTest("gather"),
+    file: "src/partition/leader_balance.ts",
+    target: "status.linkCosts.get(nodeId)?.relayed ?? 0",
+    replacement: "0 * nodeId.length",
+  },
+  {
+    name: "leader-stays-on-a-stalled-disk",
+    breaks: "a node with a stalled disk hands over all its groups",
+    recipe: availabilityTest("stalled"),
+    file: "src/node/cluster/leader_handover.ts",
+    target: "if (!wal.diskSlow) this.#lastFastMs",
+    replacement: "if (wal.diskSlow || nowMs > 0) this.#lastFastMs",
+  },
+];

@@ -1,0 +1,81 @@
+// Transfers a node's leaderships while its disk is slow or its links are worse than those of other
+// voters. Each leader decides for itself, because the meta group's leader may be the impaired node,
+// or unable to reach it. The rebalancer evens out the leaders afterwards.
+
+import type { NodeId, PartitionId } from "../../base/ids.ts";
+import type { Wal } from "../../wal/mod.ts";
+import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
+import { transferLeaderships } from "./leadership_drain.ts";
+import type { LinkCosts } from "./link_costs.ts";
+import type { Liveness } from "./liveness.ts";
+
+/** Interval between attempts. A transfer that fails pauses its group for an election timeout. */
+const INTERVAL_MS = 1000;
+/** Time for which the disk must be slow, by which the other members have reported their disks. */
+const SLOW_FOR_MS = 2500;
+
+interface HandoverDeps extends NodeDeps {
+  readonly wal: Pick<Wal, "diskSlow">;
+  readonly survey: LeaderDiscovery;
+  readonly linkCosts: LinkCosts;
+  readonly memberWatch: Liveness;
+}
+
+/** A node's impairments as a leader, the most serious first. Lower values are better. */
+type Rank = readonly number[];
+
+function isBetter(a: Rank, b: Rank): boolean {
+  const first = a.findIndex((value, i) => value !== b[i]);
+  return first !== -1 && a[first] < b[first];
+}
+
+export class LeaderHandover {
+  readonly #deps: HandoverDeps;
+  #nextMs = 0;
+  #lastFastMs = 0;
+
+  constructor(deps: HandoverDeps) {
+    this.#deps = deps;
+  }
+
+  /** Starts the transfers that are due. Call on every tick. */
+  tick(): void {
+    const { clock, hosting, linkCosts, nodeId, topology, wal } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    if (!wal.diskSlow) this.#lastFastMs = nowMs;
+    if (nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + INTERVAL_MS;
+    if (nowMs - this.#lastFastMs < SLOW_FOR_MS && !linkCosts.lasting().has(nodeId)) return;
+    const own = this.#rank(nodeId);
+    const better = new Set(
+      topology.map.members.map((member) => member.nodeId)
+        .filter((other) => isBetter(this.#rank(other), own)),
+    );
+    if (better.size === 0) return;
+    transferLeaderships(hosting, (partition, replicaId) => {
+      const heir = topology.nodeOf(partition, replicaId);
+      return heir !== undefined && better.has(heir) && this.#canWin(heir, partition);
+    });
+  }
+
+  /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */
+  #rank(nodeId: NodeId): Rank {
+    const { linkCosts, memberWatch, survey, topology } = this.#deps;
+    // An older version does not announce its links, so they count as no better than this node's.
+    const { unusable, relayed } = linkCosts.of(nodeId) ?? linkCosts.of(this.#deps.nodeId)!;
+    const isUnwanted = survey.isSlow(nodeId) || topology.member(nodeId)?.state !== "active";
+    return [survey.isStalled(nodeId), memberWatch.isFull(nodeId), unusable, isUnwanted, relayed]
+      .map(Number);
+  }
+
+  /** Returns whether a majority of the partition's voters can give `heir` their votes. */
+  #canWin(heir: NodeId, partition: PartitionId): boolean {
+    const { linkCosts, survey, topology } = this.#deps;
+    const { replicas } = topology.map.partitions[partition];
+    const voting = replicas.filter(({ nodeId }) =>
+      linkCosts.reaches(heir, nodeId) && !survey.isStalled(nodeId)
+    );
+    return 2 * voting.length > replicas.length;
+  }
+}

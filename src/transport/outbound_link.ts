@@ -34,6 +34,8 @@ import {
   BACKOFF_MS_MIN,
   DIAL_TIMEOUT_MS,
   DIRECT_PROBE_MS,
+  DIRECT_PROBE_MS_MAX,
+  FLAPS_MAX,
   KEEPALIVE_TIMEOUT_MS,
   LINK_STABLE_MS,
   REJECTED_BACKOFF_MS,
@@ -125,6 +127,8 @@ export class OutboundLink {
   #probe: TimerHandle | null = null;
   /** Number of relayed attempts that have failed, by which the next relay is chosen. */
   #relayFailures = 0;
+  /** Number of direct links in a row to one process that broke before they were stable. */
+  #flaps = { count: 0, bootNonce: 0 };
   #backoffMs = BACKOFF_MS_MIN;
   #lastFailure = "";
   /**
@@ -325,10 +329,13 @@ export class OutboundLink {
     const queue = drain?.queue ?? standing.queue;
     if (queue.isWriting || drain?.isDone) return;
     const { clock } = this.#environment;
-    if (drain !== undefined && queue.queuedBytes > 0) drain.lastWriteMs = clock.monotonicMs();
     const ping = this.#pingDue
       ? { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() }
       : undefined;
+    // A ping precedes the frames of its own batch, so its pong must not end the drain.
+    if (drain !== undefined && queue.queuedBytes > 0) {
+      drain.lastWriteMs = ping?.monotonicMs ?? clock.monotonicMs();
+    }
     const bytes = queue.begin(ping);
     if (bytes === undefined) return;
     this.#pingDue = false;
@@ -350,8 +357,7 @@ export class OutboundLink {
    */
   keepAlive(nowMs: number, stalled: boolean): void {
     const standing = this.#established;
-    // After a drain, the timeouts of the direct handshake apply instead.
-    if (standing === null || standing.drain?.isDone) return;
+    if (standing === null) return;
     // No ping was sent during the pause, so allow a full round trip for the next pong.
     if (stalled) standing.heardMs = nowMs + (this.#distanceMs ?? 0);
     const silenceMs = nowMs - standing.heardMs;
@@ -443,6 +449,9 @@ export class OutboundLink {
       });
     let relays: readonly Endpoint[];
     try {
+      if (this.#flaps.count >= FLAPS_MAX && before.size > 0) {
+        throw new Error("unstable direct path");
+      }
       return await this.#openPath(address, undefined);
     } catch (cause) {
       relays = findRelays();
@@ -454,6 +463,7 @@ export class OutboundLink {
       return await this.#openPath(address, relays[this.#relayFailures % relays.length]);
     } catch (cause) {
       this.#relayFailures++;
+      this.#flaps.count = 0;
       throw cause;
     }
   }
@@ -554,7 +564,11 @@ export class OutboundLink {
 
   #scheduleProbe(standing: EstablishedLink): void {
     const { clock } = this.#environment;
-    this.#probe = clock.setTimer(DIRECT_PROBE_MS, () => this.#run(this.#leaveRelay(standing)));
+    // A path that passes a handshake but no traffic also passes the probe.
+    const waitMs = this.#flaps.count < FLAPS_MAX
+      ? DIRECT_PROBE_MS
+      : Math.min(2 ** this.#flaps.count * DIRECT_PROBE_MS, DIRECT_PROBE_MS_MAX);
+    this.#probe = clock.setTimer(waitMs, () => this.#run(this.#leaveRelay(standing)));
   }
 
   /**
@@ -563,17 +577,22 @@ export class OutboundLink {
    */
   async #leaveRelay(standing: EstablishedLink): Promise<void> {
     const { nodeId, address } = this;
+    const { clock } = this.#environment;
+    const startedMs = clock.monotonicMs();
     const works = await probeDirectPath(this.#environment, { nodeId, address });
+    const handshakeMs = clock.monotonicMs() - startedMs;
     if (this.#established !== standing) return;
     if (!works) return this.#scheduleProbe(standing);
     await new Promise<void>((onDone) => {
-      const lastWriteMs = this.#environment.clock.monotonicMs();
+      const lastWriteMs = clock.monotonicMs();
       standing.drain = { queue: standing.queue, lastWriteMs, isDone: false, onDone };
       standing.queue = new SendQueue(PEER_QUEUE_BYTES_MAX);
       this.#pingDue = true;
       this.flush();
     });
     if (this.#established !== standing) return;
+    // No more pongs arrive, so the keepalive timeout bounds the pause.
+    standing.heardMs += handshakeMs;
     let path: Path;
     try {
       path = await this.#openPath(address, undefined);
@@ -616,7 +635,11 @@ export class OutboundLink {
     this.#attempting?.close();
     this.#log("warn", "peer link lost", { event: "peer.link_lost", address: this.address, reason });
     const { clock } = this.#environment;
-    if (clock.monotonicMs() - standing.sinceMs >= LINK_STABLE_MS) this.#backoffMs = BACKOFF_MS_MIN;
+    const wasStable = clock.monotonicMs() - standing.sinceMs >= LINK_STABLE_MS;
+    if (wasStable) this.#backoffMs = BACKOFF_MS_MIN;
+    const { bootNonce } = standing.session;
+    const flaps = bootNonce === this.#flaps.bootNonce ? this.#flaps.count : 0;
+    this.#flaps = { bootNonce, count: wasStable || standing.relay ? 0 : flaps + 1 };
     this.#scheduleRetry(0);
     this.requests.linkLost(`the link to the peer was lost: ${reason}`);
     this.#events.onDown(this, reason);

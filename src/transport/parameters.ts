@@ -49,6 +49,10 @@ export const LINK_STABLE_MS = 2_000;
 
 /** Interval at which a relayed link tests whether the direct path works again. */
 export const DIRECT_PROBE_MS = 1_000;
+/** Number of short-lived direct links in a row after which a relay is preferred. */
+export const FLAPS_MAX = 3;
+/** Longest wait before such a path is tried again. The wait doubles with each short-lived link. */
+export const DIRECT_PROBE_MS_MAX = 60_000;
 /** Silence after which a relay closes a tunnel whose ends have both vanished. */
 export const TUNNEL_IDLE_MS = 15_000;
 

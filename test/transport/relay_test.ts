@@ -38,6 +38,10 @@ Deno.test("a link returns to the direct path under load without losing or reorde
     const [a, b] = await bench.cluster("a", "b", "c");
     bench.network.partition(["a"], ["b"]);
     await untilPath(bench, a, b, "relayed");
+    // A real clock advances between any two readings.
+    const read = a.clock.monotonicMs.bind(a.clock);
+    let driftMs = 0;
+    a.clock.monotonicMs = () => read() + (driftMs += 1e-6);
     bench.network.healAll();
     const results = [];
     for (let i = 0; i < 1500; i++) {
@@ -67,6 +71,19 @@ Deno.test("a request in a tunnel is unknown when its relay fails, and another re
   await untilPath(bench, a, d, "direct");
   await untilPath(bench, a, b, "relayed");
   assertEquals(b.ran, [9]);
+});
+
+Deno.test("a direct path that keeps breaking after its handshake is replaced by a relay", async () => {
+  const bench = new TestBench(1);
+  const [a] = await bench.cluster("a", "b", "c");
+  let relayedCount = 0;
+  for (let i = 0; i < 200; i++) {
+    if (pathOf(a, "b") === "direct") bench.network.reset("a", "b");
+    if (pathOf(a, "b") === "relayed") relayedCount++;
+    await bench.scheduler.runFor(100);
+  }
+  assert(relayedCount > 170, `${relayedCount}`);
+  await bench.scheduler.runUntil("the link is direct", 60_000, () => pathOf(a, "b") === "direct");
 });
 
 Deno.test("a path has at most one relay", async () => {

@@ -12,13 +12,18 @@ import { evaluateCompare } from "./reads.ts";
 import type { PartitionState } from "./state.ts";
 import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
 
-/** Evaluates an extended transaction and applies its changes, if there are any. */
+/**
+ * Evaluates an extended transaction and applies its changes, if there are any. Its relative TTLs
+ * start `ttlDelayMs` after the state's time.
+ */
 export function applyExtendedTxn(
   state: PartitionState,
   command: TxnCommand,
   limits: TxnLimits,
+  ttlDelayMs = 0,
 ): CommandResult {
-  const { result, changes, leases = state.leases } = evaluateTxn(state, command, limits);
+  const outcome = evaluateTxn(state, command, limits, ttlDelayMs);
+  const { result, changes, leases = state.leases } = outcome;
   for (const change of changes) {
     if ("removed" in change) removeKey(state, change, change.removed);
     else emitChange(state, state.records.setWithEvent(change));
@@ -32,10 +37,13 @@ export function evaluateTxn(
   state: PartitionState,
   command: TxnCommand,
   limits: TxnLimits,
+  ttlDelayMs = 0,
 ): TxnOutcome {
+  const overlay = newOverlay(state, command);
+  overlay.delayTtls(ttlDelayMs);
   return runExtendedTxn(
     { ...command, limits },
-    newOverlay(state, command),
+    overlay,
     newComparer(state, command.compares),
     newRenderer(state),
   );

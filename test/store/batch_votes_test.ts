@@ -185,3 +185,39 @@ Deno.test("a committed batch has the effect of its members in sequence", () => {
   });
   fc.assert(property, { seed: testSeed(), numRuns: 200 });
 });
+
+Deno.test("from level 24, a relative TTL starts at the commit, and an absolute one stays", () => {
+  const after = (ttlMs) => ({ kind: "after", ttlMs });
+  const expiring = (key, expiry) => ({ ...put(key, "1"), expiry });
+  const then = [
+    expiring("relative", after(100)),
+    add("relative", 1),
+    { kind: "touch", key: "relative", expiry: after(100), only: "earlier" },
+    { kind: "get", key: "relative" },
+    expiring("absolute", after(100)),
+    { kind: "touch", key: "absolute", expiry: { kind: "at", timeMs: 2000 } },
+    add("kept", 1),
+  ];
+  for (const [level, expectedMs] of [[Level.Tiering, 100], [Level.Reservations, 550]]) {
+    const driver = new Driver(level);
+    driver.put("kept", "1", { ttlMs: 1000 });
+    assertEquals(vote(driver, 1, [member(then)]), "prepared");
+    driver.reload();
+    driver.timeMs = 450;
+    const { results } = commit(driver, 1).result;
+    assertEquals([results[2].touched, results[3].record.expiresAtMs], [false, expectedMs]);
+    assertEquals(
+      ["relative", "absolute", "kept"].map((key) => driver.store.get(key)?.expiresAtMs),
+      [expectedMs > 450 ? expectedMs : undefined, 2000, 1000],
+    );
+  }
+});
+
+Deno.test("a member that compares an earlier member's TTL is deferred", () => {
+  const expiry = { kind: "after", ttlMs: 100 };
+  const members = [
+    member([{ ...put("k"), expiry }]),
+    member([{ kind: "touch", key: "k", expiry, only: "earlier" }]),
+  ];
+  assertEquals(vote(new Driver(Level.Reservations), 1, members), ["accepted", "deferred"]);
+});

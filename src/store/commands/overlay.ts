@@ -61,6 +61,8 @@ export class Overlay {
   #ownsLeases = false;
   readonly #stepsMs: number;
   readonly #caller: LeaseCaller | undefined;
+  /** Time by which relative TTLs start late, and the buffered records that have such a TTL. */
+  #delayed: { readonly delayMs: number; readonly records: Set<RecordView> } | undefined;
 
   /** `leases` is the store's lease table. `stepsMs` is partition time minus steady time. */
   constructor(
@@ -83,6 +85,21 @@ export class Overlay {
 
   get leases(): Leases {
     return this.#leases;
+  }
+
+  /**
+   * Lets relative TTLs start `delayMs` after the overlay's time. Operations still see the undelayed
+   * expiries, so they decide as they would without it (invariant: resolve-at-prepare-time).
+   */
+  delayTtls(delayMs: number): void {
+    if (delayMs > 0) this.#delayed = { delayMs, records: new Set() };
+  }
+
+  /** Returns the record with the expiry that the store and the response get. */
+  withFinalExpiry(record: RecordView): RecordView {
+    if (!this.#delayed?.records.has(record)) return record;
+    const delayedMs = record.expiresAtMs! + this.#delayed.delayMs;
+    return { ...record, expiresAtMs: Math.min(delayedMs, Number.MAX_SAFE_INTEGER) };
   }
 
   #changedLeases(): Leases {
@@ -193,9 +210,14 @@ export class Overlay {
     const createRevision = live?.createRevision ?? revision;
     const record = { key, value, contentType, revision, createRevision, expiresAtMs };
     this.#written.set(key, record);
+    const delayed = this.#delayed?.records;
+    if (expiry.kind === "after" || expiry.kind === "keep" && live && delayed?.has(live)) {
+      delayed?.add(record);
+    }
+    const stored = this.withFinalExpiry(record);
     const leaseExpiresAtMs = lease === undefined ? undefined : this.#findEventExpiry(lease);
     const isPlain = lists === undefined && leaseExpiresAtMs === undefined;
-    this.changes.push(isPlain ? record : { ...record, lists, leaseExpiresAtMs });
+    this.changes.push(isPlain ? stored : { ...stored, lists, leaseExpiresAtMs });
     if (lease !== undefined) this.#changedLeases().attach({ key, lease, revision });
     else if (this.#leases.of(key) !== undefined) this.#changedLeases().detach(key);
     return revision;

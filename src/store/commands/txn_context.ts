@@ -75,7 +75,7 @@ export class TxnContext {
     this.#responseBytes += RECORD_OVERHEAD_BYTES + names * ESCAPED_CHARACTER_BYTES +
       storedLength(live.value);
     if (this.#responseBytes > this.limits.answerSizeBytesMax) return "txn-too-large";
-    const record = plainRecord(live);
+    const record = plainRecord(this.overlay.withFinalExpiry(live));
     if (!isCollectionMarker(record.value)) return { revision: live.revision, record };
     const own = { ...record };
     this.#longRecords.push({ record: own, version: this.overlay.getVersion(live.key) });

@@ -13,6 +13,7 @@
 // run alone (invariant: batch-verdicts).
 
 import { assert } from "../../base/assert.ts";
+import { Level } from "../../base/levels.ts";
 import { touchedBy } from "../commands/operations.ts";
 import { Overlay, type Table } from "../commands/overlay.ts";
 import { runExtendedTxn, type TxnOutcome } from "../commands/run_txn.ts";
@@ -28,6 +29,7 @@ import type {
   RecordView,
   TxnCommand,
   TxnLimits,
+  TxnOperation,
   TxnUsage,
 } from "../types.ts";
 
@@ -152,6 +154,10 @@ class BatchTrial {
       return "false";
     }
     if (txn.compares.some(({ key }) => this.#written.has(key))) return "deferred";
+    // A predecessor's TTL starts at the commit, so this trial cannot compare with its expiry.
+    const comparesExpiry = (one: TxnOperation) =>
+      one.kind === "touch" && one.only !== undefined && this.#written.has(one.key);
+    if (state.level >= Level.Reservations && txn.then.some(comparesExpiry)) return "deferred";
     const { result, changes, usage } = this.#run({ ...txn, compares: [] }, this.#table);
     if (result.kind === "txn-too-large") return isFirst ? "alone" : "deferred";
     if (result.kind !== "txn") return isDependent ? "deferred" : "alone";

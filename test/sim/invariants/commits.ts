@@ -83,8 +83,8 @@ export function checkCommit(
     const lease = before?.of(key);
     return lease !== undefined && after.get(lease) === undefined;
   };
-  const effect = describeEffect(store, result, trial, hasEnded);
-  const expected = describeEffect(trial.copy, trial.result, trial, hasEnded);
+  const effect = describeEffect(store, result, trial, hasEnded, store.timeMs);
+  const expected = describeEffect(trial.copy, trial.result, trial, hasEnded, store.timeMs);
   if (effect === expected) return;
   const message = `${describeReplica(watched)}, index ${index}: ${effect.slice(0, 1500)}, ` +
     `but the trial gave ${expected.slice(0, 1500)}`;
@@ -128,7 +128,14 @@ function describeEffect(
   result: CommandResult,
   { txn, revision, timeMs }: Trial,
   isIgnored: (key: string) => boolean,
+  commitMs: number,
 ) {
+  // A relative TTL starts at the prepare in the trial, and from feature level 24 at the commit.
+  const isRelative = (key: string, expiresAtMs: number) =>
+    txn.then.some((one) =>
+      "key" in one && one.key === key && "expiry" in one && one.expiry?.kind === "after" &&
+      [timeMs, commitMs].includes(expiresAtMs - one.expiry.ttlMs)
+    );
   // `Store.lists` hides the items of a collection that expired while the part was prepared.
   const table = store.freeze().records;
   const records = touchedBy(txn).flatMap(({ start, end, isRange }) => {
@@ -148,7 +155,8 @@ function describeEffect(
   return JSON.stringify({ result, records }, (name, value) => {
     if (name === "revision" || name === "createRevision") return value > revision ? "new" : value;
     if (name !== "record" || !value) return value;
-    const { key, contentType, createRevision, expiresAtMs } = value;
+    const { key, contentType, createRevision } = value;
+    const expiresAtMs = isRelative(key, value.expiresAtMs) ? "relative" : value.expiresAtMs;
     const content = isCollectionMarker(value.value) ? "" : getPlainContent(value);
     const text = typeof content === "string" ? content : latin1FromBytes(content);
     return { key, text, contentType, revision: value.revision, createRevision, expiresAtMs };

@@ -405,7 +405,7 @@ const BUGS: Readonly<Record<string, Place>> = {
   ],
   "commit-skips-history-comparison": [
     "store/txn/participant.ts",
-    "const result = applyExtendedTxn(state, binds ?",
+    "const result = applyExtendedTxn(state, run,",
     'binds && txn.compares.some(({ target }) => target === "absentSince")',
   ],
   "cross-partition-limits-are-shared": [

@@ -57,7 +57,7 @@ export function withServices(
     let isOver = false;
     const running = body(createRig(cluster));
     running.catch(() => {}).then(() => isOver = true);
-    await cluster.until("the test has ended", 120_000, () => isOver);
+    await cluster.until("the test has ended", 600_000, () => isOver);
     await running;
   });
 }

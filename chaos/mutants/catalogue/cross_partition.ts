@@ -112,6 +112,22 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     replacement: "  state.timeMs = Math.max(timeMs, now.timeMs);\n  state.level = level;",
   },
   {
+    name: "ttl-starts-at-prepare",
+    breaks: "a key never expires early",
+    recipe: "deno test -A test/store/batch_votes_test.ts",
+    file: "src/store/txn/participant.ts",
+    target: "level >= Level.Reservations ? now.timeMs - timeMs : 0",
+    replacement: "0",
+  },
+  {
+    name: "recovered-commit-loses-results",
+    breaks: "a committed transaction returns its results",
+    recipe: "deno test -A test/sim/commit_results_test.ts",
+    file: "src/node/routing/txn_recovery.ts",
+    target: '    if (decided !== "committed") return;\n',
+    replacement: "",
+  },
+  {
     name: "commit-compares-again",
     breaks: "transactions are atomic",
     seenIn: "a watch history that is trimmed between prepare and commit",

@@ -133,6 +133,11 @@ export const LOCKED_RANGES_MAX = 1_024;
  * them. At the limit, further prepares are rejected.
  */
 export const COMMITS_REMEMBERED_MAX = 100_000;
+/**
+ * Maximum size of the results that a node keeps for the commits of all its replicas. It exceeds the
+ * largest response. Older results are dropped, and only an idempotency key can then recover them.
+ */
+export const COMMIT_RESULTS_SIZE_BYTES_MAX = 32 * MiB;
 /** Maximum number of commit records that one `forget` entry removes. More take further entries. */
 export const TXN_FORGET_BATCH_MAX = 1_000;
 /**

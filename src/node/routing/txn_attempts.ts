@@ -46,6 +46,10 @@ const TICKET_LEAD_MS_MAX = 400;
  * recovery delivers it.
  */
 const SETTLE_MS = 5_000;
+/** Gap between two ticks from which the process counts as having been paused. */
+const PAUSED_MS_MIN = 500;
+/** Time that a transaction gets after a pause to find out whether it has committed. */
+const RESUMED_MS = 2_000;
 /** Delay for batching `forget` commands, counted from the first commit of the batch. */
 const FORGET_AFTER_MS = 1_000;
 
@@ -55,7 +59,8 @@ export interface Call {
   readonly parts: readonly Part[];
   readonly idempotency: Idempotency | undefined;
   readonly txnStartMs: number;
-  readonly deadlineMs: number;
+  /** A pause of this process may extend it while the outcome is unknown. */
+  deadlineMs: number;
   /** The allowance of each part in the next attempt; undefined below level `BindingVotes`. */
   allowances: readonly TxnUsage[] | undefined;
   /** Whether its prepares have tickets, which requires level `BatchedTransactions`. */
@@ -94,6 +99,9 @@ export class TxnAttempts {
   /** Commits that all participants have resolved and that can be forgotten, by partition. */
   #settled = new Map<PartitionId, TxnAttemptId[]>();
   #forgetAtMs = Infinity;
+  /** The time of the last tick, and the end of the last pause of this process. */
+  #tickedMs = Infinity;
+  #resumedMs = -Infinity;
 
   constructor(deps: AttemptDeps) {
     this.#deps = deps;
@@ -203,29 +211,54 @@ export class TxnAttempts {
     return abort;
   }
 
-  /** Commits the attempt. Returns each participant's results, or why they are unknown. */
+  /**
+   * Returns until when to find out the outcome of work that began at `startMs`. A pause of this
+   * process extends the deadline, because the outcome is then usually one round trip away.
+   */
+  extendAfterPause(startMs: number, deadlineMs: number): number {
+    this.#notePause();
+    const wasPaused = startMs < this.#resumedMs;
+    return wasPaused ? Math.max(deadlineMs, this.#resumedMs + RESUMED_MS) : deadlineMs;
+  }
+
+  #notePause(): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (nowMs - this.#tickedMs >= PAUSED_MS_MIN) this.#resumedMs = this.#tickedMs = nowMs;
+  }
+
+  /**
+   * Commits an attempt that began at `startMs`. Returns each participant's results, or why they are
+   * unknown.
+   */
   async commit(
     attempt: TxnAttemptId,
     participants: readonly PartitionId[],
+    startMs: number,
     deadlineMs: number,
   ): Promise<WriteResponse[] | Failure> {
+    const { clock } = this.#deps;
     const settle = { kind: "settle", attempt, commits: true } as const;
-    const settling = Promise.all(
-      participants.map((partition) => this.send(partition, settle)),
-    ).then((responses) => {
+    const leftMs = () => this.extendAfterPause(startMs, deadlineMs) - clock.monotonicMs();
+    const settleAt = async (partition: PartitionId) => {
+      const response = await this.send(partition, settle, Math.max(SETTLE_MS, leftMs()));
+      return response.ok || leftMs() <= 0 ? response : this.send(partition, settle, leftMs());
+    };
+    const settling = Promise.all(participants.map(settleAt)).then((responses) => {
       // A fenced part is still prepared, and needs the others' commit records to commit.
       const isResolved = responses.every((one) => one.ok && one.applied.result.kind !== "prepared");
       if (isResolved) this.#forgetLater(attempt, participants);
       return responses;
     });
-    const responses = await this.within(deadlineMs, settling);
+    let responses = await this.within(deadlineMs, settling);
+    if (responses === undefined && leftMs() > 1) {
+      responses = await this.within(clock.monotonicMs() + leftMs(), settling);
+    }
     const results = responses?.filter((response) =>
       response.ok && response.applied.result.kind === "txn"
     );
     if (results?.length === participants.length) return results as WriteResponse[];
-    // Recovery may have resolved a part first, in which case only the idempotency table has its
-    // results.
-    const detail = responses === undefined
+    // A leader that has restarted since the commit has its results only in the idempotency table.
+    const detail = responses === undefined || responses.some(({ ok }) => !ok)
       ? "the transaction is committed, but not all partitions applied it in time"
       : responses.some((one) => one.ok && one.applied.result.kind === "prepared")
       ? "a partition of the transaction was abandoned during its commit"
@@ -263,9 +296,11 @@ export class TxnAttempts {
     if (attempts !== undefined) this.send(partition, { kind: "forget", attempts });
   }
 
-  /** Sends the pending `forget` commands when they are due. Call on every tick. */
+  /** Notices pauses, and sends the `forget` commands that are due. Call on every tick. */
   tick(): void {
-    if (this.#deps.clock.monotonicMs() < this.#forgetAtMs) return;
+    this.#notePause();
+    const nowMs = this.#tickedMs = this.#deps.clock.monotonicMs();
+    if (nowMs < this.#forgetAtMs) return;
     this.#forgetAtMs = Infinity;
     for (const partition of [...this.#settled.keys()]) this.#forget(partition);
   }

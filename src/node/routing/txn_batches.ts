@@ -78,8 +78,8 @@ export class TxnBatches {
 
   /** Runs the call in a batch if it conflicts with others at this node, and otherwise alone. */
   run(call: Call): Promise<Answer> {
-    const { clock, runAlone } = this.#deps;
-    const { command, deadlineMs } = call;
+    const { clock, attempts, runAlone } = this.#deps;
+    const { command, txnStartMs, deadlineMs } = call;
     if (!mayJoinBatch(command)) return runAlone(call);
     return new Promise((resolve) => {
       const accesses = touchedBy({ ...command, else: [] });
@@ -95,10 +95,12 @@ export class TxnBatches {
       const admission = this.#combiner.add(member);
       if (admission === "refused") resolve(runAlone(call));
       if (admission !== "queued") return;
-      member.timer = clock.setTimer(
-        Math.max(0, deadlineMs - clock.monotonicMs()),
-        () => finish(member, member.isInFlight ? IN_FLIGHT : CONTENDED),
-      );
+      const giveUp = () => finish(member, member.isInFlight ? IN_FLIGHT : CONTENDED);
+      member.timer = clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
+        const leftMs = attempts.extendAfterPause(txnStartMs, deadlineMs) - clock.monotonicMs();
+        if (member.isInFlight && leftMs > 1) member.timer = clock.setTimer(leftMs, giveUp);
+        else giveUp();
+      });
     });
   }
 
@@ -207,7 +209,7 @@ export class TxnBatches {
     }
     // Without a no vote, recovery may commit this attempt (invariant: abort-needs-proof).
     const outcome = votes.find((vote) => vote.kind === "unknown")?.failure ??
-      await attempts.commit(attempt, participants, deadlineMs);
+      await attempts.commit(attempt, participants, retries.startMs, deadlineMs);
     if (Array.isArray(outcome)) distributeResults(shares, outcome);
     else for (const member of members) this.#retryUnknown(member, outcome);
     return false;

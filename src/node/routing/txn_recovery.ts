@@ -11,9 +11,10 @@
 //    `never`, or if the local part was vetoed. If a participant is unreachable and the others do
 //    not decide it, keep the locks and try again later (invariant: abort-needs-proof).
 // 3. Send the decision to all participants.
-// 4. After a commit that all have confirmed, have them forget it (invariant: forget-after-resolve).
 //
-// Steps 3 and 4 also run for a commit that is still remembered after `REMEMBERED_MS_MAX`.
+// A slow coordinator may still fetch the results of the commit, and then has it forgotten. If a
+// commit is still remembered after `REMEMBERED_MS_MAX`, recovery repeats step 3, and has it
+// forgotten once all participants have confirmed (invariant: forget-after-resolve).
 //
 // The decision depends only on the participants' logs, so several leaders and a slow coordinator
 // can run concurrently and still agree, and recovery needs no state of its own. Keys stay locked
@@ -122,6 +123,7 @@ export class TxnRecovery {
       participants.map((one) => this.#resolve(one, attempt, decision)),
     );
     this.#deps.meters.transactionsFinished++;
+    if (decided !== "committed") return;
     // Forget only after all have resolved. Otherwise a participant that is still prepared would be
     // told `never` and abort (invariant: forget-after-resolve).
     if (!commits || settled.includes(undefined)) return;

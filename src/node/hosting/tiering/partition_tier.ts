@@ -6,6 +6,7 @@ import type { Clock } from "../../../platform/ports.ts";
 import type { Entry } from "../../../raft/mod.ts";
 import type { Checkpoint, ColdTier, StreamedImage } from "../../../replica/cold_tier.ts";
 import { type ColdValue, Store, StoreMachine, type ValueFetch } from "../../../store/mod.ts";
+import type { CommitResultsBudget } from "../../../store/txn/commit_results.ts";
 import {
   type RepairResult,
   type ReplicaValues,
@@ -30,6 +31,8 @@ export interface TierHost {
   readonly reserve: DiskReserve;
   readonly clock: Clock;
   readonly isStopped: boolean;
+  /** The memory for results of commits, which the state machines of all tiers share. */
+  readonly commitResults: CommitResultsBudget;
   /** Called when the tier's memory has changed by `growthBytes`, or more of it can be evicted. */
   onMemoryChanged(tier: PartitionTier, growthBytes: number): void;
   /** Called when the tier's files may need compaction or deletion. */
@@ -80,7 +83,7 @@ export class PartitionTier implements ColdTier {
       repair: (value) => host.repair(partition, value).finally(() => host.onFilesChanged(this)),
     });
     this.verifier = new WriteVerifier(host.clock, host.valueStore, this.values);
-    this.machine = new StoreMachine(level, levelKnown, this.values);
+    this.machine = new StoreMachine(level, levelKnown, this.values, host.commitResults);
     this.#prefetcher = this.createPrefetcher(this.machine);
   }
 

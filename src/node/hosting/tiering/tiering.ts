@@ -8,6 +8,7 @@
 import type { PartitionId, ReplicaId } from "../../../base/ids.ts";
 import type { Clock, Platform } from "../../../platform/ports.ts";
 import type { ColdValue } from "../../../store/mod.ts";
+import { CommitResultsBudget } from "../../../store/txn/commit_results.ts";
 import { type RepairResult, ValueStore } from "../../../values/mod.ts";
 import type { Wal } from "../../../wal/mod.ts";
 import type { NodeConfig } from "../../config.ts";
@@ -28,6 +29,7 @@ const CHECKPOINTS_SHARE = 1 / 4;
 export class Tiering implements TierHost {
   readonly valueStore: ValueStore;
   readonly budget: MemoryBudget;
+  readonly commitResults: CommitResultsBudget = new CommitResultsBudget();
   readonly activation: Activation;
   readonly checkpoints: CheckpointGate;
   readonly reserve: DiskReserve;

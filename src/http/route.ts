@@ -74,10 +74,11 @@ interface Row {
   /** Summary of the parameters or body, for the route index. */
   readonly takes?: string;
   /**
-   * Required role. "both" means read and write. "document" means that the roles depend on the body,
-   * in which case a custom `handle` must check `principal` itself.
+   * Required role. "any" means every valid token, and "both" means read and write. "document"
+   * means that the roles depend on the body, in which case a custom `handle` must check `principal`
+   * itself.
    */
-  readonly role: "open" | Role | "both" | "document";
+  readonly role: "open" | "any" | Role | "both" | "document";
   /**
    * Source of the keys that are checked against a token's prefixes. Absent if the route uses no
    * keys.

@@ -58,7 +58,17 @@ export const stoppable: Handler = bare(async ({ service }) => {
   return Response.json(response, { status: response.stoppable ? 200 : 503 });
 });
 
-export const cluster: Handler = bare(({ service }) => Response.json(service.cluster()));
+/**
+ * Handles `GET /cluster`. Every client needs the routing table, but only a token with the role
+ * `read` gets the statistics about stored data.
+ */
+export const cluster: Handler = (_request, { service }, { query, principal }) => {
+  parseQuery(query, []);
+  const view = service.cluster();
+  if (principal === undefined || principal.roles.has("read")) return Response.json(view);
+  const members = view.members.map(({ load: _, ...member }) => member);
+  return Response.json({ ...view, members, partitions: [], tiering: undefined });
+};
 
 /** Handles `GET /metrics`. `partitions=true` or `false` forces per-partition metrics on or off. */
 export const metrics: Handler = async (_request, { service, watches }, { query }) => {

@@ -20,6 +20,7 @@ export type AccessDenial = typeof ACCESS_DENIALS[number];
 /** Roles required by each kind of route. */
 export const REQUIRED_ROLES: Readonly<Record<Route["role"], readonly Role[]>> = {
   open: [],
+  any: [],
   read: ["read"],
   write: ["write"],
   admin: ["admin"],

@@ -19,6 +19,8 @@ interface Probe {
   readonly body?: unknown;
   /** Whether the request names no key outside the tenant's prefixes. */
   readonly isKeyless?: true;
+  /** Whether the request needs a valid token, although it needs no role. */
+  readonly needsToken?: true;
 }
 
 const open: Probe = { roles: "", isKeyless: true };
@@ -68,7 +70,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "POST /kv/{database}/snapshot_read": { roles: "r", body: "invalid" },
   "POST /kv/{database}/atomic_write": { roles: "w", body: "invalid" },
   "POST /kv/{database}/watch": { roles: "r", body: "invalid" },
-  "GET /cluster": status,
+  "GET /cluster": { ...open, needsToken: true },
   "GET /cluster/hash": { ...status, query: invalid },
   "POST /cluster/members": admin,
   "POST /cluster/level": admin,
@@ -127,7 +129,7 @@ export async function checkAccess(round: Round): Promise<void> {
     const [route, probe] = random.pick(Object.entries(PROBES));
     const [token, roles] = random.pick(Object.entries(TOKEN_ROLES));
     const isAllowed = [...probe.roles].every((role) => roles.includes(role)) &&
-      (token !== "tenant" || probe.isKeyless);
+      (token !== "tenant" || probe.isKeyless) && (token !== "unknown" || !probe.needsToken);
     const response = await new NodeClient(round, root.node, token)
       .send(toRequest(route, probe), 200, 400, 401, 403, 404, 409, 412, 415, 429, 503, 504);
     const isCarried = route === "POST /calls" && response.status === 200;

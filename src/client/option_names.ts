@@ -21,6 +21,7 @@ function names(known: string, unsupported = ""): OptionNames {
 const CALL = "timeoutMs signal strict";
 const READ = `${CALL} json consistency maxStalenessMs`;
 const BOUNDS = "initial min max beyond";
+const TRANSACT_LIST = "limit reverse keysOnly json";
 const WRITE_MODIFIERS = "ifRevision ttlMs lease";
 
 export const OPTIONS = {
@@ -42,9 +43,13 @@ export const OPTIONS = {
   atomicDelete: names("", "ifRevision"),
   atomicIncrement: names(`ttlMs lease ${BOUNDS}`, "ifRevision"),
   transact: names(`${CALL} idempotencyKey idempotencyTtlMs`, WRITE_MODIFIERS),
-  transactList: names("limit reverse", "prefix start end cursor keysOnly snapshot moment json"),
-  transactSet: names("ttlMs contentType", "ifRevision lease keepTtl only"),
-  transactIncrement: names(`ttlMs ${BOUNDS}`, "ifRevision lease"),
+  transactGet: names("json", "consistency maxStalenessMs"),
+  transactList: names(TRANSACT_LIST, "prefix start end cursor snapshot moment"),
+  /** One object that is both the selector and the options. */
+  transactQuery: names(`${TRANSACT_LIST} prefix start end`, "cursor snapshot moment"),
+  transactSet: names("ttlMs contentType ifRevision lease keepTtl strict", "only"),
+  transactDelete: names("ifRevision", "only"),
+  transactIncrement: names(`ttlMs ifRevision lease ${BOUNDS}`),
   watch: names("after signal progress json", "cursor"),
   changes: names(`${CALL} after json`, "cursor"),
   cache: names("intervalMs maxBytes keep signal"),

@@ -3,7 +3,7 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { PontoonError } from "../../src/client/mod.ts";
+import { connect, PontoonError } from "../../src/client/mod.ts";
 import { AccessControl, TokenTable } from "../../src/http/access/mod.ts";
 import { NodeDigest } from "../../src/platform/deno/mod.ts";
 import { Api } from "../http/harness.ts";
@@ -207,4 +207,38 @@ Deno.test("a list requests no further page after the deadline", async () => {
     delete performance.now;
   }
   assertEquals(cluster.seen.filter(isPage).length, 1);
+});
+
+Deno.test("a list and a commit wait until a range's expired keys are removed", async () => {
+  const cluster = onePartition();
+  await using kv = await cluster.connect(PATIENT);
+  let [rejections, runs] = [2, 0];
+  cluster.fate = ({ target }) =>
+    target === "/txn" && rejections-- > 0 ? problemResponse(413, "txn-too-large") : undefined;
+  await kv.transact(async (tx) => {
+    runs++;
+    tx.set("s/count", (await tx.list("s/")).length);
+    rejections = 2;
+  });
+  assertEquals([(await kv.get("s/count")).value, runs], [0, 1]);
+});
+
+Deno.test("a token without the role read can connect, and learns nothing about the data", async () => {
+  const api = new Api();
+  const digest = new NodeDigest();
+  const tokens = ["write", "admin"].map((role) => (
+    { name: role, sha256: digest.sha256(utf8Bytes(role)).toHex(), roles: [role] }
+  ));
+  const table = TokenTable.parse(JSON.stringify({ tokens }));
+  const policy = { tokens: () => table, hosts: ["n1"], corsOrigins: [] };
+  const { clock, log } = api;
+  const app = api.appWith(new AccessControl({ policy, clock, digest, log, onRefused() {} }));
+  const view = { ...api.node.cluster(), ...onePartition(api).map(), partitions: [{ keys: 1 }] };
+  api.node.cluster = () => view;
+  const fetch = async (url, { signal: _, ...init }) => await app.fetch(new Request(url, init));
+  await using operator = await connect("http://n1:1", { token: "admin", fetch });
+  await using kv = await connect("http://n1:1", { token: "write", fetch, ...PATIENT });
+  await kv.transact((tx) => tx.set("k", 1));
+  assertEquals(await failureOf(kv.transact((tx) => tx.get("k"))), ["forbidden", "none"]);
+  for (const { admin } of [kv, operator]) assertEquals((await admin.view()).partitions, []);
 });

@@ -174,6 +174,17 @@ Deno.test("interactive transactions are serializable", async (t) => {
     assertEquals(values.filter(Boolean).length, 13);
   });
 
+  await t.step("concurrent gets may exceed the collections that one response renders", async () => {
+    const items = Array.from({ length: 9000 }, (_, i) => `${i}`);
+    const keys = Array.from({ length: 24 }, (_, i) => `{lists}${i}`);
+    const contentType = "application/x-redis-list+json";
+    for (const key of keys) {
+      await kv.addItems(key, items, { ...options, contentType, ifRevision: 0 });
+    }
+    const lists = await kv.transact((tx) => Promise.all(keys.map((key) => tx.get(key))), options);
+    assertEquals(lists.map(({ length }) => length), keys.map(() => items.length));
+  });
+
   await t.step("an inverted range is rejected", async () => {
     const document = { if: [{ start: "b", end: "a", others: false }] } as const;
     assertEquals((await assertRejects(() => kv.txn(document), PontoonError)).status, 400);

@@ -4,6 +4,7 @@ import { killedBy, type Mutant } from "../types.ts";
 
 const readOnly = killedBy("test/node/read_only_txn_test.ts");
 const pins = killedBy("test/store/lease_pins_test.ts");
+const options = killedBy("test/sim/transact_options_test.ts");
 const sdk = killedBy("test/client/transact_test.ts");
 
 export const TRANSACT_MUTANTS: readonly Mutant[] = [
@@ -69,6 +70,33 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     file: "src/client/transact/transact.ts",
     target: "await reader.finish();",
     replacement: "await reader.finish().catch(() => {});",
+  },
+  {
+    name: "stray-write-commits-half",
+    breaks: "a transaction commits all of its writes or none",
+    seenIn: "invariant no-partial-callback",
+    recipe: options("goes"),
+    file: "src/client/transact/transaction.ts",
+    target: "if (!this.#hasStrayWrite) return;",
+    replacement: "if (this.guards.length >= 0) return;",
+  },
+  {
+    name: "transact-ignores-if-revision",
+    breaks: "a write with a false condition has no effect",
+    seenIn: "docs/reference/sdk.md",
+    recipe: options("honors"),
+    file: "src/client/transact/snapshot_reader.ts",
+    target: "if (revision === expected) return;",
+    replacement: "if (revision >= expected) return;",
+  },
+  {
+    name: "replay-skips-written-partitions",
+    breaks: "a client's stale reads include its own writes",
+    seenIn: "docs/reference/sdk.md",
+    recipe: options("replay"),
+    file: "src/client/transact/receipt.ts",
+    target: "while (compares.length > 0) {",
+    replacement: "while (compares.length < 0) {",
   },
   {
     name: "unknown-commit-rerun",

@@ -113,6 +113,11 @@ export class CallExecutor {
     return startedMs + checkedTimeoutMs(options.timeoutMs ?? this.#deps.timeoutMs);
   }
 
+  /** Resolves after `durationMs`, or as soon as `signal` aborts. */
+  sleep(durationMs: number, signal?: AbortSignal): Promise<void> {
+    return this.#deps.alarms.sleep(durationMs, signal).catch(() => {});
+  }
+
   /** Returns a definitive response: 2xx, 404 for a missing key, or 412. Throws `PontoonError`. */
   call(request: CallRequest, options: CallOptions = NO_OPTIONS): Promise<CallResponse> {
     return this.execute(() => request, options, identity);
@@ -494,7 +499,7 @@ export class CallExecutor {
     const backoffMs = Math.max(call.waitMs, ceilingMs) * (0.5 + Math.random() / 2);
     const pauseMs = Math.min(backoffMs, call.deadlineMs - performance.now());
     if (call.waitMs >= 0 && pauseMs > 0) {
-      await this.#deps.alarms.sleep(pauseMs, call.signal).catch(() => {});
+      await this.sleep(pauseMs, call.signal);
     }
     call.nowMs = performance.now();
   }

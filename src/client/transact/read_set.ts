@@ -5,16 +5,18 @@ import { containsKey, type KeyRange, mergeRanges } from "../../base/key_ranges.t
 import { base64UrlOfLatin1 } from "../encoding/base64.ts";
 import { encodeKeyFields } from "../encoding/key.ts";
 import type { Compare } from "../txn.ts";
-import type { Revision } from "../types.ts";
+import type { Entry } from "../types.ts";
 
-/** State of a key. An absent key has revision 0 and the value undefined. */
-export interface KeyRead {
-  readonly revision: Revision;
-  readonly value: unknown;
-  readonly contentType?: string;
+/**
+ * State of a key. An absent key has revision 0 and the value undefined. A JSON value is kept as
+ * text, so that its numbers stay exact. `ttlMs` is reliable only with `knowsTtl`.
+ */
+export interface KeyRead extends Partial<Omit<Entry, "key">> {
+  readonly revision: Entry["revision"];
+  readonly knowsTtl?: true;
 }
 
-export const ABSENT: KeyRead = { revision: 0, value: undefined };
+export const ABSENT: KeyRead = { revision: 0, value: undefined, knowsTtl: true };
 
 export class ReadSet {
   readonly #keys = new Map<string, KeyRead>();

@@ -9,13 +9,15 @@ import { Level } from "../../base/levels.ts";
 import { hashTag } from "../../base/slot.ts";
 import { TRANSACT_KEYS_MAX, TRANSACT_OPERATIONS_MAX, TRANSACT_RANGES_MAX } from "../limits.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
+import { readRequest } from "../calls/key_requests.ts";
 import { encodeKeyFields, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
+import type { RecordDocument } from "../encoding/records.ts";
 import { PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
 import type { TxnDocument } from "../txn.ts";
-import type { CallOptions, Entry, ListSelector } from "../types.ts";
+import type { CallOptions, ListSelector, Revision } from "../types.ts";
 import { ABSENT, type KeyRead, ReadSet } from "./read_set.ts";
-import { sendTxn } from "./send_txn.ts";
+import { isTooLarge, sendTxn } from "./send_txn.ts";
 
 /** Size of a read set up to which validating it costs less than a possible second request. */
 const EAGER_VALIDATION_KEYS = 32;
@@ -27,12 +29,6 @@ export class StaleRead extends Error {
   }
 }
 
-function toKeyRead(entry: Entry | null | undefined): KeyRead {
-  if (!entry) return ABSENT;
-  if (!entry.long) return entry;
-  throw new TypeError(`Cannot read ${entry.key} in a transaction: the collection is too large`);
-}
-
 /** Converts a range to a selector. A prefix with a hash tag confines the scan to one partition. */
 function toSelector({ start, end }: KeyRange): ListSelector {
   const bounds = { start: keyOfLatin1(start), end: keyOfLatin1(end) };
@@ -41,11 +37,6 @@ function toSelector({ start, end }: KeyRange): ListSelector {
   while (length < start.length && (prefixEnd(start.slice(0, length + 1)) ?? end) >= end) length++;
   const prefix = start.slice(0, length);
   return hashTag(prefix) === undefined ? bounds : { ...bounds, prefix: keyOfLatin1(prefix) };
-}
-
-function isResponseTooLarge(error: unknown): boolean {
-  return error instanceof PontoonError &&
-    (error.code === "txn-too-large" || error.code === "read-too-large");
 }
 
 export class SnapshotReader {
@@ -59,6 +50,7 @@ export class SnapshotReader {
   #next: { readonly keys: Set<string>; readonly done: Promise<void> } | undefined;
   /** Number of keys that were read on behalf of the SDK, and do not count against the limit. */
   #ownKeyCount = 0;
+  readonly #conditions: Promise<void>[] = [];
   #failure: { readonly error: unknown } | undefined;
 
   constructor(caller: CallExecutor, options: () => CallOptions) {
@@ -69,6 +61,7 @@ export class SnapshotReader {
   /** Waits for all reads, and throws the first failure (invariant: failed-read-ends-run). */
   async finish(): Promise<void> {
     await this.#last;
+    await Promise.all(this.#conditions);
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
@@ -76,6 +69,35 @@ export class SnapshotReader {
   getReceipt(key: string): Promise<KeyRead> {
     this.#ownKeyCount++;
     return this.get(key);
+  }
+
+  /** Reads a key in the background, and fails the run unless the key has this revision. */
+  expectRevision(key: string, expected: Revision): void {
+    const check = ({ revision }: KeyRead) => {
+      if (revision === expected) return;
+      const message = `Cannot write ${
+        keyOfLatin1(key)
+      }: its revision is ${revision}, not ${expected}`;
+      const problem = { ...encodeKeyFields(key), revision };
+      const init = { code: "condition-failed", outcome: "none", retryable: false } as const;
+      this.#failure ??= { error: new PontoonError(message, { ...init, problem }) };
+    };
+    this.#conditions.push(this.get(key).then(check, () => {}));
+  }
+
+  /** Works like `get`, and adds the TTL, which the response to a transaction lacks. */
+  async getWithTtl(key: string): Promise<KeyRead> {
+    const read = await this.get(key);
+    if (read.knowsTtl || read.long) return read;
+    try {
+      const request = readRequest(this.#caller.routing, keyOfLatin1(key), {});
+      const { document } = await this.#caller.call(request, this.#options());
+      const { revision, ttlMs } = document as RecordDocument;
+      if (revision !== read.revision) throw new StaleRead();
+      return { ...read, ttlMs };
+    } catch (error) {
+      throw (this.#failure ??= { error }).error;
+    }
   }
 
   async get(key: string): Promise<KeyRead> {
@@ -108,6 +130,7 @@ export class SnapshotReader {
       const entries = new PagedList(this.#caller, selector, {
         limit: Math.min(limit, TRANSACT_KEYS_MAX + 1),
         reverse,
+        json: "text",
         signal: remaining().signal,
         // Each page gets only the time that is left.
         get timeoutMs() {
@@ -115,7 +138,9 @@ export class SnapshotReader {
         },
       });
       const found = new Map<string, KeyRead>();
-      for await (const entry of entries) found.set(latin1OfKey(entry.key), toKeyRead(entry));
+      for await (const entry of entries) {
+        found.set(latin1OfKey(entry.key), { ...entry, knowsTtl: true });
+      }
       // The scan may have ended at its limit, so the result may be incomplete.
       this.#checkKeyCount(found.size + this.#ownKeyCount);
       const { result, covered } = select(found);
@@ -149,17 +174,23 @@ export class SnapshotReader {
 
   async #readKeys(unread: readonly string[]): Promise<void> {
     this.#checkKeyCount(this.reads.keyCount + unread.length);
-    let batchSize = TRANSACT_OPERATIONS_MAX;
-    for (let at = 0; at < unread.length;) {
-      const keys = unread.slice(at, at + batchSize);
+    const left = [...unread];
+    for (let batchSize = TRANSACT_OPERATIONS_MAX; left.length > 0;) {
+      const keys = left.splice(0, batchSize);
+      let found: KeyRead[] = [];
       try {
-        const found = await this.#fetchUnchanged(keys) ?? await this.#validateAndFetch(keys);
-        for (const [i, key] of keys.entries()) this.reads.add(key, found[i]);
-        at += keys.length;
+        found = await this.#fetchUnchanged(keys) ?? await this.#validateAndFetch(keys);
       } catch (error) {
-        if (keys.length === 1 || !isResponseTooLarge(error)) throw error;
-        batchSize = Math.ceil(keys.length / 2);
+        if (keys.length === 1 || !isTooLarge(error)) throw error;
       }
+      // One response renders only so many collections, and marks the others as too large.
+      const missed = keys.filter((key, i) => {
+        const isRead = i < found.length && (keys.length === 1 || !found[i].long);
+        if (isRead) this.reads.add(key, found[i]);
+        return !isRead;
+      });
+      left.unshift(...missed);
+      if (missed.length === keys.length) batchSize = Math.ceil(keys.length / 2);
     }
   }
 
@@ -189,8 +220,8 @@ export class SnapshotReader {
   /** Reads keys, or returns undefined if the condition is false. */
   async #fetch(condition: TxnDocument, keys: readonly string[]): Promise<KeyRead[] | undefined> {
     const then = keys.map((key) => ({ op: "get", ...encodeKeyFields(key) }) as const);
-    const result = await sendTxn(this.#caller, { ...condition, then }, this.#options());
+    const result = await sendTxn(this.#caller, { ...condition, then }, this.#options);
     if (!result.succeeded) return undefined;
-    return result.results.map((one) => toKeyRead(one.op === "get" ? one.entry : undefined));
+    return result.results.map((one) => one.op === "get" && one.entry || ABSENT);
   }
 }

@@ -7,20 +7,20 @@ import type { CallExecutor } from "../calls/call_executor.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
 import { GRACE_MS } from "../calls/failures.ts";
 import { onAbort } from "../calls/on_abort.ts";
-import { latin1OfKey } from "../encoding/key.ts";
 import { ttlSeconds } from "../encoding/records.ts";
 import { GuardError, PontoonError } from "../error.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
 import type { Compare } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
+import { readReceipt, writeReceipt } from "./receipt.ts";
 import { sendTxn } from "./send_txn.ts";
 import { SnapshotReader, StaleRead } from "./snapshot_reader.ts";
 import { BufferedTransaction } from "./transaction.ts";
 import type { Transaction, TransactOptions } from "./types.ts";
 
-const RECEIPT_TYPE = "application/vnd.pontoon.receipt+json";
-const RECEIPT_TTL_MS_DEFAULT = 86_400_000;
 const BACKOFF_MS_MAX = 500;
+/** Time in which work that the callback did not await must act on a read to be noticed. */
+const STRAY_WORK_WAIT_MS = 20;
 
 type Callback<T> = (tx: Transaction) => T | Promise<T>;
 
@@ -31,7 +31,7 @@ export async function transact<T>(
   callback: Callback<T>,
   options: TransactOptions,
 ): Promise<T> {
-  checkOptions(options, OPTIONS.transact);
+  checkOptions(options, OPTIONS.transact, true);
   if (options.idempotencyTtlMs !== undefined) ttlSeconds(options.idempotencyTtlMs);
   const { signal, timeoutMs } = options;
   const startedMs = performance.now();
@@ -68,65 +68,53 @@ export async function transact<T>(
         forget?.();
       });
     });
+  /** Runs the callback, unless the idempotency key holds the result of an earlier commit. */
+  const runOnce = async (tx: BufferedTransaction, reader: SnapshotReader): Promise<T> => {
+    const { idempotencyKey: key, idempotencyTtlMs } = options;
+    const receipt = key === undefined ? key : await readReceipt<T>(caller, reader, key, remaining);
+    if (receipt !== undefined) return receipt.result;
+    const result = await callback(tx);
+    if (key !== undefined) writeReceipt(caller, tx, key, result, idempotencyTtlMs);
+    await tx.drain(() => caller.sleep(STRAY_WORK_WAIT_MS));
+    return result;
+  };
   for (;; conflicts++) {
     remaining();
     const reader = new SnapshotReader(caller, remaining);
-    const tx = new BufferedTransaction(reader);
+    const tx = new BufferedTransaction(reader, options.strict);
     try {
       let result: T;
       try {
-        result = await bounded(runOnce(tx, reader, callback, options));
+        result = await bounded(runOnce(tx, reader));
       } finally {
         tx.end();
         await reader.finish();
       }
+      tx.checkComplete();
       await commit(caller, tx, reader.reads.compares(), remaining);
       return result;
     } catch (error) {
       if (!(error instanceof StaleRead)) throw error;
     }
     const pauseMs = Math.random() * Math.min(BACKOFF_MS_MAX, 4 * 2 ** conflicts);
-    await timer.sleep(Math.min(pauseMs, deadlineMs - performance.now()), signal).catch(() => {});
+    await caller.sleep(Math.min(pauseMs, deadlineMs - performance.now()), signal);
   }
-}
-
-/** Runs the callback, unless the idempotency key holds the result of an earlier commit. */
-async function runOnce<T>(
-  tx: BufferedTransaction,
-  reader: SnapshotReader,
-  callback: Callback<T>,
-  { idempotencyKey: key, idempotencyTtlMs: ttlMs = RECEIPT_TTL_MS_DEFAULT }: TransactOptions,
-): Promise<T> {
-  if (key === undefined) return await callback(tx);
-  const receipt = await reader.getReceipt(latin1OfKey(key));
-  if (receipt.contentType === RECEIPT_TYPE) return (receipt.value as { result: T }).result;
-  if (receipt.revision > 0) {
-    throw new PontoonError(`Cannot use ${key} as an idempotency key: it holds other data`, {
-      code: "idempotency-key-reused",
-      outcome: "none",
-      retryable: false,
-    });
-  }
-  const result = await callback(tx);
-  if (tx.hasWritten(key)) throw new TypeError(`Cannot write ${key}: it is the idempotency key`);
-  tx.set(key, { result }, { ttlMs, contentType: RECEIPT_TYPE });
-  return result;
 }
 
 /** Commits the buffered writes. Throws `StaleRead` only if the commit certainly had no effect. */
 async function commit(
   caller: CallExecutor,
-  { operations, guards }: BufferedTransaction,
+  { writes: { operations }, guards }: BufferedTransaction,
   reads: readonly Compare[],
   remaining: () => CallOptions,
 ): Promise<void> {
   // Without writes or guards, the transaction takes effect at its snapshot.
   if (operations.length + guards.length === 0) return;
   const holds = async (compares: readonly Compare[]) =>
-    compares.length === 0 || (await sendTxn(caller, { if: compares }, remaining())).succeeded;
+    compares.length === 0 || (await sendTxn(caller, { if: compares }, remaining)).succeeded;
   const compares = [...reads, ...guards];
   try {
-    if ((await sendTxn(caller, { if: compares, then: operations }, remaining())).succeeded) return;
+    if ((await sendTxn(caller, { if: compares, then: operations }, remaining)).succeeded) return;
   } catch (error) {
     // At lower levels, one partition may report a failed operation while a comparison in another
     // partition is false.

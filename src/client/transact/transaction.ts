@@ -1,54 +1,48 @@
 // The `tx` that `kv.transact` passes to its callback. It buffers writes until the commit, and
 // overlays them on the reads of `snapshot_reader.ts`.
 
-import { containsKey, type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
-import { TRANSACT_GUARDS_MAX, TRANSACT_OPERATIONS_MAX } from "../limits.ts";
-import type { AtomicIncrementOptions, AtomicSetOptions } from "../atomic.ts";
+import { type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
+import { TRANSACT_GUARDS_MAX } from "../limits.ts";
 import {
-  encodeKeyFields,
   type Key,
   KEY_SIZE_BYTES_MAX,
   keyOfLatin1,
   latin1OfBound,
   latin1OfKey,
 } from "../encoding/key.ts";
-import { ttlSeconds } from "../encoding/records.ts";
-import {
-  type EncodedValue,
-  encodeValue,
-  encodeValueFields,
-  isJsonType,
-} from "../encoding/value.ts";
+import { checkedRevision, ttlSeconds } from "../encoding/records.ts";
+import { encodeValue, encodeValueFields, isJsonType } from "../encoding/value.ts";
 import { encodeIncrementFields } from "../increment.ts";
-import { checkOptions, OPTIONS } from "../option_names.ts";
+import { checkOptions, type OptionNames, OPTIONS } from "../option_names.ts";
 import type { Compare, TxnOperation } from "../txn.ts";
-import type { ListOptions, ListSelector } from "../types.ts";
+import type { Entry, EntryMaybe, JsonOptions, ListSelector } from "../types.ts";
 import { normalizeSelector } from "../validate_options.ts";
+import { ABSENT, type KeyRead } from "./read_set.ts";
 import type { SnapshotReader } from "./snapshot_reader.ts";
-import type { MessageSink, Transaction } from "./types.ts";
-
-/** Buffered state of a key: a value, a deletion, or a sum that only the commit computes. */
-type Write = EncodedValue | "deleted" | "incremented";
+import type {
+  MessageSink,
+  TransactIncrementOptions,
+  Transaction,
+  TransactListOptions,
+  TransactSetOptions,
+  TransactWriteOptions,
+} from "./types.ts";
+import { applyWrite, type Write, WriteBuffer } from "./write_buffer.ts";
 
 const LAST_KEY = "\xff".repeat(KEY_SIZE_BYTES_MAX);
+/** Number of microtasks in which work that waits for no I/O gets to its next use of `tx`. */
+const STRAY_MICROTASKS = 32;
 
-/** Returns the value that a read would return after the write. */
-function readWrite(key: string, write: Write): unknown {
-  if (write === "deleted") return undefined;
-  if (write === "incremented") {
-    throw new TypeError(`Cannot read ${keyOfLatin1(key)} after incrementing it: use get and set`);
-  }
-  const { body, contentType } = write;
-  const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body.slice();
-  const isJson = isJsonType(contentType);
-  if (!isJson && !/^text\//i.test(contentType)) return bytes;
-  let text: string;
-  try {
-    text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return bytes;
-  }
-  return isJson ? JSON.parse(text) : text;
+/** Returns the caller's own copy of a value, or undefined if the key is absent. */
+function toValue<T>(key: Key, { value, contentType, long }: KeyRead, { json }: JsonOptions): T {
+  if (long) throw new TypeError(`Cannot read ${key} in a transaction: the collection is too large`);
+  if (typeof value !== "string") return (value as Uint8Array | undefined)?.slice() as T;
+  return json !== "text" && isJsonType(contentType!) ? JSON.parse(value) : value as T;
+}
+
+function toEntry<T>(key: Key, read: KeyRead, value: T): Entry<T> {
+  const { revision, createRevision = 0, contentType = "", ttlMs } = read;
+  return { key, value, revision, createRevision, contentType, ...ttlMs !== undefined && { ttlMs } };
 }
 
 /** Converts a selector to a range. Without an upper bound, it ends at the greatest possible key. */
@@ -58,60 +52,120 @@ function toRange({ prefix = "", start = "", end }: ListSelector): KeyRange {
   return { start: [head, latin1OfBound(start), "\0"].sort()[2], end: ends.sort()[0] };
 }
 
-function nextKey(key: string): string {
+export function nextKey(key: string): string {
   return key.length < KEY_SIZE_BYTES_MAX ? `${key}\0` : prefixEnd(key) ?? LAST_KEY;
 }
 
+/** Throws `TypeError` if the options ask for more than one kind of expiry. */
+function checkExpiry(
+  { ttlMs, lease, keepTtl }: TransactIncrementOptions & { keepTtl?: boolean },
+): void {
+  if ([ttlMs, lease, keepTtl || undefined].filter((one) => one !== undefined).length < 2) return;
+  throw new TypeError("Cannot use more than one of ttlMs, lease and keepTtl");
+}
+
 export class BufferedTransaction implements Transaction {
-  readonly operations: TxnOperation[] = [];
+  readonly writes: WriteBuffer = new WriteBuffer();
   readonly guards: Compare[] = [];
   readonly #reader: SnapshotReader;
-  readonly #writes = new Map<string, Write>();
-  #hasEnded = false;
+  readonly #strict: boolean | undefined;
+  /** While `draining`, the callback has returned, but work that it did not await may still read. */
+  #phase: "open" | "draining" | "ended" = "open";
+  readonly #pendingReads = new Set<Promise<unknown>>();
+  #hasStrayRead = false;
+  #hasStrayWrite = false;
 
-  constructor(reader: SnapshotReader) {
+  constructor(reader: SnapshotReader, strict: boolean | undefined) {
     this.#reader = reader;
+    this.#strict = strict;
+  }
+
+  /**
+   * Lets the work that the callback did not await run until it stops using the transaction. `pause`
+   * gives that work the time to act on a read.
+   */
+  async drain(pause: () => Promise<void>): Promise<void> {
+    this.#phase = "draining";
+    this.#hasStrayRead = this.#pendingReads.size > 0;
+    for (let i = 0; i < STRAY_MICROTASKS; i++) await undefined;
+    while (this.#hasStrayRead && !this.#hasStrayWrite) {
+      this.#hasStrayRead = false;
+      await Promise.allSettled(this.#pendingReads);
+      await pause();
+    }
   }
 
   end(): void {
-    this.#hasEnded = true;
+    this.#phase = "ended";
   }
 
-  hasWritten(key: Key): boolean {
-    return this.#writes.has(latin1OfKey(key));
+  /** Throws if a write came too late for the commit (invariant: no-partial-callback). */
+  checkComplete(): void {
+    if (!this.#hasStrayWrite) return;
+    throw new TypeError(
+      "Cannot commit the transaction: it was written to after its callback ended. Await all of the callback's work",
+    );
   }
 
-  get<T>(key: Key): Promise<T | undefined> {
+  get<T>(key: Key, options: JsonOptions = {}): Promise<T | undefined> {
     return this.#read(async () => {
       const name = latin1OfKey(key);
-      const write = this.#writes.get(name);
-      if (write !== undefined) return readWrite(name, write) as T;
-      return structuredClone((await this.#reader.get(name)).value) as T;
+      const write = this.writes.get(name);
+      const read = write?.value === undefined ? await this.#reader.get(name) : ABSENT;
+      return toValue<T>(key, applyWrite(name, read, write), options ?? {});
+    });
+  }
+
+  getEntry<T>(key: Key, options: JsonOptions = {}): Promise<EntryMaybe<T>> {
+    return this.#read(async () => {
+      checkOptions(options, OPTIONS.transactGet, true);
+      const name = latin1OfKey(key);
+      const write = this.writes.get(name);
+      const read = applyWrite(name, await this.#reader.getWithTtl(name), write);
+      if (read.contentType === undefined) return { key, value: null, revision: 0 };
+      return toEntry(key, read, toValue<T>(key, read, options));
     });
   }
 
   list<T>(
     selector: ListSelector | Key,
-    options: Pick<ListOptions, "limit" | "reverse"> = {},
+    options: TransactListOptions = {},
   ): Promise<{ key: Key; value: T }[]> {
+    return this.#list(selector, options, (key, _read, value: T) => ({ key, value }));
+  }
+
+  listEntries<T>(
+    selector: ListSelector | Key,
+    options: TransactListOptions = {},
+  ): Promise<Entry<T>[]> {
+    return this.#list(selector, options, toEntry<T>);
+  }
+
+  #list<T, Item>(
+    selector: ListSelector | Key,
+    options: TransactListOptions,
+    toItem: (key: Key, read: KeyRead, value: T) => Item,
+  ): Promise<Item[]> {
     return this.#read(async () => {
-      checkOptions(options, OPTIONS.transactList);
-      const { limit = Infinity, reverse = false } = options;
+      const names = options === selector ? OPTIONS.transactQuery : OPTIONS.transactList;
+      checkOptions(options, names, true);
+      const { limit = Infinity, reverse = false, keysOnly } = options;
       if (!(limit === Infinity || Number.isInteger(limit) && limit >= 0)) {
         throw new RangeError(`limit must be an integer of at least 0: got ${limit}`);
       }
-      const range = toRange(normalizeSelector(selector));
+      const range = toRange(normalizeSelector(selector, true));
       if (limit === 0 || range.start >= range.end) return [];
-      const writes = new Map([...this.#writes].filter(([key]) => containsKey(range, key)));
-      const deletedCount = [...writes.values()].filter((write) => write === "deleted").length;
+      const writes = this.writes.within(range);
+      const deletedCount = [...writes.values()].filter(({ value }) => value === "deleted").length;
       return await this.#reader.list(range, limit + deletedCount, reverse, (found) => {
-        const all = [...new Set([...found.keys(), ...writes.keys()])]
-          .filter((key) => writes.get(key) !== "deleted").sort();
+        const exists = (key: string) =>
+          (writes.get(key)?.value ?? found.get(key) ?? "deleted") !== "deleted";
+        const all = [...new Set([...found.keys(), ...writes.keys()])].filter(exists).sort();
         const keys = (reverse ? all.reverse() : all).slice(0, limit);
-        const result = keys.map((key) => {
-          const write = writes.get(key);
-          const value = write ? readWrite(key, write) : structuredClone(found.get(key)!.value);
-          return { key: keyOfLatin1(key), value: value as T };
+        const result = keys.map((name) => {
+          const key = keyOfLatin1(name);
+          const read = applyWrite(name, found.get(name) ?? ABSENT, writes.get(name));
+          return toItem(key, read, keysOnly ? undefined as T : toValue<T>(key, read, options));
         });
         // A full result does not depend on the keys beyond its last key.
         if (keys.length < limit) return { result, covered: range };
@@ -122,29 +176,48 @@ export class BufferedTransaction implements Transaction {
     });
   }
 
-  set(key: Key, value: unknown, options: Omit<AtomicSetOptions, "lease"> = {}): void {
-    checkOptions(options, OPTIONS.transactSet);
-    const { body, contentType } = encodeValue(value, options);
-    const encoded = { body: typeof body === "string" ? body : new Uint8Array(body), contentType };
-    const ttl = options.ttlMs === undefined ? {} : { ttl: ttlSeconds(options.ttlMs) };
-    this.#write(key, encoded, { op: "put", ...encodeValueFields(encoded), ...ttl });
+  set(key: Key, value: unknown, options: TransactSetOptions = {}): void {
+    this.#write(key, options, OPTIONS.transactSet, () => {
+      const { ttlMs, lease, keepTtl, strict = this.#strict } = options;
+      checkExpiry(options);
+      const { body, contentType } = encodeValue(value, { ...options, strict });
+      const stored = { body: typeof body === "string" ? body : new Uint8Array(body), contentType };
+      return [{ value: stored, ttlMs: keepTtl ? undefined : ttlMs ?? null }, {
+        op: "put",
+        ...encodeValueFields(stored),
+        ...ttlMs !== undefined && { ttl: ttlSeconds(ttlMs) },
+        ...lease && { lease: lease.id },
+        ...keepTtl && { keepTtl },
+      }];
+    });
   }
 
-  delete(key: Key): void {
-    this.#write(key, "deleted", { op: "delete" });
+  delete(key: Key, options?: TransactWriteOptions): void {
+    const write = { value: "deleted", ttlMs: null } as const;
+    this.#write(key, options ?? {}, OPTIONS.transactDelete, () => [write, { op: "delete" }]);
   }
 
-  increment(
-    key: Key,
-    by: number | bigint = 1,
-    options: Omit<AtomicIncrementOptions, "lease"> = {},
-  ): void {
-    checkOptions(options, OPTIONS.transactIncrement);
-    this.#write(key, "incremented", { op: "increment", ...encodeIncrementFields(by, options) });
+  touch(key: Key, ttlMs: number | null, options: TransactWriteOptions = {}): void {
+    this.#write(key, options, OPTIONS.transactDelete, () => [{ ttlMs }, {
+      op: "touch",
+      ttl: ttlMs === null ? null : ttlSeconds(ttlMs),
+    }]);
+  }
+
+  increment(key: Key, by: number | bigint = 1, options: TransactIncrementOptions = {}): void {
+    this.#write(key, options, OPTIONS.transactIncrement, () => {
+      const { lease, ttlMs } = options;
+      checkExpiry(options);
+      return [{ value: "incremented", ttlMs: lease ? null : ttlMs }, {
+        op: "increment",
+        ...encodeIncrementFields(by, options),
+        ...lease && { lease: lease.id },
+      }];
+    });
   }
 
   guard(held: { readonly guard: Compare }): void {
-    this.#checkOpen();
+    this.#checkWritable();
     if (typeof held?.guard !== "object") {
       throw new TypeError(
         "Cannot use this guard: pass the result of kv.lock, kv.elect or kv.lease",
@@ -158,30 +231,46 @@ export class BufferedTransaction implements Transaction {
   }
 
   enqueue<T>(queue: MessageSink<T>, value: T): string {
+    this.#checkWritable();
     const { id, key, stored } = queue.newMessage(value);
     this.set(key, stored);
     return id;
   }
 
-  #checkOpen(): void {
-    if (this.#hasEnded) throw new TypeError("Cannot use a transaction after its callback ended");
+  #checkWritable(): void {
+    if (this.#phase === "open") return;
+    this.#hasStrayWrite = true;
+    throw endedError();
   }
 
   #read<T>(read: () => Promise<T>): Promise<T> {
-    if (this.#hasEnded) return new Promise(() => this.#checkOpen());
+    if (this.#phase === "ended") return Promise.reject(endedError());
     const result = read();
+    this.#hasStrayRead = true;
+    this.#pendingReads.add(result);
     // A conflict rejects every pending read, including those that the callback never awaits.
-    result.catch(() => {});
+    const forget = () => this.#pendingReads.delete(result);
+    result.then(forget, forget);
     return result;
   }
 
-  #write(key: Key, write: Write, operation: TxnOperation): void {
-    this.#checkOpen();
+  /** Buffers the write that `build` returns. The options of a write are always checked strictly. */
+  #write(
+    key: Key,
+    options: TransactWriteOptions,
+    names: OptionNames,
+    build: () => [Write, TxnOperation],
+  ): void {
+    this.#checkWritable();
+    if (typeof options === "object") checkOptions(options, names, true);
     const name = latin1OfKey(key);
-    if (this.operations.length >= TRANSACT_OPERATIONS_MAX) {
-      throw new RangeError(`A transaction can make at most ${TRANSACT_OPERATIONS_MAX} writes`);
-    }
-    this.operations.push({ ...operation, ...encodeKeyFields(name) });
-    this.#writes.set(name, write);
+    const { ifRevision } = options;
+    if (ifRevision !== undefined) checkedRevision(ifRevision, 0);
+    this.writes.add(name, ...build());
+    if (ifRevision !== undefined) this.#reader.expectRevision(name, ifRevision);
   }
+}
+
+function endedError(): TypeError {
+  return new TypeError("Cannot use a transaction after its callback ended");
 }

@@ -4,7 +4,15 @@
 import type { AtomicIncrementOptions, AtomicSetOptions } from "../atomic.ts";
 import type { Key } from "../encoding/key.ts";
 import type { Compare } from "../txn.ts";
-import type { CallOptions, ListOptions, ListSelector } from "../types.ts";
+import type {
+  CallOptions,
+  Entry,
+  EntryMaybe,
+  JsonOptions,
+  ListOptions,
+  ListSelector,
+  Revision,
+} from "../types.ts";
 
 export interface TransactOptions extends CallOptions {
   /**
@@ -16,28 +24,60 @@ export interface TransactOptions extends CallOptions {
   readonly idempotencyTtlMs?: number;
 }
 
+export interface TransactWriteOptions {
+  /**
+   * Revision that the key must have before the transaction, or 0 if it must not exist. Otherwise
+   * the transaction throws `condition-failed`. The condition counts as a read.
+   */
+  readonly ifRevision?: Revision;
+}
+
+export interface TransactSetOptions extends AtomicSetOptions, TransactWriteOptions {
+  /** Whether the key keeps its TTL or lease. Otherwise it has only `ttlMs` or `lease`. */
+  readonly keepTtl?: boolean;
+}
+
+export interface TransactIncrementOptions extends AtomicIncrementOptions, TransactWriteOptions {}
+
+export type TransactListOptions = Pick<ListOptions, "limit" | "reverse" | "keysOnly" | "json">;
+
 /** A queue from `kv.queue`. */
 export interface MessageSink<T> {
   newMessage(value: T): { readonly id: string; readonly key: string; readonly stored: unknown };
 }
 
-/** One run of a transaction. Its methods throw `TypeError` once the callback has ended. */
+/**
+ * One run of a transaction. Its methods throw `TypeError` once the run has ended. If work that the
+ * callback did not await writes before the commit is sent, the transaction commits nothing.
+ */
 export interface Transaction {
   /** Returns the key's value, or undefined if it does not exist. Concurrent gets share a request. */
-  get<T = unknown>(key: Key): Promise<T | undefined>;
+  get<T = unknown>(key: Key, options?: JsonOptions): Promise<T | undefined>;
+  /**
+   * Returns the key's entry, as `kv.get` does. The transaction's own writes change its value,
+   * content type and TTL, but not its revisions, which are 0 for a key that it creates.
+   */
+  getEntry<T = unknown>(key: Key, options?: JsonOptions): Promise<EntryMaybe<T>>;
   /** Returns keys and values in order. A key that another client adds to them is a conflict. */
   list<T = unknown>(
     selector: ListSelector | Key,
-    options?: Pick<ListOptions, "limit" | "reverse">,
+    options?: TransactListOptions,
   ): Promise<{ key: Key; value: T }[]>;
+  /** Works like `list`, but returns entries as `getEntry` does. */
+  listEntries<T = unknown>(
+    selector: ListSelector | Key,
+    options?: TransactListOptions,
+  ): Promise<Entry<T>[]>;
   /** Sets a key at the commit. A `Blob` must be read first. */
-  set(key: Key, value: unknown, options?: Omit<AtomicSetOptions, "lease">): void;
-  delete(key: Key): void;
+  set(key: Key, value: unknown, options?: TransactSetOptions): void;
+  delete(key: Key, options?: TransactWriteOptions): void;
+  /** Sets the TTL of an existing key at the commit, or removes it if `ttlMs` is null. */
+  touch(key: Key, ttlMs: number | null, options?: TransactWriteOptions): void;
   /**
    * Adds to an integer without reading it, so it causes no conflict. Reading the key afterwards
    * throws `TypeError`. Outside its bounds, the commit throws `out-of-range`.
    */
-  increment(key: Key, by?: number | bigint, options?: Omit<AtomicIncrementOptions, "lease">): void;
+  increment(key: Key, by?: number | bigint, options?: TransactIncrementOptions): void;
   /** Makes the commit throw `GuardError` unless the lock, leadership or lease is still held. */
   guard(held: { readonly guard: Compare }): void;
   /** Sends a message at the commit, and returns its ID. */

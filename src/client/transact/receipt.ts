@@ -1,0 +1,85 @@
+// Idempotency keys of `kv.transact`. The commit also stores a receipt with the callback's result,
+// which a repeated call returns instead of running its callback.
+
+import type { CallExecutor } from "../calls/call_executor.ts";
+import { base64UrlOfLatin1 } from "../encoding/base64.ts";
+import { type Key, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
+import { checkWrappedValue } from "../encoding/strict_json.ts";
+import { PontoonError } from "../error.ts";
+import { PagedList } from "../list.ts";
+import { TRANSACT_ITEMS_MAX_RELEASED } from "../limits.ts";
+import type { CallOptions } from "../types.ts";
+import { sendTxn } from "./send_txn.ts";
+import type { SnapshotReader } from "./snapshot_reader.ts";
+import { type BufferedTransaction, nextKey } from "./transaction.ts";
+
+const RECEIPT_TYPE = "application/vnd.pontoon.receipt+json";
+const RECEIPT_TTL_MS_DEFAULT = 86_400_000;
+
+interface Receipt<T> {
+  readonly result: T;
+  /** One written key of each other partition, in base64url. Older clients omit it. */
+  readonly keys?: readonly string[];
+}
+
+/** Returns the receipt of an earlier commit, if there is one. */
+export async function readReceipt<T>(
+  caller: CallExecutor,
+  reader: SnapshotReader,
+  key: Key,
+  remaining: () => CallOptions,
+): Promise<Receipt<T> | undefined> {
+  const { revision, contentType, value } = await reader.getReceipt(latin1OfKey(key));
+  if (revision === 0) return undefined;
+  if (contentType !== RECEIPT_TYPE) {
+    throw new PontoonError(`Cannot use ${key} as an idempotency key: it holds other data`, {
+      code: "idempotency-key-reused",
+      outcome: "none",
+      retryable: false,
+    });
+  }
+  const receipt: Receipt<T> = JSON.parse(value as string);
+  await observeWrites(caller, key, receipt.keys, remaining);
+  return receipt;
+}
+
+/**
+ * Reads the partitions that the earlier commit wrote, so that the client's stale and cached reads
+ * include its writes. Only a read of a written key waits until the commit has reached its partition.
+ */
+async function observeWrites(
+  caller: CallExecutor,
+  receiptKey: Key,
+  keys: readonly string[] | undefined,
+  remaining: () => CallOptions,
+): Promise<void> {
+  if (keys === undefined) {
+    // A scan without a prefix reads every partition.
+    const range = { start: receiptKey, end: keyOfLatin1(nextKey(latin1OfKey(receiptKey))) };
+    for await (const _ of new PagedList(caller, range, { ...remaining(), keysOnly: true }));
+    return;
+  }
+  // These comparisons are always true, and fetch no value.
+  const revision = Number.MAX_SAFE_INTEGER;
+  const compares = keys.map((key64) => ({ key64, op: "<", revision }) as const);
+  while (compares.length > 0) {
+    await sendTxn(caller, { if: compares.splice(0, TRANSACT_ITEMS_MAX_RELEASED) }, remaining);
+  }
+}
+
+/** Adds the receipt to the transaction's writes. */
+export function writeReceipt(
+  { routing }: CallExecutor,
+  tx: BufferedTransaction,
+  key: Key,
+  result: unknown,
+  ttlMs = RECEIPT_TTL_MS_DEFAULT,
+): void {
+  const name = latin1OfKey(key);
+  if (tx.writes.get(name)) throw new TypeError(`Cannot write ${key}: it is the idempotency key`);
+  checkWrappedValue(result);
+  const written = new Map(tx.writes.keys.map((one) => [routing.partitionOf(one), one]));
+  written.delete(routing.partitionOf(name));
+  const keys = Array.from(written.values(), (one) => base64UrlOfLatin1(one));
+  tx.set(key, { result, keys } satisfies Receipt<unknown>, { ttlMs, contentType: RECEIPT_TYPE });
+}

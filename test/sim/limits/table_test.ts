@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { BOUNDS } from "../api/rounds/bounds.ts";
-import { isJustified } from "../api/rejections.ts";
+import { findCausingLimit } from "../api/rejections.ts";
 import { SeededRandom } from "../random.ts";
 import { limit } from "../reach/recorder.ts";
 import * as mutable from "./mutable.ts";
@@ -52,8 +52,7 @@ Deno.test("parseLimits() fills in values and related limits, and rejects other t
 
 Deno.test("a shrunk limit justifies only its own error", () => {
   const message = "range-too-large (409): The ranges contain more than 2 keys; nothing was applied";
-  const isJustifiedBy = (text: string) =>
-    isJustified(message, { limits: parseLimits(text), isIdle: true, isUpgrading: false });
+  const isJustifiedBy = (text: string) => findCausingLimit(message, parseLimits(text));
   assert(isJustifiedBy("TXN_RANGE_KEYS_MAX"));
   const others = Object.keys(SMALL_VALUES).filter((name) => name !== "TXN_RANGE_KEYS_MAX");
   assert(!isJustifiedBy(others.join()));

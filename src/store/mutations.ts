@@ -4,6 +4,7 @@
 import type { Revision } from "../base/ids.ts";
 import { Level } from "../base/levels.ts";
 import { isLiveAt } from "./comparisons.ts";
+import { protectExpiry } from "./clock_lag.ts";
 import { isPinned } from "./lease_pins.ts";
 import type { RecordAddress } from "./records/record_heap.ts";
 import type { StoredRecord } from "./records/records.ts";
@@ -79,6 +80,7 @@ export function emitChange(state: PartitionState, place: RecordAddress): void {
     const { heap } = state.records;
     state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));
   }
+  if (state.lag.lagMs > 0) protectExpiry(state, state.records.expiryAt(place));
   const subIndex = state.subIndex++;
   state.history.append(place, subIndex);
   state.pastVersions.record(place, subIndex, state.documentSizeBytesMax);

@@ -24,7 +24,7 @@ import {
   PURGE_KINDS,
   SESSION_ID_SIZE_BYTES,
 } from "./snapshot_format.ts";
-import type { TimeSteps } from "./state.ts";
+import { NO_LAG, type TimeSteps } from "./state.ts";
 import type { Store } from "./store.ts";
 import { isBinding, ParticipantState, readPrepared } from "./txn/participant_state.ts";
 import { ATTEMPT, PARTICIPANTS } from "./txn/codec.ts";
@@ -63,6 +63,7 @@ export class SnapshotDecoder {
   #level: number = Level.First;
   #timeMs = 0;
   #steps: TimeSteps = { sumMs: 0, term: 0 };
+  #lag = NO_LAG;
   #revisionOffset = 0;
   #isTiered = false;
   /** Position of the last change loaded, initially the history's floor. */
@@ -136,6 +137,7 @@ export class SnapshotDecoder {
       level: this.#level,
       timeMs: this.#timeMs,
       steps: this.#steps,
+      lag: this.#lag,
       revisionOffset: this.#revisionOffset,
       isTiered: this.#isTiered,
       records: this.#records,
@@ -277,6 +279,9 @@ export class SnapshotDecoder {
     const mark = this.#level >= Level.Tiering ? reader.u8() : 0;
     if (mark > 1) throw new CodecError("Cannot load state: unknown tiering mark");
     this.#isTiered = mark === 1;
+    if (this.#level >= Level.Reservations) {
+      this.#lag = { lagMs: reader.integer(), protectedUntilMs: reader.integer() };
+    }
   }
 
   /**

@@ -63,6 +63,9 @@ export function* encodeSnapshotSteps(
   if (state.level >= Level.Leases) writer.f64(state.steps.sumMs).f64(state.steps.term);
   if (state.level >= Level.RevisionFloor) writer.f64(state.revisionOffset);
   if (state.level >= Level.Tiering) writer.u8(Number(state.isTiered));
+  if (state.level >= Level.Reservations) {
+    writer.f64(state.lag.lagMs).f64(state.lag.protectedUntilMs);
+  }
   for (const fetch of writeItems(writer, state, counts, use)) {
     if (fetch) yield fetch;
     else if (writer.length >= STORE_SNAPSHOT_CHUNK_BYTES) yield writer.take();

@@ -39,7 +39,8 @@
 // At level `Owners` and above, items 3 to 6 and 9 have an owner (`owners.ts`) after their type.
 //
 // Level `RevisionFloor` appends the revision offset to the header, and level `Tiering` a u8 that is
-// 1 if the partition is marked as tiered.
+// 1 if the partition is marked as tiered. Level `Reservations` appends the clock lag in ms and the
+// latest expiry that it protects.
 //
 // The bytes do not depend on which records are cold. A checkpoint is local to a replica: it starts
 // with the cold index (`cold/index_codec.ts`), and its record items are only the hot records.

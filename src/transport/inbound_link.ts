@@ -25,6 +25,8 @@ export interface InboundSink {
   onResponseFrame(link: InboundLink, sequence: number, result: CallResult): void;
   /** Handles a datagram. The sink owns `body`. */
   onDatagramFrame(link: InboundLink, body: Uint8Array): void;
+  /** Receives the peer's wall clock from a ping. */
+  onClock(link: InboundLink, wallMs: number): void;
   onInboundClosed(link: InboundLink, reason: string): void;
 }
 
@@ -151,6 +153,7 @@ export class InboundLink {
   #responsePing(sentMs: number, wallMs: number): void {
     this.#transit.latenessMs(sentMs, this.#heardMs);
     this.#wallOffsetMs = wallMs - this.#environment.clock.wallMs();
+    this.#sink.onClock(this, wallMs);
     if (this.#ponging) return; // a pong is still being written, so skip this ping
     this.#pong.clear();
     this.#pong.open(FrameType.Pong);

@@ -17,6 +17,7 @@ import {
 } from "../base/limits.ts";
 import type { Address, Connection, Listener, TimerHandle } from "../platform/ports.ts";
 import type { Message } from "../raft/mod.ts";
+import { ClusterClock } from "./cluster_clock.ts";
 import { callAddress, serveCall } from "./control_call.ts";
 import {
   errorMessage,
@@ -61,6 +62,8 @@ export interface PeerStatus extends Endpoint {
 }
 
 export class Transport {
+  /** The wall clock on which the members agree. */
+  readonly clusterClock: ClusterClock;
   readonly #environment: TransportEnvironment;
   readonly #handlers: TransportHandlers;
   readonly #outbound = new Map<NodeId, OutboundLink>();
@@ -84,6 +87,7 @@ export class Transport {
     assert(nodeId !== "" && isName(nodeId), `not a node id: ${nodeId}`);
     assert(Number.isSafeInteger(bootNonce) && bootNonce >= 0, `not a boot nonce: ${bootNonce}`);
     this.#environment = environment;
+    this.clusterClock = new ClusterClock(environment.clock, this.#outbound);
     this.#rejections = new RejectionLog(environment.clock, environment.log);
     this.#handlers = handlers;
     this.#requestServer = new RequestServer(
@@ -394,6 +398,10 @@ export class Transport {
       this.#outbound.get(link.nodeId)?.requests.complete(sequence, result);
     },
     onDatagramFrame: (link, body) => this.#handlers.onDatagram(link.nodeId, body),
+    onClock: ({ nodeId, session }, wallMs) => {
+      const roundTripMs = this.#outbound.get(nodeId)?.roundTripMs ?? session.roundTripMs;
+      this.clusterClock.record(nodeId, wallMs, roundTripMs);
+    },
     onInboundClosed: (link, reason) => {
       this.#outbound.get(link.nodeId)?.requests.responseLinkLost(
         "the link that carries the response was lost",

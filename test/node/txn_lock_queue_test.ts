@@ -4,6 +4,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { LOCK_QUEUE_WAITERS_MAX } from "../../src/base/limits.ts";
+import { ClusterClock } from "../../src/transport/cluster_clock.ts";
 import { DataPartition } from "../../src/node/hosting/data_partition.ts";
 import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
 import { allowLockWait, encodeEnvelope, StoreMachine, txnLimits } from "../../src/store/mod.ts";
@@ -23,7 +24,6 @@ function rig() {
     term: 1,
     appliedTerm: 1,
     appliedIndex: 0,
-    electors: { wallMs: () => [0, 0] },
     core: { lastIndex: 0 },
     read: (_, settle) => settle("ready"),
     propose: (data, _, settle) =>
@@ -37,6 +37,7 @@ function rig() {
     replica,
     machine,
     clock,
+    new ClusterClock(clock, new Map()),
     () => NEWEST_LEVEL,
     () => {},
     views,

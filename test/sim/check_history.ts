@@ -17,8 +17,10 @@ import { collectReads, findReaderViolation, type ReaderObservations } from "./ch
 const CHECK_STEPS_MAX = 3_000_000;
 /** Bound on the ratio of two clock rates. Each clock can run up to 10% fast or slow. */
 const DRIFT = 1.25;
-/** Maximum forward step of partition time at an election, due to the age of the votes. */
+/** Maximum forward step of partition time at an election, due to delayed clock reports. */
 const STEP_MS_MAX = 1500;
+/** The same bound if messages are prompt. */
+const PROMPT_STEP_MS_MAX = 50;
 /** Maximum time until an expiry becomes visible, given a stable leader. */
 const VISIBLE_MS_MAX = 500;
 
@@ -33,9 +35,12 @@ export interface CheckResult {
 /** Facts about the run that affect the expiry checks. */
 export interface RunConditions {
   /**
-   * Whether a wall clock was set back. Partition time may then lag and jump forward by any amount.
+   * Whether a wall clock was set back while the cluster could not log a clock lag. Partition time
+   * may then jump forward by any amount.
    */
   readonly wallSetBack: boolean;
+  /** Whether messages are prompt and all clocks run at the true rate, so that TTLs are exact. */
+  readonly hasPromptLinks?: boolean;
   /** Time of the last election. A new leader resumes partition time from its last log entry. */
   readonly lastElectionMs: number;
 }
@@ -120,7 +125,7 @@ function toObservation(call: RecordedCall): Observation | undefined {
 /** Describes a key that expired too early or too late, or returns undefined if there is none. */
 export function findExpiryViolation(
   calls: readonly RecordedCall[],
-  { wallSetBack, lastElectionMs }: RunConditions,
+  conditions: RunConditions,
 ): string | undefined {
   const byKey = Map.groupBy(
     calls.filter(({ history, operation }) =>
@@ -137,7 +142,7 @@ export function findExpiryViolation(
     let last: RecordedCall | undefined;
     for (const { call, isWrite, absentBefore } of sightings) {
       const violation = last !== undefined && call.returnMs! < unknownFromMs
-        ? checkTtl(last, call, absentBefore, wallSetBack, lastElectionMs)
+        ? checkTtl(last, call, absentBefore, conditions)
         : undefined;
       if (violation !== undefined) return `${key}: ${violation}`;
       if (isWrite) last = call;
@@ -154,14 +159,14 @@ function checkTtl(
   put: RecordedCall,
   seen: RecordedCall,
   absent: boolean | undefined,
-  wallSetBack: boolean,
-  lastElectionMs: number,
+  { wallSetBack, hasPromptLinks, lastElectionMs }: RunConditions,
 ): string | undefined {
   const { ttlMs } = put;
   if (absent === true) {
     if (ttlMs === undefined) return undefined; // the linearizability model checks this
     const ageMs = seen.returnMs! - put.callMs;
-    if (wallSetBack || ageMs >= ttlMs / DRIFT - STEP_MS_MAX) return undefined;
+    const leastMs = hasPromptLinks ? ttlMs - PROMPT_STEP_MS_MAX : ttlMs / DRIFT - STEP_MS_MAX;
+    if (wallSetBack || ageMs >= leastMs) return undefined;
     return `expired ${ageMs.toFixed(0)} ms after a put with a TTL of ${ttlMs} ms`;
   }
   if (absent === false && ttlMs !== undefined) {

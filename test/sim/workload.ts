@@ -123,7 +123,9 @@ export class Workload {
       if (touches) return keyCall("kv", { f: "touch", key, ttl: null });
       return keyCall("kv", { f: "put", key, value });
     }
-    const ttlMs = 200 + this.#random.int(this.#random.chance(0.5) ? 800 : 3000);
+    const { longTtlChance } = this.#options;
+    const isLong = longTtlChance !== undefined && this.#random.chance(longTtlChance);
+    const ttlMs = isLong ? 600_000 : 200 + this.#random.int(this.#random.chance(0.5) ? 800 : 3000);
     if (touches) return keyCall("kv", { f: "touch", key, ttl: ttlMs }, ttlMs);
     return keyCall("kv", { f: "put", key, value, ttl: ttlMs }, ttlMs);
   }

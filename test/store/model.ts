@@ -160,6 +160,7 @@ export class Model {
       case "txn":
         return this.#transact(command);
       case "markTiered":
+      case "clockLag":
       case "raiseRevisions":
       case "trimHistory":
       case "clear":

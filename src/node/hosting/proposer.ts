@@ -1,6 +1,7 @@
 // Proposes commands to one data partition, stamping each with the partition time. It also raises
 // the partition's feature level, so that no entry precedes the level that it needs in the log
-// (invariant: level-in-state).
+// (invariant: level-in-state), and logs the clock's lag before any entry that it affects
+// (invariant: clock-lag).
 
 import { Level } from "../../base/levels.ts";
 import type { Clock } from "../../platform/ports.ts";
@@ -38,6 +39,8 @@ export class Proposer {
   readonly #levelAllowed: () => number;
   /** The level that this leader has proposed, and the term in which it did. */
   #raised = { term: 0, level: 0 };
+  /** Term of the `clockLag` proposal that is in flight, or 0. */
+  #lagTerm = 0;
 
   /** `levelAllowed` returns the feature level that all members support. */
   constructor(
@@ -80,9 +83,38 @@ export class Proposer {
     if (this.#raised.term === term && level <= this.#raised.level) return;
     const raised = this.#raised = { term, level };
     const data = encodeEnvelope({ timeMs: 0, command: { kind: "level", level } });
-    this.propose(data, Infinity, ({ kind }) => {
+    this.#proposeAsIs(data, Infinity, ({ kind }) => {
       if (kind !== "applied" && this.#raised === raised) this.#raised = { term: 0, level: 0 };
     });
+  }
+
+  /** Whether the log may hold a `clockLag` entry of an earlier term that is not applied yet. */
+  get #isLagUnknown(): boolean {
+    return this.#replica.appliedTerm !== this.#replica.term && this.level >= Level.Reservations;
+  }
+
+  /**
+   * Proposes a `clockLag` entry if the state's lag is wrong. Like a `level` entry, it has no
+   * deadline, so it commits if a later entry does.
+   */
+  updateLag(): void {
+    const { term } = this.#replica;
+    if (this.#lagTerm === term || this.#isLagUnknown) return;
+    if (this.#logLevel < Level.Reservations) return void this.#time.stampMs();
+    const command = this.#time.findLagUpdate();
+    if (command === undefined) return;
+    this.#lagTerm = term;
+    const catchUp = this.#time.prepareStep(command.lagMs);
+    this.#proposeAsIs(encodeEnvelope({ timeMs: 0, command }), Infinity, ({ kind }) => {
+      if (this.#lagTerm === term) this.#lagTerm = 0;
+      if (kind === "applied" && this.#store.clockLagMs === 0) catchUp();
+    });
+  }
+
+  /** Returns the timestamp for an entry that is proposed in this step. */
+  stampMs(): number {
+    this.updateLag();
+    return this.#time.stampMs();
   }
 
   /** Stamps and proposes an encoded command. Takes ownership of the bytes. */
@@ -91,7 +123,18 @@ export class Proposer {
     deadlineMs: number,
     settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
   ): void {
-    stampEnvelope(envelope, this.#time.nextMs());
+    this.updateLag();
+    this.#proposeAsIs(envelope, deadlineMs, settle);
+  }
+
+  /** Works like `propose`, but never puts a `clockLag` entry first. */
+  #proposeAsIs(
+    envelope: Uint8Array,
+    deadlineMs: number,
+    settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
+  ): void {
+    if (this.#isLagUnknown) return settle({ kind: "none", reason: "not-leader" });
+    stampEnvelope(envelope, this.#time.stampMs());
     const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);
     const isAlone = !shares || this.#store.touchesLargeValue(envelope);
     this.#replica.propose(envelope, deadlineMs, settle, !isAlone);

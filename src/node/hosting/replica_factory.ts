@@ -125,6 +125,7 @@ export class ReplicaFactory {
       replica,
       machine,
       platform.clock,
+      this.#deps.transport.clusterClock,
       levelAllowed,
       refusal,
       this.#deps.moments,

@@ -138,6 +138,7 @@ function listReads(
     case "trimHistory":
     case "raiseRevisions":
     case "markTiered":
+    case "clockLag":
       return undefined;
     default:
       return command satisfies never;

@@ -27,7 +27,7 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     name: "expiry-by-local-clock",
     breaks: "no key expires early",
     seenIn: "stores that expire keys by each server's own clock",
-    theme: "short-lives",
+    theme: "wrong-clock",
     file: "src/transport/cluster_clock.ts",
     target: "const clocksMs = this.#readClocks().sort((a, b) => a - b);",
     replacement: "const clocksMs = this.#readClocks().slice(0, 1);",

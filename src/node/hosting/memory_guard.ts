@@ -142,7 +142,7 @@ export class MemoryGuard {
   tick(): void {
     const isDue = ++this.#ticks % LOOK_INTERVAL_TICKS === 0;
     // A follower's writes bypass `checkAdmission`, so measure on every tick while memory is short.
-    if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.#measure();
+    if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.measure();
     if (!isDue || this.#fill < MEMORY_SHORT_SHARE) return;
     for (const [, store] of this.#deps.hosting.stores()) {
       store.compact(MEMORY_COMPACTION_STEP_BYTES);
@@ -154,7 +154,7 @@ export class MemoryGuard {
    */
   checkAdmission(partition: PartitionId, envelope: Uint8Array): Failure | undefined {
     this.#offeredBytes += envelope.length;
-    if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.#measure();
+    if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.measure();
     const cause = this.#isFull
       ? `the leader's memory is full: ${
         REMEDIES[this.#deps.hosting.tiering?.activation.state ?? "off"]
@@ -182,7 +182,8 @@ export class MemoryGuard {
     return false;
   }
 
-  #measure(): void {
+  /** Measures memory, and frees what it can if memory is short. */
+  measure(): void {
     this.#offeredBytes = 0;
     let dataBytes = 0;
     let partitionFill = 0;

@@ -41,6 +41,7 @@ export class Tiering implements TierHost {
   readonly #eviction: Eviction;
   readonly #collection: FileCollection;
   readonly #scrubbing: Scrubbing;
+  #measureMemory: (() => void) | undefined;
 
   constructor(
     { disk, clock, log, process }: Platform,
@@ -122,14 +123,20 @@ export class Tiering implements TierHost {
   }
 
   waitForEviction(): Promise<void> | undefined {
+    this.#measureMemory?.();
     return this.#eviction.waitIfBehind();
   }
 
-  /** Runs the replay of the log, during which apply is held back by memory alone. */
-  async whileReplaying(replay: () => Promise<void>): Promise<void> {
+  /**
+   * Runs the replay of the log, during which apply is held back by memory alone. The node has no
+   * tick yet, so `measureMemory` is called before each batch.
+   */
+  async whileReplaying(replay: () => Promise<void>, measureMemory: () => void): Promise<void> {
     this.#eviction.isReplaying = true;
+    if (this.budget.isLimited) this.#measureMemory = measureMemory;
     await replay();
     this.#eviction.isReplaying = false;
+    this.#measureMemory = undefined;
   }
 
   /** Runs the jobs that are due. Call once per tick. */

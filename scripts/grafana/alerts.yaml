@@ -46,6 +46,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within two weeks"
+      - alert: PontoonCertificateRejected
+        expr: pontoon_certificate_rejected == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has rejected its renewed certificate, and would use it after a restart: see its log"
       - alert: PontoonKeysStayLocked
         expr: max by (cluster) (pontoon_most_locked_seconds) > 10
         for: 30s

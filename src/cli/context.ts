@@ -2,6 +2,7 @@
 // client.
 
 import { connect, type Hooks, type Key, type Kv, type ReadOptions } from "../client/mod.ts";
+import { withoutResends } from "../client/calls/connect_errors.ts";
 import { usage } from "./exit.ts";
 import {
   decodeBase64,
@@ -26,6 +27,7 @@ export interface GlobalOptions {
   readonly key64?: boolean;
   readonly verbose?: boolean;
   readonly tokenFile?: string;
+  readonly ca?: string;
 }
 
 /** Options of the read commands. */
@@ -43,20 +45,35 @@ export function readOptions({ consistency, maxStaleness }: ConsistencyOptions): 
   return { consistency, maxStalenessMs };
 }
 
+/** Reads the file of `--ca`. Throws `Exit` if it has no certificate, which Deno would ignore. */
+function readAuthorities(path: string): string {
+  const text = readTextFile(path);
+  if (text.includes("-----BEGIN CERTIFICATE-----")) return text;
+  throw usage(`Cannot use the CA: ${path} contains no certificate in PEM format`);
+}
+
 export class Context {
   readonly io: Io;
   readonly options: GlobalOptions;
   readonly timeoutMs: number;
   readonly #interrupt = new AbortController();
   readonly #listening: (() => void)[] = [];
+  /** HTTP client that trusts the certificate authority of `--ca`, if one is given. */
+  readonly #client: Deno.HttpClient | undefined;
   #kv: Promise<Kv> | undefined;
 
   constructor(io: Io, options: GlobalOptions) {
     this.io = io;
     this.options = options;
     this.timeoutMs = parseDuration(options.timeout ?? TIMEOUT_DEFAULT);
+    const ca = options.ca ?? io.env("PONTOON_CA");
+    this.#client = ca ? Deno.createHttpClient({ caCerts: [readAuthorities(ca)] }) : undefined;
     this.onSignal(["SIGINT"], () => this.interrupt());
   }
+
+  /** The `fetch` for all requests to nodes. */
+  readonly fetch: typeof fetch = (input, init) =>
+    fetch(input, this.#client === undefined ? init : { ...init, client: this.#client });
 
   /** Handles the given signals until the command finishes. */
   onSignal(signals: readonly Signal[], callback: (signal: Signal) => void): void {
@@ -115,6 +132,7 @@ export class Context {
       timeoutMs: this.timeoutMs,
       token: this.token,
       hooks,
+      ...this.#client && { fetch: withoutResends(this.fetch), fetchMayResend: false },
     });
   }
 
@@ -154,6 +172,7 @@ export class Context {
     for (const stop of this.#listening) stop();
     const kv = await this.#kv?.catch(() => undefined);
     await kv?.close();
+    this.#client?.close();
   }
 }
 

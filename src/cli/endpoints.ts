@@ -2,6 +2,7 @@
 // which chooses the node itself.
 
 import type { ClusterView } from "../client/mod.ts";
+import { rootCauseMessage } from "../client/calls/connect_errors.ts";
 import { TIMER_MS_MAX } from "../client/calls/long_timer.ts";
 import type { Context } from "./context.ts";
 
@@ -32,6 +33,7 @@ export function toBaseUrl(address: string, scheme = "http:"): string {
 export interface NodeRequestOptions {
   readonly timeoutMs: number;
   readonly token: string | undefined;
+  readonly fetch: typeof fetch;
 }
 
 /** Sends a GET request to one node. Reports failures in the result and never throws. */
@@ -50,7 +52,7 @@ export async function queryNode<T>(
 }
 
 async function queryUrl<T>(
-  { token, timeoutMs }: NodeRequestOptions,
+  { token, timeoutMs, fetch }: NodeRequestOptions,
   endpoint: Endpoint,
   path: string,
 ): Promise<NodeResponse<T>> {
@@ -71,11 +73,33 @@ async function queryUrl<T>(
     }
     return { endpoint, status, error: `status ${status}${parseDetail(text)}`, durationMs: took() };
   } catch (error) {
-    const words = error instanceof Error && error.name === "TimeoutError"
-      ? "timed out"
-      : "no response";
-    return { endpoint, status: 0, error: words, durationMs: took() };
+    return { endpoint, status: 0, error: describeFailure(error), durationMs: took() };
   }
+}
+
+/** Parts of the runtime's messages, and what they mean. The first match counts. */
+const FAILURES: readonly (readonly [RegExp, string])[] = [
+  [
+    /UnknownIssuer|BadSignature|CaUsedAsEndEntity/,
+    "certificate not trusted: pass its CA with --ca",
+  ],
+  [/certificate:.*expired/i, "certificate has expired"],
+  [/NotValidYet|not valid yet/, "certificate is not valid yet"],
+  [/NotValidForName|not valid for name/, "certificate is for another name or address"],
+  [/InvalidContentType|corrupt message/, "the node does not use TLS: try http://"],
+  [/invalid HTTP version/, "the reply is not HTTP: try https://, and check the port"],
+  [/Connection refused/i, "connection refused"],
+  [/dns error|failed to lookup/, "unknown host"],
+];
+
+/** Words the reason why a request got no usable response. */
+function describeFailure(error: unknown): string {
+  if (error instanceof Error && error.name === "TimeoutError") return "timed out";
+  if (error instanceof SyntaxError) return "the response is not JSON: is it a Pontoon node?";
+  const message = rootCauseMessage(error);
+  const reason = FAILURES.find(([pattern]) => pattern.test(message))?.[1] ??
+    message.replace(/^error sending request .*?: (client error \(\w+\): )?/, "");
+  return `no response: ${reason}`;
 }
 
 /** Returns a problem document's `detail` as a message suffix, or an empty string. */
@@ -107,7 +131,11 @@ export function newestView<View extends ClusterView>(
 /** Returns all members in the newest cluster map, plus any other nodes in `--endpoints`. */
 export async function discoverEndpoints(context: Context): Promise<Endpoint[]> {
   const given = context.endpoints.map((address) => ({ url: toBaseUrl(address), name: address }));
-  const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, 2000) };
+  const asking = {
+    token: context.token,
+    fetch: context.fetch,
+    timeoutMs: Math.min(context.timeoutMs, 2000),
+  };
   const responses = await queryAllNodes<ClusterView>(asking, given, "/cluster");
   const newest = newestView(responses);
   const scheme = new URL(given[0].url).protocol;

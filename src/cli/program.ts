@@ -55,6 +55,7 @@ export function createProgram(io: Io): Command {
     )
     .option("--timeout <duration>", "timeout per operation, including retries [10s]")
     .option("--token-file <file>", "file that contains the bearer token [PONTOON_TOKEN]")
+    .option("--ca <file>", "certificate authority to trust for https:// nodes [PONTOON_CA]")
     .option("--key64", "read key arguments as base64url, for binary keys")
     .option("-v, --verbose", "log every attempt to standard error")
     .version(PONTOON_VERSION, "-V, --version", "print the version")

@@ -191,6 +191,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     stats.certificateEndsMs && stats.certificateEndsMs / 1000,
   );
   gauge(
+    "certificate_rejected",
+    "1 while the node keeps its previous certificate because the new files are unusable.",
+    stats.isCertificateRejected,
+  );
+  gauge(
     "damaged_replicas",
     "Local replicas that lost acknowledged data and are waiting to be replaced.",
     stats.damagedReplicas,

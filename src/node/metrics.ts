@@ -123,5 +123,7 @@ export interface NodeStats {
    * without TLS.
    */
   readonly certificateEndsMs: number | undefined;
+  /** Whether the TLS files have been replaced by ones that the node does not use. */
+  readonly isCertificateRejected: boolean | undefined;
   readonly links: readonly (PeerStatus & { readonly to: string; readonly up: boolean })[];
 }

@@ -189,8 +189,8 @@ export interface HttpListener {
 }
 
 export interface HttpServer {
-  /** Expiry of the server's certificate in ms since the Unix epoch. Undefined without TLS. */
-  readonly tls?: { readonly endsMs: number } | undefined;
+  /** The certificate's expiry as Unix time in ms, and whether its renewal was rejected. */
+  readonly tls?: { readonly endsMs: number; readonly isRejected: boolean } | undefined;
   listen(address: Address, handler: HttpHandler): Promise<HttpListener>;
 }
 

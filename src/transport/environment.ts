@@ -5,6 +5,12 @@ import type { Address, Clock, Digest, Log, Network, Process, Random } from "../p
 import type { Message } from "../raft/mod.ts";
 import type { ProtocolVersions } from "./parameters.ts";
 
+/**
+ * The secret that all nodes share, of at least 16 random bytes, or empty if there is none. Secrets
+ * that can be rotated are a function that lists the valid ones, first the one to accept links with.
+ */
+export type PeerSecret = Uint8Array | (() => readonly Uint8Array[]);
+
 /** Dependencies and settings shared by all transport components. */
 export interface TransportEnvironment {
   readonly network: Network;
@@ -17,8 +23,7 @@ export interface TransportEnvironment {
   readonly nodeId: NodeId;
   /** Incarnation number, which increases each time that this node starts. */
   readonly bootNonce: number;
-  /** Secret shared by all nodes, or empty if none is configured. Use at least 16 random bytes. */
-  readonly secret: Uint8Array;
+  readonly secret: PeerSecret;
   /** Returns the cluster ID, or "" before joining, when only control calls are possible. */
   readonly clusterId: () => string;
   /** Supported peer protocol versions. Defaults to `PEER_PROTOCOL_VERSIONS`. */

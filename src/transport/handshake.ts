@@ -9,6 +9,9 @@
 //
 // The dialler proposes a version in HELLO. An acceptor that supports it replies in the same
 // version. Otherwise it sends REFUSE, and the dialler reconnects with the next older version.
+//
+// During a rotation, two secrets are valid. The acceptor proves its first one, and the dialler
+// responds with whichever of its own matches, so the messages are the same as with one secret.
 
 import { concatBytes, NO_BYTES, utf8Bytes } from "../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError } from "../base/codec.ts";
@@ -172,6 +175,10 @@ function decodeHello(payload: Uint8Array, versions: ProtocolVersions): Hello {
   return { dialler, wantedNodeId };
 }
 
+function listSecrets({ secret }: TransportEnvironment): readonly Uint8Array[] {
+  return typeof secret === "function" ? secret() : [secret];
+}
+
 const PROOF_LABELS = {
   acceptor: utf8Bytes("pontoon acceptor\0"),
   dialler: utf8Bytes("pontoon dialler\0"),
@@ -331,9 +338,11 @@ async function introduce(
   const introduction = welcome.subarray(0, welcome.length - PROOF_BYTES);
   const proof = fields.raw(PROOF_BYTES);
   fields.end();
-  const { secret, digest } = environment;
-  const expected = computeProof("acceptor", hello, introduction, secret, digest);
-  if (!digest.equal(proof, expected)) {
+  const { digest } = environment;
+  const secret = listSecrets(environment).find((one) =>
+    digest.equal(proof, computeProof("acceptor", hello, introduction, one, digest))
+  );
+  if (secret === undefined) {
     throw new HandshakeError("secret", "the acceptor does not have the same cluster secret");
   }
   conversation.isProven = true;
@@ -376,7 +385,8 @@ export function acceptHandshake(
       const writer = new BytesWriter(256).u16(dialler.version);
       writeIntroduction(writer, environment);
       const introduction = writer.view();
-      const { secret, digest } = environment;
+      const { digest } = environment;
+      const [secret] = listSecrets(environment);
       const welcome = concatBytes([
         introduction,
         computeProof("acceptor", hello, introduction, secret, digest),

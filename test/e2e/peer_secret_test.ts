@@ -1,8 +1,11 @@
-// Tests peer authentication with real processes: a node with the wrong secret cannot join.
+// Tests peer authentication with real processes: a node with the wrong secret cannot join, and
+// the secret can be rotated under load.
 
 import { assert, assertEquals } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { clusterView, isReady, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
+import { connect } from "../../src/client/mod.ts";
+import { Folder } from "../backup/loopback_cluster.ts";
 
 const PATIENCE_MS = 60_000;
 
@@ -40,4 +43,69 @@ Deno.test("a node with the wrong peer secret is rejected, both sides log it, and
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }
+});
+
+Deno.test("the peer secret is rotated under load without a failed request", async () => {
+  using folder = new Folder();
+  const write = (name: string, first: string, second: string) => {
+    Deno.writeTextFileSync(folder.file(`${name}.first`), first);
+    Deno.writeTextFileSync(folder.file(`${name}.second`), second);
+  };
+  for (const name of ["n1", "n2", "n3"]) write(name, "old", "");
+  await using cluster = TestCluster.start({
+    nodes: 3,
+    partitions: 2,
+    nodeFlags: (name) => [
+      ...["--secret-file", folder.file(`${name}.first`)],
+      ...["--second-secret-file", folder.file(`${name}.second`)],
+    ],
+  });
+  await cluster.ready(PATIENCE_MS);
+  const [n1, n2, n3] = cluster.nodes;
+  const count = (node: TestNode, event: string) =>
+    Deno.readTextFileSync(node.logFile).split(`"event":"${event}"`).length - 1;
+  const change = (nodes: TestNode[], first: string, second: string, event = "secrets.replaced") =>
+    Promise.all(nodes.map((node) => {
+      const before = count(node, event);
+      write(node.name, first, second);
+      return until(event, PATIENCE_MS, () => count(node, event) > before);
+    }));
+  // Open links are not authenticated again, so a restart proves that new ones can be made.
+  const restart = async (node: TestNode) => {
+    const { status } = node.process!;
+    cluster.signal(node, "SIGTERM");
+    await status;
+    cluster.spawn(node);
+    await until("the node is ready", PATIENCE_MS, () => isReady(node.http));
+  };
+  await using kv = await connect([n1.http, n2.http], { timeoutMs: PATIENCE_MS });
+  let [written, isDone] = [0, false];
+  const failures: unknown[] = [];
+  const load = (async () => {
+    while (!isDone) {
+      await kv.set(`k${written++ % 16}`, written).catch((error) => failures.push(error));
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    }
+  })();
+  try {
+    await change([n1], "unknown to the peers", "", "secrets.reload_failed");
+    await change([n1, n2, n3], "old", "new");
+    await change([n3], "new", "old");
+    await restart(n3);
+    await change([n1, n2], "new", "old");
+    await change([n1, n2, n3], "new", "");
+    await restart(n3);
+  } finally {
+    isDone = true;
+    await load;
+  }
+  assertEquals([failures, cluster.nodes.map((n) => count(n, "peer.connection_rejected"))], [[], [
+    0,
+    0,
+    0,
+  ]]);
+  assert(written > 0);
+  write("n4", "old", "");
+  cluster.join("n4", n1);
+  await until("the old secret fails", PATIENCE_MS, () => count(n1, "peer.connection_rejected") > 0);
 });

@@ -1,12 +1,13 @@
 // Tests TLS on the API and peer links with real processes, including untrusted peers and live
 // rotation of certificates and tokens.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { findUncoveredHosts, isServerAuthOnly } from "../../src/platform/deno/mod.ts";
 import { TestCluster } from "../../scripts/support/cluster.ts";
+import { run } from "../cli/terminal.ts";
 import { lacks } from "../support/needs.ts";
 
 const DAY = "30";
@@ -121,7 +122,7 @@ Deno.test({
     const kv = async (...args: string[]) => {
       const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
         args: ["run", "--quiet", "-A", "src/cli/main.ts", "-e", `https://${http}`, ...args],
-        env: { DENO_CERT: ca, PONTOON_TOKEN: first },
+        env: { [args[0] === "get" ? "DENO_CERT" : "PONTOON_CA"]: ca, PONTOON_TOKEN: first },
       }).output();
       assertEquals(code, 0, new TextDecoder().decode(stderr));
       return new TextDecoder().decode(stdout);
@@ -131,6 +132,12 @@ Deno.test({
     assert(/n3/.test(await kv("endpoint", "status")), "the command queries every node");
     await kv("backup", `${dir}/tls.kvb`);
     await kv("verify", `${dir}/tls.kvb`, "--cluster");
+    const health = async (url: string, ...flags: string[]) =>
+      (await run(["endpoint", "health", "-e", url, ...flags], { env: { PONTOON_TOKEN: first } }))
+        .out;
+    assertMatch(await health(`https://${http}`, "--ca", ca), / yes /);
+    assertMatch(await health(`https://${http}`), /certificate not trusted: .*--ca/);
+    assertMatch(await health(`http://${http}`), /try https:/);
 
     const second = await issueToken("app");
     await until("the new token is accepted", 5000, async () => await status(second) === 200);
@@ -170,7 +177,28 @@ Deno.test({
       await dialWith(peer, path);
       await until(`${path} is rejected and logged`, 10_000, () => rejections() > before);
     }
-    assertEquals(await status(second), 200);
+    const serverOnly = await certificates.issue("server", 30, "serverAuth");
+    const isAlerting = async () => {
+      const headers = { authorization: `Bearer ${second}` };
+      const metrics = await (await get(`https://${http}/metrics`, ca, { headers })).text();
+      return /^pontoon_certificate_rejected\S* 1$/m.test(metrics);
+    };
+    const install = (path: string) => {
+      for (const end of ["key", "pem"]) Deno.copyFileSync(`${path}.${end}`, `${node}.${end}`);
+    };
+    const serialKept = await serial(http);
+    const flaws = [[expired, "has expired"], [foreign, "no valid chain"], [
+      serverOnly,
+      "servers only",
+    ]];
+    for (const [path, reason] of flaws) {
+      install(path);
+      await until(reason, 10_000, () => Deno.readTextFileSync(logFile).includes(reason));
+      assertEquals([await serial(http), await isAlerting()], [serialKept, true]);
+    }
+    install(renewed);
+    await until("the alert ends", 10_000, () => isAlerting().then((is) => !is, () => false));
+    await until("the API listens again", 10_000, async () => await status(second) === 200);
     assert(await status(second, "/key/b", "PUT", "2") === 201, "writes still succeed");
     for (const made of [dir, stranger.dir]) Deno.removeSync(made, { recursive: true });
   },

@@ -74,6 +74,7 @@ const TROUBLES: Readonly<Record<string, Series>> = {
   PontoonNodeUnreachable: { [`pontoon_members_unreachable{${NODE}}`]: "1x{n}" },
   PontoonDamaged: { [`pontoon_damaged_replicas{${NODE}}`]: "1x{n}" },
   PontoonCertificateEnds: { [`pontoon_certificate_end_seconds{${NODE}}`]: "1000000x{n}" },
+  PontoonCertificateRejected: { [`pontoon_certificate_rejected{${NODE}}`]: "1x{n}" },
   PontoonKeysStayLocked: { [`pontoon_most_locked_seconds{${NODE}}`]: "0+60x{n}" },
   PontoonDiskLow: { [`pontoon_disk_low{${NODE}}`]: "1x{n}" },
   PontoonDiskFillsUp: { [`pontoon_disk_free_bytes{${NODE}}`]: "900000000-8000000x{n}" },

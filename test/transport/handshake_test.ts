@@ -46,6 +46,17 @@ Deno.test("a wrong, missing or unexpected secret is rejected", async () => {
   }
 });
 
+Deno.test("nodes in adjacent steps of a rotation of the secret link", async () => {
+  for (const secrets of [["old", "old,new"], ["old,new", "new,old"], ["new,old", "new"]]) {
+    const bench = new TestBench(2);
+    const nodes = [];
+    for (const secret of secrets) nodes.push(await bench.node(`n${nodes.length}`, { secret }));
+    bench.introduce(nodes);
+    await bench.linked(nodes);
+  }
+  assertStringIncludes((await refusal({ secret: "x,y" }, { secret: "z,w" })).atDialler, "secret");
+});
+
 Deno.test("nodes link when neither has a secret", async () => {
   const bench = new TestBench(2);
   const nodes = [await bench.node("a", { secret: "" }), await bench.node("b", { secret: "" })];

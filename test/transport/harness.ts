@@ -36,6 +36,7 @@ export class MemoryLog implements Log {
 
 export interface NodeSettings {
   readonly clusterId?: string;
+  /** The valid secrets, separated by commas. */
   readonly secret?: string;
   readonly dialOverride?: TransportEnvironment["dialOverride"];
   readonly nodeId?: string;
@@ -93,7 +94,8 @@ export class TestNode {
       clusterId: () => this.clusterId,
       protocol: settings.protocol,
       bootNonce: Math.floor(bench.scheduler.nowMs * 1000),
-      secret: new TextEncoder().encode(settings.secret ?? "secret"),
+      secret: () =>
+        (settings.secret ?? "secret").split(",").map((one) => new TextEncoder().encode(one)),
       scheduleFlush: () => {
         if (flushScheduled) return;
         flushScheduled = true;

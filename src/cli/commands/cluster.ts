@@ -271,7 +271,11 @@ function createNameLookup(view: ClusterView): (nodeId: string | undefined) => st
 
 async function listPartitions(context: Context): Promise<void> {
   await context.kv(); // Fails with a clear error if the cluster is unreachable.
-  const asking = { token: context.token, timeoutMs: Math.min(context.timeoutMs, LIST_TIMEOUT_MS) };
+  const asking = {
+    token: context.token,
+    fetch: context.fetch,
+    timeoutMs: Math.min(context.timeoutMs, LIST_TIMEOUT_MS),
+  };
   const responses = await queryAllNodes<ClusterView>(
     asking,
     await discoverEndpoints(context),

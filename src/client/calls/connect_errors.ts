@@ -36,7 +36,7 @@ export function wasNeverSent(error: unknown): boolean {
  * of the resend: a refused connection or a rejection would hide that the first copy was applied.
  * Deno streams a Blob body and cannot resend it, so a failed connection then proves that nothing was sent.
  */
-function withoutResends(fetcher: typeof fetch): typeof fetch {
+export function withoutResends(fetcher: typeof fetch): typeof fetch {
   if (!("Deno" in globalThis)) return fetcher;
   return (input, init) => {
     if ((init?.method ?? "GET") === "GET") return fetcher(input, init);

@@ -80,9 +80,10 @@ export class DenoHttpServer implements HttpServer {
     this.#spare = spare;
   }
 
-  get tls(): { readonly endsMs: number } | undefined {
+  get tls(): HttpServer["tls"] {
     if (this.#tls === undefined) return undefined;
-    return { endsMs: Date.parse(new X509Certificate(this.#tls.current.cert).validTo) };
+    const { current, isRejected = false } = this.#tls;
+    return { endsMs: Date.parse(new X509Certificate(current.cert).validTo), isRejected };
   }
 
   // deno-lint-ignore require-await -- what it throws is a rejection

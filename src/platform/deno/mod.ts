@@ -16,6 +16,7 @@ import type { TlsSource } from "./tls_material.ts";
 import { TlsNetwork } from "./tls_network.ts";
 import { trimMemory } from "./trim_memory.ts";
 
+export { loadSecrets, loadTls, logCertificateFlaws } from "./credentials.ts";
 export { parseAddress } from "./network.ts";
 export {
   findUncoveredHosts,

@@ -15,6 +15,8 @@ export interface TlsMaterial {
 /** Source of certificates that may be rotated while the node runs. */
 export interface TlsSource {
   readonly current: TlsMaterial;
+  /** Whether newer files than the current ones have been rejected. */
+  readonly isRejected?: boolean;
   onChange(callback: (material: TlsMaterial) => void): void;
 }
 
@@ -46,6 +48,51 @@ function checkAuthorities(ca: string): void {
       throw new Error(`Cannot use the CA: certificate ${i + 1} is malformed`, { cause });
     }
   }
+}
+
+function parseCertificates(pem: string): X509Certificate[] {
+  return (pem.match(PEM_CERTIFICATE) ?? []).map((one) => new X509Certificate(one));
+}
+
+function isCurrent({ validFrom, validTo }: X509Certificate, nowMs: number): boolean {
+  return Date.parse(validFrom) <= nowMs && nowMs <= Date.parse(validTo);
+}
+
+/** Returns whether the first certificate in `cert` is within its period of validity. */
+export function isValidAt(cert: string, nowMs: number): boolean {
+  return isCurrent(parseCertificates(cert)[0], nowMs);
+}
+
+/** DER object identifier of RSASSA-PSS signatures (RFC 4055). */
+const RSA_PSS = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a";
+
+function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  if (certificate.issuer !== issuer.subject) return false;
+  // Deno cannot verify such a signature here, although its TLS does, so the names must suffice.
+  if (certificate.raw.toString("latin1").includes(RSA_PSS)) return true;
+  try {
+    return certificate.verify(issuer.publicKey);
+  } catch {
+    // The issuer's key is of another type than the signature.
+    return false;
+  }
+}
+
+/**
+ * Returns whether signatures lead from the first certificate in `cert` to one in `ca`, through
+ * currently valid intermediates in `cert`.
+ */
+export function isTrusted(cert: string, ca: string, nowMs: number): boolean {
+  const [leaf, ...others] = parseCertificates(cert);
+  const authorities = parseCertificates(ca);
+  const intermediates = others.filter((one) => one.ca && isCurrent(one, nowMs));
+  // Iterating over a set also visits the members that are added meanwhile.
+  const reached = new Set([leaf]);
+  for (const certificate of reached) {
+    if (authorities.some((authority) => isIssuedBy(certificate, authority))) return true;
+    for (const one of intermediates) if (isIssuedBy(certificate, one)) reached.add(one);
+  }
+  return false;
 }
 
 /**

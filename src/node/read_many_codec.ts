@@ -4,7 +4,8 @@
 //   request:   kind u8 = 11 | partition u32 | keys: u16 count, keys | ranges: u8 count, then per range
 //              flags u8 (1 reverse, 2 has an end) | limit u32 | start key | end key
 //              | after the ranges, optionally the size limit in bytes u32, and then
-//                optionally flags u8 (1 must not wait for locks, 2 ignores values)
+//                optionally flags u8 (1 must not wait for locks, 2 ignores values, 4 reads a
+//                pinned view), and with flag 4 the name of its snapshot as a key
 //   next:      kind u8 = 12 | read ID f64 | items received u32
 //   unchanged: kind u8 = 15 | partition u32 | applied index f64 | u16 count, then key | revision f64
 //   check:     kind u8 = 22 | partition u32 | applied index f64 | u16 count, then comparisons as in
@@ -40,6 +41,7 @@ const REVERSE = 1;
 const HAS_END = 2;
 const FAILS_FAST = 1;
 const IGNORES_VALUES = 2;
+const IS_PINNED = 4;
 /** Approximate encoded size of an item in addition to its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
 
@@ -72,7 +74,7 @@ function readKey(reader: BytesReader): string {
 
 export function encodeManyReadRequest(
   partition: PartitionId,
-  { keys, ranges, sizeBytesMax, failsFast, ignoresValues }: ManyReadQuery,
+  { keys, ranges, sizeBytesMax, failsFast, ignoresValues, moment }: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
@@ -82,9 +84,11 @@ export function encodeManyReadRequest(
     writeKey(writer, start);
     writeKey(writer, end ?? "");
   }
-  const flags = (failsFast ? FAILS_FAST : 0) | (ignoresValues ? IGNORES_VALUES : 0);
+  const flags = (failsFast ? FAILS_FAST : 0) | (ignoresValues ? IGNORES_VALUES : 0) |
+    (moment === undefined ? 0 : IS_PINNED);
   if (flags !== 0) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(flags);
   else if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
+  if (moment !== undefined) writeKey(writer, moment);
   return writer.take();
 }
 
@@ -102,12 +106,14 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
   });
   const bound = reader.remaining === 0 ? {} : { sizeBytesMax: reader.u32() };
   const flags = reader.remaining === 0 ? 0 : reader.u8();
-  if (flags > 3) throw new CodecError(`multi-key read with unknown flags ${flags}`);
+  if (flags > 7) throw new CodecError(`multi-key read with unknown flags ${flags}`);
+  const pinned = flags & IS_PINNED ? { moment: readKey(reader) } : {};
   reader.end();
   return {
     keys,
     ranges,
     ...bound,
+    ...pinned,
     ...(flags & FAILS_FAST ? { failsFast: true } : {}),
     ...(flags & IGNORES_VALUES ? { ignoresValues: true } : {}),
   };

@@ -8,12 +8,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "linearizable",
     seenIn: "reads at a primary that was replaced, as Jepsen found in MongoDB 2.6",
     file: "src/node/peer_handlers.ts",
-    target:
-      "    const hosted = this.localLeader(partition);\n    if (hosted === undefined) return this.notLeader(partition);\n    const query = kind.readQuery(reader);",
-    replacement: `    const hosted = this.parts.hosting.data(partition);
-    if (hosted === undefined) return this.notLeader(partition);
-    const query = kind.readQuery(reader);
-    if (!hosted.replica.isLeader && typeof query === "string") {
+    target: "    if (!hosted.replica.isLeader && !hasView) return this.notLeader(partition);",
+    replacement: `    if (!hosted.replica.isLeader && !hasView && typeof query === "string") {
       return kind.encodeAnswer(hosted.data.readLocal(query) as Answer, this.parts.heldReads);
     }`,
   },

@@ -5,6 +5,7 @@ import { killedBy, type Mutant } from "../types.ts";
 const readOnly = killedBy("test/node/read_only_txn_test.ts");
 const pins = killedBy("test/store/lease_pins_test.ts");
 const options = killedBy("test/sim/transact_options_test.ts");
+const snapshots = killedBy("test/sim/pinned_snapshots_test.ts");
 const sdk = killedBy("test/client/transact_test.ts");
 
 export const TRANSACT_MUTANTS: readonly Mutant[] = [
@@ -97,6 +98,39 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     file: "src/client/transact/receipt.ts",
     target: "while (compares.length > 0) {",
     replacement: "while (compares.length < 0) {",
+  },
+  {
+    name: "request-joins-running-cut",
+    breaks: "a read-only transaction sees every write acknowledged before it",
+    seenIn: "invariant shared-snapshots",
+    recipe: snapshots("joins"),
+    file: "src/node/routing/shared_snapshots.ts",
+    target: "for (const waiter of holders) {",
+    replacement: "for (const waiter of group) {",
+  },
+  {
+    name: "first-holder-frees-snapshot",
+    breaks: "a read-only transaction runs once on its snapshot",
+    recipe: snapshots("holder"),
+    file: "src/node/hosting/pinned_views.ts",
+    target: "--snapshot.holders === 0",
+    replacement: "--snapshot.holders >= 0",
+  },
+  {
+    name: "abandoned-snapshot-stays-pinned",
+    breaks: "a crashed client delays read-only transactions only briefly",
+    recipe: snapshots("abandoned"),
+    file: "src/node/hosting/pinned_views.ts",
+    target: "snapshot.idleMs > HELD_IDLE_MS_MAX",
+    replacement: "snapshot.idleMs < -HELD_IDLE_MS_MAX",
+  },
+  {
+    name: "cuts-do-not-queue",
+    breaks: "concurrent consistent cuts all finish",
+    recipe: snapshots("turns"),
+    file: "src/node/routing/consistent_cut.ts",
+    target: "level >= Level.Reservations ?",
+    replacement: "level < 0 ?",
   },
   {
     name: "unknown-commit-rerun",

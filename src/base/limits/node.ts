@@ -99,6 +99,16 @@ export const PARTITION_COPIES_OUTLIVED_BYTES_MAX = 512 * MiB;
  */
 export const WRITE_BARRIER_MS_MAX = 400;
 /**
+ * Maximum number of consistent cuts that wait for one partition, or for one token at a coordinator.
+ * A further cut is retried until its deadline, or rejected with 503.
+ */
+export const CUTS_WAITING_MAX = 256;
+/**
+ * Maximum number of one token's read-only transactions that wait to share a snapshot at one node.
+ * Further ones are rejected with 503.
+ */
+export const SNAPSHOT_HOLDERS_MAX = 4096;
+/**
  * Maximum number of pinned views that a node keeps for snapshot scans. A new view evicts a released
  * view, or is rejected with 503 if all are in use.
  */

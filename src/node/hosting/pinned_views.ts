@@ -5,6 +5,10 @@
 // A snapshot is pinned until its scan releases it. A released snapshot no longer counts against any
 // limit, but stays readable until it has to be evicted, because a client may retry the last page,
 // read the items of a large collection on that page, or resume a scan that it abandoned.
+//
+// The snapshots of read-only transactions have the same limits, but are counted apart from those of
+// scans. Such a snapshot is freed when all of its holders have released it. While nobody reads it,
+// a new snapshot may evict it.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
@@ -15,7 +19,7 @@ import {
 } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { Store, type StoreState } from "../../store/mod.ts";
-import { parseCutOwner } from "../cut_name.ts";
+import { ALL_HOLDERS, parseCutHolders, parseCutOwner } from "../cut_name.ts";
 
 export interface PinnedView {
   readonly store: Store;
@@ -36,6 +40,10 @@ interface Snapshot {
   readonly name: string;
   readonly owner: string | undefined;
   readonly views: Map<PartitionId, View>;
+  /** Number of transactions that have not released the snapshot. Undefined for a scan. */
+  holders: number | undefined;
+  /** Time since the latest read, in steps of `MEMORY_CHECK_INTERVAL_MS`. */
+  idleMs: number;
   isPinned: boolean;
   /** The sequence number of the latest read, or 0 if the snapshot was never read. */
   lastRead: number;
@@ -45,6 +53,8 @@ interface Snapshot {
 const UNREAD_MS_MAX = 10_000;
 /** How long a view is kept after a read, while the client processes the page. */
 const IDLE_MS_MAX = 300_000;
+/** How long the snapshot of transactions is safe from eviction after a read. */
+const HELD_IDLE_MS_MAX = 5_000;
 const MEMORY_CHECK_INTERVAL_MS = 1_000;
 
 export class PinnedViews {
@@ -75,7 +85,9 @@ export class PinnedViews {
     const state = source.freeze();
     const store = new Store(state);
     store.documentSizeBytesMax = source.documentSizeBytesMax;
-    const timer = this.#clock.setTimer(UNREAD_MS_MAX, () => this.drop(moment, partition));
+    // A transaction may read a partition for the first time at any point.
+    const keptMs = snapshot.holders === undefined ? UNREAD_MS_MAX : IDLE_MS_MAX;
+    const timer = this.#clock.setTimer(keptMs, () => this.drop(moment, partition));
     snapshot.views.set(partition, { store, appliedIndex, timeMs, state, timer, isProven: false });
     if (!this.#isWatched) this.#watchMemory();
     return true;
@@ -93,15 +105,27 @@ export class PinnedViews {
     const kept = snapshot?.views.get(partition);
     if (!kept?.isProven) return undefined;
     snapshot!.lastRead = ++this.#reads;
+    snapshot!.idleMs = 0;
+    if (snapshot!.holders !== undefined) snapshot!.isPinned = true;
     kept.timer.cancel();
     kept.timer = this.#clock.setTimer(IDLE_MS_MAX, () => this.drop(moment, partition));
     return kept;
   }
 
-  /** Unpins a snapshot, so that a new snapshot may evict it. Ignores an unknown name. */
+  /**
+   * Unpins the snapshot of a scan, so that a new snapshot may evict it, or gives up one holder's
+   * share of a snapshot. Ignores an unknown name.
+   */
   release(moment: string): void {
-    const snapshot = this.#snapshots.get(moment);
-    if (snapshot !== undefined) snapshot.isPinned = false;
+    const isForAll = moment.endsWith(ALL_HOLDERS);
+    const snapshot = this.#snapshots.get(isForAll ? moment.slice(0, -1) : moment);
+    if (snapshot === undefined) return;
+    if (snapshot.holders === undefined) snapshot.isPinned = false;
+    else if (--snapshot.holders === 0 || isForAll) this.#dropAll(snapshot);
+  }
+
+  #dropAll({ name, views }: Snapshot): void {
+    for (const partition of [...views.keys()]) this.drop(name, partition);
   }
 
   /** Frees a view immediately. */
@@ -118,15 +142,25 @@ export class PinnedViews {
   /** Adds a pinned snapshot. An owner at its own limit can evict only its own released snapshots. */
   #admit(name: string): Snapshot | undefined {
     const owner = parseCutOwner(name);
-    const all = [...this.#snapshots.values()];
+    const holders = parseCutHolders(name);
+    const all = [...this.#snapshots.values()]
+      .filter((other) => (other.holders === undefined) === (holders === undefined));
     const own = all.filter((snapshot) => snapshot.owner === owner);
     const isOwnerFull = owner !== undefined && own.length >= MOMENTS_PER_TOKEN_MAX;
     if (isOwnerFull || all.length >= PINNED_VIEWS_MAX) {
       const victim = findEvictable(own) ?? (isOwnerFull ? undefined : findEvictable(all));
       if (victim === undefined) return undefined;
-      for (const partition of [...victim.views.keys()]) this.drop(victim.name, partition);
+      this.#dropAll(victim);
     }
-    const snapshot: Snapshot = { name, owner, views: new Map(), isPinned: true, lastRead: 0 };
+    const snapshot: Snapshot = {
+      name,
+      owner,
+      views: new Map(),
+      holders,
+      idleMs: 0,
+      isPinned: true,
+      lastRead: 0,
+    };
     this.#snapshots.set(name, snapshot);
     return snapshot;
   }
@@ -135,6 +169,13 @@ export class PinnedViews {
   #watchMemory(): void {
     this.#isWatched = true;
     this.#clock.setTimer(MEMORY_CHECK_INTERVAL_MS, () => {
+      for (const snapshot of this.#snapshots.values()) {
+        snapshot.idleMs += MEMORY_CHECK_INTERVAL_MS;
+        // Its holders may have crashed.
+        if (snapshot.holders !== undefined && snapshot.idleMs > HELD_IDLE_MS_MAX) {
+          snapshot.isPinned = false;
+        }
+      }
       this.#bound("outlivedBytes", PINNED_VIEWS_RETAINED_BYTES_MAX);
       this.#bound("contendedFileBytes", PINNED_FILE_BYTES_MAX);
       this.#isWatched = false;

@@ -3,8 +3,11 @@
 // While the barrier is up, the leader queues new writes in order, rejects prepares and skips its
 // internal proposals. Commits and aborts of prepared transactions still pass, so the partition
 // drains. A timer always lowers the barrier, even if the cut's coordinator fails, and a cooldown
-// keeps repeated cuts from starving writes.
+// keeps repeated cuts from starving writes. Cuts that meet the barrier or its cooldown wait, and all
+// share the next barrier.
 
+import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
+import type { CutProbe } from "../api_types.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Store } from "../../store/mod.ts";
@@ -13,6 +16,12 @@ interface StandstillDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly replica: Pick<Replica<Applied>, "appliedIndex" | "core" | "pendingProposals">;
   readonly store: Pick<Store, "transactions">;
+}
+
+/** A cut that waits for its turn. */
+interface WaitingCut {
+  readonly start: () => void;
+  readonly giveUp: () => void;
 }
 
 /** Interval between checks of whether the partition has drained. */
@@ -24,10 +33,11 @@ const COOLDOWN_FACTOR = 3;
 
 export class WriteBarrier {
   readonly #deps: StandstillDeps;
-  /** ID of the cut attempt that holds the barrier, if it is up. */
-  #id: string | undefined;
-  #timer: TimerHandle | undefined;
+  /** The cut attempts that hold the barrier, with the timers that end their holds. */
+  readonly #holders = new Map<string, TimerHandle>();
   #waiting: (() => void)[] = [];
+  readonly #waitingCuts = new Set<WaitingCut>();
+  #cooldown: TimerHandle | undefined;
   #startedMs = 0;
   #nextMs = -Infinity;
 
@@ -36,23 +46,58 @@ export class WriteBarrier {
   }
 
   get isActive(): boolean {
-    return this.#id !== undefined;
+    return this.#holders.size > 0;
   }
 
   /**
    * Raises the barrier for at most `durationMs`. `settle` runs once: with true in the synchronous
-   * step in which the partition is found drained, or with false if the barrier is lowered first, is
-   * already up or is in its cooldown.
+   * step in which the partition is found drained, or with false if the barrier is lowered first or
+   * cannot be raised within `waitMs`.
    */
-  begin(id: string, durationMs: number, settle: (isStill: boolean) => void): void {
+  begin(
+    id: string,
+    durationMs: number,
+    settle: (isStill: boolean) => void,
+    { waitMs = 0, joins = false }: Pick<CutProbe, "waitMs" | "joins"> = {},
+  ): void {
     const { clock } = this.#deps;
+    const isFree = this.#waitingCuts.size === 0 && clock.monotonicMs() >= this.#nextMs;
+    if (this.isActive ? joins : isFree) return this.#raise(id, durationMs, settle);
+    if (waitMs <= 0 || this.#waitingCuts.size >= CUTS_WAITING_MAX) return settle(false);
+    const leave = () => {
+      timer.cancel();
+      this.#waitingCuts.delete(cut);
+    };
+    const cut: WaitingCut = {
+      start: () => (leave(), this.#raise(id, durationMs, settle)),
+      giveUp: () => (leave(), settle(false)),
+    };
+    const timer = clock.setTimer(waitMs, cut.giveUp);
+    this.#waitingCuts.add(cut);
+    this.#awaitCooldown();
+  }
+
+  /** Starts the waiting cuts when the cooldown ends. */
+  #awaitCooldown(): void {
+    const { clock } = this.#deps;
+    this.#cooldown?.cancel();
+    if (this.isActive || this.#waitingCuts.size === 0) return;
+    this.#cooldown = clock.setTimer(Math.max(0, this.#nextMs - clock.monotonicMs()), () => {
+      for (const cut of [...this.#waitingCuts]) cut.start();
+    });
+  }
+
+  #raise(id: string, durationMs: number, settle: (isStill: boolean) => void): void {
+    const { clock } = this.#deps;
+    this.#cooldown?.cancel();
     const nowMs = clock.monotonicMs();
-    if (this.isActive || nowMs < this.#nextMs) return settle(false);
-    this.#startedMs = nowMs;
-    this.#id = id;
-    this.#timer = clock.setTimer(durationMs, () => this.end());
+    if (!this.isActive) this.#startedMs = nowMs;
+    const leftMs = Math.max(0, this.#startedMs + WRITE_BARRIER_MS_MAX - nowMs);
+    const timer = clock.setTimer(Math.min(durationMs, leftMs), () => this.end(id));
+    this.#holders.get(id)?.cancel();
+    this.#holders.set(id, timer);
     const look = () => {
-      if (this.#id !== id) return settle(false);
+      if (this.#holders.get(id) !== timer) return settle(false);
       if (this.#isDrained) return settle(true);
       clock.setTimer(LOOK_INTERVAL_MS, look);
     };
@@ -74,17 +119,24 @@ export class WriteBarrier {
   }
 
   /**
-   * Lowers the barrier and runs the queued writes. If `id` is given, it must match the barrier's
-   * holder.
+   * Ends a cut's hold, or by default all holds. After the last hold, it lowers the barrier and runs
+   * the queued writes.
    */
-  end(id = this.#id): void {
-    if (!this.isActive || id !== this.#id) return;
-    this.#id = undefined;
-    this.#timer?.cancel();
+  end(id?: string): void {
+    if (id === undefined) return [...this.#holders.keys()].forEach((one) => this.end(one));
+    this.#holders.get(id)?.cancel();
+    if (!this.#holders.delete(id) || this.isActive) return;
     const nowMs = this.#deps.clock.monotonicMs();
     this.#nextMs = nowMs + Math.max(COOLDOWN_MS_MIN, COOLDOWN_FACTOR * (nowMs - this.#startedMs));
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const write of waiting) write();
+    this.#awaitCooldown();
+  }
+
+  /** Fails the waiting cuts and lowers the barrier. Call when the replica's role changes. */
+  reset(): void {
+    for (const cut of this.#waitingCuts) cut.giveUp();
+    this.end();
   }
 }

@@ -3,7 +3,7 @@
 // no transaction is partly applied (invariant: consistent-cut). The store has no MVCC, so the
 // protocol briefly pauses writes.
 //
-// 1. Round 1, on all partitions concurrently: the leader raises its write barrier
+// 1. Round 1, on every partition: the leader raises its write barrier
 //    (`hosting/write_barrier.ts`), waits until every proposal is applied and no transaction is
 //    prepared, and returns its applied index. If requested, it pins a view of that state
 //    (`hosting/pinned_views.ts`).
@@ -16,16 +16,18 @@
 // some partitions is still prepared in the others, so it cannot be in progress at the cut.
 //
 // Safety depends only on the check in round 2; the barrier just makes success likely. If a barrier
-// times out, a leader changes or another cut is in progress, the attempt fails and is retried with
-// a longer barrier after a random pause. If this coordinator crashes, the barriers and the unread
-// views expire.
+// times out or a leader changes, the attempt fails and is retried with a longer barrier after a
+// random pause. If this coordinator crashes, the barriers and the unread views expire.
+//
+// Concurrent cuts queue at their first partition, while they hold no barrier, and then share the
+// barriers. Below feature level 24, round 1 starts everywhere at once, and cuts that meet fail.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import { WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
 import type { Clock, Random } from "../../platform/ports.ts";
 import { failure, featureLevelError } from "../errors.ts";
-import { formatCutName } from "../cut_name.ts";
+import { ALL_HOLDERS, formatCutName } from "../cut_name.ts";
 import type {
   ConsistentCut,
   CutProbe,
@@ -56,6 +58,8 @@ const HOLD_MS = 100;
  * cuts do not collide again.
  */
 const PAUSE_MS = 100;
+/** Share of its remaining time that a cut waits for other cuts at its first partition. */
+const QUEUE_TIME_SHARE = 0.75;
 
 export class CutCoordinator {
   readonly #deps: MomentDeps;
@@ -66,24 +70,26 @@ export class CutCoordinator {
   }
 
   /**
-   * Takes a cut, retrying until the timeout. With `keeps`, the leaders pin their views. Never
-   * rejects.
+   * Takes a cut, retrying until the timeout. With `keeps`, the leaders pin their views, for
+   * `holders` transactions if that is given. Never rejects.
    */
   async find(
     partitions: readonly PartitionId[],
     keeps: boolean,
     { timeoutMs }: RequestOptions,
     owner?: string,
+    holders?: number,
   ): Promise<ConsistentCut | Failure> {
     const { clock, nodeId, bootNonce, random, service } = this.#deps;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const level = Math.min(...partitions.map((partition) => service.levelOf(partition)));
     if (level < Level.ConsistentCuts) return featureLevelError(Level.ConsistentCuts, level);
     for (let holdMs = HOLD_MS;; holdMs = Math.min(2 * holdMs, WRITE_BARRIER_MS_MAX)) {
-      const id = formatCutName(`${nodeId}-${bootNonce}-${++this.#last}`, owner);
-      const found = await this.#try(partitions, { id, holdMs, keeps }, deadlineMs);
+      const id = formatCutName(`${nodeId}-${bootNonce}-${++this.#last}`, owner, holders);
+      const waits = level >= Level.Reservations ? { waitMs: holdMs, joins: true } : {};
+      const found = await this.#try(partitions, { id, holdMs, keeps, ...waits }, deadlineMs);
       // Some leaders may have taken views for an attempt that failed elsewhere.
-      if (!found.ok && keeps) service.releaseCut(id);
+      if (!found.ok && keeps) service.releaseCut(holders === undefined ? id : id + ALL_HOLDERS);
       if (found.ok || found.code !== "busy") return found;
       const pauseMs = PAUSE_MS * (1 + random.float());
       if (clock.monotonicMs() + pauseMs >= deadlineMs) {
@@ -99,16 +105,21 @@ export class CutCoordinator {
     look: CutProbe,
     deadlineMs: number,
   ): Promise<ConsistentCut | Failure> {
-    const first = await this.#runRound(partitions, () => look, deadlineMs);
-    if (!Array.isArray(first)) return first;
-    // Round 2 runs even if a partition did not drain, because it lowers the barriers.
-    const second = await this.#runRound(
-      partitions,
-      (i) => ({ ...look, since: first[i].appliedIndex }),
-      deadlineMs,
-    );
-    if (!Array.isArray(second)) return second;
-    const restless = partitions.filter((_, i) => !first[i].isStill || !second[i].isStill);
+    const all = await this.#raiseBarriers(partitions, look, deadlineMs);
+    const first = all.filter((view) => view.ok);
+    const failed = all.find((view) => !view.ok);
+    // Round 2 runs even if the attempt has failed, because it lowers the barriers.
+    const secondRound = Promise.all(all.flatMap((view, i) => {
+      if (!view.ok) return [];
+      return this.#probe(partitions[i], { ...look, since: view.appliedIndex }, deadlineMs);
+    }));
+    if (failed !== undefined) return failed;
+    const responses = await secondRound;
+    const lost = responses.find((view) => !view.ok);
+    if (lost !== undefined) return lost;
+    const second = responses as CutProbeResult[];
+    const restless = partitions.slice(0, first.length)
+      .filter((_, i) => !first[i].isStill || !second[i].isStill);
     if (restless.length === 0) {
       const views = new Map(partitions.map((one, i) => [one, first[i]]));
       return { ok: true, id: look.id, partitions: views };
@@ -119,19 +130,28 @@ export class CutCoordinator {
     return failure("busy", "none", detail);
   }
 
-  /** Runs one round on all partitions concurrently. Returns the first failure if there is any. */
-  async #runRound(
+  /** Runs round 1. Returns only the first partition's response if that already ends the attempt. */
+  async #raiseBarriers(
     partitions: readonly PartitionId[],
-    lookAt: (place: number) => CutProbe,
+    look: CutProbe,
     deadlineMs: number,
-  ): Promise<CutProbeResult[] | Failure> {
+  ): Promise<(CutProbeResult | Failure)[]> {
+    const probeAll = (some: readonly PartitionId[]) =>
+      Promise.all(some.map((partition) => this.#probe(partition, look, deadlineMs)));
+    if (look.waitMs === undefined || partitions.length === 0) return await probeAll(partitions);
+    // The rest of the protocol needs time too.
+    const waitMs = (deadlineMs - this.#deps.clock.monotonicMs()) * QUEUE_TIME_SHARE;
+    const head = await this.#probe(partitions[0], { ...look, waitMs, joins: false }, deadlineMs);
+    return head.ok && head.isStill ? [head, ...await probeAll(partitions.slice(1))] : [head];
+  }
+
+  #probe(
+    partition: PartitionId,
+    look: CutProbe,
+    deadlineMs: number,
+  ): Promise<CutProbeResult | Failure> {
     const { clock, router } = this.#deps;
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
-    const views = await Promise.all(
-      partitions.map((partition, i) =>
-        router.read(CUT_PROBE, partition, lookAt(i), { forward: "forward", timeoutMs })
-      ),
-    );
-    return views.find((view) => !view.ok) ?? views as CutProbeResult[];
+    return router.read(CUT_PROBE, partition, look, { forward: "forward", timeoutMs });
   }
 }

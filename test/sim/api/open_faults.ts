@@ -2,6 +2,4 @@
 // failing, so that it can go on checking everything else. A fix removes its row.
 
 /** The error of each known fault, by a description of the fault. */
-export const OPEN_FAULTS: Readonly<Record<string, RegExp>> = {
-  "concurrent snapshot scans starve each other": /no consistent cut was found/,
-};
+export const OPEN_FAULTS: Readonly<Record<string, RegExp>> = {};

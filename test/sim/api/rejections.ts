@@ -31,6 +31,8 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   CACHE_SIZE_BYTES_MAX_DEFAULT: "^copy-too-large",
   CLEARINGS_MAX: "too many range deletions",
   COMMITS_REMEMBERED_MAX: UNRESOLVED,
+  CUTS_WAITING_MAX: "no consistent cut was found|wait for a snapshot",
+  SNAPSHOT_HOLDERS_MAX: "wait for a snapshot",
   // Without the history, a node cannot prove that a watched key stayed absent.
   HISTORY_BYTES_MAX: HISTORY_GONE,
   HISTORY_EVENTS_MAX: HISTORY_GONE,

@@ -1,0 +1,54 @@
+// Routes a read that may name a snapshot. A pinned view stays on the node that led its partition
+// when the cut was taken, so if the current leader lacks the view, every replica is asked.
+
+import type { PartitionId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
+import type { Clock } from "../../platform/ports.ts";
+import type { Failure, RequestOptions } from "../api_types.ts";
+import { tryDecode } from "../peer_codec.ts";
+import type { NodeDeps } from "./node_deps.ts";
+import type { ReadKind } from "./read_kinds.ts";
+import { forwardBudgetMs, type Router } from "./router.ts";
+
+interface PinnedReadDeps extends Pick<NodeDeps, "hosting" | "topology" | "transport"> {
+  readonly platform: { readonly clock: Clock };
+  readonly router: Pick<Router, "read">;
+}
+
+/** Works like `Router.read`, and also finds a pinned view after a leader change. */
+export function readMaybePinned<Query extends { moment?: string }, Answer extends { ok: true }>(
+  { hosting, platform: { clock }, router, topology, transport }: PinnedReadDeps,
+  kind: ReadKind<Query, Answer>,
+  partition: PartitionId,
+  query: Query,
+  options: RequestOptions,
+): Promise<Answer | Failure> {
+  const fromLeader = router.read(kind, partition, query, options);
+  if (query.moment === undefined) return fromLeader;
+  const { moment } = query;
+  const deadlineMs = clock.monotonicMs() + options.timeoutMs;
+  return fromLeader.then((gone) => {
+    if (gone.ok || gone.code !== "history-gone") return gone;
+    const data = hosting.data(partition)?.data;
+    if (data?.kept(moment) !== undefined) {
+      return new Promise((settle) => kind.run(data, query, deadlineMs, settle));
+    }
+    const budgetMs = forwardBudgetMs(Math.max(1, deadlineMs - clock.monotonicMs()));
+    const asked = topology.map.members
+      .filter(({ nodeId }) => (transport.versionOf(nodeId) ?? 0) >= Level.Reservations)
+      .map(async ({ nodeId }) => {
+        const result = await transport.request(
+          nodeId,
+          kind.encode(partition, query),
+          budgetMs,
+          true,
+        );
+        const found = result.kind === "answered"
+          ? tryDecode((bytes) => kind.decode(bytes, query), result.body)
+          : undefined;
+        // Only the node that has the view can find it too large.
+        return found?.ok || found?.code === "read-too-large" ? found : Promise.reject();
+      });
+    return Promise.any(asked).catch(() => gone);
+  });
+}

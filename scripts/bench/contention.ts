@@ -65,7 +65,7 @@ async function simulate(workload: string): Promise<Row> {
     workload,
     "commits/s": Math.round(commits / seconds),
     "refusals/s": Math.round(refusals / seconds),
-    "entries/commit": Number((entries / commits).toFixed(1)),
+    "entries/commit": Number((entries / (commits || refusals)).toFixed(1)),
     ...Object.fromEntries(p99s),
   };
 }

@@ -1,7 +1,7 @@
 // Tests of how a coordinator batches conflicting transactions, with real stores and virtual time.
 
 import { assert, assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
+import { NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { TXN_BATCH_MEMBERS_MAX } from "../../src/base/limits.ts";
 import { busy, failure, featureLevelError } from "../../src/node/errors.ts";
 import { TxnCombiner } from "../../src/node/routing/txn_combiner.ts";
@@ -24,7 +24,7 @@ const LOST = failure("timeout", "unknown", "the link was lost");
 /** A coordinator and three partitions, 1 ms away. A key's first digit is its partition. */
 class Rig {
   scheduler = new Scheduler();
-  drivers = [0, 1, 2].map(() => new Driver(Level.BatchedTransactions));
+  drivers = [0, 1, 2].map(() => new Driver(NEWEST_LEVEL));
   /** May respond in place of a partition. `apply` delivers the command. */
   intercept = (_partition, _command, _apply) => undefined;
   /** The prepares that partition 0 has received. */
@@ -53,7 +53,7 @@ class Rig {
     service: {
       partitionOf: (key) => Number(key[0]),
       dataPartitions: () => [0, 1, 2],
-      levelOf: () => Level.BatchedTransactions,
+      levelOf: () => NEWEST_LEVEL,
     },
     router: { prepare: this.send, write: this.send },
     refusal: () => undefined,
@@ -247,4 +247,67 @@ Deno.test("no transaction overtakes a waiting one with which it conflicts", asyn
   await end(2, [turns[2].batch[1]]);
   assertEquals(turns.map(({ names }) => names), ["a", "c", "ab,b", "b,ba"]);
   assert(combiner.add({ accesses: [], sizeBytes: 1e9 }) === "refused");
+});
+
+Deno.test("refusals share a batch, report their first failing operation, and are replayed", async () => {
+  const rig = new Rig();
+  rig.drivers[1].put("1text", "abc");
+  const buy = (key, ...first) =>
+    rig.start([...first, add("0stock", -1), add("2sold")], { idempotency: bareKey(key) });
+  const calls = [buy("a"), buy("b"), buy("c", add("1text")), rig.start([add("2sold")]), buy("d")];
+  const expected = ["out-of-range", "out-of-range", "not-a-number", "1", "out-of-range"];
+  assertEquals(await rig.finish(calls), expected);
+  assertEquals(rig.sizes.slice(0, 2), [1, 3]);
+  assert(rig.sizes.slice(1).every((size) => size > 1), `${rig.sizes}`);
+  assertEquals([(await calls[1]).result.operation, (await calls[2]).result.operation], [0, 0]);
+  rig.drivers[0].put("0stock", "9");
+  assertEquals(await rig.finish([buy("b")]), ["out-of-range"]);
+  assertEquals([rig.value("0stock"), rig.value("2sold")], ["9", "1"]);
+});
+
+Deno.test("a member whose failure has ended before its refusal is confirmed commits", async () => {
+  const rig = new Rig();
+  rig.intercept = (partition, { members }) =>
+    void (partition === 0 && members?.[0].refusal && rig.drivers[0].put("0stock", "2"));
+  const calls = [1, 2, 3].map(() => rig.start([add("0stock", -1), add("1sold")]));
+  assertEquals(await rig.finish(calls), ["out-of-range", "1,1", "0,2"]);
+});
+
+Deno.test("members may compare ranges, and never miss an earlier member's insertion", async () => {
+  const rig = new Rig();
+  const ifEmpty = (prefix, ...then) =>
+    rig.start(then, { compares: [{ target: "range", key: `${prefix}/`, end: `${prefix}0` }] });
+  const calls = [
+    ifEmpty("1a", add("0hot")),
+    ifEmpty("1b", add("0hot"), add("1d/new")),
+    ifEmpty("1c", add("0hot")),
+    ifEmpty("1d", add("0hot")),
+  ];
+  assertEquals(await rig.finish(calls), ["1", "2,1", "3", false]);
+  assertEquals(rig.sizes, [1, 3, 2, 1]);
+});
+
+Deno.test("the combiner groups a range with the writers of its keys, and with no others", async () => {
+  const key = (start) => ({ start, isRange: false, writes: true });
+  const range = (start, end) => ({ start, end, isRange: true, writes: false });
+  const turns = [];
+  const combiner = new TxnCombiner({ monotonicMs: () => 0 }, async (batch) => {
+    turns.push(batch.map(({ name }) => name).join(""));
+    return await [];
+  });
+  const all = {
+    0: [..."bdhmz"].map(key),
+    a: [range("a", "e")],
+    b: [key("b")],
+    c: [key("d")],
+    d: [range("f", "h"), key("z")],
+    e: [key("h")],
+    f: [range("g", "i")],
+    g: [key("m")],
+  };
+  for (const [name, accesses] of Object.entries(all)) {
+    combiner.add({ name, accesses, sizeBytes: 1, isDone: false });
+  }
+  await new Promise((resolve) => setTimeout(resolve));
+  assertEquals(turns, ["0", "abc", "d", "ef", "g"]);
 });

@@ -25,9 +25,9 @@ const CASES = [
 ];
 for (const { pauseMs, hasKey } of CASES) {
   for (const size of [1, 3]) {
-    const name = `${size} commits ${
-      hasKey ? "with" : "without"
-    } keys survive a pause of ${pauseMs} ms`;
+    const how = hasKey ? "with" : "without";
+    const name =
+      `a batch of ${size} ${how} idempotency keys has results after ${pauseMs} ms of pause`;
     Deno.test(name, () =>
       withServices({}, async (rig) => {
         const { cluster, apis, key, leaderOf, sleep } = rig;

@@ -11,10 +11,21 @@ import { SeededRandom } from "./random.ts";
  * - `bad`: the same, but a tenth of the transfers exceed the balance.
  * - `scarce`: the same, with balances of 3 and a minimum of 0.
  * - `shop`: one hot key and a new key.
+ * - `soldOut`: the same, but the hot key is at its maximum, so every transfer is refused.
+ * - `ranges`: like `shop`, if a new range is empty.
  * - `cas`: read both keys, then compare and set.
  * - `cold`: two new keys.
  */
-export const CONTENTION_MODES = ["hot", "bad", "scarce", "shop", "cas", "cold"] as const;
+export const CONTENTION_MODES = [
+  "hot",
+  "bad",
+  "scarce",
+  "shop",
+  "soldOut",
+  "ranges",
+  "cas",
+  "cold",
+] as const;
 
 export interface ContentionOptions {
   readonly mode: typeof CONTENTION_MODES[number];
@@ -74,6 +85,7 @@ async function runClients(
     await cluster.post(cluster.nodes[0], "/txn", { then });
   }
 
+  const hasOneHotKey = mode === "shop" || mode === "soldOut" || mode === "ranges";
   let calls = 0;
   /** Sends a request to the leader of `key`, as the SDK does. Returns undefined on an error. */
   const send = async (key: string, path: string, document?: unknown, writes = false) => {
@@ -104,6 +116,14 @@ async function runClients(
         })),
       };
     }
+    if (mode === "soldOut" || mode === "ranges") {
+      const isEmpty = { start: `${from}/`, end: `${from}0`, others: false };
+      const bound = mode === "soldOut" ? { max: balance } : {};
+      return {
+        if: mode === "ranges" ? [isEmpty] : [],
+        then: [{ op: "increment", key: from }, { op: "increment", key: to, ...bound }],
+      };
+    }
     const bound = mode === "scarce" || mode === "bad" ? { min: 0 } : {};
     const by = mode === "bad" && random.chance(0.1) ? 1e9 : 1;
     return {
@@ -116,8 +136,8 @@ async function runClients(
     const newKey = () => `c/${random.int(1e9)}`;
     const first = random.int(PARTITIONS);
     const second = (first + 1 + random.int(PARTITIONS - 1)) % PARTITIONS;
-    const pair = mode === "cold" || mode === "shop"
-      ? [newKey(), mode === "shop" ? keys[0] : newKey()]
+    const pair = mode === "cold" || hasOneHotKey
+      ? [newKey(), hasOneHotKey ? keys[0] : newKey()]
       : [keys[first], keys[second]];
     const document = await describeTransfer(pair[0], pair[1]);
     const answer = document && await send(pair[0], "/txn", document, true);
@@ -132,7 +152,7 @@ async function runClients(
   };
   const audit = async () => {
     const answer = await send(keys[0], "/txn", { then: keys.map((key) => ({ op: "get", key })) });
-    if (answer === undefined || mode === "shop") return;
+    if (answer === undefined || hasOneHotKey) return;
     const values: number[] = answer.results.map((one: { record: { value: string } }) =>
       Number(one.record.value)
     );

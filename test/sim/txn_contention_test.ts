@@ -21,6 +21,15 @@ for (const mode of ["hot", "scarce", "cas"] as const) {
   });
 }
 
+for (const mode of ["soldOut", "ranges"] as const) {
+  Deno.test(`the transactions of the ${mode} workload share log entries`, async () => {
+    const result = await runContention({ mode, clients: 48, durationMs: 200 });
+    const { errors, commits, refusals, entries } = result;
+    assertEquals([errors, mode === "soldOut" ? commits : refusals], [[], 0]);
+    assert(entries < 4 * (commits + refusals), `${entries} entries, ${commits + refusals} results`);
+  });
+}
+
 const CASES = [[15, 5], [Level.BatchedTransactions - 1, 5], [NEWEST_LEVEL, 0], [NEWEST_LEVEL, 25]];
 for (const [level, delayMs] of CASES) {
   Deno.test(`at level ${level}, a wide transaction from ${delayMs} ms away commits among narrow ones`, () => {

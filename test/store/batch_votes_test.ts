@@ -131,7 +131,7 @@ Deno.test("all members share one allowance, and failed trials count against it",
   assertEquals(vote(driver, 3, [read, read], 1e6, 15_000), ["accepted", "deferred"]);
 });
 
-Deno.test("members with leased keys or ranges run alone", () => {
+Deno.test("members with leased keys run alone, and below level 24 also those with ranges", () => {
   const driver = newDriver();
   const leased = { ...put("leased"), expiry: { kind: "lease", lease: 0 } };
   driver.apply(member([{ kind: "grant", key: "leased", ttlMs: 100 }, leased]).txn);
@@ -220,4 +220,25 @@ Deno.test("a member that compares an earlier member's TTL is deferred", () => {
     member([{ kind: "touch", key: "k", expiry, only: "earlier" }]),
   ];
   assertEquals(vote(new Driver(Level.Reservations), 1, members), ["accepted", "deferred"]);
+});
+
+Deno.test("a refused member is confirmed only as marked, and its commit changes nothing", () => {
+  const driver = new Driver(Level.Reservations);
+  const [failing, passing] = [
+    member([put("x"), add("a", -1)], [], bareKey("r")),
+    member([put("y")]),
+  ];
+  const as = (refusal, one) => ({ ...one, refusal });
+  assertEquals(vote(driver, 1, [failing, as("fails", passing)]), ["failed", "deferred"]);
+  assertEquals(vote(driver, 2, [as("passes", failing)]), ["failed"]);
+  const members = [as("fails", failing), as("passes", passing)];
+  const entry = encodeEnvelope({ timeMs: 0, command: batch(3, members) });
+  assertEquals(readEntryLevel(entry), Level.Reservations);
+  assertEquals(vote(driver, 3, members), "prepared");
+  driver.reload();
+  const { results } = commit(driver, 3).result;
+  assertEquals(results.map(({ kind }) => kind), ["skipped", "failed", "skipped"]);
+  assertEquals(driver.store.size, 0);
+  driver.put("a", "5");
+  assertEquals(driver.apply(failing.txn, 0, failing.idempotency).result.kind, "txn-failed");
 });

@@ -18,6 +18,29 @@ const BATCHES = {
 export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
   {
     ...BATCHES,
+    name: "member-misses-phantom",
+    breaks: "transactions are serializable",
+    file: "src/store/txn/batch.ts",
+    target: "return ranges.length > 0 &&",
+    replacement: "return ranges.length < 0 &&",
+  },
+  {
+    ...VOTES,
+    name: "refused-member-is-applied",
+    breaks: "transactions are atomic",
+    target: 'if (member.refusal === "passes") return',
+    replacement: 'if (member.refusal === "passes" && i < 0) return',
+  },
+  {
+    ...BATCHES,
+    name: "refusals-run-alone",
+    breaks: "refusals share commits",
+    file: "src/store/txn/batch.ts",
+    target: '? "failed" : "alone";',
+    replacement: '? "alone" : "alone";',
+  },
+  {
+    ...BATCHES,
     name: "batch-order-differs-by-partition",
     breaks: "transactions are serializable",
     target: ".map(([partition, parts]) => ({ partition, parts }))",

@@ -58,6 +58,8 @@ export interface Call {
   readonly command: TxnCommand;
   readonly parts: readonly Part[];
   readonly idempotency: Idempotency | undefined;
+  /** The lowest feature level of its partitions. */
+  readonly level: number;
   readonly txnStartMs: number;
   /** A pause of this process may extend it while the outcome is unknown. */
   deadlineMs: number;

@@ -2,21 +2,23 @@
 // (`txn_combiner.ts`), and then share one attempt as its members (`store/txn/batch.ts`).
 //
 // If every participant accepts every member, the batch commits, and each member gets its own slice
-// of the results. Otherwise the attempt aborts, and is repeated without the members that a
-// participant objected to:
+// of the results. Otherwise the attempt aborts, and is repeated according to the participants'
+// objections to each member:
 //
 // - `false`: a comparison is false. That is the member's result.
 // - `deferred`: the member depends on an earlier one, and goes to the front of the queue.
+// - `failed`: an operation fails. The member stays, marked as refused, and gets its failure when the
+//   batch commits (invariant: refused-members).
 // - `alone`: the member needs the full protocol, and runs as a single transaction. So do the
 //   members of a partition that rejects the batch, which thus never causes an error for the others.
 //
-// A repeated attempt never gains members, so each turn ends (invariant: batch-order).
+// A repeated attempt never gains members or loses marks, so each turn ends (invariant: batch-order).
 
 import { assert } from "../../base/assert.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { touchedBy } from "../../store/mod.ts";
-import { joinMembers, mayJoinBatch } from "../../store/txn/batch.ts";
+import { joinMembers, mayJoinBatch, type MemberPart } from "../../store/txn/batch.ts";
 import type { MemberVerdict, TxnCommand, TxnLimits } from "../../store/types.ts";
 import type { CrossPartitionTxnResponse, Failure, WriteResponse } from "../api_types.ts";
 import { failure } from "../errors.ts";
@@ -58,6 +60,8 @@ interface Member extends Combinable {
   isDone: boolean;
   /** Whether it belongs to an attempt that may commit. */
   isInFlight: boolean;
+  /** The partitions in which an operation of the member has failed during this turn. */
+  failsIn?: Set<PartitionId> | undefined;
   timer?: TimerHandle;
 }
 
@@ -80,7 +84,7 @@ export class TxnBatches {
   run(call: Call): Promise<Answer> {
     const { clock, attempts, runAlone } = this.#deps;
     const { command, txnStartMs, deadlineMs } = call;
-    if (!mayJoinBatch(command)) return runAlone(call);
+    if (!mayJoinBatch(command, call.level)) return runAlone(call);
     return new Promise((resolve) => {
       const accesses = touchedBy({ ...command, else: [] });
       const sizeBytes = estimateSize(command);
@@ -121,6 +125,7 @@ export class TxnBatches {
   async #retry(batch: readonly Member[], retries: Retries): Promise<readonly Member[]> {
     const { clock, attempts } = this.#deps;
     const deferred = new Set<Member>();
+    for (const member of batch) member.failsIn = undefined;
     for (;;) {
       const nowMs = clock.monotonicMs();
       for (const member of batch) {
@@ -188,9 +193,10 @@ export class TxnBatches {
     const [allowance] = allot(shares.map(() => NO_USAGE), limits)!;
     for (const member of members) member.isInFlight = true;
     const pending = shares.map(({ partition, parts }) => {
-      const own = parts.map(({ member: { call }, part }) => ({
+      const own = parts.map(({ member: { call, failsIn }, part }): MemberPart => ({
         idempotency: call.idempotency,
         txn: txnFor(part, call.command, limits),
+        refusal: failsIn && (failsIn.has(partition) ? "fails" : "passes"),
       }));
       const head = { kind: "prepare", attempt, participants, allowance, ticket } as const;
       const command = { ...head, ...joinMembers(own, limits) };
@@ -224,6 +230,7 @@ export class TxnBatches {
         const verdict: MemberVerdict = vote.kind === "objected" ? vote.verdicts[at] : "alone";
         if (verdict === "deferred") deferred.add(member);
         else if (verdict === "false") finish(member, toFalseComparison(member, vote));
+        else if (verdict === "failed") (member.failsIn ??= new Set()).add(shares[i].partition);
         else if (verdict !== "accepted") alone.add(member);
       }
     }
@@ -284,6 +291,17 @@ function distributeResults(shares: readonly Share[], responses: readonly WriteRe
   });
   // Both a member's parts and its slices are in the order of their partitions.
   for (const [member, own] of Map.groupBy(slices, ({ member }) => member)) {
-    finish(member, mergeResults(member.call.parts, own.map(({ response }) => response)));
+    const merged = mergeResults(member.call.parts, own.map(({ response }) => response));
+    finish(member, member.failsIn === undefined ? merged : toFailedOperation(merged));
   }
+}
+
+/** Restates the results of a refused member as the failure of its first failing operation. */
+function toFailedOperation(merged: CrossPartitionTxnResponse): CrossPartitionTxnResponse {
+  assert(merged.result.kind === "txn", "merged results must be those of a transaction");
+  const { results } = merged.result;
+  const operation = results.findIndex(({ kind }) => kind === "failed");
+  const failed = results[operation];
+  assert(failed?.kind === "failed", "a refused member must have a failing operation");
+  return { ...merged, result: { kind: "txn-failed", operation, error: failed.error } };
 }

@@ -16,6 +16,7 @@ import {
 } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Touched } from "../../store/commands/operation.ts";
+import { compareKeys } from "../../store/tree.ts";
 import { Claims } from "../../store/txn/claims.ts";
 import type { Key } from "../../store/types.ts";
 
@@ -26,7 +27,7 @@ import type { Key } from "../../store/types.ts";
 const TURN_MS_MAX = 250;
 
 export interface Combinable {
-  /** One access for each comparison and operation. */
+  /** One access for each comparison and operation. A range only reads, and has an end. */
   readonly accesses: readonly Touched[];
   readonly sizeBytes: number;
   /** Whether it no longer needs a turn, for example because its deadline has passed. */
@@ -131,6 +132,23 @@ function groupByConflicts<Item extends Combinable>(items: readonly Item[]): Item
       else if (written.has(start)) firstUsers.set(start, i);
     }
   }
+  // A range joins the users of the keys that are written in it. One sweep in key order visits each
+  // key once: `reach` is the open range that ends last, and the ranges before it have joined it.
+  const ranges = items.flatMap(({ accesses }, i) =>
+    accesses.flatMap(({ start, end, isRange }) => isRange ? { start, end: end!, i } : [])
+  ).sort((a, b) => compareKeys(a.start, b.start));
+  let next = 0;
+  let reach: typeof ranges[number] | undefined;
+  for (const key of ranges.length === 0 ? [] : [...written].sort()) {
+    const join = (i: number) => parents[findRoot(i)] = findRoot(firstUsers.get(key)!);
+    if (reach !== undefined && key < reach.end) join(reach.i);
+    for (; ranges[next]?.start <= key; next++) {
+      const range = ranges[next];
+      if (key >= range.end) continue;
+      join(range.i);
+      if (reach === undefined || reach.end < range.end) reach = range;
+    }
+  }
   return [...Map.groupBy(items, (_, i) => findRoot(i)).values()];
 }
 
@@ -138,10 +156,14 @@ function groupByConflicts<Item extends Combinable>(items: readonly Item[]): Item
 function takeBatch<Item extends Combinable>(group: readonly Item[]): Item[] {
   let sizeBytes = 0;
   let accessCount = 0;
+  let rangeCount = 0;
   const end = group.findIndex((item, i) => {
     sizeBytes += item.sizeBytes;
     accessCount += item.accesses.length;
-    return i >= TXN_BATCH_MEMBERS_MAX || sizeBytes > TXN_BATCH_SIZE_BYTES_MAX ||
+    // Every write is checked against each locked range, so a batch has few ranges for each member.
+    for (const { isRange } of item.accesses) rangeCount += Number(isRange);
+    return i >= TXN_BATCH_MEMBERS_MAX || rangeCount > 2 * TXN_BATCH_MEMBERS_MAX ||
+      sizeBytes > TXN_BATCH_SIZE_BYTES_MAX ||
       accessCount > TXN_OPERATIONS_MAX;
   });
   return group.slice(0, end < 0 ? group.length : Math.max(1, end));

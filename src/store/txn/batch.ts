@@ -9,15 +9,20 @@
 //   member is not accepted, nothing is locked, and the result has a verdict for each member.
 // - The commit applies the members in the same order, each at its own revision.
 //
-// A batch has no vetoes. A member that needs more than a yes or a false comparison is sent back to
-// run alone (invariant: batch-verdicts).
+// A failed operation counts only while the member's comparisons hold in all partitions. From feature
+// level `Reservations`, such a member therefore stays in the next attempt, marked as refused. Each
+// participant confirms under its locks that its part fails or passes as marked, and the commit only
+// caches the failure (invariant: refused-members). Any other member that needs more than a yes or a
+// false comparison is sent back to run alone (invariant: batch-verdicts).
 
 import { assert } from "../../base/assert.ts";
+import { type KeyRange, overlapsAny } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import { touchedBy } from "../commands/operations.ts";
 import { Overlay, type Table } from "../commands/overlay.ts";
 import { runExtendedTxn, type TxnOutcome } from "../commands/run_txn.ts";
 import { newComparer } from "../extended_txn.ts";
+import { listComparedRanges } from "../range_comparisons.ts";
 import type { PartitionState } from "../state.ts";
 import type {
   BatchMember,
@@ -30,6 +35,7 @@ import type {
   TxnCommand,
   TxnLimits,
   TxnOperation,
+  TxnOperationResult,
   TxnUsage,
 } from "../types.ts";
 
@@ -37,6 +43,7 @@ import type {
 export interface MemberPart {
   readonly idempotency?: Idempotency | undefined;
   readonly txn: TxnCommand;
+  readonly refusal?: BatchMember["refusal"];
 }
 
 /** Concatenates the members' parts into the fields of one `prepare`. */
@@ -46,11 +53,12 @@ export function joinMembers(
 ): Pick<PrepareCommand, "txn" | "members"> {
   const compares = parts.flatMap(({ txn }) => txn.compares);
   const then = parts.flatMap(({ txn }) => txn.then);
-  const members = parts.map(({ idempotency, txn }): BatchMember => ({
+  const members = parts.map(({ idempotency, txn, refusal }): BatchMember => ({
     idempotency,
     compareCount: txn.compares.length,
     operationCount: txn.then.length,
     continues: txn.onFailure === "continue",
+    ...refusal && { refusal },
   }));
   return { txn: { kind: "txn", compares, then, else: [], limits }, members };
 }
@@ -59,8 +67,9 @@ export function joinMembers(
 export function splitMembers({ txn, members = [] }: PrepareCommand): MemberPart[] {
   let compareAt = 0;
   let operationAt = 0;
-  return members.map(({ idempotency, compareCount, operationCount, continues }) => ({
+  return members.map(({ idempotency, compareCount, operationCount, continues, refusal }) => ({
     idempotency,
+    ...refusal && { refusal },
     txn: {
       ...txn,
       compares: txn.compares.slice(compareAt, compareAt += compareCount),
@@ -72,11 +81,14 @@ export function splitMembers({ txn, members = [] }: PrepareCommand): MemberPart[
 
 /**
  * Returns whether the transaction may be a member. A trial cannot see earlier members' edits of a
- * large collection, and other comparisons depend on more than the key that they name.
+ * large collection, and other comparisons depend on more than the keys that they name.
  */
-export function mayJoinBatch({ compares, then }: TxnCommand): boolean {
+export function mayJoinBatch({ compares, then }: TxnCommand, level: number): boolean {
+  const allowsRanges = level >= Level.Reservations;
   return then.every(({ kind }) => kind !== "edit") &&
-    compares.every(({ target }) => KEY_COMPARISONS.has(target));
+    compares.every(({ target }) =>
+      KEY_COMPARISONS.has(target) || allowsRanges && target === "range"
+    );
 }
 
 const KEY_COMPARISONS = new Set(["exists", "value", "revision", "createRevision", "absentSince"]);
@@ -133,13 +145,13 @@ class BatchTrial {
     const keys = touchedBy(txn).map(({ start }) => start);
     const isSpecial = (key: Key) =>
       state.leases.of(key) !== undefined || state.records.lists(key) !== undefined;
-    if (!mayJoinBatch(txn) || keys.some(isSpecial)) return "alone";
+    if (!mayJoinBatch(txn, state.level) || keys.some(isSpecial)) return "alone";
     if (this.#workBytes > this.#allowance.workSizeBytes) return "deferred";
     return this.#evaluate(member, keys.some((key) => this.#written.has(key)));
   }
 
   /** Runs a member's trial. `isDependent` is whether a predecessor has written one of its keys. */
-  #evaluate({ idempotency, txn }: MemberPart, isDependent: boolean): MemberVerdict {
+  #evaluate({ idempotency, txn, refusal }: MemberPart, isDependent: boolean): MemberVerdict {
     const state = this.#state;
     const isFirst = this.#workBytes + this.#answerBytes === 0;
     // Comparisons read the committed state, so their failure is final even if the batch fails.
@@ -154,18 +166,29 @@ class BatchTrial {
       return "false";
     }
     if (txn.compares.some(({ key }) => this.#written.has(key))) return "deferred";
+    if (this.#hasWrittenInto(listComparedRanges(txn))) return "deferred";
     // A predecessor's TTL starts at the commit, so this trial cannot compare with its expiry.
     const comparesExpiry = (one: TxnOperation) =>
       one.kind === "touch" && one.only !== undefined && this.#written.has(one.key);
     if (state.level >= Level.Reservations && txn.then.some(comparesExpiry)) return "deferred";
     const { result, changes, usage } = this.#run({ ...txn, compares: [] }, this.#table);
     if (result.kind === "txn-too-large") return isFirst ? "alone" : "deferred";
-    if (result.kind !== "txn") return isDependent ? "deferred" : "alone";
+    if (refusal === "fails") return result.kind === "txn-failed" ? "accepted" : "deferred";
+    if (result.kind !== "txn") {
+      if (isDependent) return "deferred";
+      return result.kind === "txn-failed" && state.level >= Level.Reservations ? "failed" : "alone";
+    }
+    if (refusal === "passes") return "accepted";
     this.#answerBytes += usage.answerSizeBytes;
     for (const change of changes) {
       this.#written.set(change.key, "removed" in change ? undefined : change);
     }
     return "accepted";
+  }
+
+  #hasWrittenInto(ranges: readonly KeyRange[]): boolean {
+    return ranges.length > 0 &&
+      this.#written.keys().some((key) => overlapsAny([{ start: key, end: `${key}\0` }], ranges));
   }
 
   /** Evaluates `txn` within what is left of the batch's allowance. */
@@ -201,9 +224,21 @@ export function commitMembers(
       state.index++;
       state.subIndex = 0;
     }
+    if (member.refusal === "passes") return toRefusedResults(member.txn);
     const result = commit(member);
+    if (member.refusal === "fails") return toRefusedResults(member.txn, result);
     assert(result.kind === "txn", "a committed member must apply successfully");
     return result.results;
   });
   return { kind: "txn", succeeded: true, revision: state.index, results };
+}
+
+/** Returns the results of a refused member's part: its `failure`, if any, and the rest as skipped. */
+export function toRefusedResults(txn: TxnCommand, failure?: CommandResult): TxnOperationResult[] {
+  assert(failure === undefined || failure.kind === "txn-failed", "a refused part must fail");
+  return txn.then.map((_, i) =>
+    i === failure?.operation
+      ? { kind: "failed", error: failure.error }
+      : { kind: "skipped", revision: 0 }
+  );
 }

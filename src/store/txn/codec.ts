@@ -94,17 +94,36 @@ const IDEMPOTENCY: Codec<Idempotency | undefined> = {
   read: (reader) => readIdempotency(reader, reader.u8()),
 };
 
-const MEMBERS = list(
-  "members",
-  U16,
-  0xffff,
-  fields<BatchMember>({
-    idempotency: IDEMPOTENCY,
-    compareCount: U16,
-    operationCount: U16,
-    continues: BOOLEAN,
-  }),
-);
+const MEMBER_HEAD = fields<Omit<BatchMember, "continues" | "refusal">>({
+  idempotency: IDEMPOTENCY,
+  compareCount: U16,
+  operationCount: U16,
+});
+
+/** The values of a member's last byte. A member that continues after failures is never refused. */
+const MEMBER_MODES: readonly Pick<BatchMember, "continues" | "refusal">[] = [
+  { continues: false },
+  { continues: true },
+  { continues: false, refusal: "fails" },
+  { continues: false, refusal: "passes" },
+];
+
+const MEMBERS = list<BatchMember>("members", U16, 0xffff, {
+  write(writer, member) {
+    MEMBER_HEAD.write(writer, member);
+    const mode = MEMBER_MODES.findIndex(({ continues, refusal }) =>
+      continues === member.continues && refusal === member.refusal
+    );
+    if (mode < 0) throw new CodecError("Cannot prepare batch: a refused member must not continue");
+    writer.u8(mode);
+  },
+  read(reader) {
+    const head = MEMBER_HEAD.read(reader);
+    const mode = MEMBER_MODES.at(reader.u8());
+    if (mode === undefined) throw new CodecError("Cannot read batch: a member's mode is unknown");
+    return { ...head, ...mode };
+  },
+});
 
 function checkMembers({ txn, members }: PrepareCommand): void {
   if (members === undefined) return;

@@ -27,7 +27,7 @@ import {
   type TxnCommand,
 } from "../../../src/store/mod.ts";
 import type { Leases } from "../../../src/store/leases.ts";
-import { splitMembers } from "../../../src/store/txn/batch.ts";
+import { type MemberPart, splitMembers, toRefusedResults } from "../../../src/store/txn/batch.ts";
 import { describeReplica, type GroupFacts, type Watched } from "./facts.ts";
 import { Violation } from "./violation.ts";
 
@@ -95,10 +95,20 @@ export function checkCommit(
 function runTrial(store: Store, index: LogIndex, prepare: PrepareCommand): Trial {
   const copy = copyRecords(store);
   const revision = index + store.revisionOffset;
-  const outcomes = (prepare.members ? splitMembers(prepare) : [prepare]).map(({ txn }, i) => {
+  const parts: MemberPart[] = prepare.members ? splitMembers(prepare) : [prepare];
+  const outcomes = parts.map(({ txn, refusal }, i): CommandResult => {
+    const refused = (failure?: CommandResult) =>
+      ({
+        kind: "txn",
+        succeeded: true,
+        revision: revision + 1,
+        results: toRefusedResults(txn, failure),
+      }) as const;
+    if (refusal === "passes") return refused();
     // The copy has no watch history, which some comparisons read.
     const command = { ...txn, compares: [] };
-    return copy.applyEnvelope(index + 1 + i, { timeMs: store.timeMs, command }).result;
+    const { result } = copy.applyEnvelope(index + 1 + i, { timeMs: store.timeMs, command });
+    return refusal === "fails" && result.kind === "txn-failed" ? refused(result) : result;
   });
   const result = outcomes.reduce((all, one) => {
     if (all.kind !== "txn") return all;

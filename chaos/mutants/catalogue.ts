@@ -19,6 +19,7 @@ import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
 import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
+import { REDIS_DATA_MUTANTS } from "./catalogue/redis_data.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
@@ -57,6 +58,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACT_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,
+  ...REDIS_DATA_MUTANTS,
   ...REDIS_CONTENTION_MUTANTS,
   ...MAINTENANCE_MUTANTS,
   ...PARTIAL_FAILURE_MUTANTS,

@@ -30,7 +30,17 @@ function guardOf(maxBytes?: number, tiering?) {
       process.garbage = 0;
     },
   };
-  const store = { sizeBytes: 0, fill: 0, tidied: 0, compact: () => void store.tidied++ };
+  const store = {
+    sizeBytes: 0,
+    dataBytes: 0,
+    coldBytes: 0,
+    fill: 0,
+    tidied: 0,
+    compact: () => void store.tidied++,
+    get: () => undefined,
+    metadata: () => undefined,
+    coldSizeBytes: () => 0,
+  };
   const clock = { nowMs: 1, monotonicMs: () => clock.nowMs };
   const followers = { isFull: false };
   const calls = { room: 0 };
@@ -148,12 +158,14 @@ Deno.test("a limit that is too small for the replicas is logged once", () => {
   assertEquals(large.lines, []);
 });
 
-Deno.test("a full node rejects a touch only if it would copy a cold value into memory", () => {
+Deno.test("a full node changes the TTL of a cold key until the copied values fill its reserve", () => {
   const { guard, store, refuses } = guardOf();
   const touch = (key: string) => encodeEnvelope({ timeMs: 0, command: { kind: "touch", key } });
   Object.assign(store, { copiesColdValue: ({ key }) => key === "cold" });
   assertEquals(guard.checkAdmission(3, touch("cold")), undefined);
   assertEquals(refuses({ fill: 1 }), true);
+  assertEquals(guard.checkAdmission(3, touch("cold")), undefined);
+  store.dataBytes += 100;
   assertEquals(guard.checkAdmission(3, touch("hot")), undefined);
   assertEquals(guard.checkAdmission(3, touch("cold"))?.code, "memory-full");
 });

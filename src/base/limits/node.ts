@@ -59,6 +59,17 @@ export const MEMORY_SHORT_SHARE = 0.9;
  */
 export const MEMORY_RESUME_SHARE = 0.95;
 /**
+ * Fraction of the memory limit by which writes that drain a full node may grow its data
+ * (invariant: full-node-drains). Beyond it, only writes that lengthen no value are admitted.
+ */
+export const MEMORY_RESERVE_SHARE = 1 / 16;
+/** Maximum size of that reserve, since a follower's limit may be far below its leader's. */
+export const MEMORY_RESERVE_BYTES_MAX = 64 * MiB;
+/** Size above which a draining write may use only the first half of that reserve. */
+export const DRAINING_SIZE_BYTES_MAX = 32 * KiB;
+/** Maximum growth of a transaction that a full node admits as the claim of a queued message. */
+export const CLAIM_SIZE_BYTES_MAX = 1 * KiB;
+/**
  * Memory that each replica needs even when empty, in addition to `MEMORY_MAX_BYTES_MIN`. A node
  * whose limit is too low for its replicas logs a warning.
  */

@@ -1,15 +1,19 @@
 // Memory-based admission control. Measures the stores and the process and, at the limit, rejects
 // writes that store values before they are proposed. It never delays committed entries, which every
-// replica must apply.
+// replica must apply. Writes that empty the node are still admitted, within a reserve (invariant:
+// full-node-drains).
 //
 // With tiering, memory that eviction can free does not count. The guard lowers the tiering budget
 // instead, and writes slow down to the pace of eviction (invariant: evict-before-rejecting).
 
 import type { PartitionId } from "../../base/ids.ts";
 import {
+  DRAINING_SIZE_BYTES_MAX,
   MEMORY_COMPACTION_STEP_BYTES,
   MEMORY_MAX_BYTES_MIN,
   MEMORY_REPLICA_BYTES_MIN,
+  MEMORY_RESERVE_BYTES_MAX,
+  MEMORY_RESERVE_SHARE,
   MEMORY_RESIDENT_RATIO_MAX,
   MEMORY_RESUME_SHARE,
   MEMORY_SHARE_DEFAULT,
@@ -24,6 +28,7 @@ import type { Failure } from "../api_types.ts";
 import type { MemoryState } from "../metrics.ts";
 import type { TieringState } from "./tiering/activation.ts";
 import type { Tiering } from "./tiering/tiering.ts";
+import { classifyWrite, type DrainedStore } from "./draining.ts";
 
 /** Interval between measurements, unless a large volume of writes triggers one earlier. */
 const LOOK_INTERVAL_TICKS = 5;
@@ -59,8 +64,11 @@ const REMEDIES: Record<TieringState, string> = {
 const EVICTION_SHARE = MEMORY_SHORT_SHARE - 1 / 32;
 
 /** The part of a store that the guard uses. */
-interface GuardedStore {
+interface GuardedStore extends DrainedStore {
   readonly sizeBytes: number;
+  /** Size of the data in both tiers, without garbage and free page space. */
+  readonly dataBytes: number;
+  readonly coldBytes: number;
   /** Fraction of a partition's maximum size that is in use, from 0 to 1. */
   readonly fill: number;
   compact(sizeBytes: number): void;
@@ -92,6 +100,8 @@ export class MemoryGuard {
   readonly #maxBytes: number;
   readonly #resident: ResidentMemory;
   readonly #fullPartitions = new Set<PartitionId>();
+  /** Size of each partition when it first refused writes, above which it uses the reserve. */
+  readonly #reserveStartBytes = new Map<PartitionId, number>();
   #isFull = false;
   #fill = 0;
   #memoryFill = 0;
@@ -155,7 +165,18 @@ export class MemoryGuard {
   checkAdmission(partition: PartitionId, envelope: Uint8Array): Failure | undefined {
     this.#offeredBytes += envelope.length;
     if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.measure();
-    const cause = this.#isFull
+    const cause = this.#findCause(partition);
+    if (cause === undefined) return undefined;
+    if (this.#admits(partition, envelope)) {
+      this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
+      return undefined;
+    }
+    return failure("memory-full", "none", cause);
+  }
+
+  /** Returns why the partition refuses writes that store values, if it does. */
+  #findCause(partition: PartitionId): string | undefined {
+    return this.#isFull
       ? `the leader's memory is full: ${
         REMEDIES[this.#deps.hosting.tiering?.activation.state ?? "off"]
       }`
@@ -165,21 +186,40 @@ export class MemoryGuard {
       ? "a follower's memory is full: delete keys, or start it with a larger --memory-max, or with " +
         "--tiering if that is off"
       : undefined;
-    if (cause === undefined) return undefined;
-    const { command } = decodeEnvelope(envelope);
-    if (!mayGrow(command) && !this.#copiesColdValue(partition, command)) {
-      this.#releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
-      return undefined;
-    }
-    return failure("memory-full", "none", cause);
   }
 
-  /** Returns whether a touch or move would bring a cold value back into memory. */
-  #copiesColdValue(wanted: PartitionId, command: Command): boolean {
+  #findStore(wanted: PartitionId): GuardedStore | undefined {
     for (const [partition, store] of this.#deps.hosting.stores()) {
-      if (partition === wanted) return store.copiesColdValue?.(command) ?? false;
+      if (partition === wanted) return store;
     }
-    return false;
+    return undefined;
+  }
+
+  /** Returns whether a full partition admits the command. */
+  #admits(partition: PartitionId, envelope: Uint8Array): boolean {
+    const { command } = decodeEnvelope(envelope);
+    const store = this.#findStore(partition);
+    if (store === undefined) return !mayGrow(command);
+    if (!this.#reserveStartBytes.has(partition)) {
+      this.#reserveStartBytes.set(partition, store.dataBytes - store.coldBytes);
+    }
+    const effect = mayGrow(command) ? classifyWrite(command, store) : "shrinks";
+    if (effect === "grows") return false;
+    // A touch or move brings a cold value back into memory, until it is evicted again.
+    if (effect === "shrinks" && !store.copiesColdValue?.(command)) return true;
+    let usedBytes = 0;
+    let totalBytes = 0;
+    for (const [one, { dataBytes, coldBytes }] of this.#deps.hosting.stores()) {
+      const hotBytes = dataBytes - coldBytes;
+      totalBytes += hotBytes;
+      usedBytes += hotBytes - (this.#reserveStartBytes.get(one) ?? hotBytes);
+    }
+    const reserveBytes = Math.min(this.#maxBytes * MEMORY_RESERVE_SHARE, MEMORY_RESERVE_BYTES_MAX);
+    // A restart begins a new reserve, so the data's total size has a bound too.
+    if (totalBytes > this.#maxBytes + 2 * reserveBytes) return false;
+    // A large write that replaces a key also drains, but must leave room for the workers.
+    return usedBytes <
+      (envelope.length > DRAINING_SIZE_BYTES_MAX ? reserveBytes / 2 : reserveBytes);
   }
 
   /** Measures memory, and frees what it can if memory is short. */
@@ -228,6 +268,9 @@ export class MemoryGuard {
           event: "memory.available",
           ...fields,
         });}
+    }
+    for (const partition of this.#reserveStartBytes.keys()) {
+      if (this.#findCause(partition) === undefined) this.#reserveStartBytes.delete(partition);
     }
     this.#memoryFill = memoryFill;
     this.#fill = Math.max(memoryFill, partitionFill);

@@ -132,6 +132,10 @@ const LAYOUTS: ReadonlyMap<ContentType, Layout> = new Map([
   ["application/x-redis-stream+json", STREAM],
 ]);
 
+export function isCollectionType(contentType: ContentType): boolean {
+  return LAYOUTS.has(contentType);
+}
+
 export function findLayout(contentType: ContentType): Layout | undefined {
   return LAYOUTS.get(contentType);
 }

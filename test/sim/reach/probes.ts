@@ -48,6 +48,11 @@ const limitedBy = (caller: string): Place => [
 ];
 
 const LIMITS: { readonly [Name in LimitName]?: Place } = {
+  REDIS_DOCUMENT_SIZE_BYTES_MAX: [
+    "redis/execution/speculative_txn.ts",
+    "const draft = new MeteredDraft();",
+    "this.#documentSizeBytesMax === LIMIT",
+  ],
   ANSWERS_SIZE_BYTES_MAX: [
     "node/response_budget.ts",
     "if (this.#waiting.size >= ANSWERS_WAITING_MAX)",

@@ -1,0 +1,48 @@
+// Decides whether a batch of Redis requests may use the memory reserve of a full node (invariant:
+// full-node-drains). A request drains if it removes a key or a member, whatever else it writes: a
+// worker's script pops a job, and in the same step locks it and logs an event.
+//
+// The leader cannot tell that from the write set, because the removal may lie in another partition.
+
+import { countMembers, type Structure } from "../../redis_data/codec.ts";
+import { Stream } from "../../redis_data/stream.ts";
+
+/** Size of a collection at the end of the last command that changed it. */
+export interface Extent {
+  readonly count: number;
+  /** Number of entries that were ever added to a stream. */
+  readonly added: number | undefined;
+}
+
+export function measureExtent(structure: Structure): Extent {
+  const added = structure instanceof Stream ? structure.added : undefined;
+  return { count: countMembers(structure), added };
+}
+
+export class DrainDetector {
+  #writes = false;
+  #removes = false;
+  #hasGrowingRequest = false;
+
+  /** Whether every request that has written anything has also removed something. */
+  get isDraining(): boolean {
+    return !this.#hasGrowingRequest && (this.#removes || !this.#writes);
+  }
+
+  noteWrite(removes: boolean): void {
+    this.#writes = true;
+    this.#removes ||= removes;
+  }
+
+  /** Notes the change of a collection. A stream is drained by any command that adds no entry. */
+  noteChange(before: Extent, after: Extent): void {
+    this.noteWrite(
+      after.added === undefined ? after.count < before.count : after.added === before.added,
+    );
+  }
+
+  endRequest(): void {
+    this.#hasGrowingRequest = !this.isDraining;
+    this.#writes = this.#removes = false;
+  }
+}

@@ -18,6 +18,7 @@ function createPlaceholderNode(): NodeService {
     clusterId: "placeholder",
     meters: { ...new NodeMetrics(), answers: new Map([[OPERATIONS[0], new Map([[200, 1]])]]) },
     cluster: () => withOnes({ partitions, members: [], moves: [], routing: [] }),
+    tolerance: () => ({ tolerates: { node: withOnes() }, brokenLinks: [], stalledDisks: [] }),
     stats: () => withOnes({ partitions, memory: withOnes(), tiering, links: [withOnes()] }),
   } as unknown as NodeService;
 }

@@ -35,6 +35,27 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} members are unreachable; their replicas will be rebuilt after --dead-after-ms"
+      # An isolated node sees the worst, so the best-informed node counts.
+      - alert: PontoonNoFailureTolerated
+        expr: |
+          (max by (cluster, domain) (pontoon_failures_tolerated{domain="node"}) < 1 and on (cluster) pontoon_members >= 3)
+            or (max by (cluster, domain) (pontoon_failures_tolerated{domain="zone"}) < 1 and on (cluster) pontoon_zones >= 3)
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} would not survive the loss of one more {{ $labels.domain }}; run kv status"
+      - alert: PontoonLinkBroken
+        expr: max by (cluster) (pontoon_links_broken) > 0
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} pairs of members have no direct link; kv status names them"
+      - alert: PontoonDiskStalled
+        expr: max by (cluster) (pontoon_disks_stalled) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} members cannot complete a sync; kv status names them"
       - alert: PontoonDamaged
         expr: pontoon_damaged_replicas > 0
         for: 5m

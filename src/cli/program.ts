@@ -11,6 +11,7 @@ import { addDenoKvCommands } from "./commands/deno_kv.ts";
 import { addExportImportCommands } from "./commands/export.ts";
 import { addFollowCommand } from "./commands/follow.ts";
 import { addReadCommands } from "./commands/read.ts";
+import { addStatusCommand } from "./commands/status.ts";
 import { addTopCommand } from "./commands/top.ts";
 import { addWriteCommands } from "./commands/write.ts";
 import { Context, type GlobalOptions, type Run } from "./context.ts";
@@ -70,6 +71,7 @@ export function createProgram(io: Io): Command {
   addBackupCommands(program, run);
   addFollowCommand(program, run);
   addDenoKvCommands(program, run);
+  addStatusCommand(program, run);
   addClusterCommands(program, run);
   addBenchCommand(program, run);
   addTopCommand(program, run);

@@ -10,6 +10,7 @@ import {
   voters,
 } from "./finding.ts";
 import type { DashboardView, MemberRow, PartitionRow } from "./view.ts";
+import { findLostZones } from "./partial_failures.ts";
 import { bytes, counted, duration, list, partitionsText } from "./format.ts";
 
 /** Lag at which a replica is reported as catching up. Less is normal under load. */
@@ -150,7 +151,9 @@ export function lockedKeys(view: DashboardView): Finding[] {
 }
 
 export function unreachableMembers(view: DashboardView): Finding[] {
-  return view.members.filter(isUnreachable).map((member): Finding => {
+  const zones = findLostZones(view);
+  const alone = view.members.filter((one) => isUnreachable(one) && !zones.includes(one.zone!));
+  return alone.map((member): Finding => {
     const index = view.members.indexOf(member);
     const held = dataPartitions(view)
       .filter(({ replicas }) => replicas.some((replica) => replica.member === index));
@@ -337,7 +340,7 @@ export function slowDisks(view: DashboardView): Finding[] {
   const names = [
     ...new Set([...recent.map(({ member }) => member), ...slow.map(({ name }) => name)]),
   ];
-  if (names.length === 0) return [];
+  if (names.every((name) => view.tolerance?.stalledDisks.includes(name))) return [];
   const worstMs = Math.max(0, ...recent.map(({ durationMs }) => durationMs ?? 0));
   const leads = slow.reduce((sum, member) => sum + member.leads, 0);
   return [{

@@ -21,6 +21,14 @@ import {
   movesInProgress,
   wrongClocks,
 } from "./notices.ts";
+import {
+  brokenLinks,
+  describeTolerance,
+  lostZones,
+  stalledDisks,
+  unknownMembers,
+  zoneAtRisk,
+} from "./partial_failures.ts";
 import type { DashboardView } from "./view.ts";
 import { counted } from "./format.ts";
 
@@ -43,8 +51,13 @@ const STARTUP_GRACE_MS = 10_000;
 export function summarizeHealth(view: DashboardView): Health {
   const starting = startupStatus(view);
   if (starting !== undefined) return { tone: "busy", ...starting, more: [] };
+  const outages = leaderless(view);
+  // Among findings of one tone, causes come before their effects.
   const findings = [
-    ...leaderless(view),
+    ...lostZones(view, outages.every(({ tone }) => tone !== "broken")),
+    ...brokenLinks(view),
+    ...stalledDisks(view),
+    ...outages,
     ...lockedKeys(view),
     ...unreachableMembers(view),
     ...fullDisks(view),
@@ -55,6 +68,8 @@ export function summarizeHealth(view: DashboardView): Health {
     ...slowDisks(view),
     ...leavingMembers(view),
     ...movesInProgress(view),
+    ...unknownMembers(view),
+    ...zoneAtRisk(view),
     ...wrongClocks(view),
     ...farMembers(view),
     ...mixedVersions(view),
@@ -97,6 +112,7 @@ function healthySummary(view: DashboardView): { tone: Tone; sentence: string; do
     sentence: "The cluster is healthy.",
     doing: `${counted(view.members.length, "node")} and ${
       counted(partitions, "partition")
-    }; every partition has a leader, and every replica is up to date.`,
+    }; every partition has a leader, and every replica is up to date. ${describeTolerance(view)}`
+      .trim(),
   };
 }

@@ -2,6 +2,7 @@
 // delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
 import type { TieringView } from "../base/tiering_view.ts";
+import type { ToleranceView } from "../base/tolerance_view.ts";
 
 /** Index of a member in {@linkcode DashboardView.members}. */
 type MemberIndex = number;
@@ -151,6 +152,8 @@ export interface DashboardView {
   readonly deadAfterMs: number;
   /** Members, sorted by name. */
   readonly members: readonly MemberRow[];
+  /** Omitted until the serving node has a cluster map. */
+  readonly tolerance?: ToleranceView;
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];

@@ -6,6 +6,7 @@
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
 import { METRICS_DETAILED_MAX } from "../base/limits.ts";
+import { FAILURE_DOMAINS, type ToleranceView } from "../base/tolerance_view.ts";
 import { type NodeStats, OPERATIONS, type PartitionStats } from "../node/metrics.ts";
 import { ACCESS_DENIALS } from "./access/permissions.ts";
 import type { NodeService } from "../node/service.ts";
@@ -211,6 +212,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   gauge("map_epoch", "Epoch of the cluster map that this node has applied.", view.epoch);
   gauge("members", "Members in the cluster map.", view.members.length);
   gauge(
+    "zones",
+    "Zones of the members.",
+    new Set(view.members.flatMap(({ zone }) => zone ?? [])).size,
+  );
+  gauge(
     "members_unreachable",
     "Members to which this node has no peer link.",
     view.members.filter(({ reachable }) => !reachable).length,
@@ -280,6 +286,18 @@ function addSums(
     "Reads waiting for ReadIndex confirmation or for entries to be applied.",
     sum((one) => one.reads),
   );
+}
+
+function addTolerance(families: Families, tolerance: ToleranceView | undefined): void {
+  families.each(FAILURE_DOMAINS, (domain) => ({ domain }))(
+    "failures_tolerated",
+    "Nodes, hosts or zones that can fail while every partition stays writable; -1 if one is not.",
+    (domain) => tolerance?.tolerates[domain]?.failures,
+  );
+  const links = tolerance?.brokenLinks.length ?? 0;
+  families.gauge("links_broken", "Pairs of responding members that have no direct link.", links);
+  const disks = tolerance?.stalledDisks.length ?? 0;
+  families.gauge("disks_stalled", "Members on which a sync hangs.", disks);
 }
 
 function addTiering(families: Families, tiering: NodeStats["tiering"]): void {
@@ -435,6 +453,8 @@ export async function renderPrometheusText(
 ): Promise<{ contentType: string; text: string }> {
   const registry = new Registry();
   registry.setDefaultLabels({ cluster: service.clusterId });
-  addAll(new Families(registry), service, isDetailed);
+  const families = new Families(registry);
+  addTolerance(families, await service.tolerance(false));
+  addAll(families, service, isDetailed);
   return { contentType: registry.contentType, text: await registry.metrics() };
 }

@@ -1,6 +1,9 @@
 // Handlers for the status routes: index, health checks, metrics, API documentation, cluster view
 // and state hashes. Their requests are validated without a schema.
 
+import type { NodeId } from "../base/ids.ts";
+import { failure, unknownMember } from "../node/errors.ts";
+import type { Failure, NodeService } from "../node/service.ts";
 import { wantsPage } from "./dashboard/routes.ts";
 import { failureResponse, RequestError } from "./problem.ts";
 import { parseTimeoutMs, RequestHeaders } from "./request_headers.ts";
@@ -11,6 +14,7 @@ import type { Handler, Route, RouteHost } from "./route.ts";
  * Default timeout for state hashes. A million keys take one or two seconds, or longer under load.
  */
 const HASH_TIMEOUT_MS = 30_000;
+const NO_MAP = failure("unavailable", "none", "this node has no cluster map yet");
 /** CSP of the docs page, which contains only text and an inline style. */
 const DOCS_POLICY = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; " +
   "form-action 'none'; frame-ancestors 'none'";
@@ -53,10 +57,39 @@ export const ready: Handler = bare(({ service }) => {
   return Response.json(readiness, { status: readiness.ready ? 200 : 503 });
 });
 
-export const stoppable: Handler = bare(async ({ service }) => {
-  const response = await service.stoppable();
+/** Handles `GET /health/stoppable`. `nodes` and `zone` select other nodes than this one. */
+export const stoppable: Handler = async (_request, { service }, { path, query }) => {
+  const parameters = parseQuery(query, ["nodes", "zone"]);
+  const nodeIds = parameters.size === 0 ? undefined : selectMembers(service, parameters);
+  if (nodeIds !== undefined && "code" in nodeIds) return failureResponse(nodeIds, path, false);
+  const response = await service.stoppable(nodeIds);
   return Response.json(response, { status: response.stoppable ? 200 : 503 });
-});
+};
+
+function selectMembers(
+  service: NodeService,
+  parameters: ReadonlyMap<string, string>,
+): NodeId[] | Failure {
+  if (!service.hasMap) return NO_MAP;
+  const { members } = service.cluster();
+  const zone = parameters.get("zone");
+  const selected = members.filter((member) => zone !== undefined && member.zone === zone);
+  if (zone !== undefined && selected.length === 0) {
+    return failure("unknown-member", "none", `there is no member in zone ${zone}`);
+  }
+  for (const node of parameters.get("nodes")?.split(",") ?? []) {
+    const member = members.find(({ name, nodeId }) => node === name || node === nodeId);
+    if (member === undefined) return unknownMember(node);
+    selected.push(member);
+  }
+  return selected.map(({ nodeId }) => nodeId);
+}
+
+export const status: Handler = async (_request, { service }, { path, query }) => {
+  parseQuery(query, []);
+  const view = await service.tolerance(true);
+  return view === undefined ? failureResponse(NO_MAP, path, false) : Response.json(view);
+};
 
 /**
  * Handles `GET /cluster`. Every client needs the routing table, but only a token with the role

@@ -1,13 +1,14 @@
 // The monitoring interface of a node: metrics, health checks and views of the cluster.
 
 import type { LogIndex, NodeId, PartitionId } from "../base/ids.ts";
+import type { ToleranceView } from "../base/tolerance_view.ts";
 import type { ClusterView, Failure, HashesResponse, RequestOptions } from "./api_types.ts";
 import type { NodeMetrics, NodeStats } from "./metrics.ts";
 import type { ClusterEvent } from "./report/event_log.ts";
 import type { KnownReport } from "./report/report_collector.ts";
 import type { Readiness } from "./report/readiness.ts";
 import type { SlowRequests } from "./report/slow_requests.ts";
-import type { Stoppable } from "./report/safe_to_stop.ts";
+import type { Stoppable, Tolerance } from "./report/tolerance.ts";
 
 /** Cluster-wide status for the dashboard (`report/report_collector.ts`). */
 export interface OverviewSource {
@@ -16,6 +17,8 @@ export interface OverviewSource {
    * open.
    */
   reports(): ReadonlyMap<NodeId, KnownReport>;
+  /** Returns the tolerance according to these reports, or undefined without a cluster map. */
+  recentTolerance(): Pick<Tolerance, "view"> | undefined;
   /** Returns the recent cluster events, oldest first. */
   happenings(): readonly ClusterEvent[];
   follow(onChange: () => void): () => void;
@@ -44,7 +47,13 @@ export interface StatusService {
    */
   ready(): Readiness;
   /**
-   * Returns whether every partition would stay available without this node. Queries all members.
+   * Returns whether every partition would stay available without the given nodes, by default
+   * this one. Queries all members.
    */
-  stoppable(): Promise<Stoppable>;
+  stoppable(nodeIds?: readonly NodeId[]): Promise<Stoppable>;
+  /**
+   * Returns the failures that the cluster tolerates, if its map is known. Queries all members, which
+   * test their disks with a write if `probesDisks` is set.
+   */
+  tolerance(probesDisks: boolean): Promise<ToleranceView | undefined>;
 }

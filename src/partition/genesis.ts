@@ -10,10 +10,10 @@ import { MEMBERS_MAX, PARTITIONS_MAX } from "../base/limits.ts";
 import { FieldReader, jsonBytes, parseJsonObject, PartitionFormatError } from "./strict_json.ts";
 import {
   type ClusterMap,
+  countMetaVoters,
   GENESIS_INDEX,
   type Member,
   type MemberDetails,
-  metaVoterTarget,
   type PartitionEntry,
   type ReplicaRef,
   REPLICATION_MAX,
@@ -85,7 +85,7 @@ export function decodeGenesis(bytes: Uint8Array): Genesis {
 /** Builds the map for epoch 1. Throws `PartitionFormatError` if the members conflict. */
 export function initialMap(genesis: Genesis): ClusterMap {
   const members = activeMembers(genesis);
-  const voters = metaPlacement(members, metaVoterTarget(members.length));
+  const voters = metaPlacement(members, countMetaVoters(members, genesis.level));
   const rest = members.filter((member) => !voters.includes(member.nodeId));
   const metaRefs = numbered([...voters, ...rest.map((member) => member.nodeId)]);
   const partitions: PartitionEntry[] = [{

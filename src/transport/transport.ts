@@ -246,6 +246,11 @@ export class Transport {
     return this.isUp(nodeId) || this.isInboundUp(nodeId);
   }
 
+  /** Returns true if both links are up, so that requests can be sent and answered. */
+  isUsable(nodeId: NodeId): boolean {
+    return this.isUp(nodeId) && this.isInboundUp(nodeId);
+  }
+
   /** Returns the negotiated protocol version, or undefined if the outbound link is down. */
   versionOf(nodeId: NodeId): number | undefined {
     return this.#outbound.get(nodeId)?.version ?? undefined;
@@ -261,7 +266,7 @@ export class Transport {
     const broken: BrokenLink[] = [];
     for (const { nodeId, isUp, relay } of this.#outbound.values()) {
       const outbound = !isUp ? "down" : relay === undefined ? "direct" : "relayed";
-      const isUsable = isUp && this.isInboundUp(nodeId);
+      const isUsable = this.isUsable(nodeId);
       if (outbound !== "direct" || !isUsable) broken.push({ nodeId, outbound, isUsable });
     }
     return broken;

@@ -103,7 +103,16 @@ const WITH_KEYS: readonly Case[] = [
 /** Requests that name no key. Their responses may describe the cluster, but not its data. */
 const WITHOUT_KEYS: readonly Case[] = [
   ["DELETE", "/watch?stream=$STREAM&name=first"],
-  ...["/cluster", "/cluster/hash", "/metrics", "/dashboard/events", "/", "/docs", "/openapi.json"]
+  ...[
+    "/cluster",
+    "/cluster/status",
+    "/cluster/hash",
+    "/metrics",
+    "/dashboard/events",
+    "/",
+    "/docs",
+    "/openapi.json",
+  ]
     .map((path): Case => ["GET", path]),
   ...["live", "ready", "stoppable"].map((probe): Case => ["GET", `/health/${probe}`]),
 ];

@@ -28,6 +28,41 @@ Deno.test("drain --check tells a node that is too old from one that must not be 
   assertMatch(needed.err, /should not be stopped now: no majority/);
 });
 
+Deno.test("status shows the margins, and fails if a required one is missing", async () => {
+  const limit = "without zone a, partition 1 would lose its majority";
+  const view = {
+    tolerates: { node: { failures: 1, limit: "…" }, zone: { failures: 0, limit } },
+    brokenLinks: [{ between: ["n1", "n2"], isRelayed: true, forMs: 9000 }],
+    stalledDisks: [],
+    silent: ["n4"],
+  };
+  await using node = serve(({ url }) =>
+    url.endsWith("/cluster/status") ? Response.json(view) : problem("no-such-route", "")
+  );
+  const status = (...args: string[]) => run(["status", ...args, "-e", node.url]);
+  const { code, out } = await status("-o", "table", "--require", "node");
+  assertEquals(code, 0);
+  assertMatch(out, /^Tolerates +1 node, 0 zones\n[^]*no response from n4\nLinks +n1 and n2 /);
+  const zone = await status("--require", "zone");
+  assertEquals([zone.code, zone.err.includes(limit)], [5, true]);
+  assertEquals((await status("--require", "host")).code, 5);
+  view.tolerates.node.failures = -1;
+  assertEquals((await status()).code, 5);
+});
+
+Deno.test("drain --check --zone asks about all members of the zone", async () => {
+  await using node = serve(({ url }) => {
+    const zone = new URL(url).searchParams.get("zone");
+    if (zone === "a&b") return Response.json({ stoppable: true, reason: "ok" });
+    if (zone === "c") return Response.json({ stoppable: false, reason: "no" }, { status: 503 });
+    return problem("unknown-member", `there is no member in zone ${zone}`);
+  });
+  const code = async (...args: string[]) => (await run(["drain", ...args, "-e", node.url])).code;
+  const check = (zone: string) => code("--check", "--zone", zone);
+  assertEquals([await check("a&b"), await check("c"), await check("d")], [0, 5, 3]);
+  assertEquals(await code("--zone", "c"), 2);
+});
+
 Deno.test("import does not move its checkpoint past a write that failed", async () => {
   await using cluster = new LoopbackCluster("1".repeat(32));
   using folder = new Folder();

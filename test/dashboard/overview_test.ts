@@ -72,6 +72,8 @@ Deno.test("Overview notifies subscribers of each change and coalesces the result
   let reported = 0;
   const stops = [overview.follow(() => reported++), overview.follow(() => reported++)];
   await pass(100);
+  assertEquals(reported, 4, "the first report of each of the two members");
+  reported = 0;
   const before = asked.length;
   for (let i = 0; i < 10; i++) overview.changed();
   assertEquals(reported, 20);

@@ -185,6 +185,8 @@ const CALLS: readonly Call[] = [
   get("/health/live"),
   get("/health/ready"),
   get("/health/stoppable"),
+  get("/health/stoppable", 404, "/health/stoppable?zone=nowhere"),
+  get("/cluster/status"),
   get("/cluster"),
   get("/cluster/hash"),
   get("/metrics"),

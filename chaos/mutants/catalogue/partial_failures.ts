@@ -55,4 +55,28 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     target: "if (!wal.diskSlow) this.#lastFastMs",
     replacement: "if (wal.diskSlow || nowMs > 0) this.#lastFastMs",
   },
+  {
+    name: "counts-on-a-relay-that-stops",
+    breaks: "stopping nodes that the check allows leaves every group writable",
+    recipe: SCENARIO,
+    file: "src/node/report/link_graph.ts",
+    target: "!stopped.has(via) &&",
+    replacement: "stopped.size >= 0 &&",
+  },
+  {
+    name: "counts-on-a-stalled-disk",
+    breaks: "stopping nodes that the check allows leaves every group writable",
+    recipe: "deno test -A test/node/tolerance_test.ts",
+    file: "src/node/report/tolerance.ts",
+    target: "!reports.get(ref.nodeId)!.diskStalled &&",
+    replacement: "",
+  },
+  {
+    name: "meta-majority-in-one-zone",
+    breaks: "the meta group survives a zone whenever the layout allows it",
+    recipe: killedBy("test/sim/partial/tolerance_test.ts")("crowded"),
+    file: "src/partition/map.ts",
+    target: "Math.min(length, voters >> 1)",
+    replacement: "Math.min(length, voters)",
+  },
 ];

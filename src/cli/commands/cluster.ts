@@ -10,6 +10,7 @@ import {
   discoverEndpoints,
   type Endpoint,
   newestView,
+  type NodeResponse,
   queryAllNodes,
   queryNode,
   toBaseUrl,
@@ -46,6 +47,7 @@ export function addClusterCommands(program: Command, run: Run): void {
         "--check",
         "only check whether the node can be stopped safely; exit code 5 if not, 1 if it is too old to say",
       )
+      .option("--zone <zone>", "with --check: check stopping all members of this zone together")
       .action(run(drain));
   }
   program.command("replicas").argument("[copies]", "replicas per partition, 1 to 7", parseCopies)
@@ -130,8 +132,12 @@ export function addClusterCommands(program: Command, run: Run): void {
 async function drain(
   context: Context,
   [node]: (string | undefined)[],
-  { undo, check }: { undo?: boolean; check?: boolean },
+  { undo, check, zone }: { undo?: boolean; check?: boolean; zone?: string },
 ): Promise<void> {
+  if (zone !== undefined) {
+    if (!check || node !== undefined) throw usage("--zone needs --check, and takes no node");
+    return await checkZoneStop(context, zone);
+  }
   const [address, ...others] = context.endpoints;
   if (check && node === undefined && others.length === 0) {
     return await checkStop(context, { url: toBaseUrl(address), name: address });
@@ -152,14 +158,38 @@ async function findEndpoint(context: Context, node: string): Promise<Endpoint> {
   return endpoint;
 }
 
+/** Response body of `/health/stoppable`. */
+interface StopDocument {
+  readonly stoppable: boolean;
+  readonly reason: string;
+}
+
+/** Asks the members about a zone. An approval settles it, because what is unknown counts against. */
+async function checkZoneStop(context: Context, zone: string): Promise<void> {
+  const responses = await queryAllNodes<StopDocument>(
+    context,
+    await discoverEndpoints(context),
+    `/health/stoppable?zone=${encodeURIComponent(zone)}`,
+  );
+  const response = responses.find(({ body }) => body?.stoppable) ??
+    responses.find(({ body }) => body !== undefined) ??
+    responses.find(({ status }) => status !== 0) ?? responses[0];
+  if (response.error?.includes("no member")) {
+    throw new Exit(EXIT.notFound, `There is no member in zone ${zone}`);
+  }
+  if (response.status === 400) {
+    throw new Exit(EXIT.error, `${response.endpoint.name} is too old to check a zone`);
+  }
+  reportStop(context, `Zone ${zone}`, response);
+}
+
 /** Asks a node whether every partition would keep its quorum without it. */
 async function checkStop(context: Context, endpoint: Endpoint): Promise<void> {
-  const { name } = endpoint;
-  const { body, error, status } = await queryNode<{ stoppable: boolean; reason: string }>(
-    context,
-    endpoint,
-    "/health/stoppable",
-  );
+  reportStop(context, endpoint.name, await queryNode(context, endpoint, "/health/stoppable"));
+}
+
+function reportStop(context: Context, name: string, response: NodeResponse<StopDocument>): void {
+  const { body, error, status } = response;
   // Waiting does not help here, so this must not have the exit code for "try again".
   if (status === 404) {
     throw new Exit(

@@ -22,7 +22,7 @@ import {
 const CLOCK_ERROR_SHOWN_MS = 100;
 const CLOCK_ERROR_BAD_MS = 1_000;
 
-function stateOf(member: MemberRow): NodeState {
+function stateOf(member: MemberRow, { tolerance }: DashboardView): NodeState {
   const { status, statusForMs, reachable, isSelf, state, diskLow, memoryFull } = member;
   if (!isSelf && (status !== "alive" || !reachable)) {
     const since = status === "alive" || statusForMs === undefined
@@ -30,8 +30,11 @@ function stateOf(member: MemberRow): NodeState {
       : ` for ${duration(statusForMs)}`;
     return { tone: "bad", words: `unreachable${since}` };
   }
+  if (tolerance?.stalledDisks.includes(member.name)) return { tone: "bad", words: "disk stalled" };
   if (diskLow) return { tone: "bad", words: "disk full" };
   if (memoryFull) return { tone: "bad", words: "memory full" };
+  const cut = tolerance?.brokenLinks.filter(({ between }) => between.includes(member.name)) ?? [];
+  if (cut.length > 0) return { tone: "bad", words: `${counted(cut.length, "link")} broken` };
   if (state === "draining") return { tone: "change", words: "draining" };
   if (state === "leaving") return { tone: "change", words: "leaving" };
   if (state === "drained") return { tone: "plain", words: "drained" };
@@ -74,10 +77,13 @@ const COLUMNS: readonly Column<MemberRow>[] = [
 const SHOWN_MAX = 16;
 const SHOWN_OF_MANY = 12;
 
-function inOrder(members: readonly MemberRow[]): readonly MemberRow[] {
-  if (members.length <= SHOWN_MAX) return members;
+function inOrder(view: DashboardView): readonly MemberRow[] {
+  const { members } = view;
+  if (members.length <= SHOWN_MAX) {
+    return members.toSorted((a, b) => (a.zone ?? "").localeCompare(b.zone ?? ""));
+  }
   const rank = (member: MemberRow) =>
-    stateOf(member).tone === "good" && !COLUMNS.some(({ isBad }) => isBad?.(member)) ? 1 : 0;
+    stateOf(member, view).tone === "good" && !COLUMNS.some(({ isBad }) => isBad?.(member)) ? 1 : 0;
   const load = ({ requestsPerSecond }: MemberRow) => requestsPerSecond ?? 0;
   return members.toSorted((a, b) => rank(a) - rank(b) || load(b) - load(a));
 }
@@ -91,7 +97,7 @@ export function Members({ view }: { view: DashboardView }) {
   const [adding, setAdding] = useState(false);
   const [all, setAll] = useState(false);
   const many = view.members.length > SHOWN_MAX;
-  const ordered = inOrder(view.members);
+  const ordered = inOrder(view);
   const shown = view.members.find(({ nodeId }) => nodeId === open);
   const silent = view.members.filter(isUnreachable).length;
   const rows = (all || !many ? ordered : ordered.slice(0, SHOWN_OF_MANY)).map((member) => ({
@@ -105,7 +111,7 @@ export function Members({ view }: { view: DashboardView }) {
         <small>{place(member)}</small>
       </div>
     ),
-    state: stateOf(member),
+    state: stateOf(member, view),
     data: member,
     className: isUnreachable(member) ? "silent" : "",
   }));
@@ -154,7 +160,7 @@ function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: ()
         : (
           <div>
             <dl class="facts">
-              <Fact name="State" value={stateOf(member).words} />
+              <Fact name="State" value={stateOf(member, view).words} />
               <Fact name="Client address" value={member.http} />
               <Fact name="Zone" value={member.zone ?? "none"} />
               <Fact name="Host" value={member.host ?? "none"} />

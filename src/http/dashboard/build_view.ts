@@ -12,11 +12,10 @@ import type {
 } from "../../dashboard/view.ts";
 import { keyText } from "../value_format.ts";
 import type { Readiness } from "../../node/report/readiness.ts";
+import { REPORT_AGE_MS_MAX } from "../../node/report/report_collector.ts";
 import type { NodeStats } from "../../node/metrics.ts";
 import type { ClusterView, MoveView, OverviewSource } from "../../node/service.ts";
 
-/** Age above which a node's report is ignored. */
-const REPORT_AGE_MS_MAX = 5_000;
 /** Minimum number of clocks for estimating skew. If only two differ, either could be wrong. */
 const CLOCKS_MIN = 3;
 
@@ -31,6 +30,7 @@ export interface ViewInputs {
   readonly reports: Reports;
   readonly happenings: Happenings;
   readonly readiness?: Readiness;
+  readonly tolerance?: DashboardView["tolerance"];
   /** This node's wall-clock time. */
   readonly nowMs: number;
 }
@@ -66,6 +66,7 @@ export function composeView(parts: ViewInputs): DashboardView {
     members: ordered.map((member, index) =>
       memberRow(member, cluster.nodeId, leads[index], fresh.get(member.nodeId), clocks, distances)
     ),
+    ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     partitions,
     moves: cluster.moves
       .filter(({ partition }) => partition !== META_PARTITION)

@@ -153,6 +153,7 @@ export class DashboardFeed {
       figures: this.#source.stats(),
       reports: overview.reports(),
       happenings: overview.happenings(),
+      tolerance: overview.recentTolerance()?.view(),
       readiness: this.#source.ready(),
       nowMs: this.#clock.wallMs(),
     }));

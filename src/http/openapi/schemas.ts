@@ -183,6 +183,26 @@ export const AcceptedSchema = z.object({
 export const StoppableSchema = z.object({ stoppable: z.boolean(), reason: z.string() })
   .openapi("Stoppable");
 
+const MarginSchema = z.object({
+  failures: z.int().openapi({
+    description: "Units that can fail in any combination, or -1 if a partition is unavailable.",
+  }),
+  limit: z.string().openapi({ description: "An example of one failure more." }),
+}).openapi("Margin");
+
+export const StatusSchema = z.object({
+  tolerates: z.object({
+    node: MarginSchema,
+    host: MarginSchema.optional(),
+    zone: MarginSchema.optional(),
+  }),
+  brokenLinks: z.array(
+    z.object({ between: z.array(z.string()), isRelayed: z.boolean(), forMs: z.number() }),
+  ),
+  stalledDisks: z.array(z.string()),
+  silent: z.array(z.string()).openapi({ description: "Members that did not respond." }),
+}).openapi("Status");
+
 export const HealthSchema = z.object({
   ready: z.boolean(),
   reason: z.string(),

@@ -14,11 +14,17 @@ const INTERVAL_MS = 250;
 const LASTING_MS = 2500;
 const NO_COST: LinkCost = { unusable: 0, relayed: 0 };
 
+export interface BrokenLinkReport extends BrokenLink {
+  readonly forMs: number;
+}
+
 export class LinkCosts {
   readonly #deps: NodeDeps;
   #nextMs = 0;
   /** The members with a cost, and the time since which they have had one. */
   #costs = new Map<NodeId, { readonly cost: LinkCost; readonly sinceMs: number }>();
+  /** The peers to which this node's link is broken, and the time since which it has been. */
+  #brokenSinceMs = new Map<NodeId, number>();
 
   constructor(deps: NodeDeps) {
     this.#deps = deps;
@@ -30,6 +36,11 @@ export class LinkCosts {
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#nextMs) return;
     this.#nextMs = nowMs + INTERVAL_MS;
+    this.#brokenSinceMs = new Map(
+      transport.brokenLinks().map((
+        { nodeId },
+      ) => [nodeId, this.#brokenSinceMs.get(nodeId) ?? nowMs]),
+    );
     const counts = new Map<NodeId, LinkCost>();
     for (const { nodeId } of map.members) {
       const broken = this.#brokenLinksOf(nodeId);
@@ -46,6 +57,15 @@ export class LinkCosts {
       const cost = { unusable: unusable - fewest, relayed };
       this.#costs.set(nodeId, { cost, sinceMs: before.get(nodeId)?.sinceMs ?? nowMs });
     }
+  }
+
+  /** Returns this node's broken links with their ages. */
+  listOwn(): BrokenLinkReport[] {
+    const nowMs = this.#deps.clock.monotonicMs();
+    return this.#deps.transport.brokenLinks().map((link) => ({
+      ...link,
+      forMs: nowMs - (this.#brokenSinceMs.get(link.nodeId) ?? nowMs),
+    }));
   }
 
   /** Returns a member's present cost, or undefined if its links are unknown. */

@@ -59,7 +59,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
         weight: member.weight,
         ...(member.zone === undefined ? {} : { zone: member.zone }),
         ...(member.host === undefined ? {} : { host: member.host }),
-        reachable: member.nodeId === nodeId || transport.isConnected(member.nodeId),
+        reachable: member.nodeId === nodeId || transport.isUsable(member.nodeId),
         ...(updates === undefined ? {} : {
           gossip: updates.status,
           gossipForMs: Math.max(0, Math.round(nowMs - updates.sinceMs)),

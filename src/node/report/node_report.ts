@@ -6,6 +6,7 @@ import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
 import type { TieringView } from "../api_types.ts";
+import type { BrokenLinkReport, LinkCosts } from "../cluster/link_costs.ts";
 import type { Liveness } from "../cluster/liveness.ts";
 import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
 import { type NodeConfig, PONTOON_VERSION } from "../config.ts";
@@ -89,6 +90,10 @@ export interface NodeReport {
   readonly diskLow: boolean;
   /** Whether recent syncs were slow, in which case leadership moves to other nodes if possible. */
   readonly diskSlow?: boolean;
+  /** Whether a sync is hanging. Older versions omit it. */
+  readonly diskStalled?: boolean;
+  /** The links that are not direct in both directions. Older versions omit them. */
+  readonly brokenLinks?: readonly BrokenLinkReport[];
   readonly requestsInFlight: number;
   readonly requestsPerSecond: number;
   /** Advertised address of the Redis cluster-mode port, if it is enabled. */
@@ -114,6 +119,7 @@ interface ReportDeps {
   readonly hosting: ReplicaManager;
   readonly memory: MemoryGuard;
   readonly memberWatch: Liveness;
+  readonly linkCosts: LinkCosts;
   readonly router: Router;
   readonly elections: Elections;
   readonly startedMs: number;
@@ -141,6 +147,8 @@ export function nodeReport(
     diskFreeBytes: platform.disk.freeBytes(),
     diskLow: wal.diskLow,
     diskSlow: wal.diskSlow,
+    diskStalled: wal.diskStalled,
+    brokenLinks: deps.linkCosts.listOwn(),
     requestsInFlight: deps.router.inFlight,
     ...(redis === undefined ? {} : { redis }),
     requestsPerSecond: deps.memberWatch.requestsPerSecond,

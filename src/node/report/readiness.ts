@@ -13,6 +13,7 @@ import {
 } from "../../partition/mod.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { NONE } from "../../raft/mod.ts";
+import type { Transport } from "../../transport/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import type { NodeMetadataStore } from "../cluster/node_metadata.ts";
 import type { HostedReplica } from "../hosting/hosted_replica.ts";
@@ -82,6 +83,7 @@ interface HoldingsDeps {
   readonly keeper: NodeMetadataStore;
   readonly topology: Topology;
   readonly hosting: ReplicaManager;
+  readonly transport: Pick<Transport, "isUsable">;
   readonly looks: LeaderIndexProbe;
 }
 
@@ -135,7 +137,7 @@ export class CatchUpTracker {
     }
     if (topology.member(record.nodeId) === undefined) return "not a member of the cluster";
     // One leaderless partition is no reason to turn away requests for all the others.
-    if (this.#isWhole && isCutOff(hosting)) return "no leader is reachable";
+    if (this.#isWhole && isCutOff(this.#deps)) return "no leader is reachable";
     for (const hosted of hosting.all()) {
       if (!this.#counts(hosted.partition)) continue;
       const blocker = this.#blockerIn(hosted);
@@ -225,9 +227,12 @@ export class CatchUpTracker {
   }
 }
 
-function isCutOff(hosting: ReplicaManager): boolean {
+/** A node that hears a leader but cannot send to it is cut off too. */
+function isCutOff({ hosting, topology, transport }: HoldingsDeps): boolean {
   for (const hosted of hosting.all()) {
-    if (hosted.kind !== "damaged" && hosted.replica.leader !== NONE) return false;
+    if (hosted.kind === "damaged" || hosted.replica.leader === NONE) continue;
+    const leader = topology.nodeOf(hosted.partition, hosted.replica.leader);
+    if (hosted.replica.isLeader || leader !== undefined && transport.isUsable(leader)) return false;
   }
   return true;
 }

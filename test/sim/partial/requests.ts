@@ -17,8 +17,9 @@ export function keysOf(cluster: IdleCluster): Map<number, string> {
 
 /** Changes the cluster map through `node`, and returns the status. */
 export async function changeMap(cluster: IdleCluster, node: SimNode): Promise<number> {
-  const body = { preferredZone: null };
-  return (await cluster.post(node, "/cluster/partitions/1/zone", body)).status;
+  const headers = { "content-type": "application/json", "pontoon-timeout-ms": "2000" };
+  const init = { method: "POST", headers, body: `{"preferredZone":null}` };
+  return (await cluster.fetch(node, "/cluster/partitions/1/zone", init)).status;
 }
 
 /** Writes to every group through every node, so that all disks sync, and ignores the responses. */

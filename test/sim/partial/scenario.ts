@@ -3,8 +3,10 @@
 //
 // 1. After 10 s, a node serves every group of whose working voters it reaches a majority, directly
 //    or through one peer.
+// 2. After nodes stop that the safe-to-stop check allows, every group is writable.
+// 3. The margins of the status view agree with that check.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "../idle_cluster.ts";
 import { SeededRandom } from "../random.ts";
 import type { SimNode } from "../sim_node.ts";
@@ -77,6 +79,38 @@ function inject(cluster: IdleCluster, random: SeededRandom): Faults {
   return faults;
 }
 
+async function mayStop(cluster: IdleCluster, asked: SimNode, query: string): Promise<boolean> {
+  const { status } = await cluster.fetch(asked, `/health/stoppable?${query}`);
+  assert(status === 200 || status === 503, `${status}`);
+  return status === 200;
+}
+
+/** Returns the sets of one or two nodes, and the zones, that `asked` allows to stop. */
+async function listAllowed(cluster: IdleCluster, asked: SimNode): Promise<SimNode[][]> {
+  const { nodes } = cluster;
+  // The first request may start the sync that reveals a stall, and with it a change of leaders.
+  await cluster.fetch(asked, "/cluster/status");
+  await cluster.run(5000);
+  const { tolerates } = await (await cluster.fetch(asked, "/cluster/status")).json();
+  const zones = [...Map.groupBy(nodes, ({ config }) => config.zone)];
+  const ofNodes = (set: SimNode[]) => [`nodes=${set.map(({ name }) => name)}`, set] as const;
+  const kinds = [
+    [tolerates.node.failures >= 1, nodes.map((node) => ofNodes([node]))],
+    [
+      tolerates.node.failures >= 2,
+      nodes.flatMap((a, i) => nodes.slice(0, i).map((b) => ofNodes([a, b]))),
+    ],
+    [tolerates.zone.failures >= 1, zones.map(([zone, set]) => [`zone=${zone}`, set] as const)],
+  ] as const;
+  const allowed: SimNode[][] = [];
+  for (const [isTolerated, sets] of kinds) {
+    const before = allowed.length;
+    for (const [query, set] of sets) if (await mayStop(cluster, asked, query)) allowed.push(set);
+    assertEquals(allowed.length - before === sets.length, isTolerated, JSON.stringify(tolerates));
+  }
+  return allowed;
+}
+
 export function runScenario(seed: number): Promise<void> {
   const random = new SeededRandom(seed).stream("partial failures");
   const nodes = random.pick([3, 4, 5, 5, 6]);
@@ -91,6 +125,26 @@ export function runScenario(seed: number): Promise<void> {
     for (const node of cluster.nodes) {
       const due = groups.filter((partition) => faults.obligedFor(partition).includes(node));
       assertEquals(await findUnserved(cluster, node, due), [], context);
+    }
+    const allowed = await listAllowed(cluster, random.pick(cluster.nodes));
+    if (allowed.length === 0) return;
+    // The best-connected nodes are the most dangerous to stop.
+    const risk = (set: SimNode[]) =>
+      set.reduce((sum, node) => sum + 1 / (1 + nodeOf(node).transport.brokenLinks().length), 0);
+    const stopped = random.chance(0.7)
+      ? allowed.reduce((a, b) => risk(b) > risk(a) ? b : a)
+      : random.pick(allowed);
+    for (const node of stopped) node.powerCut(random.chance(0.5));
+    await writeFor(cluster, RECOVERY_MS);
+    for (const partition of groups) {
+      let isWritable = false;
+      for (const node of cluster.nodes.filter(({ life }) => life !== undefined)) {
+        isWritable ||= (await findUnserved(cluster, node, [partition])).length === 0;
+      }
+      assert(
+        isWritable,
+        `${context}: partition ${partition} without ${stopped.map((n) => n.name)}`,
+      );
     }
   });
 }

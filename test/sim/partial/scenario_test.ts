@@ -4,7 +4,12 @@ import { runScenario } from "./scenario.ts";
 
 const [first = 1, last = Deno.args.length > 0 ? first : 12] = Deno.args.map(Number);
 
-for (let seed = first; seed <= last; seed++) {
+/** Seeds that once failed. In 53, the disk of an idle meta voter is stalled. */
+const REGRESSIONS = Deno.args.length > 0 ? [] : [53];
+
+for (
+  const seed of [...Array.from({ length: last - first + 1 }, (_, i) => first + i), ...REGRESSIONS]
+) {
   Deno.test(`random broken links and stalled disks leave the cluster available, seed ${seed}`, () =>
     runScenario(seed));
 }

@@ -140,6 +140,13 @@ export async function checkStatus(round: Round): Promise<void> {
   const { status, text } = await http.send({ method: "GET", path: "/health/stoppable" }, 200, 503);
   const { stoppable = false, reason, detail } = JSON.parse(text);
   assert(stoppable ? status === 200 : status === 503 && (reason ?? detail), text);
+  if (isLast) {
+    const { tolerates, silent } = await http.get("/cluster/status");
+    assert(
+      tolerates.node.failures < (view.members.length - silent.length) / 2,
+      tolerates.node.limit,
+    );
+  }
   const checks = [checkHashes, checkMetrics, checkDashboard];
   for (const check of isLast ? checks : [random.pick(checks)]) await check(http, view);
   // Building the descriptions takes much CPU time.

@@ -1,0 +1,42 @@
+// The fault tolerance of a cluster, as `GET /cluster/status`, the CLI and the dashboard show it.
+
+/** The kinds of unit that fail as a whole. */
+export const FAILURE_DOMAINS = ["node", "host", "zone"] as const;
+export type FailureDomain = typeof FAILURE_DOMAINS[number];
+
+export interface Margin {
+  /**
+   * Number of further units, in any combination, that can fail while every group stays writable. It
+   * is -1 if a group is unavailable already.
+   */
+  readonly failures: number;
+  /** An example of one failure more, and its consequence. */
+  readonly limit: string;
+}
+
+/** Two responding members without a direct link in at least one direction. */
+export interface BrokenLinkView {
+  readonly between: readonly [string, string];
+  /** Whether they reach each other through a third member. */
+  readonly isRelayed: boolean;
+  readonly forMs: number;
+}
+
+/** Members appear by name. */
+export interface ToleranceView {
+  /** The margins. `host` and `zone` are present if a member has such a label. */
+  readonly tolerates: { readonly node: Margin; readonly host?: Margin; readonly zone?: Margin };
+  readonly brokenLinks: readonly BrokenLinkView[];
+  readonly stalledDisks: readonly string[];
+  /** Members that did not report their state, and therefore count as failed. */
+  readonly silent: readonly string[];
+}
+
+/** Formats the margins: "1 node, 0 zones". */
+export function describeMargins({ tolerates }: ToleranceView, separator = ", "): string {
+  return FAILURE_DOMAINS.flatMap((domain) => {
+    const failures = tolerates[domain]?.failures;
+    if (failures === undefined) return [];
+    return `${Math.max(0, failures)} ${domain}${failures === 1 ? "" : "s"}`;
+  }).join(separator);
+}

@@ -1,0 +1,83 @@
+// Implements `status`, which shows how many failures the cluster tolerates and what has failed.
+
+import { type Command, Option } from "commander";
+import {
+  describeMargins,
+  FAILURE_DOMAINS,
+  type FailureDomain,
+  type ToleranceView,
+} from "../../base/tolerance_view.ts";
+import type { Context, Run } from "../context.ts";
+import { discoverEndpoints, queryAllNodes } from "../endpoints.ts";
+import { EXIT, Exit } from "../exit.ts";
+import { durationText } from "../format.ts";
+
+/** Timeout per node. A node waits up to three seconds for the other members, and one response suffices. */
+const STATUS_TIMEOUT_MS = 5000;
+
+export function addStatusCommand(program: Command, run: Run): void {
+  program.command("status").summary("show how many failures the cluster tolerates")
+    .description(
+      "Shows how many failures the cluster tolerates, and its broken links, stalled disks and silent members. Exit code 5 if a partition is unavailable.",
+    )
+    .addOption(
+      new Option("--require <domain>", "exit code 5 unless any one such unit can fail")
+        .choices(FAILURE_DOMAINS),
+    )
+    .action(run((context, _, options: { require?: FailureDomain }) => status(context, options)));
+}
+
+/** Returns the view of the node that hears from the most members. */
+async function fetchTolerance(context: Context): Promise<ToleranceView> {
+  const responses = await queryAllNodes<ToleranceView>(
+    {
+      token: context.token,
+      fetch: context.fetch,
+      timeoutMs: Math.min(context.timeoutMs, STATUS_TIMEOUT_MS),
+    },
+    await discoverEndpoints(context),
+    "/cluster/status",
+  );
+  const [best] = responses.flatMap(({ body }) => body ?? [])
+    .sort((a, b) => a.silent.length - b.silent.length);
+  if (best !== undefined) return best;
+  const { endpoint, status, error } = responses.find(({ status }) => status !== 0) ?? responses[0];
+  if (status === 404) throw new Exit(EXIT.error, `${endpoint.name} is too old for this command`);
+  const code = status >= 400 && status < 500 ? EXIT.error : EXIT.unavailable;
+  throw new Exit(code, `${endpoint.name}: ${error}`);
+}
+
+function listLines(view: ToleranceView): [heading: string, text: string][] {
+  const { tolerates, brokenLinks, stalledDisks, silent } = view;
+  const limits = new Set(FAILURE_DOMAINS.flatMap((domain) => tolerates[domain]?.limit ?? []));
+  const links = brokenLinks.map(({ between: [a, b], isRelayed, forMs }) =>
+    `${a} and ${b} have had no direct link for ${durationText(forMs)}, ` +
+    (isRelayed ? "and use a relay" : "and cannot reach each other")
+  );
+  const section = (heading: string, texts: readonly string[]) =>
+    texts.map((text, i): [string, string] => [i === 0 ? heading : "", text]);
+  return [
+    ["Tolerates", describeMargins(view)],
+    ...section("Limit", [...limits]),
+    ["Members", silent.length === 0 ? "all respond" : `no response from ${silent.join(", ")}`],
+    ...section("Links", links.length === 0 ? ["none broken between responding members"] : links),
+    ["Disks", stalledDisks.length === 0 ? "none stalled" : `stalled on ${stalledDisks.join(", ")}`],
+  ];
+}
+
+async function status(context: Context, { require }: { require?: FailureDomain }): Promise<void> {
+  const view = await fetchTolerance(context);
+  if (context.form() === "json") context.printJson(view);
+  else for (const [heading, text] of listLines(view)) context.print(heading.padEnd(11) + text);
+  const { node } = view.tolerates;
+  if (node.failures < 0) throw new Exit(EXIT.unavailable, `Not fully available: ${node.limit}`);
+  if (require === undefined) return;
+  const { failures, limit } = view.tolerates[require] ??
+    { failures: 0, limit: `no member has a --${require}` };
+  if (failures < 1) {
+    throw new Exit(
+      EXIT.unavailable,
+      `The cluster does not tolerate the loss of a ${require}: ${limit}`,
+    );
+  }
+}

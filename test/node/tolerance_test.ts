@@ -1,0 +1,142 @@
+// Tests of the fault tolerance that follows from the members' reports.
+
+import { assertEquals, assertMatch } from "@std/assert";
+import type { ReplicaReport } from "../../src/node/report/node_report.ts";
+import { initialMap } from "../../src/partition/mod.ts";
+import { Tolerance } from "../../src/node/report/tolerance.ts";
+
+/** Returns a map with three members and one data partition of the given replication factor. */
+function mapOf(replication: number) {
+  const members = [1, 2, 3].map((n) => ({
+    nodeId: String(n).repeat(32),
+    name: `n${n}`,
+    peer: `n${n}:1`,
+    http: `n${n}:80`,
+    weight: 1,
+  }));
+  const clusterId = "c".repeat(32);
+  return initialMap({ level: 1, clusterId, replication, partitionCount: 1, members });
+}
+
+const MAP = mapOf(3);
+const [, { replicas }] = MAP.partitions;
+
+/**
+ * Returns why the second member cannot be stopped. The first leads both groups, and `change` alters
+ * the third's data replica.
+ */
+function obstacle(change: Partial<ReplicaReport>, behind: Record<string, number> = {}) {
+  const reports = new Map(MAP.members.map((member, i) => {
+    const reported = MAP.partitions.map(({ partition, replicas }): ReplicaReport => ({
+      partition,
+      replicaId: replicas.find((one) => one.nodeId === member.nodeId)!.replicaId,
+      role: i === 0 ? "leader" : "voter",
+      term: 3,
+      commitIndex: 9,
+      unapplied: 0,
+      ...(i === 0 ? { behind } : {}),
+      ...(i === 2 && partition === 1 ? change : {}),
+    }));
+    return [member.nodeId, { replicas: reported }] as const;
+  }));
+  return new Tolerance(MAP, reports).stopBlocker(new Set([MAP.members[1].nodeId]));
+}
+
+Deno.test("a node can be stopped if the other replicas are healthy", () => {
+  assertEquals(obstacle({}), undefined);
+  assertEquals(obstacle({}, { [MAP.members[2].nodeId]: 20 }), undefined, "a busy group");
+});
+
+Deno.test("a learner, or a lagging, damaged or replaced replica, does not count toward the quorum", () => {
+  const lost = /partition 1 would lose its majority$/;
+  assertMatch(obstacle({ role: "learner" }) ?? "", lost);
+  assertMatch(obstacle({ trouble: "corrupt: x" }) ?? "", lost);
+  assertMatch(obstacle({ replicaId: replicas.length + 9 }) ?? "", lost);
+  assertMatch(obstacle({}, { [MAP.members[2].nodeId]: 5000 }) ?? "", lost);
+});
+
+Deno.test("the reason names an only replica and the members that did not respond", () => {
+  const map = mapOf(1);
+  const [{ nodeId: holder }] = map.partitions[1].replicas;
+  const reports = new Map([[
+    holder,
+    {
+      replicas: [{
+        partition: 1,
+        replicaId: 1,
+        role: "leader",
+        term: 1,
+        commitIndex: 1,
+        unapplied: 0,
+      }] satisfies ReplicaReport[],
+    },
+  ]]);
+  const text = new Tolerance(map, reports).stopBlocker(new Set([holder])) ?? "";
+  assertMatch(text, /partition 1 would lose its last complete copy/);
+  assertMatch(text, /No response from n\d, n\d$/);
+});
+
+/**
+ * Returns the tolerance of a cluster with one member per letter of `zones`, in which all members vote
+ * and n1 leads. `cuts` lists broken links such as "12", and `change` alters reports by member number.
+ */
+function toleranceOf(zones: string, cuts: string[] = [], change: Record<number, object> = {}) {
+  const id = (n: number | string) => String(n).repeat(32);
+  const members = [...zones].map((zone, i) => {
+    const name = `n${i + 1}`;
+    return { nodeId: id(i + 1), name, peer: `${name}:1`, http: `${name}:80`, weight: 1, zone };
+  });
+  const replication = members.length;
+  const map = initialMap({ level: 1, clusterId: id("c"), replication, partitionCount: 2, members });
+  const tolerance = new Tolerance(
+    map,
+    new Map(members.map(({ nodeId }, i) => {
+      const replicas = map.partitions.map(({ partition, replicas }) => ({
+        partition,
+        replicaId: replicas.find((one) => one.nodeId === nodeId)!.replicaId,
+        role: i === 0 ? "leader" : "voter",
+        term: 1,
+      }));
+      const brokenLinks = cuts.filter((cut) => cut.includes(`${i + 1}`)).map((cut) => {
+        const nodeId = id(cut.replace(`${i + 1}`, ""));
+        return { nodeId, outbound: "relayed", isUsable: true, forMs: 5000 };
+      });
+      return [nodeId, { replicas, brokenLinks, uptimeMs: 60_000, ...change[i + 1] }];
+    })),
+  );
+  const view = tolerance.view();
+  const mayStop = (nodes: string) => !tolerance.stopBlocker(new Set([...nodes].map(id)));
+  const margins = [view.tolerates.node.failures, view.tolerates.zone!.failures];
+  return { view, margins, stoppable: members.map((_, i) => `${i + 1}`).filter(mayStop), mayStop };
+}
+
+Deno.test("the margins count nodes and zones, and name a failure too many", () => {
+  assertEquals(toleranceOf("abc").margins, [1, 1]);
+  assertEquals(toleranceOf("aabbc").margins, [2, 1]);
+  const { margins, view, mayStop } = toleranceOf("aaabc");
+  assertEquals([margins, mayStop("45"), mayStop("123")], [[2, 0], true, false]);
+  assertMatch(view.tolerates.zone!.limit, /^without zone a, the cluster's map would lose its/);
+});
+
+Deno.test("a node that relays a broken link, or is part of every majority, cannot be stopped", () => {
+  const { margins, stoppable, view } = toleranceOf("abc", ["12"]);
+  assertEquals([margins, stoppable], [[0, 0], ["1", "2"]]);
+  assertEquals(view.brokenLinks, [{ between: ["n1", "n2"], isRelayed: true, forMs: 5000 }]);
+  const star = toleranceOf("abcde", ["12", "13", "14", "23", "24", "34"]);
+  assertEquals([star.stoppable, star.mayStop("12")], [["1", "2", "3", "4"], true]);
+});
+
+Deno.test("an older version is not counted on as a relay", () => {
+  const star = ["12", "13", "14", "23", "24", "34"];
+  assertEquals(toleranceOf("abcde", star, { 5: { brokenLinks: undefined } }).margins, [-1, -1]);
+  const old = { brokenLinks: undefined };
+  assertEquals(toleranceOf("abc", [], { 2: old, 3: old }).margins, [1, 1], "a rolling upgrade");
+});
+
+Deno.test("a stalled disk counts as a failure, and the last disk with space must stay", () => {
+  const { margins, stoppable, view } = toleranceOf("abc", [], { 3: { diskStalled: true } });
+  assertEquals([margins, stoppable, view.stalledDisks], [[0, 0], ["3"], ["n3"]]);
+  const full = { diskLow: true };
+  assertEquals(toleranceOf("abc", [], { 2: full, 3: full }).stoppable, ["2", "3"]);
+  assertEquals(toleranceOf("abc", [], { 1: full, 2: full, 3: full }).margins, [1, 1]);
+});

@@ -51,7 +51,7 @@ const EXPLANATIONS: Readonly<Record<AnyProblemCode, string>> = {
   "overloaded": "A queue is full. Back off.",
   "disk-full": "Disk space is low. Free or add space.",
   "memory-full": "The memory limit is reached. Delete keys, add capacity or use `--tiering`.",
-  "value-damaged": "No reachable replica can read the value from disk. Overwrite or delete it.",
+  "value-damaged": "The named key is unreadable. If `retryable` is false, overwrite or delete it.",
   "stopping": "The node is shutting down. Use another node.",
   "busy": "A cross-partition transaction kept the keys locked until the deadline.",
   "unavailable": "The request could not be executed; see `detail`.",

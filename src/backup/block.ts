@@ -38,6 +38,8 @@ export const BlockType = {
   Items: 8,
   /** JSON {@linkcode CutRecord}: a consistent cut. */
   Moment: 9,
+  /** JSON {@linkcode DamagedKey}: a key that the dump leaves out, because its value is damaged. */
+  Damaged: 10,
 } as const;
 
 /** Request header in which a client declares the highest block type that it can read. */
@@ -61,7 +63,7 @@ export interface Block {
 }
 
 function isBlockType(type: number): type is BlockType {
-  return type >= BlockType.Header && type <= BlockType.Moment;
+  return type >= BlockType.Header && type <= BlockType.Damaged;
 }
 
 function computeChecksum(header: Uint8Array, payload: Uint8Array): number {

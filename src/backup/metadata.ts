@@ -58,6 +58,14 @@ export interface ChangesGone {
   readonly reason: string;
 }
 
+/** A key whose value the node could neither read nor get from a peer. */
+export interface DamagedKey {
+  /** The key, one character per byte. */
+  readonly key: string;
+  /** Whether a peer that may have the value did not respond. */
+  readonly isTransient: boolean;
+}
+
 /**
  * A consistent cut: one applied index per partition, with no transaction partly applied. All
  * changes up to the cut precede this block in the file.
@@ -197,6 +205,14 @@ export function decodeEnd(payload: Uint8Array): CopyEnd {
 
 export function decodeChangesGone(payload: Uint8Array): ChangesGone {
   return { reason: text(parse(payload), "reason") };
+}
+
+export function decodeDamagedKey(payload: Uint8Array): DamagedKey {
+  const fields = parse(payload);
+  return {
+    key: text(fields, "key", /^[^\u0100-\uffff]+$/),
+    isTransient: fields.isTransient === true,
+  };
 }
 
 /** Decodes a consistent cut. A node's response has no `wallMs`, which then defaults to 0. */

@@ -174,8 +174,10 @@ export function failureProblem(failure: Failure): Record<string, unknown> {
 }
 
 /** Returns the outcome, leader URL and map epoch of a failure as problem fields. */
-export function failureExtras({ outcome, leaderHttp, epoch }: Failure): ProblemExtras {
+export function failureExtras({ code, keys, outcome, leaderHttp, epoch }: Failure): ProblemExtras {
   const members: Record<string, unknown> = {};
+  // The failure lists its key only if no replica has the value.
+  if (code === "value-damaged" && keys !== undefined) members.retryable = false;
   if (leaderHttp !== undefined) members.leader = urlOf(leaderHttp);
   if (epoch !== undefined) members.epoch = epoch;
   return { outcome, members };

@@ -53,8 +53,8 @@ export interface ColdTier {
   image(): StreamedImage;
   /** Makes every value that was appended so far durable. */
   sync(): Promise<void>;
-  /** Reports the value files of the snapshot that the log now durably names. */
-  snapshotDurable(files: ReadonlySet<number>): void;
+  /** Reports the value files of the snapshot that the log now names, and an own snapshot's index. */
+  snapshotDurable(files: ReadonlySet<number>, index?: LogIndex): void;
   /** Frees the state and files that a received snapshot is about to replace. */
   dropState(): void;
 }

@@ -14,7 +14,7 @@ import { bytesFromLatin1, latin1FromBytes, writeLatin1 } from "../base/bytes.ts"
 import { type BytesReader, type BytesWriter, CodecError } from "../base/codec.ts";
 import { VALUE_SIZE_BYTES_MAX_HARD } from "../base/limits.ts";
 
-const PLAIN = 0;
+export const PLAIN = 0;
 export const ZSTD = 1;
 const LONG = 2;
 

@@ -7,8 +7,9 @@
 
 import { assert } from "../base/assert.ts";
 import { VALUE_FIRST_FETCH_BYTES, VALUE_SCOPE_BYTES_MAX } from "../base/limits.ts";
-import type { ColdValue } from "../store/cold/value_log.ts";
+import type { ColdValue, ValueFetch } from "../store/cold/value_log.ts";
 import type { Key } from "../store/types.ts";
+import { PLAIN } from "../store/value.ts";
 import type { Account } from "./fetch_budget.ts";
 import { entrySize } from "./format.ts";
 import type { ReplicaValues } from "./replica_values.ts";
@@ -17,6 +18,9 @@ import { type ReadPriority, ValueReadError } from "./types.ts";
 
 /** Approximate memory of the objects that describe one fetched value. */
 const SLOT_OVERHEAD_BYTES = 256;
+
+/** An empty, uncompressed value in the layout of `store/value.ts`. */
+const EMPTY_VALUE = Uint8Array.of(PLAIN, 0, 0, 0, 0);
 
 /** One version of a key that has been fetched or missed. */
 interface Slot {
@@ -114,12 +118,14 @@ export class FetchScope implements ActiveScope {
   /**
    * Fetches the values that the scope lacks. They must have been located in the same synchronous
    * step, or in a clone that is still retained. Rejects with `ValueReadError`. Apply is exempt from
-   * `VALUE_SCOPE_BYTES_MAX`, because a committed entry cannot be rejected.
+   * `VALUE_SCOPE_BYTES_MAX`, because a committed entry cannot be rejected. For `onDamaged`, see
+   * `ValueFetch`.
    */
   async fetch(
     replica: ReplicaValues,
     values: Iterable<ColdValue>,
     priority: ReadPriority,
+    onDamaged?: ValueFetch["onDamaged"],
   ): Promise<void> {
     const lacking = new Set<Slot>();
     for (const value of values) {
@@ -133,7 +139,15 @@ export class FetchScope implements ActiveScope {
       throw tooLargeError();
     }
     await this.#load(wanted, priority);
-    for (const { outcome } of wanted) if (outcome instanceof Error) throw outcome;
+    for (const slot of wanted) {
+      const { outcome, value } = slot;
+      if (!(outcome instanceof Error)) continue;
+      if (!onDamaged || !(outcome instanceof ValueReadError) || outcome.code !== "damaged") {
+        throw outcome;
+      }
+      onDamaged(value.key, outcome.isTransient);
+      slot.outcome = EMPTY_VALUE;
+    }
   }
 
   /** Returns whether `run`, in the same synchronous step, would find all `values` in memory. */

@@ -272,7 +272,10 @@ export class Reader implements ValueSource {
     const { log } = this.#resources.options;
     const fields = { path: file.path, offset: value.address - file.base };
     if (outcome === "repaired") {
-      log.log("info", "a peer supplied a damaged value", { event: "values.repaired", ...fields });
+      log.log("info", "a peer or a second copy supplied a damaged value", {
+        event: "values.repaired",
+        ...fields,
+      });
     } else if (outcome === "unavailable") {
       log.log("warn", "a peer that may have a damaged value is unavailable; will retry", {
         event: "values.repair_delayed",

@@ -6,6 +6,7 @@ import type { PartitionId, ReplicaId } from "../base/ids.ts";
 import { VALUE_REFETCHES_MAX } from "../base/limits.ts";
 import { FetchScope } from "./fetch_scope.ts";
 import { formatFolder, parseFolderName, VALUES_FOLDER } from "./format.ts";
+import { removeOrphanedCopies, ReplayCopies } from "./replay_copies.ts";
 import { emptyUsage, ReplicaValues } from "./replica_values.ts";
 import { Resources } from "./resources.ts";
 import {
@@ -44,8 +45,14 @@ export class ValueStore {
     return values;
   }
 
+  /** Opens the second copies of the values that a replica's log needs. */
+  openCopies(partition: PartitionId, replicaId: ReplicaId): ReplayCopies {
+    return new ReplayCopies(this.#resources.options, partition, replicaId);
+  }
+
   /** Deletes the folders of replicas that are neither open nor hosted. Call it at every start. */
   removeOrphans(isHosted: (partition: PartitionId, replicaId: ReplicaId) => boolean): void {
+    removeOrphanedCopies(this.#resources.options.disk, isHosted);
     for (const name of this.#resources.options.disk.list(VALUES_FOLDER)) {
       const ids = parseFolderName(name);
       if (ids === undefined || this.#replicas.has(formatFolder(...ids))) continue;

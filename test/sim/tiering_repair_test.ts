@@ -2,13 +2,14 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { decodeValueResponse, encodeValueResponse } from "../../src/node/value_codec.ts";
-import { encodeChanges, encodeEnvelope } from "../../src/store/mod.ts";
+import { encodeChanges, encodeEnvelope, FILE_SPAN_BYTES } from "../../src/store/mod.ts";
 import { type IdleOptions, withIdleCluster } from "./idle_cluster.ts";
 import type { SimNode } from "./sim_node.ts";
 import {
   flipValue,
   hostedOn,
   keyAt,
+  pathsOn,
   range,
   TieredPartition,
   valueStats,
@@ -216,6 +217,42 @@ Deno.test("a sole replica refuses a write that needs a damaged value, and contin
     }
     await partition.fill([7]);
     await partition.assertWhole();
+  });
+});
+
+Deno.test("a sole replica recovers although the values that its log has read are damaged", async () => {
+  await withColdKeys({ nodes: 1 }, async (partition, [node], events) => {
+    const { machine, replicaId } = hostedOn(node)!;
+    const addresses = [7, 8, 9].map((number) => machine.store.cold!.locate(keyAt(number))!.address);
+    await partition.write([partition.touch(7), partition.touch(8), getAll([9])]);
+    await partition.delete([7, 9]);
+    // The second start must still find the copies that the first one has used.
+    for (const bit of [100, 200]) {
+      node.crash();
+      for (const address of addresses) {
+        const path = `values/1-${replicaId}/${Math.floor(address / FILE_SPAN_BYTES)}.val`;
+        if (node.disk.exists(path)) node.flipBit(path, address % FILE_SPAN_BYTES + bit);
+      }
+      await partition.assertWhole();
+    }
+    assert(events.includes("values.repaired") && !events.includes("replica.value_lost"));
+    await partition.checkpoint(node);
+    assertEquals(pathsOn(node, "replay/"), []);
+  });
+});
+
+Deno.test("a damaged value fails only its own write of a batch, and health shows it", async () => {
+  await withColdKeys({ nodes: 1 }, async (partition, [node]) => {
+    flipValue(node, 7);
+    const { api } = node.life!.running!.node;
+    const changes = [6, 7, 8].map((number) => ({ command: partition.touch(number) }));
+    const options = { forward: "forward", timeoutMs: 5000 } as const;
+    const results = await partition.on(node, () => api.writeBatch(changes, options));
+    assertEquals(results.map(({ ok }) => ok), [true, false, true]);
+    assert(results[1].detail.includes(keyAt(7)), results[1].detail);
+    assertEquals(api.ready().troubles.map(({ code }) => code), ["value-damaged"]);
+    await partition.delete([7]);
+    await partition.cluster.until("health", 150_000, () => api.ready().troubles === undefined);
   });
 });
 

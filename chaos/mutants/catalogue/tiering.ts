@@ -21,7 +21,7 @@ const MUTANTS: readonly Mutant[] = [
     name: "checkpoint-keeps-no-value-files",
     breaks: "recovery finds every value that its checkpoint names",
     file: "src/replica/snapshotting.ts",
-    target: "      tier?.snapshotDurable(checkpoint?.files ?? NO_FILES);",
+    target: "      tier?.snapshotDurable(checkpoint?.files ?? NO_FILES, point.index);",
     replacement: "      tier?.snapshotDurable(NO_FILES);",
   },
   {

@@ -29,9 +29,10 @@ import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit } from "../exit.ts";
 import { formatCount, sizeText } from "../format.ts";
 import { Progress } from "../progress.ts";
+import { requireUndamaged } from "./damage.ts";
 import { BackupWriter } from "./file.ts";
 import { formatRestorable } from "./restore_point.ts";
-import { BackupSource, GoneError, isTransient, type SourceMap } from "./source.ts";
+import { BackupSource, DamageError, GoneError, isTransient, type SourceMap } from "./source.ts";
 import type { PartitionState } from "./state.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
 
@@ -42,6 +43,7 @@ export interface BackupOptions {
   /** How long to keep recording changes, in milliseconds, or true to record until interrupted. */
   readonly follow?: number | true;
   readonly parallel: number;
+  readonly skipDamaged?: boolean;
 }
 
 /** Interval between polls for changes. The watch history retains far more than one interval. */
@@ -90,6 +92,7 @@ export async function backup(
     );
   }
   report(context, path, writer);
+  requireUndamaged(context, writer.state);
 }
 
 /** Writes the header of a new file, or checks that a resumed file belongs to this cluster. */
@@ -254,21 +257,36 @@ class BackupRun {
     const superseded = this.#isComplete(partition) ? partitions.get(partition) : undefined;
     const isSuperseded = () => superseded !== undefined && partitions.get(partition) === superseded;
     let mayContinue = true;
+    /** Number of dumps that have met a damaged value. */
+    let damages = 0;
+    let skipsDamaged = false;
     for (let failures = 0; isSuperseded() || !this.#isComplete(partition);) {
       const before = this.#countReceived(partition);
       try {
-        await this.#attempt(partition, mayContinue && !isSuperseded());
+        await this.#attempt(partition, mayContinue && !isSuperseded(), skipsDamaged);
         mayContinue = true;
       } catch (error) {
         if (this.#context.interrupted.aborted || this.#stopping.signal.aborted) throw error;
-        const startedAgain = error instanceof GoneError || error instanceof CodecError;
+        // The peers may have overwritten the revision of the dump, so it is tried once more.
+        if (
+          error instanceof DamageError &&
+          ++damages >= (isTransient(error) ? BACKUP_FAILURES_MAX : 2)
+        ) {
+          if (!this.#options.skipDamaged) throw error;
+          skipsDamaged = true;
+          continue;
+        }
+        const startedAgain = error instanceof GoneError || error instanceof CodecError ||
+          error instanceof DamageError;
         if (!startedAgain && !isTransient(error)) throw error;
         // Only the original node can resume a dump, so restart if that node keeps failing.
         mayContinue = !startedAgain && failures < BACKUP_CONTINUATIONS_MAX;
         failures = this.#countReceived(partition) > before ? 0 : failures + 1;
-        if (failures >= BACKUP_FAILURES_MAX) throw error;
+        if (failures >= BACKUP_FAILURES_MAX && !(error instanceof DamageError)) throw error;
         this.#note(`partition ${partition}: ${errorMessage(error)}; retrying`);
-        await this.#context.pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** failures));
+        await this.#context.pause(
+          Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.max(failures, damages)),
+        );
         await this.#source.map().catch(() => {});
       }
     }
@@ -276,12 +294,13 @@ class BackupRun {
   }
 
   /** Reads one dump stream, which either resumes the current run or starts a new one. */
-  async #attempt(partition: number, mayContinue: boolean): Promise<void> {
+  async #attempt(partition: number, mayContinue: boolean, skipsDamaged: boolean): Promise<void> {
     const { partitions } = this.#writer.state;
     const old = mayContinue ? partitions.get(partition) : undefined;
     const from = old && { url: old.begin.url, copy: old.begin.copy, after: old.lastKey };
     const run = old?.run ?? (partitions.get(partition)?.run ?? 0) + 1;
-    for await (const { block, url } of this.#source.copy(partition, { want: "records", from })) {
+    const request = { want: "records", from, skipsDamaged } as const;
+    for await (const { block, url } of this.#source.copy(partition, request)) {
       this.#stopping.signal.throwIfAborted();
       if (block.type === BlockType.Begin) {
         const begin = decodeBegin(block.payload);

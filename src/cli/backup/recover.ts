@@ -4,22 +4,25 @@
 // leaves the old cluster unchanged. The result can lack acknowledged writes, so the command does
 // not run if every partition has a leader, or if a member is down that `--lost` does not list.
 
-import { BlockType, type CopyBegin, decodeBegin, encodeMetadata } from "../../backup/mod.ts";
+import { BlockType, decodeBegin, encodeMetadata } from "../../backup/mod.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { formatCount } from "../format.ts";
 import { discoverEndpoints, queryAllNodes } from "../endpoints.ts";
 import { Progress } from "../progress.ts";
+import { requireUndamaged } from "./damage.ts";
 import { BackupWriter } from "./file.ts";
 import { parseRestorePoint } from "./restore_point.ts";
 import { restore } from "./restore.ts";
 import { BackupSource } from "./source.ts";
+import type { BackupState } from "./state.ts";
 
 export interface RecoverOptions {
   readonly lost: string;
   readonly into?: string;
   readonly force?: boolean;
+  readonly skipDamaged?: boolean;
 }
 
 /** Term and index of a replica's last log entry. */
@@ -51,8 +54,9 @@ const SLOTS = 16_384;
 export async function recover(
   context: Context,
   path: string,
-  { lost, into, force }: RecoverOptions,
+  options: RecoverOptions,
 ): Promise<void> {
+  const { lost, into } = options;
   const survivors = await findSurvivors(context, lost.split(",").filter((name) => name !== ""));
   const newest = survivors.map(({ view }) => view).reduce((a, b) => b.epoch > a.epoch ? b : a);
   const plans: Plan[] = [];
@@ -70,12 +74,13 @@ export async function recover(
       "Nothing to recover: every partition has a leader. Use kv backup",
     );
   }
-  const begins = await save(context, path, newest, plans, force ?? false);
-  report(context, path, { plans, begins, gone });
+  const state = await save(context, path, newest, plans, options);
+  report(context, path, { plans, state, gone });
   if (into === undefined) {
-    return context.note(
+    context.note(
       `kv: next, start a new cluster with empty data directories and run kv restore ${path} -e NEW-URL`,
     );
+    return requireUndamaged(context, state);
   }
   const target = new Context(context.io, { ...context.options, endpoints: into });
   try {
@@ -83,6 +88,7 @@ export async function recover(
   } finally {
     await target.close();
   }
+  requireUndamaged(context, state);
 }
 
 /** Returns the reachable members. Throws `Exit` unless `lost` lists exactly the other members. */
@@ -150,28 +156,25 @@ function selectBestReplica(
   return best;
 }
 
-/** Dumps the planned partitions into a complete backup file and returns their `Begin` blocks. */
+/** Dumps the planned partitions into a complete backup file and returns its state. */
 async function save(
   context: Context,
   path: string,
   view: ClusterView,
   plans: readonly Plan[],
-  force: boolean,
-): Promise<Map<number, CopyBegin>> {
+  { force = false, skipDamaged: skipsDamaged }: RecoverOptions,
+): Promise<BackupState> {
   const source = new BackupSource(context);
   await source.map();
   using writer = BackupWriter.create(path, force);
   writer.begin(view, plans);
   const progress = new Progress(context.io.err, "recovered", undefined);
-  const begins = new Map<number, CopyBegin>();
   for (const { partition, from } of plans) {
-    const request = { want: "records", survivor: from?.url } as const;
+    const request = { want: "records", survivor: from?.url, skipsDamaged } as const;
     for await (const { block, url } of source.copy(partition, request)) {
       let { payload } = block;
       if (block.type === BlockType.Begin) {
-        const begin = { ...decodeBegin(payload), wallMs: Date.now(), url };
-        begins.set(partition, begin);
-        payload = encodeMetadata(begin);
+        payload = encodeMetadata({ ...decodeBegin(payload), wallMs: Date.now(), url });
       }
       writer.append(block.type, partition, 1, payload);
       progress.update(writer.state.keyCount());
@@ -179,18 +182,18 @@ async function save(
   }
   progress.finish();
   writer.finish(Date.now());
-  return begins;
+  return writer.state;
 }
 
 interface Found {
   readonly plans: readonly Plan[];
-  readonly begins: ReadonlyMap<number, CopyBegin>;
+  readonly state: BackupState;
   readonly gone: readonly ClusterView["routing"][number][];
 }
 
-function report(context: Context, path: string, { plans, begins, gone }: Found): void {
+function report(context: Context, path: string, { plans, state, gone }: Found): void {
   const copies = plans.map(({ partition, from }) => {
-    const { applied, timeMs } = begins.get(partition)!;
+    const { applied, timeMs } = state.partitions.get(partition)!.begin;
     // Partition time is 0 until the first write.
     const lastChange = timeMs === 0 ? "its creation" : new Date(timeMs).toISOString();
     return { partition, from: from?.view.name, applied, lastChange };

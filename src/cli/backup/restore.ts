@@ -18,6 +18,7 @@ import { CollectionWriter, renderPages } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 import { raiseRevisionsAbove } from "../revision_floor.ts";
+import { noteDamaged } from "./damage.ts";
 import { readBlocks } from "./file.ts";
 import { type LongValue, replayCollections } from "./collections.ts";
 import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
@@ -72,6 +73,7 @@ export async function restore(
   } else if (options.at.kind === "end" && (wanted.state.gaps().length > 0 || !wanted.isCommon)) {
     context.note(`kv: with --at, the backup covers ${formatRestorable(wanted.whole)}`);
   }
+  noteDamaged(context, wanted.state);
   const source = new BackupSource(context);
   const { clusterId } = await source.map();
   const stateFile = `${path}.restored`;

@@ -11,6 +11,7 @@ import {
   type RestorePoint,
   type TargetState,
 } from "./restore_point.ts";
+import { requireUndamaged } from "./damage.ts";
 import { BackupSource } from "./source.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
 
@@ -28,6 +29,7 @@ export async function verify(
   const wanted = openTargetState(path, options.at, options.unfinished ?? false);
   const content = computeContent(wanted);
   print(context, wanted, content);
+  requireUndamaged(context, wanted.state);
   const gaps = wanted.state.gaps().map(({ begin }) => begin.partition);
   if (gaps.length > 0 && options.at.kind === "end" && !options.unfinished) {
     throw new Exit(

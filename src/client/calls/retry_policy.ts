@@ -122,6 +122,7 @@ export function classifyResponse(response: CallResponse, write: boolean): RetryD
   if (isGatewayError(error)) {
     return { kind: "retry", where: "other", waitMs: response.retryAfterMs, error };
   }
+  if (code === "value-damaged" && !error.retryable) return { kind: "refused", error };
   if (status === 429 || status === 503) {
     return { kind: "retry", where: "same", waitMs: response.retryAfterMs, error };
   }

@@ -98,7 +98,8 @@ export class BackupRoutes {
     const options = this.#requestOptions(request);
     const partition = this.#partitionOf(path);
     if (typeof partition !== "number") return partition;
-    const wish = parseCopyQuery(parameters);
+    const reportsDamage = Number(request.headers.get(BLOCK_TYPES_HEADER)) >= BlockType.Damaged;
+    const wish = { ...parseCopyQuery(parameters), reportsDamage };
     const name = parameters.get("copy");
     if (name === undefined && wish.after !== undefined) {
       throw new RequestError("invalid-parameter", "after64 requires the copy parameter");

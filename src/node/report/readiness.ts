@@ -34,7 +34,7 @@ export interface Readiness {
 }
 
 export interface HealthWarning {
-  readonly code: "disk-full" | "disk-slow" | "memory-full" | "no-leader";
+  readonly code: "disk-full" | "disk-slow" | "memory-full" | "no-leader" | "value-damaged";
   /** Human-readable description. */
   readonly detail: string;
 }
@@ -69,6 +69,11 @@ export function healthWarnings(
   if (memory.isFull) {
     const detail = "the memory is full: new values are rejected in partitions that this node leads";
     troubles.push({ code: "memory-full", detail });
+  }
+  const { damagedFiles } = hosting.tiering.valueStore.stats();
+  if (damagedFiles > 0) {
+    const detail = `${damagedFiles} value files are damaged: keys that no peer can repair fail`;
+    troubles.push({ code: "value-damaged", detail });
   }
   if (wal.diskSlow) {
     const detail =

@@ -151,6 +151,8 @@ async function writeTogether(
     throw cause;
   }
   const response = await router.writeMany(partition, encoded, places.length, isRepeatable, options);
-  // Deletes in the batch can still succeed while memory is full.
-  return !response.ok && response.code === "memory-full" ? undefined : response;
+  // Deletes can still succeed while memory is full, and a damaged value fails only its own key.
+  const isShared = !response.ok &&
+    (response.code === "memory-full" || response.code === "value-damaged");
+  return isShared ? undefined : response;
 }

@@ -27,6 +27,11 @@ export interface ColdValue {
  */
 export interface ValueFetch {
   readonly fetch: ColdValue[];
+  /**
+   * Callback for each value that is damaged, which then reads as empty instead of failing the step.
+   * `isTransient` is true if a peer that may have the value did not respond.
+   */
+  readonly onDamaged?: (key: Key, isTransient: boolean) => void;
 }
 
 /** The value files of one replica. */

@@ -7,7 +7,7 @@ import type { Scheduler } from "../clock.ts";
 import { replicasOf } from "../cluster_state.ts";
 import type { Target } from "../faults.ts";
 import type { SimNode } from "../sim_node.ts";
-import { type DataReplica, valuePath } from "./inspection.ts";
+import { type DataReplica, listReplacedValues, valuePath } from "./inspection.ts";
 
 export type TieringFault =
   | {
@@ -36,11 +36,14 @@ export type TieringFault =
     readonly power: boolean;
     readonly downMs: number;
   }
-  /** Flips a bit of a cold value, truncates its file there, or removes the file in a restart. */
+  /**
+   * Flips a bit of a cold value, truncates its file there, or removes the file in a restart.
+   * `deleted` restarts the node with a flipped bit in every old value that its log has read.
+   */
   | {
     readonly kind: "damage-values";
     readonly node: number;
-    readonly how: "flip" | "truncate" | "remove";
+    readonly how: "flip" | "truncate" | "remove" | "deleted";
     /** Relative position (0 to 1) of each damaged value among the node's cold values. */
     readonly places: readonly number[];
     /** The only keys that may be damaged. The default is all keys. */
@@ -112,18 +115,20 @@ function damageValues(
 ): void {
   const { disk } = node;
   const written = listDataReplicas(node).flatMap((hosted) =>
-    [...hosted.machine.store.cold!.values("")]
+    (how === "deleted" ? listReplacedValues(hosted) : [...hosted.machine.store.cold!.values("")])
       .filter((value) => keys?.includes(value.key) ?? true)
       .filter((value) => !hosted.tier.values.source.isBuffered(value))
       .map((value) => ({ value, path: valuePath(hosted, value) }))
   );
   if (written.length === 0) return;
-  if (how === "remove") {
+  if (how === "remove" || how === "deleted") {
     node.crash();
     restart(REMOVAL_MS);
   }
-  for (const place of places) {
-    const position = place * written.length;
+  const positions = how === "deleted"
+    ? written.map((_, i) => i + 0.5)
+    : places.map((place) => place * written.length);
+  for (const position of positions) {
     const { value, path } = written[Math.floor(position)];
     if (!disk.exists(path)) continue;
     const file = disk.open(path);
@@ -133,7 +138,7 @@ function damageValues(
     if (offset >= content.length) continue;
     node.undamagedFiles.getOrInsert(path, []).push(content);
     node.note(`${how} ${path}@${offset}, which holds ${value.key}`);
-    if (how === "flip") disk.rot(path, offset, 1 << offset % 8);
+    if (how === "flip" || how === "deleted") disk.rot(path, offset, 1 << offset % 8);
     else if (how === "truncate") file.truncateSync(offset);
     else disk.remove(path);
   }

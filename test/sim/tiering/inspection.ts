@@ -32,6 +32,9 @@ const FILE_USERS = new WeakMap<ReplicaValues, Map<FileUser, Error>>();
 /** Functions that drop the views that a node has kept for snapshot scans. */
 const VIEW_DROPS = new WeakMap<PinnedViews, (() => void)[]>();
 
+/** The values that a replica has fetched for log entries since its process started. */
+const APPLIED_VALUES = new WeakMap<ReplicaValues, Map<number, ColdValue>>();
+
 let isInspecting = false;
 
 /** Runs a synchronous check that may read the cold values of any watched replica. */
@@ -52,6 +55,14 @@ export function valuePath({ partition, replicaId }: DataReplica, { address }: Co
 /** Returns the cold indexes that have retained the replica's files and are not released. */
 export function listFileUsers({ tier }: DataReplica): ReadonlyMap<FileUser, Error> {
   return FILE_USERS.get(tier.values) ?? new Map();
+}
+
+/** Returns the values that log entries have read, and that have been replaced or deleted since. */
+export function listReplacedValues({ tier, machine }: DataReplica): ColdValue[] {
+  return [...APPLIED_VALUES.get(tier.values)?.values() ?? []]
+    .filter(({ key, revision }) =>
+      inspect(() => machine.store.findValue(key, revision)) === undefined
+    );
 }
 
 /** Drops a node's views of snapshot scans, which would take minutes to expire. */
@@ -104,6 +115,10 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
   const load = source.load.bind(source);
   source.load = (wanted, priority, ...rest) => {
     if (priority !== "background") node.coldReads += wanted.length;
+    if (priority === "apply") {
+      const applied = APPLIED_VALUES.getOrInsert(values, new Map());
+      for (const value of wanted) applied.set(value.address, value);
+    }
     return load(wanted, priority, ...rest);
   };
   const users = new Map<FileUser, Error>();

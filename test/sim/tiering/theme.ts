@@ -27,6 +27,8 @@ const GENERAL_KINDS = [
   "transfer",
 ] as const;
 
+const SOLE_REPLICA_CHANCE = 0.1;
+
 export function tieringTheme(random: SeededRandom, drawn: SimOptions): Plot {
   const base = drawOptions(random, drawn);
   const plot = withTiering(random.stream("tiering"), {
@@ -45,9 +47,21 @@ export function tieringTheme(random: SeededRandom, drawn: SimOptions): Plot {
     // Watchers need the whole history, which no budget may shorten. Only the archive is then cold.
     ...base.readers!.watchers > 0 && { limits: wholeHistory },
   };
+  if (random.stream("sole").chance(SOLE_REPLICA_CHANCE)) return drawSoleReplica(random, options);
   const fullDisk = drawFullDisk(random.stream("full disk"), options);
   const losses = drawLosses(random.stream("losses"), options);
   return { options, faults: [...plot.faults, ...fullDisk, ...losses] };
+}
+
+/** Draws a single node, whose old values are damaged after its log has read and replaced them. */
+function drawSoleReplica(random: SeededRandom, options: SimOptions): Plot {
+  const faults: Fault[] = [];
+  for (let atMs = 300; atMs < options.safetyMs; atMs += 1200 + random.int(800)) {
+    faults.push({ atMs, kind: "checkpoint", node: 0, power: false, downMs: 0 });
+    const damageMs = atMs + 200 + random.int(900);
+    faults.push({ atMs: damageMs, kind: "damage-values", node: 0, how: "deleted", places: [] });
+  }
+  return { options: { ...options, nodes: 1, lostNode: -1 }, faults };
 }
 
 function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {

@@ -6,13 +6,15 @@ import { drawToolLimits, type LimitOverrides } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimOptions } from "../schedule.ts";
 import type { Plot } from "../themes.ts";
+import { withTiering } from "../tiering/options.ts";
 
 /** The ways in which data gets from the source to the target. Repeated ones are drawn more often. */
 const ROUTES = [
   ...["backup", "backup", "backup", "follow", "follow", "follow", "follow"],
   ...["export", "export", "redis", "recover", "documents"],
 ] as const;
-export type RouteName = typeof ROUTES[number];
+export type RouteName = typeof ROUTES[number] | "damage";
+const DAMAGE_CHANCE = 0.06;
 
 /** Options of a migration. `SimOptions` has the shape of the source. */
 export interface ToolsOptions {
@@ -146,5 +148,18 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     limits,
     tools,
   };
-  return { options, faults };
+  if (!random.stream("damage").chance(DAMAGE_CHANCE)) return { options, faults };
+  // Without other faults, every replica is there to confirm that a value is lost.
+  const calm = {
+    valueSizeBytesMax: 1024 * 1024,
+    lossChance: 0,
+    stallChance: 0,
+    lostOutcomeChance: 0,
+  };
+  const { oldLevel: _, ...newest } = options;
+  const nodes = random.pick([1, 1, 3]);
+  return withTiering(random.stream("damage"), {
+    options: { ...newest, nodes, limits: {}, tools: { ...tools, ...calm, route: "damage" } },
+    faults: [],
+  });
 }

@@ -21,6 +21,7 @@ import { Machine, Process } from "./machine.ts";
 import { Nemesis } from "./nemesis.ts";
 import type { RouteName, ToolsOptions } from "./options.ts";
 import { backUpAndRestore } from "./routes/backup.ts";
+import { saveUndamaged } from "./routes/damage.ts";
 import { encodeText, importDocuments } from "./routes/documents.ts";
 import { exportAndImport } from "./routes/export.ts";
 import { followAndCutOver } from "./routes/follow.ts";
@@ -32,6 +33,7 @@ import { sleep, Workload } from "./workload.ts";
 
 const ROUTES: Readonly<Record<RouteName, (scene: Scene) => Promise<void>>> = {
   backup: backUpAndRestore,
+  damage: saveUndamaged,
   documents: importDocuments,
   export: exportAndImport,
   follow: followAndCutOver,
@@ -129,7 +131,7 @@ class ToolsRun {
     };
     const cluster = new Cluster(host, {
       ...shape,
-      tiering,
+      tiering: this.#tools.route === "damage" ? { ...tiering!, budgetsBytes: [1] } : tiering,
       config: {
         snapshotLogBytes,
         valueSizeBytesMax: this.#tools.valueSizeBytesMax,

@@ -11,16 +11,21 @@ import { type FetchScope, type ReplicaValues, ValueReadError } from "../../../va
 /** Approximate memory of the objects that describe one fetched value. */
 const VALUE_OVERHEAD_BYTES = 256;
 
+/** Callback before the entry at `index` is applied. It can read `values` without waiting. */
+type OnRead = (index: LogIndex, values: readonly ColdValue[]) => void;
+
 export class ApplyPrefetcher {
   readonly #machine: StoreMachine;
   readonly #values: ReplicaValues;
   readonly #scope: FetchScope;
+  readonly #onRead: OnRead | undefined;
   /** Index of the entry that last had to wait. */
   #waitedIndex: LogIndex = 0;
   /** Index of the last entry whose values were requested. */
   #requestedIndex: LogIndex = 0;
 
-  constructor(machine: StoreMachine, values: ReplicaValues, scope: FetchScope) {
+  constructor(machine: StoreMachine, values: ReplicaValues, scope: FetchScope, onRead?: OnRead) {
+    this.#onRead = onRead;
     this.#machine = machine;
     this.#values = values;
     this.#scope = scope;
@@ -29,7 +34,10 @@ export class ApplyPrefetcher {
   /** Implements `ColdTier.prefetch`. */
   prefetch(entry: Entry, queued: () => Iterable<Entry>): Promise<void> | undefined {
     const needed = this.#machine.valuesReadBy(entry.data);
-    if (needed.length === 0 || this.#scope.has(this.#values, needed)) return undefined;
+    if (needed.length === 0) return undefined;
+    if (this.#scope.has(this.#values, needed)) {
+      return void this.run(() => this.#onRead?.(entry.index, needed));
+    }
     if (entry.index === this.#waitedIndex) return this.#fetchAgain(needed);
     if (this.#scope.sizeBytes >= APPLY_PREFETCH_BYTES) this.release();
     this.#waitedIndex = entry.index;

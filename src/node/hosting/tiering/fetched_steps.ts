@@ -26,7 +26,7 @@ export async function* fetchSteps<Result, Return>(
         return next.value;
       }
       if (isFetch(next.value)) {
-        const fetched = scope.fetch(values, next.value.fetch, "background");
+        const fetched = scope.fetch(values, next.value.fetch, "background", next.value.onDamaged);
         // The consumer may stop before the failure is awaited.
         fetched.catch(() => {});
         yield* ready.splice(0);

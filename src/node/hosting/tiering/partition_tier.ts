@@ -2,6 +2,8 @@
 // node's background jobs.
 
 import type { LogIndex, PartitionId, ReplicaId } from "../../../base/ids.ts";
+import { Level } from "../../../base/levels.ts";
+import { VALUE_FILE_BYTES_MAX } from "../../../base/limits.ts";
 import type { Clock } from "../../../platform/ports.ts";
 import type { Entry } from "../../../raft/mod.ts";
 import type { Checkpoint, ColdTier, StreamedImage } from "../../../replica/cold_tier.ts";
@@ -9,6 +11,7 @@ import { type ColdValue, Store, StoreMachine, type ValueFetch } from "../../../s
 import type { CommitResultsBudget } from "../../../store/txn/commit_results.ts";
 import {
   type RepairResult,
+  type ReplayCopies,
   type ReplicaValues,
   ValueReadError,
   type ValueStore,
@@ -45,6 +48,7 @@ export interface TierHost {
 /** The part of a replica that background jobs use. */
 export interface TieredReplica {
   readonly isWritingSnapshot: boolean;
+  readonly configuration: { readonly confState: { readonly voters: readonly ReplicaId[] } };
   wantCheckpoint(): void;
 }
 
@@ -61,6 +65,7 @@ export class PartitionTier implements ColdTier {
   hotBytes = 0;
   readonly #host: TierHost;
   readonly #prefetcher: ApplyPrefetcher;
+  readonly #copies: ReplayCopies;
   /** This tier's part of `budget.usedBytes`. */
   #countedBytes = 0;
   #loadingBytes = 0;
@@ -80,11 +85,31 @@ export class PartitionTier implements ColdTier {
       cold: () => this.machine.store.cold,
       isOverBudget: () => host.budget.isExceeded,
       isDiskShort: () => host.reserve.isReached,
-      repair: (value) => host.repair(partition, value).finally(() => host.onFilesChanged(this)),
+      repair: (value) => this.#repair(value).finally(() => host.onFilesChanged(this)),
     });
+    this.#copies = host.valueStore.openCopies(partition, replicaId);
     this.verifier = new WriteVerifier(host.clock, host.valueStore, this.values);
     this.machine = new StoreMachine(level, levelKnown, this.values, host.commitResults);
-    this.#prefetcher = this.createPrefetcher(this.machine);
+    this.#prefetcher = new ApplyPrefetcher(
+      this.machine,
+      this.values,
+      host.valueStore.createScope(),
+      (index, values) => this.#saveCopies(index, values),
+    );
+  }
+
+  async #repair(value: ColdValue): Promise<RepairResult> {
+    return await this.#copies.find(value) ?? await this.#host.repair(this.partition, value);
+  }
+
+  /** Copies the values that an entry reads, if no peer could (invariant: replay-copies). */
+  #saveCopies(index: LogIndex, values: readonly ColdValue[]): void {
+    const { replica, machine: { store } } = this;
+    if (replica?.configuration.confState.voters.length !== 1) return;
+    if (store.level < Level.Reservations || this.#host.reserve.isReached) return;
+    for (const value of values) this.#copies.save(index, value, this.values.valueOf(value)!);
+    const bytesMax = Math.max(VALUE_FILE_BYTES_MAX, store.sizeBytes);
+    if (this.#copies.addedBytes > bytesMax) replica.wantCheckpoint();
   }
 
   /** Creates a prefetcher for this tier's machine, or for a machine that holds a clone of it. */
@@ -186,6 +211,7 @@ export class PartitionTier implements ColdTier {
   }
 
   checkpoint(): Checkpoint {
+    this.#copies.rotate();
     return this.machine.checkpoint();
   }
 
@@ -203,7 +229,8 @@ export class PartitionTier implements ColdTier {
     return this.values.sync();
   }
 
-  snapshotDurable(files: ReadonlySet<number>): void {
+  snapshotDurable(files: ReadonlySet<number>, index?: LogIndex): void {
+    if (index !== undefined) this.#copies.trim(index);
     this.values.checkpointDurable(files);
     this.#host.onFilesChanged(this);
   }

@@ -2,6 +2,7 @@
 // reads-fetch-first). The read runs as a trial, and runs again once its misses are in memory. Only
 // the last run produces the response, so each run must check again that its state may be read.
 
+import { bytesFromLatin1, utf8TextOrUndefined } from "../../../base/bytes.ts";
 import { type FetchScope, ValueReadError, type ValueStore } from "../../../values/mod.ts";
 import type { Failure } from "../../api_types.ts";
 import { failure, NOT_LEADER } from "../../errors.ts";
@@ -33,9 +34,26 @@ export function toReadFailure(error: unknown): Failure {
     case "too-large":
       return failure("read-too-large", "none", error.message);
     case "damaged":
-      return failure("value-damaged", "none", error.message);
+      return describeDamage(error);
     case "timeout":
     case "aborted":
       return failure("unavailable", "none", error.message);
   }
+}
+
+/**
+ * Names the damaged key. The request has passed the check of its scope for that key, and requests
+ * that fail together are repeated one by one.
+ */
+function describeDamage({ message, value, isTransient }: ValueReadError): Failure {
+  const bytes = bytesFromLatin1(value!.key);
+  const text = utf8TextOrUndefined(bytes);
+  const name = text === undefined
+    ? `base64url ${bytes.toBase64({ alphabet: "base64url", omitPadding: true })}`
+    : JSON.stringify(text);
+  const advice = isTransient
+    ? "A replica that may have it is unavailable"
+    : "No replica has it: overwrite or delete the key";
+  const damage = failure("value-damaged", "none", `${message}, in the key ${name}. ${advice}`);
+  return isTransient ? damage : { ...damage, keys: [value!.key] };
 }

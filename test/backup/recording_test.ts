@@ -1,7 +1,7 @@
 // Tests that `kv backup` and `kv export` never fail silently or destroy an earlier file: gaps in the
 // recorded changes, a cluster that is lost during `--follow`, syncs and replacements.
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { until } from "../../scripts/support/wait.ts";
 import { BlockType } from "../../src/backup/mod.ts";
 import { BackupWriter, readBlocks, scanBackup } from "../../src/cli/backup/file.ts";
@@ -164,6 +164,24 @@ Deno.test("--follow syncs the cuts that it records", async () => {
   } finally {
     prototype.syncSync = syncSync;
   }
+});
+
+Deno.test("a backup passes through pipes, and a truncated one restores nothing", async () => {
+  await using source = new LoopbackCluster("source");
+  await using target = new LoopbackCluster("target");
+  await good(source, "put", "a", "piped");
+  const { outBytes } = await good(source, "backup", "-", "-o", "json");
+  const restore = (stdin) => run(["restore", "-", "-e", target.url], { stdin });
+  assertEquals([(await restore(outBytes.slice(0, -1))).code, seen(target).size], [1, 0]);
+  assertEquals((await run(["verify", "-"], { stdin: outBytes })).code, 0);
+  assertEquals([(await restore(outBytes)).code, seen(target)], [0, seen(source)]);
+  assertEquals((await run(["backup", "-", "-e", source.url], { terminal: true })).code, 2);
+  const closed = { isTerminal: false, isClosed: true, write() {} };
+  assertThrows(
+    () => BackupWriter.stream(closed).begin({ clusterId: "c", version: "1" }, []),
+    Error,
+    "pipe is closed",
+  );
 });
 
 for (const [command, ...flags] of [["backup", "--force"], ["export"]]) {

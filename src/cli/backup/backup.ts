@@ -26,11 +26,12 @@ import {
   BACKUP_POLL_CONCURRENCY,
 } from "../../base/limits.ts";
 import type { Context } from "../context.ts";
-import { errorMessage, EXIT, Exit } from "../exit.ts";
+import { errorMessage, EXIT, Exit, usage } from "../exit.ts";
 import { formatCount, sizeText } from "../format.ts";
+import { OutputError } from "../io.ts";
 import { Progress } from "../progress.ts";
 import { requireUndamaged } from "./damage.ts";
-import { BackupWriter } from "./file.ts";
+import { BackupWriter, PIPE } from "./file.ts";
 import { formatRestorable } from "./restore_point.ts";
 import { BackupSource, DamageError, GoneError, isTransient, type SourceMap } from "./source.ts";
 import type { PartitionState } from "./state.ts";
@@ -66,9 +67,13 @@ export async function backup(
   path: string,
   options: BackupOptions,
 ): Promise<void> {
+  const isPiped = path === PIPE;
+  if (isPiped && options.resume) throw usage("--resume needs a file");
   const source = new BackupSource(context);
   const map = await source.map();
-  using writer = options.resume
+  using writer = isPiped
+    ? BackupWriter.stream(context.io.out)
+    : options.resume
     ? BackupWriter.resume(path, (line) => context.note(line))
     : BackupWriter.create(path, options.force ?? false);
   begin(writer, map);
@@ -82,16 +87,21 @@ export async function backup(
     writer.sync();
     const isInterrupted = context.interrupted.aborted && !(error instanceof Exit);
     const reason = isInterrupted ? "interrupted" : errorMessage(error);
-    const code = error instanceof Exit ? error.code : EXIT.unavailable;
+    const code = error instanceof Exit
+      ? error.code
+      : error instanceof OutputError
+      ? EXIT.error
+      : EXIT.unavailable;
     const usable = writer.state.segments().length === 0
       ? ""
       : `\nWith --unfinished, ${writer.path} covers ${formatRestorable(writer.state)}`;
     throw new Exit(
       isInterrupted ? EXIT.error : code,
-      `${reason}\nThe backup is incomplete; continue with --resume${usable}`,
+      `${reason}\nThe backup is incomplete${isPiped ? "" : "; continue with --resume"}${usable}`,
     );
   }
-  report(context, path, writer);
+  if (isPiped) context.note(`kv: restorable: ${formatRestorable(writer.state)}`);
+  else report(context, path, writer);
   requireUndamaged(context, writer.state);
 }
 

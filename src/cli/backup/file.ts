@@ -15,12 +15,37 @@ import {
 } from "../../backup/mod.ts";
 import { CodecError } from "../../base/codec.ts";
 import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
+import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { sizeText } from "../format.ts";
+import { type Output, OutputError } from "../io.ts";
 import { Replacement, statFile } from "../replacement.ts";
 import { syncDirectoryOf } from "../resume_file.ts";
 import type { TargetState } from "./restore_point.ts";
 import { BackupState } from "./state.ts";
+
+/** The file name that stands for standard input or output. */
+export const PIPE = "-";
+
+/**
+ * Calls `use` with the path of a backup. Standard input is copied to a temporary file for that time,
+ * because a backup is validated before it is used, and is read several times.
+ */
+export async function withBackupFile(
+  { io, interrupted }: Context,
+  name: string,
+  use: (path: string) => Promise<void>,
+): Promise<void> {
+  if (name !== PIPE) return await use(name);
+  if (io.stdinIsTerminal) throw usage("Cannot read a backup from a terminal: redirect the input");
+  const folder = Deno.makeTempDirSync({ prefix: "kv-backup-" });
+  try {
+    await Deno.writeFile(`${folder}/stdin`, io.stdin(), { signal: interrupted });
+    await use(`${folder}/stdin`);
+  } finally {
+    Deno.removeSync(folder, { recursive: true });
+  }
+}
 
 /** A block and the byte offset of its end. */
 interface ReadBlock {
@@ -132,6 +157,19 @@ function take(state: BackupState, block: Block, digest: Hash, offset: number): v
   throw new CodecError(`${where}: the file's SHA-256 is ${sha256}, not ${state.trailer.sha256}`);
 }
 
+/** The destination of a backup's bytes. */
+type Sink = Pick<Deno.FsFile, "writeSync" | "syncSync" | "close">;
+
+/** Opens a file, or its replacement, for writing after its first `sizeBytes`. */
+function openAt(path: string, replacement: Replacement | undefined, sizeBytes: number): Sink {
+  const file = replacement?.open() ?? Deno.openSync(path, { write: true, create: true });
+  file.truncateSync(sizeBytes);
+  file.seekSync(sizeBytes, Deno.SeekMode.Start);
+  // A resumed file needs this too, because its creator may have been killed before this point.
+  syncDirectoryOf(replacement?.path ?? path);
+  return file;
+}
+
 /**
  * Appends blocks to a backup file. They are durable only after `sync`. An existing backup is
  * replaced only by `finish`.
@@ -141,24 +179,36 @@ export class BackupWriter implements Disposable {
   /** Path of the file that is being written. */
   readonly path: string;
   readonly #replacement: Replacement | undefined;
-  readonly #file: Deno.FsFile;
+  readonly #file: Sink;
   readonly #digest: Hash;
   #sequence: number;
   #sizeBytes: number;
   #syncedBytes = 0;
 
-  private constructor(path: string, replacement: Replacement | undefined, scan: Scan | undefined) {
+  private constructor(
+    path: string,
+    replacement: Replacement | undefined,
+    scan: Scan | undefined,
+    sink?: Sink,
+  ) {
     this.state = scan?.state ?? new BackupState();
     this.path = replacement?.path ?? path;
     this.#replacement = replacement;
     this.#digest = scan?.digest ?? createHash("sha256");
     this.#sequence = scan?.sequence ?? 0;
     this.#sizeBytes = scan?.endBytes ?? 0;
-    this.#file = replacement?.open() ?? Deno.openSync(path, { write: true, create: true });
-    this.#file.truncateSync(this.#sizeBytes);
-    this.#file.seekSync(this.#sizeBytes, Deno.SeekMode.Start);
-    // A resumed file needs this too, because its creator may have been killed before this point.
-    syncDirectoryOf(this.path);
+    this.#file = sink ?? openAt(path, replacement, this.#sizeBytes);
+  }
+
+  /** Creates a backup on standard output. Its reader must make it durable. Throws `Exit`. */
+  static stream(output: Output): BackupWriter {
+    if (output.isTerminal) throw usage("Cannot write a backup to a terminal: redirect the output");
+    const writeSync = (bytes: Uint8Array) => {
+      output.write(bytes);
+      if (output.isClosed) throw new OutputError("Cannot write the output: the pipe is closed");
+      return bytes.length;
+    };
+    return new BackupWriter(PIPE, undefined, undefined, { writeSync, syncSync() {}, close() {} });
   }
 
   /** Creates an empty file. Throws `Exit` if the file exists, unless `force` is set. */

@@ -12,7 +12,7 @@ import { formatCount } from "../format.ts";
 import { discoverEndpoints, queryAllNodes } from "../endpoints.ts";
 import { Progress } from "../progress.ts";
 import { requireUndamaged } from "./damage.ts";
-import { BackupWriter } from "./file.ts";
+import { BackupWriter, PIPE } from "./file.ts";
 import { parseRestorePoint } from "./restore_point.ts";
 import { restore } from "./restore.ts";
 import { BackupSource } from "./source.ts";
@@ -57,6 +57,7 @@ export async function recover(
   options: RecoverOptions,
 ): Promise<void> {
   const { lost, into } = options;
+  if (path === PIPE) throw usage("kv recover needs a file");
   const survivors = await findSurvivors(context, lost.split(",").filter((name) => name !== ""));
   const newest = survivors.map(({ view }) => view).reduce((a, b) => b.epoch > a.epoch ? b : a);
   const plans: Plan[] = [];

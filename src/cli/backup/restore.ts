@@ -11,7 +11,7 @@ import type { Kv } from "../../client/mod.ts";
 import type { RecordView, WatchEvent } from "../../store/types.ts";
 import { isCollectionMarker, plainValue } from "../../store/value.ts";
 import type { Context } from "../context.ts";
-import { EXIT, Exit } from "../exit.ts";
+import { EXIT, Exit, usage } from "../exit.ts";
 import { formatCount, tryDecodeUtf8 } from "../format.ts";
 import { BulkWriter } from "../bulk_writer.ts";
 import { CollectionWriter, renderPages } from "../collection_writer.ts";
@@ -19,7 +19,7 @@ import { Progress } from "../progress.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 import { raiseRevisionsAbove } from "../revision_floor.ts";
 import { noteDamaged } from "./damage.ts";
-import { readBlocks } from "./file.ts";
+import { PIPE, readBlocks, withBackupFile } from "./file.ts";
 import { type LongValue, replayCollections } from "./collections.ts";
 import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
@@ -57,9 +57,19 @@ interface RestoreState {
   readonly count: number;
 }
 
-export async function restore(
+export function restore(context: Context, name: string, options: RestoreOptions): Promise<void> {
+  if (name === PIPE && options.resume) throw usage("--resume needs a file");
+  return withBackupFile(
+    context,
+    name,
+    (path) => restoreFile(context, path, name === PIPE, options),
+  );
+}
+
+async function restoreFile(
   context: Context,
   path: string,
+  isPiped: boolean,
   options: RestoreOptions,
 ): Promise<void> {
   const wanted = openTargetState(path, options.at, options.unfinished ?? false);
@@ -86,7 +96,17 @@ export async function restore(
     .reduce((highest, { changesTo }) => Math.max(highest, changesTo.revision), 0);
   await raiseRevisionsAbove(context, { revision, wallMs: wanted.state.header.createdMs });
   const run = new RestoreRun(context, kv, wanted, stateFile, start);
-  await run.run();
+  await run.run().catch((error) => {
+    // The full command is given because `kv recover --into` also gets here.
+    const at = start.at === "end" ? "" : ` --at ${start.at}`;
+    const flags = wanted.whole.trailer === undefined ? `${at} --unfinished` : at;
+    const command = `kv restore ${path}${flags} -e ${context.endpoints.join()}`;
+    const advice = isPiped
+      ? "repeat it with --merge"
+      : `continue with --resume: ${command} --resume`;
+    context.note(`kv: restore incomplete; ${advice}`);
+    throw error;
+  });
   const isExact = start.wasEmpty && options.check;
   const content = computeContent(wanted);
   if (isExact) await checkContent(context, source, content);
@@ -217,12 +237,6 @@ class RestoreRun {
       this.#progress.finish();
     } catch (error) {
       this.#progress.clear();
-      // The full command is given because `kv recover --into` also gets here.
-      const at = this.#state.at === "end" ? "" : ` --at ${this.#state.at}`;
-      const { path, whole } = this.#wanted;
-      const flags = whole.trailer === undefined ? `${at} --unfinished` : at;
-      const command = `kv restore ${path}${flags} -e ${this.#context.endpoints.join()}`;
-      this.#context.note(`kv: restore incomplete; continue with --resume: ${command} --resume`);
       throw error;
     }
   }

@@ -12,6 +12,7 @@ import {
   type TargetState,
 } from "./restore_point.ts";
 import { requireUndamaged } from "./damage.ts";
+import { withBackupFile } from "./file.ts";
 import { BackupSource } from "./source.ts";
 import { computeContent, openTargetState } from "./target_state.ts";
 
@@ -21,7 +22,11 @@ export interface VerifyOptions {
   readonly cluster?: boolean;
 }
 
-export async function verify(
+export function verify(context: Context, name: string, options: VerifyOptions): Promise<void> {
+  return withBackupFile(context, name, (path) => verifyFile(context, path, options));
+}
+
+async function verifyFile(
   context: Context,
   path: string,
   options: VerifyOptions,

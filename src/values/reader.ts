@@ -232,6 +232,9 @@ export class Reader implements ValueSource {
     if (result instanceof Uint8Array) return sink.accept(value, result);
     const error = damagedError(file, value);
     error.isTransient = result === "unavailable";
+    // Peers also lack a revision that they have overwritten.
+    error.isLost = !error.isTransient && this.#locateLive(value) !== undefined &&
+      this.#owner.isLeader?.() === true;
     sink.accept(value, error);
   }
 

@@ -10,10 +10,12 @@ import { VALUE_FILE_BYTES_MAX } from "../base/limits.ts";
 import { type Disk, DiskError, type DiskFile } from "../platform/ports.ts";
 import { type ColdValue, VALUE_HEADER_BYTES } from "../store/cold/value_log.ts";
 import { entrySize, parseKeyEnd, verifyEntry, writeEntry } from "./format.ts";
-import type { ValueStoreOptions } from "./types.ts";
+import type { Resources } from "./resources.ts";
 
 export const REPLAY_FOLDER = "replay";
 const HEAD_BYTES = 20;
+/** Delay of a sync. Only damage to a value and a power failure within this time lose both copies. */
+const SYNC_DELAY_MS = 1000;
 
 interface CopyFile {
   readonly path: string;
@@ -54,14 +56,14 @@ function tryRemove(disk: Disk, path: string): void {
 
 /** One replica's copies. They are redundant, so no disk error here fails an entry or the node. */
 export class ReplayCopies {
-  readonly #options: Pick<ValueStoreOptions, "disk" | "log">;
+  readonly #resources: Resources;
   readonly #prefix: string;
   readonly #files = new Set<CopyFile>();
   #nextNumber = 1;
   /** The file that takes appends. It is never a file of an earlier process. */
   #active: CopyFile | undefined;
-  /** Handles of the files with unsynced bytes. */
-  readonly #unsynced = new Map<CopyFile, DiskFile>();
+  /** The files whose sync is scheduled. */
+  readonly #unsynced = new Set<CopyFile>();
   #hasWarned = false;
   /** The copies of earlier processes by revision and key, once a repair has needed them. */
   #earlier: Promise<Map<string, Copy>> | undefined;
@@ -69,13 +71,13 @@ export class ReplayCopies {
   addedBytes = 0;
 
   constructor(
-    options: Pick<ValueStoreOptions, "disk" | "log">,
+    resources: Resources,
     partition: PartitionId,
     id: ReplicaId,
   ) {
-    this.#options = options;
+    this.#resources = resources;
     this.#prefix = `${REPLAY_FOLDER}/${partition}-${id}-`;
-    for (const name of options.disk.list(REPLAY_FOLDER)) {
+    for (const name of resources.options.disk.list(REPLAY_FOLDER)) {
       const [path, ids] = [`${REPLAY_FOLDER}/${name}`, parseName(name)];
       if (ids === undefined || !path.startsWith(this.#prefix)) continue;
       this.#files.add({ path, sizeBytes: 0, lastIndex: Infinity });
@@ -86,7 +88,7 @@ export class ReplayCopies {
 
   /** Writes a copy of a value that the entry at `index` reads. It is synced in the background. */
   save(index: LogIndex, value: ColdValue, bytes: Uint8Array): void {
-    const { disk } = this.#options;
+    const { disk } = this.#resources.options;
     if (this.#active === undefined || this.#active.sizeBytes >= VALUE_FILE_BYTES_MAX) {
       const path = `${this.#prefix}${this.#nextNumber++}.val`;
       this.#files.add(this.#active = { path, sizeBytes: 0, lastIndex: index });
@@ -99,18 +101,20 @@ export class ReplayCopies {
     head.setUint32(16, entrySize(value));
     const address = file.sizeBytes + HEAD_BYTES;
     writeEntry(record, HEAD_BYTES, address, bytesFromLatin1(value.key), value.revision, bytes);
+    let handle: DiskFile | undefined;
     try {
       if (file.sizeBytes === 0) disk.mkdir(REPLAY_FOLDER);
-      if (!this.#unsynced.has(file)) {
-        this.#unsynced.set(file, disk.open(file.path, { create: true }));
-        this.#sync(file);
-      }
-      this.#unsynced.get(file)!.writeSync(record, file.sizeBytes);
+      // A node may have a thousand replicas, so none keeps a descriptor.
+      handle = disk.open(file.path, { create: true });
+      handle.writeSync(record, file.sizeBytes);
       file.sizeBytes += record.length;
       file.lastIndex = index;
       this.addedBytes += record.length;
+      if (!this.#unsynced.has(file)) this.#syncLater(file);
     } catch (error) {
       this.#warn(error);
+    } finally {
+      handle?.close();
     }
   }
 
@@ -128,7 +132,7 @@ export class ReplayCopies {
       if (file === this.#active) this.#active = undefined;
       this.#files.delete(file);
       this.#earlier = undefined;
-      tryRemove(this.#options.disk, file.path);
+      tryRemove(this.#resources.options.disk, file.path);
     }
   }
 
@@ -172,7 +176,7 @@ export class ReplayCopies {
   async #read(path: string, offset: number, sizeBytes?: number): Promise<Uint8Array> {
     let handle: DiskFile | undefined;
     try {
-      handle = this.#options.disk.open(path, { readOnly: true });
+      handle = this.#resources.options.disk.open(path, { readOnly: true });
       const bytes = new Uint8Array(sizeBytes ?? handle.sizeSync() - offset);
       return bytes.subarray(0, await handle.read(bytes, offset));
     } catch (error) {
@@ -183,23 +187,22 @@ export class ReplayCopies {
     }
   }
 
-  /** Syncs a file until it stops growing, and then closes it. */
-  async #sync(file: CopyFile): Promise<void> {
-    const { disk } = this.#options;
-    const handle = this.#unsynced.get(file)!;
+  async #syncLater(file: CopyFile): Promise<void> {
+    const { disk } = this.#resources.options;
+    this.#unsynced.add(file);
+    await this.#resources.sleep(SYNC_DELAY_MS);
+    this.#unsynced.delete(file);
+    let handle: DiskFile | undefined;
     try {
-      // Either wait lets the caller write first.
-      if (file.sizeBytes > 0) await Promise.resolve();
-      else for (const folder of [REPLAY_FOLDER, ""]) await disk.syncDirectory(folder);
-      for (let syncedBytes = -1; syncedBytes < file.sizeBytes;) {
-        syncedBytes = file.sizeBytes;
-        await handle.sync();
-      }
+      if (this.#resources.isClosed || !disk.exists(file.path)) return;
+      handle = disk.open(file.path);
+      await handle.sync();
+      handle.close();
+      for (const folder of [REPLAY_FOLDER, ""]) await disk.syncDirectory(folder);
     } catch (error) {
       this.#warn(error);
     } finally {
-      this.#unsynced.delete(file);
-      handle.close();
+      handle?.close();
     }
   }
 
@@ -207,9 +210,13 @@ export class ReplayCopies {
     if (!(error instanceof DiskError)) throw error;
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    this.#options.log.log("warn", "cannot keep a second copy of the values that the log needs", {
-      event: "values.copy_failed",
-      error: String(error),
-    });
+    this.#resources.options.log.log(
+      "warn",
+      "cannot keep a second copy of the values that the log needs",
+      {
+        event: "values.copy_failed",
+        error: String(error),
+      },
+    );
   }
 }

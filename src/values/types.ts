@@ -25,6 +25,8 @@ export interface ValueOwner {
   isOverBudget?(): boolean;
   /** Implements `ValueLog.isDiskShort`. The default is false. */
   isDiskShort?(): boolean;
+  /** Returns whether no peer can have newer values. The default is false. */
+  isLeader?(): boolean;
   /** Gets the value with this key and revision from a peer, in bounded time. */
   repair?(value: ColdValue): Promise<RepairResult>;
 }
@@ -56,6 +58,8 @@ export class ValueReadError extends Error {
   readonly value: ColdValue | undefined;
   /** Whether a peer that may have the damaged value was unavailable, so a retry may succeed. */
   isTransient = false;
+  /** Whether the damaged value is the key's latest, and no peer has it. */
+  isLost = false;
 
   constructor(code: ValueReadErrorCode, reason: string, value?: ColdValue) {
     super(`Cannot read a value from disk: ${reason}`);

@@ -47,7 +47,7 @@ export class ValueStore {
 
   /** Opens the second copies of the values that a replica's log needs. */
   openCopies(partition: PartitionId, replicaId: ReplicaId): ReplayCopies {
-    return new ReplayCopies(this.#resources.options, partition, replicaId);
+    return new ReplayCopies(this.#resources, partition, replicaId);
   }
 
   /** Deletes the folders of replicas that are neither open nor hosted. Call it at every start. */

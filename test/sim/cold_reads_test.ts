@@ -464,7 +464,7 @@ Deno.test("a value that no replica can read fails only the requests for its key"
         if (command[0] === "GET" || cold.hosted(node, cold.kv.partitionOf(bad))) {
           assertEquals(exists, 1);
         }
-        assertMatch(failed as string, /^error: ERR .* is damaged/);
+        assertMatch(failed as string, /^error: ERR .* is damaged .*"\{d\}bad"/);
       }
     }
     const read = (key) =>

@@ -1,6 +1,8 @@
 // Tests the repair of damaged value files from peers, on simulated clusters.
 
 import { assert, assertEquals } from "@std/assert";
+import { toReadFailure } from "../../src/node/hosting/tiering/value_reads.ts";
+import { ValueReadError } from "../../src/values/mod.ts";
 import { decodeValueResponse, encodeValueResponse } from "../../src/node/value_codec.ts";
 import { encodeChanges, encodeEnvelope, FILE_SPAN_BYTES } from "../../src/store/mod.ts";
 import { type IdleOptions, withIdleCluster } from "./idle_cluster.ts";
@@ -254,6 +256,12 @@ Deno.test("a damaged value fails only its own write of a batch, and health shows
     await partition.delete([7]);
     await partition.cluster.until("health", 150_000, () => api.ready().troubles === undefined);
   });
+});
+
+Deno.test("a damaged key is named in ASCII, which cannot break a Redis reply", () => {
+  const value = { key: "\xc4\x8d\xc4\x8a\n", revision: 1, address: 0, length: 5 };
+  const { detail, keys } = toReadFailure(new ValueReadError("damaged", "damaged", value));
+  assert(detail.includes('"\\u010d\\u010a\\n"') && keys === undefined, detail);
 });
 
 Deno.test("a sole replica keeps writes in order while it verifies their values", async () => {

@@ -47,7 +47,9 @@ export function tieringTheme(random: SeededRandom, drawn: SimOptions): Plot {
     // Watchers need the whole history, which no budget may shorten. Only the archive is then cold.
     ...base.readers!.watchers > 0 && { limits: wholeHistory },
   };
-  if (random.stream("sole").chance(SOLE_REPLICA_CHANCE)) return drawSoleReplica(random, options);
+  if (random.stream("sole replica").chance(SOLE_REPLICA_CHANCE)) {
+    return drawSoleReplica(random, options);
+  }
   const fullDisk = drawFullDisk(random.stream("full disk"), options);
   const losses = drawLosses(random.stream("losses"), options);
   return { options, faults: [...plot.faults, ...fullDisk, ...losses] };

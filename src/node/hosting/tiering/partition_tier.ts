@@ -48,6 +48,7 @@ export interface TierHost {
 /** The part of a replica that background jobs use. */
 export interface TieredReplica {
   readonly isWritingSnapshot: boolean;
+  readonly isLeader: boolean;
   readonly configuration: { readonly confState: { readonly voters: readonly ReplicaId[] } };
   wantCheckpoint(): void;
 }
@@ -85,6 +86,7 @@ export class PartitionTier implements ColdTier {
       cold: () => this.machine.store.cold,
       isOverBudget: () => host.budget.isExceeded,
       isDiskShort: () => host.reserve.isReached,
+      isLeader: () => this.replica?.isLeader === true,
       repair: (value) => this.#repair(value).finally(() => host.onFilesChanged(this)),
     });
     this.#copies = host.valueStore.openCopies(partition, replicaId);

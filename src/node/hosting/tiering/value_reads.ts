@@ -43,17 +43,20 @@ export function toReadFailure(error: unknown): Failure {
 
 /**
  * Names the damaged key. The request has passed the check of its scope for that key, and requests
- * that fail together are repeated one by one.
+ * that fail together are repeated one by one. The name is ASCII, as the Redis frontend requires.
  */
-function describeDamage({ message, value, isTransient }: ValueReadError): Failure {
+function describeDamage({ message, value, isLost }: ValueReadError): Failure {
   const bytes = bytesFromLatin1(value!.key);
   const text = utf8TextOrUndefined(bytes);
   const name = text === undefined
     ? `base64url ${bytes.toBase64({ alphabet: "base64url", omitPadding: true })}`
-    : JSON.stringify(text);
-  const advice = isTransient
-    ? "A replica that may have it is unavailable"
-    : "No replica has it: overwrite or delete the key";
+    : JSON.stringify(text).replace(
+      /[^ -~]/g,
+      (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
+    );
+  const advice = isLost
+    ? "No replica has it: overwrite or delete the key"
+    : "Another replica may have it or a newer value";
   const damage = failure("value-damaged", "none", `${message}, in the key ${name}. ${advice}`);
-  return isTransient ? damage : { ...damage, keys: [value!.key] };
+  return isLost ? { ...damage, keys: [value!.key] } : damage;
 }

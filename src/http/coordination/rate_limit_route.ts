@@ -107,6 +107,8 @@ export function rateRoute(options: RouteHost): SchemaRoute {
         result: { kind: "txn-failed", operation: 0, error: counted.error },
       });
     }
-    return Response.json(toRateLimitResult(result.results, limit, windowMs, response.timeMs ?? 0));
+    return Response.json(toRateLimitResult(result.results, limit, windowMs, response.timeMs ?? 0), {
+      headers: response.applied.replayed ? { "pontoon-replayed": "true" } : {},
+    });
   });
 }

@@ -4,13 +4,18 @@
 
 import { runSchedule } from "../sim/run.ts";
 import { drawSchedule, type SimSchedule } from "../sim/schedule.ts";
-import { shrink } from "../sim/shrink.ts";
+import { reseed, shrink } from "../sim/shrink.ts";
 import { isApiTheme, isThemeName } from "../sim/themes.ts";
 import type { Kill } from "./types.ts";
 
 /** The work to run: first the schedules, then the seeds of `theme`, then the other seeds. */
 export interface Attempt {
   readonly schedules: readonly SimSchedule[];
+  /**
+   * Number of seeds with which each schedule runs, starting with its own. A schedule fixes options
+   * and faults, but any change to the product or the workload changes what one seed does with them.
+   */
+  readonly replays?: number;
   /** Highest seed to try, starting from 1. */
   readonly seeds: number;
   readonly theme?: string | undefined;
@@ -25,10 +30,12 @@ export type Outcome =
   | { readonly kind: "survived"; readonly seeds: number; readonly operations: number };
 
 const SHRINK_MS_MAX = 8000;
+const REPLAYS_DEFAULT = 40;
 
 /** Yields the schedules in order. It regenerates them in each pass instead of storing thousands. */
-function* inOrder({ schedules, seeds, theme }: Attempt): Generator<SimSchedule> {
-  yield* schedules;
+function* inOrder(input: Attempt): Generator<SimSchedule> {
+  const { schedules, replays = REPLAYS_DEFAULT, seeds, theme } = input;
+  for (let i = 0; i < replays; i++) yield* schedules.map((schedule) => reseed(schedule, i));
   const all = Array.from({ length: seeds }, (_, i) => i + 1);
   if (theme !== undefined && isThemeName(theme)) {
     // A mutant of the API gets the theme with every seed, not only with those that draw it.

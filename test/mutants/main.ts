@@ -5,7 +5,6 @@
 import { parseArgs } from "node:util";
 import { WorkerPool } from "../sim/worker_pool.ts";
 import { defaultJobs } from "../sim/launch.ts";
-import { drawSchedule } from "../sim/schedule.ts";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills, storeKill } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
@@ -16,8 +15,8 @@ import type { Kill } from "./types.ts";
 const HELP = `Usage: deno task mutants [options]
 
 Applies each mutant in the catalogue to a copy of the source tree and runs the simulator until a
-property is violated: first with the stored kill, then with seeds 1, 2, and so on. The failing
-schedule must then pass on unmutated code, and is stored in test/mutants/kills.json.
+property is violated: first with the stored kill under 40 seeds, then with seeds 1, 2, and so on.
+The failing schedule must then pass on unmutated code, and is stored in test/mutants/kills.json.
 
   --only NAME       run only this mutant; can be repeated
   --seeds N         seeds to try                                          [2000]
@@ -25,6 +24,7 @@ schedule must then pass on unmutated code, and is stored in test/mutants/kills.j
   --jobs N          mutants to run concurrently
                     [number of cores, limited by memory]
   --fresh           ignore the stored kills of the selected mutants
+  --no-shrink       store the failing schedule as it is, which other seeds kill with more often
   --list            list the mutants, the properties they break and their origin
   --help
 
@@ -43,6 +43,7 @@ interface Options {
   readonly minutes: number;
   readonly jobs: number;
   readonly fresh: boolean;
+  readonly shrinks: boolean;
 }
 
 function readOptions(): Options | undefined {
@@ -54,6 +55,7 @@ function readOptions(): Options | undefined {
       minutes: { type: "string", default: "3" },
       jobs: { type: "string", default: `${defaultJobs()}` },
       fresh: { type: "boolean", default: false },
+      "no-shrink": { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
@@ -80,6 +82,7 @@ function readOptions(): Options | undefined {
     minutes: positive("minutes", values.minutes),
     jobs: Math.ceil(positive("jobs", values.jobs)),
     fresh: values.fresh,
+    shrinks: !values["no-shrink"],
   };
 }
 
@@ -93,7 +96,7 @@ interface Verdict {
 async function tryMutant(
   mutant: Mutant,
   tree: MutatedCheckout,
-  { seeds, minutes, fresh }: Options,
+  { seeds, minutes, fresh, shrinks }: Options,
 ): Promise<Verdict> {
   const verdict = (kind: Verdict["kind"], word: string, rest: string): Verdict => {
     return { kind, line: `${word.padEnd(8)}  ${mutant.name.padEnd(NAME_WIDTH)}  ${rest}` };
@@ -104,7 +107,7 @@ async function tryMutant(
   tree.switchTo(mutant);
   const known = fresh ? undefined : readKills()[mutant.name];
   const schedules = known === undefined ? [] : [known.schedule];
-  const shrinkRuns = SHRINK_RUNS_MAX;
+  const shrinkRuns = shrinks ? SHRINK_RUNS_MAX : 0;
   const { theme } = mutant;
   const attempt = { schedules, seeds, theme, minutes, shrinkRuns };
   const outcome = await runAttempt(tree.folder, attempt, interrupt.signal);
@@ -132,14 +135,14 @@ async function tryMutant(
   }
 }
 
-/** Runs a kill's schedule and seed on unmutated code. Returns the failure, if there is one. */
+/** Runs a kill's schedule on unmutated code. Returns the failure, if there is one. */
 async function checkFalseAlarm(
-  { schedule, seed }: Kill,
+  { schedule }: Kill,
   tree: MutatedCheckout,
 ): Promise<string | undefined> {
   tree.switchTo(undefined);
-  const schedules = [schedule, drawSchedule(seed)];
-  const attempt = { schedules, seeds: 0, minutes: 1, shrinkRuns: 0 };
+  const schedules = [schedule];
+  const attempt = { schedules, replays: 1, seeds: 0, minutes: 1, shrinkRuns: 0 };
   const outcome = await runAttempt(tree.folder, attempt, interrupt.signal);
   if (outcome.kind === "survived") return undefined;
   if (outcome.kind === "broken") return outcome.reason;

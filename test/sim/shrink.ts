@@ -12,6 +12,11 @@ import type { SimOptions, SimSchedule, WorkloadMix } from "./schedule.ts";
 const SEEDS_TRIED = 3;
 const SEED_STRIDE = 1_000_003;
 
+/** Returns the schedule with its `i`th alternative seed, which is its own for 0. */
+export function reseed(schedule: SimSchedule, i: number): SimSchedule {
+  return { ...schedule, seed: schedule.seed + i * SEED_STRIDE };
+}
+
 export interface ShrinkOptions {
   /** Maximum number of runs. */
   readonly runsMax: number;
@@ -65,9 +70,8 @@ class Shrinker {
 
   /** Adopts `candidate` and returns true if it violates the same invariant. */
   async #try(candidate: SimSchedule): Promise<boolean> {
-    const { seed } = this.best;
     for (let i = 0; i < SEEDS_TRIED && !this.#exhausted; i++) {
-      const salted = { ...candidate, seed: seed + i * SEED_STRIDE };
+      const salted = reseed(candidate, i);
       this.#runs++;
       if (await this.#run(salted) !== this.#invariant) continue;
       this.best = salted;

@@ -11,6 +11,7 @@ import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
 import { ELECTION_MUTANTS } from "./catalogue/election.ts";
 import { GUARANTEE_MUTANTS } from "./catalogue/guarantees.ts";
+import { INPUT_MUTANTS } from "./catalogue/inputs.ts";
 import { LEASE_MUTANTS } from "./catalogue/leases.ts";
 import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
 import { LOG_MUTANTS } from "./catalogue/log.ts";
@@ -64,4 +65,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...PARTIAL_FAILURE_MUTANTS,
   ...TOOL_MUTANTS,
   ...GUARANTEE_MUTANTS,
+  ...INPUT_MUTANTS,
 ];

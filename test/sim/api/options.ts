@@ -34,8 +34,10 @@ export const ALL_STYLES: readonly Style[] = Object.values(STYLES).flat();
  * - `bound`: a transaction ends with an increment that has a tight bound.
  * - `repeat`: a batch reads one key many times, while the key is being written.
  * - `read-back`: an SDK client reads from its cache around each call.
+ * - `rewatch`: a Redis client watches keys again, or selects another database inside `MULTI`.
+ * - `branch`: a `transact` callback writes what it has read, and an SDK client lists from its cache.
  */
-export const HABITS = ["expire", "bound", "repeat", "read-back"] as const;
+export const HABITS = ["expire", "bound", "repeat", "read-back", "rewatch", "branch"] as const;
 export type Habit = typeof HABITS[number];
 
 /** Programs that run next to the groups and have their own checks. */
@@ -65,6 +67,8 @@ export const ROUNDS = [
   "transact",
   "bounds",
   "bursts",
+  "idempotency",
+  "revocation",
 ] as const;
 export type RoundName = typeof ROUNDS[number];
 
@@ -104,6 +108,8 @@ export interface ApiOptions {
   readonly clientPauseMsMax?: number;
   /** Whether clients send requests to each node as soon as it listens. */
   readonly probesStartups?: boolean;
+  /** Whether a Redis client caches some groups with `CLIENT TRACKING`. */
+  readonly tracks?: boolean;
   /** Whether leaders often drop their watch histories. */
   readonly dropsHistories?: boolean;
   /** Whether the revision floor is raised repeatedly. */
@@ -155,12 +161,14 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     // Only some runs have tokens, and without them the access rounds do nothing.
     rounds: ROUNDS.filter((name) => {
       if (name === "bursts") return random.stream(name).chance(0.15);
+      if (name === "idempotency" || name === "revocation") return random.stream(name).chance(0.3);
       return random.chance(name === "access" ? 0.5 : 0.2);
     }),
     administers: random.chance(0.15),
     streams: random.chance(0.5),
     sdk: { maxInFlight: random.pick([1, 2, 256]), ...random.chance(0.5) && { hedgeAfterMs: 1 } },
     habits: HABITS.filter((name) => random.stream(name).chance(0.35)),
+    tracks: random.stream("tracks").chance(0.3),
     dropsHistories: random.chance(0.2),
     raisesRevisions: random.chance(0.15),
     restartsWhenIdle: random.chance(0.3),

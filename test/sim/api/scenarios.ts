@@ -5,8 +5,19 @@ import type { Kv, Lease } from "../../../src/client/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import { type Environment, TIMEOUT_MS } from "./environment.ts";
 import type { ScenarioName } from "./options.ts";
+import { runBurst } from "./rounds/bursts.ts";
 import { LEASE_TTL_MS, Ledger, listValues, type Scenario } from "./scenario.ts";
 import { bank, fencing, orders, quota } from "./transact_scenarios.ts";
+
+const VISIBILITY_MS = 300;
+/** Bounds on how much earlier and later than its deadline an undisturbed key expires. */
+const EARLY_MS_MAX = 100;
+const LATE_MS_MAX = 500;
+
+/** Returns whether something may end `earlyMs` before its deadline. */
+function isOnTime(env: Environment, earlyMs: number): boolean {
+  return earlyMs <= EARLY_MS_MAX || env.hasClockFaults || env.waives("nothing ends early");
+}
 
 /** Holders exclude each other, and guarded writes arrive in the order of their fencing tokens. */
 function mutex(env: Environment, kind: "lock" | "election"): Scenario {
@@ -41,12 +52,42 @@ function mutex(env: Environment, kind: "lock" | "election"): Scenario {
   };
 }
 
+/** A lease that nobody keeps alive ends one TTL after its grant or its renewal. */
+async function checkLeaseDeadline(env: Environment, kv: Kv, key: string): Promise<void> {
+  let startMs = Date.now();
+  const { results: [granted] } = await kv.txn({
+    then: [
+      { op: "grant", key, ttl: LEASE_TTL_MS / 1000 },
+      { op: "put", key, value: "leased", lease: "new" },
+    ],
+  });
+  if (env.random.chance(0.5)) {
+    await env.sleep(LEASE_TTL_MS / 2);
+    const renewalMs = Date.now();
+    await kv.txn({ then: [{ op: "renew", key, lease: (granted as { lease: number }).lease }] });
+    startMs = renewalMs;
+  }
+  const latestMs = Date.now() + LEASE_TTL_MS + LATE_MS_MAX;
+  for (let askedMs = Date.now(); (await kv.get(key)).revision > 0; askedMs = Date.now()) {
+    if (askedMs > latestMs) {
+      return assert(
+        env.hasClockFaults || env.waives("a lease ends in time"),
+        `${key} still exists`,
+      );
+    }
+    await env.sleep(EARLY_MS_MAX);
+  }
+  const earlyMs = startMs + LEASE_TTL_MS - Date.now();
+  assert(isOnTime(env, earlyMs), `the lease of ${key} ended ${earlyMs} ms early`);
+}
+
 /** The keys of a lease exist while the SDK keeps it alive, and end together with it. */
 function lease(env: Environment): Scenario {
   let count = 0;
   return {
     async step(kv) {
       const prefix = `{lease}${++count}/`;
+      if (env.random.chance(0.4)) return await checkLeaseDeadline(env, kv, prefix);
       await using lease = await kv.lease("{lease}", { ttlMs: LEASE_TTL_MS });
       const keys = [`${prefix}a`, `${prefix}b`];
       await kv.atomic().set(keys[0], 1, { lease }).set(keys[1], 1, { lease }).commit();
@@ -61,29 +102,46 @@ function lease(env: Environment): Scenario {
   };
 }
 
-/** No message is lost, no attempt is delivered twice, and a completed message does not return. */
+/**
+ * No message is lost, no attempt is delivered twice, a completed message does not return, and a
+ * claimed message stays invisible until its timeout.
+ */
 function queue(env: Environment): Scenario {
   const sent = new Ledger();
   const deliveries = new Set<string>();
   const completed = new Set<number>();
   const mayBeCompleted = new Set<number>();
-  const open = (kv: Kv) => kv.queue<number>("q", { visibilityMs: 200, maxAttempts: 3 });
+  /** Time before which each delivery's claim cannot have ended, unless it was given back. */
+  const claimedUntilMs = new Map<string, number>();
+  const open = (kv: Kv) => kv.queue<number>("q", { visibilityMs: VISIBILITY_MS, maxAttempts: 3 });
+  const receive = async (kv: Kv) => {
+    const completedBefore = [...completed];
+    const startMs = Date.now();
+    const message = await open(kv).tryReceive();
+    if (message === undefined) return;
+    const { value, attempt } = message;
+    claimedUntilMs.set(`${value}/${attempt}`, startMs + VISIBILITY_MS);
+    const earlyMs = (claimedUntilMs.get(`${value}/${attempt - 1}`) ?? 0) - Date.now();
+    assert(isOnTime(env, earlyMs), `message ${value} was delivered again ${earlyMs} ms early`);
+    assert(!completedBefore.includes(value), `completed message ${value} was delivered`);
+    assert(!deliveries.has(`${value}/${attempt}`), `attempt ${attempt} of ${value} was repeated`);
+    deliveries.add(`${value}/${attempt}`);
+    await env.sleep(env.random.pick([1, 50, VISIBILITY_MS + 50]));
+    const action = env.random.pick(["done", "done", "extend", "giveBack"] as const);
+    if (action === "done") mayBeCompleted.add(value);
+    if (action === "giveBack") claimedUntilMs.delete(`${value}/${attempt}`);
+    const actedMs = Date.now();
+    if (!await message[action]()) return;
+    if (action === "extend") claimedUntilMs.set(`${value}/${attempt}`, actedMs + VISIBILITY_MS);
+    if (action !== "done") return;
+    assert(!completed.has(value), `message ${value} was completed twice`);
+    completed.add(value);
+  };
   return {
     async step(kv) {
-      if (env.random.chance(0.4)) return await sent.record((number) => open(kv).send(number));
-      const completedBefore = [...completed];
-      const message = await open(kv).tryReceive();
-      if (message === undefined) return;
-      const { value, attempt } = message;
-      assert(!completedBefore.includes(value), `completed message ${value} was delivered`);
-      assert(!deliveries.has(`${value}/${attempt}`), `attempt ${attempt} of ${value} was repeated`);
-      deliveries.add(`${value}/${attempt}`);
-      await env.sleep(env.random.pick([1, 1, 250]));
-      const action = env.random.pick(["done", "done", "extend", "giveBack"] as const);
-      if (action === "done") mayBeCompleted.add(value);
-      if (!await message[action]() || action !== "done") return;
-      assert(!completed.has(value), `message ${value} was completed twice`);
-      completed.add(value);
+      if (env.random.chance(0.5)) return await sent.record((number) => open(kv).send(number));
+      // Receivers that start a moment apart meet at every step of a claim.
+      await runBurst(3, (i) => env.sleep(i * env.random.int(20)).then(() => receive(kv)));
     },
     async conclude(kv) {
       const waiting = await listValues<{ value: number }>(kv, "{queue/q}/m/");

@@ -1,5 +1,5 @@
-// Generates callbacks for `kv.transact`. A callback's writes do not depend on its reads, so it
-// equals one transaction of the model, with a `get` for each key that it reads or lists.
+// Generates callbacks for `kv.transact`. The last run of a callback equals one transaction of the
+// model, with a `get` for each key that it reads or lists.
 
 import { assertEquals } from "@std/assert";
 import type { Transaction } from "../../../src/client/mod.ts";
@@ -42,6 +42,24 @@ function drawList({ random }: Environment, { allKeys, prefix }: KeyGroup): Step 
   };
 }
 
+/** Moves the start of one key's value to another key, or deletes that key if there is no value. */
+function drawCopy(group: KeyGroup): Step {
+  const [from, key, value] = [group.key(), group.key(), group.value()];
+  // Only the last run can commit, so each run overwrites the recorded operation.
+  const written: TxnOperation = get(key);
+  return {
+    operations: [get(from), written],
+    async run(tx) {
+      const found = show(await tx.get(from));
+      const copy = found === null ? undefined : `${/^\w{0,4}/.exec(String(found))}${value}`;
+      Object.assign(written, { op: copy === undefined ? "delete" : "put", value: copy });
+      if (copy === undefined) tx.delete(key);
+      else tx.set(key, copy);
+      return [found, UNOBSERVED];
+    },
+  };
+}
+
 function drawStep(env: Environment, group: KeyGroup): Step {
   const [key, value, ttlMs] = [group.key(), group.value(), group.ttlMs()];
   const keys = [key, group.key()];
@@ -52,6 +70,7 @@ function drawStep(env: Environment, group: KeyGroup): Step {
   ];
   // A transaction cannot read a large collection, and returns no content types.
   if (!group.hasOnlyStrings) return env.random.pick(writes);
+  if (group.habits.includes("branch") && env.random.chance(0.5)) return drawCopy(group);
   return env.random.pick([
     ...writes,
     { operations: [get(key)], run: async (tx) => [show(await tx.get(key))] },

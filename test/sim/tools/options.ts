@@ -104,7 +104,7 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
     partitions: random.pick([1, 2, 3, 4]),
   };
   let limits = drawToolLimits(random.stream("limits"));
-  if (route === "backup" && random.stream("split").chance(0.35)) {
+  if ((route === "backup" || route === "follow") && random.stream("split").chance(0.35)) {
     // With a short history, the backup would have a gap and no cut.
     const { HISTORY_BYTES_MAX: _bytes, HISTORY_EVENTS_MAX: _events, ...others } = limits;
     limits = { ...others, ...SPLIT_REVISIONS };

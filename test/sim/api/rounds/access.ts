@@ -121,9 +121,7 @@ async function checkTokenRate({ round, node }: NodeClient): Promise<void> {
 export async function checkAccess(round: Round): Promise<void> {
   const { env: { random }, kv, isLast } = round;
   const root = await NodeClient.find(round);
-  const anonymous = new NodeClient(round, root.node, "unknown");
-  // Without tokens, the cluster accepts every request.
-  if ((await anonymous.send({ method: "GET", path: "/cluster" }, 200, 401)).status === 200) return;
+  if (!await root.requiresTokens()) return;
   await kv.set(CANARY, 0, { ifRevision: 0 });
   const canary = await kv.get(CANARY);
   for (let i = 0; i < REQUESTS_PER_ROUND * (isLast ? 8 : 1); i++) {

@@ -9,6 +9,8 @@ import { checkBursts } from "./bursts.ts";
 import { checkCollection } from "./collections.ts";
 import { checkCoordination } from "./coordination.ts";
 import { checkDenoKv } from "./deno_kv.ts";
+import { checkIdempotency } from "./idempotency.ts";
+import { checkRevocation } from "./revocation.ts";
 import { inRounds } from "./round.ts";
 import { checkStatus } from "./status.ts";
 import { checkTransact } from "./transact.ts";
@@ -26,4 +28,6 @@ export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => S
   transact: (env) => inRounds(env, "transact", checkTransact),
   bounds: (env) => inRounds(env, "bounds", checkBounds),
   bursts: (env) => inRounds(env, "burst", checkBursts),
+  idempotency: (env) => inRounds(env, "idempotency", checkIdempotency),
+  revocation: (env) => inRounds(env, "revocation", checkRevocation),
 };

@@ -112,6 +112,16 @@ export class NodeClient {
     fail(code, status, `${detail} (${what})`);
   }
 
+  /** Ends the round with the problem of one operation in a response. */
+  fail({ code, status, detail }: Json): never {
+    fail(code, status, detail);
+  }
+
+  async requiresTokens(): Promise<boolean> {
+    const anonymous = new NodeClient(this.round, this.node, "unknown");
+    return (await anonymous.send({ method: "GET", path: "/cluster" }, 200, 401)).status === 401;
+  }
+
   async get(path: string): Promise<Json> {
     return JSON.parse((await this.send({ method: "GET", path }, 200)).text);
   }

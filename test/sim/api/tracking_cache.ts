@@ -1,0 +1,85 @@
+// A Redis client that caches one group of keys with `CLIENT TRACKING`, while other clients write
+// them. It applies replies and invalidations in the order of their arrival, as client libraries do.
+// Once the writes have stopped, no stale value may remain in its cache.
+
+import { assert } from "@std/assert";
+import { Push } from "../../../src/redis_data/resp/reply_parser.ts";
+import type { Environment } from "./environment.ts";
+import type { KeyGroup } from "./key_group.ts";
+import { Interrupted, Round, type Session } from "./redis/round.ts";
+import { CATCH_UP_MS_MAX, waitFor } from "./rounds/round.ts";
+
+const PAUSE_MS = 20;
+const RECONNECT_MS = 200;
+
+export class TrackingCache {
+  readonly #values = new Map<string, unknown>();
+  readonly #round: Round;
+  readonly #ended: Promise<void>;
+  #session: Session | undefined;
+  /** The key whose value the next reply holds. */
+  #reading: string | undefined;
+  #isStopped = false;
+
+  constructor(readonly env: Environment, readonly group: KeyGroup, onError: (e: unknown) => void) {
+    this.#round = new Round(env, "tracker", false);
+    this.#ended = this.#run().catch(onError);
+  }
+
+  async #run(): Promise<void> {
+    const { random, sleep } = this.env;
+    while (await sleep(random.int(2 * PAUSE_MS)), !this.#isStopped) {
+      const key = random.pick(this.group.keys);
+      if (this.#values.has(key)) continue;
+      await this.#read(key, true);
+      if (this.#session === undefined) await sleep(RECONNECT_MS);
+    }
+  }
+
+  /** Reads a key. After a failure, it closes the connection and empties the cache. */
+  async #read(key: string, caches: boolean): Promise<unknown> {
+    try {
+      const session = this.#session ??= await this.#connect();
+      this.#reading = caches ? key : undefined;
+      return await session.call([this.group.hasOnlyStrings ? "GET" : "EXISTS", key]);
+    } catch (error) {
+      if (!(error instanceof Interrupted)) throw error;
+      this.#round[Symbol.dispose]();
+      this.#session = this.#reading = undefined;
+      this.#values.clear();
+    }
+  }
+
+  async #connect(): Promise<Session> {
+    const session = await this.#round.connect({ resp: 3 });
+    const mode = this.env.random.pick(["", ` BCAST PREFIX ${this.group.prefix}`]);
+    await session.expect([`CLIENT TRACKING ON${mode}`, "OK"]);
+    // In broadcast mode, the client must itself discard a reply that an invalidation overtook.
+    session.client.onMessage = (message) => {
+      if (!(message instanceof Push)) {
+        if (this.#reading !== undefined) this.#values.set(this.#reading, message);
+        return void (this.#reading = undefined);
+      }
+      for (const key of message.items[1] as string[] | null ?? this.group.keys) {
+        this.#values.delete(key);
+        if (mode !== "" && key === this.#reading) this.#reading = undefined;
+      }
+    };
+    return session;
+  }
+
+  /** Requires that every cached value is current, or is invalidated soon. */
+  async conclude(stallMs: number): Promise<void> {
+    this.#isStopped = true;
+    await this.#ended;
+    using _ = this.#round;
+    for (const key of this.group.keys) {
+      const isCurrent = async () => {
+        const value = await this.#read(key, false);
+        return !this.#values.has(key) || String(this.#values.get(key)) === String(value);
+      };
+      const isValid = await waitFor(this.env, Math.max(CATCH_UP_MS_MAX, stallMs), isCurrent);
+      assert(isValid, `a tracking client still caches ${key} as ${this.#values.get(key)}`);
+    }
+  }
+}

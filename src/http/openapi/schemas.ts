@@ -207,7 +207,7 @@ export const HealthSchema = z.object({
   ready: z.boolean(),
   reason: z.string(),
   troubles: z.array(z.object({
-    code: z.enum(["disk-full", "disk-slow", "memory-full", "no-leader"]),
+    code: z.enum(["disk-full", "disk-slow", "memory-full", "no-leader", "value-damaged"]),
     detail: z.string(),
   })).optional(),
 }).openapi("Health");

@@ -77,13 +77,13 @@ class Rig {
   }
 
   /** Runs one pass of transaction recovery on the leaders of partitions 0 and 1. */
-  async recover() {
+  async recover(estimatedTimeMs = 5000) {
     const all = () =>
       [0, 1].map((partition) => ({
         kind: "data",
         partition,
         replica: { isLeader: true },
-        data: { store: this.drivers[partition].store, estimatedTimeMs: 5000 },
+        data: { store: this.drivers[partition].store, estimatedTimeMs },
       }));
     const router = { write: this.send };
     new TxnRecovery({ clock: this.clock, hosting: { all }, router, meters: {} }).tick();
@@ -310,4 +310,31 @@ Deno.test("the combiner groups a range with the writers of its keys, and with no
   }
   await new Promise((resolve) => setTimeout(resolve));
   assertEquals(turns, ["0", "abc", "d", "ef", "g"]);
+});
+
+Deno.test("a large transaction yields, sends its largest parts first, and is not recovered early", async () => {
+  const rig = new Rig();
+  rig.clock.defer = (callback) => rig.scheduler.schedule(0, callback);
+  const order = [];
+  rig.intercept = (partition, { kind }) => {
+    if (kind === "prepare") order.push(partition);
+    return kind === "settle" && order.length === 3 ? LOST : undefined;
+  };
+  const adds = (partition, length) => Array.from({ length }, (_, i) => add(`${partition}k${i}`));
+  const call = rig.start([...adds(0, 3000), ...adds(1, 4000), ...adds(2, 1)]);
+  assertEquals(await rig.finish([call]), ["unknown"]);
+  assertEquals(order, [1, 0, 2]);
+  order.length = 0;
+  await rig.recover(1050);
+  assertEquals(rig.value("0k0"), undefined);
+  await rig.recover(1200);
+  assertEquals(["0k2999", "1k3999", "2k0"].map((key) => rig.value(key)), ["1", "1", "1"]);
+});
+
+Deno.test("a large transaction sends no prepare after its deadline", async () => {
+  const rig = new Rig();
+  rig.clock.defer = (callback) => rig.scheduler.schedule(200, callback);
+  const then = Array.from({ length: 6000 }, (_, i) => add(`${i % 2}k${i}`));
+  assertEquals(await rig.finish([rig.start(then, { timeoutMs: 100 })]), ["none"]);
+  assertEquals(rig.prepares, []);
 });

@@ -11,6 +11,7 @@
 import { LOCK_QUEUE_SIZE_BYTES_MAX, LOCK_QUEUE_WAITERS_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Touched } from "../../store/commands/operation.ts";
+import { countItems } from "../../store/commands/operations.ts";
 import { type Key, type Store, touchedBy } from "../../store/mod.ts";
 import { Claims } from "../../store/txn/claims.ts";
 import type { PrepareCommand } from "../../store/types.ts";
@@ -25,6 +26,9 @@ import { TicketClock } from "../ticket_clock.ts";
 export const PREPARE_WAIT_MS_MAX = 600;
 /** Maximum wait of a read or write. Its router then retries, and notices a new leader. */
 const PLAIN_WAIT_MS_MAX = 250;
+
+/** Number of accesses up to which a holder is scanned instead of indexed. */
+const SCANNED_ITEMS_MAX = 64;
 
 /** A request that may have to wait for locks. */
 export interface LockRequest {
@@ -79,6 +83,8 @@ export class TxnLockQueue {
   /** Prepares that are proposed but not yet applied, and their accesses. */
   readonly #proposed = new Set<PrepareCommand>();
   readonly #proposedClaims = new Claims();
+  /** The accesses of large holders, so that each new waiter does not scan them. */
+  readonly #largeHolders = new WeakMap<PrepareCommand, Claims>();
   #isWakeDue = false;
 
   constructor(
@@ -142,22 +148,33 @@ export class TxnLockQueue {
     // Otherwise a coordinator whose clock lags could overtake a reservation indefinitely.
     const overtakes = (plain: Waiter) =>
       plain.ticket > prepare.ticket! && claims.blocksAny(plain.accesses);
-    return this.#findHolders(claims).some(isLater) || this.#plain.all.values().some(overtakes);
+    return this.#findHolders(accesses, claims).some(isLater) ||
+      this.#plain.all.values().some(overtakes);
   }
 
   /**
    * Returns the conflicting holders that may still wait in another partition's queue. It observes
    * their tickets, which a new leader has not seen yet.
    */
-  #findHolders(claims: Claims): PrepareCommand[] {
+  #findHolders(accesses: readonly Touched[], claims = new Claims(accesses)): PrepareCommand[] {
     const recent = [...this.#proposed];
     const sinceMs = this.#store.timeMs - 2 * PREPARE_WAIT_MS_MAX;
     for (const { envelope } of this.#store.transactions.prepared()) {
       if (envelope.timeMs >= sinceMs) recent.push(envelope.command);
     }
-    const holders = recent.filter(({ txn }) => touchedBy(txn).some((one) => claims.blocks(one)));
+    const holders = recent.filter((holder) =>
+      countItems(holder.txn) <= Math.max(SCANNED_ITEMS_MAX, accesses.length)
+        ? touchedBy(holder.txn).some((one) => claims.blocks(one))
+        : this.#indexHolder(holder).blocksAny(accesses)
+    );
     for (const { ticket = 0 } of holders) this.#tickets.observe(ticket);
     return holders;
+  }
+
+  #indexHolder(holder: PrepareCommand): Claims {
+    const claims = this.#largeHolders.get(holder) ?? new Claims(touchedBy(holder.txn));
+    this.#largeHolders.set(holder, claims);
+    return claims;
   }
 
   /** Queues a read or write that has met `conflict`. */
@@ -170,7 +187,7 @@ export class TxnLockQueue {
 
   /** Returns the position directly behind the holders of the keys, ahead of later prepares. */
   #findPosition(accesses: readonly Touched[]): number {
-    const holders = this.#findHolders(new Claims(accesses));
+    const holders = this.#findHolders(accesses);
     return holders.reduce((last, { ticket = 0 }) => Math.max(last, ticket), 0) + 0.5;
   }
 

@@ -5,10 +5,12 @@ import { CodecError } from "../../base/codec.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { TXN_FORGET_BATCH_MAX } from "../../base/limits.ts";
 import type { Clock, Random } from "../../platform/ports.ts";
+import { countItems } from "../../store/commands/operations.ts";
 import { type Command, encodeEnvelope, touchedBy } from "../../store/mod.ts";
 import type {
   Envelope,
   Idempotency,
+  PrepareCommand,
   TxnAttemptId,
   TxnCommand,
   TxnUsage,
@@ -16,6 +18,7 @@ import type {
 import type { Failure, WriteResponse } from "../api_types.ts";
 import { failure } from "../errors.ts";
 import { TicketClock } from "../ticket_clock.ts";
+import { TimeSlices } from "../time_slices.ts";
 import { keepReserved, type Reserver } from "./reserver.ts";
 import type { Router } from "./router.ts";
 import type { Part } from "./txn_parts.ts";
@@ -46,6 +49,8 @@ const TICKET_LEAD_MS_MAX = 400;
  * recovery delivers it.
  */
 const SETTLE_MS = 5_000;
+/** Number of comparisons and operations above which the prepares are sent in time slices. */
+const ITEMS_PER_STEP = 4_000;
 /** Gap between two ticks from which the process counts as having been paused. */
 const PAUSED_MS_MIN = 500;
 /** Time that a transaction gets after a pause to find out whether it has committed. */
@@ -91,6 +96,23 @@ export class Retries {
   endTurn(): void {
     this.releaseTurn?.();
     this.releaseTurn = undefined;
+  }
+}
+
+const NOT_SENT: Vote = {
+  kind: "busy",
+  failure: failure("unavailable", "none", "the transaction could not be prepared in time"),
+};
+
+type PrepareEnvelope = Envelope & { readonly command: PrepareCommand };
+
+/** Returns the encoded prepare, or the vote of a part that the format cannot hold. */
+function encodePrepare(prepare: PrepareEnvelope): Uint8Array | Vote {
+  try {
+    return encodeEnvelope(prepare);
+  } catch (cause) {
+    if (!(cause instanceof CodecError)) throw cause;
+    return refused("conflict", cause.message);
   }
 }
 
@@ -150,22 +172,52 @@ export class TxnAttempts {
     retries.releaseTurn = keepReserved(reserver, clock, turn);
   }
 
-  async requestVote(
+  /** Sends each participant its prepare, and returns the votes in the same order. */
+  requestVotes(
+    participants: readonly PartitionId[],
+    prepares: readonly PrepareEnvelope[],
+    deadlineMs: number,
+    retries: Retries,
+  ): Promise<Vote>[] {
+    const send = (i: number, encoded: Uint8Array | Vote) =>
+      this.#requestVote(participants[i], encoded, deadlineMs, retries);
+    const counts = prepares.map(({ command }) => countItems(command.txn));
+    if (counts.reduce((sum, count) => sum + count) <= ITEMS_PER_STEP) {
+      return prepares.map((prepare, i) => send(i, encodePrepare(prepare)));
+    }
+    const votes = prepares.map(() => Promise.withResolvers<Vote>());
+    const slices = new TimeSlices(this.#deps.clock);
+    // Recovery aborts an attempt whose last prepare is late. So all are encoded before the first is
+    // sent, and the large parts, which recovery leaves alone for longer, go first.
+    const sendInSteps = async () => {
+      const encoded: (Uint8Array | Vote)[] = [];
+      for (const prepare of prepares) {
+        if (slices.isOver || encoded.length === 0) await slices.rest();
+        encoded.push(encodePrepare(prepare));
+      }
+      let isAborted = false;
+      for (const { promise } of votes) promise.then(({ kind }) => isAborted ||= kind === "busy");
+      for (const i of [...counts.keys()].sort((a, b) => counts[b] - counts[a])) {
+        if (slices.isOver) await slices.rest();
+        // A prepare that is never sent permits an abort (invariant: abort-needs-proof).
+        const isUseless = isAborted || this.#deps.clock.monotonicMs() >= deadlineMs;
+        votes[i].resolve(isUseless ? NOT_SENT : send(i, encoded[i]));
+      }
+    };
+    void sendInSteps();
+    return votes.map(({ promise }) => promise);
+  }
+
+  async #requestVote(
     partition: PartitionId,
-    prepare: Envelope,
+    envelope: Uint8Array | Vote,
     deadlineMs: number,
     retries: Retries,
   ): Promise<Vote> {
     const { clock, refusal, router } = this.#deps;
     const rejection = refusal(partition);
     if (rejection !== undefined) return { kind: "refused", answer: rejection };
-    let envelope: Uint8Array;
-    try {
-      envelope = encodeEnvelope(prepare);
-    } catch (cause) {
-      if (!(cause instanceof CodecError)) throw cause;
-      return refused("conflict", cause.message);
-    }
+    if (!(envelope instanceof Uint8Array)) return envelope;
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
     const response = await router.prepare(partition, envelope, { forward: "forward", timeoutMs });
     if (!response.ok && Number.isSafeInteger(response.ticket)) {

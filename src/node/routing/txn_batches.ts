@@ -16,7 +16,9 @@
 
 import { assert } from "../../base/assert.ts";
 import type { PartitionId } from "../../base/ids.ts";
+import { TXN_OPERATIONS_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
+import { countItems } from "../../store/commands/operations.ts";
 import { touchedBy } from "../../store/mod.ts";
 import { joinMembers, mayJoinBatch, type MemberPart } from "../../store/txn/batch.ts";
 import type { MemberVerdict, TxnCommand, TxnLimits } from "../../store/types.ts";
@@ -84,7 +86,8 @@ export class TxnBatches {
   run(call: Call): Promise<Answer> {
     const { clock, attempts, runAlone } = this.#deps;
     const { command, txnStartMs, deadlineMs } = call;
-    if (!mayJoinBatch(command, call.level)) return runAlone(call);
+    const isLarge = countItems(command) > TXN_OPERATIONS_MAX;
+    if (isLarge || !mayJoinBatch(command, call.level)) return runAlone(call);
     return new Promise((resolve) => {
       const accesses = touchedBy({ ...command, else: [] });
       const sizeBytes = estimateSize(command);
@@ -192,16 +195,16 @@ export class TxnBatches {
     // All members together get the limits of one transaction (invariant: batch-work-budget).
     const [allowance] = allot(shares.map(() => NO_USAGE), limits)!;
     for (const member of members) member.isInFlight = true;
-    const pending = shares.map(({ partition, parts }) => {
+    const prepares = shares.map(({ partition, parts }) => {
       const own = parts.map(({ member: { call, failsIn }, part }): MemberPart => ({
         idempotency: call.idempotency,
         txn: txnFor(part, call.command, limits),
         refusal: failsIn && (failsIn.has(partition) ? "fails" : "passes"),
       }));
       const head = { kind: "prepare", attempt, participants, allowance, ticket } as const;
-      const command = { ...head, ...joinMembers(own, limits) };
-      return attempts.requestVote(partition, { timeMs: 0, command }, deadlineMs, retries);
+      return { timeMs: 0, command: { ...head, ...joinMembers(own, limits) } };
     });
+    const pending = attempts.requestVotes(participants, prepares, deadlineMs, retries);
     const isNo = ({ kind }: Vote) => kind !== "yes" && kind !== "unknown";
     const abort = attempts.abortOn(isNo, attempt, participants, pending);
     for (const vote of pending) {

@@ -25,6 +25,7 @@
 import type { PartitionId } from "../../base/ids.ts";
 import { TXN_FINISHED_TOGETHER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
+import { countItems } from "../../store/commands/operations.ts";
 import { encodeEnvelope } from "../../store/mod.ts";
 import type { Command, CommandResult, TxnAttemptId } from "../../store/types.ts";
 import type { ReplicaManager } from "../hosting/replica_manager.ts";
@@ -40,6 +41,13 @@ export interface FinisherDeps {
 
 /** Age at which a prepare is recovered. A healthy coordinator resolves it within milliseconds. */
 const LOCKED_MS_MAX = 1_000;
+/**
+ * Further time for each comparison and operation of a part, and each participant. A node needs so
+ * long for the other parts, which may not even have been proposed yet.
+ */
+const LOCKED_MS_PER_ITEM = 0.01;
+/** Maximum of that further time. */
+const LARGE_LOCKED_MS_MAX = 4_000;
 /**
  * Age at which a remembered commit is cleaned up. A healthy coordinator does that after one second.
  */
@@ -84,7 +92,9 @@ export class TxnRecovery {
       for (const { envelope: { timeMs, command }, veto, lost } of transactions.prepared()) {
         // After a veto the transaction aborts, even if all other partitions have voted yes.
         const decided = veto === undefined ? undefined : "abort";
-        if (lost === undefined && !isOld(timeMs, LOCKED_MS_MAX)) continue;
+        const itemCount = countItems(command.txn) * command.participants.length;
+        const furtherMs = Math.min(Math.floor(itemCount * LOCKED_MS_PER_ITEM), LARGE_LOCKED_MS_MAX);
+        if (lost === undefined && !isOld(timeMs, LOCKED_MS_MAX + furtherMs)) continue;
         if (!this.#begin(partition, { ...command, lost }, decided)) continue;
         if (--left === 0) break;
       }

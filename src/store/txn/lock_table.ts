@@ -16,6 +16,9 @@ interface Lock {
   readonly writes: boolean;
 }
 
+const EXCLUSIVE: Lock = { holders: 1, writes: true };
+const SHARED: Lock = { holders: 1, writes: false };
+
 /** Returns whether an access may write a key of the range. */
 export function writesInto({ start, end, isRange, writes }: Touched, range: KeyRange): boolean {
   if (!writes || start >= range.end) return false;
@@ -58,6 +61,12 @@ export class LockTable {
     this.#ranges = this.#ranges.toSpliced(at, 1);
   }
 
+  /** Releases all locks at once. */
+  clear(): void {
+    this.#keys = newTree();
+    this.#ranges = [];
+  }
+
   has(key: Key): boolean {
     return this.#keys.has(key);
   }
@@ -85,8 +94,9 @@ export class LockTable {
   }
 
   lock(key: Key, writes: boolean): void {
+    if (this.#keys.set(key, writes ? EXCLUSIVE : SHARED, false)) return;
     assert(this.isFree(key, writes), "an exclusive lock must have a single holder");
-    this.#keys.set(key, { holders: (this.#keys.get(key)?.holders ?? 0) + 1, writes });
+    this.#keys.set(key, { holders: this.#keys.get(key)!.holders + 1, writes });
   }
 
   unlock(key: Key): void {

@@ -2,6 +2,7 @@
 // whether an operator's drain or move request is safe. All functions are pure.
 
 import type { NodeId } from "../base/ids.ts";
+import { Capacity } from "./capacity.ts";
 import type { BeginMove } from "./commands.ts";
 import type { ClusterMap, ReplicaRef } from "./map.ts";
 import { applyCommand } from "./meta_machine.ts";
@@ -18,11 +19,12 @@ export function drainBlocker(
   map: ClusterMap,
   nodeId: NodeId,
   status: ClusterStatus,
+  capacity?: Capacity,
 ): string | undefined {
   const outcome = applyCommand(map, map.epoch + 1, { kind: "leaveMember", nodeId });
   if (outcome.kind === "refused") return outcome.detail;
   const after = outcome.kind === "map" ? outcome.map : map;
-  const { blocked } = planMoves(after, status);
+  const { blocked } = planMoves(after, status, capacity);
   const mine = blocked.find(({ partition }) =>
     map.partitions[partition].replicas.some((ref) => ref.nodeId === nodeId)
   );
@@ -31,13 +33,14 @@ export function drainBlocker(
 
 /**
  * Returns the reason that an operator's move must not start, or undefined if it may. The command
- * may be invalid, a destination may be down, or the current or resulting voters may lack a live
+ * may be invalid, a destination may be down or lack memory, or the current or resulting voters may lack a live
  * quorum.
  */
 export function moveBlocker(
   map: ClusterMap,
   command: BeginMove,
   status: ClusterStatus,
+  capacity: Capacity = new Capacity(),
 ): string | undefined {
   const outcome = applyCommand(map, map.epoch + 1, command);
   if (outcome.kind === "refused") return outcome.detail;
@@ -47,6 +50,10 @@ export function moveBlocker(
   const unreachable = command.add.find(isDown);
   if (unreachable !== undefined) return `${nameOf(unreachable)} is unreachable`;
   const entry = map.partitions[command.partition];
+  const small = map.members.find(({ nodeId }) =>
+    command.add.includes(nodeId) && capacity.neededBytes(entry, nodeId) > capacity.roomBytes(nodeId)
+  );
+  if (small !== undefined) return capacity.describeLack(entry, small);
   const isLive = (ref: ReplicaRef) =>
     !isDown(ref.nodeId) && !isDamaged(status, command.partition, ref.replicaId);
   if (2 * entry.replicas.filter(isLive).length <= entry.replicas.length) {

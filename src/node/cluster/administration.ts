@@ -7,6 +7,7 @@ import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import {
   type BeginMove,
+  type Capacity,
   drainBlocker,
   type Member,
   type MetaCommand,
@@ -27,6 +28,7 @@ interface AdministrationDeps {
   readonly health: ClusterHealth;
   readonly membership: Membership;
   readonly metaProposals: MetaProposals;
+  readonly fetchCapacity: () => Promise<Capacity>;
 }
 
 export class Administration {
@@ -46,7 +48,7 @@ export class Administration {
     if (change.kind === "activate") {
       return await this.#propose({ kind: "stayMember", nodeId }, timeoutMs);
     }
-    const blocker = this.#drainBlocker(member);
+    const blocker = await this.#drainBlocker(member);
     if (blocker !== undefined) {
       return failure("conflict", "none", `cannot drain or remove ${member.name} now: ${blocker}`);
     }
@@ -58,9 +60,11 @@ export class Administration {
    * Returns why the member cannot be drained, if there is a reason. A drain or removal that has
    * already started may always continue.
    */
-  #drainBlocker({ nodeId, state }: Member): string | undefined {
+  async #drainBlocker({ nodeId, state }: Member): Promise<string | undefined> {
     if (state !== "active") return undefined;
-    return drainBlocker(this.#deps.topology.map, nodeId, this.#deps.health.status());
+    const { fetchCapacity, health, topology } = this.#deps;
+    const capacity = await fetchCapacity();
+    return drainBlocker(topology.map, nodeId, health.status(), capacity);
   }
 
   // ---------------------------------------------------------------------------- replication factor
@@ -121,7 +125,8 @@ export class Administration {
       replace: [],
       expected: entry.replicas.map(({ replicaId }) => replicaId),
     };
-    const blocker = moveBlocker(topology.map, command, this.#deps.health.status());
+    const capacity = await this.#deps.fetchCapacity();
+    const blocker = moveBlocker(topology.map, command, this.#deps.health.status(), capacity);
     if (blocker !== undefined) return failure("conflict", "none", blocker);
     return await this.#propose(command, timeoutMs);
   }

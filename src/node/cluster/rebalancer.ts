@@ -5,11 +5,13 @@
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import {
   admitSteps,
+  Capacity,
   type ClusterStatus,
   isLowPriority,
   type MetaCommand,
   planLeaders,
   planMoves,
+  type PlannedStep,
   receivers,
 } from "../../partition/mod.ts";
 import type { MetaProposals } from "../routing/meta_proposals.ts";
@@ -49,11 +51,14 @@ const LEADER_SETTLE_MS = 4000;
  * that had failed before the change has lost its connection, so its replicas are the ones dropped.
  */
 const SHRINK_DELAY_MS = 2500;
+/** Age up to which the members' memory reports are used to place replicas. */
+const CAPACITY_AGE_MS_MAX = 1500;
 
 interface MoveStarterDeps extends NodeDeps {
   readonly health: ClusterHealth;
   readonly metaProposals: MetaProposals;
   readonly transfers: LeaderTransfers;
+  readonly fetchCapacity: () => Promise<Capacity>;
 }
 
 export class Rebalancer {
@@ -62,7 +67,8 @@ export class Rebalancer {
   #nextLeadersMs = 0;
   /** The leaders at the last planning pass, and the time at which they last changed. */
   #leaders = { text: "", sinceMs: 0 };
-  /** Whether proposals of the last plan are in flight. */
+  #capacity = { value: new Capacity(), atMs: -Infinity };
+  /** Whether proposals of the last plan, or requests for memory reports, are in flight. */
   #planning = false;
   /** For each node, the time at which this node last started a non-urgent move to it. */
   readonly #calmMovesMs = new Map<NodeId, number>();
@@ -110,9 +116,16 @@ export class Rebalancer {
   #plan(nowMs: number): void {
     const { topology: { map }, health, log, metaProposals } = this.#deps;
     const status = health.status();
-    const { steps, blocked } = this.#planMoves(status);
+    let plan = this.#planMoves(status, new Capacity());
+    if (plan.steps.some(addsDataReplica)) {
+      if (nowMs - this.#capacity.atMs > CAPACITY_AGE_MS_MAX) return void this.#fetchCapacity();
+      plan = this.#planMoves(status, this.#capacity.value);
+    }
+    const { steps, blocked } = plan;
     for (const { partition, reason } of blocked) {
-      log.log("debug", "a required move is blocked", { event: "move.blocked", partition, reason });
+      const isKnown = this.#lastPlan?.blocked.some((one) => one.partition === partition);
+      const fields = { event: "move.blocked", partition, reason } as const;
+      if (!isKnown) log.log("warn", "a required move is blocked", fields);
     }
     const due = steps.filter(({ reason }) => reason !== "shrink" || nowMs >= this.#shrinkFromMs);
     const admitted = admitSteps(map, due, MOVE_LIMITS, this.#resting(nowMs));
@@ -142,6 +155,15 @@ export class Rebalancer {
     this.#balanceLeaders(status, nowMs);
   }
 
+  /** Asks the members for their memory, and has the next tick plan again. */
+  async #fetchCapacity(): Promise<void> {
+    this.#planning = true;
+    const value = await this.#deps.fetchCapacity();
+    this.#capacity = { value, atMs: this.#deps.clock.monotonicMs() };
+    this.#planning = false;
+    this.#nextPlanMs = 0;
+  }
+
   #balanceLeaders(status: ClusterStatus, nowMs: number): void {
     const known = this.#deps.leaders.known();
     const text = [...known.values()].join();
@@ -156,16 +178,16 @@ export class Rebalancer {
    * Plans the moves. If replicas must be dropped, a disconnected member counts as down even before
    * gossip confirms it, because keeping its replica could cost a partition its quorum.
    */
-  #planMoves(status: ClusterStatus): ReturnType<typeof planMoves> {
+  #planMoves(status: ClusterStatus, capacity: Capacity): ReturnType<typeof planMoves> {
     const { topology: { map }, transport, nodeId: own } = this.#deps;
-    const plan = planMoves(map, status);
+    const plan = planMoves(map, status, capacity);
     if (!plan.steps.some(({ reason }) => reason === "shrink")) return plan;
     const silent = map.members.map(({ nodeId }) => nodeId)
       .filter((nodeId) =>
         nodeId !== own && !status.down.has(nodeId) && !transport.isConnected(nodeId)
       );
     if (silent.length === 0) return plan;
-    return planMoves(map, { ...status, down: new Set([...status.down, ...silent]) });
+    return planMoves(map, { ...status, down: new Set([...status.down, ...silent]) }, capacity);
   }
 
   /** Returns the nodes that were the target of a non-urgent move within `CALM_MOVE_INTERVAL_MS`. */
@@ -189,4 +211,9 @@ export class Rebalancer {
     return index.hostedBy(nodeId).some(({ partition }) => partition !== META_PARTITION) ||
       map.partitions[META_PARTITION].replicas.some((ref) => ref.nodeId === nodeId);
   }
+}
+
+function addsDataReplica({ command }: PlannedStep): boolean {
+  return command.kind === "beginMove" && command.partition !== META_PARTITION &&
+    command.add.length > 0;
 }

@@ -110,6 +110,8 @@ export class MemoryGuard {
   #ticks = 0;
   #offeredBytes = 0;
   #dataBytes = 0;
+  /** Smallest memory use beside the data that was ever measured. */
+  #overheadBytes: number | undefined;
   #releasedMs = -Infinity;
   #trimmedMs = -Infinity;
   #releaseIntervalMs = RELEASE_INTERVAL_MS_MIN;
@@ -133,6 +135,11 @@ export class MemoryGuard {
   /** Fraction of the limit that is in use. */
   get memoryFill(): number {
     return this.#memoryFill;
+  }
+
+  /** The limit minus the memory that the process needs beside its data. */
+  get dataBytesMax(): number {
+    return Math.floor(this.#maxBytes - (this.#overheadBytes ?? 0));
   }
 
   /** Whether memory is short enough that components should free some. */
@@ -242,6 +249,7 @@ export class MemoryGuard {
     this.#dataBytes = dataBytes;
     const bound = this.#isFull ? MEMORY_RESUME_SHARE : 1;
     let usedBytes = this.#resident.usedBytes(dataBytes);
+    this.#overheadBytes = Math.min(this.#overheadBytes ?? Infinity, usedBytes - dataBytes);
     if (usedBytes >= MEMORY_SHORT_SHARE * this.#maxBytes) this.#trim();
     this.#peakDataBytes = Math.max(this.#peakDataBytes, dataBytes);
     // Garbage alone must not shorten the history of a tiered node.

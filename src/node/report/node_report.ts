@@ -60,6 +60,8 @@ export interface ReplicaReport {
   /** Replication lag in entries by node, omitting nodes without lag. Only the leader reports it. */
   readonly behind?: Readonly<Record<NodeId, number>>;
   readonly keys?: number;
+  /** Approximate size of the data in memory and on disk. Older versions omit it. */
+  readonly dataBytes?: number;
   readonly asleep?: true;
   /** Long-held locks. Only the leader reports them. */
   readonly locks?: LockReport;
@@ -83,6 +85,8 @@ export interface NodeReport {
   readonly memoryFill?: number;
   /** Whether writes that store values are rejected for lack of memory. */
   readonly memoryFull?: boolean;
+  /** Memory for further data. It is omitted without a limit, and by older versions. */
+  readonly memoryRoomBytes?: number;
   readonly tiering?: TieringView;
   readonly logBytes: number;
   readonly diskFreeBytes: number;
@@ -142,6 +146,7 @@ export function nodeReport(
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
     memoryFill: memory.state.fill,
     memoryFull: memory.state.isFull,
+    ...measureRoom(hosting, memory),
     ...describeTiering(hosting),
     logBytes: wal.sizeBytes + wal.retainedBytes,
     diskFreeBytes: platform.disk.freeBytes(),
@@ -160,6 +165,17 @@ export function nodeReport(
     ),
     sends: hosting.snapshotTransfers.sends(),
   };
+}
+
+/** Measures the memory for further data. Garbage, histories and evictable values count as free. */
+function measureRoom(hosting: ReplicaManager, memory: MemoryGuard): { memoryRoomBytes?: number } {
+  let memoryRoomBytes = memory.dataBytesMax;
+  if (memoryRoomBytes === Infinity) return {};
+  const isTiered = hosting.tiering.activation.state === "on";
+  for (const [, store] of hosting.stores()) {
+    memoryRoomBytes -= isTiered ? store.coldIndexBytes : store.dataBytes - store.coldBytes;
+  }
+  return { memoryRoomBytes };
 }
 
 function countOf({ count, sumSeconds, counts }: DurationHistogram): WorkCount {
@@ -211,7 +227,11 @@ function replicaReport(
     unapplied: Math.max(0, core.committed - replica.appliedIndex),
     ...(replica.isLeader ? { behind: behindOf(hosted, topology) } : {}),
     ...(hosted.kind === "data"
-      ? { keys: hosted.machine.store.size, ...(replica.isLeader ? locksOf(hosted.data) : {}) }
+      ? {
+        keys: hosted.machine.store.size,
+        dataBytes: hosted.machine.store.dataBytes,
+        ...(replica.isLeader ? locksOf(hosted.data) : {}),
+      }
       : {}),
     ...(replica.asleep ? { asleep: true } : {}),
     ...(replica.leader === 0 && leaderlessMs !== undefined ? { leaderlessMs } : {}),

@@ -12,8 +12,10 @@ import {
 } from "../../src/base/limits.ts";
 import { NOT_LEADER } from "../../src/node/errors.ts";
 import { keepReserved } from "../../src/node/service.ts";
+import { bareKey } from "../store/support.ts";
 import { dropReservations, findReservations } from "./cluster_state.ts";
 import { ignoringProcessExit } from "./idle_cluster.ts";
+import { SeededRandom } from "./random.ts";
 import { add, OPTIONS, put, txn, withServices } from "./service_calls.ts";
 
 const exclusive = (start) => ({ start, isRange: false, writes: true });
@@ -285,4 +287,47 @@ for (const newest of [Level.Tiering, Level.Reservations]) {
       assertEquals(cleared.applied?.result.deletedCount, 1);
       assert(cleared.ms < 100, `${cleared.ms} ms`);
     }));
+}
+
+for (const seed of [9, 12]) {
+  Deno.test(`random holders and writers lose no update through a failover (seed ${seed})`, () =>
+    withServices(
+      { partitions: 3, seed },
+      async ({ cluster, apis, key, leaderOf, sleep, repeat }) => {
+        const random = new SeededRandom(seed);
+        const keys = [1, 2, 3].flatMap((partition) => [key("a/", partition), key("b/", partition)]);
+        const victim = leaderOf(2);
+        const survivors = apis.filter((_, i) => i !== victim);
+        const options = { ...OPTIONS, timeoutMs: 10_000 };
+        const counts = new Map(keys.map((one) => [one, 0]));
+        const errors = [];
+        let requests = 0;
+        const load = repeat(8, async (loop) => {
+          const api = random.pick(survivors);
+          const own = [...new Set([random.pick(keys), random.pick(keys)])];
+          const listed = random.chance(0.3) ? [range("a/", "a0")] : [];
+          const accesses = [...own.slice(random.int(2)).map(exclusive), ...listed];
+          const reservation = loop < 4 ? await api.reserve({ accesses }, options) : undefined;
+          if (reservation?.ok === false) return errors.push(reservation.detail);
+          const args = [txn(own.map((one) => add(one))), bareKey(`${requests++}`)];
+          const send = own.length === 1 ? api.write : api.transactCrossPartition;
+          const response = await send.call(api, ...args, { ...options, reservation });
+          if (reservation) random.pick(survivors).releaseReservation(reservation);
+          if (response.ok) own.forEach((one) => counts.set(one, counts.get(one) + 1));
+          else if (response.outcome !== "none" || response.isReserved) errors.push(response.detail);
+        });
+        await sleep(300);
+        dropReservations(cluster.nodes, () => random.chance(0.5));
+        await sleep(200);
+        cluster.nodes[victim].life.incarnation.pause();
+        await sleep(2500);
+        await load.stop();
+        assertEquals(errors, []);
+        for (const [one, count] of counts) {
+          assertEquals((await survivors[0].read(one, options)).record?.value, `${count}`);
+        }
+        await sleep(RESERVATION_LEASE_MS + 100);
+        assertEquals(findReservations(cluster.nodes.toSpliced(victim, 1)), undefined);
+      },
+    ));
 }

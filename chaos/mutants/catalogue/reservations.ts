@@ -50,8 +50,8 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
     name: "holder-waits-for-holder",
     breaks: "holders of reservations do not deadlock",
     file: "src/node/routing/reserver.ts",
-    target: "    this.releaseReservation(reservation);\n    return send(",
-    replacement: "    return send(",
+    target: "    this.releaseReservation(reservation);\n    const timeoutMs",
+    replacement: "    const timeoutMs",
   },
   {
     ...QUEUE,

@@ -15,11 +15,13 @@ import type { Clock, Random, TimerHandle } from "../../platform/ports.ts";
 import type { Touched } from "../../store/commands/operation.ts";
 import { isReservationId, RESERVATION_ID_MIN } from "../../store/entries/envelope.ts";
 import type {
+  CrossPartitionTxnResponse,
   Failure,
   RequestOptions,
   Reservation,
   ReservationQuery,
   ReservationRef,
+  WriteResponse,
 } from "../api_types.ts";
 import { failure } from "../errors.ts";
 import type { KvService } from "../kv_service.ts";
@@ -36,6 +38,8 @@ import type { Router } from "./router.ts";
 const RENEWAL_INTERVAL_MS = RESERVATION_LEASE_MS / 4;
 /** Time without a response after which a partition counts as lost during an acquisition. */
 const SILENCE_MS_MAX = 750;
+/** Time that a write needs to be worth sending again. With less, it would end as unknown. */
+const RESEND_MS_MIN = 100;
 
 const TOO_LATE = failure("busy", "none", "the keys could not be reserved before the deadline");
 const TOO_LARGE = failure("overloaded", "none", "the keys are too large to reserve");
@@ -239,19 +243,29 @@ export class Reserver {
 
   /**
    * Sends a write, with the ID of the reservation in `options` if it has one. A holder must not wait
-   * for another holder, so a write that meets one gives up its reservation and is sent again.
+   * for another holder, so a write that meets one gives up its reservation and is sent again. After
+   * an attempt of unknown outcome, that rejection is reported as unknown too, so a write that
+   * `isRepeatable` is then also sent again.
    */
-  async commit<Response extends { readonly ok: true }>(
+  async commit<Response extends WriteResponse | CrossPartitionTxnResponse>(
     options: RequestOptions,
+    isRepeatable: boolean,
     send: (options: RequestOptions) => Promise<Response | Failure>,
   ): Promise<Response | Failure> {
     const { clock } = this.#deps;
     const { reservation, ...plain } = options;
     if (!reservation?.partitions.length || !isReservationId(reservation.id)) return send(plain);
     const deadlineMs = clock.monotonicMs() + options.timeoutMs;
-    const response = await send(options);
-    if (response.ok || !response.isReserved) return response;
+    const first = await send(options);
+    if (first.ok || !(first.outcome === "none" ? first.isReserved : isRepeatable)) return first;
     this.releaseReservation(reservation);
-    return send({ ...plain, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) });
+    const timeoutMs = deadlineMs - clock.monotonicMs();
+    if (timeoutMs < RESEND_MS_MIN) return first;
+    const second = await send({ ...plain, timeoutMs });
+    if (first.outcome === "none") return second;
+    // No rejection of a later attempt reveals the outcome (invariant: outcome-per-call).
+    if (!second.ok) return first;
+    const { kind } = "result" in second ? second.result : second.applied.result;
+    return kind === "idempotency-table-full" ? first : second;
   }
 }

@@ -23,7 +23,10 @@ import { ROUTES } from "./routes.ts";
 import { TimeSlices } from "../node/time_slices.ts";
 import { rejectConditionalHeaders, rejectUnsupportedHeaders } from "./unsupported_headers.ts";
 
-const TXN_COMPARES = { name: "if", lengthMax: TXN_REQUEST_COMPARES_MAX + TXN_RANGE_COMPARES_MAX };
+const TXN_COMPARES = {
+  names: ["if", "reserve"],
+  lengthMax: TXN_REQUEST_COMPARES_MAX + TXN_RANGE_COMPARES_MAX,
+};
 
 /** Lazily loaded modules, shared by the whole process. */
 interface Loaded {

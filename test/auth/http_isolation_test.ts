@@ -72,6 +72,7 @@ const WITH_KEYS: readonly Case[] = [
     "/txn",
     { if: [{ key: "{v}own/x", exists: true }], else: [operation] },
   ]),
+  ["POST", "/txn", { snapshot: "$MOMENT", then: [{ op: "get", key }] }],
   ["POST", "/txn", { if: [{ key, op: "=", value: "guess" }] }],
   ["POST", "/txn", { if: [{ prefix: "{v}", exists: true }] }],
   ["POST", "/txn", { then: [{ op: "get", key }, { op: "get", key: "far" }] }],
@@ -103,6 +104,7 @@ const WITH_KEYS: readonly Case[] = [
 /** Requests that name no key. Their responses may describe the cluster, but not its data. */
 const WITHOUT_KEYS: readonly Case[] = [
   ["DELETE", "/watch?stream=$STREAM&name=first"],
+  ["POST", "/keys/moment"],
   ...[
     "/cluster",
     "/cluster/status",
@@ -163,6 +165,7 @@ async function openWorld() {
   const send = async (token: string, [method, target, body]: Case, skipsAdmission = false) => {
     const url = target.replace("$CURSOR", watchCursor).replace("$MOMENT", moment)
       .replace("$STREAM", stream.headers.get("pontoon-stream")!);
+    if ((body as { snapshot?: string })?.snapshot) body = { ...body!, snapshot: moment };
     const response = await node.fetch(token, method, url, body, { skipsAdmission });
     const isEndless = /watch|events/.test(target) && !target.includes("until");
     const text = await readBody(response, isEndless);

@@ -242,3 +242,27 @@ Deno.test("a token without the role read can connect, and learns nothing about t
   assertEquals(await failureOf(kv.transact((tx) => tx.get("k"))), ["forbidden", "none"]);
   for (const { admin } of [kv, operator]) assertEquals((await admin.view()).partitions, []);
 });
+
+Deno.test("only a token that may write a key or range can reserve it", async () => {
+  const api = new Api();
+  const digest = new NodeDigest();
+  const tokens = [["read"], ["read", "write"]].map((roles) => {
+    const name = roles.at(-1);
+    return { name, sha256: digest.sha256(utf8Bytes(name)).toHex(), roles, prefixes: ["a/"] };
+  });
+  const table = TokenTable.parse(JSON.stringify({ tokens }));
+  const policy = { tokens: () => table, hosts: ["n1"], corsOrigins: [] };
+  const { clock, log } = api;
+  const access = new AccessControl({ policy, clock, digest, log, onRefused() {} });
+  const cluster = onePartition(Object.assign(api, { app: api.appWith(access) }));
+  await using reader = await cluster.connect({ token: "read", ...PATIENT });
+  await using writer = await cluster.connect({ token: "write", ...PATIENT });
+  const own = [{ key: "a/1", shared: true }, { start: "a/", end: "a0" }];
+  await writer.txn({ reserve: own });
+  const foreign = [{ key: "b/1", shared: true }, { start: "a/", end: "b" }];
+  for (const [kv, items] of [[reader, own], [writer, foreign]]) {
+    for (const item of items) {
+      assertEquals(await failureOf(kv.txn({ reserve: [item] })), ["forbidden", "none"]);
+    }
+  }
+});

@@ -6,6 +6,7 @@ const readOnly = killedBy("test/node/read_only_txn_test.ts");
 const pins = killedBy("test/store/lease_pins_test.ts");
 const options = killedBy("test/sim/transact_options_test.ts");
 const snapshots = killedBy("test/sim/pinned_snapshots_test.ts");
+const progress = killedBy("test/sim/transact_progress_test.ts");
 const sdk = killedBy("test/client/transact_test.ts");
 
 export const TRANSACT_MUTANTS: readonly Mutant[] = [
@@ -131,6 +132,70 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     file: "src/node/routing/consistent_cut.ts",
     target: "level >= Level.Reservations ?",
     replacement: "level < 0 ?",
+  },
+  {
+    name: "new-call-overtakes-queue",
+    breaks: "a client's conflicting transactions commit in turn",
+    recipe: progress("arrival"),
+    file: "src/client/transact/transact.ts",
+    target: "if (!yields) {",
+    replacement: "if (!yields || conflicts === 0) {",
+  },
+  {
+    name: "turn-never-ends",
+    breaks: "a hanging callback does not block other transactions",
+    recipe: progress("hangs"),
+    file: "src/client/transact/conflict_queue.ts",
+    target: "TURN_MARGIN_MS = 1000;",
+    replacement: "TURN_MARGIN_MS = 1_000_000;",
+  },
+  {
+    name: "audit-never-pins",
+    breaks: "a read-only transaction finishes beside writers",
+    recipe: progress("audit"),
+    file: "src/client/transact/footprint.ts",
+    target: "return { prefetch, pin };",
+    replacement: "return pin === -1 ? { pin } : { prefetch };",
+  },
+  {
+    name: "pinned-read-sees-current-state",
+    breaks: "a transaction's reads see one state",
+    recipe: progress("audit"),
+    file: "src/http/txn/pinned_read.ts",
+    target: "moment, sizeBytesMax }",
+    replacement: "moment: moment ? undefined : moment, sizeBytesMax }",
+  },
+  {
+    name: "rerun-does-not-prefetch",
+    breaks: "a short read-only transaction pauses no writes",
+    recipe: progress("fetches"),
+    file: "src/client/transact/footprint.ts",
+    target: "PREFETCHED_KEYS = 32;",
+    replacement: "PREFETCHED_KEYS = 0;",
+  },
+  {
+    name: "writer-never-reserves",
+    breaks: "a transaction that keeps conflicting gets its turn",
+    recipe: progress("slow"),
+    file: "src/client/transact/footprint.ts",
+    target: "CONFLICTS_BEFORE_RESERVING = 2;",
+    replacement: "CONFLICTS_BEFORE_RESERVING = 2000;",
+  },
+  {
+    name: "reads-do-not-renew-reservation",
+    breaks: "a long transaction keeps its turn",
+    recipe: progress("renew"),
+    file: "src/http/txn/txn_route.ts",
+    target: "document.reservation && !document.release",
+    replacement: "document.reservation && document.release",
+  },
+  {
+    name: "commit-keeps-reservation",
+    breaks: "writers resume when a transaction ends",
+    recipe: progress("lapses"),
+    file: "src/http/txn/txn_route.ts",
+    target: "if (document.release || isOrphaned)",
+    replacement: "if (isOrphaned)",
   },
   {
     name: "unknown-commit-rerun",

@@ -42,6 +42,8 @@ export interface CallRequest {
    * timeout, and the call does not count as in flight.
    */
   readonly waitMs?: number;
+  /** Whether the request skips the limit of calls in flight, because those may be waiting for it. */
+  readonly isUrgent?: boolean;
   /** Custom response classifier, for routes where the status and error code are not enough. */
   readonly judge?: (answer: CallResponse) => RetryDecision;
 }

@@ -37,7 +37,7 @@ export async function sendTxn(
   document: TxnDocument,
   remaining: () => CallOptions,
 ): Promise<TxnResult> {
-  const { if: compares = [], then = [] } = document;
+  const { if: compares = [], then = [], reservation } = document;
   for (let mayRetry = compares.some((compare) => "others" in compare);;) {
     try {
       return await sendOnce(caller, document, remaining());
@@ -47,7 +47,7 @@ export async function sendTxn(
     // Without a backlog, a second failure is the request's own.
     for (mayRetry = false;; mayRetry = true) {
       try {
-        const checked = await sendOnce(caller, { if: compares }, remaining());
+        const checked = await sendOnce(caller, { if: compares, reservation }, remaining());
         if (!checked.succeeded || then.length === 0) return checked;
         break;
       } catch (error) {

@@ -2,22 +2,29 @@
 //
 // Requests run one at a time, and concurrent gets share a request. A request validates the read set
 // so far, which moves the run's snapshot forward to that request. As in the lazy snapshot algorithm
-// (LSA), a large read set is validated only if a new key may have changed since the snapshot.
+// (LSA), a large read set is validated only if a new key may have changed since the snapshot. A run
+// on a pinned snapshot validates nothing.
 
 import { type KeyRange, prefixEnd } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import { hashTag } from "../../base/slot.ts";
 import { TRANSACT_KEYS_MAX, TRANSACT_OPERATIONS_MAX, TRANSACT_RANGES_MAX } from "../limits.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
-import { readRequest } from "../calls/key_requests.ts";
-import { encodeKeyFields, keyOfLatin1, latin1OfKey } from "../encoding/key.ts";
+import {
+  encodeKeyFields,
+  keyOfLatin1,
+  keyTarget,
+  latin1OfKey,
+  withQuery,
+} from "../encoding/key.ts";
 import type { RecordDocument } from "../encoding/records.ts";
 import { PontoonError } from "../error.ts";
 import { PagedList } from "../list.ts";
 import type { TxnDocument } from "../txn.ts";
 import type { CallOptions, ListSelector, Revision } from "../types.ts";
 import { ABSENT, type KeyRead, ReadSet } from "./read_set.ts";
-import { isTooLarge, sendTxn } from "./send_txn.ts";
+import type { RunClaim } from "./run_claim.ts";
+import { isTooLarge } from "./send_txn.ts";
 
 /** Size of a read set up to which validating it costs less than a possible second request. */
 const EAGER_VALIDATION_KEYS = 32;
@@ -41,7 +48,15 @@ function toSelector({ start, end }: KeyRange): ListSelector {
 
 export class SnapshotReader {
   readonly reads: ReadSet = new ReadSet();
+  /** The keys and ranges that the run has asked for, even if reading them has failed. */
+  readonly asked: { readonly reads: Set<string>; readonly ranges: KeyRange[] } = {
+    reads: new Set(),
+    ranges: [],
+  };
   readonly #caller: CallExecutor;
+  readonly #claim: RunClaim;
+  /** Keys that the first request for keys also fetches. */
+  #prefetch: readonly string[];
   readonly #options: () => CallOptions;
   /** For each partition, an index that it had applied before the run's snapshot. */
   #indexes = new Map<number, number>();
@@ -53,7 +68,14 @@ export class SnapshotReader {
   readonly #conditions: Promise<void>[] = [];
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(caller: CallExecutor, options: () => CallOptions) {
+  constructor(
+    caller: CallExecutor,
+    options: () => CallOptions,
+    claim: RunClaim,
+    prefetch: readonly string[] = [],
+  ) {
+    this.#claim = claim;
+    this.#prefetch = prefetch;
     this.#caller = caller;
     this.#options = options;
   }
@@ -90,17 +112,24 @@ export class SnapshotReader {
     const read = await this.get(key);
     if (read.knowsTtl || read.long) return read;
     try {
-      const request = readRequest(this.#caller.routing, keyOfLatin1(key), {});
-      const { document } = await this.#caller.call(request, this.#options());
+      const { snapshot } = this.#claim;
+      const { document } = await this.#caller.call({
+        method: "GET",
+        route: "/key",
+        target: withQuery(keyTarget(key), snapshot ? [["limit", "1"], ["snapshot", snapshot]] : []),
+        partition: this.#caller.routing.partitionOf(key),
+        kind: "read",
+      }, this.#options());
       const { revision, ttlMs } = document as RecordDocument;
       if (revision !== read.revision) throw new StaleRead();
       return { ...read, ttlMs };
     } catch (error) {
-      throw (this.#failure ??= { error }).error;
+      this.#fail(error);
     }
   }
 
   async get(key: string): Promise<KeyRead> {
+    this.asked.reads.add(key);
     if (this.#next === undefined) {
       const keys = new Set<string>();
       const done = this.#inTurn(() => {
@@ -124,13 +153,16 @@ export class SnapshotReader {
     reverse: boolean,
     select: (found: ReadonlyMap<string, KeyRead>) => { result: T; covered: KeyRange },
   ): Promise<T> {
+    this.asked.ranges.push(range);
     return this.#inTurn(async () => {
+      if (this.#claim.isReserving) await this.#fetch({}, []);
       const selector = toSelector(range);
       const remaining = this.#options;
       const entries = new PagedList(this.#caller, selector, {
         limit: Math.min(limit, TRANSACT_KEYS_MAX + 1),
         reverse,
         json: "text",
+        snapshot: this.#claim.snapshot,
         signal: remaining().signal,
         // Each page gets only the time that is left.
         get timeoutMs() {
@@ -140,6 +172,7 @@ export class SnapshotReader {
       const found = new Map<string, KeyRead>();
       for await (const entry of entries) {
         found.set(latin1OfKey(entry.key), { ...entry, knowsTtl: true });
+        this.#claim.renew();
       }
       // The scan may have ended at its limit, so the result may be incomplete.
       this.#checkKeyCount(found.size + this.#ownKeyCount);
@@ -154,17 +187,26 @@ export class SnapshotReader {
         throw new RangeError(`A transaction can list at most ${TRANSACT_RANGES_MAX} ranges`);
       }
       // The scan read its pages and partitions at different times.
-      await this.#validateAndFetch([]);
+      if (this.#claim.snapshot === undefined) await this.#validateAndFetch([]);
       return result;
     });
   }
 
   #inTurn<T>(read: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(() =>
-      this.#failure === undefined ? read() : Promise.reject(this.#failure.error)
-    );
-    this.#last = result.catch((error) => this.#failure ??= { error });
+    const result = this.#last.then(async () => {
+      if (this.#failure !== undefined) throw this.#failure.error;
+      await this.#claim.pin();
+      return await read();
+    }).catch((error) => this.#fail(error));
+    this.#last = result.catch(() => {});
     return result;
+  }
+
+  /** Ends the run, and throws its first failure. The loss of its snapshot counts as a conflict. */
+  #fail(error: unknown): never {
+    const isGone = error instanceof PontoonError && error.code === "history-gone";
+    this.#failure ??= { error: isGone ? new StaleRead() : error };
+    throw this.#failure.error;
   }
 
   #checkKeyCount(count: number): void {
@@ -174,7 +216,11 @@ export class SnapshotReader {
 
   async #readKeys(unread: readonly string[]): Promise<void> {
     this.#checkKeyCount(this.reads.keyCount + unread.length);
-    const left = [...unread];
+    const expected = this.#prefetch.filter((key) => !unread.includes(key) && !this.reads.get(key));
+    this.#prefetch = [];
+    this.#ownKeyCount += expected.length;
+    const left = [...unread, ...expected];
+    if (left.length === 0) this.#claim.renew();
     for (let batchSize = TRANSACT_OPERATIONS_MAX; left.length > 0;) {
       const keys = left.splice(0, batchSize);
       let found: KeyRead[] = [];
@@ -199,6 +245,7 @@ export class SnapshotReader {
    * read follows it, so the keys had the same state at the snapshot.
    */
   async #fetchUnchanged(keys: readonly string[]): Promise<KeyRead[] | undefined> {
+    if (this.#claim.snapshot !== undefined) return await this.#fetch({}, keys);
     const { routing } = this.#caller;
     const isLazy = this.reads.keyCount > EAGER_VALIDATION_KEYS;
     if (!isLazy || routing.level < Level.RangeComparisons) return undefined;
@@ -220,7 +267,7 @@ export class SnapshotReader {
   /** Reads keys, or returns undefined if the condition is false. */
   async #fetch(condition: TxnDocument, keys: readonly string[]): Promise<KeyRead[] | undefined> {
     const then = keys.map((key) => ({ op: "get", ...encodeKeyFields(key) }) as const);
-    const result = await sendTxn(this.#caller, { ...condition, then }, this.#options);
+    const result = await this.#claim.read({ ...condition, then });
     if (!result.succeeded) return undefined;
     return result.results.map((one) => one.op === "get" && one.entry || ABSENT);
   }

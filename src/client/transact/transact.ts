@@ -1,6 +1,7 @@
 // Interactive transactions with optimistic concurrency control, as in FoundationDB. One `POST /txn`
 // commits the buffered writes if all reads are still current. After a conflict, the callback runs
-// again. The cluster holds no state of a transaction before its commit.
+// again: behind the client's other conflicting transactions (`conflict_queue.ts`), and if necessary
+// on a snapshot or with a reservation (`footprint.ts`).
 
 import { Level } from "../../base/levels.ts";
 import type { CallExecutor } from "../calls/call_executor.ts";
@@ -12,6 +13,9 @@ import { GuardError, PontoonError } from "../error.ts";
 import { checkOptions, OPTIONS } from "../option_names.ts";
 import type { Compare } from "../txn.ts";
 import type { CallOptions } from "../types.ts";
+import type { ConflictQueue, Turn } from "./conflict_queue.ts";
+import { Footprint, type RunPlan } from "./footprint.ts";
+import { RunClaim } from "./run_claim.ts";
 import { readReceipt, writeReceipt } from "./receipt.ts";
 import { sendTxn } from "./send_txn.ts";
 import { SnapshotReader, StaleRead } from "./snapshot_reader.ts";
@@ -28,6 +32,7 @@ type Callback<T> = (tx: Transaction) => T | Promise<T>;
 export async function transact<T>(
   caller: CallExecutor,
   timer: DeadlineTimer,
+  queue: ConflictQueue,
   callback: Callback<T>,
   options: TransactOptions,
 ): Promise<T> {
@@ -57,9 +62,9 @@ export async function transact<T>(
     if (leftMs < 1 + marginMs || signal?.aborted) throw stopped();
     return { signal, timeoutMs: Math.floor(leftMs) };
   };
-  /** Stops waiting for the callback at the deadline or on an abort. */
-  const bounded = (work: Promise<T>) =>
-    new Promise<T>((resolve, reject) => {
+  /** Stops waiting for the callback or a turn at the deadline or on an abort. */
+  const bounded = <Result>(work: Promise<Result>) =>
+    new Promise<Result>((resolve, reject) => {
       const stop = () => reject(stopped());
       const alarm = timer.set(deadlineMs, stop);
       const forget = signal && onAbort(signal, stop);
@@ -78,32 +83,61 @@ export async function transact<T>(
     await tx.drain(() => caller.sleep(STRAY_WORK_WAIT_MS));
     return result;
   };
-  for (;; conflicts++) {
-    remaining();
-    const reader = new SnapshotReader(caller, remaining);
-    const tx = new BufferedTransaction(reader, options.strict);
-    try {
-      let result: T;
+  const footprint = new Footprint();
+  let plan: RunPlan = {};
+  let turn: Turn | undefined;
+  try {
+    for (;;) {
+      remaining();
+      const runStartedMs = performance.now();
+      const claim = new RunClaim(caller, remaining, plan);
+      const reader = new SnapshotReader(caller, remaining, claim, plan.prefetch);
+      const tx = new BufferedTransaction(reader, options.strict);
+      const listAccesses = () => ({ ...reader.asked, writes: tx.writes.keys });
+      let pauseMs = 0;
       try {
-        result = await bounded(runOnce(tx, reader));
+        let result: T;
+        try {
+          result = await bounded(runOnce(tx, reader));
+        } finally {
+          tx.end();
+          await reader.finish();
+        }
+        tx.checkComplete();
+        // This commit would overtake queued transactions, and make the first of them fail.
+        const yields = turn === undefined && tx.writes.operations.length > 0 &&
+          queue.isContended(listAccesses());
+        if (!yields) {
+          await commit(caller, claim, tx, reader.reads.compares(), remaining);
+          return result;
+        }
+      } catch (error) {
+        if (!(error instanceof StaleRead)) throw error;
+        pauseMs = Math.random() * Math.min(BACKOFF_MS_MAX, 4 * 2 ** conflicts++);
       } finally {
-        tx.end();
-        await reader.finish();
+        claim.release();
       }
-      tx.checkComplete();
-      await commit(caller, tx, reader.reads.compares(), remaining);
-      return result;
-    } catch (error) {
-      if (!(error instanceof StaleRead)) throw error;
+      footprint.add(listAccesses(), tx.guards.length > 0);
+      plan = footprint.plan(caller.routing, conflicts, queue.isContended(footprint.accesses));
+      // The partitions that the transaction needs may be available, although others are not.
+      if (claim.hasPinFailed) plan = { prefetch: plan.prefetch };
+      if (footprint.commits && (turn === undefined || turn.isOver)) {
+        turn = queue.join(footprint.accesses, performance.now() - runStartedMs);
+      }
+      pauseMs = Math.min(pauseMs, deadlineMs - performance.now());
+      if (pauseMs > 0) await caller.sleep(pauseMs, signal);
+      remaining();
+      if (turn !== undefined) await bounded(turn.ready);
     }
-    const pauseMs = Math.random() * Math.min(BACKOFF_MS_MAX, 4 * 2 ** conflicts);
-    await caller.sleep(Math.min(pauseMs, deadlineMs - performance.now()), signal);
+  } finally {
+    turn?.leave();
   }
 }
 
 /** Commits the buffered writes. Throws `StaleRead` only if the commit certainly had no effect. */
 async function commit(
   caller: CallExecutor,
+  claim: RunClaim,
   { writes: { operations }, guards }: BufferedTransaction,
   reads: readonly Compare[],
   remaining: () => CallOptions,
@@ -114,7 +148,7 @@ async function commit(
     compares.length === 0 || (await sendTxn(caller, { if: compares }, remaining)).succeeded;
   const compares = [...reads, ...guards];
   try {
-    if ((await sendTxn(caller, { if: compares, then: operations }, remaining)).succeeded) return;
+    if ((await claim.commit({ if: compares, then: operations })).succeeded) return;
   } catch (error) {
     // At lower levels, one partition may report a failed operation while a comparison in another
     // partition is false.

@@ -108,8 +108,7 @@ export function requiredPermissions(document: unknown, keys: KeySource): Require
   const ranges: ([string, string | undefined] | undefined)[] = [];
   const lists = typeof document === "object" && document !== null ? Object.entries(document) : [];
   for (const [name, list] of lists) {
-    // These members contain no operations.
-    if (name === "onFailure" || name === "since" || name === "unlogged") continue;
+    if (WITHOUT_KEYS.has(name)) continue;
     for (const item of Array.isArray(list) ? list : [list]) {
       const operation = getOperationName(item);
       const isRead = name === "if" || operation === "get";
@@ -130,6 +129,10 @@ export function requiredPermissions(document: unknown, keys: KeySource): Require
   };
 }
 
+/** The members of a transaction that name no key. */
+const WITHOUT_KEYS: ReadonlySet<string> = new Set(
+  ["onFailure", "since", "unlogged", "snapshot", "reservation", "release"],
+);
 const BLIND_WRITES: ReadonlySet<unknown> = new Set(["put", "delete", "deleteRange", "touch"]);
 
 function asksForPrevious(item: unknown): boolean {

@@ -170,9 +170,9 @@ function checkShape(
   }
 }
 
-/** The one top-level array of a route's body that may exceed `DOCUMENT_LIST_MAX`. */
+/** The top-level arrays of a route's body that may exceed `DOCUMENT_LIST_MAX`. */
 export interface LongList {
-  readonly name: string;
+  readonly names: readonly string[];
   readonly lengthMax: number;
 }
 
@@ -200,7 +200,7 @@ export async function parseDocument(
   for (const [name, member] of Object.entries(members)) {
     if (!Array.isArray(member)) continue;
     const { elements } = lists[member[0]]!;
-    if (name !== longList?.name) checkListLength(elements.length / 2, DOCUMENT_LIST_MAX);
+    if (!longList?.names.includes(name)) checkListLength(elements.length / 2, DOCUMENT_LIST_MAX);
     const list: unknown[] = [];
     for (let i = 0; i < elements.length; i += 2) {
       const element = body.subarray(elements[i], elements[i + 1]);

@@ -142,6 +142,28 @@ const clear: RouteDescription = {
   },
 };
 
+const pin: RouteDescription = {
+  description:
+    "Pins a consistent snapshot, which `POST /txn`, `GET /keys` and `GET /key` can read until it is " +
+    "released. Concurrent requests may share one snapshot, so release it exactly once.",
+  request: {
+    query: z.object({
+      partition: z.string().optional().openapi({
+        description: "The only partition to pin. Default: all partitions.",
+      }),
+    }),
+  },
+  responses: {
+    200: {
+      description: "The snapshot is pinned.",
+      content: { "application/json": { schema: z.object({ snapshot: z.string() }) } },
+    },
+    400: problemResponse("The request is malformed."),
+    409: problemResponse("The cluster's feature level is too low."),
+    503: problemResponse("No snapshot could be taken in time."),
+  },
+};
+
 const release: RouteDescription = {
   description:
     "Releases the snapshot of a scan that will not be read to its end, so that it stops counting " +
@@ -164,4 +186,4 @@ const release: RouteDescription = {
   },
 };
 
-export const scanDescriptions = { scan, clear, release };
+export const scanDescriptions = { scan, clear, pin, release };

@@ -15,6 +15,7 @@ import { type Consistency, parseConsistency } from "../staleness.ts";
 
 /** Names of the parameter that selects a snapshot. `moment` is an alias that older clients send. */
 export const SNAPSHOT_PARAMETERS = ["snapshot", "moment"];
+export const SNAPSHOT_NAME = /^[\w-]{1,128}$/;
 export const SCAN_PARAMETERS = [
   ...RANGE_PARAMETERS,
   ...[
@@ -60,7 +61,7 @@ export function parseSnapshotParameter(
   }
   const name = parameters.has("moment") ? "moment" : "snapshot";
   const moment = parameters.get(name);
-  if (moment === undefined || /^[\w-]{1,128}$/.test(moment)) return moment;
+  if (moment === undefined || SNAPSHOT_NAME.test(moment)) return moment;
   throw new RequestError("invalid-parameter", `${name} must be "new" or the ${name} of a response`);
 }
 

@@ -50,6 +50,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "POST /key/{key}/ttl": { roles: "w", body: { ttl: 0.001 } },
   "GET /keys": { roles: "r", query: `?prefix=${CANARY}` },
   "DELETE /keys": { roles: "w", query: `?prefix=${CANARY}/` },
+  "POST /keys/moment": { ...status, query: invalid },
   "DELETE /keys/moment": status,
   "GET /watch": { roles: "r", query: `?key=${CANARY}&until=now` },
   "POST /watch": { roles: "r", query: `?key=${CANARY}&stream=none&name=a` },

@@ -1,0 +1,40 @@
+// Serves a `POST /txn` that names a snapshot: reads its keys from the pinned views of their
+// partitions. The views never change, so the reads need no validation (invariant: pinned-views).
+
+import { READ_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import type { RequestOptions } from "../../node/api_types.ts";
+import type { CrossPartitionTxnResponse, Failure, NodeService } from "../../node/service.ts";
+import { listTxnKeys } from "../../store/commands/operations.ts";
+import type { Key, RecordView, TxnCommand } from "../../store/types.ts";
+
+/** Runs a transaction that has only `get` operations on a snapshot. */
+export async function readPinned(
+  service: NodeService,
+  command: TxnCommand,
+  moment: string,
+  options: RequestOptions,
+): Promise<CrossPartitionTxnResponse | Failure> {
+  const keys = listTxnKeys(command);
+  const parts = [...Map.groupBy(keys, (key) => service.partitionOf(key))];
+  const sizeBytesMax = Math.floor(READ_SIZE_BYTES_MAX / parts.length);
+  const reads = await Promise.all(
+    parts.map(([partition, keys]) =>
+      service.readMany(partition, { keys, ranges: [], moment, sizeBytesMax }, options)
+    ),
+  );
+  const records = new Map<Key, RecordView | undefined>();
+  const applied = new Map<number, number>();
+  let timeMs = Infinity;
+  for (const [i, read] of reads.entries()) {
+    if (!read.ok) return read;
+    parts[i][1].forEach((key, at) => records.set(key, read.records[at]));
+    applied.set(read.partition, read.appliedIndex);
+    timeMs = Math.min(timeMs, read.timeMs);
+  }
+  const results = keys.map((key) => {
+    const record = records.get(key);
+    return { kind: "get", revision: record?.revision ?? 0, record } as const;
+  });
+  const result = { kind: "txn", succeeded: true, revision: 0, results } as const;
+  return { ok: true, result, replayed: false, applied, timeMs };
+}

@@ -2,6 +2,7 @@
 // logged, and the node keeps running without it.
 
 import type { Address } from "../platform/ports.ts";
+import { SentinelFailover } from "./sentinel_failover.ts";
 import { RedisServer, type RedisServerOptions } from "./server.ts";
 
 export interface ListenAddresses {
@@ -49,5 +50,10 @@ export async function startRedisServer(
   const strict = await bind(ports.strict, true);
   // Without a cluster-mode port, advertise the standalone port, which serves every key.
   const announced = strict === undefined ? address : ports.advertise;
-  return { address, announced, stop: (graceMs) => server.stop(graceMs) };
+  const failover = new SentinelFailover(server.context);
+  const stop = (graceMs: number) => {
+    failover.stop();
+    return server.stop(graceMs);
+  };
+  return { address, announced, stop };
 }

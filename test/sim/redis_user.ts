@@ -42,6 +42,11 @@ export class RedisUser {
     return (await this.#await(() => this.#client.pipeline(requests))).map(shown);
   }
 
+  /** The underlying client, for push messages and the end of the connection. */
+  get client(): TestClient {
+    return this.#client;
+  }
+
   async call(...request: Request): Promise<unknown> {
     return (await this.pipeline([request]))[0];
   }

@@ -79,4 +79,20 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
     target: "Math.min(length, voters >> 1)",
     replacement: "Math.min(length, voters)",
   },
+  {
+    name: "idle-disk-is-not-probed",
+    breaks: "stopping nodes that the check allows leaves every group writable",
+    recipe: killedBy("test/sim/partial/tolerance_test.ts")("nothing"),
+    file: "src/node/report/disk_probe.ts",
+    target: "wal.diskLow || stopping.aborted",
+    replacement: "wal.diskLow || !stopping.aborted",
+  },
+  {
+    name: "isolated-node-keeps-sentinel-clients",
+    breaks: "Sentinel clients leave a node that has no majority",
+    recipe: killedBy("test/sim/partial/sentinel_test.ts")("isolated"),
+    file: "src/redis/sentinel_failover.ts",
+    target: "this.#ownFailures === FAILED_CHECKS",
+    replacement: "this.#ownFailures < 0",
+  },
 ];

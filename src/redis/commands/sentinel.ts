@@ -1,9 +1,9 @@
 // Redis Sentinel discovery commands, which let a client without cluster support be configured with
 // all nodes and survive the loss of one.
 //
-// Every node serves every key, so there is no failover to announce. Each node acts as a sentinel
-// that names its own standalone port as the master. A client that loses its connection queries the
-// next sentinel on its list, and so reaches a live node.
+// Every node serves every key, so each node acts as a sentinel that names its own standalone port
+// as the master. A client that loses its connection queries the next sentinel on its list, and so
+// reaches a live node. `sentinel_failover.ts` makes clients leave a node that has failed.
 
 import type { NodeId } from "../../base/ids.ts";
 import { parseAddress, toClusterNodeId } from "../cluster_topology.ts";
@@ -13,7 +13,7 @@ import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
 /** The name that SENTINEL MASTERS lists: Sentinel's usual one. Other commands accept any name. */
-const MASTER_NAME = "mymaster";
+export const DEFAULT_MASTER_NAME = "mymaster";
 
 interface Endpoint {
   readonly host: string;
@@ -21,7 +21,11 @@ interface Endpoint {
 }
 
 /** Replaces a wildcard host, which no client can connect to, by that of the node's HTTP API. */
-function connectable(context: RedisContext, nodeId: NodeId, { host, port }: Endpoint): Endpoint {
+export function connectable(
+  context: RedisContext,
+  nodeId: NodeId,
+  { host, port }: Endpoint,
+): Endpoint {
   if (host !== "0.0.0.0" && host !== "::") return { host, port };
   const member = context.service.cluster().members.find((one) => one.nodeId === nodeId);
   return { host: member === undefined ? host : parseAddress(member.http).host, port };
@@ -40,7 +44,7 @@ interface Health {
   readonly isUp: boolean;
 }
 
-function checkHealth({ service }: RedisContext): Health {
+export function checkHealth({ service }: RedisContext): Health {
   const members = service.cluster().members.filter(({ state }) => state !== "drained");
   const reachableCount = members.filter(({ reachable }) => reachable).length;
   const quorum = Math.floor(members.length / 2) + 1;
@@ -54,6 +58,7 @@ function describe(fields: Readonly<Record<string, string | number>>): Reply {
 }
 
 function describeMaster(call: Call, name: string): Reply {
+  call.context.directory.noteMasterName(name, call.client.principal?.name);
   const { host, port } = ownEndpoint(call);
   const { nodeId, epoch } = call.context.service.cluster();
   const { memberCount, quorum, isUp } = checkHealth(call.context);
@@ -72,6 +77,7 @@ function describeMaster(call: Call, name: string): Reply {
 }
 
 function masterAddress(call: Call): Reply {
+  call.context.directory.noteMasterName(call.words[1], call.client.principal?.name);
   if (!checkHealth(call.context).isUp) return NULL_ARRAY;
   const { host, port } = ownEndpoint(call);
   return [host, String(port)];
@@ -122,8 +128,8 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "sentinel|masters",
     arity: 2,
-    summary: `Describes this node as the master named ${MASTER_NAME}.`,
-    answer: (call) => [describeMaster(call, MASTER_NAME)],
+    summary: `Describes this node as the master named ${DEFAULT_MASTER_NAME}.`,
+    answer: (call) => [describeMaster(call, DEFAULT_MASTER_NAME)],
   },
   {
     ...BASE,

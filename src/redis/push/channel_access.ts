@@ -9,6 +9,8 @@ import { literalPrefix } from "../glob.ts";
 
 /** The channel on which RESP2 clients receive redirected invalidations. */
 export const INVALIDATION_CHANNEL = "__redis__:invalidate";
+/** The channel on which Sentinel clients learn of a failover. */
+export const SWITCH_MASTER_CHANNEL = "+switch-master";
 /** The start of the names of all notification channels. */
 export const NOTIFICATION_PREFIX = "__key";
 
@@ -34,7 +36,7 @@ export function maySubscribe(
 ): boolean {
   const start = isPattern ? literalPrefix(name) : name;
   if (ownsName(principal, start) || start === INVALIDATION_CHANNEL) return true;
-  if (!isPattern) return name.startsWith("__keyevent@");
+  if (!isPattern) return name.startsWith("__keyevent@") || name === SWITCH_MASTER_CHANNEL;
   const key = parseKeyspaceName(start);
   // A pattern that could match none of the principal's keys is rejected, not left silent.
   return key === undefined

@@ -7,7 +7,7 @@ import type { Key } from "../../store/types.ts";
 import type { Client } from "../client.ts";
 import { type BoundedMatcher, compileBoundedMatcher } from "../glob.ts";
 import { PushReply } from "../../redis_data/resp/reply.ts";
-import { mayReceive } from "./channel_access.ts";
+import { mayReceive, SWITCH_MASTER_CHANNEL } from "./channel_access.ts";
 import {
   REDIS_PATTERNS_MAX,
   REDIS_PATTERNS_SIZE_BYTES_MAX,
@@ -44,7 +44,9 @@ type PeerQuery =
   /** Requests the names that have subscribers. */
   | { readonly names: SubscriptionKind }
   /** Exchanges a shared setting. The response is the receiver's value. */
-  | { readonly exchange: unknown };
+  | { readonly exchange: unknown }
+  /** Requests the node's state as a sentinel. Requires `Level.Reservations`. */
+  | { readonly sentinel: true };
 
 interface Subscribers {
   /** Compiled matcher, present for a pattern. */
@@ -64,6 +66,8 @@ export class Channels {
   onAudience: (how: SubscriptionKind, name: string, change: 1 | -1) => void = () => {};
   /** Callback that receives another node's shared setting and returns this node's. */
   onExchange: (given: unknown) => unknown = () => null;
+  /** Callback that returns this node's state for the other sentinels. */
+  onSentinelQuery: () => unknown = () => null;
   /**
    * Number of remote clients that received each channel's last message. It serves as an estimate
    * where PUBLISH must reply synchronously.
@@ -170,6 +174,16 @@ export class Channels {
     this.#deliver(false, channel, message, key, isMeant);
   }
 
+  /** Sends a failover message to this node's subscribers, whatever their prefixes. */
+  announceSwitch(message: string): void {
+    this.#deliver(false, SWITCH_MASTER_CHANNEL, message, undefined, undefined, () => true);
+  }
+
+  /** Returns whether a client of this node subscribes to the channel by its name. */
+  hasSubscriber(channel: string): boolean {
+    return this.#countOf("channel", channel) > 0;
+  }
+
   /** Delivers a message to local subscribers and returns their number. */
   #deliver(
     isShard: boolean,
@@ -177,11 +191,12 @@ export class Channels {
     message: string,
     key?: Key,
     isMeant: (name: string) => boolean = () => true,
+    isAllowed: typeof mayReceive = mayReceive,
   ): number {
     let count = 0;
     const report = (clients: Iterable<Client>, reply: PushReply) => {
       for (const { line, principal } of clients) {
-        if (!mayReceive(principal, channel, key)) continue;
+        if (!isAllowed(principal, channel, key)) continue;
         line.push(reply);
         count++;
       }
@@ -216,6 +231,7 @@ export class Channels {
 
   #respondTo(question: PeerQuery): unknown {
     if ("exchange" in question) return this.onExchange(question.exchange);
+    if ("sentinel" in question) return this.onSentinelQuery();
     return "counts" in question
       ? question.names.map((name) => this.#countOf(question.counts, name))
       : [...this.#audiences[question.names].keys()];
@@ -224,6 +240,11 @@ export class Channels {
   /** Sends this node's shared setting to the other nodes and resolves with theirs. */
   exchange(given: unknown): Promise<readonly unknown[]> {
     return this.#queryPeers({ exchange: given });
+  }
+
+  /** Resolves with the other nodes' states as sentinels. */
+  querySentinels(): Promise<readonly unknown[]> {
+    return this.#queryPeers({ sentinel: true });
   }
 
   #queryPeers(question: PeerQuery): Promise<readonly unknown[]> {

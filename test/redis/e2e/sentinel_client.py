@@ -7,13 +7,16 @@ set, and prints the size of the set and the port of the node that answered.
 import sys
 
 from redis.backoff import ConstantBackoff
-from redis.exceptions import ConnectionError
+from redis.exceptions import ConnectionError, TimeoutError
 from redis.retry import Retry
 from redis.sentinel import Sentinel
 
-sentinel = Sentinel([("127.0.0.1", int(port)) for port in sys.argv[1:]], min_other_sentinels=2)
+nodes = [("127.0.0.1", int(port)) for port in sys.argv[1:]]
+sentinel = Sentinel(nodes, min_other_sentinels=2, socket_timeout=2)
 client = sentinel.master_for(
-    "mymaster", retry=Retry(ConstantBackoff(0.1), 300), retry_on_error=[ConnectionError]
+    "mymaster",
+    retry=Retry(ConstantBackoff(0.1), 300),
+    retry_on_error=[ConnectionError, TimeoutError],
 )
 for line in sys.stdin:
     client.sadd("python", line)

@@ -1,8 +1,10 @@
-// Real clients in Sentinel mode keep working while each node of a real cluster is killed in turn.
+// Real clients in Sentinel mode keep working while their node is killed, paused or isolated.
 
 import { assertEquals } from "@std/assert";
 import { TextLineStream } from "@std/streams";
 import { Cluster, Redis } from "ioredis";
+import { DenoNetwork } from "../../../src/platform/deno/mod.ts";
+import { Relay } from "../../transport/relay.ts";
 import { TestCluster } from "../../../scripts/support/cluster.ts";
 import { lacks, SYSTEM_PYTHON } from "../../support/needs.ts";
 
@@ -14,7 +16,12 @@ interface Writer extends AsyncDisposable {
 
 function openIoredis(ports: readonly number[]): Writer {
   const sentinels = ports.map((port) => ({ host: "127.0.0.1", port }));
-  const client = new Redis({ sentinels, name: "mymaster" });
+  const client = new Redis({
+    sentinels,
+    name: "mymaster",
+    failoverDetector: true,
+    sentinelCommandTimeout: 2000,
+  });
   client.on("error", () => {});
   return {
     async add(member) {
@@ -84,3 +91,49 @@ Deno.test({
     }
   },
 });
+
+for (const fault of ["killed", "paused", "isolated"]) {
+  Deno.test({
+    name: `ioredis and redis-py in Sentinel mode leave a node that is ${fault}`,
+    ignore: lacks("redis-py"),
+    async fn() {
+      await using cluster = TestCluster.start({ nodes: 3, partitions: 2, redis: true });
+      const [first] = cluster.nodes;
+      // All links from and to the first node pass through proxies.
+      await using stack = new AsyncDisposableStack();
+      const proxies = await Promise.all(
+        cluster.nodes.map(async ({ peer }) =>
+          stack.adopt(
+            await new Relay(new DenoNetwork(), peer).listen("127.0.0.1:0"),
+            (proxy) => proxy.close(),
+          )
+        ),
+      );
+      for (const node of cluster.nodes) {
+        const overrides = cluster.nodes.map(({ name }, i) => `${name}=${proxies[i].address}`);
+        await cluster.kill(node);
+        cluster.spawn(node, [
+          "--dial-override",
+          node === first ? overrides.slice(1).join() : overrides[0],
+        ]);
+      }
+      await cluster.ready();
+      const ports = cluster.nodes.map(({ redis }) => redis.plain);
+      const writers = [stack.use(openIoredis(ports)), stack.use(openRedisPy(ports))];
+      for (const writer of writers) assertEquals(await writer.add("before"), [1, ports[0]]);
+
+      if (fault === "killed") await cluster.kill(first);
+      else if (fault === "paused") cluster.signal(first, "SIGSTOP");
+      else for (const proxy of proxies) proxy.cut();
+      const startedMs = performance.now();
+      await Promise.all(writers.map(async (writer, i) => {
+        const [size, port] = await writer.add("after");
+        console.log(
+          `${["ioredis", "redis-py"][i]}: ${Math.round(performance.now() - startedMs)} ms`,
+        );
+        assertEquals([size, port === ports[0]], [2, false]);
+      }));
+      if (fault === "paused") cluster.signal(first, "SIGCONT");
+    },
+  });
+}

@@ -21,6 +21,7 @@ import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
 import { REDIS_DATA_MUTANTS } from "./catalogue/redis_data.ts";
+import { REDIS_PROGRESS_MUTANTS } from "./catalogue/redis_progress.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
@@ -61,6 +62,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REDIS_MUTANTS,
   ...REDIS_DATA_MUTANTS,
   ...REDIS_CONTENTION_MUTANTS,
+  ...REDIS_PROGRESS_MUTANTS,
   ...MAINTENANCE_MUTANTS,
   ...PARTIAL_FAILURE_MUTANTS,
   ...TOOL_MUTANTS,

@@ -97,6 +97,8 @@ export class Client {
   endWait: ((reply: Reply) => void) | undefined;
   /** Whether this client represents a forwarded command that its own node can execute instead. */
   isOffloaded = false;
+  /** Whether this client represents a forwarded command whose sender awaits no long request. */
+  mustBeBrief = false;
   lastCommand = "";
   lastUsedMs: number;
 

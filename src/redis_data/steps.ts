@@ -6,7 +6,7 @@
 // between. A step must therefore leave no state in module variables.
 
 import { REDIS_STEP_MEMBERS } from "../base/limits.ts";
-import { Cost, isPauseDue, spend, withStepBudget } from "./budget.ts";
+import { Cost, isPauseDue, spend } from "./budget.ts";
 
 /** A computation that can be suspended at each `yield`. */
 export type Steps<T> = Generator<void, T, void>;
@@ -24,16 +24,6 @@ export function finish<T>(work: MaybeSteps<T>): T {
   if (!isSteps(work)) return work;
   for (;;) {
     const step = work.next();
-    if (step.done) return step.value;
-  }
-}
-
-/** Runs all steps at once, each under a budget of its own. The caller must bound their number. */
-export function finishBounded<T>(work: MaybeSteps<T>): T {
-  if (!isSteps(work)) return work;
-  const copied = { bytes: 0 };
-  for (;;) {
-    const step = withStepBudget(() => work.next(), copied);
     if (step.done) return step.value;
   }
 }

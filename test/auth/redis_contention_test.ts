@@ -15,7 +15,7 @@ const TOKENS = { tenant: { roles: RW, prefixes: ["own/", "far/own/"] } };
 async function connect(follower: Follower) {
   const client = await follower.server.client();
   await client.call("AUTH", "tenant");
-  await follower.contend(client, "own/contended");
+  await follower.contend(client, "own/contended", "own/l");
   return client;
 }
 

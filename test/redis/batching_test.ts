@@ -91,13 +91,6 @@ Deno.test("a transaction or script may read and write thousands of keys", async 
   const reads = users.map(([, key]) => ["GET", key]);
   const read = await client.pipeline([["MULTI"], ...reads, ["EXEC"]]);
   assertEquals(read.at(-1), users.map(() => null));
-  const tooMany = Array.from({ length: 4001 }, (_, i) => ["SET", `k${i}`, i]);
-  const [rejected] = shown((await client.pipeline([["MULTI"], ...tooMany, ["EXEC"]])).slice(-1));
-  assertEquals(
-    rejected,
-    "ERR a command or transaction may read at most 20000 keys and write at most 4000; nothing was done",
-  );
-  assertEquals(await client.call("DBSIZE"), 0);
 });
 
 Deno.test("a batch with an unknown outcome is not executed again", async () => {

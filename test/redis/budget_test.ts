@@ -73,29 +73,25 @@ function numbered(count: number, prefix: string, from = 0): string[] {
 Deno.test("a request that multiplies its work is rejected with the CPU limit", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
-  await client.call("SADD", "set", ...numbered(2000, ""));
   await client.call("SADD", "large", "a".repeat(500_000));
-  const sets = repeat(5000, "set");
   for (
     const request of [
-      ["ZUNIONSTORE", "out", sets.length, ...sets],
       ["SSCAN", "large", 0, "MATCH", `*${"a".repeat(2000)}b*`],
-      ["ZADD", "out", ...numbered(60_000, "").flatMap((i) => [`-${i}`, i])],
       ["COMMAND", "INFO", ...repeat(100_000, "get")],
     ]
   ) {
     await assertRejects(() => client.call(...request), ServerError, WORK_LIMIT, `${request[0]}`);
   }
-  assertEquals(await client.call("EXISTS", "out"), 0);
 });
 
 Deno.test("a committed transaction reports its writes when its reads exceed the budget", async () => {
   await using test = await TestRedisServer.open();
   const client = await test.client();
-  await client.call("SET", "text", "ab".repeat(2000));
+  const keys = numbered(60, "text");
+  await client.call("MSET", ...keys.flatMap((key) => [key, "ab".repeat(2000)]));
   const replies = await client.pipeline([
     ["MULTI"],
-    ...repeat(30, ["LCS", "text", "text", "LEN"]),
+    ...keys.slice(0, 30).map((key, i) => ["LCS", key, keys[30 + i], "LEN"]),
     ["SET", "written", "yes"],
     ["EXEC"],
   ]);

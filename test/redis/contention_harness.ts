@@ -92,10 +92,10 @@ export class Follower implements AsyncDisposable {
     this.#conflictsLeft = REDIS_OFFLOAD_CONFLICTS_MIN;
   }
 
-  /** Starts offloading the partition of `key`, which `client` must be allowed to write. */
-  async contend(client: TestClient, key = "contended"): Promise<void> {
+  /** Starts offloading the commands on the keys, and pushes an element to the first. */
+  async contend(client: TestClient, ...keys: string[]): Promise<void> {
     this.provoke();
-    await client.call("LPUSH", key, "x");
+    await client.call("EVAL", "redis.call('LPUSH', KEYS[1], 'x')", keys.length, ...keys);
     this.sentCount = 0;
   }
 

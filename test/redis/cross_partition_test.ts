@@ -158,7 +158,7 @@ const PLACES = [
 ] as const;
 
 for (const [place, prefixes, isLeader] of PLACES) {
-  Deno.test(`a request may change 4,000 keys and read 20,000 in ${place}`, async () => {
+  Deno.test(`a request may change and read 20,000 keys of each partition, in ${place}`, async () => {
     await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
     test.node.isLeader = isLeader;
     const client = await test.client();
@@ -166,12 +166,15 @@ for (const [place, prefixes, isLeader] of PLACES) {
       Array.from({ length: count }, (_, i) => `${prefixes[i % prefixes.length]}${i}`);
     const execute = async (requests: (string | number)[][]) =>
       shown((await client.pipeline([["MULTI"], ...requests, ["EXEC"]])).at(-1));
-    assertEquals(await execute(keys(4000).map((key) => ["SET", key, 1])), Array(4000).fill("OK"));
-    assertEquals(await execute([["EXISTS", ...keys(20_000)], ["DEL", "k0"]]), [4000, 1]);
+    const [most, tooMany] = [20_000, 20_001].map((count) => keys(count * prefixes.length));
+    const pairs = (keys: string[]) => keys.flatMap((key) => [key, 1]);
+    assertEquals(await execute([["MSET", ...pairs(most)]]), ["OK"]);
+    assertEquals(await execute([["EXISTS", ...most], ["DEL", "k0"]]), [most.length, 1]);
     const rejection =
-      "ERR a command or transaction may read at most 20000 keys and write at most 4000; nothing was done";
-    assertEquals(await execute(keys(4001).map((key) => ["SET", key, 2])), rejection);
-    assertEquals(await execute([["EXISTS", ...keys(20_001)], ["DEL", "k2"]]), rejection);
+      "ERR a command or transaction may read at most 20000 keys and write at most " +
+      "20000 in each partition; nothing was done";
+    assertEquals(await execute([["MSET", ...pairs(tooMany)]]), rejection);
+    assertEquals(await execute([["EXISTS", ...tooMany], ["DEL", "k2"]]), rejection);
     // As BullMQ does, the script finds its keys in a collection.
     await client.call("RPUSH", "index", ...keys(1100));
     const removeAll = `local count = 0

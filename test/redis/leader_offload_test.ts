@@ -1,4 +1,4 @@
-// Tests how a follower offloads the commands of a contended partition to the leader.
+// Tests how a follower offloads the commands on contended keys to the leader.
 
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
@@ -12,7 +12,7 @@ async function openContended() {
   const leader = await TestRedisServer.open({ clock: new ManualClock() });
   const follower = await Follower.open(leader);
   const client = await follower.server.client();
-  await follower.contend(client);
+  await follower.contend(client, "contended", "l", "m", "big");
   const dispose = async () => {
     await follower[Symbol.asyncDispose]();
     await leader[Symbol.asyncDispose]();
@@ -30,10 +30,63 @@ Deno.test("a follower offloads writes after conflicts, and stops when the time i
   assertEquals(follower.sentCount, 1);
 });
 
+Deno.test("commands on unrelated keys stay on their node, even from a batch that conflicts", async () => {
+  await using test = await openContended();
+  const { leader, follower, client } = test;
+  const [rival, other] = [await leader.client(), await follower.server.client()];
+  const write = leader.node.write.bind(leader.node);
+  let rivalries = 2;
+  let isRival = false;
+  leader.node.write = async (...all) => {
+    if (!isRival && rivalries-- > 0) {
+      isRival = true;
+      await rival.call("RPUSH", "hot", "r");
+      isRival = false;
+    }
+    return await write(...all);
+  };
+  assertEquals(await replies(client, "rpush hot a", "rpush calm a"), [3, 1]);
+  assertEquals(await other.call("RPUSH", "calm", "b"), 2);
+  assertEquals(follower.sentCount, 1);
+});
+
+Deno.test("an offloaded script that needs many slices runs on its own node, once", async () => {
+  await using test = await openContended();
+  const script = "for i = 1, 3000 do redis.call('INCR', KEYS[1]) end";
+  await test.client.call("EVAL", script, 1, "m");
+  assertEquals([await test.client.call("GET", "m"), test.follower.sentCount], ["3000", 1]);
+});
+
+Deno.test("a script that must be forwarded and needs many slices is sent again", async () => {
+  await using test = await openContended();
+  const { follower, client } = test;
+  const local = await test.leader.client();
+  for (let i = 0; i < 3; i++) await local.call("RPUSH", "large", "x".repeat(500_000));
+  const script = "for i = 1, 3000 do redis.call('RPUSH', KEYS[1], i) end";
+  await client.call("EVAL", script, 1, "large");
+  assertEquals([await local.call("LLEN", "large"), follower.sentCount], [3003, 2]);
+});
+
+Deno.test("a command that waits for its turn at the leader returns to its node, and runs once", async () => {
+  await using test = await openContended();
+  const { leader: { node }, follower, client } = test;
+  const [write, reserve] = [node.write.bind(node), node.reserve.bind(node)];
+  const turn = Promise.withResolvers<void>();
+  node.write = () => {
+    node.write = write;
+    return Promise.resolve(failureOf("busy", "none", { keys: ["l"], isReserved: true }));
+  };
+  node.reserve = () => turn.promise.then(reserve);
+  assertEquals([await client.call("RPUSH", "l", "a"), follower.sentCount], [1, 1]);
+  turn.resolve();
+  await waitFor(() => test.leader.door.contendedKeyCount === 0);
+  assertEquals(await client.call("LLEN", "l"), 1);
+});
+
 Deno.test("a follower offloads nothing while the leader may run an older release", async () => {
   await using test = await openContended();
   test.leader.node.level = Level.MultiPartitionScans;
-  await test.follower.contend(test.client);
+  await test.follower.contend(test.client, "contended");
   assertEquals(await test.client.call("RPUSH", "contended", "b"), 3);
   assertEquals(test.follower.sentCount, 0);
 });
@@ -89,6 +142,7 @@ Deno.test("scripts, transactions, subcommands and blocking commands are offloade
   const { leader, follower, client } = test;
   const digest = await client.call("SCRIPT", "LOAD", "return redis.call('RPUSH', KEYS[1], 's')");
   await client.call("SELECT", 3);
+  await follower.contend(client, "contended", "l", "x", "empty");
   assertEquals(await client.call("EVALSHA", String(digest), 1, "l"), 1);
   assertEquals((await replies(client, "multi", "rpush l m", "llen l", "exec")).at(-1), [2, 2]);
   assertEquals(await client.call("BLPOP", "l", 0), ["l", "s"]);

@@ -7,18 +7,26 @@ import { ScriptCache } from "../../src/redis/lua/script_cache.ts";
 import { replies, type TestClient } from "./client.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 
-const TIME_LIMIT = "ERR the script exceeded the time limit of 250 ms; nothing was done";
+const TIME_LIMIT = "ERR the request exceeded the time limit of 20000 ms; nothing was done";
+const CALL_LIMIT =
+  "ERR the script exceeded the time limit of 250 ms for one library call; nothing was done";
 const MEMORY_LIMIT = "ERR the script exceeded the memory limit of 64 MiB; nothing was done";
 
 /** Clock that advances on every read, so that a limit is reached after a fixed number of checks. */
 class SteppingClock extends ManualClock {
+  stepMs = () => 1;
+
   override monotonicMs(): number {
-    return this.nowMs += 1;
+    return this.nowMs += this.stepMs();
   }
 }
 
-function openWithSteppingClock(): Promise<TestRedisServer> {
-  return TestRedisServer.open({ clock: new SteppingClock(), cpuSeconds: undefined });
+/** Opens a server whose clock advances by `longStepMs` on every read while a long request runs. */
+async function openWithSteppingClock(longStepMs = 1): Promise<TestRedisServer> {
+  const clock = new SteppingClock();
+  const test = await TestRedisServer.open({ clock, cpuSeconds: undefined });
+  clock.stepMs = () => test.door.longTurns.size > 0 ? longStepMs : 1;
+  return test;
 }
 
 /** Runs a script after a write, asserts that the write was discarded, and returns the error. */
@@ -35,53 +43,62 @@ function doubling(leaf: string): string {
   return `local t = ${leaf} for i = 1, 40 do t = {t, t} end`;
 }
 
-Deno.test("the time limit interrupts commands and library functions", async () => {
-  await using test = await openWithSteppingClock();
+Deno.test("a script yields inside commands and library functions, until the time limit", async () => {
+  await using test = await openWithSteppingClock(40);
   const client = await test.client();
   for (
     const script of [
-      "for i = 1, 1000 do redis.call('ping') end",
-      "for i = 1, 1000 do redis.log(0, 'x') end",
-      "local s = ('x'):rep(1e5) for i = 1, 1000 do s:upper() end",
+      "while true do redis.call('ping') end",
+      "while true do redis.log(0, 'x') end",
+      "local s = ('x'):rep(1e5) while true do s:upper() end",
+      "local s = ('x'):rep(1e5) while true do local _ = s .. s end",
       "(''):rep(2^31 - 1)",
       "('a'):rep(40):find(('a*'):rep(40) .. 'b')",
       "('a'):rep(40):find(('a?'):rep(40) .. ('a'):rep(40) .. 'b')",
       "('a'):rep(1e6):find(('a'):rep(5e5) .. 'b', 1, true)",
       "('('):rep(1e5):gsub('%b()', '')",
-      "local s, t = ('x'):rep(1e5), {} for i = 1, 1000 do t[i] = s end table.sort(t)",
-      "local t = {} for i = 1, 1e4 do t[i] = '' end for i = 1, 1e4 do table.concat(t) end",
+      "('a'):gsub('a', function() while true do redis.call('ping') end end)",
+      "table.sort({1, 2}, function() while true do end end)",
       "table.insert({}, -2^31 + 1, 0)",
-      "local s = ('x'):rep(1e5) for i = 1, 1e4 do local _ = s .. s end",
       "loadstring('local a return ' .. ('a or '):rep(5e4) .. 'a')",
+      "local s = '\"' .. ('\\\\n'):rep(1e3) .. '\"' while true do cjson.decode(s) end",
+      "local s = '[' .. ('1,'):rep(100) while true do pcall(cjson.decode, s) end",
+      "local s = ('x'):rep(1e4) while true do redis.sha1hex(s) end",
+      "while true do pcall(string.rep, '', 2^31 - 1) end",
+      "xpcall(error, function() while true do end end)",
+    ]
+  ) assertEquals(await failureOf(client, `local _ = 0; ${script}`), TIME_LIMIT, script);
+});
+
+Deno.test("work that cannot yield has a time limit of its own", async () => {
+  await using test = await openWithSteppingClock(5);
+  const client = await test.client();
+  for (
+    const script of [
       `${doubling("1")} cjson.encode(t)`,
       "cjson.encode_sparse_array(false, 0) cjson.encode({[2^31] = 1})",
-      "local s = '\"' .. ('\\\\n'):rep(1e4) .. '\"' for i = 1, 1000 do cjson.decode(s) end",
       "local t = {} for i = 1, 16 do t = {t, t, t, t} end cmsgpack.pack(t)",
-      "local s = (' '):rep(1e4) for i = 1, 1000 do struct.size(s) end",
-      "local s = ('x'):rep(1e5) for i = 1, 1e4 do redis.sha1hex(s) end",
       "return {ok = ('a\\n'):rep(1e3):rep(4e3)}",
       "return {err = ('a\\n'):rep(1e3):rep(4e3)}",
       "error(('a\\n'):rep(1e3):rep(2e3))",
-      "while true do pcall(string.rep, '', 2^31 - 1) end",
-      "xpcall(error, function() while true do end end)",
       `${doubling("1")} return t`,
     ]
-  ) assertEquals(await failureOf(client, `local _ = 0; ${script}`), TIME_LIMIT, script);
+  ) assertEquals(await failureOf(client, `local _ = 0; ${script}`), CALL_LIMIT, script);
 });
 
 Deno.test("the time limit covers SCRIPT LOAD", async () => {
   await using test = await openWithSteppingClock();
   const client = await test.client();
   const script = `local a return ${"a or ".repeat(50_000)}a`;
-  await assertRejects(() => client.call("SCRIPT", "LOAD", script), ServerError, TIME_LIMIT);
+  await assertRejects(() => client.call("SCRIPT", "LOAD", script), ServerError, CALL_LIMIT);
 });
 
 Deno.test("the scripts of a transaction share the time limit", async () => {
-  await using test = await openWithSteppingClock();
+  await using test = await openWithSteppingClock(40);
   const client = await test.client();
   const script = ["EVAL", "for i = 1, 100 do redis.call('incr', KEYS[1]) end", 1, "n"];
   assertEquals(await client.pipeline([script, script, script]), [null, null, null]);
-  const all = await client.pipeline([["MULTI"], script, script, script, ["EXEC"]]);
+  const all = await client.pipeline([["MULTI"], ...Array(5).fill(script), ["EXEC"]]);
   assertEquals((all.at(-1) as ServerError).message, TIME_LIMIT);
   assertEquals(await client.call("GET", "n"), "300");
 });
@@ -126,7 +143,10 @@ Deno.test("time in which the process does not run is not charged to a script", a
     cpuSeconds: () => 1,
   });
   const client = await test.client();
-  assertEquals(await client.call("EVAL", "for i = 1, 999 do redis.call('ping') end", 0), null);
+  assertEquals(
+    await client.call("EVAL", "return #cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')", 0),
+    1e6 + 1,
+  );
 });
 
 /** Lua code for a table `t` that refers to one string of 1 MB 2,000 times. */

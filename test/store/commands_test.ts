@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { TXN_COMPARES_MAX, TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import { TXN_COMPARES_MAX, TXN_ENTRY_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { txnLimits } from "../../src/store/commands/limits.ts";
 import {
   encodeEnvelope,
@@ -50,8 +50,8 @@ Deno.test("the cached result of 1,000 operations survives a snapshot and is repl
 Deno.test("encoding rejects a transaction with too many operations or comparisons", () => {
   const encode = (command: TxnCommand) => () => encodeEnvelope({ timeMs: 0, command });
   const many = (length: number) => Array.from({ length }, () => increment("n"));
-  encode(txn(many(TXN_OPERATIONS_MAX), { else: many(TXN_OPERATIONS_MAX) }))();
-  const beyond = TXN_OPERATIONS_MAX + 1;
+  encode(txn(many(TXN_ENTRY_OPERATIONS_MAX), { else: many(TXN_ENTRY_OPERATIONS_MAX) }))();
+  const beyond = TXN_ENTRY_OPERATIONS_MAX + 1;
   assertThrows(encode(txn(many(beyond))), CodecError, `then of length ${beyond}`);
   const compares = (length: number) =>
     Array.from({ length }, () => ({ target: "exists", key: "n", exists: true }) as const);

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "fast-check";
 import { CodecError } from "../../src/base/codec.ts";
-import { TXN_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import { TXN_ENTRY_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import {
   decodeEnvelope,
   encodeEnvelope,
@@ -119,7 +119,7 @@ Deno.test("encodeEnvelope() throws CodecError on an invalid field, and remains u
   assertThrows(encode(put("k".repeat(4097))), CodecError, "key of length 4097");
   assertThrows(encode(put("k", "v", { contentType: "t".repeat(256) })), CodecError, "content type");
   const operations = Array.from(
-    { length: TXN_OPERATIONS_MAX + 1 },
+    { length: TXN_ENTRY_OPERATIONS_MAX + 1 },
     () => ({ kind: "get" as const, key: "k" }),
   );
   assertThrows(encode({ kind: "txn", compares: [], then: operations, else: [] }), CodecError);

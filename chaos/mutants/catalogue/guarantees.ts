@@ -11,9 +11,9 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     breaks: "a key does not expire early",
     seenIn: "a relative time that is resolved by a node that has just restarted",
     theme,
-    file: "src/redis/execution/optimistic_executor.ts",
-    target: "        const { replies, operations, compares, untidy, done } = tried;\n",
-    replacement: `        const { replies, compares, untidy, done } = tried;
+    file: "src/redis/execution/batch_commit.ts",
+    target: "    const { replies, writers, operations, compares, done } = tried;\n",
+    replacement: `        const { replies, writers, compares, done } = tried;
         const { timeMs } = keyspace.applied(this.#partition) ?? basis;
         const operations = tried.operations.map((one) =>
           "expiry" in one && one.expiry?.kind === "after"

@@ -10,17 +10,17 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a command is executed at most once",
     seenIn: "optimistic transactions that are retried after any error",
     recipe: together("outcome"),
-    file: "src/redis/execution/optimistic_executor.ts",
-    target: "      if (!outcome.ok) return { count: replies.length, failure: outcome };",
-    replacement: `      if (!outcome.ok && outcome.outcome === "unknown") continue;
-      if (!outcome.ok) return { count: replies.length, failure: outcome };`,
+    file: "src/redis/execution/batch_commit.ts",
+    target: "    if (!outcome.ok) return { count, failure: outcome, writers };",
+    replacement: `    if (!outcome.ok && outcome.outcome === "unknown") return "conflict";
+    if (!outcome.ok) return { count, failure: outcome, writers };`,
   },
   {
     name: "nothing-found-by-a-replaced-leader",
     breaks: "a read sees every write committed before it started",
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
-    file: "src/redis/execution/optimistic_executor.ts",
+    file: "src/redis/execution/batch_commit.ts",
     target: "const result = basis.isConfirmed\n",
     replacement: "const result = basis.timeMs >= 0\n",
   },

@@ -100,11 +100,6 @@ export const REDIS_PUSHED_SIZE_BYTES_MAX = 8 * MiB;
  */
 export const REDIS_BATCH_SIZE_BYTES_MAX = 1 * MiB;
 /**
- * Maximum number of commands queued for `EXEC`, which executes them in one step of about 50 ms.
- * Further commands get an error.
- */
-export const REDIS_QUEUED_MAX = 10_000;
-/**
  * Maximum size of the commands queued for `EXEC`, which must fit in one transaction. Further
  * commands get an error.
  */
@@ -115,18 +110,27 @@ export const REDIS_QUEUED_SIZE_BYTES_MAX = TXN_SIZE_BYTES_MAX;
  */
 export const REDIS_CONFLICTS_MAX = 100;
 /**
- * Number of consecutive conflicts after which a follower offloads a partition's Redis commands to
- * the leader. The first conflict often shows only that the local replica was behind.
+ * Number of consecutive conflicts after which a follower offloads the Redis commands on the changed
+ * keys to the leader. The first conflict often shows only that the local replica was behind.
  */
 export const REDIS_OFFLOAD_CONFLICTS_MIN = 2;
+/** Number of consecutive conflicts after which Redis commands that stay on a node reserve keys. */
+export const REDIS_RESERVE_CONFLICTS_MIN = 2;
+/** Number of batches that reserve their keys at once, after one batch of their queue had to. */
+export const REDIS_RESERVED_BATCHES = 16;
+/**
+ * Number of reserved attempts after which a script whose keys keep changing reserves all keys that
+ * its token may write, in the partitions that it has used.
+ */
+export const REDIS_RESERVED_ATTEMPTS_MAX = 3;
 /**
  * Time after a conflict for which Redis commands are offloaded or share a lane. They then run in
  * their own queue again, which costs a few aborted commits if the contention persists.
  */
 export const REDIS_CONTENDED_MS = 1_000;
 /**
- * Maximum number of keys that a node assigns to shared lanes. Beyond it, the oldest assignments
- * end.
+ * Maximum number of keys that a node assigns to shared lanes, or offloads. Beyond it, the oldest
+ * assignments end.
  */
 export const REDIS_CONTENDED_KEYS_MAX = 4_096;
 /**
@@ -186,7 +190,8 @@ export const REDIS_CONVERTED_SIZE_BYTES_MAX = TXN_SIZE_BYTES_MAX - 16 * KiB;
 export const REDIS_KEPT_SIZE_BYTES_MAX = 4 * MiB;
 /**
  * Maximum time for the speculative execution of one batch of Redis commands. The remaining commands
- * go into the next batch (invariant: bounded-speculation). A lower limit would be wasteful: each
+ * go into the next batch (invariant: bounded-speculation), and a command that takes longer by itself
+ * becomes a long request. A lower limit would be wasteful: each
  * batch costs every replica an entry and an fsync, and a script takes a few ms on a node that has
  * just started.
  */
@@ -202,16 +207,47 @@ export const REDIS_BITFIELD_OPERATIONS_MAX = 10_000;
  */
 export const REDIS_BITOP_SIZE_BYTES_MAX = 32 * MiB;
 /**
- * Maximum memory of the Lua interpreter, which all scripts on a node share. A script that needs
- * more fails.
+ * Maximum memory of a Lua interpreter. The short scripts on a node share one, and a long script has
+ * its own. A script that needs more fails.
  */
 export const REDIS_SCRIPT_MEMORY_BYTES_MAX = 64 * MiB;
 /**
- * Maximum CPU time of one script, or of all scripts in one transaction. A script blocks the event
- * loop, so the limit plus a heartbeat interval (100 ms) must stay below the shortest election
- * timeout (500 ms). A script that exceeds it fails and changes nothing.
+ * Maximum CPU time of a script's work that cannot yield: its compilation, or one call of `cjson`,
+ * `cmsgpack` or `struct`. That allows several megabytes of JSON. The limit plus a heartbeat interval
+ * (100 ms) must stay below the shortest election timeout (500 ms). A script that exceeds it fails
+ * and changes nothing.
  */
 export const REDIS_SCRIPT_MS_MAX = 250;
+/**
+ * Number of steps after which a time slice of a Redis request ends, whatever the clock says. A step
+ * is a command, a part of a bulk command, or a few microseconds of Lua. A request that needs more
+ * than one slice is long: it runs again, and yields between slices.
+ */
+export const REDIS_SLICE_STEPS_MAX = 2_000;
+/** Time after which a long Redis request yields to the event loop. */
+export const REDIS_LONG_SLICE_MS = 4;
+/**
+ * Maximum running time of a long Redis request, without its pauses. Redis reports a script as busy
+ * after 5 s. A request that exceeds it fails and changes nothing.
+ */
+export const REDIS_LONG_MS_MAX = 20_000;
+/**
+ * Maximum total time of a long Redis request, including its wait for a turn, its pauses and its
+ * retries. A request that exceeds it gets `TRYAGAIN` and changes nothing.
+ */
+export const REDIS_LONG_TOTAL_MS_MAX = 120_000;
+/**
+ * Maximum number of long Redis requests that run on one node, because each may hold an interpreter
+ * and its records. Further long requests wait in the order of arrival.
+ */
+export const REDIS_LONG_REQUESTS_MAX = 4;
+/** Maximum number of one token's long Redis requests that run on one node. Further ones wait. */
+export const REDIS_LONG_REQUESTS_PER_TOKEN_MAX = 2;
+/**
+ * Maximum size of the records that a long Redis request reads and writes, which is enough for
+ * 100,000 values of 1 KB. A request that exceeds it fails and changes nothing.
+ */
+export const REDIS_LONG_HELD_BYTES_MAX = 128 * MiB;
 /**
  * Total time of the scripts in one event loop turn after which the next script waits for
  * `REDIS_SCRIPT_PAUSE_MS`.
@@ -268,8 +304,11 @@ export const REDIS_STREAM_PIECES_MAX = 100;
 export const REDIS_STREAM_TRIMMED_MAX = 1_000_000;
 /** Number of pending entries of a consumer group that are processed in one step. */
 export const REDIS_PENDING_PIECE_LENGTH = 1_000;
-/** Each round reads all known keys again, so their number bounds the work of one request. */
-export const REDIS_READ_ROUNDS_MAX = 1000;
+/**
+ * Number of times that a Redis request restarts because it has discovered keys that are cold or on
+ * other nodes. It then becomes a long request, which fetches keys while it is suspended.
+ */
+export const REDIS_READ_ROUNDS_MAX = 16;
 /** Maximum batches in flight per queue: one can replicate while the next is proposed. */
 export const REDIS_BATCHES_IN_FLIGHT_MAX = 2;
 /** Number of operations of one command that are routed between two checks of the time slice. */

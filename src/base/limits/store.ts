@@ -49,14 +49,20 @@ export const CONTENT_TYPE_SIZE_BYTES_MAX = 255;
 export const IDEMPOTENCY_KEY_SIZE_BYTES_MAX = 255;
 /**
  * Maximum number of comparisons in one log entry, which take 10 ms to apply. It bounds the keys
- * that a Redis script or transaction may read. A request with more fails.
+ * of one partition that a Redis script or transaction may read if it also writes. A request with
+ * more fails.
  */
 export const TXN_COMPARES_MAX = 20_000;
 /**
- * Maximum number of operations in each branch of one log entry, which take a few ms to apply. A
- * Redis script or transaction that needs more fails.
+ * Number of operations at which a log entry takes no further requests, because they take a few ms
+ * to apply. Below feature level 24, it is also the maximum of one request.
  */
 export const TXN_OPERATIONS_MAX = 4000;
+/**
+ * Maximum number of operations in each branch of one log entry, which take about 60 ms to apply. A
+ * Redis script or transaction that writes more keys of one partition fails.
+ */
+export const TXN_ENTRY_OPERATIONS_MAX = 20_000;
 /**
  * Maximum number of comparisons, and of operations per branch, in a format-1 entry, which stores
  * each count in one byte. A larger transaction uses the extended format.

@@ -15,7 +15,12 @@ import { allowedParts, allowsKey } from "../../auth/mod.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
 import { flushPartition } from "../flush.ts";
 import { endOfPrefix } from "../cursors.ts";
-import { type KeyRange, prefixOfDatabase, rangesOfDatabase } from "../../redis_data/databases.ts";
+import {
+  belongsToDatabase,
+  type KeyRange,
+  prefixOfDatabase,
+  rangesOfDatabase,
+} from "../../redis_data/databases.ts";
 import { failureReply, syntaxError } from "../errors.ts";
 import { compileMatcher, literalPrefix } from "../glob.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
@@ -110,7 +115,19 @@ function parseScanOptions(options: readonly string[]): ScanOptions {
   return wish;
 }
 
-async function scan(call: Call): Promise<Reply> {
+/** Returns the names of those records that a call of SCAN or KEYS would list. */
+export function listMatching(call: Call, records: readonly RecordView[]): Key[] {
+  const { words, database } = call;
+  const { pattern, type } = words[0] === "scan"
+    ? parseScanOptions(words.slice(2))
+    : { pattern: words[1], type: undefined };
+  const nameOf = visible(call, pattern);
+  return records.filter((record) =>
+    belongsToDatabase(database, record.key) && (type === undefined || typeOf(record) === type)
+  ).flatMap((record) => nameOf(record) ?? []);
+}
+
+export async function scan(call: Call): Promise<[cursor: string, names: Key[]]> {
   const { context, client, words } = call;
   if (!CURSOR.test(words[1])) throw new CommandError("ERR invalid cursor");
   const { pattern, type, count } = parseScanOptions(words.slice(2));
@@ -186,7 +203,7 @@ async function* scanPages(
   }
 }
 
-async function keys(call: Call): Promise<Reply> {
+export async function listKeys(call: Call): Promise<Key[]> {
   const pattern = call.words[1];
   const nameOf = visible(call, pattern);
   const found: Key[] = [];
@@ -328,7 +345,7 @@ export const KEYSPACE_COMMANDS: readonly Command[] = [
     name: "keys",
     arity: 2,
     summary: "Returns all keys that match a pattern.",
-    steps: keys,
+    steps: listKeys,
   },
   {
     ...BASE,

@@ -1,7 +1,7 @@
 // The transaction commands MULTI, EXEC, DISCARD, WATCH and UNWATCH. As in Redis, a command that
 // fails during EXEC does not roll back the others. Execution is in `execution/multi_exec.ts`.
 
-import { REDIS_QUEUED_MAX, REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Client, QueuedCommand, Transaction } from "../client.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
@@ -87,12 +87,9 @@ export function queue(client: Client, transaction: Transaction, request: QueuedC
     (sum, word) => sum + Math.max(WORD_SIZE_BYTES_MIN, word.length),
     0,
   );
-  if (
-    transaction.queued.length >= REDIS_QUEUED_MAX ||
-    transaction.sizeBytes > REDIS_QUEUED_SIZE_BYTES_MAX
-  ) {
+  if (transaction.sizeBytes > REDIS_QUEUED_SIZE_BYTES_MAX) {
     throw new CommandError(
-      `ERR the transaction exceeds the limit of ${REDIS_QUEUED_MAX} commands or ${REDIS_QUEUED_SIZE_BYTES_MAX} bytes`,
+      `ERR the transaction exceeds the limit of ${REDIS_QUEUED_SIZE_BYTES_MAX} bytes`,
     );
   }
   transaction.queued.push(request);

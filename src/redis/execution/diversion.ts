@@ -50,8 +50,16 @@ export const RETURNED: Failure = {
 };
 
 export interface Diversion {
-  /** Records that the commit of `batch` has failed its comparisons `count` times in a row. */
-  noteConflict(partition: PartitionId, batch: readonly Divertible[], count: number): void;
+  /**
+   * Records that the commit of `batch` has failed its comparisons `count` times in a row. `changed`
+   * has the keys that others changed between the last two attempts.
+   */
+  noteConflict(
+    partition: PartitionId,
+    batch: readonly Divertible[],
+    count: number,
+    changed: readonly Key[],
+  ): void;
   /** Returns whether the command should be diverted now. */
   accepts(partition: PartitionId, command: QueuedDivertible): boolean;
   /**

@@ -7,6 +7,7 @@ import type { Revision } from "../../base/ids.ts";
 import type { Failure } from "../../node/service.ts";
 import type { Key } from "../../store/types.ts";
 import { failureReply } from "../errors.ts";
+import type { Caller } from "./escalation.ts";
 import type { SpeculativeCommand } from "./speculative_command.ts";
 import { SpeculationError } from "./speculative_txn.ts";
 
@@ -15,10 +16,15 @@ function enforce(denial: Failure | undefined): void {
 }
 
 /** Returns a draft that fails without effect if it leaves `scope`, or runs after a revocation. */
-export function withScopeCheck(draft: SpeculativeCommand, scope: Scope): SpeculativeCommand {
+export function withScopeCheck(
+  draft: SpeculativeCommand,
+  scope: Scope,
+  caller: Caller,
+): SpeculativeCommand {
   const { offload } = draft;
   return {
     ...draft,
+    caller,
     // The leader receives the principal but not the token, so it cannot notice a revocation.
     offload: offload && { ...offload, isAllowed: () => !scope.isRevoked && offload.isAllowed() },
     execute: (dryRun) => {

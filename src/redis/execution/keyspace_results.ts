@@ -39,6 +39,11 @@ export interface KeyspaceOptions {
   readonly timeoutMs: number;
 }
 
+export interface SubmitOptions extends Pick<RequestOptions, "failFastOnLock" | "reservation"> {
+  /** Size beyond which a read fails with `read-too-large`. */
+  readonly readBytesMax?: number;
+}
+
 /** Delay between retries during a leader change. */
 const RETRY_DELAY_MS = 10;
 
@@ -48,6 +53,9 @@ const REQUEST_FAILURE_CODES: ReadonlySet<string> = new Set([
   "conflict",
   "read-too-large",
   "value-damaged",
+  // Reads and deletions still succeed.
+  "memory-full",
+  "disk-full",
 ]);
 
 /**
@@ -99,8 +107,12 @@ export function payloadSizeBytes(operation: TxnOperation): number {
 
 /** Returns whether the operations access any of the keys. */
 export function touches(operations: readonly TxnOperation[], keys: readonly Key[]): boolean {
-  return touchedBy({ kind: "txn", compares: [], then: operations, else: [] })
-    .some(({ start }) => keys.includes(start));
+  return listAccesses(operations).some(({ start }) => keys.includes(start));
+}
+
+/** Returns the keys that the operations access, with whether they write them. */
+export function listAccesses(operations: readonly TxnOperation[]): ReturnType<typeof touchedBy> {
+  return touchedBy({ kind: "txn", compares: [], then: operations, else: [] });
 }
 
 /** Converts the store's result of a transaction to a `KeyspaceResult`. */

@@ -3,7 +3,11 @@
 // another node.
 
 import { concatBytes } from "../../base/bytes.ts";
-import { ITEMS_PAGE_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import {
+  ITEMS_PAGE_MAX,
+  REDIS_FORWARDED_SIZE_BYTES_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
 import type { Failure } from "../../node/service.ts";
 import {
   buildLists,
@@ -15,7 +19,13 @@ import {
 } from "../../store/mod.ts";
 import type { EditOperation, ItemsPosition, Key, RecordView } from "../../store/types.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
+import { ErrorReply } from "../../redis_data/resp/reply.ts";
 import { type KeyspaceOptions, retryUntilDeadline } from "./keyspace_results.ts";
+
+const TOO_MUCH_TO_FETCH = new ErrorReply(
+  `ERR Cannot combine more than ${REDIS_FORWARDED_SIZE_BYTES_MAX} bytes of collections that are stored ` +
+    "on different nodes; nothing was done. Give their keys the same {tag}",
+);
 
 export const TOO_LARGE_TO_COPY =
   `ERR Cannot copy a collection of more than ${TXN_SIZE_BYTES_MAX} ` +
@@ -41,38 +51,42 @@ export function copyLargeCollection(
 }
 
 export interface FetchedItems {
-  readonly ok: true;
   readonly revision: RecordView["revision"];
   readonly lists: Lists;
   readonly sizeBytes: number;
 }
 
 /**
- * Reads all items of one revision of a large collection from its partition's leader, page by page.
+ * Reads all items of one revision of a large collection from its partition's leader, page by page,
+ * and adds them to the `items` that the request has fetched. `moment` names a pinned snapshot.
  */
 export async function fetchItems(
   options: KeyspaceOptions,
   { key, revision, contentType }: RecordView,
-  sizeBytesMax: number,
-): Promise<FetchedItems | "changed" | "too-large" | Failure> {
+  items: Map<Key, FetchedItems>,
+  moment?: string,
+): Promise<"fetched" | "changed" | { readonly reply: ErrorReply } | { readonly failure: Failure }> {
+  items.delete(key);
+  const heldBytes = items.values().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const pieces: Uint8Array[] = [];
   let sizeBytes = 0;
   let after: ItemsPosition | undefined;
   do {
-    const query = { key, after, itemsMax: ITEMS_PAGE_MAX };
+    const query = { key, after, itemsMax: ITEMS_PAGE_MAX, moment };
     const page = await retryUntilDeadline(
       options,
       options.timeoutMs,
       (request) => options.service.readItems(query, request),
     );
-    if (!page.ok) return page;
+    if (!page.ok) return { failure: page };
     if (page.record?.revision !== revision) return "changed";
     const document = plainValue(expectInlineValue(page.record.value));
     const { edits } = editsFromJson(contentType, document, after === undefined)!;
     sizeBytes += edits.length;
-    if (sizeBytes > sizeBytesMax) return "too-large";
+    if (heldBytes + sizeBytes > REDIS_FORWARDED_SIZE_BYTES_MAX) return { reply: TOO_MUCH_TO_FETCH };
     pieces.push(edits);
     after = page.next;
   } while (after !== undefined);
-  return { ok: true, revision, lists: buildLists(concatBytes(pieces)), sizeBytes };
+  items.set(key, { revision, lists: buildLists(concatBytes(pieces)), sizeBytes });
+  return "fetched";
 }

@@ -1,4 +1,4 @@
-// Offloads a contended partition's commands to its leader's node. A follower executes on a state
+// Offloads the commands on contended keys to their leader's node. A follower executes on a state
 // that is a round trip old, so it loses every conflict with the leader's own clients. At the leader,
 // the commands of all nodes share one queue and do not conflict.
 //
@@ -9,9 +9,10 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
-import { REDIS_CONTENDED_MS, REDIS_OFFLOAD_CONFLICTS_MIN } from "../../base/limits.ts";
+import { REDIS_OFFLOAD_CONFLICTS_MIN } from "../../base/limits.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { Clock } from "../../platform/ports.ts";
+import type { Key } from "../../store/types.ts";
 import {
   type Diversion,
   type Divertible,
@@ -19,6 +20,7 @@ import {
   RETURNED,
   type SpeculationResult,
 } from "./diversion.ts";
+import { RecentKeys } from "./recent_keys.ts";
 
 export interface LeaderOffloadOptions {
   readonly clock: Clock;
@@ -33,25 +35,31 @@ const DECLINING_CODES: ReadonlySet<string> = new Set(["unavailable", "overloaded
 
 export class LeaderOffload implements Diversion {
   readonly #options: LeaderOffloadOptions;
-  readonly #contendedUntilMs = new Map<PartitionId, number>();
+  readonly #contended: RecentKeys<true>;
   /** Commands that the leader has declined, and that therefore stay on this node. */
   readonly #declined = new WeakSet<object>();
 
   constructor(options: LeaderOffloadOptions) {
     this.#options = options;
+    this.#contended = new RecentKeys(options.clock);
   }
 
-  noteConflict(partition: PartitionId, _: unknown, count: number): void {
+  noteConflict(
+    _: PartitionId,
+    batch: readonly Divertible[],
+    count: number,
+    changed: readonly Key[],
+  ): void {
     if (count < REDIS_OFFLOAD_CONFLICTS_MIN) return;
-    this.#contendedUntilMs.set(partition, this.#options.clock.monotonicMs() + REDIS_CONTENDED_MS);
+    const declared = new Set(batch.flatMap(({ keys }) => keys));
+    const contended = changed.filter((key) => declared.has(key));
+    // A script need not declare the contended key, and is then recognized by its other keys.
+    for (const key of contended.length > 0 ? contended : declared) this.#contended.set(key, true);
   }
 
   accepts(partition: PartitionId, command: QueuedDivertible): boolean {
-    const untilMs = this.#contendedUntilMs.get(partition);
-    if (untilMs === undefined) return false;
-    if (this.#options.clock.monotonicMs() < untilMs) return this.canSend(partition, command);
-    this.#contendedUntilMs.delete(partition);
-    return false;
+    return !this.#contended.isEmpty && command.keys.some((key) => this.#contended.get(key)) &&
+      this.canSend(partition, command);
   }
 
   /** Returns whether another node leads the partition and can execute the command now. */
@@ -68,14 +76,14 @@ export class LeaderOffload implements Diversion {
     partition: PartitionId,
     commands: readonly QueuedDivertible[],
   ): Promise<readonly SpeculationResult[]> {
-    const [{ errand, offload }] = commands;
+    const [{ errand, offload, keys }] = commands;
     const result = await this.#options.send(partition, errand!);
     if (result.ok) offload!.onReply?.(result.reply);
     else if (result.outcome === "none" && DECLINING_CODES.has(result.code)) {
       // The later commands return too, so that they run as one batch.
       for (const { errand } of commands) if (errand !== undefined) this.#declined.add(errand);
       return commands.map(() => RETURNED);
-    } else this.#contendedUntilMs.delete(partition);
+    } else for (const key of keys) this.#contended.delete(key);
     return [result];
   }
 }

@@ -13,11 +13,7 @@
 //   partition until that partition has responded to a probe.
 
 import type { PartitionId } from "../../base/ids.ts";
-import {
-  REDIS_CONTENDED_KEYS_MAX,
-  REDIS_CONTENDED_MS,
-  REDIS_LANE_RETURNS_MAX,
-} from "../../base/limits.ts";
+import { REDIS_LANE_RETURNS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Key } from "../../store/types.ts";
 import {
@@ -30,6 +26,7 @@ import {
 } from "./diversion.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { LeaderOffload } from "./leader_offload.ts";
+import { RecentKeys } from "./recent_keys.ts";
 
 /** A queue of cross-partition commands that several connections share. */
 export interface Lane {
@@ -46,34 +43,6 @@ export interface LaneObserver {
    * whether the lane retries the batch or closes.
    */
   onConflict(batch: readonly Divertible[], changed: readonly Key[]): "retry" | "close";
-}
-
-/** Values that expire `REDIS_CONTENDED_MS` after they were set, by key. */
-class RecentKeys<Value> {
-  readonly #clock: Clock;
-  /** Entries in the order of expiry. */
-  readonly #entries = new Map<Key, { readonly value: Value; readonly untilMs: number }>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  get(key: Key): Value | undefined {
-    const entry = this.#entries.get(key);
-    return entry !== undefined && entry.untilMs > this.#clock.monotonicMs()
-      ? entry.value
-      : undefined;
-  }
-
-  set(key: Key, value: Value): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.#entries.delete(key);
-    this.#entries.set(key, { value, untilMs: nowMs + REDIS_CONTENDED_MS });
-    for (const [oldest, { untilMs }] of this.#entries) {
-      if (untilMs > nowMs && this.#entries.size <= REDIS_CONTENDED_KEYS_MAX) break;
-      this.#entries.delete(oldest);
-    }
-  }
 }
 
 export interface SharedLanesOptions {

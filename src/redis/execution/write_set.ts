@@ -4,7 +4,7 @@
 // finds it in the history (invariant: watch-absent-keys).
 
 import { concatBytes, latin1FromBytes } from "../../base/bytes.ts";
-import { editsFromJson, isCollectionMarker, type Overlay } from "../../store/mod.ts";
+import { editsFromJson, isCollectionMarker, type Overlay, storedLength } from "../../store/mod.ts";
 import type {
   EditOperation,
   Expiry,
@@ -18,6 +18,9 @@ import { kindOf } from "../../redis_data/codec.ts";
 import { toCommandValue } from "../values.ts";
 import { partialWrite } from "./suffix_writes.ts";
 import { REDIS_CONVERTED_SIZE_BYTES_MAX } from "../../base/limits.ts";
+
+/** Estimated memory of one element of a list of keys or operations. */
+const REFERENCE_SIZE_BYTES = 16;
 
 const NO_EXPIRY = { kind: "none" } as const;
 const KEEP_EXPIRY = { kind: "keep" } as const;
@@ -83,6 +86,10 @@ export class WriteSet {
   /** Size of the items of the large collections that this execution creates. */
   #convertedBytes = 0;
 
+  /** Size of the latest operation on each key. */
+  readonly #sizesBytes = new Map<Key, number>();
+  #sizeBytes = 0;
+
   constructor(options: WriteSetOptions) {
     this.#options = options;
   }
@@ -98,6 +105,11 @@ export class WriteSet {
   get roomBytes(): number {
     if (this.#convertedBytes === 0) return REDIS_CONVERTED_SIZE_BYTES_MAX;
     return REDIS_CONVERTED_SIZE_BYTES_MAX / 2 - this.#convertedBytes;
+  }
+
+  /** Approximate size of the values that the write set and the overlay retain. */
+  get sizeBytes(): number {
+    return this.#sizeBytes + (this.#first.length + this.#recent.length) * REFERENCE_SIZE_BYTES;
   }
 
   /** Returns whether a command has written the key. */
@@ -124,13 +136,26 @@ export class WriteSet {
   /** Records an operation. Call it after the operation has been applied to the overlay. */
   note(operation: TxnOperation & { readonly key: Key }): void {
     this.#noteTtl(operation);
-    this.#recent.push(operation.key);
+    if (this.#recent.at(-1) !== operation.key) this.#recent.push(operation.key);
     if (operation.kind === "edit") this.#convertedBytes += operation.edits.length;
-    if (operation.kind !== "move") return void this.#of(operation.key).push(operation);
+    if (operation.kind !== "move") return this.#append(operation);
     const { key, from } = operation;
     this.#first.push(operation);
     this.#changes.delete(key);
     this.#moved.set(from, undefined).set(key, this.#options.overlay.get(key));
+  }
+
+  #append(operation: TxnOperation & { readonly key: Key }): void {
+    const { key } = operation;
+    const own = this.#of(key);
+    // Of several operations, only the creation of a large collection is needed later.
+    if (own.length > 1) own.splice(0, own.length, this.madeBy(key) ?? operation);
+    own.push(operation);
+    const sizeBytes = operation.kind === "edit"
+      ? operation.edits.length
+      : storedLength(this.#options.overlay.get(key)?.value ?? "");
+    this.#sizeBytes += sizeBytes - (this.#sizesBytes.get(key) ?? 0);
+    this.#sizesBytes.set(key, sizeBytes);
   }
 
   /** Remembers the keys that the current command has created, because another command follows. */

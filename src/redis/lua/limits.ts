@@ -5,7 +5,7 @@ import { REDIS_SCRIPT_MEMORY_BYTES_MAX, REDIS_SCRIPT_MS_MAX } from "../../base/l
 import type { Clock } from "../../platform/ports.ts";
 
 const DESCRIPTIONS = {
-  time: `the time limit of ${REDIS_SCRIPT_MS_MAX} ms`,
+  time: `the time limit of ${REDIS_SCRIPT_MS_MAX} ms for one library call`,
   memory: `the memory limit of ${REDIS_SCRIPT_MEMORY_BYTES_MAX / 1024 ** 2} MiB`,
   nesting: "the nesting limit of the interpreter's stack",
 } as const;
@@ -18,7 +18,7 @@ export class LimitExceeded extends Error {
 }
 
 /**
- * Part of the time limit that is reserved for the work around a script: reading the request, the
+ * Part of the time limit that is reserved for the work around a library call: its time slice, the
  * last step before the deadline is checked, and unwinding the interpreter.
  */
 const RESERVED_MS = 30;
@@ -31,9 +31,10 @@ export interface DeadlineOptions {
 }
 
 /**
- * The time limit of a script, counted from construction.
+ * The time limit of work that cannot be suspended, counted from construction: compiling a script,
+ * converting its result, or one call of a library that is written in JavaScript.
  *
- * Both the elapsed time and the process's CPU time must reach the limit, so that a short script
+ * Both the elapsed time and the process's CPU time must reach the limit, so that a short call
  * does not fail because the process was paused or the machine is overloaded.
  */
 export class Deadline {

@@ -14,6 +14,7 @@ const enum Section {
   Type = 1,
   Table = 4,
   Global = 6,
+  Export = 7,
   Code = 10,
 }
 
@@ -52,6 +53,10 @@ const NO_RESULT = 0x40;
 const REFUEL_TYPE = [0x60, 0, 1, I32];
 /** A mutable i32 that starts at 0. */
 const FUEL_GLOBAL = [I32, 1, Op.I32Const, 0, Op.End];
+
+/** Name under which the module exports that global. */
+export const FUEL_EXPORT = "fuel";
+const GLOBAL_KIND = 3;
 
 type Part = ArrayLike<number>;
 
@@ -166,12 +171,16 @@ export function meterModule(module: Uint8Array): Uint8Array<ArrayBuffer> {
     ...[Op.GlobalSet, ...fuel, Op.End],
   ]);
 
+  const name = Array.from(FUEL_EXPORT, (letter) => letter.charCodeAt(0));
+  const additions = new Map<number, Part>([
+    [Section.Type, REFUEL_TYPE],
+    [Section.Global, FUEL_GLOBAL],
+    [Section.Export, [name.length, ...name, GLOBAL_KIND, ...fuel]],
+  ]);
   const rewrite = (id: number, content: Uint8Array): readonly Part[] => {
     const items = new Reader(content);
-    if (id === Section.Type || id === Section.Global) {
-      const count = encodeInteger(items.integer() + 1);
-      return [count, items.rest(), id === Section.Type ? REFUEL_TYPE : FUEL_GLOBAL];
-    }
+    const added = additions.get(id);
+    if (added !== undefined) return [encodeInteger(items.integer() + 1), items.rest(), added];
     if (id !== Section.Code) return [content];
     const count = items.integer();
     const bodies = Array.from({ length: count }, () => meterFunction(items.sized(), charge));

@@ -1,6 +1,6 @@
 // Throttles Lua scripts so that they cannot starve the event loop.
 //
-// The time limit bounds one run of a script, but several runs can fall into one event-loop turn: a
+// A time slice bounds one run of a script, but several runs can fall into one event-loop turn: a
 // pipeline, several clients, or the retries of one script. The pacer adds up the script time of a
 // turn. Once it reaches `REDIS_SCRIPTS_TURN_MS_MAX`, no further script starts until the node has
 // had time to exchange heartbeats.

@@ -2,14 +2,15 @@
 //
 // In the WebAssembly build, `long` and `ptrdiff_t` have 32 bits, and a number outside that range
 // converts to -2^31. Each affected function is wrapped: the wrapper rewrites the arguments that do
-// not fit and then calls the C function in the same frame, so that error messages stay the same.
+// not fit, and the C function then runs in the same frame, so that error messages stay the same.
 // Where C leaves a conversion undefined, the result is that of Redis on x86-64.
 
+import { CALL_ORIGINAL } from "./adapters.ts";
 import { GLOBALS, type Interpreter, type LuaFunction, type LuaState } from "./interpreter.ts";
 import { INT32_MAX, toInt32, toInt64, toUint64 } from "./numbers.ts";
 
 /** Wraps a C function of the standard library. */
-type Wrapper = (lua: Interpreter, original: LuaFunction) => LuaFunction;
+type Wrapper = (lua: Interpreter) => LuaFunction;
 
 /** Replaces the argument at `at` by `narrow` of it, unless it fits 32 bits or is not a number. */
 function narrowArgument(
@@ -25,10 +26,10 @@ function narrowArgument(
 }
 
 function narrowing(narrow: (value: number) => number, first: number, last: number): Wrapper {
-  return (lua, original) => (state) => {
+  return (lua) => (state) => {
     const end = Math.min(last, lua.top(state));
     for (let at = first; at <= end; at++) narrowArgument(lua, state, at, narrow);
-    return original(state);
+    return CALL_ORIGINAL;
   };
 }
 
@@ -46,9 +47,9 @@ function positions(first: number, last: number = first): Wrapper {
 }
 
 /** Wraps `table.insert`, whose second argument is a position only if a third one follows. */
-const insert: Wrapper = (lua, original) => (state) => {
+const insert: Wrapper = (lua) => (state) => {
   if (lua.top(state) === 3) narrowArgument(lua, state, 2, toInt32);
-  return original(state);
+  return CALL_ORIGINAL;
 };
 
 // ------------------------------------------------------------------------------------ string.format
@@ -87,10 +88,10 @@ function isSmall(value: number): boolean {
 }
 
 /** Wraps `string.format`: a wide integer is formatted here, and its directive becomes `%s`. */
-const format: Wrapper = (lua, original) => (state) => {
+const format: Wrapper = (lua) => (state) => {
   let last = lua.top(state);
   while (last > 1 && isSmall(lua.numberAt(state, last))) last--;
-  if (last <= 1) return original(state);
+  if (last <= 1) return CALL_ORIGINAL;
   const template = lua.checkString(state, 1);
   let rewritten = "";
   let copied = 0;
@@ -111,7 +112,7 @@ const format: Wrapper = (lua, original) => (state) => {
     lua.pushString(state, rewritten + template.slice(copied));
     lua.replace(state, 1);
   }
-  return original(state);
+  return CALL_ORIGINAL;
 };
 
 // ----------------------------------------------------------------------------------------- tonumber
@@ -138,11 +139,11 @@ function parseUnsigned(text: string, base: number): number | undefined {
 }
 
 /** Wraps `tonumber`, which parses with `strtoul` in every base but 10. */
-const tonumber: Wrapper = (lua, original) => (state) => {
-  if (lua.top(state) < 2) return original(state);
+const tonumber: Wrapper = (lua) => (state) => {
+  if (lua.top(state) < 2) return CALL_ORIGINAL;
   narrowArgument(lua, state, 2, toInt32);
   const base = Math.trunc(lua.numberAt(state, 2));
-  if (base === 10 || base < 2 || base > 36) return original(state);
+  if (base === 10 || base < 2 || base > 36) return CALL_ORIGINAL;
   const value = parseUnsigned(lua.checkString(state, 1), base);
   if (value === undefined) lua.pushNil(state);
   else lua.pushNumber(state, value);
@@ -172,7 +173,7 @@ export function widenIntegers(lua: Interpreter, state: LuaState): void {
     lua.field(state, GLOBALS, library);
     for (const [name, wrap] of Object.entries(wrappers)) {
       lua.field(state, -1, name);
-      lua.pushFunction(state, lua.add(wrap(lua, lua.cFunctionAt(state, -1))));
+      lua.pushFunction(state, lua.add(wrap(lua), lua.cFunctionAt(state, -1)));
       lua.setField(state, -3, name);
       lua.setTop(state, -2);
     }

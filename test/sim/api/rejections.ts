@@ -55,11 +55,10 @@ const CAUSED_BY_LIMIT: { readonly [Name in ShrinkableLimit]?: string } = {
   REDIS_BACKLOG_SIZE_BYTES_MAX: "replies queued behind an earlier command",
   REDIS_CONFLICTS_MAX: "too many conflicts",
   REDIS_FORWARDED_SIZE_BYTES_MAX: "Cannot (forward|combine) more than",
-  REDIS_READ_ROUNDS_MAX: "rounds of reads",
   REQUESTS_IN_FLIGHT_MAX: "has too many requests in flight",
   TOGETHER_HELD_MAX: "leader has too many large responses in flight",
   TXN_ANSWER_SIZE_BYTES_MAX: TXN_TOO_LARGE,
-  TXN_OPERATIONS_MAX: "and write at most #;",
+  TXN_OPERATIONS_MAX: "and write at most # until",
   TXN_RANGE_KEYS_MAX:
     "ranges contain more than # keys|range-too-large|fits in one log entry|reads or writes too much",
   TXN_READ_SIZE_BYTES_MAX: TXN_TOO_LARGE,

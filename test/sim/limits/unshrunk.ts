@@ -114,6 +114,10 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "no workload exceeds it yet",
     "VALUE_SCOPE_BYTES_MAX",
     "PINNED_FILE_BYTES_MAX",
+    "REDIS_LONG_HELD_BYTES_MAX",
+    "REDIS_LONG_REQUESTS_PER_TOKEN_MAX",
+    "REDIS_RESERVED_ATTEMPTS_MAX",
+    "TXN_ENTRY_OPERATIONS_MAX",
   ],
   [
     "it only discards the Lua interpreter, as the shrunk `REDIS_LUA_FUNCTIONS_MAX` does more cheaply",

@@ -418,7 +418,7 @@ const BUGS: Readonly<Record<string, Place>> = {
     "let allowances = allot(",
   ],
   "cross-partition-collection-is-fetched": [
-    "redis/execution/optimistic_executor.ts",
+    "redis/execution/batch_commit.ts",
     "const fetched = await keyspace.fetchItems(",
   ],
   "pipeline-splits-after-large-reads": [

@@ -173,13 +173,8 @@ export const BOUNDS: { readonly [Name in LimitName]?: Bound } = {
     (n) => [["KEYS", "?".repeat(n)]],
     8192,
   ],
-  REDIS_QUEUED_MAX: [
-    "limit of # commands",
-    (n, key) => [["MULTI"], ...times(n, () => ["SET", key, "1"]), ["EXEC"]],
-    500,
-  ],
   REDIS_QUEUED_SIZE_BYTES_MAX: [
-    "commands or # bytes",
+    "transaction exceeds the limit of # bytes",
     (n, key) => [["MULTI"], ...times(4, () => ["SET", key, text((n >>> 2) + 1)]), ["EXEC"]],
     262_144,
   ],

@@ -1,0 +1,356 @@
+// Optimistic concurrency control for one batch of a queue (`optimistic_executor.ts`):
+//
+// 1. Choose the state (`batch_reads.ts`). If execution then needs other keys, or cold values, fetch
+//    them and start again.
+// 2. Execute the commands in order on a private overlay (`speculative_batch.ts`). This yields the
+//    replies, the read set with its revisions, and the write set. Side effects such as PUBLISH are
+//    deferred.
+// 3. Commit the write set as one store transaction, conditional on every revision in the read set
+//    (invariant: validated-read-set). Its log entry is the linearization point of the batch. A
+//    batch without writes usually needs no entry: unless the leader confirmed the state after the
+//    commands arrived, the leader validates the read set (invariant: validated-read-only-reply).
+// 4. On success, run the side effects. On a conflict, go back to step 1 with a newer state.
+//    Commands that keep conflicting are diverted (`diversion.ts`) or reserve their keys
+//    (`escalation.ts`).
+//
+// The state of step 1 may be stale. That costs a retry but is safe, because step 3 rejects any
+// result that depends on stale data. A batch is re-executed only if its transaction is known not to
+// have been applied. Until then, the same transaction is resent under its session (invariant:
+// reexecute-only-after-abort).
+
+import type { PartitionId } from "../../base/ids.ts";
+import {
+  REDIS_CONFLICTS_MAX,
+  REDIS_READ_ROUNDS_MAX,
+  REDIS_RESERVE_CONFLICTS_MIN,
+  REDIS_RESERVED_BATCHES,
+  TXN_COMPARES_MAX,
+} from "../../base/limits.ts";
+import { busy, failure } from "../../node/errors.ts";
+import type { Failure } from "../../node/service.ts";
+import type { Clock } from "../../platform/ports.ts";
+import { ErrorReply } from "../../redis_data/resp/reply.ts";
+import type { Key, RecordView, TxnOperation } from "../../store/types.ts";
+import { CROSS_PARTITION } from "../errors.ts";
+import type { Pacer } from "../lua/pacer.ts";
+import type { DecodedCache } from "../structures/decoded_cache.ts";
+import { BatchReads, type Needs } from "./batch_reads.ts";
+import { CROSS_PARTITION_ID } from "./cross_partition.ts";
+import { type Caller, Escalation } from "./escalation.ts";
+import type { Keyspace } from "./keyspace.ts";
+import type { SubmitOptions } from "./keyspace_results.ts";
+import { ReadTracker } from "./read_tracker.ts";
+import { NEEDS_TO_YIELD } from "./slices.ts";
+import {
+  type BatchNeedsKeys,
+  type BatchRejected,
+  type BatchResult,
+  executeBatch,
+} from "./speculative_batch.ts";
+import type { SpeculativeCommand } from "./speculative_command.ts";
+import { NEEDS_REMOTE_COLLECTION, type SpeculationLimits } from "./speculative_txn.ts";
+
+export interface BatchCommitOptions {
+  readonly clock: Clock;
+  readonly keyspace: Keyspace;
+  readonly valueSizeBytesMax: number;
+  readonly kept: DecodedCache;
+  readonly pacer: Pacer;
+  /** The caller of commands that have none, because the node requires no authentication. */
+  readonly anonymous: Caller;
+  /**
+   * Returns the JSON size above which a collection becomes a large collection, if the partition
+   * supports that.
+   */
+  documentSizeBytesMax(): number;
+  readonly marksDraining: SpeculationLimits["marksDraining"];
+}
+
+/** The queue's part in the attempts of a batch. */
+export interface BatchHooks<Command> {
+  /** Whether the batch may wait for locked or reserved keys. Otherwise it stops with `busy`. */
+  readonly mayWait: boolean;
+  /** Whether the queue has returned its commands, which may already be running elsewhere. */
+  isClosed(): boolean;
+  onAttempt(): void;
+  /** Reports that the first `count` commands may take effect from now on. */
+  onExecuted(count: number): void;
+  /** Reports the batch's `count`th conflict. Returns whether its commands leave the queue. */
+  onConflict(group: readonly Command[], count: number, changed: readonly Key[]): boolean;
+  /** Returns the keys of the operations for which a side queue is taking turns. */
+  findContended(operations: readonly TxnOperation[]): readonly Key[];
+  /** Returns whether the command can be forwarded to another node. */
+  canForward(command: Command): boolean;
+}
+
+/** A batch whose first `count` commands have failed. */
+export interface BatchFailed {
+  readonly count: number;
+  readonly failure: Failure;
+  /** For each of these commands, whether it has written. Absent if they were not executed. */
+  readonly writers?: readonly boolean[];
+  /** Whether a cold value could not be read, which concerns only the commands that need it. */
+  readonly isOfValue?: boolean;
+}
+
+/** Reason why the first `count` commands of a batch did not complete. */
+export type Stopped =
+  | BatchRejected
+  | BatchFailed
+  /** The command needs a large collection of this partition and must be forwarded to its leader. */
+  | { readonly count: 1; readonly sendTo: PartitionId };
+
+/** Result of a batch that had no effect, and whose commands are to be diverted or returned. */
+const ABANDONED = { count: 0, isAbandoned: true } as const;
+
+type Outcome = BatchResult | Stopped | typeof ABANDONED;
+
+/**
+ * Failure for a commit that diverged from the speculative execution, whose replies must not be
+ * sent.
+ */
+export const COMMIT_DIVERGED = failure(
+  "internal",
+  "unknown",
+  "an operation failed at commit after it succeeded in speculative execution",
+);
+/** Sentinel for a batch in which a watched key was touched. The client that watched it gets nil. */
+export const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
+/** The reply of a script that uses keys of other partitions, unless it can run again across them. */
+export const ELSEWHERE = new ErrorReply(`${CROSS_PARTITION}; nothing was done`);
+export const TOO_MANY_CONFLICTS = new ErrorReply(
+  "TRYAGAIN too many conflicts with concurrent writes to the same keys; nothing was done",
+);
+
+/**
+ * Maximum pause between polls of locked keys. It makes the retries last long enough for transaction
+ * recovery to resolve the locks of a crashed coordinator.
+ */
+const LOCKED_PAUSE_MS_MAX = 20;
+
+/** Returns the JSON size above which a collection of the partition becomes a large collection. */
+export function chooseDocumentSize(
+  { keyspace, documentSizeBytesMax }: Pick<BatchCommitOptions, "keyspace" | "documentSizeBytesMax">,
+  partition: PartitionId,
+): number {
+  return keyspace.supportsLargeCollections(partition) ? documentSizeBytesMax() : Infinity;
+}
+
+/** Executes and commits the batches of one queue, one at a time. */
+export class BatchCommitter<Command extends SpeculativeCommand> {
+  /** Number of further batches that reserve their keys before their first commit. */
+  reservingCount = 0;
+  readonly #partition: PartitionId;
+  readonly #options: BatchCommitOptions;
+  readonly #hooks: BatchHooks<Command>;
+  readonly #reads: BatchReads;
+  /** The reservation of the current batch, once it needs one. */
+  #escalation: Escalation | undefined;
+
+  constructor(partition: PartitionId, options: BatchCommitOptions, hooks: BatchHooks<Command>) {
+    this.#partition = partition;
+    this.#options = options;
+    this.#hooks = hooks;
+    this.#reads = new BatchReads(partition, options.keyspace, options.clock);
+  }
+
+  /** Releases the keys that the last batch has reserved. Call it after every `commit`. */
+  release(): void {
+    this.#escalation?.release();
+    this.#escalation = undefined;
+  }
+
+  /** Executes and commits a prefix of the group atomically, and retries on conflicts. */
+  async commit(group: readonly Command[]): Promise<Outcome> {
+    const { keyspace, pacer } = this.#options;
+    const hooks = this.#hooks;
+    const needs = this.#reads.begin();
+    const mustReserve = this.reservingCount > 0;
+    if (mustReserve) this.reservingCount--;
+    let mustConfirm = false;
+    let abortCount = 0;
+    /** Read set of the last aborted attempt. */
+    let aborted: ReadTracker | undefined;
+    for (let conflicts = 0, rounds = 0; conflicts < REDIS_CONFLICTS_MAX;) {
+      if (hooks.isClosed()) return ABANDONED;
+      hooks.onAttempt();
+      if (rounds === REDIS_READ_ROUNDS_MAX) return { count: group.length, reply: NEEDS_TO_YIELD };
+      if (mustConfirm || this.#reads.lacksTime) {
+        const failure = await this.#reads.confirm(needs);
+        if (failure !== undefined) return { count: group.length, failure };
+        mustConfirm = false;
+      }
+      const basis = await this.#reads.chooseState(group, needs, this.#submitOptions);
+      if (!(basis instanceof ReadTracker)) return { count: group.length, ...basis };
+      if (pacer.isPaused && keyspace.applied(this.#partition) !== undefined) {
+        // A local state is a live view of the replica, so it cannot be kept across a pause.
+        await pacer.whenReady(() => {});
+        continue;
+      }
+      const attempt = () => {
+        if (hooks.isClosed()) return ABANDONED;
+        const tried = this.#speculate(group, basis);
+        if ("replies" in tried) hooks.onExecuted(tried.replies.length);
+        return tried;
+      };
+      const tried = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
+      if ("isAbandoned" in tried) return tried;
+      if ("missing" in tried) {
+        for (const key of tried.missing) needs.keys.add(key);
+        // Do not let the batch grow, or each round could discover the missing keys of further
+        // commands.
+        group = group.slice(0, tried.count);
+        const failure = basis.isLocal && await this.#reads.fetchValues(tried.missing, needs);
+        if (failure) return { count: group.length, failure, isOfValue: true };
+        rounds++;
+        continue;
+      }
+      if ("reply" in tried && tried.reply === NEEDS_REMOTE_COLLECTION) {
+        const found = await this.#findItems(group[0], tried, basis.withoutItems!, needs);
+        if (found === "changed") conflicts++;
+        else if (found === "fetched") rounds++;
+        else return found;
+        continue;
+      }
+      if ("reply" in tried && (tried.count > 1 || tried.reply === NEEDS_TO_YIELD)) return tried;
+      if ("reply" in tried || tried.operations.length === 0 && !basis.needsLogEntry) {
+        const result = basis.isConfirmed
+          ? { ok: true, unchanged: basis.locked.length === 0 } as const
+          : await keyspace.unchanged(this.#partition, basis.seen());
+        if (!result.ok) return { count: group.length, failure: result };
+        if (result.unchanged) {
+          if ("done" in tried) tried.done(0);
+          return tried;
+        }
+        const { locked } = basis;
+        if (locked.length > 0 && !hooks.mayWait) {
+          return { count: group.length, failure: busy(locked) };
+        }
+        if (locked.length > 0) await keyspace.pause(Math.min(conflicts, LOCKED_PAUSE_MS_MAX));
+        // A frequently written key might never pass validation, so retry on a state that the leader
+        // has confirmed.
+        mustConfirm = true;
+        conflicts++;
+        continue;
+      }
+      const writes = tried.operations.length > 0;
+      if (!writes && basis.size > TXN_COMPARES_MAX) {
+        return { count: group.length, reply: NEEDS_TO_YIELD };
+      }
+      if (!mustReserve || !writes || this.#escalation !== undefined) {
+        const outcome = await this.#submit(tried, basis, needs);
+        if (outcome !== "conflict") return outcome;
+        conflicts++;
+        const changed = aborted?.changedIn(basis) ?? [];
+        aborted = basis;
+        if (hooks.onConflict(group, ++abortCount, changed)) return ABANDONED;
+        if (!writes || abortCount < REDIS_RESERVE_CONFLICTS_MIN && !mustReserve) continue;
+        // The partition's shared queue never waits, so its contended commands leave it.
+        if (!hooks.mayWait) return stopAtContended(tried, changed);
+        this.reservingCount = REDIS_RESERVED_BATCHES;
+      }
+      // A reservation belongs to one token.
+      const { caller = this.#options.anonymous } = group[0];
+      const other = group.findIndex((one) => one.caller?.owner !== caller.owner);
+      if (other > 0 && other < tried.replies.length) {
+        group = group.slice(0, other);
+        continue;
+      }
+      for (const command of group) command.onDiscarded?.();
+      group = group.slice(0, tried.replies.length);
+      hooks.onAttempt();
+      const escalation = this.#escalation ??= new Escalation(caller, keyspace, this.#options.clock);
+      escalation.add(basis.keys, tried.operations);
+      const failure = await escalation.reserve();
+      if (failure !== undefined) return { count: group.length, failure, writers: tried.writers };
+      needs.from = Math.max(needs.from, escalation.indexOf(this.#partition));
+    }
+    return { count: group.length, reply: TOO_MANY_CONFLICTS };
+  }
+
+  get #submitOptions(): SubmitOptions {
+    return { failFastOnLock: !this.#hooks.mayWait, reservation: this.#escalation?.reservation };
+  }
+
+  /** Sends the batch's transaction (steps 3 and 4). */
+  async #submit(
+    tried: BatchResult,
+    basis: ReadTracker,
+    needs: Needs,
+  ): Promise<BatchResult | Stopped | "conflict"> {
+    const { keyspace } = this.#options;
+    const { replies, writers, operations, compares, done } = tried;
+    const count = replies.length;
+    const contended = this.#hooks.findContended(operations);
+    if (contended.length > 0) return stopAtContended(tried, contended);
+    const outcome = await keyspace.submit(
+      this.#partition,
+      operations,
+      compares,
+      this.#submitOptions,
+    );
+    if (!outcome.ok) return { count, failure: outcome, writers };
+    this.#reads.leaderClock.set(outcome.timeMs);
+    if (outcome.results.some(({ kind }) => kind === "failed")) {
+      return { count, failure: COMMIT_DIVERGED };
+    }
+    if (outcome.succeeded) {
+      this.#reads.noteWritten(outcome, tried);
+      done(outcome.appliedIndex);
+      return tried;
+    }
+    // A retry resolves a conflict, but not an unmet demand.
+    const isMet = await keyspace.check(basis.demands, !this.#hooks.mayWait);
+    if (isMet === false) return { count, reply: DEMAND_UNMET };
+    if (isMet !== true) return { count, failure: isMet };
+    needs.from = outcome.appliedIndex;
+    return "conflict";
+  }
+
+  /**
+   * Handles a large collection whose items this node lacks. The command is forwarded to the
+   * collection's leader if possible. Otherwise, as for a command that was already forwarded, the
+   * items are fetched.
+   */
+  async #findItems(
+    command: Command,
+    tried: BatchRejected,
+    record: RecordView,
+    { items }: Needs,
+  ): Promise<"changed" | "fetched" | Stopped> {
+    const { keyspace } = this.#options;
+    if (keyspace.hasApplied(record)) return "changed";
+    if (tried.count > 1) return tried;
+    if (this.#hooks.canForward(command)) return { count: 1, sendTo: keyspace.homeOf(record.key) };
+    const fetched = await keyspace.fetchItems(record, items);
+    return typeof fetched === "string" ? fetched : { count: 1, ...fetched };
+  }
+
+  #speculate(
+    group: readonly SpeculativeCommand[],
+    basis: ReadTracker,
+  ): BatchResult | BatchRejected | BatchNeedsKeys {
+    const { clock, keyspace, kept, marksDraining, valueSizeBytesMax } = this.#options;
+    const partition = this.#partition;
+    const tried = executeBatch(group, basis, {
+      clock,
+      keyspace,
+      kept,
+      marksDraining,
+      partition,
+      valueSizeBytesMax,
+      documentSizeBytesMax: chooseDocumentSize(this.#options, partition),
+      spansPartitions: partition === CROSS_PARTITION_ID,
+    });
+    if (!("missing" in tried)) return tried;
+    // Only the first missing key is certainly needed. The others may follow from a wrong guess.
+    const missing = [...tried.missing];
+    if (!this.#reads.isOwn(missing[0])) return { count: group.length, reply: ELSEWHERE };
+    return { ...tried, missing: new Set(missing.filter((key) => this.#reads.isOwn(key))) };
+  }
+}
+
+/** Stops a batch, so that the commands that write these keys take turns in a side queue. */
+function stopAtContended({ replies, writers }: BatchResult, keys: readonly Key[]): BatchFailed {
+  return { count: replies.length, writers, failure: { ...busy(keys), isReserved: true } };
+}

@@ -1,0 +1,71 @@
+// The limits of a Redis request's transaction. Applying a log entry blocks every replica, so the
+// number of keys is limited in each partition.
+
+import type { PartitionId } from "../../base/ids.ts";
+import {
+  TXN_COMPARES_MAX,
+  TXN_ENTRY_OPERATIONS_MAX,
+  TXN_OPERATIONS_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../base/limits.ts";
+import { ErrorReply } from "../../redis_data/resp/reply.ts";
+import type { Key, TxnCompare, TxnOperation } from "../../store/types.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { payloadSizeBytes } from "./keyspace_results.ts";
+
+/** Where a transaction is committed. */
+export interface EntryLimits {
+  readonly keyspace: Pick<Keyspace, "homeOf" | "supportsLargeEntries">;
+  readonly partition: PartitionId;
+}
+
+const TOO_LARGE = new ErrorReply(
+  `ERR the transaction would write too much, more than ${TXN_SIZE_BYTES_MAX} bytes; nothing was done`,
+);
+/** Estimated encoding overhead in a log entry, per comparison and per operation. */
+const COMPARE_OVERHEAD_BYTES = 16;
+const OPERATION_OVERHEAD_BYTES = 64;
+
+/** Returns an error if the transaction exceeds the limits of its log entries. */
+export function checkEntryLimits(
+  operations: readonly TxnOperation[],
+  compares: readonly TxnCompare[],
+  limits: EntryLimits,
+): ErrorReply | undefined {
+  if (operations.length > TXN_OPERATIONS_MAX || compares.length > TXN_COMPARES_MAX) {
+    const error = checkKeyCounts(operations, compares, limits);
+    if (error !== undefined) return error;
+  }
+  let sizeBytes = 0;
+  for (const { key } of compares) sizeBytes += COMPARE_OVERHEAD_BYTES + key.length;
+  for (const operation of operations) {
+    sizeBytes += OPERATION_OVERHEAD_BYTES + payloadSizeBytes(operation);
+    if ("key" in operation) sizeBytes += operation.key.length;
+  }
+  return sizeBytes > TXN_SIZE_BYTES_MAX ? TOO_LARGE : undefined;
+}
+
+function checkKeyCounts(
+  operations: readonly TxnOperation[],
+  compares: readonly TxnCompare[],
+  { keyspace, partition }: EntryLimits,
+): ErrorReply | undefined {
+  const tooManyKeys = (writesMax: number, where: string) =>
+    new ErrorReply(
+      `ERR a command or transaction may read at most ${TXN_COMPARES_MAX} keys and write at most ` +
+        `${writesMax} ${where}; nothing was done`,
+    );
+  if (!keyspace.supportsLargeEntries(partition)) {
+    return tooManyKeys(TXN_OPERATIONS_MAX, "until the cluster's feature level is raised");
+  }
+  const exceeds = (keys: readonly Key[], countMax: number) =>
+    keys.length > countMax &&
+    Map.groupBy(keys, (key) => keyspace.homeOf(key)).values().some(({ length }) =>
+      length > countMax
+    );
+  const written = operations.flatMap((one) => "key" in one ? one.key : []);
+  return exceeds(written, TXN_ENTRY_OPERATIONS_MAX) ||
+      exceeds(compares.map(({ key }) => key), TXN_COMPARES_MAX)
+    ? tooManyKeys(TXN_ENTRY_OPERATIONS_MAX, "in each partition")
+    : undefined;
+}

@@ -1,0 +1,33 @@
+// Commits a transaction that only sets, deletes or expires keys, without reading them first. It has
+// no comparisons, so it cannot conflict, however often its keys change or expire. A cache
+// invalidation is the typical case.
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { TxnOperation } from "../../store/types.ts";
+import type { Call, OperationPlan } from "../commands/command.ts";
+import { buildReply } from "../replies.ts";
+import { markAtomic } from "./blind_writes.ts";
+import type { SpeculationResult } from "./diversion.ts";
+
+/** Returns whether an operation returns no value and cannot fail. */
+function isPlainWrite(operation: TxnOperation): boolean {
+  if (operation.kind === "touch") return true;
+  return (operation.kind === "put" || operation.kind === "delete") && !operation.previous;
+}
+
+export function isWriteOnly({ operations, requires }: OperationPlan): boolean {
+  return requires === undefined && operations.length > 0 && operations.every(isPlainWrite);
+}
+
+/** Commits a plan for which `isWriteOnly` holds. `partition` may be `CROSS_PARTITION_ID`. */
+export async function commitWriteOnly(
+  { client, context }: Call,
+  partition: PartitionId,
+  work: OperationPlan,
+): Promise<SpeculationResult> {
+  const error = context.checkEntryLimits(partition, work.operations);
+  if (error !== undefined) return { ok: true, reply: error };
+  const outcome = await context.submit(client, partition, work.operations.map(markAtomic));
+  if (!outcome.ok) return outcome;
+  return { ok: true, reply: buildReply(work, outcome.results, outcome.timeMs) };
+}

@@ -1,0 +1,320 @@
+// Tests that Redis requests finish although they are long or contended, without failing others.
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import type { ReservationQuery } from "../../src/node/service.ts";
+import type { Access } from "../../src/redis/mod.ts";
+import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
+import { failureOf } from "../http/fake_node.ts";
+import { replies, type TestClient } from "./client.ts";
+import { codes, waitFor } from "./contention_harness.ts";
+import { ManualClock, TestRedisServer } from "./harness.ts";
+
+/** Lua code that needs more than one time slice. */
+const LINGER = "for i = 1, 2500 do redis.call('PING') end";
+/** Lua code that runs until the wall clock shows zero. */
+const ENDLESS = "while redis.call('TIME')[1] ~= '0' do end";
+
+const times = <T>(count: number, one: (i: number) => T) =>
+  Array.from({ length: count }, (_, i) => one(i));
+
+/** Clock that stands still, whose wall time a test can set to zero to end `ENDLESS`. */
+class SwitchClock extends ManualClock {
+  isOver = false;
+
+  override wallMs(): number {
+    return this.isOver ? 0 : super.wallMs();
+  }
+}
+
+/** Each token may access the keys that start with its name. */
+const BY_PREFIX: Access = {
+  requiresAuth: () => true,
+  find: (name) => ({
+    name,
+    roles: new Set(["read", "write"]),
+    prefixes: [name],
+    requestsPerSecond: undefined,
+    concurrency: undefined,
+  }),
+  begin: () => undefined,
+  end: () => {},
+};
+
+async function logIn(test: TestRedisServer, token: string): Promise<TestClient> {
+  const client = await test.client();
+  await client.call("AUTH", token);
+  return client;
+}
+
+/** Calls `disturb` before each commit that has comparisons, and records the reservations. */
+function disturbCommits({ node }: TestRedisServer, disturb: () => Promise<unknown> | false) {
+  const reserved: ReservationQuery[] = [];
+  const [write, reserve] = [node.write.bind(node), node.reserve.bind(node)];
+  node.reserve = (...[query]: ReservationQuery[]) => (reserved.push(query), reserve());
+  node.write = async (command, ...rest) => {
+    if (command.kind === "txn" && command.compares.length > 0) await disturb();
+    return await write(command, ...rest);
+  };
+  return reserved;
+}
+
+/** Calls `disturb` whenever a script logs. It takes effect in the script's next pause. */
+function onLog({ door }: TestRedisServer, disturb: () => unknown): void {
+  door.logScriptMessage = () => void disturb();
+}
+
+Deno.test("other clients proceed beside an endless script, also on its keys", async () => {
+  const clock = new SwitchClock();
+  await using test = await TestRedisServer.open({ clock });
+  const [runner, other] = [await test.client(), await test.client()];
+  const running = runner.pipeline([["EVAL", `${ENDLESS} return 1`, 1, "l"], ["RPUSH", "l", "b"]]);
+  await waitFor(() => test.door.longTurns.size === 1);
+  assertEquals(await other.call("RPUSH", "l", "a"), 1);
+  assertEquals(await other.call("EVAL", "return redis.call('LLEN', KEYS[1])", 1, "l"), 1);
+  clock.isOver = true;
+  assertEquals([await running, test.door.longTurns.size], [[1, 2], 0]);
+});
+
+Deno.test("a long script calls commands inside pcall, callbacks and error handlers", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const client = await test.client();
+  const increment = "function() redis.call('INCR', KEYS[1]) redis.call('GET', 'far') end";
+  const calls = [
+    "pcall(f)",
+    "pcall(function() f() error('x') end)",
+    "('a'):gsub('a', f)",
+    "table.sort({1, 2}, f)",
+    "xpcall(function() redis.call('NONSENSE') end, f)",
+    "xpcall(cjson.decode, f)",
+  ];
+  for (const [i, call] of calls.entries()) {
+    await client.call(
+      "EVAL",
+      `local f = ${increment} ${LINGER} for i = 1, 4000 do local _; ${call} end`,
+      1,
+      i,
+    );
+    assertEquals(await client.call("GET", i), "4000", call);
+  }
+});
+
+Deno.test("one token cannot occupy all long requests", async () => {
+  const clock = new SwitchClock();
+  await using test = await TestRedisServer.open({ clock, access: BY_PREFIX });
+  const greedy = await Promise.all(times(5, () => logIn(test, "ann")));
+  const running = greedy.map((client) => client.call("EVAL", ENDLESS, 0));
+  await waitFor(() => test.door.longTurns.size === 5);
+  assertEquals(await (await logIn(test, "bob")).call("EVAL", `${LINGER} return 7`, 0), 7);
+  clock.isOver = true;
+  await Promise.all(running);
+});
+
+Deno.test("a long script returns neither a result nor an error from a mixed state", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [runner, writer] = [await test.client(), await test.client()];
+  const read = `local a = redis.call('GET', KEYS[1]) ${LINGER} redis.log(0, '')
+    ${LINGER} ${LINGER} ${LINGER} local b = redis.call('GET', KEYS[2])`;
+  for (const other of ["b", "far"]) {
+    for (const end of ["return a == b", "assert(a == b) return 1"]) {
+      await replies(writer, "set a 0", `set ${other} 0`);
+      let count = 0;
+      onLog(
+        test,
+        () => count++ === 0 && replies(writer, "multi", "set a 1", `set ${other} 1`, "exec"),
+      );
+      assertEquals(await runner.call("EVAL", `${read} ${end}`, 2, "a", other), 1);
+      assertEquals(count, 2);
+    }
+  }
+});
+
+Deno.test("a suspended script sees a large collection frozen", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [runner, writer] = [await test.client(), await test.client()];
+  await writer.call("RPUSH", "l", ...times(5000, (i) => `element-${i}`));
+  const logged: string[] = [];
+  test.door.logScriptMessage = (_, text) => {
+    if (logged.push(text) === 1) void writer.call("LSET", "l", 7, "changed--");
+  };
+  const show = "redis.log(0, redis.call('LINDEX', KEYS[1], 7))";
+  await runner.call("EVAL", `${LINGER} ${show} ${LINGER} ${LINGER} ${LINGER} ${show}`, 1, "l");
+  assertEquals(logged, ["element-7", "element-7"]);
+  assertEquals(await writer.call("LINDEX", "l", 7), "changed--");
+});
+
+Deno.test("a long reader beside constant writers runs on a snapshot, and reserves nothing", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [runner, writer] = [await test.client(), await test.client()];
+  await writer.call("RPUSH", "far", ...times(3, () => "x".repeat(500_000)));
+  await writer.call("SET", "n", 3);
+  const reserved = disturbCommits(test, () => false);
+  let runs = 0;
+  onLog(test, () => (runs++, replies(writer, "multi", "incr n", "rpush far y", "exec")));
+  const script = `${LINGER} local n = redis.call('GET', 'n') redis.log(0, '')
+    ${LINGER} ${LINGER} ${LINGER} return redis.call('LLEN', 'far') - n`;
+  assertEquals(await runner.call("EVAL", script, 2, "n", "far"), 0);
+  assert(runs <= 3, `${runs} runs`);
+  assertEquals([reserved, test.node.moments.pinned], [[], []]);
+});
+
+Deno.test("a long script reserves after a conflict, and shares the keys that it only reads", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [runner, writer] = [await test.client(), await test.client()];
+  const reserved = disturbCommits(test, () => reserved.length === 0 && writer.call("INCR", "n"));
+  const script = `${LINGER} return redis.call('INCRBY', 'sum', redis.call('GET', 'n') or 0)`;
+  assertEquals(await runner.call("EVAL", script, 0), 1);
+  assertEquals(
+    reserved.map(({ accesses }) => accesses.map(({ start, writes }) => [start, writes])),
+    [
+      [["n", false], ["sum", true]],
+    ],
+  );
+});
+
+Deno.test("a command that has conflicted twice reserves its keys in a side queue", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [client, writer] = [await test.client(), await test.client()];
+  const reserved = disturbCommits(test, () => reserved.length === 0 && writer.call("INCR", "n"));
+  assertEquals(await client.call("INCRBYFLOAT", "n", 0.5), "2.5");
+  await waitFor(() => test.door.contendedKeyCount === 0);
+});
+
+Deno.test("a script whose keys keep changing reserves its token's whole scope", async () => {
+  await using test = await TestRedisServer.open({ clock: new ManualClock(), access: BY_PREFIX });
+  const [client, writer] = [await logIn(test, "ann"), await logIn(test, "ann")];
+  const hasScope = () => reserved.some(({ accesses }) => accesses[0].isRange);
+  const reserved = disturbCommits(test, () => !hasScope() && writer.call("INCR", "ann:n"));
+  const script = "return redis.call('INCR', 'ann:' .. (redis.call('GET', KEYS[1]) or 0))";
+  assertEquals(await client.call("EVAL", script, 1, "ann:n"), 1);
+  assertEquals(reserved.length, 4);
+  assertEquals(reserved[3], {
+    accesses: [{ start: "ann", end: "ano", isRange: true, writes: true }],
+    rangePartitions: [test.node.partitionOf("ann:n")],
+    owner: "ann",
+  });
+});
+
+Deno.test("a transaction that only writes has no comparisons", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  const commit = test.node.transactCrossPartition.bind(test.node);
+  const compared: number[] = [];
+  test.node.transactCrossPartition = (command, ...rest) => {
+    compared.push(command.compares.length);
+    return commit(command, ...rest);
+  };
+  for (const count of [2, 5000]) {
+    await replies(client, "set k0 v", "set far1 v");
+    const deletes = times(count, (i) => ["DEL", `${i % 2 ? "far" : "k"}${i}`]);
+    const all = await client.pipeline([["MULTI"], ...deletes, ["EXEC"]]);
+    assertEquals(all.at(-1), times(count, (i) => i < 2 ? 1 : 0));
+  }
+  assertEquals(compared, [0, 0]);
+});
+
+Deno.test("a request writes at most 4,000 keys while a replica may run an older release", async () => {
+  await using test = await TestRedisServer.open();
+  test.node.level = Level.Reservations - 1;
+  const client = await test.client();
+  const script = "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, 1) end";
+  await assertRejects(
+    () => client.call("EVAL", script, 0, 4001),
+    ServerError,
+    "at most 4000 until",
+  );
+  await client.call("EVAL", script, 0, 4000);
+  assertEquals(await client.call("DBSIZE"), 4000);
+});
+
+Deno.test("a script follows a chain of keys on other nodes without restarting for each", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  const name = (i: number) => `${i % 2 ? "far" : "k"}${i}`;
+  await client.pipeline(times(200, (i) => ["SET", name(i), name(i + 1)]));
+  test.node.isLeader = false;
+  let runs = 0;
+  onLog(test, () => runs++);
+  const script = `redis.log(0, '') local key = KEYS[1]
+    for i = 1, 200 do key = redis.call('GET', key) end return key`;
+  assertEquals(await client.call("EVAL", script, 1, "k0"), "k200");
+  assert(runs < 25, `${runs} runs`);
+  const readMany = test.node.readMany.bind(test.node);
+  let readCount = 0;
+  test.node.readMany = (...all) => (readCount++, readMany(...all));
+  const removal = `${LINGER} return redis.call('DEL', unpack(ARGV))`;
+  assertEquals(await client.call("EVAL", removal, 1, "k0", ...times(200, name)), 200);
+  assert(readCount < 10, `${readCount} reads`);
+});
+
+Deno.test("OOM fails only the commands of a batch that need memory", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const clients = await Promise.all(times(3, () => test.client()));
+  await clients[0].call("RPUSH", "l", "a");
+  const write = test.node.write.bind(test.node);
+  test.node.write = (command, ...rest) =>
+    command.kind === "txn" && command.then.some(({ kind }) => kind === "put")
+      ? Promise.resolve(failureOf("memory-full"))
+      : write(command, ...rest);
+  const length = ["EVAL", "return redis.call('LLEN', KEYS[1])", 1, "l"];
+  const push = ["RPUSH", "l", "b"];
+  const all = await Promise.all(
+    [[push], [length], [push, length]].map((own, i) => clients[i].pipeline(own)),
+  );
+  assertEquals(codes(all), [["OOM"], [1], ["OOM", 1]]);
+});
+
+Deno.test("a commit with an unknown outcome does not fail the readers of its batch", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [writer, reader] = [await test.client(), await test.client()];
+  await reader.call("EVAL", "return 1", 0);
+  test.node.write = () => Promise.resolve(failureOf("timeout", "unknown"));
+  const all = await Promise.all([
+    writer.pipeline([["RPUSH", "l", "a"]]),
+    reader.pipeline([["EVAL", "return redis.call('LLEN', KEYS[1])", 1, "l"]]),
+  ]);
+  assertEquals(codes(all), [["UNKNOWN"], [0]]);
+});
+
+const RESET = `local cursor, count = '0', 0
+  repeat
+    local page = redis.call('SCAN', cursor, 'MATCH', ARGV[1], 'COUNT', 2)
+    cursor = page[1]
+    for _, key in ipairs(page[2]) do count = count + redis.call('DEL', key) end
+  until cursor == '0'
+  return count`;
+
+Deno.test("SCAN and KEYS in a script list all partitions of the selected database", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  await replies(client, "mset a:1 0 far:1 0", "select 1", "mset a:1 1 b:1 1 c:1 1 far:1 1 a:2 1");
+  assertEquals(await client.call("EVAL", RESET, 0, "*:1"), 4);
+  assertEquals(await client.call("EVAL", "return redis.call('KEYS', '*')", 0), ["a:2"]);
+  assertEquals(await replies(client, "select 0", "dbsize"), ["OK", 2]);
+  assertEquals(
+    await client.call("EVAL", "return redis.pcall('SCAN', 'x').err", 0),
+    "ERR invalid cursor",
+  );
+});
+
+Deno.test("SCAN and KEYS in a script reflect its own writes", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  await replies(client, "set a 1", "rpush b x", "set c 1");
+  const write = `redis.call('DEL', 'a') redis.call('LPOP', 'b') redis.call('SADD', 'd', 1)
+    redis.call('SET', 'e', 1) redis.call('SELECT', 1) redis.call('SET', 'f', 1) redis.call('SELECT', 0)`;
+  const list = "return {redis.call('KEYS', '*'), redis.call('SCAN', 0, 'TYPE', 'set')[2]}";
+  assertEquals(await client.call("EVAL", `${write} ${list}`, 0), [["c", "e", "d"], ["d"]]);
+});
+
+Deno.test("a script lists only the keys of its token, and a failed listing applies nothing", async () => {
+  await using test = await TestRedisServer.open({ access: BY_PREFIX });
+  const [ann, bob] = [await logIn(test, "ann"), await logIn(test, "bob")];
+  await Promise.all([ann.call("SET", "ann:1", 1), bob.call("SET", "bob:1", 1)]);
+  assertEquals(await ann.call("EVAL", "return redis.call('KEYS', '*')", 0), ["ann:1"]);
+  assertEquals([await ann.call("EVAL", RESET, 0, "*"), await bob.call("GET", "bob:1")], [1, "1"]);
+  test.node.scanPage = () => Promise.resolve(failureOf("unavailable"));
+  const script = "redis.call('SET', 'ann:2', 1) redis.pcall('KEYS', '*')";
+  await assertRejects(() => ann.call("EVAL", script, 0), ServerError, "TRYAGAIN");
+  assertEquals(await ann.call("EXISTS", "ann:2"), 0);
+});

@@ -3,6 +3,7 @@
 
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Buffer } from "node:buffer";
+import { fileURLToPath } from "node:url";
 import { readDocument, sniffNdjson } from "../../src/cli/import/formats.ts";
 import { readTextFile } from "../../src/cli/input.ts";
 import { watchFiles } from "../../src/platform/deno/mod.ts";
@@ -92,7 +93,7 @@ Deno.test("a document needs a heap of a few times its size", async () => {
   const rows = Array.from({ length: 300_000 }, (_, i) => `k${i},1\n`);
   const file = Deno.makeTempFileSync();
   Deno.writeTextFileSync(file, `key,value\n${rows.join("")}a,b,c\n`);
-  const main = new URL("../../src/cli/main.ts", import.meta.url).pathname;
+  const main = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
   const args = ["run", "-A", "--v8-flags=--max-old-space-size=48", main, "import", file];
   const { stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
   Deno.removeSync(file);

@@ -40,18 +40,19 @@ export class ConflictQueue {
   join(accesses: Accesses, runMs: number): Turn {
     // Where a promise dies with its request, no other request may wait for it.
     const writes = isRequestScoped() ? [] : accesses.writes;
-    const left = Promise.withResolvers<void>();
+    let onLeft: () => void;
+    const left = new Promise<void>((resolve) => onLeft = resolve);
     const turn = {
       ready: Promise.all(this.#findAhead(accesses)),
       isOver: false,
       leave() {
         turn.isOver = true;
-        left.resolve();
+        onLeft();
       },
     };
     const done = turn.ready.then(async () => {
       const alarm = this.#timer.set(performance.now() + 2 * runMs + TURN_MARGIN_MS, turn.leave);
-      await left.promise;
+      await left;
       this.#timer.cancel(alarm);
     });
     for (const key of writes) {

@@ -1,7 +1,7 @@
 // Converts store results and command errors to Redis replies.
 
 import type { PartitionTimeMs, TxnOperationResult } from "../store/types.ts";
-import type { OperationPlan } from "./commands/command.ts";
+import type { OperationPlan } from "./commands/plans.ts";
 import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS } from "./errors.ts";
 import { ErrorReply, type Reply } from "../redis_data/resp/reply.ts";

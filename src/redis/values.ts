@@ -8,7 +8,7 @@ import { BYTES_TYPE, TEXT_TYPE } from "../base/content_type.ts";
 import type { CommandValue, StoredValue } from "../store/mod.ts";
 import { commandValueLength, expectInlineValue, plainLength } from "../store/mod.ts";
 import type { ContentType, RecordView } from "../store/types.ts";
-import type { OperationPlan } from "./commands/command.ts";
+import type { OperationPlan } from "./commands/plans.ts";
 import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS, WRONG_TYPE } from "./errors.ts";
 import { DeferredString, type ErrorReply } from "../redis_data/resp/reply.ts";

@@ -11,7 +11,7 @@ import {
   textIn,
   valueTypeOf,
 } from "../structures/accessor.ts";
-import type { CollectionAccess, OperationPlan } from "./command.ts";
+import type { CollectionAccess, OperationPlan } from "./plans.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { finish } from "../../redis_data/steps.ts";
 import { PatchedString } from "../../redis_data/patched_string.ts";

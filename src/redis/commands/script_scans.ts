@@ -9,7 +9,8 @@ import { CommandError } from "../../redis_data/command_error.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
 import type { Key } from "../../store/types.ts";
-import { SpeculationError, type SpeculativeTxn } from "../execution/speculative_txn.ts";
+import { SpeculationError } from "../execution/speculation_error.ts";
+import type { SpeculativeTxn } from "../execution/speculative_txn.ts";
 import type { Call, Command } from "./command.ts";
 import { listKeys, listMatching, scan } from "./keyspace.ts";
 

@@ -9,7 +9,7 @@ import type { Client } from "../client.ts";
 import type { SpeculationResult } from "./diversion.ts";
 import { andThen } from "./slices.ts";
 import { DECLINED, NEEDS_MORE_TIME, type SpeculativeCommand } from "./speculative_command.ts";
-import { SpeculationError } from "./speculative_txn.ts";
+import { SpeculationError } from "./speculation_error.ts";
 
 export const TOO_LARGE_TO_FORWARD = new ErrorReply(
   `ERR Cannot forward more than ${REDIS_FORWARDED_SIZE_BYTES_MAX} bytes, and this node has no replica of the value; connect to a node that has one`,

@@ -9,7 +9,7 @@ import type { Key } from "../../store/types.ts";
 import { failureReply } from "../errors.ts";
 import type { Caller } from "./escalation.ts";
 import type { SpeculativeCommand } from "./speculative_command.ts";
-import { SpeculationError } from "./speculative_txn.ts";
+import { SpeculationError } from "./speculation_error.ts";
 
 function enforce(denial: Failure | undefined): void {
   if (denial !== undefined) throw new SpeculationError(failureReply(denial));

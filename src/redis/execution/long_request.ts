@@ -39,7 +39,8 @@ import { MissingKeys, ReadTracker } from "./read_tracker.ts";
 import { LongSlices, OutOfTime } from "./slices.ts";
 import { type BatchRejected, type BatchResult, executeInSlices } from "./speculative_batch.ts";
 import type { SpeculativeCommand } from "./speculative_command.ts";
-import { NEEDS_REMOTE_COLLECTION, SpeculationError, SpeculativeTxn } from "./speculative_txn.ts";
+import { SpeculationError } from "./speculation_error.ts";
+import { NEEDS_REMOTE_COLLECTION, SpeculativeTxn } from "./speculative_txn.ts";
 
 export interface LongRequestOptions extends Omit<BatchCommitOptions, "kept" | "pacer"> {
   /** The keyspace of cross-partition commits. If omitted, a request may use only one partition. */

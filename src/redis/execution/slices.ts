@@ -17,7 +17,7 @@ import { ErrorReply } from "../../redis_data/resp/reply.ts";
 import { finish, isSteps, type MaybeSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Key } from "../../store/types.ts";
 import { MissingKeys } from "./read_tracker.ts";
-import { SpeculationError } from "./speculative_txn.ts";
+import { SpeculationError } from "./speculation_error.ts";
 
 export interface Slices {
   /** Whether this is a long request. Only then does `run` return promises. */

@@ -1,0 +1,80 @@
+// What a command handler returns: a description of its work on the store, independent of the
+// connection that has sent it.
+
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { MaybeSteps } from "../../redis_data/steps.ts";
+import type { Lists } from "../../store/mod.ts";
+import type {
+  Expiry,
+  Key,
+  PartitionTimeMs,
+  RecordView,
+  TxnOperation,
+  TxnOperationResult,
+} from "../../store/types.ts";
+import type { CollectionAccessor } from "../structures/accessor.ts";
+
+/** Store operations, with a function that builds the reply from their results. */
+export interface OperationPlan {
+  /** Operations in execution order. Each has a key. */
+  readonly operations: readonly TxnOperation[];
+  /**
+   * Builds the reply from the operations' results. `timeMs` is partition time, for computing TTLs.
+   */
+  reply(results: readonly TxnOperationResult[], timeMs: PartitionTimeMs): Reply;
+  /**
+   * Whether the operations need to be atomic only within each partition, and may be split further
+   * if they exceed the limits of one read or transaction.
+   */
+  readonly divisible?: boolean;
+  /**
+   * Revisions that keys must still have (0 for absent). Otherwise nothing is applied and the reply
+   * is `NULL_ARRAY`.
+   */
+  readonly requires?: ReadonlyMap<Key, number>;
+  /**
+   * The collection read behind these operations. It is re-executed if a key holds a large
+   * collection, whose items are not part of its record.
+   */
+  readonly edit?: CollectionAccess;
+  /** Whether `reply` also handles the results of failed operations. */
+  readonly takesFailures?: boolean;
+}
+
+/** A record that a read-modify-write command has read. */
+export interface SourceRecord extends RecordView {
+  /** Expiry to give a copy. It is relative if the same transaction has set a TTL. */
+  readonly expiry: Expiry;
+}
+
+/**
+ * A read-modify-write command. Its keys are read first, and its writes commit only if they are
+ * unchanged.
+ */
+export interface ReadModifyWrite {
+  /** Keys to read. */
+  readonly keys: readonly Key[];
+  /**
+   * Computes the writes and the reply. `held` has the records of `keys`, in order, and `listsOf`
+   * returns the items of a large collection. May be called several times, and may throw {@linkcode
+   * CommandError}.
+   */
+  decide(
+    held: readonly (SourceRecord | undefined)[],
+    timeMs: PartitionTimeMs,
+    listsOf: (key: Key) => Lists,
+  ): OperationPlan;
+}
+
+/** A command that modifies collections, or only reads them if it is flagged `readonly`. */
+export interface CollectionAccess {
+  /** Keys that the command declares. */
+  readonly keys: readonly Key[];
+  /** Whether a read combines collections, so that the size of one value does not bound its work. */
+  readonly isBulk?: boolean;
+  /**
+   * Executes the command. May be called several times. May throw `CommandError`, but only
+   * before changing anything. A bulk command returns the steps that compute its reply.
+   */
+  run(structures: CollectionAccessor, timeMs: PartitionTimeMs): MaybeSteps<Reply>;
+}

@@ -5,10 +5,10 @@
 // range. The revision comparisons detect changed and deleted keys, and the range comparison detects
 // inserted keys.
 
-import { type KeyRange, mergeRanges } from "../base/key_ranges.ts";
+import { listComparedRanges } from "./commands/operations.ts";
 import { isLiveAt } from "./comparisons.ts";
 import type { PartitionState } from "./state.ts";
-import type { RangeCompare, TxnCommand, TxnCompare } from "./types.ts";
+import type { RangeCompare, TxnCompare } from "./types.ts";
 
 /**
  * Work counted for each visited record, in addition to its key's length. The default work limit
@@ -18,12 +18,6 @@ const RECORD_WORK_BYTES = 512;
 
 export function isRangeCompare(compare: TxnCompare): compare is RangeCompare {
   return compare.target === "range";
-}
-
-/** Returns the union of the ranges that a transaction compares. */
-export function listComparedRanges({ compares }: Pick<TxnCommand, "compares">): KeyRange[] {
-  if (compares.length === 0) return [];
-  return mergeRanges(compares.filter(isRangeCompare).map(({ key, end }) => ({ start: key, end })));
 }
 
 /**

@@ -18,11 +18,10 @@
 import { assert } from "../../base/assert.ts";
 import { type KeyRange, overlapsAny } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
-import { touchedBy } from "../commands/operations.ts";
+import { listComparedRanges, touchedBy } from "../commands/operations.ts";
 import { Overlay, type Table } from "../commands/overlay.ts";
 import { runExtendedTxn, type TxnOutcome } from "../commands/run_txn.ts";
 import { newComparer } from "../extended_txn.ts";
-import { listComparedRanges } from "../range_comparisons.ts";
 import type { PartitionState } from "../state.ts";
 import type {
   BatchMember,

@@ -29,11 +29,10 @@ Deno.test("every mutant has a stored kill, a dedicated test or an entry in open.
   const kills = readKills();
   for (const mutant of MUTANTS) {
     const { name } = mutant;
-    const known = [kills[name] !== undefined, hasOwnTest(mutant), OPEN[name] !== undefined];
-    assertEquals(
-      known.filter(Boolean).length,
-      1,
-      `${name} needs exactly one of a stored kill, a test, or an entry in open.ts`,
+    const isKilled = kills[name] !== undefined || hasOwnTest(mutant);
+    assert(
+      isKilled !== (name in OPEN),
+      `${name} needs either a stored kill or a test, or else an entry in open.ts`,
     );
   }
   const names = new Set(MUTANTS.map(({ name }) => name));

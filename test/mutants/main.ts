@@ -23,7 +23,7 @@ The failing schedule must then pass on unmutated code, and is stored in test/mut
   --minutes M       time limit per mutant                                 [3]
   --jobs N          mutants to run concurrently
                     [number of cores, limited by memory]
-  --fresh           ignore the stored kills of the selected mutants
+  --fresh           ignore the stored kills, and also try the mutants with a dedicated test
   --no-shrink       store the failing schedule as it is, which other seeds kill with more often
   --list            list the mutants, the properties they break and their origin
   --help
@@ -101,7 +101,7 @@ async function tryMutant(
   const verdict = (kind: Verdict["kind"], word: string, rest: string): Verdict => {
     return { kind, line: `${word.padEnd(8)}  ${mutant.name.padEnd(NAME_WIDTH)}  ${rest}` };
   };
-  if (hasOwnTest(mutant)) {
+  if (hasOwnTest(mutant) && !fresh && readKills()[mutant.name] === undefined) {
     return verdict("skipped", "NEEDS", `a dedicated test: ${mutant.recipe}`);
   }
   tree.switchTo(mutant);

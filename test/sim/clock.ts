@@ -23,6 +23,8 @@ export class Incarnation implements EventOwner {
   onUncaught: ((cause: unknown) => void) | null = null;
   /** Whether the process has run since this flag was last cleared. */
   touched = false;
+  /** Time until which the process computes, and so runs no event. See `cpu_meter.ts`. */
+  #busyUntilMs = 0;
 
   constructor(scheduler: Scheduler, name: string) {
     this.scheduler = scheduler;
@@ -37,6 +39,19 @@ export class Incarnation implements EventOwner {
     return this.#state === "paused";
   }
 
+  /** Simulation time as the process sees it, which includes the work of the current event. */
+  get nowMs(): number {
+    return Math.max(this.scheduler.nowMs, this.#busyUntilMs);
+  }
+
+  get isBusy(): boolean {
+    return this.#busyUntilMs > this.scheduler.nowMs;
+  }
+
+  charge(costMs: number): void {
+    this.#busyUntilMs = this.nowMs + costMs;
+  }
+
   /** Runs `callback` after `delayMs`, unless the process is dead by then. */
   schedule(delayMs: number, callback: () => void): TimerHandle {
     return this.scheduler.schedule(delayMs, callback, this);
@@ -46,21 +61,26 @@ export class Incarnation implements EventOwner {
   enter(event: SimEvent): void {
     if (this.#state === "dead") return;
     if (this.#state === "paused") return void this.#held.push(event);
+    if (this.isBusy) {
+      return void this.scheduler.at(this.#busyUntilMs, () => this.enter(event), null);
+    }
     const { callback } = event;
     event.callback = null;
     if (callback !== null) this.#call(callback);
   }
 
   /**
-   * Runs `callback` synchronously. Defers it if the process is paused and drops it if it is dead.
+   * Runs `callback` synchronously. Defers it if the process is paused or busy, and drops it if it is
+   * dead.
    */
   run(callback: () => void): void {
-    if (this.#state === "running") this.#call(callback);
-    else if (this.#state === "paused") this.schedule(0, callback);
+    if (this.#state === "running" && !this.isBusy) this.#call(callback);
+    else if (this.#state !== "dead") this.schedule(0, callback);
   }
 
   #call(callback: () => void): void {
     this.touched = true;
+    this.scheduler.running = this;
     try {
       callback();
     } catch (cause) {
@@ -112,6 +132,7 @@ export class Incarnation implements EventOwner {
  */
 const LONG_TURN_CHANCE = 0.1;
 const LONG_TURN_MS_MAX = 0.5;
+const BUSY_TURN_MS = 0.001;
 
 /** Wall clock time at the start of a simulation, in May 2026. */
 export const SIMULATION_EPOCH_MS = 1_780_000_000_000;
@@ -144,12 +165,12 @@ export class SimClock implements Clock {
   setRate(rate: number): void {
     assert(rate > 0, `clock rate out of range: ${rate}`);
     this.#baseOwnMs = this.monotonicMs();
-    this.#baseTrueMs = this.#incarnation.scheduler.nowMs;
+    this.#baseTrueMs = this.#incarnation.nowMs;
     this.#rate = rate;
   }
 
   monotonicMs(): number {
-    return this.#baseOwnMs + (this.#incarnation.scheduler.nowMs - this.#baseTrueMs) * this.#rate;
+    return this.#baseOwnMs + (this.#incarnation.nowMs - this.#baseTrueMs) * this.#rate;
   }
 
   wallMs(): number {
@@ -157,12 +178,14 @@ export class SimClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): TimerHandle {
-    return this.#incarnation.schedule(Math.max(0, delayMs) / this.#rate, callback);
+    const { scheduler, nowMs } = this.#incarnation;
+    return scheduler.at(nowMs + Math.max(0, delayMs) / this.#rate, callback, this.#incarnation);
   }
 
   defer(callback: () => void): TimerHandle {
-    const { scheduler } = this.#incarnation;
-    const { nowMs } = scheduler;
+    const { scheduler, isBusy } = this.#incarnation;
+    // The events that arrive while the process computes go first, as in a real event loop.
+    const nowMs = this.#incarnation.nowMs + (isBusy ? BUSY_TURN_MS : 0);
     if (this.#random?.chance(LONG_TURN_CHANCE)) {
       this.#turnEndsMs = Math.max(
         this.#turnEndsMs,

@@ -34,6 +34,8 @@ export function drainMicrotasks(): Promise<void> {
 /** The process that owns an event. It decides whether and when the event runs. */
 export interface EventOwner {
   enter(event: SimEvent): void;
+  /** Keeps the process busy for `costMs`. */
+  charge(costMs: number): void;
 }
 
 /** A scheduled callback, which is also the handle that cancels it. */
@@ -77,6 +79,8 @@ export class Scheduler {
   #standingCount = 0;
   /** Hook that runs after each event and its microtasks. If it throws, the run fails. */
   afterEvent: (() => void) | null = null;
+  /** The process whose code ran last, to which the pending microtasks belong. */
+  running: EventOwner | undefined;
 
   /** Simulated time in milliseconds since the start, without any skew. */
   get nowMs(): number {

@@ -14,6 +14,7 @@ const TOKENS = [
   { name: "writer", roles: ["write"] },
   { name: "operator", roles: ["admin"] },
   { name: "limited", roles: ["read"], requestsPerSecond: 2, concurrency: 4 },
+  { name: "bystander", roles: ["read", "write"], prefixes: ["in-apart"] },
   { name: "tenant", roles: ["read", "write"], prefixes: ["in-", "{in-", "{deno/in-"] },
 ];
 

@@ -16,6 +16,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "long-request-never-yields",
+    theme: "sustained-load",
     breaks: "a long request lets other clients proceed",
     recipe: long("endless"),
     file: "src/redis/execution/long_request.ts",
@@ -24,6 +25,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "long-request-stays-in-the-shared-queue",
+    theme: "sustained-load",
     breaks: "a long request lets other clients proceed",
     recipe: long("endless"),
     file: "src/redis/execution/optimistic_executor.ts",
@@ -32,6 +34,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "long-reply-is-not-validated",
+    theme: "sustained-load",
     breaks: "a script sees one state",
     recipe: long("mixed"),
     file: "src/redis/execution/long_request.ts",
@@ -48,6 +51,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "long-request-never-reserves",
+    theme: "sustained-load",
     breaks: "a long request commits beside writers of its keys",
     recipe: long("shares"),
     file: "src/redis/execution/long_request.ts",
@@ -56,6 +60,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "long-reader-never-pins",
+    theme: "sustained-load",
     breaks: "a long read-only script finishes beside writers of its keys",
     recipe: long("snapshot"),
     file: "src/redis/execution/long_request.ts",
@@ -64,6 +69,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "conflicting-batch-never-reserves",
+    theme: "sustained-load",
     breaks: "a command commits beside writers of its keys",
     recipe: long("twice"),
     file: "src/redis/execution/batch_commit.ts",
@@ -88,6 +94,7 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "token-takes-all-long-requests",
+    theme: "sustained-load",
     breaks: "one token cannot occupy all long requests",
     recipe: long("occupy"),
     file: "src/redis/execution/long_turns.ts",

@@ -26,6 +26,7 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
   {
     ...QUEUE,
     name: "reservation-outlives-its-lease",
+    theme: "sustained-load",
     breaks: "writers resume within one lease of a holder's crash",
     target: "Math.min(leaseEndMs, deadlineMs,",
     replacement: "Math.min(leaseEndMs + RESERVATION_MS_MAX, deadlineMs,",
@@ -33,6 +34,7 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
   {
     ...QUEUE,
     name: "token-takes-all-reservations",
+    theme: "sustained-load",
     breaks: "one token cannot occupy all reservations",
     target: "own.length >= RESERVATION_TOKEN_SHARE * RESERVATIONS_MAX",
     replacement: "own.length >= RESERVATIONS_MAX",

@@ -175,6 +175,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "writer-never-reserves",
+    theme: "sustained-load",
     breaks: "a transaction that keeps conflicting gets its turn",
     recipe: progress("slow"),
     file: "src/client/transact/footprint.ts",

@@ -60,7 +60,10 @@ export class HttpUser {
   ) {}
 
   /** Sends a request once. Returns undefined if no complete response arrives. */
-  async send({ method, path, headers, body }: HttpRequest): Promise<HttpResponse | undefined> {
+  async send(
+    { method, path, headers, body }: HttpRequest,
+    timeoutMs = TIMEOUT_MS,
+  ): Promise<HttpResponse | undefined> {
     const { fetch, random, nodes, locate, note } = this.env;
     const url = locate(this.node ?? random.pick(nodes)).url + path;
     const all = { ...headers, ...this.token && { authorization: `Bearer ${this.token}` } };
@@ -69,7 +72,7 @@ export class HttpUser {
         method,
         headers: all,
         body,
-        signal: AbortSignal.timeout(TIMEOUT_MS),
+        signal: AbortSignal.timeout(timeoutMs),
       });
       const bytes = await response.bytes();
       const text = new TextDecoder().decode(bytes);

@@ -70,8 +70,8 @@ input, select, textarea { background: var(--panel); border: 1px solid var(--line
 
 .headline { display: grid; grid-template-columns: repeat(5, 1fr); border-top: 1px solid var(--line); border-bottom: 1px solid var(--line); }
 .headline > div { padding: 12px 16px 11px; border-left: 1px solid var(--line); min-width: 0; } .headline > div:first-child { border-left: 0; padding-left: 0; }
-.headline dt { color: var(--dim); font-size: 12.5px; } .headline dd { font-size: 22px; font-weight: 580; letter-spacing: -.015em; line-height: 1.25;
-  white-space: nowrap; } .headline small { color: var(--dim); font-weight: 400; letter-spacing: 0; }
+.headline dt { color: var(--dim); font-size: 12.5px; } .headline dd { font-size: 22px; font-weight: 580; letter-spacing: -.015em; line-height: 1.25; }
+.headline small { display: inline-block; color: var(--dim); font-weight: 400; letter-spacing: 0; }
 .old { opacity: .5; filter: saturate(.4); }
 
 section { margin-top: 38px; }
@@ -196,7 +196,7 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
   .members td:not([data-name=State])::before { content: attr(data-name) " "; color: var(--dim); font-size: 12px; } .members td[data-name=State] { text-align: right !important; }
 }
 @media (max-width: 560px) {
-  .top nav a { padding: 3px 8px; } .identity { display: none; } .map th:first-child { width: 46px; padding-left: 10px; } .map th, .map td, .map td:last-child, .map th:last-child { padding: 1.5px; } .map { margin-right: 8px; width: calc(100% - 8px); } .map .cell { height: 30px; }
+  .top nav a { padding: 3px 8px; } .identity { display: none; } .map th:first-child { width: 46px; padding-left: 10px; } .map th, .map td, .map td:last-child, .map th:last-child { padding-inline: 1.5px; } .map tbody th, .map tbody td { padding-block: 1.5px; } .map { margin-right: 8px; width: calc(100% - 8px); } .map .cell { height: 30px; }
   .map .cell span { display: none; } .map .leader::after { content: "●"; font-size: 10px; } .map tfoot tr:not(:last-child) { display: none; } .map tfoot th { visibility: hidden; }
   .legend { gap: 2px 10px; } .health .doing { font-size: 14px; } .more li { font-size: 13px; }
 }

@@ -25,6 +25,13 @@ Deno.test({
       for (const words of ["4 partitions", "3 nodes", "Disk syncs"]) {
         assertStringIncludes(await page.locator("body").innerText(), words);
       }
+      const size = page.viewportSize()!;
+      await page.setViewportSize({ width: 390, height: 800 });
+      const overflowing = await page.locator(".headline dd").evaluateAll((figures) =>
+        figures.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.textContent)
+      );
+      assertEquals(overflowing, [], "the figures fit a phone");
+      await page.setViewportSize(size);
       // Leader balancing ensures that another node leads some partition.
       const [partition, victim] = await until("another node leads", TIMEOUT_MS, async () => {
         for (const one of [1, 2, 3, 4]) {

@@ -10,7 +10,9 @@ const metaLeader = (cluster: IdleCluster) =>
 
 Deno.test("leaders gather on the node that has all its links, and spread again after healing", async () => {
   await withIdleCluster({ nodes: 3, partitions: 6 }, async (cluster) => {
+    await cluster.post(cluster.nodes[0], "/cluster/partitions/0/transfer", { to: "n0" });
     await cluster.run(15_000);
+    assertEquals(metaLeader(cluster).name, "n0");
     cluster.network.partition(["n0"], ["n1"]);
     await writeFor(cluster, 3000);
     for (const node of cluster.nodes) {

@@ -247,6 +247,19 @@ Deno.test("a script follows a chain of keys on other nodes without restarting fo
   assert(readCount < 10, `${readCount} reads`);
 });
 
+Deno.test("a script whose key names change between its reads soon runs as a long request", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const [client, writer] = [await test.client(), await test.client()];
+  const read = test.node.readSnapshot.bind(test.node);
+  let readCount = 0;
+  test.node.readSnapshot = async (
+    ...all
+  ) => (readCount++, await writer.call("INCR", "n"), read(...all));
+  const script = "return redis.call('INCR', 'far' .. redis.call('GET', KEYS[1]))";
+  assertEquals(await client.call("EVAL", script, 2, "n", "far"), 1);
+  assert(readCount < 8, `${readCount} reads`);
+});
+
 Deno.test("OOM fails only the commands of a batch that need memory", async () => {
   await using test = await TestRedisServer.openUnhurried();
   const clients = await Promise.all(times(3, () => test.client()));

@@ -171,6 +171,8 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
     let abortCount = 0;
     /** Read set of the last aborted attempt. */
     let aborted: ReadTracker | undefined;
+    /** Read set of the previous attempt if it missed keys, and the first of them. */
+    let lastRound: { readonly basis: ReadTracker; readonly key: Key } | undefined;
     for (let conflicts = 0, rounds = 0; conflicts < REDIS_CONFLICTS_MAX;) {
       if (hooks.isClosed()) return ABANDONED;
       hooks.onAttempt();
@@ -196,6 +198,17 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
       const tried = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
       if ("isAbandoned" in tried) return tried;
       if ("missing" in tried) {
+        // A key's name can depend on a value that keeps changing. Rounds then never find all keys.
+        if (lastRound !== undefined && !basis.hasRead(lastRound.key)) {
+          const changed = lastRound.basis.changedIn(basis);
+          if (changed.length > 0 && hooks.onConflict(group, ++abortCount, changed)) {
+            return ABANDONED;
+          }
+          if (changed.length > 0 && abortCount >= REDIS_RESERVE_CONFLICTS_MIN) {
+            return { count: group.length, reply: NEEDS_TO_YIELD };
+          }
+        }
+        lastRound = { basis, key: tried.missing.values().next().value! };
         for (const key of tried.missing) needs.keys.add(key);
         // Do not let the batch grow, or each round could discover the missing keys of further
         // commands.
@@ -205,6 +218,7 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
         rounds++;
         continue;
       }
+      lastRound = undefined;
       if ("reply" in tried && tried.reply === NEEDS_REMOTE_COLLECTION) {
         const found = await this.#findItems(group[0], tried, basis.withoutItems!, needs);
         if (found === "changed") conflicts++;

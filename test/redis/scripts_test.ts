@@ -256,3 +256,10 @@ Deno.test("SELECT in a script applies to the rest of the script, not to the conn
   const strict = await test.client({ isClusterMode: true });
   assertStringIncludes(await errorOf(strict.call("EVAL", script, 0, 2)), "not allowed in cluster");
 });
+
+Deno.test("a script passes as many arguments as fit on Lua's stack", async () => {
+  await using test = await TestRedisServer.open();
+  const script = `local all = {} for i = 1, 7999 do all[i] = i end
+    return redis.call("LPUSH", KEYS[1], unpack(all))`;
+  assertEquals(await evaluate(await test.client(), script, "l"), 7999);
+});

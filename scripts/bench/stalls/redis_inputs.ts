@@ -35,6 +35,8 @@ const TEXTS: Readonly<Record<string, string>> = {
   loop: "while true do end",
   calls: "while true do redis.call('get',KEYS[1]) end",
   upper: "local s=('x'):rep(2^23) while true do s:upper() end",
+  writes: "for i=1,20000 do redis.call('hset','written'..i,'f',i) end",
+  scans: "for _,k in ipairs(redis.call('keys','k1*')) do redis.call('exists',k) end",
   giant: "local s,t=('x'):rep(1e6),{} for i=1,2000 do t[i]=s end return t",
   source: "local a=1 " + "a=a+1 ".repeat(MiB),
 };
@@ -103,7 +105,15 @@ const CONSTANT = (
   "pubsub numpat,evalsha x 0,evalsha_ro x 0"
 ).split(",");
 
-const SCRIPTS = ["$loop 0", "$calls 1 @number", "$upper 0", "$giant 0", "$source 0"];
+const SCRIPTS = [
+  "$loop 0",
+  "$calls 1 @number",
+  "$upper 0",
+  "$writes 0",
+  "$scans 0 @keys",
+  "$giant 0",
+  "$source 0",
+];
 const ALGEBRA = ["@set @set", "@set @short", "[ @short ]", "[ k% ]"];
 const SORTED_ALGEBRA = ["2 @zset @zset", "2 @zset @set", "# [ @short ]", "# [ k% ]"];
 const SORTS = [

@@ -15,7 +15,7 @@ import { findKey, keyIn, readItems, valueIn } from "./large_collections.ts";
 import { type Entry, Stream } from "./stream.ts";
 import { ConsumerGroup, type Pending, type PendingItems } from "./stream_group.ts";
 import type { ItemsById, StreamId } from "./stream_id.ts";
-import { Cost, spend } from "./budget.ts";
+import { Cost, runIndivisible, spend } from "./budget.ts";
 
 const [ENTRIES, FACTS, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
 /** Key suffix that sorts after every encoded ID and every encoded consumer name. */
@@ -220,11 +220,16 @@ export class LargeStream extends Stream {
   constructor(draft: CollectionEditBuilder) {
     super(new LargeEntries(draft));
     this.draft = draft;
+    // A stream must stay usable however many consumers it has, if only to delete them.
+    runIndivisible(() => this.#loadMetadata(), () => this.#metadata.size * Cost.key);
+  }
+
+  #loadMetadata(): void {
+    const { draft } = this;
     const list = draft.list(FACTS);
     for (
       const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
     ) {
-      spend(Cost.key); // Parsing the item here, and comparing it in `flush`.
       this.#metadata.set(key, value);
       const place = new StreamItemReader(key);
       const held = new StreamItemReader(value);

@@ -54,7 +54,7 @@ export class ConsumerGroup {
 
   /** Consumer names in bytewise order. */
   get consumers(): string[] {
-    spend(this.seenMs.size * Cost.search);
+    spend(this.seenMs.size * Cost.hashedMember);
     return [...this.seenMs.keys()].sort();
   }
 

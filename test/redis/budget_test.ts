@@ -126,29 +126,21 @@ Deno.test("the error for too many or too long arguments names the limit", async 
   }
 });
 
-Deno.test("XREADGROUP delivers a long backlog in bounded batches and loses nothing", async () => {
-  await using test = await TestRedisServer.open();
+Deno.test("XREADGROUP delivers as many new entries as a log entry holds, and loses nothing", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
   const client = await test.client();
   const ids = numbered(6000, "1-", 1);
   await client.pipeline(ids.map((id) => ["XADD", "stream", id, "f", "v"]));
-  await client.call("XGROUP", "CREATE", "stream", "group", 0);
-  const read = async () => {
-    const request = [
-      "XREADGROUP",
-      "GROUP",
-      "group",
-      "c",
-      "COUNT",
-      90_000,
-      "STREAMS",
-      "stream",
-      ">",
-    ];
-    const [[, entries]] = await client.call(...request) as [string, [string][]][];
+  const read = async (group: string, consumer: string) => {
+    const request = ["GROUP", group, consumer, "COUNT", 90_000, "STREAMS", "stream", ">"];
+    const [[, entries]] = await client.call("XREADGROUP", ...request) as [string, [string][]][];
     return entries.map(([id]) => id);
   };
-  assertEquals([await read(), await read()], [ids.slice(0, 5000), ids.slice(5000)]);
-  assertEquals((await client.call("XPENDING", "stream", "group") as unknown[])[0], 6000);
+  for (const group of ["a", "b"]) await client.call("XGROUP", "CREATE", "stream", group, 0);
+  assertEquals(await read("a", "c"), ids);
+  const long = "c".repeat(1000);
+  assertEquals([...await read("b", long), ...await read("b", long)], ids);
+  assertEquals((await client.call("XPENDING", "stream", "b") as unknown[])[0], 6000);
 });
 
 /** Clock that advances 1 ms on every read and counts yields to the event loop. */

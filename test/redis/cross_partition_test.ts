@@ -171,7 +171,7 @@ for (const [place, prefixes, isLeader] of PLACES) {
     assertEquals(await execute([["MSET", ...pairs(most)]]), ["OK"]);
     assertEquals(await execute([["EXISTS", ...most], ["DEL", "k0"]]), [most.length, 1]);
     const rejection =
-      "ERR a command or transaction may read at most 20000 keys and write at most " +
+      "ERR a command or transaction may read at most 65000 keys and write at most " +
       "20000 in each partition; nothing was done";
     assertEquals(await execute([["MSET", ...pairs(tooMany)]]), rejection);
     assertEquals(await execute([["EXISTS", ...tooMany], ["DEL", "k2"]]), rejection);

@@ -1,10 +1,10 @@
 // Tests collections that another frontend, an import or an earlier release stored as one JSON value
 // far above the inline size.
 
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1 } from "../../src/base/bytes.ts";
 import { CONTENT_TYPES, type Kind } from "../../src/redis_data/codec.ts";
-import { replies } from "./client.ts";
+import { encodeRequest, replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
 function range<T>(count: number, make: (i: number) => T): T[] {
@@ -77,4 +77,14 @@ Deno.test("a transaction changes several documents whose items exceed one log en
   for (const key of keys) await store(test, key, "stream", stream(1000, "f".repeat(3000)));
   const all = await replies(client, "MULTI", ...keys.map((key) => `XDEL ${key} 1-2`), "EXEC");
   assertEquals(all.at(-1), [1, 1, 1]);
+});
+
+Deno.test("XREADGROUP delivers a part of a backlog that exceeds one reply", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  await store(test, "jobs", "stream", stream(1300, "f".repeat(60_000)));
+  client.send(encodeRequest(["CLIENT", "REPLY", "SKIP"]));
+  client.send(encodeRequest("XREADGROUP GROUP g c STREAMS jobs >".split(" ")));
+  const [count] = await client.call("XPENDING", "jobs", "g") as number[];
+  assert(count > 500 && count < 1300, `${count} entries were delivered`);
 });

@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
 import { utf8Bytes } from "../../src/base/bytes.ts";
-import { TXN_COMPARES_MAX, TXN_ENTRY_OPERATIONS_MAX } from "../../src/base/limits.ts";
+import { TXN_ENTRY_COMPARES_MAX, TXN_ENTRY_OPERATIONS_MAX } from "../../src/base/limits.ts";
 import { txnLimits } from "../../src/store/commands/limits.ts";
 import {
   encodeEnvelope,
@@ -55,8 +55,8 @@ Deno.test("encoding rejects a transaction with too many operations or comparison
   assertThrows(encode(txn(many(beyond))), CodecError, `then of length ${beyond}`);
   const compares = (length: number) =>
     Array.from({ length }, () => ({ target: "exists", key: "n", exists: true }) as const);
-  encode(txn(many(1), { compares: compares(TXN_COMPARES_MAX) }))();
-  const more = compares(TXN_COMPARES_MAX + 1);
+  encode(txn(many(1), { compares: compares(TXN_ENTRY_COMPARES_MAX) }))();
+  const more = compares(TXN_ENTRY_COMPARES_MAX + 1);
   assertThrows(
     encode(txn(many(1), { compares: more })),
     CodecError,

@@ -35,6 +35,15 @@ export const REDIS_DATA_MUTANTS: readonly Mutant[] = [
     replacement: 'if (value.zstd === "") spend(',
   },
   {
+    name: "bulk-commands-never-pause",
+    breaks: "a command whose work is linear in its input finishes",
+    seenIn: "work limits that refuse a request instead of yielding",
+    recipe: killedBy("test/redis/bulk_commands_test.ts")("hundreds"),
+    file: "src/redis_data/budget.ts",
+    target: "  spent.unitsAtPause = spent.units;\n  return true;",
+    replacement: "  spent.unitsAtPause = spent.units;\n  return false;",
+  },
+  {
     name: "pending-history-is-cut-short",
     breaks: "a recovering consumer receives all of its pending entries",
     seenIn: "paging inside the server that ends after the first page",

@@ -152,11 +152,11 @@ export const REDIS_LANE_RETURNS_MAX = 3;
  */
 export const REDIS_ITEMS_READ_MAX = 100_000;
 /**
- * Maximum number of entries that one `XREADGROUP` delivers; one `XAUTOCLAIM` claims half as many.
+ * Maximum number of new entries that one `XREADGROUP` delivers; one `XAUTOCLAIM` claims half as many.
  * Each entry takes two edits of the pending lists. At the limit, the command returns fewer entries
  * than `COUNT`, and the next call continues.
  */
-export const REDIS_DELIVERIES_MAX = 5_000;
+export const REDIS_DELIVERIES_MAX = 50_000;
 /**
  * Maximum number of list elements that one Redis command compares in place while searching, which
  * takes about 20 ms of the event loop. Beyond it, the command gets an error.

@@ -48,11 +48,16 @@ export const CONTENT_TYPE_SIZE_BYTES_MAX = 255;
  */
 export const IDEMPOTENCY_KEY_SIZE_BYTES_MAX = 255;
 /**
- * Maximum number of comparisons in one log entry, which take 10 ms to apply. It bounds the keys
- * of one partition that a Redis script or transaction may read if it also writes. A request with
- * more fails.
+ * Maximum number of keys that one atomic command or read names, which take 10 ms to compare. Below
+ * feature level 24, it is also the maximum of the comparisons in one log entry.
  */
 export const TXN_COMPARES_MAX = 20_000;
+/**
+ * Maximum number of comparisons in one log entry, which take 30 ms to apply. It bounds the keys of
+ * one partition that a Redis script or transaction may read if it also writes. BullMQ deletes six
+ * keys for each job, most of which do not exist and so are only read. A request with more fails.
+ */
+export const TXN_ENTRY_COMPARES_MAX = 65_000;
 /**
  * Number of operations at which a log entry takes no further requests, because they take a few ms
  * to apply. Below feature level 24, it is also the maximum of one request.

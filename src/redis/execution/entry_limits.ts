@@ -4,6 +4,7 @@
 import type { PartitionId } from "../../base/ids.ts";
 import {
   TXN_COMPARES_MAX,
+  TXN_ENTRY_COMPARES_MAX,
   TXN_ENTRY_OPERATIONS_MAX,
   TXN_OPERATIONS_MAX,
   TXN_SIZE_BYTES_MAX,
@@ -50,13 +51,17 @@ function checkKeyCounts(
   compares: readonly TxnCompare[],
   { keyspace, partition }: EntryLimits,
 ): ErrorReply | undefined {
-  const tooManyKeys = (writesMax: number, where: string) =>
+  const tooManyKeys = (readsMax: number, writesMax: number, where: string) =>
     new ErrorReply(
-      `ERR a command or transaction may read at most ${TXN_COMPARES_MAX} keys and write at most ` +
+      `ERR a command or transaction may read at most ${readsMax} keys and write at most ` +
         `${writesMax} ${where}; nothing was done`,
     );
   if (!keyspace.supportsLargeEntries(partition)) {
-    return tooManyKeys(TXN_OPERATIONS_MAX, "until the cluster's feature level is raised");
+    return tooManyKeys(
+      TXN_COMPARES_MAX,
+      TXN_OPERATIONS_MAX,
+      "until the cluster's feature level is raised",
+    );
   }
   const exceeds = (keys: readonly Key[], countMax: number) =>
     keys.length > countMax &&
@@ -65,7 +70,7 @@ function checkKeyCounts(
     );
   const written = operations.flatMap((one) => "key" in one ? one.key : []);
   return exceeds(written, TXN_ENTRY_OPERATIONS_MAX) ||
-      exceeds(compares.map(({ key }) => key), TXN_COMPARES_MAX)
-    ? tooManyKeys(TXN_ENTRY_OPERATIONS_MAX, "in each partition")
+      exceeds(compares.map(({ key }) => key), TXN_ENTRY_COMPARES_MAX)
+    ? tooManyKeys(TXN_ENTRY_COMPARES_MAX, TXN_ENTRY_OPERATIONS_MAX, "in each partition")
     : undefined;
 }

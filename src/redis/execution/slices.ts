@@ -89,6 +89,8 @@ export class FirstSlice implements Slices {
     if (!isSteps(work)) return work;
     for (let step = work.next();; step = work.next()) {
       if (step.done) return step.value;
+      // A part of a bulk command takes milliseconds, so the clock is read after each.
+      this.#nextReading = 0;
       this.count(1);
     }
   }

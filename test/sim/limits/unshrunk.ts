@@ -117,6 +117,7 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "REDIS_LONG_HELD_BYTES_MAX",
     "REDIS_LONG_REQUESTS_PER_TOKEN_MAX",
     "REDIS_RESERVED_ATTEMPTS_MAX",
+    "TXN_ENTRY_COMPARES_MAX",
     "TXN_ENTRY_OPERATIONS_MAX",
   ],
   [

@@ -20,7 +20,7 @@ import { CommandError } from "../../../redis_data/command_error.ts";
 import { Cost, spend } from "../../../redis_data/budget.ts";
 import { afterSteps, mapInSteps, type MaybeSteps, type Steps } from "../../../redis_data/steps.ts";
 import type { Change } from "./command_builders.ts";
-import { REDIS_DELIVERIES_MAX } from "../../../base/limits.ts";
+import { REDIS_DELIVERIES_MAX, TXN_SIZE_BYTES_MAX } from "../../../base/limits.ts";
 
 /** Parses a stream ID; `sequence` is the default sequence number. Throws `CommandError`. */
 export function parseId(text: string, sequence?: string): StreamId {
@@ -65,9 +65,16 @@ export function entriesReply(entries: readonly Entry[]): Steps<Reply[]> {
   return mapInSteps(entries, entryReply);
 }
 
-/** Returns how many entries one command may assign to a consumer. */
-export function countDeliveriesMax(_group: string, _consumer: string): number {
-  return REDIS_DELIVERIES_MAX;
+/** Size of the two edits that make an entry pending, without the names that both repeat. */
+const DELIVERY_SIZE_BYTES = 80;
+
+/** Returns how many entries one command may assign to a consumer, so that one log entry holds them. */
+export function countDeliveriesMax(group: string, consumer: string): number {
+  const sizeBytes = DELIVERY_SIZE_BYTES + 2 * (group.length + consumer.length);
+  return Math.max(
+    1,
+    Math.min(REDIS_DELIVERIES_MAX, Math.floor(TXN_SIZE_BYTES_MAX / 1.25 / sizeBytes)),
+  );
 }
 
 /** Builds the error for a subcommand with surplus or unknown arguments. */

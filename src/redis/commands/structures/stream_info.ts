@@ -9,7 +9,7 @@ import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY, readCommand } from "./command_builders.ts";
 import { entriesReply, entryReply, subcommandError } from "./stream_arguments.ts";
-import { type Steps } from "../../../redis_data/steps.ts";
+import { mapInSteps, type Steps } from "../../../redis_data/steps.ts";
 import { readRange } from "../../../redis_data/large_collections.ts";
 
 type Pairs = readonly (readonly [string, Reply])[];
@@ -131,13 +131,12 @@ function describeConsumers({ words: [, key, name] }: Call): CollectionAccess {
       if (group === undefined) {
         throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
       }
-      return group.consumers.map((consumer) =>
+      return mapInSteps(group.consumers, (consumer) =>
         new MapReply([
           ["name", consumer],
           ["pending", group.countOf(consumer)],
           ["idle", Math.max(0, timeMs - group.seenMs.get(consumer)!)],
-        ])
-      );
+        ]));
     },
   };
 }

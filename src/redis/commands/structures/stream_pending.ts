@@ -16,18 +16,25 @@ import { INT64_MAX, parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { family, ONE_KEY } from "./command_builders.ts";
-import { entryReply, parseId, rangeEnd, rangeStart, requireGroup } from "./stream_arguments.ts";
+import {
+  countDeliveriesMax,
+  entryReply,
+  parseId,
+  rangeEnd,
+  rangeStart,
+  requireGroup,
+} from "./stream_arguments.ts";
 import { REDIS_DELIVERIES_MAX, REDIS_PENDING_PIECE_LENGTH } from "../../../base/limits.ts";
-import { forEachInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
 import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
 import { readRange } from "../../../redis_data/large_collections.ts";
 
 // --------------------------------------------------------------------------------------------- XPENDING
 
-function summarizePending(group: ConsumerGroup): Reply {
+function* summarizePending(group: ConsumerGroup): Steps<Reply> {
   const { pending, consumers } = group;
   if (pending.length === 0) return [0, null, null, NULL_ARRAY];
-  const counts = consumers.map((name) => [name, group.countOf(name)] as const)
+  const counts = (yield* mapInSteps(consumers, (name) => [name, group.countOf(name)] as const))
     .filter(([, count]) => count > 0);
   return [
     pending.length,
@@ -212,7 +219,7 @@ function autoClaim({ words }: Call): CollectionAccess {
       countMax = parseIntegerAtLeast(options[++i], 1, "COUNT must be > 0");
       if (countMax > CLAIMED_MAX) throw new CommandError("ERR COUNT must be > 0");
       // A claim is twice the work of a first delivery.
-      countMax = Math.min(countMax, REDIS_DELIVERIES_MAX / 2);
+      countMax = Math.min(countMax, Math.ceil(countDeliveriesMax(name, consumer) / 2));
     } else throw syntaxError();
   }
   return {

@@ -11,7 +11,8 @@ import type { CollectionAccess } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { countDeliveriesMax, entryReply, parseId, requireGroup } from "./stream_arguments.ts";
 import type { Consumer, StreamReadOptions } from "./xread_arguments.ts";
-import { mapInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../../base/limits.ts";
 
 interface Shared {
   readonly stream: Stream;
@@ -42,22 +43,47 @@ function sharedIn(
   );
 }
 
-/** Delivers entries that no consumer of the group has received yet. */
+/** What the new entries of one command may still take, over all of its streams. */
+interface Allowance {
+  count: number;
+  sizeBytes: number;
+}
+
+/** Number of entries that are read between two checks of the allowance. */
+const PIECE_LENGTH = 64;
+/** Approximate size of the framing of an ID, a field or a value in a reply. */
+const FRAMING_SIZE_BYTES = 16;
+
+/**
+ * Delivers entries that no consumer of the group has received yet. It delivers at least one, because
+ * an empty list would mean that the stream has none. The next call continues after the allowance.
+ */
 function* deliverNew(
   { stream, group }: Shared,
-  options: StreamReadOptions,
+  { countMax, staysPending }: StreamReadOptions,
   consumer: string,
   timeMs: number,
+  left: Allowance,
 ): Steps<Reply[]> {
-  const first = idAfter(group.last);
-  if (first === undefined) return [];
-  const entries = yield* stream.range(first, GREATEST_ID, options.countMax);
-  return yield* mapInSteps(entries, (entry) => {
-    const { id } = entry;
-    stream.advance(group, id);
-    if (options.staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
-    return entryReply(entry);
-  });
+  const replies: Reply[] = [];
+  for (let first = idAfter(group.last); first !== undefined; first = idAfter(group.last)) {
+    const allowed = left.sizeBytes > 0 ? Math.max(1, left.count) : 1;
+    const count = Math.min(PIECE_LENGTH, countMax - replies.length, allowed);
+    const entries = yield* stream.range(first, GREATEST_ID, count);
+    yield* forEachInSteps(entries, (entry) => {
+      const { id, fields, values } = entry;
+      stream.advance(group, id);
+      if (staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
+      replies.push(entryReply(entry));
+      left.count--;
+      for (const text of [id, ...fields, ...values]) {
+        left.sizeBytes -= FRAMING_SIZE_BYTES + text.length;
+      }
+    });
+    const isSpent = left.count <= 0 || left.sizeBytes <= 0;
+    if (entries.length < count || replies.length === countMax || isSpent) break;
+  }
+  return replies;
 }
 
 /** Redelivers the consumer's pending entries. */
@@ -106,16 +132,14 @@ export function readForGroup(
       return { key, after, shared };
     });
     const replies: [Key, Reply][] = [];
-    let deliveriesLeft = countDeliveriesMax(groupName, name);
+    const left = {
+      count: countDeliveriesMax(groupName, name),
+      sizeBytes: REDIS_REPLY_SIZE_BYTES_MAX / 2,
+    };
     for (const { key, after, shared } of found) {
-      let entries: Reply[];
-      if (after === ">") {
-        // Allow at least one entry per stream, because an empty list would mean that the stream
-        // has none. The next call delivers the rest.
-        const countMax = Math.min(options.countMax, Math.max(1, deliveriesLeft));
-        entries = yield* deliverNew(shared, { ...options, countMax }, name, timeMs);
-        deliveriesLeft -= entries.length;
-      } else entries = yield* redeliverPending(shared, parseId(after), options, name, timeMs);
+      const entries = after === ">"
+        ? yield* deliverNew(shared, options, name, timeMs, left)
+        : yield* redeliverPending(shared, parseId(after), options, name, timeMs);
       if (entries.length === 0 && after === ">") continue;
       shared.group.seenMs.set(name, timeMs);
       structures.changed(key);

@@ -16,7 +16,7 @@ export type MaybeSteps<T> = T | Steps<T>;
 const GENERATOR = Object.getPrototypeOf(function* () {}).prototype as object;
 
 export function isSteps<T>(work: MaybeSteps<T>): work is Steps<T> {
-  return Object.prototype.isPrototypeOf.call(GENERATOR, work as object);
+  return typeof work === "object" && Object.prototype.isPrototypeOf.call(GENERATOR, work as object);
 }
 
 /** Runs all steps at once, under the open budget. */

@@ -331,3 +331,15 @@ Deno.test("a script lists only the keys of its token, and a failed listing appli
   await assertRejects(() => ann.call("EVAL", script, 0), ServerError, "TRYAGAIN");
   assertEquals(await ann.call("EXISTS", "ann:2"), 0);
 });
+
+Deno.test("cmsgpack is suspended inside large tables, and restores them", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const script = `local list, map = {}, {}
+    for i = 1, 50000 do list[i] = i % 100 == 0 and {i} or i map['k' .. i] = i end
+    local copy = cmsgpack.unpack(cmsgpack.pack({list = list, map = map}))
+    for i = 1, 50000 do
+      assert(copy.map['k' .. i] == i and (i % 100 == 0 and copy.list[i][1] or copy.list[i]) == i)
+    end
+    return #copy.list`;
+  assertEquals(await (await test.client()).call("EVAL", script, 0), 50_000);
+});

@@ -59,6 +59,7 @@ Deno.test("a script yields inside commands and library functions, until the time
       "('('):rep(1e5):gsub('%b()', '')",
       "('a'):gsub('a', function() while true do redis.call('ping') end end)",
       "table.sort({1, 2}, function() while true do end end)",
+      "local t = {} for i = 1, 16 do t = {t, t, t, t} end cmsgpack.pack(t)",
       "table.insert({}, -2^31 + 1, 0)",
       "loadstring('local a return ' .. ('a or '):rep(5e4) .. 'a')",
       "local s = '\"' .. ('\\\\n'):rep(1e3) .. '\"' while true do cjson.decode(s) end",
@@ -77,7 +78,6 @@ Deno.test("work that cannot yield has a time limit of its own", async () => {
     const script of [
       `${doubling("1")} cjson.encode(t)`,
       "cjson.encode_sparse_array(false, 0) cjson.encode({[2^31] = 1})",
-      "local t = {} for i = 1, 16 do t = {t, t, t, t} end cmsgpack.pack(t)",
       "return {ok = ('a\\n'):rep(1e3):rep(4e3)}",
       "return {err = ('a\\n'):rep(1e3):rep(4e3)}",
       "error(('a\\n'):rep(1e3):rep(2e3))",

@@ -212,10 +212,9 @@ export const REDIS_BITOP_SIZE_BYTES_MAX = 32 * MiB;
  */
 export const REDIS_SCRIPT_MEMORY_BYTES_MAX = 64 * MiB;
 /**
- * Maximum CPU time of a script's work that cannot yield: its compilation, or one call of `cjson`,
- * `cmsgpack` or `struct`. That allows several megabytes of JSON. The limit plus a heartbeat interval
- * (100 ms) must stay below the shortest election timeout (500 ms). A script that exceeds it fails
- * and changes nothing.
+ * Maximum CPU time of a script's work that cannot yield: its compilation, or one call of `cjson`
+ * or `struct`. The limit plus a heartbeat interval (100 ms) must stay below the shortest election
+ * timeout (500 ms). A script that exceeds it fails and changes nothing.
  */
 export const REDIS_SCRIPT_MS_MAX = 250;
 /**

@@ -1,8 +1,12 @@
 // The Lua `cmsgpack` library, implemented from the MessagePack specification. It chooses the same
-// encoding for each value as Redis does.
+// encoding for each value as Redis does. A long script can be suspended between the entries of a
+// table, so the functions on tables are generators.
 
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { BytesReader, BytesWriter, CodecError, Slab } from "../../base/codec.ts";
+import { REDIS_SCRIPT_MEMORY_BYTES_MAX } from "../../base/limits.ts";
+import type { Steps } from "../../redis_data/steps.ts";
+import { LimitExceeded } from "./limits.ts";
 import { type Interpreter, type LuaFunction, type LuaState, LuaType } from "./interpreter.ts";
 import { toInt32 } from "./numbers.ts";
 
@@ -33,35 +37,40 @@ const enum Tag {
 
 // --------------------------------------------------------------------------------------------- writing
 
-/** Encodes the first `count` values on the stack, concatenated. */
-function packValues(lua: Interpreter, state: LuaState, count: number): string {
+/** Encodes the first `count` values on the stack, and pushes their concatenation. */
+function* packValues(lua: Interpreter, state: LuaState, count: number): Steps<number> {
   const writer = new BytesWriter();
   for (let at = 1; at <= count; at++) {
     lua.pushCopy(state, at);
-    packValue(lua, state, writer, 0);
+    if (!packScalar(lua, state, writer, 0)) yield* packTable(lua, state, writer, 0);
     lua.setTop(state, -2);
   }
-  return latin1FromBytes(writer.view());
+  lua.pushString(state, latin1FromBytes(writer.view()));
+  return 1;
 }
 
-/** Encodes the value at the top of the stack. */
-function packValue(lua: Interpreter, state: LuaState, writer: BytesWriter, depth: number): void {
-  switch (lua.typeAt(state, -1)) {
-    case LuaType.String: {
-      const text = lua.stringAt(state, -1);
-      if (text.length < 32) writer.u8(0xa0 | text.length);
-      else if (text.length < 2 ** 8) writer.u8(Tag.Text).u8(text.length);
-      else packLength(writer, text.length, Tag.Text + 1);
-      return void writer.latin1(text);
-    }
-    case LuaType.Number:
-      return packNumber(writer, lua.numberAt(state, -1));
-    case LuaType.Boolean:
-      return void writer.u8(lua.booleanAt(state, -1) ? Tag.True : Tag.False);
-    case LuaType.Table:
-      if (depth < DEPTH_MAX && lua.reserve(state, 4)) return packTable(lua, state, writer, depth);
-  }
-  writer.u8(Tag.Nil);
+/** Encodes the value at the top of the stack. Returns false if that is left to `packTable`. */
+function packScalar(
+  lua: Interpreter,
+  state: LuaState,
+  writer: BytesWriter,
+  depth: number,
+): boolean {
+  if (writer.length > REDIS_SCRIPT_MEMORY_BYTES_MAX) throw new LimitExceeded("memory");
+  const type = lua.typeAt(state, -1);
+  if (type === LuaType.String) packText(writer, lua.stringAt(state, -1));
+  else if (type === LuaType.Number) packNumber(writer, lua.numberAt(state, -1));
+  else if (type === LuaType.Boolean) writer.u8(lua.booleanAt(state, -1) ? Tag.True : Tag.False);
+  else if (type === LuaType.Table && depth < DEPTH_MAX && lua.reserve(state, 4)) return false;
+  else writer.u8(Tag.Nil);
+  return true;
+}
+
+function packText(writer: BytesWriter, text: string): void {
+  if (text.length < 32) writer.u8(0xa0 | text.length);
+  else if (text.length < 2 ** 8) writer.u8(Tag.Text).u8(text.length);
+  else packLength(writer, text.length, Tag.Text + 1);
+  writer.latin1(text);
 }
 
 function packLength(writer: BytesWriter, length: number, tag16: number): void {
@@ -84,36 +93,45 @@ function packNumber(writer: BytesWriter, value: number): void {
   else writer.u8(tag + 3).u32(Math.floor(value / 2 ** 32)).u32(value);
 }
 
-function packTable(lua: Interpreter, state: LuaState, writer: BytesWriter, depth: number): void {
-  const { count, isList } = shapeOf(lua, state);
+function* packTable(
+  lua: Interpreter,
+  state: LuaState,
+  writer: BytesWriter,
+  depth: number,
+): Steps<void> {
+  const inner = depth + 1;
+  const { count, isList } = yield* shapeOf(lua, state);
   if (count < 16) writer.u8((isList ? 0x90 : 0x80) | count);
   else packLength(writer, count, isList ? Tag.List16 : Tag.Map16);
   if (isList) {
     for (let index = 1; index <= count; index++) {
+      if (lua.isRestDue) yield;
       lua.element(state, -1, index);
-      packValue(lua, state, writer, depth + 1);
+      if (!packScalar(lua, state, writer, inner)) yield* packTable(lua, state, writer, inner);
       lua.setTop(state, -2);
     }
     return;
   }
   lua.pushNil(state);
   while (lua.next(state, -2)) {
+    if (lua.isRestDue) yield;
     lua.pushCopy(state, -2);
-    packValue(lua, state, writer, depth + 1);
+    if (!packScalar(lua, state, writer, inner)) yield* packTable(lua, state, writer, inner);
     lua.setTop(state, -2);
-    packValue(lua, state, writer, depth + 1);
+    if (!packScalar(lua, state, writer, inner)) yield* packTable(lua, state, writer, inner);
     lua.setTop(state, -2);
   }
 }
 
 /** Counts a table's entries. It is an array if its keys are exactly 1 to n, or if it is empty. */
-function shapeOf(lua: Interpreter, state: LuaState): { count: number; isList: boolean } {
+function* shapeOf(lua: Interpreter, state: LuaState): Steps<{ count: number; isList: boolean }> {
   let count = 0;
   let highest = 0;
   lua.pushNil(state);
   while (lua.next(state, -2)) {
     lua.setTop(state, -2);
     count++;
+    if (lua.isRestDue) yield;
     const key = lua.typeAt(state, -1) === LuaType.Number ? lua.numberAt(state, -1) : 0;
     highest = key > 0 && Number.isInteger(key) ? Math.max(highest, key) : Infinity;
   }
@@ -126,13 +144,13 @@ function shapeOf(lua: Interpreter, state: LuaState): { count: number; isList: bo
  * Decodes and pushes up to `limit` values starting at `offset`. Returns their count and the next
  * offset.
  */
-function unpackValues(
+function* unpackValues(
   lua: Interpreter,
   state: LuaState,
   text: string,
   offset = 0,
   limit = Infinity,
-): { count: number; end: number } {
+): Steps<{ count: number; end: number }> {
   if (offset < 0 || limit < 0) {
     lua.fail(
       state,
@@ -146,7 +164,7 @@ function unpackValues(
   const { reader } = unpacker;
   let count = 0;
   try {
-    for (; reader.remaining > 0 && count < limit; count++) unpacker.push(0);
+    for (; reader.remaining > 0 && count < limit; count++) yield* unpacker.push(0) ?? [];
   } catch (error) {
     if (error instanceof CodecError) return lua.fail(state, "Missing bytes in input.");
     if (error instanceof PackError) return lua.fail(state, "Bad data format in input.");
@@ -182,16 +200,16 @@ class Unpacker {
     this.#text = text;
   }
 
-  /** Decodes and pushes the next value. */
-  push(depth: number): void {
+  /** Decodes and pushes the next value. For a table, it returns the steps that do so. */
+  push(depth: number): Steps<void> | undefined {
     const { reader } = this;
     const lua = this.#lua;
     const state = this.#state;
     if (depth > READ_DEPTH_MAX || !lua.reserve(state, 4)) throw new PackError();
     const tag = reader.u8();
     if (tag < 0x80) lua.pushNumber(state, tag);
-    else if (tag < 0x90) this.#pushMap(depth, tag & 0x0f);
-    else if (tag < 0xa0) this.#pushList(depth, tag & 0x0f);
+    else if (tag < 0x90) return this.#pushMap(depth, tag & 0x0f);
+    else if (tag < 0xa0) return this.#pushList(depth, tag & 0x0f);
     else if (tag < 0xc0) this.#pushText(tag & 0x1f);
     else if (tag === Tag.Nil) lua.pushNil(state);
     else if (tag === Tag.False || tag === Tag.True) lua.pushBoolean(state, tag === Tag.True);
@@ -207,11 +225,12 @@ class Unpacker {
     } else if (tag >= Tag.Text && tag < Tag.List16) {
       this.#pushText(unsigned(reader, tag - Tag.Text));
     } else if (tag >= Tag.List16 && tag < Tag.Map16) {
-      this.#pushList(depth, unsigned(reader, tag - Tag.List16 + 1));
+      return this.#pushList(depth, unsigned(reader, tag - Tag.List16 + 1));
     } else if (tag >= Tag.Map16 && tag < 0xe0) {
-      this.#pushMap(depth, unsigned(reader, tag - Tag.Map16 + 1));
+      return this.#pushMap(depth, unsigned(reader, tag - Tag.Map16 + 1));
     } else if (tag >= 0xe0) lua.pushNumber(state, tag - 0x100);
     else throw new PackError();
+    return undefined;
   }
 
   #pushText(length: number): void {
@@ -219,23 +238,28 @@ class Unpacker {
     this.#lua.pushString(this.#state, this.#text.slice(start, start + length));
   }
 
-  #pushList(depth: number, count: number): void {
+  *#pushList(depth: number, count: number): Steps<void> {
     // Do not trust the declared count for preallocation. Each element takes at least one byte.
     this.#lua.pushTable(this.#state, Math.min(count, this.reader.remaining));
     for (let index = 1; index <= count; index++) {
-      this.push(depth + 1);
+      if (this.#lua.isRestDue) yield;
+      const element = this.push(depth + 1);
+      if (element !== undefined) yield* element;
       this.#lua.setElement(this.#state, -2, index);
     }
   }
 
-  #pushMap(depth: number, count: number): void {
+  *#pushMap(depth: number, count: number): Steps<void> {
     const lua = this.#lua;
     const state = this.#state;
     lua.pushTable(state);
     for (let i = 0; i < count; i++) {
-      this.push(depth + 1);
+      if (lua.isRestDue) yield;
+      const key = this.push(depth + 1);
+      if (key !== undefined) yield* key;
       const isKey = mayBeKey(lua, state);
-      this.push(depth + 1);
+      const value = this.push(depth + 1);
+      if (value !== undefined) yield* value;
       if (isKey) lua.setPair(state, -3);
       else lua.setTop(state, -3);
     }
@@ -253,25 +277,28 @@ function mayBeKey(lua: Interpreter, state: LuaState): boolean {
 
 export function packLibrary(lua: Interpreter): Record<string, LuaFunction> {
   /** Returns the next offset, or -1 at the end of the input, followed by up to `limit` values. */
-  const unpackSome = (state: LuaState, limit: number, offsetAt: number) => {
+  function* unpackSome(state: LuaState, limit: number, offsetAt: number): Steps<number> {
     const text = lua.checkString(state, 1);
     const offset = lua.top(state) < offsetAt ? 0 : lua.checkInteger(state, offsetAt);
     lua.setTop(state, 0);
     lua.pushNil(state);
-    const { count, end } = unpackValues(lua, state, text, offset, limit);
+    const { count, end } = yield* unpackValues(lua, state, text, offset, limit);
     lua.pushNumber(state, end === text.length ? -1 : end);
     lua.replace(state, 1);
     return count + 1;
-  };
+  }
+  function* unpackAll(state: LuaState): Steps<number> {
+    return (yield* unpackValues(lua, state, lua.checkString(state, 1))).count;
+  }
   return {
     pack: (state) => {
       const count = lua.top(state);
       if (count === 0) lua.argumentError(state, 0, "MessagePack pack needs input.");
-      lua.pushString(state, packValues(lua, state, count));
-      return 1;
+      return lua.runSteps(state, packValues(lua, state, count));
     },
-    unpack: (state) => unpackValues(lua, state, lua.checkString(state, 1)).count,
-    unpack_one: (state) => unpackSome(state, 1, 2),
-    unpack_limit: (state) => unpackSome(state, toInt32(lua.checkNumber(state, 2)), 3),
+    unpack: (state) => lua.runSteps(state, unpackAll(state)),
+    unpack_one: (state) => lua.runSteps(state, unpackSome(state, 1, 2)),
+    unpack_limit: (state) =>
+      lua.runSteps(state, unpackSome(state, toInt32(lua.checkNumber(state, 2)), 3)),
   };
 }

@@ -3,9 +3,11 @@
 // - A block with `title="NAME"` is saved as that file. A later command must use the file.
 // - An `sh` block holds one command per line.
 // - A `console` block holds commands after `$ `, each followed by its expected output. In the
-//   output, `…` matches any text, and a number matches any number.
+//   output, `…` matches any text, and a number matches any number. `<name>` matches one value,
+//   which replaces `<name>` in later commands. A quoted argument may span lines.
 //
-// A command must exit with 0, unless it ends in the comment `# exit code N`.
+// A command must exit with 0, unless it ends in the comment `# exit code N`. A command that
+// ends in `&` keeps running once it has printed its output.
 
 import type { CodeBlock } from "../support/pages.ts";
 
@@ -34,8 +36,8 @@ function parseBlock({ language, file, source }: CodeBlock): Step[] {
   if (language === "sh") return text.split(/\n+/).map((line) => parseCommand(line));
   if (language === "console" && text.startsWith("$ ")) {
     return text.split(/^\$ /m).slice(1).map((part) => {
-      const [line, ...output] = part.split("\n");
-      return parseCommand(line, output.join("\n"));
+      const [, line, output] = /^((?:'[^']*'|[^\n])*)\n?([^]*)$/.exec(part)!;
+      return parseCommand(line, output);
     });
   }
   throw new Error(`Cannot test this block: it is not a command or a titled file:\n${source}`);
@@ -56,9 +58,10 @@ export function parseSteps(blocks: readonly CodeBlock[]): Step[] {
 
 /** Returns a pattern for the output that a page shows. The amount of white space is ignored. */
 export function outputPattern(shown: string): RegExp {
-  const parts = shown.trim().split(/(\s*…\s*|\s+|\d+(?:,\d{3})*)/).map((part, index) => {
+  const parts = shown.trim().split(/(\s*…\s*|\s+|<[a-z]+>|\d+(?:,\d{3})*)/).map((part, index) => {
     if (index % 2 === 0) return part.replaceAll(/[\\^$.*+?()[\]{}|]/g, "\\$&");
     if (part.includes("…")) return "[^]*";
+    if (part.startsWith("<")) return `(?${part}[^\\s",}]+)`;
     return /\d/.test(part) ? "\\d+(?:,\\d{3})*" : "\\s+";
   });
   return new RegExp(`^\\s*${parts.join("")}\\s*$`);

@@ -33,3 +33,14 @@ Deno.test("expected output varies only in numbers, white space and ellipses", ()
   assert(!pattern.test("held: 7 ok () and more"));
   assert(!outputPattern("").test("text"));
 });
+
+Deno.test("a quoted argument may span lines", () => {
+  assertEquals(parseSteps([block("console", "$ a '{\n  1}'\nit's done\n")]), [
+    { command: "a '{\n  1}'", exitCode: 0, output: "it's done" },
+  ]);
+});
+
+Deno.test("a placeholder in the output captures one value", () => {
+  const match = outputPattern('{"id":"<id>","n":<count>}').exec('{"id":"a-1.b","n":42}');
+  assertEquals({ ...match?.groups }, { id: "a-1.b", count: "42" });
+});

@@ -7,3 +7,22 @@ export const TESTED_PAGES: readonly string[] = [
   ...[...Deno.readDirSync(new URL(`../../${TUTORIALS}`, import.meta.url))]
     .map(({ name }) => TUTORIALS + name).filter((path) => path.endsWith(".md")).sort(),
 ];
+
+const HTTP = "docs/reference/http/";
+
+/** Reference pages whose commands run against one node. The last page changes the cluster. */
+export const HTTP_PAGES: readonly string[] = [
+  "docs/reference/http-api.md",
+  "docs/reference/deno-kv.md",
+  ...[...Deno.readDirSync(new URL(`../../${HTTP}`, import.meta.url))]
+    .map(({ name }) => HTTP + name).filter((path) => path !== `${HTTP}cluster.md`).sort(),
+  `${HTTP}cluster.md`,
+];
+
+/** Pages whose `ts` blocks run with a connected client named `kv`. */
+export const SDK_PAGES: readonly string[] = [
+  "docs/reference/sdk-examples.md",
+  "docs/reference/sdk.md",
+  "docs/how-to/locks-and-queues.md",
+  "docs/how-to/edge-caching.md",
+];

@@ -1,6 +1,6 @@
 // Tests stale reads. They must respect their staleness bound, even on a partitioned replica or a
 // deposed leader, and never be older than what their session has seen.
-// See `docs/reference/http-api.md`.
+// See `docs/reference/http/keys.md`.
 
 import { assert, assertEquals } from "@std/assert";
 import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";

@@ -1,0 +1,168 @@
+// Performs the steps of a page as a reader would. Commands run as written, except that they use
+// free ports and a temporary directory.
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { dirname } from "node:path";
+import { pathToFileURL } from "node:url";
+import { freePorts } from "../../scripts/support/ports.ts";
+import { until } from "../../scripts/support/wait.ts";
+import {
+  ClusterTool,
+  freePortRange,
+  NPX_DENO,
+  processesWith,
+  ROOT,
+} from "../scripts/cluster_tool.ts";
+import { type CommandStep, outputPattern, type Step } from "./page_steps.ts";
+
+const NODES = 3;
+const COMMAND_TIMEOUT_MS = 120_000;
+const STREAM_TIMEOUT_MS = 15_000;
+
+/** A reader's terminal: a working directory, and the servers that the page has started. */
+export class Terminal implements AsyncDisposable {
+  readonly #resources = new AsyncDisposableStack();
+  readonly #dir = Deno.makeTempDirSync({ prefix: "pontoon-tutorial-" });
+  readonly #httpPort = freePortRange(2 * NODES);
+  readonly #redisPort = this.#httpPort + NODES;
+  #cluster: ClusterTool | undefined;
+  #lastOutput = "";
+  /** Values that earlier outputs gave to `<name>` placeholders. */
+  readonly #values: Record<string, string> = {};
+
+  /** Standard output of the last command. */
+  get lastOutput(): string {
+    return this.#lastOutput;
+  }
+
+  async perform(step: Step): Promise<void> {
+    if ("file" in step) {
+      const path = `${this.#dir}/${step.file}`;
+      return Deno.writeTextFileSync(path, this.#localize(step.source));
+    }
+    const command = step.command.replace(`npx -y ${NPX_DENO} `, "deno ");
+    if (/^deno task cluster( --nodes 1)?$/.test(command)) {
+      return await this.#startCluster(command.split(" ").slice(3));
+    }
+    if (command.endsWith(" &")) return await this.#stream({ ...step, command });
+    if (command === "deno task chaos:serve") return await this.#serveReports();
+    if (command.startsWith("kill -9 ")) return this.#killNode();
+    if (command === "deno task test") {
+      // The test suite cannot run itself, so check that CI runs this command.
+      return assertStringIncludes(Deno.readTextFileSync(`${ROOT}.ci/run`), step.command);
+    }
+    await this.#run({ ...step, command });
+  }
+
+  /** Replaces the default addresses and paths in `text` with those of this terminal. */
+  #localize(text: string): string {
+    return text
+      .replaceAll(/(?<=127\.0\.0\.1:)700(\d)\b/g, (_, n) => String(this.#httpPort + Number(n) - 1))
+      .replaceAll(/(?<=-p )900(\d)\b/g, (_, n) => String(this.#redisPort + Number(n) - 1))
+      .replaceAll(".pontoon/", `${this.#cluster?.dataDir ?? this.#dir}/`)
+      .replaceAll('"./src/', `"${pathToFileURL(ROOT)}src/`);
+  }
+
+  #prepare(command: string): Deno.Command {
+    const script = this.#localize(command)
+      .replaceAll(/<([a-z]+)>/g, (text, name) => this.#values[name] ?? text)
+      .replace(/^deno task chaos .*/, `$& --out '${this.#dir}/reports'`)
+      .replace(/^deno task /, `deno task --quiet --config '${ROOT}deno.json' `)
+      // On a terminal, redis-cli quotes its replies.
+      .replace(/^redis-cli /, "redis-cli --no-raw ");
+    return new Deno.Command("bash", {
+      args: ["-c", script],
+      cwd: this.#dir,
+      env: {
+        PATH: `${dirname(Deno.execPath())}:${Deno.env.get("PATH")}`,
+        INIT_CWD: this.#dir,
+        NO_COLOR: "1",
+        PONTOON_ENDPOINTS: `127.0.0.1:${this.#httpPort}`,
+      },
+      stdin: "null",
+      stdout: "piped",
+      stderr: "piped",
+      signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
+    });
+  }
+
+  async #run({ command, exitCode, output }: CommandStep): Promise<void> {
+    const result = await this.#prepare(command).output();
+    const [stdout, stderr] = [result.stdout, result.stderr].map((bytes) =>
+      new TextDecoder().decode(bytes)
+    );
+    const transcript = `$ ${command}\n${stdout}${stderr}`;
+    assertEquals(result.code, exitCode, transcript);
+    if (output !== undefined) assert(this.#match(stdout, output), transcript);
+    this.#lastOutput = stdout;
+  }
+
+  /** Starts a background command and waits for its output. The command ends with the terminal. */
+  async #stream({ command, output = "" }: CommandStep): Promise<void> {
+    const child = this.#prepare(`exec ${command.slice(0, -2)} 2>/dev/null`).spawn();
+    let text = "";
+    const ended = child.stdout.pipeThrough(new TextDecoderStream())
+      .pipeTo(new WritableStream({ write: (chunk) => void (text += chunk) }));
+    let isRunning = true;
+    const exited = child.status.then(() => isRunning = false);
+    this.#resources.defer(async () => {
+      if (isRunning) child.kill();
+      await Promise.all([exited, ended, child.stderr.cancel()]);
+    });
+    await until("the output appears", STREAM_TIMEOUT_MS, () => this.#match(text, output))
+      .catch((cause) => Promise.reject(new Error(`$ ${command}\n${text}`, { cause })));
+  }
+
+  /** Returns whether `actual` is the output that a page shows, and records its placeholders. */
+  #match(actual: string, shown: string): boolean {
+    const match = outputPattern(shown).exec(actual);
+    Object.assign(this.#values, match?.groups);
+    return match !== null;
+  }
+
+  async #startCluster(args: string[]): Promise<void> {
+    // `freePortRange` has also checked the ports 1,000 above the range, where the peer ports are.
+    const cluster = new ClusterTool("task", [
+      ...args,
+      ...["--port", String(this.#httpPort), "--redis-port", String(this.#redisPort)],
+      ...["--redis-cluster-port", String(this.#redisPort + 1000)],
+    ]);
+    this.#resources.defer(() => cluster.dispose());
+    this.#cluster = cluster;
+    await cluster.prints("cluster ready");
+  }
+
+  /** Kills the process whose ID the previous command printed, which must be one of our nodes. */
+  #killNode(): void {
+    const pid = Number(this.#lastOutput);
+    assert(processesWith(this.#cluster!.dataDir).some((node) => node.pid === pid));
+    Deno.kill(pid, "SIGKILL");
+  }
+
+  /** Starts the report server and checks that it lists the reports of the page's runs. */
+  async #serveReports(): Promise<void> {
+    const [port] = freePorts(1);
+    const out = `${this.#dir}/reports`;
+    const server = new Deno.Command(Deno.execPath(), {
+      args: ["task", "--quiet", "chaos:serve", "--port", String(port), "--out", out],
+      cwd: ROOT,
+      stdin: "null",
+      stdout: "null",
+    }).spawn();
+    this.#resources.defer(async () => {
+      server.kill();
+      await server.status;
+    });
+    const index = await until(
+      "the report server responds",
+      COMMAND_TIMEOUT_MS,
+      () => fetch(`http://127.0.0.1:${port}/`).then((response) => response.text(), () => undefined),
+    );
+    for (const { name } of Deno.readDirSync(out)) assertStringIncludes(index, name);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#resources.disposeAsync();
+    Deno.removeSync(this.#dir, { recursive: true });
+  }
+}

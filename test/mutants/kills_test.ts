@@ -10,7 +10,8 @@ import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 const SAMPLE_SIZE = 5;
 /** Fallback seeds, because a product change can invalidate a stored schedule. */
 const SEEDS = 60;
-const MINUTES = 0.4;
+const REPLAYS = 10;
+const MINUTES = 1;
 
 /** Selects the mutants that are easiest to kill, at most one per file. */
 function sample() {
@@ -30,6 +31,7 @@ Deno.test("the simulator kills a sample of mutants", async () => {
       tree.switchTo(mutant);
       const outcome = await runAttempt(tree.folder, {
         schedules: [kill.schedule],
+        replays: REPLAYS,
         seeds: SEEDS,
         theme: mutant.theme,
         minutes: MINUTES,

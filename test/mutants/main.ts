@@ -24,6 +24,7 @@ The failing schedule must then pass on unmutated code, and is stored in test/mut
   --jobs N          mutants to run concurrently
                     [number of cores, limited by memory]
   --fresh           ignore the stored kills, and also try the mutants with a dedicated test
+  --stored          try only the stored kills, to find those that have decayed
   --no-shrink       store the failing schedule as it is, which other seeds kill with more often
   --list            list the mutants, the properties they break and their origin
   --help
@@ -55,6 +56,7 @@ function readOptions(): Options | undefined {
       minutes: { type: "string", default: "3" },
       jobs: { type: "string", default: `${defaultJobs()}` },
       fresh: { type: "boolean", default: false },
+      stored: { type: "boolean", default: false },
       "no-shrink": { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
@@ -78,7 +80,7 @@ function readOptions(): Options | undefined {
   };
   return {
     mutants,
-    seeds: Math.ceil(positive("seeds", values.seeds)),
+    seeds: values.stored ? 0 : Math.ceil(positive("seeds", values.seeds)),
     minutes: positive("minutes", values.minutes),
     jobs: Math.ceil(positive("jobs", values.jobs)),
     fresh: values.fresh,

@@ -58,6 +58,7 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
   {
     ...QUEUE,
     name: "range-deletion-claims-no-key",
+    theme: "sustained-load",
     breaks: "a range deletion gets its turn among shared locks",
     file: "src/node/hosting/range_deleter.ts",
     target: "queue.waitForLocks(busy([key]), {",

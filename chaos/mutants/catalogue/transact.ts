@@ -151,6 +151,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "audit-never-pins",
+    theme: "sustained-load",
     breaks: "a read-only transaction finishes beside writers",
     recipe: progress("audit"),
     file: "src/client/transact/footprint.ts",
@@ -192,6 +193,7 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "commit-keeps-reservation",
+    theme: "sustained-load",
     breaks: "writers resume when a transaction ends",
     recipe: progress("lapses"),
     file: "src/http/txn/txn_route.ts",

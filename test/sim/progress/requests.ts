@@ -282,16 +282,16 @@ export const REQUESTS = {
   transact: (client) => runTransact(client, (tx, keys) => Promise.all(keys.map((k) => tx.get(k)))),
   "transact-list": (client) =>
     runTransact(client, async (tx, keys) => findValues(keys, await tx.list(HOT_PREFIX))),
-  "transact-read": (client) =>
-    runTransact(client, async (tx, [first, second]) => {
-      // A run that reads few keys gets them in one request when it is repeated.
-      if (client.env.random.chance(0.5)) {
-        await Promise.all(listMembers("absent/").map((key) => tx.get(key)));
-      }
+  "transact-read"(client) {
+    // A run that reads few keys gets them in one request when it is repeated.
+    const others = client.env.random.chance(0.7) ? listMembers("absent/") : [];
+    return runTransact(client, async (tx, [first, second]) => {
+      await Promise.all(others.map((key) => tx.get(key)));
       const value = await tx.get(first);
       await client.think();
       return [value, await tx.get(second)];
-    }, false),
+    }, false);
+  },
   async "shared-read"(client) {
     await (await client.sdk()).transact(async (tx) => {
       tx.set(`own/${client.name}`, await tx.get(SHARED_KEY) ?? 0);

@@ -153,6 +153,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
     get("/keys?prefix=z", "compressed"),
   ],
   "DELETE /keys": [get("/keys?prefix=k", "keys")],
+  "POST /keys/moment": [post("/keys/moment?partition=1", "one partition", 1, () => "")],
   "DELETE /keys/moment": [get("/keys/moment?moment=none")],
   "GET /watch": [get("/watch?prefix=")],
   "POST /watch": [get("/watch?stream=none&name=n&prefix=")],

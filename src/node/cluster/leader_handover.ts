@@ -10,8 +10,13 @@ import { transferLeaderships } from "./leadership_drain.ts";
 import type { LinkCosts } from "./link_costs.ts";
 import type { Liveness } from "./liveness.ts";
 
-/** Interval between attempts. A transfer that fails pauses its group for an election timeout. */
-const INTERVAL_MS = 1000;
+/**
+ * Interval between checks. No follower counts as active just after Raft's quorum check, so the
+ * interval must not be a multiple of the election timeout.
+ */
+const INTERVAL_MS = 150;
+/** Pause after an attempt. A transfer that fails pauses its group for an election timeout. */
+const RETRY_MS = 1000;
 /** Time for which the disk must be slow, by which the other members have reported their disks. */
 const SLOW_FOR_MS = 2500;
 
@@ -53,10 +58,11 @@ export class LeaderHandover {
         .filter((other) => isBetter(this.#rank(other), own)),
     );
     if (better.size === 0) return;
-    transferLeaderships(hosting, (partition, replicaId) => {
+    const hasStarted = transferLeaderships(hosting, (partition, replicaId) => {
       const heir = topology.nodeOf(partition, replicaId);
       return heir !== undefined && better.has(heir) && this.#canWin(heir, partition);
     });
+    if (hasStarted) this.#nextMs = nowMs + RETRY_MS;
   }
 
   /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */

@@ -4,8 +4,11 @@ import { runScenario } from "./scenario.ts";
 
 const [first = 1, last = Deno.args.length > 0 ? first : 12] = Deno.args.map(Number);
 
-/** Seeds that once failed. In 53, the disk of an idle meta voter is stalled. */
-const REGRESSIONS = Deno.args.length > 0 ? [] : [53];
+/**
+ * Seeds that once failed. In 53, the disk of an idle meta voter is stalled. In 117, the leader looks
+ * for a successor in the tick of Raft's quorum check.
+ */
+const REGRESSIONS = Deno.args.length > 0 ? [] : [53, 117];
 
 for (
   const seed of [...Array.from({ length: last - first + 1 }, (_, i) => first + i), ...REGRESSIONS]

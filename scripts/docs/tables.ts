@@ -38,19 +38,30 @@ export function renderRoutes(): string {
   );
 }
 
-/** Describes each level with its doc comment. Throws if a level has none. */
+/**
+ * Describes each level with its doc comment, whose list becomes a section below the table. Throws
+ * if a level has no comment.
+ */
 export function renderLevels(): string {
   const source = Deno.readTextFileSync(new URL("../../src/base/levels.ts", import.meta.url));
   const comments = new Map(
     [...source.matchAll(/\/\*\*((?:(?!\*\/)[^])*)\*\/\s*(\w+): \d+,/g)]
-      .map(([, comment, name]) => [name, comment.replaceAll(/\s*\n\s*\*?\s*/g, " ").trim()]),
+      .map(([, comment, name]) => [name, comment.split(/^ *\* - /m).map(unwrapComment)]),
   );
+  const sections: string[] = [];
   const rows = Object.entries(Level).map(([name, level]) => {
     const comment = comments.get(name);
     if (comment === undefined) throw new Error(`Cannot describe Level.${name}: add a doc comment`);
-    return [String(level), comment];
+    const [summary, ...items] = comment;
+    if (items.length === 0) return [String(level), summary];
+    sections.push(`## Level ${level}\n\n${items.map((item) => `- ${item}`).join("\n")}`);
+    return [`[${level}](#level-${level})`, summary];
   });
-  return table(["Level", "Enables"], rows);
+  return [table(["Level", "Enables"], rows), ...sections].join("\n\n");
+}
+
+function unwrapComment(text: string): string {
+  return text.replaceAll(/(\s*\n\s*\*?)+\s*/g, " ").trim();
 }
 
 export function renderRedisCommands(): string {

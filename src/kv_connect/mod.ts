@@ -1,4 +1,4 @@
 // Deno KV Connect frontend, which serves `Deno.openKv()` on the node's HTTP server. See
-// `README.md`.
+// `docs/reference/deno-kv.md`.
 
 export { KvConnectRoutes, parseDatabaseTag, parseKvConnectPath } from "./routes.ts";

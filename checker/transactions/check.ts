@@ -1,6 +1,7 @@
 // Elle-style checker for transactional isolation. It finds anomalies that involve no cycle,
 // searches the dependency graph for cycles, and derives the consistency models that these anomalies
-// rule out. If it finds no forbidden anomaly, an exact search follows (`exact_check.ts`).
+// rule out. If it finds no forbidden anomaly, an exact search follows (`weak_check.ts` for
+// the weak models, and `exact_check.ts`).
 
 import { HistoryError } from "../history/types.ts";
 import type { Analysis } from "./analysis.ts";
@@ -20,17 +21,20 @@ import {
 } from "./consistency.ts";
 import { findCycles, type SearchLimits, sessionTypes } from "./cycles.ts";
 import { buildRecord } from "./events.ts";
-import { checkExactly } from "./exact_check.ts";
+import { checkExactly, PREPARATION_STEPS } from "./exact_check.ts";
 import { Findings } from "./findings.ts";
-import { GraphBuilder } from "./graph.ts";
+import { type Graph, GraphBuilder } from "./graph.ts";
 import { ListAnalysis } from "./lists.ts";
 import { ColumnarHistory, FAIL, INFO } from "./columnar_history.ts";
 import { RegisterAnalysis } from "./registers.ts";
 import { addTime } from "./realtime_order.ts";
 import type { TransactionInput, TransactionOptions, TransactionVerdict } from "./types.ts";
+import { checkWeakModel } from "./weak_check.ts";
 
 const EXAMPLES_MAX_DEFAULT = 10;
 const EXACT_STEPS_MAX_DEFAULT = 2_000_000;
+/** Additional default budget per read or write, for a model that only the search can confirm. */
+const WEAK_STEPS_PER_ACCESS = 200;
 
 /**
  * Checks whether a transactional history satisfies a consistency model, and reports which models it
@@ -68,14 +72,10 @@ export function checkTransactions(
     analyze(record, options, [...given, ...orders], startedAt);
   const all = checkBy(implied);
   const conclude = (result: AnalysisResult, impossible: ReadonlySet<ConsistencyModel>) => {
-    const { findings, limits } = result;
+    const { findings } = result;
     const known = findings.types;
-    const stepsLeft = options.exactStepsMax ?? EXACT_STEPS_MAX_DEFAULT;
     const isProven = !known.some((type) => forbids(consistency, type)) &&
-      checkExactly(record, consistency, model === "rw-register" ? given : [], findings, {
-        ...limits,
-        stepsLeft,
-      });
+      prove(record, options, result);
     const more = ruledOut(findings.types.filter((type) => !known.includes(type)));
     const all = new Set([...impossible, ...more]);
     return buildVerdict(record, consistency, result, all, isProven, startedAt);
@@ -99,8 +99,36 @@ export function checkTransactions(
   return conclude(telling ?? all, impossible);
 }
 
+/** Runs the exact searches, which may add an anomaly. Returns whether the history is legal. */
+function prove(
+  record: ColumnarHistory,
+  options: TransactionOptions,
+  { findings, graph, order, limits }: AnalysisResult,
+): boolean {
+  const { model, consistency = "strict-serializable", exactStepsMax } = options;
+  const assumed = model === "rw-register" ? options.versionOrders ?? [] : [];
+  const stepsLeft = exactStepsMax ?? EXACT_STEPS_MAX_DEFAULT;
+  const perAccess = FULLY_CHECKED_MODELS.has(consistency)
+    ? -PREPARATION_STEPS
+    : exactStepsMax === undefined
+    ? WEAK_STEPS_PER_ACCESS
+    : 0;
+  // The search for an execution is faster for repeatable-read, but needs consistent transactions.
+  const isLegal = consistency === "repeatable-read" && !findings.types.includes("internal")
+    ? undefined
+    : checkWeakModel(
+      record,
+      consistency,
+      { graph, time: order, hasVersionOrders: assumed.length > 0 },
+      findings,
+      { ...limits, stepsLeft: stepsLeft + perAccess * record.stepKind.length },
+    );
+  return isLegal ?? checkExactly(record, consistency, assumed, findings, { ...limits, stepsLeft });
+}
+
 interface AnalysisResult {
   readonly findings: Findings;
+  readonly graph: Graph;
   readonly order: TimeOrder;
   /** Cycle types that exist under process order alone, without real-time order. */
   readonly sessions: readonly AnomalyType[];
@@ -126,11 +154,12 @@ function analyze(
   const isEmpty = builder.isEmpty;
   const { timeoutMs = Infinity } = options;
   const limits = { isOver: () => performance.now() - startedAt >= timeoutMs };
-  findCycles(record, builder.build(), order, precedes, analysis, findings, limits);
+  const graph = builder.build();
+  findCycles(record, graph, order, precedes, analysis, findings, limits);
   const sessions = findings.types.some((type) => type.endsWith("-realtime"))
     ? findSessionCycleTypes(record, analysis, findings, limits)
     : [];
-  return { findings, order, sessions, isEmpty, limits };
+  return { findings, graph, order, sessions, isEmpty, limits };
 }
 
 function findSessionCycleTypes(
@@ -161,12 +190,19 @@ function buildVerdict(
       text: "No transaction depends on another, so their order cannot be checked.",
     });
   }
+  const isUnchecked = !FULLY_CHECKED_MODELS.has(consistency) && !isProven;
+  if (isUnchecked && forbidden.length === 0) {
+    findings.remarks.push({
+      type: "search-cut-short",
+      text: `The search for a ${consistency} commit order reached its limit or met a write of null.`,
+    });
+  }
   const not = weakestOf(impossible);
   const undecided = ruledOut(findings.undecided);
   const sessionless = ruledOut(sessions);
   // A model can be reported as possible only if the time order that it requires was checked.
   const possible = CONSISTENCY_MODELS.filter((model) =>
-    FULLY_CHECKED_MODELS.has(model) && !impossible.has(model) && !undecided.has(model) &&
+    (FULLY_CHECKED_MODELS.has(model) || model === consistency && isProven) && !impossible.has(model) && !undecided.has(model) &&
     !sessionless.has(model) &&
     isWithin(timeOrderOf(model), order)
   );
@@ -177,7 +213,7 @@ function buildVerdict(
     );
   const verdict = forbidden.length > 0
     ? "illegal"
-    : isEmpty || undecided.has(consistency) && !isProven
+    : isEmpty || isUnchecked || undecided.has(consistency) && !isProven
     ? "unknown"
     : "legal";
   return {

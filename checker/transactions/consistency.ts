@@ -31,10 +31,25 @@ export type CycleType = DataCycle | `${DataCycle}-process` | `${DataCycle}-realt
 const NO_ORDERS = ["no-snapshot-order", "no-serial-order"] as const;
 type NoOrder = typeof NO_ORDERS[number];
 
+/** Anomalies of the weak models: no commit order satisfies the model's visibility axiom. */
+const NOT_VISIBLE = [
+  "G-cursor",
+  "vanished-transaction",
+  "fractured-read",
+  "concurrent-write",
+  "causality-violation",
+  "G-monotonic",
+  "no-consistent-view",
+  "G-MSR",
+  "long-fork",
+  "G-update",
+] as const;
+
 /** Anomaly types that the checker detects. */
 export type AnomalyType =
   | CycleType
   | `${NoOrder}${"" | "-process" | "-realtime"}`
+  | typeof NOT_VISIBLE[number]
   | "G1a"
   | "G1b"
   | "internal"
@@ -90,6 +105,16 @@ const CASE_OF: Readonly<Record<string, readonly string[]>> = {
   "dirty-update": ["G1a"],
   "future-read": ["G1c"],
   "lost-update": ["G2-item"],
+  "G-cursor": ["G-single-item"],
+  "vanished-transaction": ["G-single-item"],
+  "fractured-read": ["G-single-item"],
+  "concurrent-write": ["G-single-item"],
+  "causality-violation": ["G-single-item"],
+  "G-monotonic": ["G-single-item"],
+  "no-consistent-view": ["G-single-item"],
+  "G-MSR": ["G-nonadjacent-item"],
+  "long-fork": ["G-nonadjacent-item"],
+  "G-update": ["G2-item"],
   "no-snapshot-order": ["G-nonadjacent-item"],
   "no-snapshot-order-process": ["G-nonadjacent-item-process"],
   "no-snapshot-order-realtime": ["G-nonadjacent-item-realtime"],
@@ -111,20 +136,20 @@ const MODELS = {
     forbids: ["G0", "duplicate-elements", "cyclic-versions", "garbage-read"],
   },
   "read-committed": { implies: ["read-uncommitted"], forbids: ["G1"] },
-  "cursor-stability": { implies: ["read-committed"], forbids: ["lost-update"] },
-  "monotonic-view": { implies: ["read-committed"], forbids: [] },
-  "monotonic-snapshot-read": { implies: ["read-committed"], forbids: [] },
-  "monotonic-atomic-view": { implies: ["read-committed"], forbids: [] },
+  "cursor-stability": { implies: ["read-committed"], forbids: ["lost-update", "G-cursor"] },
+  "monotonic-view": { implies: ["read-committed"], forbids: ["G-monotonic"] },
+  "monotonic-snapshot-read": { implies: ["read-committed"], forbids: ["G-MSR"] },
+  "monotonic-atomic-view": { implies: ["read-committed"], forbids: ["vanished-transaction"] },
   "consistent-view": { implies: ["cursor-stability", "monotonic-view"], forbids: ["G-single"] },
   "forward-consistent-view": { implies: ["consistent-view"], forbids: [] },
   "read-atomic": {
     implies: ["monotonic-atomic-view"],
-    forbids: ["internal", "G1a", "future-read"],
+    forbids: ["internal", "G1a", "future-read", "fractured-read"],
   },
-  "update-atomic": { implies: ["read-atomic"], forbids: ["lost-update"] },
-  "causal-cerone": { implies: ["read-atomic"], forbids: [] },
-  "prefix": { implies: ["causal-cerone"], forbids: [] },
-  "parallel-snapshot-isolation": { implies: ["causal-cerone", "update-atomic"], forbids: [] },
+  "update-atomic": { implies: ["read-atomic"], forbids: ["lost-update", "concurrent-write"] },
+  "causal-cerone": { implies: ["read-atomic"], forbids: ["causality-violation"] },
+  "prefix": { implies: ["causal-cerone"], forbids: ["long-fork"] },
+  "parallel-snapshot-isolation": { implies: ["causal-cerone", "update-atomic"], forbids: ["no-consistent-view"] },
   "repeatable-read": {
     implies: ["cursor-stability", "monotonic-atomic-view"],
     forbids: ["G2-item", "lost-update"],
@@ -139,7 +164,7 @@ const MODELS = {
     ],
     forbids: ["G-nonadjacent"],
   },
-  "update-serializable": { implies: ["forward-consistent-view"], forbids: [] },
+  "update-serializable": { implies: ["forward-consistent-view"], forbids: ["G-update"] },
   "serializable": {
     implies: ["repeatable-read", "snapshot-isolation", "update-serializable"],
     forbids: ["G2"],
@@ -181,8 +206,8 @@ export type ConsistencyModel = keyof typeof MODELS;
 export const CONSISTENCY_MODELS = Object.keys(MODELS) as readonly ConsistencyModel[];
 
 /**
- * Models for which the checker detects every violation that is visible without predicate reads. It
- * can rule out the other models, but cannot confirm them.
+ * Models that are defined by the anomalies of the cycle search, except for predicate reads. Each
+ * other model is confirmed only by the search for a commit order, and only if it was requested.
  */
 export const FULLY_CHECKED_MODELS: ReadonlySet<ConsistencyModel> = new Set<ConsistencyModel>([
   "read-uncommitted",
@@ -316,6 +341,7 @@ export const ANOMALY_TYPES: readonly AnomalyType[] = [
   "G1c",
   "internal",
   "lost-update",
+  ...NOT_VISIBLE,
   "G-single-item",
   "G-nonadjacent-item",
   "G2-item",

@@ -47,11 +47,11 @@ const GUARANTEED_BY: Readonly<Record<VersionOrder, ConsistencyModel>> = {
 };
 
 /** Steps charged for preparing each read or write, so that a huge history is skipped outright. */
-const PREPARATION_STEPS = 20;
+export const PREPARATION_STEPS = 20;
 /** Step budget for minimizing a counterexample. */
-const MINIMIZE_STEPS_MAX = 5_000_000;
+export const MINIMIZE_STEPS_MAX = 5_000_000;
 /** Maximum number of transactions listed in an anomaly. */
-const LISTED_MAX = 50;
+export const LISTED_MAX = 50;
 
 /**
  * Searches for an execution of a history in which the cycle search found no forbidden anomaly. Adds
@@ -106,10 +106,12 @@ function reportNoExecution(
   isOver: () => boolean,
 ): void {
   const budget = { stepsLeft: MINIMIZE_STEPS_MAX, isOver };
-  const first = minimize(transactions, levels.at(-1)!, budget);
-  const level = levels.slice(0, -1).find((each) => hasExecution(first, each, budget) === false) ??
+  const violates = (level: Level) => (some: readonly Accesses[]) =>
+    hasExecution(some, level, budget) === false;
+  const first = minimize(transactions, violates(levels.at(-1)!), budget);
+  const level = levels.slice(0, -1).find((each) => violates(each)(first)) ??
     levels.at(-1)!;
-  const core = minimize(first, level, budget);
+  const core = minimize(first, violates(level), budget);
   const omitted = core.length > LISTED_MAX ? ` Only the last ${LISTED_MAX} are listed.` : "";
   findings.add(level.anomaly, () => ({
     text: `No ${EXECUTIONS[level.isolation]} of these ${core.length} transactions${
@@ -127,18 +129,18 @@ const ORDERS: Readonly<Record<TimeOrder, string>> = {
   realtime: " that respects real-time order",
 };
 
-/** Removes transactions in chunks of halving size for as long as no execution exists. */
-function minimize(
-  transactions: readonly Accesses[],
-  level: Level,
+/** Removes transactions in chunks of halving size for as long as the rest is illegal. */
+export function minimize<Transaction>(
+  transactions: readonly Transaction[],
+  isIllegal: (some: readonly Transaction[]) => boolean,
   budget: SearchBudget,
-): readonly Accesses[] {
+): readonly Transaction[] {
   let core = transactions;
   for (let size = core.length; size > 1;) {
     size = Math.ceil(size / 2);
     for (let to = core.length; to > 0 && budget.stepsLeft > 0 && !budget.isOver(); to -= size) {
       const rest = [...core.slice(0, Math.max(to - size, 0)), ...core.slice(to)];
-      if (hasExecution(rest, level, budget) === false) core = rest;
+      if (isIllegal(rest)) core = rest;
     }
   }
   return core;

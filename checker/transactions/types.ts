@@ -66,7 +66,8 @@ export interface TransactionOptions {
   readonly timeoutMs?: number;
   /**
    * Deterministic limit on the exact search over version orders, which 0 disables. Default: 2
-   * million, which suffices for most histories of up to about 90,000 reads and writes.
+   * million, which suffices for most histories of up to about 90,000 reads and writes. Models such
+   * as read-atomic are `unknown` without the search, so their default grows with the history.
    */
   readonly exactStepsMax?: number;
   /**

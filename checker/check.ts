@@ -64,7 +64,10 @@ export interface CheckOptions {
   readonly counterexample?: boolean;
   /** Whether to check the remaining partitions after one is found illegal. Default: false. */
   readonly exhaustive?: boolean;
-  /** Whether to accept an empty history as linearizable instead of throwing. Default: false. */
+  /**
+   * Whether a history with nothing to check is linearizable. Default: false, so an empty history
+   * throws, and one without results is `unknown`.
+   */
   readonly allowEmpty?: boolean;
   /**
    * If true, partitions that the first slice of search does not decide are reported as `unknown`.
@@ -335,9 +338,12 @@ class Checker {
     const undecided = parts.filter((part) =>
       part.verdict === undefined || part.verdict === "unknown"
     );
+    const unobserved = illegal === undefined && undecided.length === 0
+      ? this.#unobserved()
+      : undefined;
     const verdict = illegal !== undefined
       ? "illegal"
-      : undecided.length > 0
+      : undecided.length > 0 || unobserved !== undefined
       ? "unknown"
       : "linearizable";
     const stopped = illegal !== undefined ? "another partition is illegal" : this.#limitReason();
@@ -351,12 +357,12 @@ class Checker {
     const counterexample = illegal === undefined || this.#options.counterexample === false
       ? undefined
       : this.#explain(illegal);
-    const reason = verdict === "unknown"
+    const reason = illegal === undefined && undecided.length > 0
       ? `${undecided.length} of ${parts.length} partition${
         parts.length === 1 ? "" : "s"
       } undecided: ` +
         undecided[0]!.reason
-      : undefined;
+      : unobserved;
     return {
       verdict,
       model: this.#model.name,
@@ -368,6 +374,14 @@ class Checker {
       steps: this.#steps,
       elapsedMs: this.#clock() - this.#startedAt,
     };
+  }
+
+  /** Returns why the history could not have shown a violation, if that is so. */
+  #unobserved(): string | undefined {
+    if (this.#options.allowEmpty === true) return undefined;
+    return this.#history.some(isKnown)
+      ? this.#model.unobserved?.(this.#history)
+      : "no operation completed, so there is nothing to check";
   }
 
   #unknownOutcomeCount(): number {

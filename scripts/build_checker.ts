@@ -23,9 +23,17 @@ const PACKAGE = {
   description: "Checker for linearizability and transactional isolation",
   license: "MIT",
   type: "module",
-  main: "./mod.js",
+  main: "./mod.cjs",
   types: "./types/mod.d.ts",
-  exports: { ".": { types: "./types/mod.d.ts", default: "./mod.js" } },
+  exports: {
+    ".": {
+      require: { types: "./types/mod.d.cts", default: "./mod.cjs" },
+      types: "./types/mod.d.ts",
+      default: "./mod.js",
+    },
+    "./worker.js": "./worker.js",
+    "./package.json": "./package.json",
+  },
   bin: { knossos: "./knossos.js" },
   engines: { node: ">=20.6" },
 };
@@ -52,6 +60,7 @@ export async function buildChecker(dir: string): Promise<void> {
     if (/\bDeno\./.test(code)) throw new Error(`Cannot publish ${entry}: it uses a Deno API`);
     Deno.writeTextFileSync(file, firstLine + code);
   }
+  writeCommonJs(out);
   if (Deno.build.os !== "windows") Deno.chmodSync(`${out}/knossos.js`, 0o755);
   await declare(`${out}/types`);
   // The README's relative links lead to files of the repository, which the package lacks.
@@ -60,6 +69,21 @@ export async function buildChecker(dir: string): Promise<void> {
   Deno.writeTextFileSync(`${out}/README.md`, readme);
   Deno.copyFileSync(`${ROOT}LICENSE`, `${out}/LICENSE`);
   Deno.writeTextFileSync(`${out}/package.json`, JSON.stringify(PACKAGE, null, 2) + "\n");
+}
+
+/** Converts `mod.js`, whose only module syntax is its list of exports, to `mod.cjs`. */
+function writeCommonJs(dir: string): void {
+  const code = Deno.readTextFileSync(`${dir}/mod.js`)
+    .replace(/^\/\/ @ts-self-types.*/, '"use strict";')
+    .replaceAll(
+      "import.meta.url",
+      'module.require("node:url").pathToFileURL(__filename).href',
+    )
+    .replace(
+      /export \{([^}]*)\};\s*$/,
+      (_, list: string) => `module.exports = {${list.replaceAll(/(\S+) as (\w+)/g, "$2: $1")}};\n`,
+    );
+  Deno.writeTextFileSync(`${dir}/mod.cjs`, code);
 }
 
 /**
@@ -80,10 +104,14 @@ async function declare(dir: string): Promise<void> {
       const text = Deno.readTextFileSync(`${temporary}/out${path}.d.ts`)
         .replace(/"(\.\.?\/[^"]+)\.ts"/g, (_, target: string) => {
           paths.add(posix.join(posix.dirname(path), target));
-          return `"${target}.d.ts"`;
+          return `"${target}.js"`;
         });
       Deno.mkdirSync(dir + path.slice(0, path.lastIndexOf("/")), { recursive: true });
       Deno.writeTextFileSync(`${dir}${path}.d.ts`, text);
+      Deno.writeTextFileSync(
+        `${dir}${path}.d.cts`,
+        text.replace(/("\.\.?\/[^"]+)\.js"/g, '$1.cjs"'),
+      );
     }
   } finally {
     Deno.removeSync(temporary, { recursive: true });

@@ -78,7 +78,7 @@ async function checkFile(file: string, options: CliOptions): Promise<number> {
       ...(options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs }),
       memoryBytes: options.memoryBytes ?? MEMORY_BYTES_DEFAULT,
       minimize: options.minimize ? "full" : "bounded",
-      allowEmpty: true,
+      allowEmpty: operations.length === 0,
       onProgress: (progress) => bar.show(progress),
     });
     bar.clear();

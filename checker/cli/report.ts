@@ -36,13 +36,9 @@ export function reportText(
   const operations = counterexample === undefined
     ? []
     : preprocessHistory(history.operations, model);
-  if (counterexample !== undefined) {
-    const summary = summarizeAnomalies(
-      deterministic(model),
-      operations,
-      counterexample,
-      history.failed,
-    );
+  const summary = counterexample &&
+    summarizeAnomalies(deterministic(model), operations, counterexample, history.failed);
+  if (summary !== undefined) {
     const counts = formatCounts(summary);
     lines.push(`  ${summary.headline}`, ...counts === undefined ? [] : [`  ${counts}`]);
   }
@@ -66,7 +62,13 @@ export function reportText(
       `  ${counterexample.minimal ? "Minimal illegal" : "Illegal"} sub-history` +
         `${counterexample.verified ? ", verified" : ""}:`,
     );
-    const rows = buildRows(model as AnyModel, operations, counterexample, LISTED_MAX);
+    const rows = buildRows(
+      model as AnyModel,
+      operations,
+      counterexample,
+      LISTED_MAX,
+      summary?.operations,
+    );
     for (const { mark, text, why } of rows) {
       lines.push(`  ${mark} ${text}${why === "" ? "" : `: ${why}`}`);
     }

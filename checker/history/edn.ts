@@ -16,11 +16,18 @@ const WHITESPACE = /[\s,]/;
 const DELIMITER = /[\s,;()[\]{}"]/;
 const INTEGER = /^[+-]?\d+N?$/;
 const FLOAT = /^[+-]?\d+(\.\d*)?([eE][+-]?\d+)?M?$/;
+/** Clojure's other integer literals, such as `0x4b2bac3f` and `2r101`. */
+const RADIX = /^([+-]?)(?:0x|([1-9]\d?)r)([0-9a-z]{1,1000}?)(N?)$/i;
+const RATIO = /^([+-]?\d{1,1000})\/(\d{1,1000})$/;
+/** JSON has no such numbers, so they stay text. */
+const SYMBOLIC = /^#(Inf|-Inf|NaN)$/;
 const NAMED_CHARACTERS: Readonly<Record<string, string>> = {
   newline: "\n",
   return: "\r",
   space: " ",
   tab: "\t",
+  backspace: "\b",
+  formfeed: "\f",
 };
 const ESCAPES: Readonly<Record<string, string>> = {
   n: "\n",
@@ -215,9 +222,22 @@ export class EdnReader {
       this.#at++;
       return this.#sequence("}", depth);
     }
+    if (this.#text[this.#at + 1] === '"') {
+      // A regular expression has its own escapes, so its text is kept as it is.
+      const from = this.#at += 2;
+      while (this.#at < this.#text.length && this.#text[this.#at] !== '"') {
+        if (this.#text[this.#at] === "\n") this.#line++;
+        this.#at += this.#text[this.#at] === "\\" ? 2 : 1;
+      }
+      if (this.#at >= this.#text.length) this.#fail("unterminated regular expression");
+      return this.#text.slice(from, this.#at++);
+    }
     const tag = this.#token(this.#at + 1);
     if (tag === "") this.#fail('a "#" must open a set or a tag');
     this.#at += 1 + tag.length;
+    if (SYMBOLIC.test(tag)) return `#${tag}`;
+    // Clojure prints a var as `#'name`, which is no tag.
+    if (tag.startsWith("'")) return tag.slice(1);
     // Ignore the tag (such as `#inst` or `#jepsen.history.Op`) and return the tagged value.
     this.#skip(depth);
     return this.#read(depth + 1);
@@ -234,8 +254,8 @@ export class EdnReader {
       return token.slice(1);
     }
     if (INTEGER.test(token) || FLOAT.test(token)) return exactNumber(token.replace(/[NM]$/, ""));
-    if (/^[+-]?\d/.test(token)) this.#fail(`"${token}" is not a valid number`);
-    return token;
+    if (!/^[+-]?\d/.test(token)) return token;
+    return parseRadix(token) ?? parseRatio(token) ?? this.#fail(`"${token}" is not a valid number`);
   }
 
   #token(from: number): string {
@@ -243,4 +263,32 @@ export class EdnReader {
     while (end < this.#text.length && !DELIMITER.test(this.#text[end]!)) end++;
     return this.#text.slice(from, end);
   }
+}
+
+function parseRadix(token: string): Json | undefined {
+  const [, sign, radix, digits, suffix] = RADIX.exec(token) ?? [];
+  const base = Number(radix ?? 16);
+  if (digits === undefined || base < 2 || base > 36) return undefined;
+  let value = 0n;
+  // With an explicit radix, a final N is a digit.
+  for (const digit of radix === undefined ? digits : digits + suffix) {
+    if (Number.isNaN(parseInt(digit, base))) return undefined;
+    value = value * BigInt(base) + BigInt(parseInt(digit, base));
+  }
+  return exactNumber(`${sign}${value}`);
+}
+
+/** Parses a ratio to the nearest number, or to text in lowest terms if its terms are too large. */
+function parseRatio(token: string): Json | undefined {
+  const [, above, below] = RATIO.exec(token) ?? [];
+  if (above === undefined || BigInt(below!) === 0n) return undefined;
+  let [divisor, rest] = [BigInt(below!), BigInt(above.replace(/^[+-]/, ""))];
+  while (rest !== 0n) [divisor, rest] = [rest, divisor % rest];
+  const [numerator, denominator] = [BigInt(above) / divisor, BigInt(below!) / divisor];
+  if (denominator === 1n) return exactNumber(String(numerator));
+  // Distinct ratios are distinct doubles while the products of their terms fit in 52 bits.
+  const isSmall = (term: bigint) => term > -(2n ** 26n) && term < 2n ** 26n;
+  return isSmall(numerator) && isSmall(denominator)
+    ? Number(numerator) / Number(denominator)
+    : `${numerator}/${denominator}`;
 }

@@ -24,6 +24,7 @@ interface OpenOperation {
   node?: string;
   calledMs?: number;
   returnedMs?: number;
+  attempts?: number;
 }
 
 /** Jepsen's name for the fault-injection process, whose events are ignored. */
@@ -39,6 +40,8 @@ export class OperationBuilder {
   readonly #operations: OpenOperation[] = [];
   /** Indexes of failed operations, which had no effect and are dropped. */
   readonly #dropped: number[] = [];
+  /** The `f` of the open calls that have another one in their `input`, by process. */
+  readonly #aliases = new Map<ProcessId, string>();
   #sequence = 0;
   #isEmpty = true;
 
@@ -75,6 +78,7 @@ export class OperationBuilder {
         input: inputOf(event),
         output: undefined,
       };
+      if (event.input !== undefined && event.f !== undefined) this.#aliases.set(process, event.f);
       if (event.partition !== undefined) operation.partition = event.partition;
       if (line !== undefined) operation.line = line;
       if (typeof event.node === "string") operation.node = event.node;
@@ -92,8 +96,11 @@ export class OperationBuilder {
     this.#open.delete(process);
     const operation = this.#operations[open]!;
     this.#checkSame(operation, event);
+    // Jepsen's fields beside `input` and `output` describe the same call in another model.
+    const isAliased = this.#aliases.delete(process) && event.output !== undefined;
+    if (typeof event.attempts === "number") operation.attempts = event.attempts;
     if (type === "info") return;
-    if (type === "fail") {
+    if (type === "fail" && !(isAliased && event.answered === true)) {
       if (this.#fail === "did-not-happen" || functionOf(operation.input) !== "cas") {
         this.#dropped.push(open);
         return;
@@ -102,7 +109,7 @@ export class OperationBuilder {
     }
     operation.return = sequence;
     operation.output = event.output !== undefined ? event.output : event.value;
-    if (type === "ok") operation.input = completed(operation.input, event.value);
+    if (type === "ok" && !isAliased) operation.input = completed(operation.input, event.value);
     const returnedMs = timeMsOf(event);
     if (returnedMs !== undefined) operation.returnedMs = returnedMs;
     if (event.applied !== undefined) operation.applied = event.applied;
@@ -122,7 +129,7 @@ export class OperationBuilder {
   }
 
   #checkSame(operation: OpenOperation, event: HistoryEvent): void {
-    const f = functionOf(operation.input);
+    const f = this.#aliases.get(event.process) ?? functionOf(operation.input);
     if (event.f !== undefined && f !== undefined && event.f !== f) {
       throw new HistoryError(
         `process ${event.process} completes "${event.f}", but its open call is "${f}"`,

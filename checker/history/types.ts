@@ -50,6 +50,8 @@ export interface Operation<Input = unknown, Output = unknown> {
   /** Time of the call, since the start of the run or since the Unix epoch. */
   readonly calledMs?: number;
   readonly returnedMs?: number;
+  /** Number of requests that the client sent for the call. It only names an anomaly. */
+  readonly attempts?: number;
 }
 
 export type EventType = "invoke" | "ok" | "fail" | "info";
@@ -73,6 +75,9 @@ export interface HistoryEvent {
   /** Node that received the call. */
   readonly node?: Json;
   readonly timeMs?: Json;
+  readonly attempts?: Json;
+  /** True if a `fail` is only Jepsen's view of a definite response, which `output` contains. */
+  readonly answered?: Json;
   /** Jepsen's timestamp, in nanoseconds since the start of the run. */
   readonly time?: Json;
 }

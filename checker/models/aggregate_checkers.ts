@@ -27,6 +27,8 @@ type Violations = Map<TotalOperation, BrokenInvariant>;
 interface Totals {
   readonly name: string;
   readonly functions: readonly string[];
+  /** The functions whose results are checked. */
+  readonly reads: readonly string[];
   /** Returns the violations among the operations on one object. */
   findViolations(operations: readonly TotalOperation[]): Violations;
   validate(operation: TotalOperation): string | undefined;
@@ -61,6 +63,10 @@ function aggregateModel(totals: Totals): Model<null, TotalOperation> {
     partition: ({ input, call }): PartitionKey => input.broken === undefined ? "" : call,
     step: (state, { input }) => input.broken === undefined ? state : undefined,
     brokenInvariant: ({ input }) => input.broken,
+    unobserved: (history) =>
+      history.some((one) => isKnown(one) && totals.reads.includes(one.input.f))
+        ? undefined
+        : `no ${totals.reads.join(" or ")} completed, so there is nothing to check`,
     describe(operation) {
       const { f, key, value, broken } = operation.input;
       const { output } = operation;
@@ -88,7 +94,7 @@ function exceeds(a: number, b: number): boolean {
 /**
  * Creates the bank checker. `transfer` takes `{from, to, amount}`, and `read` returns the balances
  * as a map or a list. Every read must show the expected total and no null balance. It must show no
- * negative balance either, unless `allowNegative` is set.
+ * negative balance either, unless `allowNegative` is set. `open` creates the accounts.
  *
  * @param total Expected sum of the balances. Default: the sum in the first read.
  */
@@ -98,7 +104,8 @@ export function bank(
 ): Model<null, TotalOperation> {
   return aggregateModel({
     name: "bank",
-    functions: ["transfer", "read"],
+    functions: ["transfer", "read", "open"],
+    reads: ["read"],
     findViolations(operations) {
       const found: Violations = new Map();
       let expected = total;
@@ -160,6 +167,7 @@ export function counter(init = 0): Model<null, TotalOperation> {
   return aggregateModel({
     name: "counter",
     functions: ["add", "read"],
+    reads: ["read"],
     findViolations(operations) {
       const found: Violations = new Map();
       const events = operations.flatMap((operation) => [
@@ -213,6 +221,7 @@ export function totalQueue(): Model<null, TotalOperation> {
   return aggregateModel({
     name: "total-queue",
     functions: ["enqueue", "dequeue", "drain"],
+    reads: ["dequeue", "drain"],
     findViolations(operations) {
       const found: Violations = new Map();
       const enqueues = operations.filter(({ input }) => input.f === "enqueue");

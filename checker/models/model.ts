@@ -185,6 +185,11 @@ interface ModelBase<State, Op extends Operation> {
    * instead of searching for an order define it. Their `describe` must include the violation.
    */
   brokenInvariant?(operation: Op): BrokenInvariant | undefined;
+  /**
+   * Returns why the history reveals nothing about the object, as when a set was never read. Such a
+   * history is `unknown` instead of `linearizable`.
+   */
+  unobserved?(history: readonly Op[]): string | undefined;
   /** Returns an error message if the model does not support the operation, otherwise undefined. */
   validate?(operation: Op): string | undefined;
   /** Returns a human-readable line, such as `put("a", 1) -> 201 @7`. */

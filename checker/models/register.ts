@@ -67,6 +67,11 @@ function model(
       return matches ? to : undefined;
     },
     observes: (operation) => operation.input.f === "read" || isFailedCas(operation),
+    unobserved: (history) =>
+      history.some(({ input }) => input.f !== "write") &&
+        !history.some((operation) => operation.input.f !== "write" && isKnown(operation))
+        ? "no read or cas completed, so the writes were not checked"
+        : undefined,
     identity,
     access(operation): RegisterAccess | undefined {
       const { f, value } = operation.input;

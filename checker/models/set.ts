@@ -24,10 +24,10 @@ function seenBy(
   return seen;
 }
 
-/** Returns whether the set equals the result of the read. */
+/** Returns whether the read returned each element of the set exactly once. */
 function holds(state: ElementSet, operation: CollectionOperation): boolean {
   const { elements, hash } = seenBy(operation);
-  if (hash !== state.hash) return false;
+  if (hash !== state.hash || elements.size < (operation.output as Json[]).length) return false;
   for (const element of elements) if (!state.has(element)) return false;
   return true;
 }
@@ -79,6 +79,7 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
       return { kind: "read", elements: new Set(seen.map(canonical)) };
     },
     aspects: byElement,
+    unobserved,
     irrelevant: irrelevantAdds,
     validate(operation) {
       const wrong = badFunction(operation.input, ["add", "remove", "contains", "read"]);
@@ -90,7 +91,10 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
           ? `a read must return the list of elements: got ${show(operation.output)}`
           : undefined;
       }
-      const response = isKnown(operation) ? operation.output ?? true : true;
+      const output = isKnown(operation) ? operation.output ?? true : true;
+      // A history is validated before its `[key, value]` tuples are unwrapped, and again after.
+      const isTuple = Array.isArray(value) && Array.isArray(output) && output[0] === value[0];
+      const response = isTuple ? (output as readonly Json[])[1] : output;
       if (f === "contains" && typeof response !== "boolean") {
         return `contains must return true or false: got ${show(response)}`;
       }
@@ -111,6 +115,29 @@ export function set(init: readonly Json[] = []): Model<ElementSet, CollectionOpe
       return isElement(partition) ? partition : sets.partition!(operation);
     },
   };
+}
+
+/** Describes a set to which elements were added, but that was not read afterwards. */
+function unobserved(history: readonly CollectionOperation[]): string | undefined {
+  const firstAdd = new Map<string, number>();
+  const lastRead = new Map<string, number>();
+  for (const operation of history) {
+    if (!isKnown(operation)) continue;
+    const { input: { f, key }, output, call } = operation;
+    const name = key === undefined ? "the set" : `the set ${canonical(key)}`;
+    const response = booleanResponse(operation);
+    if (
+      f === "read"
+        ? output !== undefined
+        : f === "add"
+        ? response === false
+        : response !== undefined
+    ) {
+      lastRead.set(name, Math.max(operation.return!, lastRead.get(name) ?? -Infinity));
+    } else if (f === "add") firstAdd.set(name, Math.min(call, firstAdd.get(name) ?? Infinity));
+  }
+  const unread = [...firstAdd].find(([name, call]) => (lastRead.get(name) ?? -Infinity) < call);
+  return unread && `${unread[0]} was never read after an element was added, so it was not checked`;
 }
 
 /** Prefix of the partition key for a single element. */

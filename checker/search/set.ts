@@ -30,6 +30,14 @@ export function checkSet(model: AnyModel, operations: readonly Operation[]): Zon
       adds.set(access.element, i);
     } else if (isKnown(operations[i]!)) reads.push({ operation: i, elements: access.elements });
   }
+  for (const read of reads) {
+    const output = operations[read.operation]!.output as readonly Json[];
+    if (!Array.isArray(output) || output.length <= read.elements.size) continue;
+    const unseen = new Set(read.elements);
+    return proof(operations, adds, [read], [
+      output.map(canonical).find((element) => !unseen.delete(element))!,
+    ]);
+  }
   const callOf = (operation: number) => operations[operation]!.call;
   reads.sort((a, b) =>
     a.elements.size - b.elements.size || callOf(a.operation) - callOf(b.operation)

@@ -127,7 +127,7 @@ for (const [name, oracle] of Object.entries(ORACLES)) {
       );
       if (isLegal) legal++;
       assertEquals(
-        check(calls, model).verdict,
+        check(calls, model, { allowEmpty: true }).verdict,
         isLegal ? "linearizable" : "illegal",
         `PONTOON_TEST_SEED=${SEED}: ${JSON.stringify(calls)}`,
       );

@@ -36,14 +36,21 @@ const enqueue = (value: number): Call => [{ f: "enqueue", value }];
 const dequeue = (value: number): Call => [{ f: "dequeue" }, value];
 
 const CASES: readonly (readonly [anomaly: string, model: string, calls: readonly Call[]])[] = [
-  ["Lost write", "register", [write(1), write(2), read(1)]],
-  ["Lost write", "register(init=0)", [read(0), write(2), read(0)]],
+  ["Stale read", "register", [write(1), write(2), read(1)]],
+  ["Lost write", "register", [write(1), write(2), read(1), read(1)]],
+  ["Lost write", "register(init=0)", [read(0), write(2), read(0), read(0)]],
   ["Stale read", "register", [write(1), write(2), read(1), read(2)]],
   ["Dirty read", "register", [write(1), write(2, "fail"), read(2)]],
   ["Value never written", "cas-register", [write(1), read(7)]],
-  ["Lost write", "kv", [put(10), put(74), get(74), put(80, "info"), get(10)]],
-  ["Lost write", "kv-txn", [put(10), put(74), put(80, "info"), get(10)]],
+  ["Lost write", "kv", [put(10), put(74), get(74), put(80, "info"), get(10), get(10)]],
+  ["Lost write", "kv-txn", [put(10), put(74), put(80, "info"), get(10), get(10)]],
   ["Lost write", "set", [[{ f: "add", value: 1 }], read([])]],
+  ["Duplicated write", "set", [[{ f: "add", value: 1 }], read([1, 1])]],
+  ["Duplicated write", "set", [
+    [{ f: "add", value: 1 }],
+    [{ f: "remove", value: 2 }],
+    read([1, 1]),
+  ]],
   ["Broken mutual exclusion", "mutex", [[{ f: "acquire" }], [{ f: "acquire" }]]],
   ["Duplicated write", "fifo-queue", [enqueue(1), dequeue(1), dequeue(1)]],
   ["Reordered element", "fifo-queue", [enqueue(1), enqueue(2), dequeue(2)]],
@@ -72,4 +79,27 @@ Deno.test("the report counts the anomalies of each type", () => {
 Deno.test("the report mentions completed reads that have no value", () => {
   const { lines } = report("register", [write(1), [{ f: "read" }]]);
   assertStringIncludes(lines[1]!, "match any value: 1, the first in line 2");
+});
+
+Deno.test("a history that could not have shown a violation is unknown", () => {
+  for (
+    const [model, calls] of [
+      ["kv", [put(1, "info")]],
+      ["register", [write(1), [{ f: "read" }, null, "info"]]],
+      ["set", [read([]), [{ f: "add", value: 1 }]]],
+      ["counter", [[{ f: "add", value: 1 }]]],
+      ["total-queue", [enqueue(1)]],
+    ] as const
+  ) assertMatch(report(model, calls).lines[0]!, /^h: unknown/, model);
+});
+
+Deno.test("EDN histories may contain the literals that Clojure prints", () => {
+  const values = String.raw`[0x1F -2r101 36rZN 0xFFFFFFFFFFFFFFFFN 6/4 4/2 ##NaN #"a\d\"" #'a/b
+    #object[java.net.SocketTimeoutException 0x4b "timed out"]]`;
+  const [operation] =
+    parseHistory(`{:process 0 :type :invoke :f :write :value ${values}}`).operations;
+  assertEquals((operation!.input as { value: Json }).value, [
+    ...[31, -5, 1283, "18446744073709551615", 1.5, 2, "##NaN", 'a\\d\\"', "a/b"],
+    ["java.net.SocketTimeoutException", 75, "timed out"],
+  ]);
 });

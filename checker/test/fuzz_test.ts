@@ -24,7 +24,7 @@ const WAYS: readonly CheckOptions[] = [
 ];
 
 function verifyProof(shape: Shape, given: readonly Operation[], way: CheckOptions): void {
-  const verdict = check(given, shape.model, way);
+  const verdict = check(given, shape.model, { ...way, allowEmpty: true });
   const model = deterministic(shape.model);
   const history = preprocessHistory(given, shape.model);
   if (verdict.verdict === "linearizable") {
@@ -64,7 +64,7 @@ for (const [name, shape] of Object.entries(SHAPES)) {
         // disabled too.
         const ways = at % 4 === 0 ? WAYS : WAYS.slice(0, 1);
         for (const way of ways) {
-          const { verdict } = check(history, shape.model, way);
+          const { verdict } = check(history, shape.model, { ...way, allowEmpty: true });
           assertEquals(verdict, expected ? "linearizable" : "illegal");
         }
         if (at % 8 === 0) {
@@ -105,11 +105,19 @@ Deno.test("grouping equal operations of unknown outcome does not change the verd
       output: k % 3 === 0 ? null : draw(3),
     }));
     const history = [...unknown, ...known].sort((a, b) => a.call - b.call);
-    const { verdict } = check(history, apart, { minimize: "none", stepsMax: 50_000 });
+    const { verdict } = check(history, apart, {
+      minimize: "none",
+      stepsMax: 50_000,
+      allowEmpty: true,
+    });
     decided[verdict]++;
     if (verdict === "unknown") continue;
     const text = `PONTOON_TEST_SEED=${seed}, history ${i}`;
-    assertEquals(check(history, register(0), { minimize: "none" }).verdict, verdict, text);
+    assertEquals(
+      check(history, register(0), { minimize: "none", allowEmpty: true }).verdict,
+      verdict,
+      text,
+    );
   }
   assert(decided.linearizable > 5 && decided.illegal > 5, JSON.stringify(decided));
 });

@@ -74,7 +74,7 @@ Deno.test("independent tuples also work for locks, sets and queues", () => {
   assertEquals(verdictOf(locks, "mutex"), "linearizable");
   assertEquals(verdictOf(locks.replaceAll("[2 ", "[1 "), "mutex"), "illegal");
   const sets = history(["add", "[1 5]", "[1 5]"], ["read", "[2 nil]", "[2 #{}]"]);
-  assertEquals(verdictOf(sets, "set"), "linearizable");
+  assertEquals(verdictOf(sets, "set"), "unknown", "the set 1 is never read");
   assertEquals(verdictOf(sets.replaceAll("[2 ", "[1 "), "set"), "illegal");
   const queues = history(["enqueue", "[1 5]", "[1 5]"], ["dequeue", "[1 nil]", "[1 5]"]);
   assertEquals(verdictOf(queues, "fifo-queue"), "linearizable");

@@ -226,7 +226,10 @@ Deno.test("check() agrees with brute force on shrinkable histories, including ti
   fc.assert(
     fc.property(registerHistories, (history) => {
       const expected = isLinearizable(history, casRegister(0)) ? "linearizable" : "illegal";
-      assertEquals(check(history, casRegister(0), OPTIONS).verdict, expected);
+      assertEquals(
+        check(history, casRegister(0), { ...OPTIONS, allowEmpty: true }).verdict,
+        expected,
+      );
     }),
     { numRuns: 3000 },
   );

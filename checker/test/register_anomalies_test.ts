@@ -27,9 +27,45 @@ function types(...steps: Step[]): string[] {
 Deno.test("an acknowledged write that is never seen again is one lost write", () => {
   const anomalies = findRegisterAnomalies(sequential([put(10), put(121), get(10), get(10)]));
   assertEquals(anomalies.map(({ type, text }) => `${type}: ${text}`), [
-    "lost write: put k=121 was acknowledged at 1.000 s; get k returned the older value 10 at 2.000 s",
+    "lost write: put k=121 was acknowledged at 1.000 s; get k returned the older value 10 at 2.000 s, and the final reads miss it too",
   ]);
-  assertEquals(types(put(1), get()), ["lost write"]);
+  assertEquals(types(put(1), get(), get()), ["lost write"]);
+});
+
+Deno.test("a write is lost only if the final reads of several nodes miss it", () => {
+  assertEquals(types(put(1), get()), ["stale read"]);
+  assertEquals(types(put(1), put(2), get(1), get(1), put(3), get(3)), ["stale read", "stale read"]);
+  const named = (nodes: string, finalFrom?: number) => {
+    const history = sequential([put(1), get(), get()]).map((one, i) => ({
+      ...one,
+      node: nodes[i]!,
+    }));
+    return findRegisterAnomalies(history, [], finalFrom)[0]!.type;
+  };
+  assertEquals([named("abc"), named("aaa"), named("abc", 2)], Array(3).fill("lost write"));
+  assertEquals(
+    [named("abb"), named("abc", 3), named("abc", Infinity)],
+    Array(3).fill("stale read"),
+  );
+});
+
+Deno.test("a key that is read after its expiry has reappeared", () => {
+  assertEquals(types(put(1, {}, { ttl: 5 }), get(), get(1)), ["expired key reappeared"]);
+});
+
+Deno.test("a retried write at two revisions was applied twice", () => {
+  const [write, read] = sequential([put(1, { revision: 1 }), get(1, 3)]);
+  const [anomaly] = findRegisterAnomalies([{ ...write!, attempts: 2 }, read!]);
+  assertEquals(anomaly!.type, "retry applied twice");
+});
+
+Deno.test("a large set keeps the count of its lost and duplicated elements", () => {
+  const steps = Array.from({ length: 1000 }, (_, i): Step[] => {
+    const all = Array.from({ length: i + 1 }, (_, n) => n).filter((n) => n % 400 !== 7);
+    const add: Step = [{ f: "add", value: i }, true];
+    return i % 10 === 9 ? [add, [{ f: "read" }, [...all, 3]]] : [add];
+  });
+  assertEquals(types(...steps.flat()), ["duplicated write", ...Array(3).fill("lost write")]);
 });
 
 Deno.test("an outdated read is a stale read if the newer value is seen again", () => {
@@ -66,13 +102,13 @@ Deno.test("a write under an outdated condition is a lost update or write skew", 
   };
   assertEquals(types(put(1), [txn, { succeeded: true }]), ["write skew"]);
   const never = { ...txn, if: [{ target: "value", key: "k", operator: "=", value: 0 }] };
-  assertEquals(types(put(1), [never, { succeeded: true }]), ["write skew"]);
+  assertEquals(types(put(1), [never, { succeeded: true }]), ["ignored condition"]);
 });
 
 Deno.test("sets and Jepsen's registers are classified like keys", () => {
   assertEquals(types([{ f: "add", value: 1 }, true], [{ f: "read" }, []]), ["lost write"]);
   const write = (value: number): Step => [{ f: "write", value }, null];
-  assertEquals(types(write(1), write(2), [{ f: "read" }, 1]), ["lost write"]);
+  assertEquals(types(write(1), write(2), [{ f: "read" }, 1]), ["stale read"]);
 });
 
 Deno.test("legal histories have no anomalies", () => {
@@ -84,8 +120,8 @@ Deno.test("legal histories have no anomalies", () => {
   assertEquals(findRegisterAnomalies(late), []);
 });
 
-Deno.test("a write that gets an old revision reveals a lost write", () => {
-  assertEquals(types(put(1, { revision: 9 }), put(2, { revision: 4 })), ["lost write"]);
+Deno.test("a write that gets an old revision is a revision rollback", () => {
+  assertEquals(types(put(1, { revision: 9 }), put(2, { revision: 4 })), ["revision rollback"]);
   assertEquals(types(put(1, { revision: 4 }), put(2, { revision: 9 })), []);
 });
 

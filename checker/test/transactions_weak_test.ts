@@ -64,7 +64,9 @@ function resolveReads(order: Order): Read[] | undefined {
 
 /** Returns the transactions that installed a later version than the read returned. */
 const overwriters = (order: Order, { key, seen, reader }: Read) =>
-  [...order.keys()].filter((i) => i > (seen.at(-1) ?? -1) && i !== reader && writes(order[i]!, key));
+  [...order.keys()].filter((i) =>
+    i > (seen.at(-1) ?? -1) && i !== reader && writes(order[i]!, key)
+  );
 
 /** Returns the transactions that are reachable from `from` in the serialization graph. */
 function reach(order: Order, reads: Read[], from: number, anti: (i: number) => boolean) {
@@ -143,11 +145,11 @@ function randomHistory(model: TransactionModel, random: () => number): Transacti
   const keys = ["x", "y", "z"].slice(draw(2));
   const history: Transaction[] = [];
   let value = 0;
-  for (let count = 3 + draw(3); history.length < count;) {
+  for (const count = 3 + draw(3); history.length < count;) {
     const readShare = [0.1, 0.5, 0.5, 1][draw(4)]!;
     const subset = history.filter(() => random() < 0.6);
     const steps: Step[] = [];
-    for (let length = 1 + draw(3); steps.length < length;) {
+    for (const length = 1 + draw(3); steps.length < length;) {
       const key = keys[draw(keys.length)]!;
       const seen = random() < 0.3 ? history.slice(0, draw(history.length + 1)) : subset;
       // A list has one sequence of versions, and an own append extends the latest.
@@ -189,9 +191,13 @@ for (const model of ["rw-register", "list-append"] as const) {
       });
       for (const name of [...Object.keys(PHENOMENA), ...Object.keys(AXIOMS)]) {
         const isLegal = committed.some(({ order, reads }) =>
-          name in AXIOMS ? hasVisibility(order, AXIOMS[name]!) : !reads.some((read) =>
-            overwriters(order, read).some((missed) => PHENOMENA[name]!(order, reads, read, missed))
-          )
+          name in AXIOMS
+            ? hasVisibility(order, AXIOMS[name]!)
+            : !reads.some((read) =>
+              overwriters(order, read).some((missed) =>
+                PHENOMENA[name]!(order, reads, read, missed)
+              )
+            )
         );
         const consistency = name as ConsistencyModel;
         const { verdict, proven, remarks } = checkTransactions(toEvents(history), {

@@ -77,5 +77,8 @@ Deno.test("a history is rejected if an operation's partition cannot be inferred"
     "two partitions",
   );
   // No inference is needed if no operation records a partition.
-  assertEquals(check(historyOf([range, {}], [put("a", 1), {}]), kvTxn()).verdict, "linearizable");
+  assertEquals(
+    check(historyOf([range, {}], [put("a", 1), {}]), kvTxn(), { allowEmpty: true }).verdict,
+    "linearizable",
+  );
 });

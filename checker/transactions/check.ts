@@ -194,7 +194,8 @@ function buildVerdict(
   if (isUnchecked && forbidden.length === 0) {
     findings.remarks.push({
       type: "search-cut-short",
-      text: `The search for a ${consistency} commit order reached its limit or met a write of null.`,
+      text:
+        `The search for a ${consistency} commit order reached its limit or met a write of null.`,
     });
   }
   const not = weakestOf(impossible);
@@ -202,7 +203,8 @@ function buildVerdict(
   const sessionless = ruledOut(sessions);
   // A model can be reported as possible only if the time order that it requires was checked.
   const possible = CONSISTENCY_MODELS.filter((model) =>
-    (FULLY_CHECKED_MODELS.has(model) || model === consistency && isProven) && !impossible.has(model) && !undecided.has(model) &&
+    (FULLY_CHECKED_MODELS.has(model) || model === consistency && isProven) &&
+    !impossible.has(model) && !undecided.has(model) &&
     !sessionless.has(model) &&
     isWithin(timeOrderOf(model), order)
   );

@@ -149,7 +149,10 @@ const MODELS = {
   "update-atomic": { implies: ["read-atomic"], forbids: ["lost-update", "concurrent-write"] },
   "causal-cerone": { implies: ["read-atomic"], forbids: ["causality-violation"] },
   "prefix": { implies: ["causal-cerone"], forbids: ["long-fork"] },
-  "parallel-snapshot-isolation": { implies: ["causal-cerone", "update-atomic"], forbids: ["no-consistent-view"] },
+  "parallel-snapshot-isolation": {
+    implies: ["causal-cerone", "update-atomic"],
+    forbids: ["no-consistent-view"],
+  },
   "repeatable-read": {
     implies: ["cursor-stability", "monotonic-atomic-view"],
     forbids: ["G2-item", "lost-update"],

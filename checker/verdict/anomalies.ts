@@ -33,9 +33,6 @@ const EMPTY_STATES: ReadonlyMap<string, string> = new Map([
   ["set", "{}"],
 ]);
 
-/** Limit on the operations of a set, because each read counts as a read of every element. */
-const SET_OPERATIONS_MAX = 3000;
-
 /**
  * Summarizes the anomalies of an illegal history.
  *
@@ -55,12 +52,11 @@ export function summarizeAnomalies(
   const own = history.filter((one) => model.partition?.(one) === model.partition?.(blocked));
   const all = model.brokenInvariant !== undefined
     ? listBrokenInvariants(model, history)
-    : model.name === "set"
-    ? listRegisterAnomalies(model, own.length > SET_OPERATIONS_MAX ? [] : own, [])
-    : listRegisterAnomalies(model, history, failed);
+    : listRegisterAnomalies(model, history, failed, blocked);
   const shown = new Set(counterexample.operations.map((id) => history[id]));
-  const first = all.find(({ operations }) => operations.at(-1) === blocked) ??
-    all.find(({ operations }) => operations.every((one) => shown.has(one))) ??
+  const isShown = ({ operations }: Named) => operations.every((one) => shown.has(one));
+  const first = all.find((one) => one.operations.at(-1) === blocked && isShown(one)) ??
+    all.find(isShown) ?? all.find(({ operations }) => operations.at(-1) === blocked) ??
     { ...nameBlocked(model, own, blocked, counterexample), operations: [blocked] };
   const counts: Record<string, number> = {};
   for (const { type } of all) counts[type] = (counts[type] ?? 0) + 1;
@@ -91,6 +87,7 @@ function listRegisterAnomalies(
   model: AnyModel,
   history: readonly Operation[],
   failed: readonly Operation[],
+  blocked: Operation,
 ): readonly Named[] {
   const empty = EMPTY_STATES.get(model.name);
   if (empty === undefined) return [];
@@ -99,7 +96,9 @@ function listRegisterAnomalies(
     const functions = new Set(history.map((one) => inputOf(one).f));
     if (functions.has("put") || !functions.has("append")) return [];
   }
-  if (model.describeState(model.init()) === empty) return findRegisterAnomalies(history, failed);
+  if (model.describeState(model.init()) === empty) {
+    return findRegisterAnomalies(history, failed, undefined, blocked);
+  }
   if (model.initialValue === undefined) return [];
   // The classifier assumes that keys start absent, so write the initial value to each key first.
   const keys = new Map(history.map((one) => [canonical(inputOf(one).key), inputOf(one).key]));
@@ -110,7 +109,7 @@ function listRegisterAnomalies(
     return: start,
     input: { f: "write", key, value: model.initialValue },
   }));
-  return findRegisterAnomalies([...initial, ...history], failed);
+  return findRegisterAnomalies([...initial, ...history], failed, undefined, blocked);
 }
 
 function inputOf({ input }: Operation): { readonly [name: string]: Json | undefined } {

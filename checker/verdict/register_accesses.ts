@@ -4,6 +4,7 @@
 import { isKnown, type Json, type Operation } from "../history/types.ts";
 import type { KvInput, KvOutput } from "../models/kv.ts";
 import type { TxnInput, TxnOutput, TxnStep } from "../models/kv_txn.ts";
+import { canonical } from "../models/values.ts";
 
 /** A read or write of one key by one operation. */
 export interface Access {
@@ -16,6 +17,8 @@ export interface Access {
   readonly revision?: number | undefined;
   /** True for an expiry, which may happen at any time after its operation was called. */
   readonly isDeferred?: boolean;
+  /** True for a read of a whole set, which shows each of its elements. */
+  readonly isWhole?: boolean;
   /** Description of the request, such as `put r1=121`. */
   readonly label: string;
 }
@@ -117,29 +120,79 @@ function registerAccesses({ f, key: name, value }: Fields, operation: Operation)
   ];
 }
 
-/** Treats each element of a set as a key. `elements` lists those that were ever added to it. */
-function setAccesses(input: Fields, output: unknown, elements: ReadonlySet<Json>): Draft[] {
-  const { f, value } = input;
-  const set = formatKey(input.set) || "the set";
-  const access = (kind: Access["kind"], element: Json | undefined, isPresent: boolean): Draft => {
-    const key = `element ${formatValue(element)} of ${set}`;
+const SET_FUNCTIONS: readonly string[] = ["add", "remove", "contains", "read"];
+/** Number of accesses to a set above which repetitions of an element's state are left out. */
+const SET_ACCESSES_MAX = 50_000;
+/** Number of last reads of a set that are never left out, because they can prove a loss. */
+const LAST_READS = 8;
+
+export function formatSet(operation: Operation): string {
+  const { set, key } = operation.input as Fields;
+  return formatKey(set ?? key) || "the set";
+}
+
+/** Returns the accesses to one set, treating each element as a key. */
+function setAccesses(name: string, operations: readonly Operation[]): Access[] {
+  const accesses: Access[] = [];
+  const add = (operation: Operation, kind: Access["kind"], element: string, isThere: boolean) => {
+    const { f } = operation.input as Fields;
+    const key = `element ${element} of ${name}`;
     const label = kind === "write" ? `${f} ${key}` : `a read of ${key}`;
-    return { kind, key, value: isPresent ? "present" : null, label };
+    const value = isThere ? "present" : null;
+    accesses.push({ operation, kind, key, value, label, isWhole: f === "read" });
   };
-  if (f === "add" || f === "remove") return [access("write", value, f === "add")];
-  if (f === "contains") return [access("read", value, output === true)];
-  if (!Array.isArray(output)) return [];
-  const seen = new Set<Json>(output);
-  return [...new Set([...elements, ...seen])].map((one) => access("read", one, seen.has(one)));
+  /** The return of the last write of each element. */
+  const writtenBy = new Map<string, number>();
+  const reads: Operation[] = [];
+  for (const operation of operations) {
+    const { f, value } = operation.input as Fields;
+    if (f === "add" || f === "remove") {
+      add(operation, "write", canonical(value), f === "add");
+      writtenBy.set(canonical(value), operation.return ?? Infinity);
+    } else if (!isKnown(operation)) continue;
+    else if (f === "contains") add(operation, "read", canonical(value), operation.output === true);
+    else if (Array.isArray(operation.output)) reads.push(operation);
+  }
+  reads.sort((a, b) => a.call - b.call);
+  const isLarge = reads.length * writtenBy.size > SET_ACCESSES_MAX;
+  const elementsOf = (read?: Operation) => new Set((read?.output as Json[] ?? []).map(canonical));
+  let [before, seen] = [elementsOf(), elementsOf(reads[0])];
+  reads.forEach((read, i) => {
+    const after = elementsOf(reads[i + 1]);
+    for (const element of seen) if (!writtenBy.has(element)) writtenBy.set(element, Infinity);
+    for (const [element, end] of writtenBy) {
+      const isThere = seen.has(element);
+      const isRepetition = isLarge && i > 0 && before.has(element) === isThere &&
+        (isThere
+          ? after.has(element)
+          : i < reads.length - LAST_READS && (end < reads[i - 1]!.call || end >= read.call));
+      if (!isRepetition) add(read, "read", element, isThere);
+    }
+    [before, seen] = [seen, after];
+  });
+  return accesses;
+}
+
+export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const group = groups.get(keyOf(item));
+    if (group === undefined) groups.set(keyOf(item), [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
+/** Returns whether the operations are those of sets. */
+export function isSetHistory(operations: readonly Operation[]): boolean {
+  const functions = new Set(operations.map(({ input }) => (input as Fields | null)?.f ?? ""));
+  return functions.has("add") && [...functions].every((f) => SET_FUNCTIONS.includes(f));
 }
 
 /** Returns the accesses of `operations`, or none if any operation is not register-like. */
 export function listAccesses(operations: readonly Operation[]): Access[] {
-  const elements = new Map<Json | undefined, Set<Json>>();
-  for (const { input } of operations) {
-    const { f, set, value } = (input ?? {}) as Fields;
-    if (f !== "add" || value === undefined) continue;
-    elements.set(set, (elements.get(set) ?? new Set<Json>()).add(value));
+  if (isSetHistory(operations)) {
+    return [...groupBy(operations, formatSet)].flatMap(([name, own]) => setAccesses(name, own));
   }
   const accesses: Access[] = [];
   for (const operation of operations) {
@@ -148,8 +201,6 @@ export function listAccesses(operations: readonly Operation[]): Access[] {
     const output = isKnown(operation) ? operation.output ?? undefined : undefined;
     const drafts = f === "txn" && input.value === undefined
       ? txnAccesses(input as TxnInput, output as TxnOutput | undefined)
-      : elements.size > 0 && ["add", "remove", "contains", "read"].includes(f)
-      ? setAccesses(input, output, elements.get(input.set) ?? new Set())
       : f === "read" || f === "write" || (f === "cas" && !("ifMatch" in input))
       ? registerAccesses(input, operation)
       : ["get", "put", "cas", "delete", "touch"].includes(f)

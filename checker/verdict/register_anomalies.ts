@@ -5,8 +5,16 @@
 // assumes that keys start absent, and some illegal histories contain none of these patterns.
 
 import { isKnown, type Json, type Operation } from "../history/types.ts";
-import { valueKey } from "../models/values.ts";
-import { type Access, formatValue, listAccesses } from "./register_accesses.ts";
+import { canonical, valueKey } from "../models/values.ts";
+import { type FinalReads, findFinalReads, provesLoss } from "./final_reads.ts";
+import {
+  type Access,
+  formatSet,
+  formatValue,
+  groupBy,
+  isSetHistory,
+  listAccesses,
+} from "./register_accesses.ts";
 
 /** The anomaly types, with the most specific first. */
 export const REGISTER_ANOMALY_TYPES = [
@@ -14,11 +22,15 @@ export const REGISTER_ANOMALY_TYPES = [
   "misdirected read",
   "value never written",
   "dirty read",
+  "retry applied twice",
   "duplicated write",
   "lost write",
+  "expired key reappeared",
   "stale read",
   "lost update",
   "write skew",
+  "ignored condition",
+  "revision rollback",
 ] as const;
 
 export interface RegisterAnomaly {
@@ -37,24 +49,11 @@ interface Sighting {
   readonly to: number;
 }
 
-/** An anomaly, and for a lost write whether an overwrite may merely have hidden a stale read. */
-type Finding = RegisterAnomaly & { readonly isAmbiguous?: boolean };
-
 function identify(value: Json | undefined): string {
   return `${typeof value} ${valueKey(value)}`;
 }
 
 const ABSENT = identify(null);
-
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group === undefined) groups.set(keyOf(item), [item]);
-    else group.push(item);
-  }
-  return groups;
-}
 
 function endOf({ operation, isDeferred }: Access): number {
   return isDeferred ? Infinity : operation.return ?? Infinity;
@@ -119,15 +118,60 @@ function resolveRevisions(accesses: readonly Access[]): Access[] {
   });
 }
 
+function nameDuplicate(write: Operation | undefined): RegisterAnomaly["type"] {
+  return (write?.attempts ?? 1) > 1 ? "retry applied twice" : "duplicated write";
+}
+
+/** Finds reads of a set that return an element twice. Each element is reported once. */
+function findRepeatedElements(operations: readonly Operation[]): RegisterAnomaly[] {
+  const nameOf = (operation: Operation, element: Json | undefined) =>
+    `element ${canonical(element)} of ${formatSet(operation)}`;
+  const inputOf = ({ input }: Operation) => input as { f: string; value?: Json };
+  const adds = new Map(
+    operations.filter((one) => inputOf(one).f === "add")
+      .map((one) => [nameOf(one, inputOf(one).value), one]),
+  );
+  const findings = new Map<string, RegisterAnomaly>();
+  for (const read of operations) {
+    if (inputOf(read).f !== "read" || !isKnown(read) || !Array.isArray(read.output)) continue;
+    const seen = new Set<string>();
+    for (const element of read.output as Json[]) {
+      if (seen.size < seen.add(canonical(element)).size) continue;
+      const name = nameOf(read, element);
+      const add = adds.get(name);
+      if (findings.has(name)) continue;
+      findings.set(name, {
+        type: nameDuplicate(add),
+        text: `a read${formatPlace(read, "on")} returned ${name} twice`,
+        operations: add === undefined ? [read] : [add, read],
+      });
+    }
+  }
+  return [...findings.values()];
+}
+
 /** Finds values that were written once but appear at two revisions. */
-function findDuplicates(byValue: ReadonlyMap<string, readonly Access[]>): Finding[] {
-  return [...byValue].flatMap(([value, accesses]): Finding[] => {
+function findDuplicates(byValue: ReadonlyMap<string, readonly Access[]>): RegisterAnomaly[] {
+  return [...byValue].flatMap(([value, accesses]): RegisterAnomaly[] => {
     const writes = accesses.filter(({ kind }) => kind === "write");
     const dated = accesses.filter(({ revision }) => revision !== undefined);
     const second = dated.find(({ revision }) => revision !== dated[0]!.revision);
     if (value === ABSENT || writes.length !== 1 || second === undefined) return [];
+    const [low, high] = [dated[0]!, second].sort((a, b) => a.revision! - b.revision!);
+    // A second application has a higher revision than the first.
+    if (
+      high!.kind === "write" && (high!.operation.attempts ?? 1) === 1 &&
+      low!.operation.call > endOf(high!)
+    ) {
+      return [{
+        type: "revision rollback",
+        text: `${formatAccess(high!)} with revision ${high!.revision}, but ${formatRead(low!)} ` +
+          `with revision ${low!.revision}`,
+        operations: [high!.operation, low!.operation],
+      }];
+    }
     return [{
-      type: "duplicated write",
+      type: nameDuplicate(writes[0]!.operation),
       text: `${writes[0]!.label} was called once but took effect at revisions ` +
         `${dated[0]!.revision} and ${second.revision}: ${formatRead(second)}`,
       operations: [writes[0]!.operation, second.operation],
@@ -136,9 +180,12 @@ function findDuplicates(byValue: ReadonlyMap<string, readonly Access[]>): Findin
 }
 
 /** Finds pairs of conditional writes that both replaced the same revision. */
-function findLostUpdates(accesses: readonly Access[], writers: ReadonlySet<Operation>): Finding[] {
+function findLostUpdates(
+  accesses: readonly Access[],
+  writers: ReadonlySet<Operation>,
+): RegisterAnomaly[] {
   const first = new Map<number, Access>();
-  return accesses.flatMap((access): Finding[] => {
+  return accesses.flatMap((access): RegisterAnomaly[] => {
     const { kind, revision, operation, key, label } = access;
     if (kind !== "condition" || !revision || !writers.has(operation)) return [];
     const other = first.get(revision) ?? access;
@@ -153,37 +200,42 @@ function findLostUpdates(accesses: readonly Access[], writers: ReadonlySet<Opera
 }
 
 /** Finds writes whose revision is not above one that was observed before they were called. */
-function findRollbacks(accesses: readonly Access[]): Finding[] {
+function findRollbacks(accesses: readonly Access[]): RegisterAnomaly[] {
   const dated = accesses.filter(({ kind, revision }) => kind !== "condition" && revision);
   const ended = dated.toSorted((a, b) => endOf(a) - endOf(b));
   const writes = dated.filter(({ kind }) => kind === "write")
     .sort((a, b) => a.operation.call - b.operation.call);
   let [highest, at]: [Access | undefined, number] = [undefined, 0];
-  return writes.flatMap(({ operation, revision, label }): Finding[] => {
+  return writes.flatMap(({ operation, revision, label }): RegisterAnomaly[] => {
     for (; at < ended.length && endOf(ended[at]!) < operation.call; at++) {
       if (ended[at]!.revision! > (highest?.revision ?? 0)) highest = ended[at];
     }
     if (highest === undefined || revision! > highest.revision!) return [];
     return [{
-      type: "lost write",
+      type: "revision rollback",
       text: `${formatAccess(highest)} with revision ${highest.revision}; the later ${label} got ` +
-        `revision ${revision}${formatPlace(operation, "on")}, so the store was rolled back`,
+        `revision ${revision}${
+          formatPlace(operation, "on")
+        }, so the store was rolled back or has two primaries`,
       operations: [highest.operation, operation],
     }];
   });
 }
 
 /** Finds transactions that saw one write of another transaction, but missed a second one. */
-function findFracturedReads(accesses: readonly Access[]): Finding[] {
+function findFracturedReads(accesses: readonly Access[]): RegisterAnomaly[] {
   const nameOf = ({ key, value }: Access) => `${key} ${identify(value)}`;
   const writes = accesses.filter(({ kind }) => kind === "write");
   const writesOf = groupBy(writes, nameOf);
   const writesBy = groupBy(writes, ({ operation }) => String(operation.call));
   const reads = accesses.filter(({ kind, value }) => kind === "read" && value !== undefined);
-  const precedes = (read: Access, { operation, revision }: Access) =>
-    read.revision && revision ? read.revision < revision : (
-      writesOf.get(nameOf(read))?.every((one) => endOf(one) < operation.call) ?? read.value === null
-    );
+  const precedes = (read: Access, { operation, revision, value }: Access) =>
+    read.revision && revision
+      ? read.revision < revision && identify(read.value) !== identify(value)
+      : (
+        writesOf.get(nameOf(read))?.every((one) => endOf(one) < operation.call) ??
+          read.value === null
+      );
   return [...groupBy(reads, ({ operation }) => String(operation.call)).values()].flatMap((own) => {
     // A set's reads are classified by element, and its writes have one key each.
     for (const seen of own.length > 1 ? own : []) {
@@ -202,7 +254,7 @@ function findFracturedReads(accesses: readonly Access[]): Finding[] {
               `${formatValue(other.value)}; another saw the first write, but its ` +
               formatRead(missed, "older"),
             operations: [source.operation, missed.operation],
-          } satisfies Finding,
+          } satisfies RegisterAnomaly,
         ];
       }
     }
@@ -216,7 +268,7 @@ function explainUnwritten(
   later?: Access,
   rejected?: Access,
   elsewhere?: readonly Access[],
-): Finding {
+): RegisterAnomaly {
   if (later === undefined && rejected === undefined && elsewhere?.length === 1) {
     return {
       type: "misdirected read",
@@ -248,6 +300,28 @@ function explainUnwritten(
     };
 }
 
+/** Explains a key with a TTL that was found absent, and then read again. */
+function explainReappearance(
+  write: Access,
+  absent: Access,
+  read: Access,
+  reads: readonly Access[],
+): RegisterAnomaly {
+  const { calledMs, input } = write.operation;
+  const { returnedMs, node, call } = absent.operation;
+  const ageMs = (returnedMs ?? Infinity) - (calledMs ?? 0);
+  // Before the deadline, a node that has never returned the key may not have received it yet.
+  const isLagging = ageMs < Number((input as { ttl?: Json }).ttl) &&
+    !reads.some(({ operation, value }) =>
+      operation.node === node && operation.call < call && value !== null
+    );
+  return {
+    type: isLagging ? "stale read" : "expired key reappeared",
+    text: `${formatAccess(write)}; ${formatRead(absent)}, but later ${formatRead(read)}`,
+    operations: [write.operation, absent.operation, read.operation],
+  };
+}
+
 /** Maximum number of writes of one value for which its reads are classified. */
 const SOURCES_MAX = 500;
 
@@ -256,7 +330,8 @@ function classifyKey(
   all: readonly Access[],
   rejected: readonly Access[],
   everyWriteOf: ReadonlyMap<string, readonly Access[]>,
-): Finding[] {
+  final: FinalReads,
+): RegisterAnomaly[] {
   const accesses = resolveRevisions(all);
   const byValue = groupBy(accesses, ({ value }) => identify(value));
   const writes = accesses.filter(({ kind }) => kind === "write");
@@ -297,11 +372,8 @@ function classifyKey(
       .map(sight),
   );
   const writers = new Set(writes.map(({ operation }) => operation));
-  const lastCall = accesses.reduce((last, { operation }) => Math.max(last, operation.call), 0);
-  // A run that ends during a partition leaves an isolated replica with the last word.
-  const isLocal = ({ value, operation: { node } }: Access) =>
-    node !== undefined &&
-    !reads.slice(-3).some((read) => read.value === value && read.operation.node !== node);
+  const isOutdated = (read: Access) => findNewer(read, findWrite) !== undefined;
+  const lastReads = provesLoss(reads, isOutdated, final, reads.some(({ isWhole }) => isWhole));
   const findings = [
     ...findDuplicates(byValue),
     ...findLostUpdates(all, writers),
@@ -323,7 +395,7 @@ function classifyKey(
     }
     if (read.kind === "condition" && findWrittenBy(read) === undefined) {
       findings.push({
-        type: writers.has(operation) ? "lost update" : "write skew",
+        type: "ignored condition",
         text: `${read.label} that required ${read.key || "the value"} to be ` +
           `${formatValue(read.value)}, which it never was, succeeded${
             formatPlace(operation, "on")
@@ -337,7 +409,12 @@ function classifyKey(
     if (read.kind === "condition") {
       const expected = read.value === null ? "to be absent" : `to be ${formatValue(read.value)}`;
       findings.push({
-        type: writers.has(operation) ? "lost update" : "write skew",
+        // A key that vanished without a write, as by expiry, has no second writer.
+        type: newer.access.kind !== "write" && newer.value === ABSENT
+          ? "ignored condition"
+          : writers.has(operation)
+          ? "lost update"
+          : "write skew",
         text:
           `${formatAccess(newer.access)}; ${read.label} that required ${read.key || "the value"} ` +
           `${expected} still succeeded${formatPlace(operation, "on")}`,
@@ -345,12 +422,20 @@ function classifyKey(
       });
       continue;
     }
-    const survived = (lastEnd.get(newer.value) ?? -Infinity) > operation.call;
+    const source = writesOf.get(identify(read.value))?.[0];
+    const isExpiring = writes.some((one) => one.isDeferred && one.operation === source?.operation);
+    if (isExpiring && newer.access.kind === "read" && newer.value === ABSENT) {
+      findings.push(explainReappearance(source!, newer.access, read, reads));
+      continue;
+    }
+    const isLost = lastReads !== undefined && newer.access.kind === "write" &&
+      findNewer(lastReads.at(-1)!, findWrite)!.access === newer.access &&
+      (lastEnd.get(newer.value) ?? -Infinity) < lastReads[0]!.operation.call;
     findings.push({
-      type: survived || newer.access.kind !== "write" ? "stale read" : "lost write",
-      text: `${formatAccess(newer.access)}; ${formatRead(read, "older")}`,
+      type: isLost ? "lost write" : "stale read",
+      text: `${formatAccess(newer.access)}; ${formatRead(read, "older")}` +
+        (isLost && lastReads.length > 1 ? ", and the final reads miss it too" : ""),
       operations,
-      isAmbiguous: operation.call < lastCall || isLocal(read),
     });
   }
   return findings;
@@ -360,7 +445,8 @@ function classifyKey(
 function classifyAppends(
   operations: readonly Operation[],
   failed: readonly Operation[],
-): Finding[] {
+  final: FinalReads,
+): RegisterAnomaly[] {
   const inputOf = ({ input }: Operation) => input as { f: string; key: Json; value?: Json };
   const elementOf = (operation: Operation) => String(inputOf(operation).value).trim();
   const rejected = new Set(failed.map(elementOf));
@@ -372,13 +458,20 @@ function classifyAppends(
     if (!isDelimited || sent.size < appends.length) return [];
     const reads = own.filter((one) => inputOf(one).f === "get" && isKnown(one))
       .map((operation) => ({ operation, seen: String(operation.output).match(/\S+/g) ?? [] }));
-    const last = new Set<string>(reads.at(-1)?.seen);
-    return reads.flatMap(({ operation, seen }): Finding[] => {
+    const isLost = (append: Operation) =>
+      provesLoss(
+        reads,
+        ({ operation, seen }) =>
+          append.return! < operation.call && !(seen as string[]).includes(elementOf(append)),
+        final,
+        true,
+      ) !== undefined;
+    return reads.flatMap(({ operation, seen }): RegisterAnomaly[] => {
       const read = `get ${key}${formatPlace(operation, "on")}`;
       const present = new Set<string>();
       for (const element of seen) {
         const [type, detail] = present.has(element)
-          ? ["duplicated write", " twice"] as const
+          ? [nameDuplicate(appends.find((one) => elementOf(one) === element)), " twice"] as const
           : sent.has(element)
           ? []
           : rejected.has(element)
@@ -392,7 +485,7 @@ function classifyAppends(
         isKnown(one) && one.return! < operation.call && !present.has(elementOf(one))
       );
       return missed === undefined ? [] : [{
-        type: last.has(elementOf(missed)) ? "stale read" : "lost write",
+        type: isLost(missed) ? "lost write" : "stale read",
         text: `append ${elementOf(missed)} to ${key} was acknowledged` +
           `${formatPlace(missed, "by")}; ${read} did not return it`,
         operations: [missed, operation],
@@ -405,16 +498,19 @@ function classifyAppends(
  * Returns the anomalies of an illegal history, ordered by type and then by time. Returns none for a
  * history that is not register-like.
  *
- * An outdated read is a stale read if the newer value is seen again, and otherwise a lost write.
- * An overwrite can hide the difference, so in a history with certain stale reads, a write counts as
- * lost only if the last read of its key misses it, and that is not one node's view alone.
+ * An outdated read is a stale read, unless the final reads prove that the write is lost.
  *
  * @param failed operations that the system rejected, which identify dirty reads
+ * @param finalFrom the position at which the final reads start, if the recorder knows it
+ * @param witness the operation to cite, if several reveal the same anomaly
  */
 export function findRegisterAnomalies(
   operations: readonly Operation[],
   failed: readonly Operation[] = [],
+  finalFrom?: number,
+  witness?: Operation,
 ): RegisterAnomaly[] {
+  const final = findFinalReads(operations, finalFrom);
   const appends = operations.some(({ input }) => (input as { f?: Json } | null)?.f === "append");
   // A rejected operation has no response, so list the writes that it requested.
   const originals = new Map(failed.map((one) => [{ ...one, return: undefined } as Operation, one]));
@@ -434,19 +530,17 @@ export function findRegisterAnomalies(
     accesses.filter(({ kind }) => kind === "write"),
     ({ value }) => identify(value),
   );
-  const findings = appends ? classifyAppends(operations, failed) : [
-    ...findFracturedReads(accesses),
+  const findings = appends ? classifyAppends(operations, failed, final) : [
+    ...isSetHistory(operations) ? findRepeatedElements(operations) : findFracturedReads(accesses),
     ...[...groupBy(accesses, ({ key }) => key)]
-      .flatMap(([key, own]) => classifyKey(own, rejected.get(key) ?? [], writesOf)),
+      .flatMap(([key, own]) => classifyKey(own, rejected.get(key) ?? [], writesOf, final)),
   ];
-  const hasStaleReads = findings.some(({ type }) => type === "stale read");
   const counted = { "lost write": new Set<Operation>(), "lost update": new Set<Operation>() };
   const rank = ({ type }: RegisterAnomaly) => REGISTER_ANOMALY_TYPES.indexOf(type);
+  const place = ({ operations }: RegisterAnomaly) =>
+    operations.at(-1) === witness ? -Infinity : operations.at(-1)!.call;
   return findings
-    .map(({ isAmbiguous, ...anomaly }): RegisterAnomaly =>
-      isAmbiguous && hasStaleReads ? { ...anomaly, type: "stale read" } : anomaly
-    )
-    .sort((a, b) => rank(a) - rank(b) || a.operations.at(-1)!.call - b.operations.at(-1)!.call)
+    .sort((a, b) => rank(a) - rank(b) || place(a) - place(b))
     .filter(({ type, operations }) => {
       // Count each write once, however many operations reveal the anomaly.
       if (type !== "lost write" && type !== "lost update") return true;

@@ -19,16 +19,18 @@ export interface CounterexampleRow {
 
 /**
  * Returns up to `rowsMax` rows. `operations` is the history that the counterexample's indexes refer
- * to.
+ * to. The operations in `named`, which the headline mentions, are always listed.
  */
 export function buildRows(
   model: AnyModel,
   operations: readonly Operation[],
   counterexample: Counterexample,
   rowsMax: number,
+  named: readonly number[] = [],
 ): CounterexampleRow[] {
   const wrong = operations[counterexample.blocked];
-  return counterexample.operations.slice(0, rowsMax).map((id) => {
+  const ids = [...new Set([...counterexample.operations.slice(0, rowsMax), ...named])];
+  return ids.sort((a, b) => operations[a]!.call - operations[b]!.call).map((id) => {
     const operation = operations[id]!;
     const isOpen = counterexample.open.includes(id);
     return {

@@ -70,6 +70,8 @@ export interface WatchFlaw {
    */
   readonly session: number;
   readonly event: number;
+  /** For a `gap`, the revision of the missing write. */
+  readonly revision?: number;
   readonly message: string;
 }
 
@@ -173,8 +175,20 @@ class WatchCheck {
     return this.#options.includes?.(key) ?? true;
   }
 
-  #reportViolation(kind: WatchFlawKind, session: number, event: number, message: string): void {
-    this.#violations.push({ kind, session, event, message });
+  #reportViolation(
+    kind: WatchFlawKind,
+    session: number,
+    event: number,
+    message: string,
+    revision?: number,
+  ): void {
+    this.#violations.push({
+      kind,
+      session,
+      event,
+      message,
+      ...revision !== undefined && { revision },
+    });
   }
 
   #order(previous: WatchPosition | undefined, event: WatchedEvent, at: number, i: number): void {
@@ -245,6 +259,7 @@ class WatchCheck {
         i,
         `${write.kind} ${show(write.key)} at revision ${write.revision} is missing between ` +
           `${place(from)} and ${place(to)}`,
+        write.revision,
       );
     }
   }

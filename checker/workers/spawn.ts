@@ -3,12 +3,15 @@
 import type { WorkerHandle, WorkerRequest, WorkerResponse } from "./protocol.ts";
 
 /**
- * Default URL of the worker script. If a bundler moves the script, pass its URL to `spawnWorker`.
+ * Returns the URL of the worker script. If a bundler moves the script, pass its URL to `spawnWorker`.
  */
-export const WORKER_URL: URL = new URL("./worker.ts", import.meta.url);
+function defaultUrl(): URL {
+  // This is lazy because a bundle that is no ES module has no `import.meta.url`.
+  return new URL("./worker.ts", import.meta.url);
+}
 
 /** Starts a worker thread. */
-export async function spawnWorker(url: URL = WORKER_URL): Promise<WorkerHandle> {
+export async function spawnWorker(url: URL = defaultUrl()): Promise<WorkerHandle> {
   if (typeof Worker === "function") return webWorker(url);
   return await nodeWorker(url);
 }
@@ -29,7 +32,11 @@ function webWorker(url: URL): WorkerHandle {
 }
 
 async function nodeWorker(url: URL): Promise<WorkerHandle> {
-  const { Worker: NodeWorker } = await import("node:worker_threads");
+  // Browser bundlers fail on a literal import of a Node module, even if it never runs.
+  const name = ["node", "worker_threads"].join(":");
+  const { Worker: NodeWorker }: typeof import("node:worker_threads") = await import(
+    /* webpackIgnore: true */ /* @vite-ignore */ name
+  );
   const worker = new NodeWorker(url);
   return {
     send: (request: WorkerRequest) => worker.postMessage(request),

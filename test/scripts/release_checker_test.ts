@@ -53,6 +53,12 @@ Deno.test("knossos-ts installs from a tarball and a git URL, and runs on Node an
     Deno.writeTextFileSync(`${cwd}/worker.js`, WORKER);
     Deno.writeTextFileSync(`${cwd}/typed.ts`, TYPED);
     await run(Deno.execPath(), ["check", "--quiet", "typed.ts"], { cwd });
+    const required = 'console.log(typeof require("knossos-ts").verifyLinearization)';
+    Deno.writeTextFileSync(`${cwd}/required.cjs`, required);
+    assertEquals((await run("node", ["required.cjs"], { cwd })).trim(), "function");
+    // A browser bundler resolves every literal import.
+    const module = Deno.readTextFileSync(`${cwd}/node_modules/knossos-ts/mod.js`);
+    assertEquals(module.match(/"node:\w+"/), null);
     Deno.writeFileSync(`${cwd}/h.gz`, gzipSync(STALE));
     Deno.writeFileSync(`${cwd}/cut.gz`, gzipSync(STALE).subarray(0, 30));
     for (const [program, ...flags] of [["node"], [Deno.execPath(), "run", "-A"]]) {
@@ -64,7 +70,7 @@ Deno.test("knossos-ts installs from a tarball and a git URL, and runs on Node an
         return `${code} ${new TextDecoder().decode(stdout)}`;
       };
       assertStringIncludes(await knossos("h.gz"), "1 h.gz: illegal");
-      assertStringIncludes(Deno.readTextFileSync(`${cwd}/h.html`), "Lost write");
+      assertStringIncludes(Deno.readTextFileSync(`${cwd}/h.html`), "Stale read");
       assertEquals([await knossos("missing"), await knossos("cut.gz")], ["64 ", "64 "]);
     }
     const help = await run(`${cwd}/node_modules/.bin/knossos`, ["--help"], { cwd });

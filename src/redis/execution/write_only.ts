@@ -3,6 +3,8 @@
 // invalidation is the typical case.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { TXN_OPERATIONS_MAX } from "../../base/limits.ts";
+import { TimeSlices } from "../../node/time_slices.ts";
 import type { TxnOperation } from "../../store/types.ts";
 import type { Call, OperationPlan } from "../commands/command.ts";
 import { buildReply } from "../replies.ts";
@@ -27,7 +29,12 @@ export async function commitWriteOnly(
 ): Promise<SpeculationResult> {
   const error = context.checkEntryLimits(partition, work.operations);
   if (error !== undefined) return { ok: true, reply: error };
-  const outcome = await context.submit(client, partition, work.operations.map(markAtomic));
+  const operations = work.operations.map(markAtomic);
+  // Encoding and applying a large entry each take a turn of the event loop of their own.
+  const slices = operations.length > TXN_OPERATIONS_MAX ? new TimeSlices(context.clock) : undefined;
+  if (slices !== undefined) await slices.rest();
+  const outcome = await context.submit(client, partition, operations);
   if (!outcome.ok) return outcome;
+  if (slices !== undefined) await slices.rest();
   return { ok: true, reply: buildReply(work, outcome.results, outcome.timeMs) };
 }

@@ -1,6 +1,12 @@
 // Names the anomalies of a run that has a violation, and builds the headline of its report.
 
-import { type Counterexample, findRegisterAnomalies, type Operation } from "../checker/mod.ts";
+import {
+  check,
+  type Counterexample,
+  findRegisterAnomalies,
+  type Operation,
+  type Verdict,
+} from "../checker/mod.ts";
 import { type CheckResult, isViolation } from "./check.ts";
 import { shortInput, shortOutput } from "./report/format_call.ts";
 import type { Fault } from "./types.ts";
@@ -18,52 +24,123 @@ export interface AnomalySummary {
 
 const UNNAMED = "consistency violation";
 
-/** Time after a delay fault within which delayed messages have arrived. */
-const DRAIN_MS = 1000;
+/**
+ * The anomalies that head a report before all others, most telling first. One bug shows in several
+ * workloads, and a lost write, for example, also causes stale reads and lost updates.
+ */
+const PRECEDENCE = [
+  "retry applied twice",
+  "duplicated write",
+  "lost write",
+  "misdirected read",
+  "value never written",
+  "read skew",
+  "dirty read",
+  "stale read",
+  "lost update",
+];
+/** Workloads whose writes depend on reads. In them, a lost update also loses a write. */
+const READ_MODIFY_WRITE: readonly unknown[] = ["append", "counter", "lock"];
+/** Step limit of the search for a counterexample that matches the headline. */
+const FOCUS_STEPS_MAX = 2_000_000;
 
-function isDelay({ kind }: Fault): boolean {
-  return kind === "slow" || kind === "lag" || kind === "stall";
+function rank({ anomaly = UNNAMED }: Violation, { workload }: CheckResult): number {
+  if (anomaly === "lost write" && READ_MODIFY_WRITE.includes(workload)) return PRECEDENCE.length;
+  return PRECEDENCE.includes(anomaly) ? PRECEDENCE.indexOf(anomaly) : PRECEDENCE.length + 1;
+}
+
+/** Names the anomalies of register-like operations. */
+export function classify(
+  { operations, finalFrom, workload }: Pick<CheckResult, "operations" | "finalFrom" | "workload">,
+  calls: readonly RecordedCall[],
+): Violation[] {
+  const own = calls.filter((call) => call.workload === workload);
+  const byPlace = new Map(own.map((call) => [call.call, call]));
+  const locate = (operation: Operation): Operation => {
+    const { node, atMs, doneMs, attempts } = byPlace.get(operation.call) ?? {};
+    return { ...operation, node, calledMs: atMs, returnedMs: doneMs, attempts };
+  };
+  const failed = own.filter(({ outcome }) => outcome?.type === "fail")
+    .map(({ process, call, input }) => locate({ process, call, input }));
+  return findRegisterAnomalies(operations.map(locate), failed, finalFrom).map((found) => ({
+    anomaly: found.type,
+    message: found.text,
+    calls: found.operations.map(({ call }) => call),
+  }));
+}
+
+/** Returns the anomalies of one workload, with the most telling first. */
+function listAnomalies(judgement: CheckResult, calls: readonly RecordedCall[]): Violation[] {
+  if (!isViolation(judgement)) return [];
+  const { model, flaws, verdict } = judgement;
+  // The classifier knows no deadlines, and takes an early expiry for an outdated read.
+  const early = new Set(
+    flaws.flatMap(({ anomaly, calls }) => anomaly === "early expiry" ? calls.slice(1) : []),
+  );
+  // The classifier assumes linearizability, which a workload without a model does not require.
+  const classified = (model === undefined ? [] : classify(judgement, calls))
+    .filter(({ calls }) => !calls.some((call) => early.has(call)));
+  const named = new Set(classified.map(({ anomaly }) => anomaly));
+  const all = [...classified, ...flaws.filter(({ anomaly }) => !named.has(anomaly))];
+  if (all.length > 0) return all.sort((a, b) => rank(a, judgement) - rank(b, judgement));
+  const byPlace = new Map(calls.map((call) => [call.call, call]));
+  return [describeCounterexample(judgement, verdict!.counterexample!, byPlace)];
 }
 
 /**
- * Returns whether `read` missed `write` while messages were being delayed, and no other fault
- * occurred. Such a write is late rather than lost, even if it was overwritten before it arrived.
+ * Makes the workload with the most telling anomaly the subject of `judgement`, and gives it a
+ * counterexample that shows that anomaly.
  */
-function isMerelyDelayed(
-  write: RecordedCall,
-  read: RecordedCall,
-  faults: readonly Fault[],
-): boolean {
-  const { f } = read.input as { readonly f?: string };
-  const since = faults.filter(({ atMs, untilMs }) =>
-    atMs < read.doneMs! && untilMs + DRAIN_MS > write.atMs
-  );
-  return ["get", "read", "contains"].includes(f ?? "") && since.every(isDelay) &&
-    since.some(({ untilMs }) => untilMs + DRAIN_MS > read.atMs);
+export function focusOnAnomaly(
+  judgement: CheckResult,
+  calls: readonly RecordedCall[],
+): CheckResult {
+  const { others = [], ...first } = judgement;
+  const all: CheckResult[] = [first, ...others];
+  const [main] = all.flatMap((result) =>
+    listAnomalies(result, calls).slice(0, 1).map((anomaly) => ({ result, anomaly }))
+  ).sort((a, b) => rank(a.anomaly, a.result) - rank(b.anomaly, b.result));
+  if (main === undefined) return judgement;
+  return {
+    ...main.result,
+    verdict: findOwnCounterexample(main.result, main.anomaly) ?? main.result.verdict,
+    others: all.filter((result) => result !== main.result),
+  };
 }
 
-function classify(
-  { operations }: CheckResult,
-  calls: readonly RecordedCall[],
-  byPlace: ReadonlyMap<number, RecordedCall>,
-  faults: readonly Fault[],
-): Violation[] {
-  const locate = (operation: Operation): Operation => {
-    const { node, doneMs } = byPlace.get(operation.call) ?? {};
-    return { ...operation, node, returnedMs: doneMs };
-  };
-  const failed = calls.filter(({ outcome }) => outcome?.type === "fail")
-    .map(({ process, call, input }) => locate({ process, call, input }));
-  return findRegisterAnomalies(operations.map(locate), failed).map((found) => {
-    const [write, read] = found.operations.map(({ call }) => byPlace.get(call));
-    const isLate = found.type === "lost write" && write && read &&
-      isMerelyDelayed(write, read, faults);
-    return {
-      anomaly: isLate ? "stale read" : found.type,
-      message: found.text,
-      calls: found.operations.map(({ call }) => call),
-    };
+/** Checks the anomaly's partition again, without the reads that the anomaly does not cite. */
+function findOwnCounterexample(
+  { model, verdict, operations }: CheckResult,
+  { calls }: Violation,
+): Verdict | undefined {
+  const cited = operations.filter(({ call }) => calls.includes(call));
+  if (model === undefined || verdict?.verdict !== "illegal" || cited.length === 0) return undefined;
+  const partition = model.partition?.(cited.at(-1)!);
+  const ids = [...operations.keys()].filter((id) => {
+    const operation = operations[id]!;
+    return model.partition?.(operation) === partition &&
+      (cited.includes(operation) || model.observes?.(operation) !== true);
   });
+  const { counterexample, partitions: [own] } = check(ids.map((id) => operations[id]!), model, {
+    stepsMax: FOCUS_STEPS_MAX,
+    timeoutMs: 2000,
+  });
+  if (counterexample === undefined) return undefined;
+  const restore = (some: readonly number[]) => some.map((id) => ids[id]!);
+  const order = own!.order.map((id) => ids[id]!);
+  return {
+    ...verdict,
+    partitions: verdict.partitions.map((part) =>
+      part.key === own!.key ? { ...own!, order, operationCount: part.operationCount } : part
+    ),
+    counterexample: {
+      ...counterexample,
+      operations: restore(counterexample.operations),
+      open: restore(counterexample.open),
+      prefix: restore(counterexample.prefix),
+      blocked: ids[counterexample.blocked] ?? -1,
+    },
+  };
 }
 
 /** Describes a counterexample that matches no known pattern. */
@@ -123,15 +200,7 @@ export function summarizeAnomalies(
 ): AnomalySummary | undefined {
   if (!isViolation(judgement)) return undefined;
   const byPlace = new Map(calls.map((call) => [call.call, call]));
-  const counterexample = judgement.verdict?.counterexample;
-  // The classifier assumes linearizability, which a workload without a model does not require.
-  const classified = judgement.model === undefined
-    ? []
-    : classify(judgement, calls, byPlace, faults);
-  const named = new Set(classified.map(({ anomaly }) => anomaly));
-  const violations = judgement.flaws.filter(({ anomaly }) => !named.has(anomaly));
-  const all = [...classified, ...violations];
-  if (all.length === 0) all.push(describeCounterexample(judgement, counterexample!, byPlace));
+  const all = [judgement, ...judgement.others ?? []].flatMap((one) => listAnomalies(one, calls));
   const counts: Record<string, number> = {};
   for (const { anomaly = UNNAMED } of all) counts[anomaly] = (counts[anomaly] ?? 0) + 1;
   const { anomaly = UNNAMED, message, calls: places } = all[0]!;

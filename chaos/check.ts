@@ -12,7 +12,13 @@ import {
 import { CheckThread } from "./check_thread.ts";
 import { toOperations } from "./operations.ts";
 import { sleep, until } from "../scripts/support/wait.ts";
-import type { Conclusion, RecordedRun, Violation, WorkloadRun } from "./workloads/types.ts";
+import type {
+  Conclusion,
+  RecordedRun,
+  Violation,
+  WorkloadPart,
+  WorkloadRun,
+} from "./workloads/types.ts";
 
 export interface HistoryToCheck {
   readonly operations: readonly Operation[];
@@ -41,6 +47,11 @@ export interface CheckResult {
   readonly conclusion?: Conclusion;
   /** Property that the workload's own checks establish even if the checker times out. */
   readonly holds?: string;
+  /** In a run of several workloads, the one that this result is about, and the others' results. */
+  readonly workload?: string;
+  readonly others?: readonly CheckResult[];
+  /** Position at which the final reads start. Undefined if the recorder did not mark them. */
+  readonly finalFrom?: number | undefined;
   /** Reason why there is no verdict. */
   readonly problem?: string;
 }
@@ -51,6 +62,8 @@ export function isViolation({ verdict, flaws }: CheckResult): boolean {
 }
 
 const CHECK_TIMEOUT_MS = 30_000;
+/** Checker timeout for the remaining workloads of a run, once one has a violation. */
+const AFTER_VIOLATION_TIMEOUT_MS = 1000;
 /** Time that the checker may continue after a stop request. */
 const GRACE_MS = 5000;
 
@@ -80,11 +93,11 @@ export function checkHistory(
  * `GRACE_MS` after `stopped` returns true.
  */
 async function checkInThread(
+  thread: CheckThread,
   history: HistoryToCheck,
   workload: string,
   stopped: () => boolean,
 ): Promise<Finding> {
-  const thread = new CheckThread();
   let over = false;
   const cutShort = async (): Promise<Finding> => {
     await until("", Infinity, () => over || stopped());
@@ -96,7 +109,6 @@ async function checkInThread(
     return await Promise.race([thread.ask({ workload, history }), cutShort()]);
   } finally {
     over = true;
-    thread.close();
   }
 }
 
@@ -159,17 +171,41 @@ export function checkRun(
 }
 
 /** Checks a run, with the linearizability checker in a worker. */
-export function checkRunInWorker(
+export async function checkRunInWorker(
   run: WorkloadRun,
   evidence: RecordedRun,
   promisesApplied: boolean,
   workload: string,
   stopped: () => boolean,
 ): Promise<CheckResult> {
-  return checkRunWith(
-    run,
-    evidence,
-    promisesApplied,
-    (history) => checkInThread(history, workload, stopped),
-  );
+  let thread: CheckThread | undefined;
+  let gaveUp: Finding | undefined;
+  const results: CheckResult[] = [];
+  const checker = (name: string) => async (history: HistoryToCheck) => {
+    const limit = results.some(isViolation) && { timeoutMs: AFTER_VIOLATION_TIMEOUT_MS };
+    thread ??= new CheckThread();
+    const finding = gaveUp ?? await checkInThread(thread, { ...history, ...limit }, name, stopped);
+    // The thread may still be busy.
+    if (stopped() && finding.verdict === undefined) gaveUp = finding;
+    return finding;
+  };
+  try {
+    for (const part of run.parts ?? [{ name: workload, kinds: [], run }]) {
+      const own = run.parts ? selectPart(evidence, part) : evidence;
+      const result = await checkRunWith(part.run, own, promisesApplied, checker(part.name));
+      results.push({
+        ...result,
+        finalFrom: own.finalFrom,
+        ...run.parts && { workload: part.name },
+      });
+    }
+  } finally {
+    thread?.close();
+  }
+  return results.length === 1 ? results[0]! : { ...results[0]!, others: results.slice(1) };
+}
+
+/** Returns the evidence of one workload of a combined run. */
+export function selectPart(evidence: RecordedRun, { name }: WorkloadPart): RecordedRun {
+  return { ...evidence, calls: evidence.calls.filter(({ workload }) => workload === name) };
 }

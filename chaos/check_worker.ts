@@ -1,7 +1,7 @@
 // Entry point of the checker's worker thread. Models cannot be sent between threads, so the worker
 // builds the model from the workload's name.
 
-import { checkHistory, checkRun, isViolation } from "./check.ts";
+import { checkHistory, checkRun, isViolation, selectPart } from "./check.ts";
 import type { CheckRequest, CheckResponse } from "./check_thread.ts";
 import { seededRandom } from "./random.ts";
 import { findWorkload } from "./workloads/mod.ts";
@@ -24,11 +24,15 @@ async function handleRequest(request: CheckRequest): Promise<CheckResponse> {
     now: () => 0,
   });
   if ("history" in request) return checkHistory(request.history, run.model!);
-  return {
-    isViolated: isViolation(
-      await checkRun(run, request.glimpse.evidence, settings.promisesApplied),
-    ),
-  };
+  const { evidence } = request.glimpse;
+  const checks = run.parts?.filter((part) => part.run.model !== undefined)
+    .map((part) => [part.run, selectPart(evidence, part)] as const) ?? [[run, evidence] as const];
+  for (const [own, calls] of checks) {
+    if (isViolation(await checkRun(own, calls, settings.promisesApplied))) {
+      return { isViolated: true };
+    }
+  }
+  return { isViolated: false };
 }
 
 scope.onmessage = async ({ data }) => {

@@ -8,6 +8,7 @@ import {
   MAELSTROM_HELP,
   type MaelstromFlags,
   maelstromOptions,
+  parseShare,
 } from "./maelstrom/flags.ts";
 import { MAELSTROM_PREFIX } from "./maelstrom/system.ts";
 import { MAELSTROM_WORKLOADS } from "./maelstrom/workloads/mod.ts";
@@ -25,7 +26,7 @@ import {
   externalCapabilities,
   supportedFaults,
 } from "./systems/capabilities.ts";
-import { planSeries } from "./series.ts";
+import { listUnsupportedFaults, planSeries } from "./series.ts";
 import { isModulePath } from "./systems/module/system.ts";
 import type { Ability, Feature } from "./types.ts";
 import { CLIENT_HABITS, type ClientHabit } from "./workloads/clients.ts";
@@ -39,6 +40,9 @@ const NEMESIS_DEFAULT = "kill+partition";
 /** Default of `--recovery-time` for a user's system or an external system. */
 const RECOVERY_TIME = "15s";
 const TIME_LIMIT = "10s";
+/** The default of a Pontoon node. */
+const PARTITIONS = 8;
+const JOBS_MAX = 4;
 /** Flag value that selects every workload or nemesis, in one run each. */
 const EACH = "each";
 
@@ -50,11 +54,11 @@ Usage: deno task chaos [options]
                      'cmd:./store --port {port} --peers {peers} --data {data}',
                      ./my_system.ts or 'maelstrom:python3 echo.py'      [pontoon]
   --ready PATH       HTTP path that returns 2xx when a node is ready    [any response]
-  --leader PATH      HTTP path that reports the leader                  [none]
+  --leader PATH      HTTP path that reports the leader                  [/leader, if it exists]
   --mutant NAME      inject a bug into a copy of pontoon; list the names with
                      deno task mutants --list                           [none]
   --tiering          run pontoon with more data than its memory holds
-  --workload A,B     workloads to run, or "${EACH}"
+  --workload A,B     workloads to run, or "${EACH}"; A+B runs both in one cluster
                            [register; for your own program, those it supports]
   --consistency C    weaker consistency model to check: sequential,
                      snapshot-isolation …, or eventual                  [linearizable]
@@ -78,6 +82,12 @@ Usage: deno task chaos [options]
   --fault-interval D pause before each fault, or a range                [by nemesis]
   --recovery-time D  longest wait for a successful operation before the next
                      fault; it extends the run         [${RECOVERY_TIME}; 0 for built-in stores]
+  --failover-time D  longest wait for another node to acknowledge a write, while
+                     the leader is cut off          [5s; 0 with --fault-duration]
+  --availability A   total, or the share of requests that must succeed; for
+                     pontoon, at each node that reaches a majority      [any]
+  --partitions N     number of pontoon's partitions                     [${PARTITIONS}]
+  --jobs N           clusters that a series runs side by side           [by cores]
   --schedule S       concurrent, or sequential: one fault at a time, in the
                      order of --nemesis, until each has had a turn      [concurrent]
   --negative-balances  let bank transfers overdraw accounts
@@ -121,6 +131,10 @@ export type Command =
     readonly offers?: readonly Feature[];
     /** If true, a series may switch to network namespaces if the nodes bypass the proxy. */
     readonly mayUseNetns?: boolean;
+    /** Number of runs of a series that may be in progress. Default: 1. */
+    readonly jobs?: number;
+    /** Faults of the series that the system does not support with `net`. */
+    readonly unsupportedFaults?: (net: RunOptions["net"]) => string[];
     /** Path of the JUnit XML report. */
     readonly junit?: string;
   };
@@ -153,9 +167,11 @@ function parseRange(text: string, flag: string, leastMs: number): readonly [numb
 
 function parsePacing(
   flags: ReturnType<typeof parseFlags>,
-): Pick<RunOptions, "faultMs" | "quietMs" | "schedule"> {
+): Pick<RunOptions, "faultMs" | "quietMs" | "failoverMs" | "schedule"> {
   const { "fault-duration": duration, "fault-interval": interval, schedule } = flags;
+  const failover = flags["failover-time"];
   return {
+    ...(failover !== undefined && { failoverMs: parseDuration(failover, "failover-time") }),
     ...(duration !== undefined && { faultMs: parseRange(duration, "fault-duration", 0) }),
     ...(interval !== undefined && { quietMs: parseRange(interval, "fault-interval", 10) }),
     ...(schedule !== undefined &&
@@ -218,11 +234,14 @@ function parseConcurrency(text: string, nodes: number): number {
 function parseMaelstromFlags(
   flags: MaelstromFlags,
   isMaelstrom: boolean,
-): Pick<RunOptions, "maelstrom"> {
+): Pick<RunOptions, "maelstrom" | "availability"> {
   if (!isMaelstrom) {
     const foreign = Object.keys(MAELSTROM_FLAGS)
-      .find((name) => flags[name as keyof MaelstromFlags] !== undefined);
-    if (foreign === undefined) return {};
+      .find((name) => name !== "availability" && flags[name as keyof MaelstromFlags] !== undefined);
+    const { availability } = flags;
+    if (foreign === undefined) {
+      return availability === undefined ? {} : { availability: parseShare(availability) };
+    }
     throw new UsageError(`--${foreign} requires a system of the form ${MAELSTROM_PREFIX}COMMAND`);
   }
   return { maelstrom: maelstromOptions(flags) };
@@ -300,7 +319,16 @@ function parseWorkloads(
   { workloads }: ProtocolDefaults,
   { features }: Capabilities,
 ): readonly string[] {
-  if (text !== EACH || workloads !== WORKLOAD_NAMES) return parseList(text, "workload", workloads);
+  if (workloads !== WORKLOAD_NAMES) return parseList(text, "workload", workloads);
+  if (text !== EACH) {
+    return text.split(",").map((group) => {
+      const names = new Set(
+        group.split("+").map((name) => parseChoice(name, "workload", workloads)),
+      );
+      if (names.size === 1 || !names.has("api")) return [...names].join("+");
+      throw new UsageError("--workload api cannot be combined with another workload");
+    });
+  }
   return WORKLOADS.filter((workload) => missingFeatures(workload, features).length === 0)
     .map(({ name }) => name);
 }
@@ -368,6 +396,9 @@ function parseFlags(args: readonly string[]) {
         "fault-duration": { type: "string" },
         "fault-interval": { type: "string" },
         "recovery-time": { type: "string" },
+        "failover-time": { type: "string" },
+        partitions: { type: "string" },
+        jobs: { type: "string" },
         schedule: { type: "string" },
         "negative-balances": { type: "boolean" },
         runs: text("1"),
@@ -433,6 +464,13 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   if (flags.tiering && system !== "pontoon") {
     throw new UsageError(`--tiering requires --system pontoon: got ${system}`);
   }
+  if (flags.partitions !== undefined && !system.startsWith("pontoon")) {
+    throw new UsageError(`--partitions requires --system pontoon: got ${system}`);
+  }
+  // Mutants, snapshots and cold data are reached sooner if the load stays in few partitions.
+  const isFocused = flags.mutant !== undefined || flags.tiering || flags.expect !== "";
+  const partitions = flags.partitions ??
+    (system === "pontoon" && !isFocused ? `${PARTITIONS}` : undefined);
   const pacing = parsePacing(flags);
   const base = {
     system,
@@ -441,6 +479,7 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
     ...(flags.mutant === undefined ? {} : { mutant: parseMutant(flags.mutant, system) }),
     ...(flags.tiering && { tiering: true }),
     ...(faults.length > 0 ? { faults } : {}),
+    ...(partitions !== undefined && { partitions: parseInteger(partitions, "partitions") }),
     nodes,
     concurrency: parseConcurrency(flags.concurrency ?? speaks.concurrency, nodes),
     keys: parseInteger(flags["key-count"] ?? flags.keys, "keys"),
@@ -475,7 +514,9 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   const choosesWorkloads = flags.consistency === undefined &&
     (flags.workload === EACH || (isSeries && flags.workload === undefined));
   const given = {
+    ...(pacing.faultMs && { failoverMs: 0 }),
     ...pacing,
+    ...(flags.rate !== undefined && { rate: base.rate }),
     ...(flags["time-limit"] !== undefined && { timeLimitMs: base.timeLimitMs }),
     ...(flags.concurrency !== undefined && { concurrency: base.concurrency }),
   };
@@ -495,7 +536,11 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
     ...(isSeries && {
       replan,
       ...(choosesWorkloads && !isProgram && { offers: traits.features }),
-      mayUseNetns: flags.net === undefined && system.includes("{host}"),
+      jobs: flags.jobs === undefined
+        ? Math.min(JOBS_MAX, Math.floor(navigator.hardwareConcurrency / (nodes + 1)) || 1)
+        : parseInteger(flags.jobs, "jobs"),
+      unsupportedFaults: (used) => listUnsupportedFaults(supportedFaults(traits, used), nodes),
+      mayUseNetns: flags.net === undefined && (system.includes("{host}") || isModulePath(system)),
     }),
     out: flags.out,
     seed,

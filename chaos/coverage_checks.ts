@@ -10,6 +10,8 @@ export interface CoverageCheck {
   readonly passed: boolean;
   /** Description of the observed result. */
   readonly detail: string;
+  /** The workload that the check concerns, in a run of several. */
+  readonly workload?: string;
 }
 
 /** Events that `--expect` can require of a run. */
@@ -53,14 +55,21 @@ function firstFailure(calls: readonly RecordedCall[], kind: string): string {
     : `; the first failed with: ${first.outcome.error}`;
 }
 
-function checkSuccessCounts({ calls, kinds }: Coverage): CoverageCheck[] {
+/** @param workload the name to mention, in a run of several workloads */
+export function checkSuccessCounts(
+  { calls, kinds }: Pick<Coverage, "calls" | "kinds">,
+  workload?: string,
+): CoverageCheck[] {
   const ok = okByKind(calls);
   const least = Math.max(3, Math.min(OK_MIN, Math.ceil(calls.length * FAIR_SHARE / kinds.length)));
   return kinds.map((kind) => {
     const count = ok.get(kind) ?? 0;
     return {
-      name: `at least ${least} operations of kind ${kind} succeeded`,
+      name: `at least ${least} operations of kind ${kind} succeeded${
+        workload ? ` in ${workload}` : ""
+      }`,
       passed: count >= least,
+      ...workload && { workload },
       detail: `${count} succeeded${count > 0 ? "" : firstFailure(calls, kind)}`,
     };
   });
@@ -115,21 +124,42 @@ const OUTAGE_MS_MIN = 500;
 /** At low rates, an outage must also span this many of the expected gaps between calls. */
 const OUTAGE_GAPS_MIN = 5;
 
-/** Returns a warning if no operation succeeded for most of a run at `rate` calls per second. */
+/** A run is inconclusive if its outages exceed both this share of its time and this duration. */
+const OUTAGE_SHARE_MAX = 2 / 3;
+const OUTAGE_TOTAL_MS_MAX = 5000;
+
+/** Returns the time before `elapsedMs` without a success, at `rate` calls per second. */
+export function measureOutages(
+  calls: readonly RecordedCall[],
+  elapsedMs: number,
+  rate: number,
+): number {
+  const leastMs = Math.max(OUTAGE_MS_MIN, OUTAGE_GAPS_MIN * 1000 / rate);
+  const ends = calls.flatMap(({ outcome, doneMs }) =>
+    outcome?.type === "ok" && doneMs! <= elapsedMs ? [doneMs!] : []
+  );
+  const times = [0, ...ends.sort((a, b) => a - b), elapsedMs];
+  return times.slice(1).map((atMs, i) => atMs - times[i]!)
+    .filter((gapMs) => gapMs >= leastMs).reduce((sum, gapMs) => sum + gapMs, 0);
+}
+
+/** Returns why a run tested too little, if no operation succeeded for most of it. */
 export function describeOutages(
   calls: readonly RecordedCall[],
   elapsedMs: number,
   rate: number,
 ): string | undefined {
-  const leastMs = Math.max(OUTAGE_MS_MIN, OUTAGE_GAPS_MIN * 1000 / rate);
-  const ends = calls.flatMap(({ outcome, doneMs }) => outcome?.type === "ok" ? [doneMs!] : []);
-  const times = [0, ...ends.sort((a, b) => a - b), elapsedMs];
-  const outageMs = times.slice(1).map((atMs, i) => atMs - times[i]!)
-    .filter((gapMs) => gapMs >= leastMs).reduce((sum, gapMs) => sum + gapMs, 0);
-  if (calls.length === 0 || 2 * outageMs <= elapsedMs) return undefined;
+  const outageMs = measureOutages(calls, elapsedMs, rate);
+  if (
+    calls.length === 0 || outageMs <= Math.max(OUTAGE_TOTAL_MS_MAX, OUTAGE_SHARE_MAX * elapsedMs)
+  ) {
+    return undefined;
+  }
   return `No operation succeeded during ${Math.round(100 * outageMs / elapsedMs)} % of the run, ` +
     "so it tested little. Give the system more time with --fault-interval or --recovery-time.";
 }
+
+export const SERVICE_CHECK = "operations succeeded during at least a third of the run";
 
 /** Evaluates all coverage checks of a run. */
 export function checkCoverage(coverage: Coverage): CoverageCheck[] {

@@ -26,7 +26,7 @@ import { faultsText, number } from "./report/format.ts";
 import { buildResults } from "./report/write.ts";
 import type { RunResults } from "./run_record.ts";
 import type { Valid } from "./verdict.ts";
-import { run, type RunHooks } from "./run.ts";
+import { run, type RunHooks, type RunView } from "./run.ts";
 import { clockObstacle } from "./systems/mod.ts";
 import type { Feature } from "./types.ts";
 import { findWorkload, missingFeatures } from "./workloads/mod.ts";
@@ -50,7 +50,13 @@ function formatVerdictLine(results: RunResults, isCanary: boolean, dir: string):
     : results.valid === false
     ? [results.reason, totals]
     : [`${totals}; ${results.reason}`];
-  if (results.warning !== undefined) lines.push(results.warning);
+  const waived = Object.entries(results.waived ?? {});
+  if (waived.length > 0) {
+    lines.push(`Checks waived: ${waived.map(([name, count]) => `${count} × ${name}`).join(", ")}`);
+  }
+  if (results.faults.some(({ isGuess }) => isGuess)) {
+    lines.push("No leader was reported, so faults on the leader took the nodes in turn.");
+  }
   const stats = (results.figures ?? []).map(({ label, value, note }) =>
     `${label}: ${value} (${note})`
   );
@@ -64,16 +70,23 @@ async function runOne(
   before: string,
   isCanary: boolean,
   onOffers?: RunHooks["onOffers"],
+  { signal: cancelled, isProbed }: Pick<RunHooks, "signal" | "isProbed"> = {},
 ): Promise<RunResults> {
+  let shown: RunView | undefined;
   const record = await run(options, {
     out: dir,
-    signal,
-    onStart: (view) => live.show(view, before),
+    signal: cancelled === undefined ? signal : AbortSignal.any([signal, cancelled]),
+    isProbed,
+    onStart: (view) => live.show(shown = view, before),
     ...(onOffers && { onOffers }),
   });
   const results = buildResults(record);
+  if (cancelled?.aborted && results.valid !== false) {
+    live.end(`cancelled: ${results.name}`, shown);
+    return results;
+  }
   if (!isCanary) finishedRuns.push({ results, dir });
-  live.end(formatVerdictLine(results, isCanary, dir));
+  live.end(formatVerdictLine(results, isCanary, dir), shown);
   return results;
 }
 
@@ -159,8 +172,8 @@ async function execute(command: Command, signal: AbortSignal): Promise<Valid> {
   const { runs, out, seed, canary } = command;
   if (runs.length === 1 || command.untilFound) {
     return await runSeries(command, {
-      run: (options, before, onOffers) =>
-        runOne(options, `${out}/${runName(options)}`, signal, before, false, onOffers),
+      run: (options, before, onOffers, more) =>
+        runOne(options, `${out}/${runName(options)}`, signal, before, false, onOffers, more),
       print: console.log,
       clockObstacle,
     });

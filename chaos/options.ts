@@ -14,6 +14,7 @@ export interface RunOptions {
   readonly leader?: string;
   /** Name of the mutant (injected bug) to apply, if any. */
   readonly mutant?: string;
+  /** A workload, or several that are joined by "+". */
   readonly workload: string;
   /** Consistency model to check, if weaker than linearizability. */
   readonly consistency?: string;
@@ -36,6 +37,12 @@ export interface RunOptions {
   readonly quietMs?: Pace["quietMs"];
   /** Maximum wait for a successful operation between two faults. Default: no wait. */
   readonly recoveryMs?: number;
+  /** Longest wait for a failover during a fault on the leader. Default: 5 s, or 0 with `faultMs`. */
+  readonly failoverMs?: number;
+  /** Share of the requests that must succeed, for a system that speaks HTTP. Default: any. */
+  readonly availability?: number;
+  /** Number of Pontoon's partitions. Default: as few as the workload needs. */
+  readonly partitions?: number;
   /** Whether faults overlap, or are injected one at a time in order. Default: "concurrent". */
   readonly schedule?: "concurrent" | "sequential";
   /** True if `bank` transfers may overdraw accounts. */
@@ -67,7 +74,9 @@ export function shortSystemName(system: string): string {
 export function runName({ system, mutant, workload, nemeses, seed }: RunOptions): string {
   const words = shortSystemName(system).replaceAll(/[^\w.-]+/g, "-");
   const broken = mutant === undefined ? words : `${words}-with-${mutant}`;
-  return `${broken}-${workload}-${nemesesText(nemeses)}-${seed}`;
+  return `${broken}-${workload.includes("+") ? "combined" : workload}-${
+    nemesesText(nemeses)
+  }-${seed}`;
 }
 
 export function nemesesText(nemeses: readonly string[]): string {
@@ -107,6 +116,13 @@ export function formatCommand(options: RunOptions): string {
     ...(options.recoveryMs === undefined
       ? []
       : [["recovery-time", `${options.recoveryMs}ms`] as const]),
+    ...(options.failoverMs === undefined
+      ? []
+      : [["failover-time", `${options.failoverMs}ms`] as const]),
+    ...(options.availability === undefined
+      ? []
+      : [["availability", options.availability] as const]),
+    ...(options.partitions === undefined ? [] : [["partitions", options.partitions] as const]),
     ...(options.schedule === undefined ? [] : [["schedule", options.schedule] as const]),
     ["seed", options.seed],
     ...(options.expect.length > 0 ? [["expect", options.expect.join(",")] as const] : []),

@@ -2,22 +2,33 @@
 //
 // 1. Start the system and probe its API.
 // 2. Run the clients and the nemeses concurrently, until the time limit or the first violation.
-// 3. Heal all faults and perform the final reads.
+// 3. Heal all faults, check that every node serves again, and perform the final reads.
 // 4. Stop the system, check the history and write the report.
 //
 // All processes are stopped on every path. An error in the runner never results in a pass.
 
 import { detectCapabilities, probeApi } from "./api_probe.ts";
-import { formatViolation, summarizeAnomalies } from "./anomalies.ts";
+import { classify, formatViolation, summarizeAnomalies } from "./anomalies.ts";
 import { bypassCheck, type CutPeriod, findCrossing } from "./bypass.ts";
 import { RunClock } from "./run_clock.ts";
 import { isModulePath } from "./systems/module/system.ts";
 import { COMMAND_PREFIX } from "./systems/program/command.ts";
 import { runBackgroundLoad } from "./background_load.ts";
 import { ColdData, TIERING_FLAGS } from "./cold_data.ts";
-import { checkCoverage } from "./coverage_checks.ts";
+import {
+  checkCoverage,
+  checkSuccessCounts,
+  type CoverageCheck,
+  describeOutages,
+  measureOutages,
+  SERVICE_CHECK,
+} from "./coverage_checks.ts";
+import { checkMajorityService, withoutConflicts } from "./availability.ts";
+import { awaitFailover } from "./nemeses/failover.ts";
+import { toOperations } from "./operations.ts";
+import { describeRefusals, probeService } from "./recovery.ts";
 import { HistoryFile } from "./history_file.ts";
-import { type CheckResult, checkRunInWorker, isViolation } from "./check.ts";
+import { type CheckResult, checkRunInWorker, isViolation, selectPart } from "./check.ts";
 import type { PartialCheck } from "./check_thread.ts";
 import { untilViolation } from "./online_check.ts";
 import { findMutant, MutatedCheckout } from "./mutants/mutated_checkout.ts";
@@ -32,21 +43,27 @@ import { findNemeses, partitionBySupport, requiredSetup, runNemeses } from "./ne
 import { LeaderObserver } from "./leader_observer.ts";
 import { DEFAULTS } from "./maelstrom/options.ts";
 import { unavailability } from "./maelstrom/availability.ts";
-import { sleep } from "./sleep.ts";
+import { sleep, sleepUnlessAborted } from "./sleep.ts";
 import { bounded } from "./shutdown_timeout.ts";
 import { formatCommand, runName, type RunOptions } from "./options.ts";
-import { decideVerdict } from "./verdict.ts";
+import { decideCombinedVerdict } from "./verdict.ts";
 import { seededRandom } from "./random.ts";
 import type { RunRecord } from "./run_record.ts";
 import { writeReport } from "./report/write.ts";
 import { createSystem } from "./systems/mod.ts";
-import type { Fault, Feature, Nemesis, NodeExit, Statistic, System } from "./types.ts";
+import type { Deposed, Fault, Feature, Nemesis, NodeExit, Statistic, System } from "./types.ts";
 import { describeEnvironment } from "./versions.ts";
 import { Clients } from "./workloads/clients.ts";
 import { findWorkload, missingFeatures } from "./workloads/mod.ts";
 import { withConsistencyModel } from "./workloads/weak_consistency.ts";
 import { Recorder } from "./workloads/recorder.ts";
-import type { RecordedCall, RecordedRun, WorkloadRun } from "./workloads/types.ts";
+import type {
+  RecordedCall,
+  RecordedRun,
+  Violation,
+  WorkloadDefinition,
+  WorkloadRun,
+} from "./workloads/types.ts";
 
 /** Read-only view of a run in progress. */
 export interface RunView {
@@ -70,11 +87,33 @@ export interface RunHooks {
   readonly signal?: AbortSignal;
   /** Called once, before the system is started. */
   readonly onStart?: (view: RunView) => void;
-  /** Called with the detected features of the system, before the clients start. */
-  readonly onOffers?: (offers: readonly Feature[]) => void;
+  /**
+   * Called with the detected features of the system, before the clients start. It may return the
+   * workload and rate to use instead.
+   */
+  readonly onOffers?: (offers: readonly Feature[]) => Pick<RunOptions, "workload" | "rate"> | void;
+  /** True if an earlier run has probed the optional features. */
+  readonly isProbed?: boolean;
 }
 
 const HEAL_TIMEOUT_MS = 40_000;
+/** Time within which every node must serve after the last heal, unless `recoveryMs` is longer. */
+const RECOVERY_TIMEOUT_MS = 20_000;
+/** Least time for the recovery check, and for each step of collecting evidence of a violation. */
+const PROBE_TIMEOUT_MS = 5000;
+/** Time in which the nodes that serve at all have done so, before the first fault. */
+const BASELINE_TIMEOUT_MS = 1000;
+const FAILOVER_TIMEOUT_MS = 5000;
+/** Time without faults at the start of a sequential schedule. */
+const WARM_UP_MS = 1000;
+/** Time for which a combined run continues after a violation, for a more telling anomaly. */
+const LINGER_MS = 1500;
+/** Share of time without a success to which an extension of the run reduces its outages. */
+const OUTAGE_SHARE = 0.5;
+/** Limits of the search for outdated reads, which are repeated on every node after a pause. */
+const CONFIRM = { callsMax: 50_000, readsMax: 60, pauseMs: 500 };
+/** Features that are probed in every run, because the workloads adapt to the result. */
+const BASIC_FEATURES: readonly Feature[] = ["kv", "conditions", "txn"];
 const BEFORE_TIMEOUT_MS = 20_000;
 const AFTER_TIMEOUT_MS = 30_000;
 /** Time allowed for nodes to converge after the last fault, as in Maelstrom. */
@@ -87,7 +126,7 @@ const SNAPSHOT_FLAGS = ["--snapshot-log-bytes", "1048576"];
 
 class Run implements RunView {
   readonly name: string;
-  readonly options: RunOptions;
+  options: RunOptions;
   readonly faults: Fault[] = [];
   phase = "starting the system";
   readonly #out: string;
@@ -95,7 +134,8 @@ class Run implements RunView {
   readonly #onOffers: RunHooks["onOffers"];
   readonly #history: HistoryFile;
   readonly #recorder: Recorder;
-  readonly #workload;
+  #workload: WorkloadDefinition;
+  #isProbed: boolean;
   readonly #nemeses: readonly Nemesis[];
   readonly #startedAt = new Date().toISOString();
   #originMs = performance.now();
@@ -112,6 +152,12 @@ class Run implements RunView {
   /** True if online checking found a violation and ended the run early. */
   #isViolated = false;
   #isComplete = false;
+  /** Time at which the clients stopped, before the final reads. */
+  #drivenMs: number | undefined;
+  #finalFrom = Infinity;
+  /** Whether every node served before the first fault. In some systems only the leader does. */
+  #doAllServe = true;
+  #notRecovered: readonly Violation[] = [];
   /** Periods in which proxied links were cut. */
   readonly #cuts: CutPeriod[] = [];
   /** Description of a connection between nodes that avoids the link proxy. */
@@ -126,6 +172,7 @@ class Run implements RunView {
     this.#out = hooks.out;
     this.#signal = hooks.signal;
     this.#onOffers = hooks.onOffers;
+    this.#isProbed = hooks.isProbed ?? false;
     this.#history = new HistoryFile(`${hooks.out}/history.ndjson`);
     this.#recorder = new Recorder(() => this.#now(), (line) => this.#history.write(line));
     const workload = findWorkload(options.workload);
@@ -162,6 +209,8 @@ class Run implements RunView {
   #now(): number {
     return performance.now() - this.#originMs;
   }
+
+  readonly #interrupted = (): boolean => this.#signal?.aborted === true;
 
   async go(): Promise<RunRecord> {
     let problem: string | undefined;
@@ -215,7 +264,7 @@ class Run implements RunView {
       ...(this.options.maelstrom === undefined ? {} : { maelstrom: this.options.maelstrom }),
       ...(tree === undefined ? {} : { root: `${tree.folder}/` }),
       flags: [
-        ...["--partitions", String(this.#workload.partitions ?? 1)],
+        ...["--partitions", String(this.options.partitions ?? this.#workload.partitions ?? 1)],
         ...(this.options.expect.includes("snapshot-sent") ? SNAPSHOT_FLAGS : []),
         ...(this.options.tiering ? TIERING_FLAGS : []),
       ],
@@ -262,13 +311,31 @@ class Run implements RunView {
     const nemeses = this.#supportedNemeses(system);
     this.phase = "probing the API";
     const speaksHttp = !system.features.has("messages");
-    const { tellsNew, repeats } = speaksHttp
-      ? await probeApi(system, this.#workload.needs, String(options.seed))
-      : { tellsNew: true, repeats: false };
     if (this.#onOffers !== undefined) {
-      this.#onOffers(await detectCapabilities(system, String(options.seed)));
+      await probeApi(system, ["kv"], `${options.seed}-kv`);
+      const chosen = this.#onOffers(await detectCapabilities(system, String(options.seed)));
+      if (chosen) {
+        this.options = { ...options, workload: chosen.workload, rate: chosen.rate };
+        this.#workload = findWorkload(chosen.workload);
+        this.#isProbed = true;
+      }
       this.#probeExits = system.ends.length;
       await system.ready(HEAL_TIMEOUT_MS);
+    }
+    const needs = this.#workload.needs
+      .filter((need) => !this.#isProbed || BASIC_FEATURES.includes(need));
+    const { tellsNew, repeats } = speaksHttp
+      ? await probeApi(system, needs, String(options.seed))
+      : { tellsNew: true, repeats: false };
+    if (speaksHttp && !system.name.startsWith("pontoon")) {
+      const { nodes } = system;
+      const refusals = await probeService(
+        nodes,
+        nodes.length,
+        BASELINE_TIMEOUT_MS,
+        this.#interrupted,
+      );
+      this.#doAllServe = refusals.length === 0 || nodes.length - refusals.length > 1;
     }
     if (options.tiering) {
       this.phase = "writing cold data";
@@ -319,8 +386,9 @@ class Run implements RunView {
     const { options } = this;
     let failed = false;
     const clock = new RunClock(options, nemeses, this.calls, () => this.#now());
-    const stopped = () =>
-      failed || this.#isViolated || this.#signal?.aborted === true || clock.isOver;
+    const stopped = () => failed || this.#isViolated || this.#interrupted() || clock.isOver;
+    let clientsStopped = stopped;
+    const isSequential = options.schedule === "sequential";
     const clients = new Clients(
       {
         nodes: () => system.nodes,
@@ -329,8 +397,8 @@ class Run implements RunView {
         habit: options.clients,
         random: seededRandom(options.seed + 1),
         runId: `chaos-${options.seed}-${Date.now()}`,
-        stopped,
-        interrupted: () => this.#signal?.aborted === true,
+        stopped: () => clientsStopped(),
+        interrupted: this.#interrupted,
         leader: () => this.#observer?.leader,
         ...(system.askAs && { askAs: (process) => system.askAs!(process) }),
       },
@@ -355,12 +423,12 @@ class Run implements RunView {
         faultMs: options.faultMs,
         quietMs: options.quietMs ?? (meanMs === undefined ? undefined : [meanMs / 2, meanMs * 1.5]),
       },
-      isSequential: options.schedule === "sequential",
+      isSequential,
+      warmUpMs: isSequential ? WARM_UP_MS : 0,
       awaitRecovery: (healedAtMs) => clock.awaitRecovery(healedAtMs - this.#originMs, stopped),
-      beforeHeal: (fault, sinceMs) => {
-        clock.faultEnded(fault.kind);
-        this.#lookForBypass(system, fault, sinceMs);
-      },
+      awaitFailover: (deposed) => this.#awaitFailover(system, deposed, stopped),
+      onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
+      beforeHeal: (fault, sinceMs) => this.#lookForBypass(system, fault, sinceMs),
       stopped,
       onFault: (fault, place) => {
         this.faults[place] = fault;
@@ -376,27 +444,135 @@ class Run implements RunView {
       orStop(bounded(clients.drive(), "the clients", stopped)),
       orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
       orStop(bounded(broken, "the final heal", stopped)),
-      run.model && this.#checkOnline(settings, stopped),
+      (run.model ?? run.parts) && this.#checkOnline(settings, stopped),
     ]);
+    this.#drivenMs = this.#now();
     for (const part of parts) if (part.status === "rejected") throw part.reason;
-    if (this.#signal?.aborted || this.#isViolated) return;
+    if (this.#interrupted()) return;
     if (options.rate === 0) throw new Error("no operations were run because of --rate 0");
+    if (this.#isViolated) return await this.#collectEvidence(system, run, clients);
     this.phase = "healing";
     const { recoveryMs = 0 } = options;
+    await this.#checkRecovery(system);
+    if (this.#notRecovered.length > 0 || this.#interrupted()) return;
     await system.ready(Math.max(HEAL_TIMEOUT_MS, recoveryMs));
+    const needsMore = this.#planExtension(run);
+    if (needsMore()) {
+      this.phase = "running without faults";
+      clientsStopped = () => this.#interrupted() || !needsMore();
+      await clients.drive();
+      this.#drivenMs = this.#now();
+    }
     this.phase = "final reads";
+    this.#finalFrom = this.#recorder.position;
     const settleByMs = this.#now() + SETTLE_TIMEOUT_MS;
     const read = () =>
-      clients.decide(
-        run.after(),
-        "the final reads succeed",
-        Math.max(AFTER_TIMEOUT_MS, recoveryMs),
-      );
+      clients.read(run.after(), "the final reads succeed", Math.max(AFTER_TIMEOUT_MS, recoveryMs));
     await read();
     while (run.settled?.() === false && !await this.#isOver(settleByMs)) await read();
+    await this.#confirmOutdatedReads(run, clients);
     await this.#coldData?.finish();
-    this.#isComplete = this.#signal?.aborted !== true;
+    this.#isComplete = !this.#interrupted();
     await run.finish?.();
+  }
+
+  /**
+   * Returns a test of whether the clients must continue without faults, because outages have filled
+   * the run or one of several workloads has had too few calls. A user who sets the pace of a single
+   * workload gets no extension.
+   */
+  #planExtension(run: WorkloadRun): () => boolean {
+    const { maelstrom, schedule, quietMs, faultMs, rate, timeLimitMs } = this.options;
+    const isPaced = !run.parts && schedule !== "sequential" && (quietMs ?? faultMs) !== undefined;
+    if (maelstrom !== undefined || isPaced) return () => false;
+    const servedByMs = describeOutages(this.calls, this.#drivenMs!, rate) === undefined
+      ? 0
+      : measureOutages(this.calls, this.#now(), rate) / OUTAGE_SHARE;
+    const endMs = this.#now() + timeLimitMs;
+    let [isNeeded, nextLookMs] = [true, 0];
+    return () => {
+      const nowMs = this.#now();
+      if (!isNeeded || nowMs < nextLookMs) return isNeeded;
+      nextLookMs = nowMs + SETTLE_PAUSE_MS;
+      return isNeeded = nowMs < endMs &&
+        (nowMs < servedByMs || this.#checkParts(run).some(({ passed }) => !passed));
+    };
+  }
+
+  /** Checks that each workload of a combined run has enough successes. */
+  #checkParts({ parts = [] }: WorkloadRun): CoverageCheck[] {
+    // The final reads do not count, because they would raise the number that is required.
+    const driven = this.calls.filter(({ call }) => call < this.#finalFrom);
+    return parts.flatMap(({ name, kinds }) =>
+      checkSuccessCounts({ calls: driven.filter(({ workload }) => workload === name), kinds }, name)
+    );
+  }
+
+  /** Holds a fault on the leader until another node acknowledges a write. */
+  async #awaitFailover(system: System, { node, afterMs = 0 }: Deposed, stopped: () => boolean) {
+    const { faultMs, failoverMs = faultMs ? 0 : FAILOVER_TIMEOUT_MS, maelstrom } = this.options;
+    const isAlone = this.faults.filter(({ untilMs }) => untilMs === Infinity).length === 1;
+    if (failoverMs === 0 || maelstrom || system.nodes.length < 3 || !isAlone) return undefined;
+    // A system that has shown no failover gets less time, because its primary may be fixed.
+    const outcomes = this.faults.flatMap(({ failover }) => failover ?? []);
+    const timeoutMs = outcomes.at(-1) === false ? failoverMs / 3 : failoverMs;
+    const count = this.faults.length;
+    return await awaitFailover(node.name, this.#now() + afterMs, timeoutMs, {
+      calls: this.calls,
+      now: () => this.#now(),
+      // Another fault may take away the majority.
+      stopped: () => stopped() || this.faults.length > count,
+      // A write to another partition shows nothing.
+      stillLeads: () => system.name.startsWith("pontoon") && this.leader === node.name,
+    });
+  }
+
+  /** Records a violation for each node that does not serve soon after the last heal. */
+  async #checkRecovery(system: System): Promise<void> {
+    if (system.features.has("messages")) return;
+    const { nodes, name } = system;
+    const limitMs = Math.max(
+      name.startsWith("pontoon") ? HEAL_TIMEOUT_MS : RECOVERY_TIMEOUT_MS,
+      this.options.recoveryMs ?? 0,
+    );
+    const healedMs = Math.max(this.#originMs, ...this.faults.map(({ untilMs }) => untilMs));
+    const timeoutMs = Math.max(PROBE_TIMEOUT_MS, healedMs + limitMs - performance.now());
+    const enough = this.#doAllServe ? nodes.length : 1;
+    const refusals = await probeService(nodes, enough, timeoutMs, this.#interrupted);
+    if (nodes.length - refusals.length >= enough || this.#interrupted()) return;
+    this.#notRecovered = describeRefusals(refusals, performance.now() - healedMs);
+  }
+
+  /** Reads after a violation, to tell a lost write from a stale read. A failure changes nothing. */
+  async #collectEvidence(system: System, run: WorkloadRun, clients: Clients): Promise<void> {
+    this.phase = "final reads";
+    try {
+      await system.ready(PROBE_TIMEOUT_MS);
+      this.#finalFrom = this.#recorder.position;
+      await clients.read(run.after(), "the final reads succeed", PROBE_TIMEOUT_MS);
+      await this.#confirmOutdatedReads(run, clients);
+    } catch {
+      // The violation is named by the evidence so far.
+    }
+  }
+
+  /** Repeats the reads that missed a write on every node. The write is lost if all miss it again. */
+  async #confirmOutdatedReads(run: WorkloadRun, clients: Clients): Promise<void> {
+    if (this.calls.length > CONFIRM.callsMax) return;
+    const suspects = (run.parts ?? [{ name: undefined, run }]).flatMap(({ name, run }) => {
+      if (run.model === undefined) return [];
+      const calls = this.calls.filter(({ workload }) => workload === name);
+      return classify({ operations: toOperations(calls), workload: name }, calls);
+    }).filter(({ anomaly }) => anomaly === "stale read" || anomaly === "lost write");
+    const positions = suspects.map(({ calls }) => calls.at(-1)!);
+    const reads = clients.repeatEverywhere(positions, CONFIRM.readsMax);
+    if (reads.length === 0) return;
+    await sleepUnlessAborted(CONFIRM.pauseMs, this.#interrupted);
+    // If only the leader serves, its reads are the final ones.
+    const routed = this.#doAllServe
+      ? reads
+      : reads.map(({ at, ...call }) => ({ ...call, first: at }));
+    await clients.read(routed, "the repeated reads succeed", PROBE_TIMEOUT_MS).catch(() => {});
   }
 
   /** Collects evidence that a user's system avoids the proxy, at the end of a link fault. */
@@ -423,7 +599,10 @@ class Run implements RunView {
   /** Runs online checking, which ends the run at the first violation. */
   async #checkOnline(settings: PartialCheck["settings"], stopped: () => boolean): Promise<void> {
     const glimpse = () => ({ evidence: this.#evidence(), settings });
-    this.#isViolated = await untilViolation(this.options.workload, glimpse, stopped);
+    const { workload } = this.options;
+    if (!await untilViolation(workload, glimpse, stopped)) return;
+    if (workload.includes("+")) await sleepUnlessAborted(LINGER_MS, stopped);
+    this.#isViolated = true;
   }
 
   /** Returns the calls, faults and elections recorded so far. */
@@ -437,6 +616,7 @@ class Run implements RunView {
       })),
       elections: this.#observer?.allElections ?? [],
       isComplete: this.#isComplete,
+      finalFrom: this.#finalFrom,
     };
   }
 
@@ -444,6 +624,18 @@ class Run implements RunView {
   async #isOver(endMs: number): Promise<boolean> {
     await sleep(SETTLE_PAUSE_MS);
     return this.#now() > endMs || this.#signal?.aborted === true;
+  }
+
+  /** Applies `--availability` to the calls before the final reads. */
+  #checkAvailability(faults: readonly Fault[]): { violations: Violation[]; exempt: number } {
+    const { maelstrom, availability = maelstrom?.availability, system } = this.options;
+    if (availability === undefined) return { violations: [], exempt: 0 };
+    const calls = maelstrom
+      ? this.calls
+      : withoutConflicts(this.calls.filter(({ call }) => call < this.#finalFrom));
+    return system.startsWith("pontoon")
+      ? checkMajorityService(calls, this.#nodes, faults, availability)
+      : { violations: unavailability(calls, availability), exempt: 0 };
   }
 
   async #conclude(problem: string | undefined): Promise<RunRecord> {
@@ -480,16 +672,16 @@ class Run implements RunView {
     const damage = isCut && this.options.nemeses.some(damagesFiles)
       ? []
       : unexplainedDamage(logs, faults);
-    const { availability } = this.options.maelstrom ?? DEFAULTS;
+    const service = this.#checkAvailability(faults);
     const violations = [
-      ...checked.flaws,
       ...damage,
       ...brokenInvariants(logs),
       ...this.#coldData?.violations ?? [],
-      ...(availability === undefined ? [] : unavailability(calls, availability)),
+      ...this.#notRecovered,
+      ...service.violations,
     ];
-    const judgement = { ...checked, flaws: violations };
-    if (this.#isViolated && !isViolation(judgement)) {
+    const whole = { ...checked, flaws: [...checked.flaws, ...violations] };
+    if (this.#isViolated && ![whole, ...whole.others ?? []].some(isViolation)) {
       problem ??= "online checking reported a violation that the complete history does not show";
     }
     const gates = checkCoverage({
@@ -504,7 +696,36 @@ class Run implements RunView {
     });
     if (this.#coldData !== undefined) gates.push(this.#coldData.coverageCheck);
     if (bypass !== undefined) gates.unshift(bypassCheck(bypass));
-    const outcome = decideVerdict(judgement, gates, interrupted, problem);
+    const outages = describeOutages(calls, this.#drivenMs ?? this.#endedMs, this.options.rate);
+    if (outages !== undefined) gates.push({ name: SERVICE_CHECK, passed: false, detail: outages });
+    const failovers = faults.flatMap(({ failover }) => failover ?? []);
+    // A user's program may have a fixed primary by design.
+    const { system } = this.options;
+    const mustFailOver = /^(pontoon|etcd)/.test(system) && !isModulePath(system);
+    if (mustFailOver && failovers.length > 0) {
+      gates.push({
+        name: "another node acknowledged a write while the leader was cut off",
+        passed: failovers.includes(true),
+        detail: `during ${failovers.filter(Boolean).length} of ${failovers.length} faults`,
+      });
+    }
+    const own = { ...evidence, faults };
+    const waivers = [
+      ...run.parts?.map((part) => part.run.waived?.(selectPart(own, part))) ?? [run.waived?.(own)],
+      {
+        "failover during a fault on the leader": failovers.filter((one) => !one).length,
+        "recovery of nodes that never served": this.#doAllServe ? 0 : this.#nodes.length - 1,
+        "availability around a fault or in a minority": service.exempt,
+      },
+    ].flatMap((one) => Object.entries(one ?? {})).filter(([, count]) => count > 0);
+    gates.push(...this.#checkParts(run));
+    const { judgement, ...outcome } = decideCombinedVerdict(
+      whole,
+      calls,
+      gates,
+      interrupted,
+      problem,
+    );
     const anomalies = summarizeAnomalies(judgement, calls, faults);
     const wrongMs = violationTimeMs(judgement, calls);
     return {
@@ -524,6 +745,7 @@ class Run implements RunView {
       gates,
       judgement,
       figures: [...judgement.conclusion?.figures ?? [], ...this.#stats],
+      ...waivers.length > 0 && { waived: Object.fromEntries(waivers) },
       files: {
         ...run.files?.(),
         ...this.#filesOf({

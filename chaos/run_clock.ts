@@ -73,6 +73,8 @@ export class RunClock {
       healedAtMs + recoveryMs - this.#now(),
       () => stopped() || hasRecovered(),
     );
+    // Further faults of a tour would only delay the recovery check.
+    if (this.#options.schedule === "sequential" && !hasRecovered()) this.#hardEndMs = this.#now();
     await sleepUnlessAborted(SERVICE_MS, stopped);
     if (--this.#waits > 0) return;
     this.#endMs = Math.min(this.#endMs + this.#now() - this.#waitingSinceMs, this.#hardEndMs);

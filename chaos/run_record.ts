@@ -8,7 +8,7 @@ import type { RunOptions } from "./options.ts";
 import type { Valid } from "./verdict.ts";
 import type { Fault, Statistic } from "./types.ts";
 import type { Recorder } from "./workloads/recorder.ts";
-import type { RecordedCall } from "./workloads/types.ts";
+import type { RecordedCall, Waivers } from "./workloads/types.ts";
 
 /** Complete record of a run. Times are in milliseconds since the clients started. */
 export interface RunRecord {
@@ -35,6 +35,10 @@ export interface RunRecord {
   /** Error that aborted the run, such as a runner failure or a system that did not recover. */
   readonly problem?: string;
   readonly valid: Valid;
+  /** The checks that were skipped, if there are any. */
+  readonly waived?: Waivers;
+  /** In a run of several workloads, those that passed. */
+  readonly passed?: readonly string[];
   /** Short explanation of the verdict. */
   readonly reason: string;
 }
@@ -61,7 +65,9 @@ export interface RunResults {
   readonly gates: RunRecord["gates"];
   /** The named anomalies, if there is a violation. */
   readonly anomalies?: AnomalySummary;
-  /** Reason why the run shows little even if it passed. */
+  readonly waived?: RunRecord["waived"];
+  readonly passed?: RunRecord["passed"];
+  /** Reason why the run shows too little to pass. */
   readonly warning?: string;
   readonly flaws: RunRecord["judgement"]["flaws"];
   readonly figures?: RunRecord["figures"];

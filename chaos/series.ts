@@ -1,61 +1,78 @@
 // Plans the default series: the short runs that test a user's program or an external system when
 // the command line names no nemesis. The series stops at the first violation.
 //
-// It interleaves two kinds of runs, so that neither kind of bug waits for the other:
-//
-// - Every supported workload gets one tour of the basic faults. Bugs in a feature rarely need more
-//   than a race, a restart or a failover.
-// - The single-key workloads get deeper runs with one combination of faults each. Replication bugs
-//   affect every workload, and registers expose them with the fewest operations.
+// Most runs combine all supported workloads in one cluster, so that each fault tests every feature.
+// The faults that expose the most common bugs come first. Some replication bugs need many calls on
+// one key, so a few runs have only registers.
 
 import { findNemeses } from "./nemeses/mod.ts";
 import type { RunOptions } from "./options.ts";
 import type { Ability } from "./types.ts";
 
-type Step =
-  & Pick<RunOptions, "nemeses" | "timeLimitMs">
-  & Partial<Pick<RunOptions, "schedule" | "faultMs" | "quietMs">>;
+interface Step
+  extends
+    Pick<RunOptions, "nemeses" | "timeLimitMs">,
+    Partial<Pick<RunOptions, "schedule" | "faultMs" | "quietMs" | "failoverMs">> {
+  /** The workloads that suit the step. Default: all. */
+  readonly only?: readonly string[];
+  /** If true, the step tests a guarantee that other systems may not give. */
+  readonly isForPontoon?: boolean;
+}
 
-const BRIEF_PAUSE_MS = [400, 800] as const;
+const BRIEF_PAUSE_MS = [400, 700] as const;
+const FAILOVER_MS = 5000;
+const REGISTERS = ["register", "cas-register"];
 
-/** Delays widen races, a crash of all nodes tests durability, and a partition forces a failover. */
+/** Forces a failover, leaves a follower behind, and crashes one node and then all. */
 const TOUR: Step = {
-  nemeses: ["lag", "kill-all", "partition-leader"],
+  nemeses: ["partition-leader", "partition-follower", "kill-leader", "kill-all"],
   schedule: "sequential",
-  timeLimitMs: 6000,
-  faultMs: [1200, 1800],
+  timeLimitMs: 7000,
+  faultMs: [800, 1000],
   quietMs: BRIEF_PAUSE_MS,
 };
 
-/** Short outages allow several restarts, and a node that was down must catch up in between. */
-const RESTARTS: Step = {
-  nemeses: ["kill-all", "kill-one"],
-  schedule: "sequential",
-  timeLimitMs: 7500,
-  faultMs: [100, 500],
-  quietMs: [1000, 1400],
-};
-
-/** Faults absent from the tours run first, so that a system with many workloads gets them early. */
-const DEEP_STEPS: readonly Step[] = [
-  { nemeses: ["lag"], timeLimitMs: 6000, faultMs: [6000, 6000], quietMs: [100, 200] },
-  // These provoke retries, an election that a stale node could win, and late messages.
+/** A sequential step lasts until each nemesis has had its turn, even beyond its time limit. */
+const STEPS: readonly Step[] = [
+  TOUR,
+  // Delays keep a write partly replicated while other nodes read it.
   {
-    nemeses: ["lost-replies", "stale-failover", "flaky", "stall"],
+    nemeses: ["lag"],
+    only: ["register"],
+    timeLimitMs: 6000,
+    faultMs: [6000, 6000],
+    quietMs: [100, 200],
+  },
+  // These provoke retries, an election that a stale node could win, a leader that resumes with
+  // queued reads, and late messages.
+  {
+    nemeses: ["lost-replies", "stale-failover", "pause-leader", "lag"],
     schedule: "sequential",
-    timeLimitMs: 10_000,
-    faultMs: [2000, 2400],
+    timeLimitMs: 9000,
+    faultMs: [1600, 2000],
+    quietMs: [300, 500],
+  },
+  // Expiry and locks may rightly follow the wall clock.
+  {
+    nemeses: ["clock-jump"],
+    only: [...REGISTERS, "durability"],
+    timeLimitMs: 3000,
+    faultMs: [1000, 1200],
     quietMs: [200, 400],
   },
-  // The pause outlasts the clients' timeout, so that reads which were sent after the failover are
-  // waiting for the old leader when it resumes.
-  { nemeses: ["pause-leader"], timeLimitMs: 12_000, faultMs: [3500, 3700], quietMs: [400, 600] },
-  // If the leader is unknown, this is long enough to isolate each of three nodes once.
+  // Short outages allow several restarts, and a node that was down must catch up in between.
   {
-    nemeses: ["partition-leader"],
-    timeLimitMs: 9500,
-    faultMs: [2400, 2800],
-    quietMs: BRIEF_PAUSE_MS,
+    nemeses: ["kill-all", "kill-one", "flaky", "stall"],
+    schedule: "sequential",
+    timeLimitMs: 8000,
+    faultMs: [300, 900],
+    quietMs: [700, 1000],
+  },
+  {
+    nemeses: ["clock-skew", "kill-leader"],
+    only: ["ttl"],
+    isForPontoon: true,
+    timeLimitMs: 12_000,
   },
   { nemeses: ["kill", "lag"], timeLimitMs: 6000, faultMs: [400, 1600], quietMs: BRIEF_PAUSE_MS },
   { nemeses: ["kill", "partition"], timeLimitMs: 6000, quietMs: BRIEF_PAUSE_MS },
@@ -65,27 +82,37 @@ const DEEP_STEPS: readonly Step[] = [
     faultMs: [1500, 2000],
     quietMs: BRIEF_PAUSE_MS,
   },
-  // Some systems need several seconds to elect a leader.
-  { nemeses: ["partition-leader"], timeLimitMs: 8000, faultMs: [6000, 6500] },
+  // Some systems need many seconds to elect a leader.
+  {
+    nemeses: ["partition-leader", "pause-leader"],
+    only: [...REGISTERS, "durability"],
+    schedule: "sequential",
+    timeLimitMs: 9000,
+    faultMs: [2400, 2800],
+    quietMs: BRIEF_PAUSE_MS,
+    failoverMs: 12_000,
+  },
 ];
 
-/** Only for registers: other workloads have expiry, which may rightly follow the wall clock. */
-const CLOCKS: Step = {
-  nemeses: ["clock-jump"],
-  timeLimitMs: 3000,
-  faultMs: [1000, 1200],
-  quietMs: [200, 400],
-};
+const SINGLE_NODE_STEPS: readonly Step[] = [
+  { nemeses: ["kill"], timeLimitMs: 10_000, faultMs: [100, 500], quietMs: [1000, 1600] },
+];
 
-const SINGLE_NODE: Step = { nemeses: ["kill"], timeLimitMs: 7000 };
-
-/** Workloads of the deeper runs, if the system supports them. */
-const DEEP_WORKLOADS: readonly string[] = ["register", "cas-register"];
-/** Clients per node in those workloads. At this number, each node has a client that only reads. */
+/** Clients per node. At this number, each node has a client that only reads. */
 const CLIENTS_PER_NODE = 6;
-/** Number of deep runs over which the tours are spread, with at least two tours before each. */
-const TOUR_STEPS = 5;
-const TOURS_PER_STEP_MIN = 2;
+/** A run with more workloads than this gets a higher rate, so that each has enough calls. */
+const CROWDED = { workloads: 4, rateFactor: 1.5 };
+
+function isSupported(nemesis: string, abilities: readonly Ability[]): boolean {
+  return findNemeses([nemesis])[0]!.needs.every((need) => abilities.includes(need));
+}
+
+/** Returns the nemeses that a series leaves out for lack of `abilities`. */
+export function listUnsupportedFaults(abilities: readonly Ability[], nodes: number): string[] {
+  const steps = (nodes === 1 ? SINGLE_NODE_STEPS : STEPS).filter((step) => !step.isForPontoon);
+  return [...new Set(steps.flatMap(({ nemeses }) => nemeses))]
+    .filter((name) => !isSupported(name, abilities));
+}
 
 export interface SeriesSettings {
   /** Options that all runs share. */
@@ -97,34 +124,39 @@ export interface SeriesSettings {
   readonly repeats: number;
 }
 
-/** Returns the runs for `workloads`. The first run depends only on the first workload. */
+/** Returns the runs for `workloads`. Only the workload and rate of the first run depend on them. */
 export function planSeries(
   { base, given, abilities, repeats }: SeriesSettings,
   workloads: readonly string[],
 ): RunOptions[] {
-  const isSupported = (name: string) =>
-    findNemeses([name])[0]!.needs.every((need) => abilities.includes(need));
-  const plan = (step: Step, workload: string): RunOptions => ({
-    ...base,
-    ...step,
-    workload,
-    nemeses: step.nemeses.filter(isSupported),
-    ...(DEEP_WORKLOADS.includes(workload) && { concurrency: CLIENTS_PER_NODE * base.nodes }),
-    ...given,
-  });
-  const tours = workloads.map((workload) =>
-    plan(base.nodes === 1 ? SINGLE_NODE : workload === "durability" ? RESTARTS : TOUR, workload)
-  );
-  const toursPerStep = Math.max(TOURS_PER_STEP_MIN, Math.ceil(tours.length / TOUR_STEPS));
-  const preferred = workloads.filter((workload) => DEEP_WORKLOADS.includes(workload));
-  const deep = preferred.length > 0 ? preferred : workloads;
-  const runs: RunOptions[] = [];
-  for (const [i, step] of (base.nodes > 1 ? DEEP_STEPS : []).entries()) {
-    runs.push(...tours.splice(0, toursPerStep), plan(step, deep[i % deep.length]!));
-    if (i === 0 && preferred.length > 0) runs.push(plan(CLOCKS, preferred[0]!));
+  const plan = ({ only, isForPontoon, ...step }: Step, names: readonly string[]): RunOptions[] => {
+    const suited = only === undefined ? names : names.filter((name) => only.includes(name));
+    const isClocks = step.nemeses.some((name) => name.startsWith("clock-"));
+    if (isForPontoon && base.system !== "pontoon" || isClocks && suited.length === 0) return [];
+    const chosen = suited.length > 0 ? suited : names;
+    // A weaker model is checked for one workload at a time.
+    const groups = base.consistency === undefined ? [chosen] : chosen.map((name) => [name]);
+    return groups.filter((group) => group.length > 0).map((group) => ({
+      ...base,
+      failoverMs: FAILOVER_MS,
+      ...step,
+      workload: group.join("+"),
+      nemeses: step.nemeses.filter((name) => isSupported(name, abilities)),
+      rate: base.rate * (group.length > CROWDED.workloads ? CROWDED.rateFactor : 1),
+      ...(!group.includes("api") &&
+        { concurrency: Math.max(base.concurrency, CLIENTS_PER_NODE * base.nodes) }),
+      ...given,
+    }));
+  };
+  const steps = base.nodes === 1 ? SINGLE_NODE_STEPS : STEPS;
+  const names = [...new Set(workloads.flatMap((workload) => workload.split("+")))];
+  // The `api` workload has clients of its own.
+  const combinable = names.filter((name) => name !== "api");
+  const runs = steps.flatMap((step) => plan(step, combinable.length > 0 ? combinable : names));
+  if (names.includes("api") && combinable.length > 0) {
+    runs.splice(1, 0, ...plan(steps[0]!, ["api"]));
   }
-  return [...runs, ...tours]
-    .filter(({ nemeses }) => nemeses.length > 0)
+  return runs.filter(({ nemeses }) => nemeses.length > 0)
     .flatMap((run) => Array<RunOptions>(repeats).fill(run))
     .map((run, i) => ({ ...run, seed: base.seed + i }));
 }

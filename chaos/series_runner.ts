@@ -12,7 +12,12 @@ import { missingFeatures, WORKLOADS } from "./workloads/mod.ts";
 
 export interface SeriesHooks {
   /** Executes one run. `before` is a progress prefix such as "[2/10] ". */
-  run(options: RunOptions, before: string, onOffers: RunHooks["onOffers"]): Promise<RunResults>;
+  run(
+    options: RunOptions,
+    before: string,
+    onOffers: RunHooks["onOffers"],
+    more?: Pick<RunHooks, "signal" | "isProbed">,
+  ): Promise<RunResults>;
   print(line: string): void;
   /** Returns why the clocks of `system` cannot be skewed, if that is known before a run. */
   clockObstacle?(system: string): string | undefined;
@@ -22,14 +27,18 @@ function hasClockFaults({ nemeses }: RunOptions): boolean {
   return nemeses.includes("clock-jump");
 }
 
+function workloadsOf(runs: readonly RunOptions[]): string[] {
+  return [...new Set(runs.flatMap(({ workload }) => workload.split("+")))];
+}
+
 /** Lists the workloads that were not run, with the reason. */
 function describeOmissions(
   planned: readonly RunOptions[],
   done: readonly RunResults[],
   offers: readonly Feature[] | undefined,
 ): string[] {
-  const unreached = [...new Set(planned.map(({ workload }) => workload))]
-    .filter((workload) => !done.some(({ options }) => options.workload === workload));
+  const reached = workloadsOf(done.map(({ options }) => options));
+  const unreached = workloadsOf(planned).filter((workload) => !reached.includes(workload));
   const unsupported = WORKLOADS.flatMap((workload) => {
     const missing = offers === undefined ? [] : missingFeatures(workload, offers);
     return missing.length === 0 ? [] : [`${workload.name} (needs ${missing.join(", ")})`];
@@ -43,7 +52,7 @@ function describeOmissions(
 }
 
 /**
- * Executes runs in sequence until the first violation. The series passes if no run had an error,
+ * Executes up to `command.jobs` runs at a time until the first violation. The series passes if no run had an error,
  * every workload passed at least once, and at least half of the runs passed. A workload without a
  * pass gets one more run, of twice the length. A run with clock faults counts only if it is
  * conclusive, because libfaketime does not work with every program.
@@ -64,54 +73,85 @@ export async function runSeries(
     feasible(command.replan!(found, net));
   let runs = feasible(command.runs);
   let { offers } = command;
-  const learn = (found: readonly Feature[]) => void (runs = replan(offers = found));
   const done: RunResults[] = [];
-  const hasPassed = ({ workload }: RunOptions) =>
-    done.some(({ valid, options }) => valid === true && options.workload === workload);
+  const hasPassed = (workload: string) =>
+    done.some(({ valid, options, passed }) =>
+      passed?.includes(workload) ?? (valid === true && workloadsOf([options]).includes(workload))
+    );
   const retried = new Set<string>();
-  let verdict: Valid | undefined;
-  while (verdict === undefined && done.length < runs.length) {
-    const options = runs[done.length]!;
+  const running = new Map<RunOptions, Promise<readonly [RunOptions, RunResults]>>();
+  const cancel = new AbortController();
+  let started = 0;
+  const announce = () => {
+    const { net } = runs[0] ?? command.runs[0]!;
+    const missing = command.unsupportedFaults?.(net) ?? [];
+    if (missing.length === 0) return;
+    print(
+      `Faults left out, because this system with --net ${net} does not support them: ${
+        missing.join(", ")
+      }`,
+    );
+  };
+  const start = () => {
+    const options = runs[started++]!;
     const probes = byOffers && offers === undefined;
-    const before = `[${done.length + 1}${probes ? "" : `/${runs.length}`}] `;
-    const results = await run(options, before, probes ? learn : undefined);
+    const before = `[${started}${probes ? "" : `/${runs.length}`}] `;
+    const learn = (found: readonly Feature[]) => (runs = replan(offers = found))[0];
+    const more = { signal: cancel.signal, isProbed: byOffers && !probes };
+    const results = run(options, before, probes ? learn : undefined, more);
+    running.set(options, results.then((own) => [options, own]));
+  };
+  announce();
+  let verdict: Valid | undefined;
+  while (verdict === undefined && (started < runs.length || running.size > 0)) {
+    // The first run finds out whether the system works at all. A runner has one namespace network.
+    const jobs = done.length === 0 || runs[0]!.net === "netns" ? 1 : command.jobs ?? 1;
+    while (started < runs.length && running.size < jobs) start();
+    const [options, results] = await Promise.race(running.values());
+    running.delete(options);
     const isBypassed = results.gates.some(({ name }) => name === BYPASS_CHECK);
     const canSwitch = isBypassed && results.valid !== false && !results.interrupted &&
       command.mayUseNetns && netnsUnavailableReason() === undefined;
     if (canSwitch) {
+      await Promise.allSettled(running.values());
+      running.clear();
       print("The nodes bypass the link proxy: restarting the series with --net netns");
       runs = replan(offers ?? ["kv"], "netns");
-      done.length = 0;
+      done.length = started = 0;
+      announce();
       continue;
     }
     if (hasClockFaults(options) && results.valid === "unknown" && !results.interrupted) {
       noClocks = results.reason;
-      runs = [...runs.slice(0, done.length), ...feasible(runs.slice(done.length))];
-      continue;
-    }
-    done.push(results);
+      runs = [...runs.slice(0, started), ...feasible(runs.slice(started))];
+    } else done.push(results);
     // If the system cannot be started or avoids the faults, further runs would show nothing.
     const isFutile = isBypassed ||
       (done.length === 1 && results.problem !== undefined && results.counts.ok === 0);
     if (results.valid === false || results.interrupted || isFutile) verdict = results.valid;
-    const unproven = runs.find((one) => !hasPassed(one) && !retried.has(one.workload));
-    if (verdict === undefined && done.length === runs.length && unproven !== undefined) {
-      retried.add(unproven.workload);
+    const unproven = workloadsOf(runs).find((name) => !hasPassed(name) && !retried.has(name));
+    if (verdict === undefined && started === runs.length && running.size === 0 && unproven) {
+      retried.add(unproven);
+      const like = runs.find((one) => workloadsOf([one]).includes(unproven))!;
       const seed = runs.at(-1)!.seed + 1;
-      runs = [...runs, { ...unproven, seed, timeLimitMs: 2 * unproven.timeLimitMs }];
+      runs = [...runs, { ...like, workload: unproven, seed, timeLimitMs: 2 * like.timeLimitMs }];
     }
   }
-  const passed = done.filter(({ valid }) => valid === true).length;
+  cancel.abort();
+  await Promise.allSettled(running.values());
   if (verdict === undefined) {
-    const names = (some: readonly RunOptions[]) =>
-      [...new Set(some.map(({ workload }) => workload))].join(", ") || "none";
-    const unproven = runs.filter((one) => !hasPassed(one));
-    print(
-      `${passed} of ${done.length} runs passed. Workloads that passed: ${
-        names(runs.filter(hasPassed))
-      }`,
+    // One workload with too few calls does not void what a run showed about the others.
+    const passed = done.filter(({ valid, passed = [], options }) =>
+      valid === true || 2 * passed.length > workloadsOf([options]).length
+    ).length;
+    const unproven = workloadsOf(runs).filter((name) =>
+      !hasPassed(name)
     );
-    if (unproven.length > 0) print(`Workloads without a conclusive run: ${names(unproven)}`);
+    print(
+      `${done.filter(({ valid }) => valid === true).length} of ${done.length} runs passed. ` +
+        `Workloads that passed: ${workloadsOf(runs).filter(hasPassed).join(", ") || "none"}`,
+    );
+    if (unproven.length > 0) print(`Workloads without a conclusive run: ${unproven.join(", ")}`);
     const isSound = unproven.length === 0 && done.every(({ problem }) => problem === undefined);
     verdict = isSound && 2 * passed >= done.length ? true : "unknown";
   }

@@ -32,6 +32,33 @@ export interface Versioned {
   readonly revision: number;
 }
 
+/** A condition of a transaction. An absent key has revision 0, and a value that is only `!=`. */
+export type Condition =
+  | { readonly key: string; readonly exists: boolean }
+  | { readonly key: string; readonly op: "=" | "!=" | "<" | ">"; readonly revision: number }
+  | { readonly key: string; readonly op: "=" | "!=" | "<" | ">"; readonly value: string };
+
+export type Step =
+  | { readonly op: "get" | "delete"; readonly key: string }
+  | { readonly op: "put"; readonly key: string; readonly value: string };
+
+export interface TransactionResult {
+  /** Whether all conditions held. */
+  readonly succeeded: boolean;
+  /** Revision of the transaction's writes, if it has any. */
+  readonly revision?: number;
+  /** For each step that ran, the key's record just before that step, or null if it was absent. */
+  readonly before: readonly (Versioned | null | undefined)[];
+}
+
+/** A change of a key, or without `key`, the revision after which a new watch starts. */
+export interface Change {
+  readonly revision: number;
+  readonly key?: string;
+  /** The new value, or null or undefined for a deletion. */
+  readonly value?: string | null;
+}
+
 /**
  * A client of one node. Its methods are called concurrently. A write that rejects has an unknown
  * outcome, unless the error has the property `notApplied: true`. Do not retry writes.
@@ -45,6 +72,21 @@ export interface Client {
   cas?(key: string, value: string, revision: number): Promise<number | false>;
   /** Adds to a counter that starts at 0 and that `get` returns in decimal. */
   increment?(key: string, by: number): Promise<unknown>;
+  /** Atomically runs `then` if all conditions hold, and `otherwise` if not. */
+  transact?(
+    conditions: readonly Condition[],
+    then: readonly Step[],
+    otherwise: readonly Step[],
+  ): Promise<TransactionResult>;
+  /**
+   * Yields the changes of the keys with `prefix` after the revision `after`, until `signal` aborts.
+   * Without `after`, it first yields the current revision. It needs `transact`.
+   */
+  watch?(prefix: string, after: number | undefined, signal: AbortSignal): AsyncIterable<Change>;
+  /** Takes a lock for `ttlMs`. Returns an increasing fencing token, or false if the lock is held. */
+  lock?(name: string, ttlMs: number): Promise<number | false>;
+  /** Releases a lock if `token` still holds it. */
+  unlock?(name: string, token: number): Promise<unknown>;
   /** Returns the name of the current leader, so that faults can target it. */
   leader?(): Promise<string | undefined>;
   close?(): unknown;

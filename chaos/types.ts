@@ -335,10 +335,21 @@ export interface Pace {
 export interface ActiveFault {
   readonly targets: readonly string[];
   readonly detail: string;
+  /** The leader that the fault cuts off. The fault then lasts until another node takes over. */
+  readonly deposed?: Deposed;
+  readonly clocks?: Fault["clocks"];
   /** Reports whether and how the fault has taken effect. May be called repeatedly before `heal`. */
   verify(): FaultEffect | Promise<FaultEffect>;
   /** Ends the fault. Must be idempotent, and the fault must be fully healed when it resolves. */
   heal(): void | Promise<void>;
+}
+
+export interface Deposed {
+  readonly node: SystemNode;
+  /** True if the system reports no leader, so that the nodes are taken in turn. */
+  readonly isGuess: boolean;
+  /** Time after the start of the fault at which the node is cut off. Default: 0. */
+  readonly afterMs?: number;
 }
 
 export interface FaultEffect {
@@ -379,6 +390,12 @@ export interface Fault {
   readonly untilMs: number;
   readonly bit: boolean;
   readonly detail: string;
+  /** For a fault on the leader, whether another node acknowledged a write during it. */
+  readonly failover?: boolean;
+  /** True if the fault was meant for the leader, but the system reports none. */
+  readonly isGuess?: boolean;
+  /** For a clock fault, the settings of each target. */
+  readonly clocks?: Readonly<Record<string, MachineSettings>>;
 }
 
 /** The metadata of a workload that is needed to plan runs. */

@@ -107,8 +107,8 @@ function fitted(line: string, columns: number): string {
 export class LiveView {
   readonly #screen: Screen;
   #timer: ReturnType<typeof setInterval> | undefined;
-  #view: RunView | undefined;
-  #before = "";
+  /** The runs in progress, with their prefixes. The oldest is displayed. */
+  readonly #views = new Map<RunView, string>();
   #drawn = 0;
 
   constructor(screen: Screen) {
@@ -117,8 +117,8 @@ export class LiveView {
 
   /** Displays a run until `end` is called. `before` is a prefix for its name, such as "[2/10] ". */
   show(view: RunView, before: string): void {
-    this.#view = view;
-    this.#before = before;
+    this.#views.set(view, before);
+    clearInterval(this.#timer);
     if (!this.#screen.isTerminal) this.#screen.write(`${before}${view.name}\n`);
     this.#timer = setInterval(
       () => this.#draw(),
@@ -127,11 +127,11 @@ export class LiveView {
     if (this.#screen.isTerminal) this.#draw();
   }
 
-  /** Erases the progress display and prints `line`. */
-  end(line: string): void {
-    clearInterval(this.#timer);
+  /** Erases the progress display of `view`, by default the oldest, and prints `line`. */
+  end(line: string, view: RunView | undefined = this.#views.keys().next().value): void {
+    this.#views.delete(view!);
+    if (this.#views.size === 0) clearInterval(this.#timer);
     this.#erase();
-    this.#view = undefined;
     // Escape control characters, because a verdict quotes output of the system under test.
     this.#screen.write(`${line.split("\n").map(escapeControls).join("\n")}\n`);
   }
@@ -142,11 +142,11 @@ export class LiveView {
   }
 
   #draw(): void {
-    const view = this.#view;
+    const [view, before = ""] = this.#views.entries().next().value ?? [];
     if (view === undefined) return;
     if (!this.#screen.isTerminal) return this.#screen.write(`  ${plainLine(view)}\n`);
     const { columns } = this.#screen;
-    const lines = terminalLines(view, this.#before).map((line) => fitted(line, columns));
+    const lines = terminalLines(view, before).map((line) => fitted(line, columns));
     this.#erase();
     this.#screen.write(`${lines.join("\n")}\n`);
     this.#drawn = lines.length;

@@ -30,7 +30,6 @@ export const MAELSTROM_HELP =
   --latency MS               mean delay of a message between nodes              [0]
   --latency-dist D           ${LATENCY_SHAPES.join(", ")}                     [constant]
   --topology T               ${TOPOLOGIES.join(", ")}   [grid]
-  --availability A           total, or the fraction that must succeed           [any]
   --consistency-models A,B   models to check transactions for                   [strict-serializable]
   --max-txn-length N         operations per transaction                         [4]
   --max-writes-per-key N     writes before a key is replaced                    [16]
@@ -43,7 +42,7 @@ function seconds(text: string): number {
   throw new UsageError(`--nemesis-interval must be a positive number of seconds: got ${text}`);
 }
 
-function share(text: string): number {
+export function parseShare(text: string): number {
   const value = text === "total" ? 1 : Number(text);
   if (text !== "" && value >= 0 && value <= 1) return value;
   throw new UsageError(`--availability must be total or a number from 0 to 1: got ${text}`);
@@ -74,7 +73,7 @@ export function maelstromOptions(flags: MaelstromFlags): MaelstromOptions {
     ...(shape !== undefined &&
       { latencyShape: parseChoice(shape, "latency-dist", LATENCY_SHAPES) }),
     ...(topology !== undefined && { topology: parseChoice(topology, "topology", TOPOLOGIES) }),
-    ...(availability !== undefined && { availability: share(availability) }),
+    ...(availability !== undefined && { availability: parseShare(availability) }),
     ...(consistency !== undefined && { consistency: models(consistency) }),
     ...(length !== undefined && { txnLengthMax: parseInteger(length, "max-txn-length") }),
     ...(interval !== undefined && { faultIntervalMs: seconds(interval) * 1000 }),

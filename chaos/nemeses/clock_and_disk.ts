@@ -39,6 +39,8 @@ async function injectMachineFault(
   return {
     targets: nodeNames(targets),
     detail,
+    ...(bite === describeClockError &&
+      { clocks: Object.fromEntries(targets.map((node) => [node.name, settings(node)])) }),
     async verify(): Promise<FaultEffect> {
       const now = await Promise.all(targets.map((node) => machines.counters(node)));
       const said = now.flatMap((counters, i) => bite(counters, before[i]!) ?? []);
@@ -77,6 +79,25 @@ const CLOCK_JUMP: Nemesis = {
     const settings = ({ name }: SystemNode) => ({ wallOffsetMs: jumps.get(name)! });
     const detail = targets.map(({ name }) => `${name} ${jumps.get(name)} ms`).join(", ");
     return await injectMachineFault(arena, targets, settings, detail, describeClockError);
+  },
+};
+
+/** Outlasts the elections and restarts that other nemeses cause. */
+export const CLOCK_SKEW: Nemesis = {
+  name: "clock-skew",
+  summary: "Keeps the wall clock of the first leader wrong, by an hour or a day, for the whole run",
+  needs: ["clocks"],
+  layer: "machines",
+  pace: { quietMs: [100, 300], faultMs: [DAY_MS, DAY_MS] },
+  async strike(arena) {
+    const targets = await choose(arena, "leader");
+    const wallOffsetMs = pick(arena.random, [-DAY_MS, -DAY_MS / 24, DAY_MS / 24, DAY_MS]);
+    const detail = `${targets[0]!.name} ${wallOffsetMs} ms`;
+    const settings = () => ({ wallOffsetMs });
+    const fault = await injectMachineFault(arena, targets, settings, detail, describeClockError);
+    // The node may be down when the run ends.
+    const atStart = await fault.verify();
+    return { ...fault, verify: () => atStart.bit ? atStart : fault.verify() };
   },
 };
 

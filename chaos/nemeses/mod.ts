@@ -4,9 +4,9 @@ import type { Ability, Nemesis } from "../types.ts";
 import { commandNemesis } from "./custom_command.ts";
 import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
 import { LAG, LINK_NEMESES, LOST_REPLIES } from "./links.ts";
-import { MACHINE_NEMESES } from "./clock_and_disk.ts";
+import { CLOCK_SKEW, MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
-import { PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
+import { PARTITION_FOLLOWER, PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
 import { POWER_NEMESES } from "./power.ts";
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
 import { STALE_FAILOVER } from "./stale_failover.ts";
@@ -32,6 +32,8 @@ export const NEMESES: readonly Nemesis[] = [
   ...PROCESS_SINGLES,
   ...DAMAGE_SINGLES,
   ...PARTITION_SINGLES,
+  PARTITION_FOLLOWER,
+  CLOCK_SKEW,
   LAG,
   LOST_REPLIES,
   STALE_FAILOVER,

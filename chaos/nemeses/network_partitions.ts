@@ -13,7 +13,7 @@ import type {
   NemesisContext,
   Random,
 } from "../types.ts";
-import { inTurn, minoritySize, nodeNames } from "./targets.ts";
+import { findLeader, inTurn, minoritySize, nodeNames } from "./targets.ts";
 
 /** The links that a partition cuts, with a description. */
 export interface Cut {
@@ -163,7 +163,8 @@ async function injectPartition(
 ): Promise<ActiveFault | undefined> {
   const { system, random } = arena;
   const names = nodeNames(inTurn(arena, "links"));
-  const leader = (await system.leader())?.name ?? names[0]!;
+  const deposed = shape === "leader" ? await findLeader(arena) : undefined;
+  const leader = (deposed?.node ?? await system.leader())?.name ?? names[0]!;
   const draw = (source: Random) => SHAPES[shape]!({ names, leader, random: source });
   const first = draw(random);
   // Only the proxy counts the traffic of healthy links. The alternatives leave `random` alone.
@@ -174,7 +175,8 @@ async function injectPartition(
         ...Array.from({ length: ALTERNATIVES }, (_, i) => draw(seededRandom(i + 1))),
       ])
       : first;
-  return await injectLinkFault(arena, links, { kind: "blackhole" }, `${shape}: ${detail}`);
+  const fault = await injectLinkFault(arena, links, { kind: "blackhole" }, `${shape}: ${detail}`);
+  return fault && { ...fault, deposed };
 }
 
 const PARTITION: Nemesis = {
@@ -199,5 +201,22 @@ export const PARTITION_SINGLES: readonly Nemesis[] = Object.keys(SHAPES).map((sh
   summary: `Partitions the network, always with the shape ${shape}`,
   strike: (arena) => injectPartition(arena, shape),
 }));
+
+/** Exposes reads from a follower's own copy, which the majority keeps overwriting. */
+export const PARTITION_FOLLOWER: Nemesis = {
+  ...PARTITION,
+  name: "partition-follower",
+  summary: "Isolates a node that is not the leader",
+  async strike(arena) {
+    const names = nodeNames(arena.system.nodes);
+    // Without a reported leader, the first node is the most likely one.
+    const leader = (await arena.system.leader())?.name ?? names[0]!;
+    const followers = names.filter((name) => name !== leader);
+    if (followers.length === 0) return undefined;
+    const { random } = arena;
+    const { links, detail } = isolate(pick(random, followers), { names, leader, random });
+    return await injectLinkFault(arena, links, { kind: "blackhole" }, `follower: ${detail}`);
+  },
+};
 
 export const PARTITION_NEMESES: readonly Nemesis[] = [PARTITION];

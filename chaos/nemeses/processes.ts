@@ -4,7 +4,7 @@
 import { pick, shuffled } from "../random.ts";
 import type { ActiveFault, Nemesis, NemesisContext, SystemNode } from "../types.ts";
 import { sleepUnlessAborted } from "../sleep.ts";
-import { type Choice, CHOICES, choose, nodeNames } from "./targets.ts";
+import { type Choice, CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 const TERMINATE_TIMEOUT_MS = 15_000;
 const READY_TIMEOUT_MS = 30_000;
@@ -62,15 +62,17 @@ function paused(
 }
 
 async function kill(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
-  const targets = await choose(arena, choice);
+  const deposed = choice === "leader" ? await findLeader(arena) : undefined;
+  const targets = deposed ? [deposed.node] : await choose(arena, choice);
   await Promise.all(targets.map((node) => arena.system.kill(node)));
-  return killed(arena, choice, targets);
+  return { ...killed(arena, choice, targets), deposed };
 }
 
 async function pause(arena: NemesisContext, choice: Choice): Promise<ActiveFault> {
-  const targets = await choose(arena, choice);
+  const deposed = choice === "leader" ? await findLeader(arena) : undefined;
+  const targets = deposed ? [deposed.node] : await choose(arena, choice);
   await Promise.all(targets.map((node) => arena.system.pause(node)));
-  return paused(arena, choice, targets);
+  return { ...paused(arena, choice, targets), deposed };
 }
 
 const KILL: Nemesis = {

@@ -1,11 +1,14 @@
 // Fault scheduler. Each layer (nodes, links, machines) has at most one active fault, and its
 // nemeses take turns in random order. The layers run concurrently, unless the schedule is
-// sequential. Every fault is healed before the scheduler returns, even after an error.
+// sequential. A fault on the leader lasts until a failover. If the leader is unknown, a sequential
+// schedule repeats it on each node until writes stall. Every fault is healed before the scheduler returns, even after an error.
 
 import { between, seededRandom, shuffled } from "../random.ts";
 import type {
   ActiveFault,
+  Deposed,
   Fault,
+  FaultEffect,
   Layer,
   Nemesis,
   NemesisContext,
@@ -14,6 +17,8 @@ import type {
   System,
 } from "../types.ts";
 import { sleepUnlessAborted } from "../sleep.ts";
+import type { Failover } from "./failover.ts";
+import { guessAgain } from "./targets.ts";
 
 export interface ScheduleOptions {
   readonly nemeses: readonly Nemesis[];
@@ -25,6 +30,12 @@ export interface ScheduleOptions {
   readonly isSequential?: boolean;
   /** Waits until the system has recovered from a fault that was healed at `healedAtMs`. */
   readonly awaitRecovery?: (healedAtMs: number) => Promise<void>;
+  /** Waits until another node has taken over. Returns undefined if that cannot be expected. */
+  readonly awaitFailover?: (deposed: Deposed) => Promise<Failover | undefined>;
+  /** Time without faults at the start, in addition to the first pause. Default: 0. */
+  readonly warmUpMs?: number;
+  /** Called when a nemesis has had its turn, before its last fault is healed. */
+  readonly onTurnEnd?: (nemesis: string) => void;
   /** Called before a fault is healed, with the time since which it was fully in place. */
   readonly beforeHeal?: (fault: Fault, sinceMs: number) => void;
   /** Returns true when the run has ended. */
@@ -70,13 +81,19 @@ class Schedule {
     const stopped = () => this.#stopped;
     const arena: NemesisContext = { system, random, stopped };
     try {
+      await sleepUnlessAborted(this.#options.warmUpMs ?? 0, stopped);
       while (!stopped()) {
         for (const nemesis of isSequential ? track : shuffled(random, track)) {
-          await sleepUnlessAborted(between(random, pace?.quietMs ?? nemesis.pace.quietMs), stopped);
-          if (healedAtMs !== undefined) await awaitRecovery?.(healedAtMs);
-          if (stopped()) return;
-          await this.#inject(nemesis, arena);
-          healedAtMs = performance.now();
+          for (let turn = 1, repeats = true; repeats; turn++) {
+            await sleepUnlessAborted(
+              between(random, pace?.quietMs ?? nemesis.pace.quietMs),
+              stopped,
+            );
+            if (healedAtMs !== undefined) await awaitRecovery?.(healedAtMs);
+            if (stopped()) return;
+            repeats = await this.#inject(nemesis, arena, isSequential ? turn : Infinity);
+            healedAtMs = performance.now();
+          }
         }
       }
     } catch (cause) {
@@ -85,44 +102,64 @@ class Schedule {
     }
   }
 
-  async #inject(nemesis: Nemesis, arena: NemesisContext): Promise<void> {
+  /** Injects and heals one fault. Returns whether the nemesis must try the next node. */
+  async #inject(nemesis: Nemesis, arena: NemesisContext, turn: number): Promise<boolean> {
+    const { system, pace, awaitFailover, beforeHeal, onTurnEnd } = this.#options;
     const atMs = performance.now();
     const strike = await nemesis.strike(arena);
-    if (strike === undefined) return;
+    if (strike === undefined) return false;
+    const { targets, deposed, clocks } = strike;
     const place = this.faults.length;
-    const report = (fault: Omit<Fault, "kind" | "targets" | "atMs">) => {
-      this.faults[place] = { kind: nemesis.name, targets: strike.targets, atMs, ...fault };
+    const fixed = { kind: nemesis.name, targets, atMs, ...clocks && { clocks } };
+    const report = (fault: Omit<Fault, keyof typeof fixed>) => {
+      this.faults[place] = { ...fixed, ...fault, ...deposed?.isGuess && { isGuess: true } };
       this.#options.onFault?.(this.faults[place], place);
     };
     report({ untilMs: Infinity, bit: false, detail: strike.detail });
-    const bite = await this.#holdAndHeal(nemesis, strike, arena, this.faults[place]!);
-    const detail = [strike.detail, bite.detail].filter((text) => text !== "").join("; ");
-    report({ untilMs: performance.now(), bit: bite.bit, detail });
-  }
-
-  /** Keeps a fault active for its duration, checks whether it took effect, and heals it. */
-  async #holdAndHeal(
-    nemesis: Nemesis,
-    strike: ActiveFault,
-    { random, stopped }: NemesisContext,
-    fault: Fault,
-  ) {
-    const { pace, beforeHeal } = this.#options;
     const sinceMs = performance.now();
+    let failover: Failover | undefined;
+    let bite: FaultEffect;
+    let repeats: boolean;
     try {
-      await sleepUnlessAborted(between(random, pace?.faultMs ?? nemesis.pace.faultMs), stopped);
-      const deadlineMs = performance.now() + EXTENSION_MS;
-      for (;;) {
-        const bite = await strike.verify();
-        if (bite.bit || stopped() || performance.now() > deadlineMs) {
-          beforeHeal?.(fault, sinceMs);
-          return bite;
-        }
-        await sleepUnlessAborted(VERIFY_INTERVAL_MS, stopped);
-      }
+      [failover] = await Promise.all([
+        deposed && awaitFailover?.(deposed),
+        sleepUnlessAborted(
+          between(arena.random, pace?.faultMs ?? nemesis.pace.faultMs),
+          arena.stopped,
+        ),
+      ]);
+      bite = await awaitEffect(strike, arena.stopped);
+      repeats = deposed?.isGuess === true && failover?.hasStalled === false &&
+        turn < system.nodes.length;
+      if (failover?.isObserved === false) guessAgain(system, deposed!.node);
+      if (!repeats) onTurnEnd?.(nemesis.name);
+      beforeHeal?.(this.faults[place]!, sinceMs);
     } finally {
       await strike.heal();
     }
+    const details = [
+      strike.detail,
+      deposed?.isGuess && "no leader is reported, so the nodes are taken in turn",
+      bite.detail,
+      failover && `${failover.isObserved ? "another" : "no other"} node acknowledged a write`,
+    ];
+    report({
+      untilMs: performance.now(),
+      bit: bite.bit,
+      detail: details.filter(Boolean).join("; "),
+      ...failover && { failover: failover.isObserved },
+    });
+    return repeats;
+  }
+}
+
+/** Waits, for at most `EXTENSION_MS`, until a fault has taken effect. */
+async function awaitEffect(strike: ActiveFault, stopped: () => boolean): Promise<FaultEffect> {
+  const deadlineMs = performance.now() + EXTENSION_MS;
+  for (;;) {
+    const bite = await strike.verify();
+    if (bite.bit || stopped() || performance.now() > deadlineMs) return bite;
+    await sleepUnlessAborted(VERIFY_INTERVAL_MS, stopped);
   }
 }
 

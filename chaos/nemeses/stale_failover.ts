@@ -4,10 +4,12 @@
 import { sleepUnlessAborted } from "../sleep.ts";
 import type { Nemesis } from "../types.ts";
 import { between, injectLinkFault } from "./network_partitions.ts";
-import { inTurn, nodeNames } from "./targets.ts";
+import { findLeader, inTurn, nodeNames } from "./targets.ts";
 
 /** Time for which the follower misses writes. */
 const BEHIND_MS = 900;
+/** Time allowed for moving the cut from the follower to the leader. */
+const SWAP_MS = 100;
 
 export const STALE_FAILOVER: Nemesis = {
   name: "stale-failover",
@@ -18,7 +20,8 @@ export const STALE_FAILOVER: Nemesis = {
   async strike(arena) {
     const { links: controls } = arena.system;
     const names = nodeNames(inTurn(arena, "links"));
-    const leader = (await arena.system.leader())?.name ?? names[0]!;
+    const deposed = { ...await findLeader(arena), afterMs: BEHIND_MS + SWAP_MS };
+    const leader = deposed.node.name;
     const [follower, ...others] = names.filter((name) => name !== leader);
     if (follower === undefined) return undefined;
     const [followerLinks, leaderLinks] = [between([follower], others), between([leader], others)];
@@ -40,6 +43,7 @@ export const STALE_FAILOVER: Nemesis = {
     const swapping = swap().catch(() => {});
     return {
       ...strike,
+      deposed,
       async heal() {
         isHealed = true;
         await swapping;

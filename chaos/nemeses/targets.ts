@@ -1,7 +1,7 @@
 // Selects the target nodes of a fault.
 
 import { shuffled } from "../random.ts";
-import type { Layer, NemesisContext, System, SystemNode } from "../types.ts";
+import type { Deposed, Layer, NemesisContext, System, SystemNode } from "../types.ts";
 
 /** A rule for selecting target nodes. */
 export type Choice = "one" | "minority" | "majority" | "all" | "leader";
@@ -30,6 +30,23 @@ export function inTurn({ system, random }: NemesisContext, layer: Layer): System
   return nodes;
 }
 
+/** Index of the node that is next taken for the leader, per system that reports none. */
+const guesses = new WeakMap<System, number>();
+
+/** Returns the leader or, if the system reports none, the next node in a fixed rotation. */
+export async function findLeader({ system }: NemesisContext): Promise<Deposed> {
+  const leader = await system.leader();
+  if (leader !== undefined) return { node: leader, isGuess: false };
+  const index = guesses.get(system) ?? 0;
+  guesses.set(system, index + 1);
+  return { node: system.nodes[index % system.nodes.length]!, isGuess: true };
+}
+
+/** Makes `node` the next guess, because no other node served while it was cut off. */
+export function guessAgain(system: System, node: SystemNode): void {
+  guesses.set(system, Math.max(0, system.nodes.indexOf(node)));
+}
+
 /**
  * Selects the nodes for `choice`. If no leader is known, "leader" selects the next node in turn.
  */
@@ -38,9 +55,8 @@ export async function choose(arena: NemesisContext, choice: Choice): Promise<Sys
   const { nodes } = system;
   const minority = minoritySize(nodes.length);
   if (choice === "all") return [...nodes];
-  const leader = choice === "leader" ? await system.leader() : undefined;
-  if (leader !== undefined) return [leader];
-  const count = { one: 1, leader: 1, minority, majority: Math.floor(nodes.length / 2) + 1 }[choice];
+  if (choice === "leader") return [(await findLeader(arena)).node];
+  const count = { one: 1, minority, majority: Math.floor(nodes.length / 2) + 1 }[choice];
   return inTurn(arena, "nodes").slice(0, count);
 }
 

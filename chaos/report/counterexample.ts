@@ -39,6 +39,7 @@ export function buildCounterexampleTable(
   judgement: CheckResult,
   calls: readonly RecordedCall[],
   faults: readonly Fault[],
+  cited: readonly number[] = [],
 ): CounterexampleTable | undefined {
   const { verdict, operations } = judgement;
   const counterexample = verdict?.counterexample;
@@ -48,8 +49,10 @@ export function buildCounterexampleTable(
   const reported = counterexample.operations.map(callOf).filter((call) => call !== undefined);
   const wrong = callOf(counterexample.blocked);
   if (reported.length < counterexample.operations.length || wrong === undefined) return undefined;
+  // The table also has the calls that the headline cites.
+  const shown = new Set([...reported, ...cited.flatMap((place) => byPlace.get(place) ?? [])]);
   return {
-    rows: reported.toSorted((a, b) => a.atMs - b.atMs).map((call) => ({
+    rows: [...shown].sort((a, b) => a.atMs - b.atMs).map((call) => ({
       atMs: call.atMs,
       node: call.node,
       client: call.client,
@@ -61,6 +64,8 @@ export function buildCounterexampleTable(
         ? "may or may not have taken effect"
         : call.doneMs! <= wrong.atMs
         ? `completed ${duration(wrong.atMs - call.doneMs!)} before the impossible call started`
+        : call.atMs > wrong.doneMs!
+        ? "started after the impossible call"
         : "concurrent with the impossible call",
       impossible: call === wrong,
     })),

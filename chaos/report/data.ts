@@ -180,7 +180,12 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
   // Nodes that joined during the run appear only in the spans.
   const nodes = [...new Set([...record.nodes, ...spans.map(({ node }) => node)])];
   const kinds = [...new Set(record.calls.map(({ kind }) => kind))];
-  const account = buildCounterexampleTable(record.judgement, record.calls, faults);
+  const account = buildCounterexampleTable(
+    record.judgement,
+    record.calls,
+    faults,
+    results.anomalies?.calls,
+  );
   const nodeAt = new Map(nodes.map((node, i) => [node, i]));
   return {
     title: formatTitle(record),
@@ -215,6 +220,9 @@ export function reportData(record: RunRecord, results: RunResults): ReportData {
     files: [
       "history.ndjson",
       "history.edn",
+      ...options.workload.includes("+")
+        ? options.workload.split("+").map((workload) => `history-${workload}.edn`)
+        : [],
       "results.json",
       ...Object.keys(record.files),
       ...nodes.map((node) => `nodes/${node}.log`),

@@ -1,12 +1,21 @@
 // Converts a history to Jepsen's EDN format: one map per event, with `:index`, `:time` (in
-// nanoseconds), `:process`, `:type`, `:f` and `:value`. The extra `:input` and `:output` keys let
-// the checker read the history back without loss.
+// nanoseconds), `:process`, `:type`, `:f` and `:value`. These follow the conventions of Jepsen's
+// workloads (`jepsen.ts`). The extra `:input` and `:output` keys let the checker read the history
+// back without loss.
 
-/** Formats a JSON value as EDN. Strings stay strings; the caller writes keyword values itself. */
+import type { RecordedCall } from "../workloads/types.ts";
+import { Keyword, translateToJepsen } from "./jepsen.ts";
+
+/** Formats a value as EDN. */
 function edn(value: unknown): string {
   if (value === null || value === undefined) return "nil";
   if (typeof value === "string") return JSON.stringify(value);
   if (typeof value !== "object") return String(value);
+  if (value instanceof Keyword) return `:${value.name}`;
+  if (value instanceof Set) return `#{${[...value].map(edn).join(" ")}}`;
+  if (value instanceof Map) {
+    return `{${[...value].map((pair) => pair.map(edn).join(" ")).join(", ")}}`;
+  }
   if (Array.isArray(value)) return `[${value.map(edn).join(" ")}]`;
   return `{${
     Object.entries(value).filter(([, field]) => field !== undefined)
@@ -24,7 +33,9 @@ interface Event {
   readonly type: string;
   readonly f?: string;
   readonly value?: unknown;
-  readonly input?: { readonly f: string; readonly key?: unknown; readonly value?: unknown };
+  readonly input?: unknown;
+  readonly kind?: string;
+  readonly workload?: string;
   readonly output?: unknown;
   readonly node?: string;
   readonly error?: string;
@@ -33,49 +44,39 @@ interface Event {
   readonly timeMs: number;
 }
 
-/** Wraps a keyed value as `[key value]`, as `jepsen.independent` does. */
-function keyedValue(input: Event["input"], value: unknown): unknown {
-  return input?.key === undefined ? value : [input.key, value];
+/** Returns the call of each event of a client. */
+function pairEvents(events: readonly Event[]): Map<Event, RecordedCall> {
+  const calls = new Map<Event, RecordedCall>();
+  const open = new Map<number | string, RecordedCall>();
+  events.forEach((event, call) => {
+    const { process, type, input, kind, output, error } = event;
+    if (process === "nemesis") return;
+    if (type === "invoke") open.set(process, { input, kind, call } as RecordedCall);
+    else Object.assign(open.get(process)!, { outcome: { type, output, error } });
+    calls.set(event, open.get(process)!);
+  });
+  return calls;
 }
 
 /** Converts the lines of `history.ndjson` to EDN. */
 export function toEdn(lines: Iterable<string>): string {
-  const open = new Map<number | string, Event>();
-  const out: string[] = [];
-  let index = 0;
-  for (const line of lines) {
-    if (line === "") continue;
-    const event: Event = JSON.parse(line);
-    const invoked = event.type === "invoke" ? event : open.get(event.process);
-    if (event.type === "invoke") open.set(event.process, event);
-    const fields: string[] = [
-      `:index ${index++}`,
-      `:time ${Math.round(event.timeMs * 1e6)}`,
-      `:process ${typeof event.process === "number" ? event.process : `:${event.process}`}`,
-      `:type :${event.type}`,
-      `:f :${event.f ?? invoked?.input?.f ?? "unknown"}`,
-    ];
-    if (event.process === "nemesis") fields.push(`:value ${edn(event.value)}`);
-    else if (event.type === "invoke") {
-      fields.push(`:value ${edn(keyedValue(event.input, event.input?.value))}`);
-      fields.push(`:input ${edn(event.input)}`);
-      fields.push(`:node ${edn(event.node)}`);
-    } else {
-      const response = (event.output as { value?: unknown } | null | undefined)?.value;
-      const value = event.type !== "ok" || invoked?.input?.value !== undefined
-        ? invoked?.input?.value
-        : response ??
-          (typeof event.output === "object" && !Array.isArray(event.output)
-            ? undefined
-            : event.output);
-      fields.push(`:value ${edn(keyedValue(invoked?.input, value))}`);
-      if (event.output !== undefined) fields.push(`:output ${edn(event.output)}`);
-      if (event.error !== undefined) fields.push(`:error ${edn(event.error)}`);
-      if (event.applied !== undefined) fields.push(`:applied ${event.applied}`);
-      if (event.partition !== undefined) fields.push(`:partition ${edn(event.partition)}`);
-      open.delete(event.process);
-    }
-    out.push(`{${fields.join(", ")}}`);
-  }
-  return out.join("\n") + "\n";
+  const events = [...lines].filter((line) => line !== "").map((line): Event => JSON.parse(line));
+  const calls = pairEvents(events);
+  const translate = translateToJepsen([...new Set(calls.values())]);
+  return events.map((event, index) => {
+    const { process, type, input, node, output, error, applied, partition, workload } = event;
+    const call = calls.has(event) ? translate(calls.get(event)!) : undefined;
+    const answered = type === "ok" && call?.isRejected || undefined;
+    const { f = event.f, invoked = event.value, completed = invoked } = call ?? {};
+    return edn({
+      index,
+      time: Math.round(event.timeMs * 1e6),
+      process: typeof process === "number" ? process : new Keyword(process),
+      type: new Keyword(answered ? "fail" : type),
+      // A keyword has no spaces.
+      f: new Keyword(f!.replaceAll(" ", "-")),
+      value: (type === "ok" && !answered ? completed : invoked) ?? null,
+      ...{ input, node, output, error, answered, applied, partition, workload },
+    }) + "\n";
+  }).join("");
 }

@@ -68,6 +68,7 @@ const CHECKED_PROPERTIES: Readonly<Record<string, string>> = {
   predicate: "strictly serializable",
   ttl: "correct",
   lock: "correct",
+  mutex: "correct",
   counter: "correct",
   watch: "correct",
 };
@@ -78,7 +79,7 @@ export function formatVerdict(record: RunRecord): string {
   const system = describeSystem(options);
   const done = counts.ok + counts.fail + counts.info;
   if (valid === "unknown") return `This run of ${system} is inconclusive.`;
-  const what = `${counted(done, "operation")} of ${options.workload} by ` +
+  const what = `${counted(done, "operation")} of ${listed(options.workload.split("+"))} by ` +
     `${counted(options.concurrency, "client")} in ${seconds(elapsedMs)}`;
   const property = CHECKED_PROPERTIES[options.workload] ?? "linearizable";
   if (valid === false) {
@@ -94,7 +95,9 @@ export function formatVerdict(record: RunRecord): string {
     ? "; one leader served throughout"
     : `; the leader changed ${["", "once", "twice"][changes] ?? `${changes} times`}`;
   const { conclusion, verdict, holds } = judgement;
-  const shown = conclusion !== undefined
+  const shown = judgement.workload !== undefined
+    ? ": every workload passed its checks"
+    : conclusion !== undefined
     ? `: ${conclusion.holds}`
     : verdict?.verdict === "unknown" && holds !== undefined
     ? ` are ${holds}`

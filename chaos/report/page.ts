@@ -35,7 +35,7 @@ function why(data: ReportData): string {
   const { valid, reason, flaws, anomalies, warning, checker } = data.results;
   const box = (tone: string, title: string, html: string) =>
     `<div class="why ${tone}"><b>${title}</b>${html}</div>`;
-  const caveat = warning === undefined
+  const caveat = warning === undefined || reason.includes(warning)
     ? ""
     : box("unknown", "Mostly unavailable", escapeHtml(warning));
   if (valid === true) return caveat;
@@ -176,8 +176,17 @@ function again(data: ReportData): string {
   }</footer>`;
 }
 
-/** Returns the report's HTML. `checkerPage` is the checker's own page, embedded in an iframe. */
-export function reportPage(data: ReportData, checkerPage: string | undefined): string {
+/**
+ * Returns the report's HTML.
+ *
+ * @param checkerPage the checker's own page, which is embedded in an iframe
+ * @param breakdown further sections, as HTML
+ */
+export function reportPage(
+  data: ReportData,
+  checkerPage: string | undefined,
+  breakdown = "",
+): string {
   const tone = data.word.toLowerCase();
   const stats = data.figures.map(({ label, value, note }) =>
     `<div class="figure"><div class="label">${escapeHtml(label)}</div><div class="value">${
@@ -200,6 +209,7 @@ ${why(data)}
 ${account(data)}
 ${charts(data)}
 ${proof(data, checkerPage)}
+${breakdown}
 ${faults(data)}
 ${gates(data)}
 ${again(data)}

@@ -3,8 +3,9 @@
 
 import { renderPage } from "../../checker/mod.ts";
 import { summarizeAnomalies } from "../anomalies.ts";
-import { describeOutages, okByKind } from "../coverage_checks.ts";
+import { okByKind, SERVICE_CHECK } from "../coverage_checks.ts";
 import type { RunRecord, RunResults } from "../run_record.ts";
+import { renderBreakdown } from "./breakdown.ts";
 import { reportData } from "./data.ts";
 import { toEdn } from "./edn.ts";
 import { reportPage } from "./page.ts";
@@ -15,7 +16,7 @@ export function buildResults(record: RunRecord): RunResults {
   const anomalies = summarizeAnomalies(record.judgement, record.calls, record.faults);
   const warning = record.valid === false
     ? undefined
-    : describeOutages(record.calls, record.elapsedMs, record.options.rate);
+    : record.gates.find(({ name }) => name === SERVICE_CHECK)?.detail;
   return {
     name: record.name,
     valid: record.valid,
@@ -36,6 +37,8 @@ export function buildResults(record: RunRecord): RunResults {
     gates: record.gates,
     ...(anomalies && { anomalies }),
     ...(warning && { warning }),
+    ...(record.waived && { waived: record.waived }),
+    ...(record.passed && { passed: record.passed }),
     flaws,
     figures: record.figures ?? [],
     ...(verdict === undefined ? {} : {
@@ -63,14 +66,25 @@ export function reportFiles(record: RunRecord): Record<string, string> {
   return {
     ...record.files,
     "results.json": JSON.stringify(results, undefined, 2) + "\n",
-    "index.html": reportPage(reportData(record, results), checkerPage),
+    "index.html": reportPage(reportData(record, results), checkerPage, renderBreakdown(record)),
   };
 }
 
 /** Writes the report into `dir`, which already contains `history.ndjson` and the node logs. */
 export function writeReport(record: RunRecord, dir: string): void {
   const history = Deno.readTextFileSync(`${dir}/history.ndjson`);
-  const files = { "history.edn": toEdn(history.split("\n")), ...reportFiles(record) };
+  const lines = history.split("\n").filter((line) => line !== "");
+  const files: Record<string, string> = { "history.edn": toEdn(lines), ...reportFiles(record) };
+  const workloads = record.options.workload.split("+");
+  if (workloads.length > 1) {
+    // A model checks one workload. The events of the nemesis belong to all of them.
+    const owners = lines.map((line): string | undefined => JSON.parse(line).workload);
+    for (const workload of workloads) {
+      const own = lines.filter((_, i) => (owners[i] ?? workload) === workload);
+      files[`history-${workload}.ndjson`] = own.map((line) => `${line}\n`).join("");
+      files[`history-${workload}.edn`] = toEdn(own);
+    }
+  }
   for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${dir}/${name}`, text);
   if (record.valid !== false) dropData(`${dir}/nodes`);
 }

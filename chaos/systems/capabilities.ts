@@ -65,7 +65,11 @@ export const CAPABILITIES = {
     isLinked: true,
   },
   /** Upper bound for a user's module. Its actual features are detected by probing. */
-  module: { features: ["kv", "cas", "sums"], suffers: PROCESS, isLinked: true },
+  module: {
+    features: ["kv", "cas", "conditions", "txn", "sums", "watch", "locks"],
+    suffers: PROCESS,
+    isLinked: true,
+  },
   maelstrom: {
     features: ["messages"],
     suffers: ["pauses", "links", "packet-loss", "slow-links", "frames"],

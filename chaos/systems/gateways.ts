@@ -1,7 +1,7 @@
 // Address layout and command line of the gateway process, for systems that do not speak the key
 // API.
 
-import { freePorts } from "../../scripts/support/ports.ts";
+import { takePorts } from "./ports.ts";
 import { denoCommand, localPath } from "./deno_command.ts";
 import type { Command } from "./node_process.ts";
 import type { Layout } from "./network_layout.ts";
@@ -28,7 +28,7 @@ export function withGateways(layout: Layout): {
   readonly layout: Layout;
   readonly fronts: readonly Front[];
 } {
-  const ports = freePorts(layout.places.length);
+  const ports = takePorts(layout.places.length);
   const listen = (place: number) => `127.0.0.1:${ports[place]}`;
   return {
     layout: {

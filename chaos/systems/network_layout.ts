@@ -3,7 +3,7 @@
 
 import type { ProxiedLink } from "../links/messages.ts";
 import type { Link } from "../types.ts";
-import { freePorts } from "../../scripts/support/ports.ts";
+import { takePorts } from "./ports.ts";
 
 /** Addresses and paths of one node. */
 export interface NodeLocation {
@@ -79,7 +79,7 @@ export function loopbackLayout(
   const block = 3 + (shape.proxied ? diallers.length : 0);
   /** Ports per node: one block, and another for each additional port. */
   const each = block * (1 + extras.length);
-  const ports = freePorts(each * names.length);
+  const ports = takePorts(each * names.length);
   const address = (name: string, place: number) =>
     `127.0.0.1:${ports[each * names.indexOf(name) + place]}`;
   const httpOf = (name: string) => address(name, 0);

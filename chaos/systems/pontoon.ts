@@ -2,7 +2,7 @@
 // `GET /cluster`.
 
 import { nodeScript } from "../../scripts/support/node_script.ts";
-import { freePorts } from "../../scripts/support/ports.ts";
+import { takePorts } from "./ports.ts";
 import type { PartitionStatus } from "../types.ts";
 import type { SystemKind } from "./cluster.ts";
 import { denoCommand, ROOT } from "./deno_command.ts";
@@ -68,7 +68,7 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
   const redisPorts = new Map<string, number>();
   const redisFlags = ({ name, http }: NodeLocation) => {
     if (!options.redis) return [];
-    if (!redisPorts.has(name)) redisPorts.set(name, freePorts(1)[0]!);
+    if (!redisPorts.has(name)) redisPorts.set(name, takePorts(1)[0]!);
     return ["--redis", http.replace(/\d+$/, String(redisPorts.get(name)))];
   };
   return {

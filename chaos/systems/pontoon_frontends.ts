@@ -1,7 +1,7 @@
 // The systems `pontoon-redis` and `pontoon-deno-kv`: ordinary Pontoon nodes, reached through a
 // gateway that translates the key API to their Redis or Deno KV frontend.
 
-import { freePorts } from "../../scripts/support/ports.ts";
+import { takePorts } from "./ports.ts";
 import type { SystemKind } from "./cluster.ts";
 import { gatewayCommand, withGateways } from "./gateways.ts";
 import type { Layout } from "./network_layout.ts";
@@ -14,7 +14,7 @@ export function viaFrontend(
   plain: Layout,
 ): { kind: SystemKind; layout: Layout } {
   const { layout, fronts } = withGateways(plain);
-  const ports = name === "pontoon-redis" ? freePorts(2 * plain.places.length) : [];
+  const ports = name === "pontoon-redis" ? takePorts(2 * plain.places.length) : [];
   const frontends = Array.from(ports, (port) => `127.0.0.1:${port}`);
   const gateways = fronts.map(({ listen, target }, i) => ({
     listen,

@@ -19,6 +19,7 @@ import type {
 
 const ACCOUNTS = 5;
 const BALANCE = 100;
+export const BANK_TOTAL: number = ACCOUNTS * BALANCE;
 const TRANSFER_MAX = 20;
 /** Largest transfer if balances may be negative. It makes overdrafts common. */
 const OVERDRAFT_TRANSFER_MAX = 2 * BALANCE;
@@ -109,7 +110,9 @@ class BankRun implements WorkloadRun {
     // An interactive transaction does not expose revisions.
     const comparesRevisions = isTagged(bank) && this.#sdk === undefined;
     const input = transfer(bank, [from, source], [to, target], amount, comparesRevisions);
-    return this.#call("transfer", input, this.#persists);
+    // The model ignores `transfer`, which is the call in Jepsen's terms.
+    const described = { ...input, transfer: { from: one, to: keys.indexOf(to), amount } };
+    return this.#call("transfer", described, this.#persists);
   }
 
   #call(kind: string, input: GroupTxn, persists: boolean): Call {
@@ -160,11 +163,11 @@ class BankRun implements WorkloadRun {
       // A replayed response contains only revisions, no values.
       if (results.some(({ found, value }) => found === true && value === undefined)) continue;
       const total = results.reduce((sum, { value }) => sum + Number(value ?? 0), 0);
-      if (total === ACCOUNTS * BALANCE) continue;
+      if (total === BANK_TOTAL) continue;
       const { group } = input as unknown as GroupTxn;
       violations.push({
         anomaly: "wrong total",
-        message: `the accounts of ${group} sum to ${total} instead of ${ACCOUNTS * BALANCE}`,
+        message: `the accounts of ${group} sum to ${total} instead of ${BANK_TOTAL}`,
         calls: [call],
       });
     }

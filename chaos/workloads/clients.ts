@@ -1,5 +1,6 @@
-// Rate-limited, closed-loop clients. Each client has one call in flight and picks nodes according
-// to its habit. Independent of the workload.
+// Rate-limited, closed-loop clients. Each client picks nodes according to its habit. If a call is
+// slow, the client leaves it open and continues as a new process, so that a stalled node cannot keep
+// all clients from seeing a failover. Independent of the workload.
 
 import { pick } from "../random.ts";
 import type { Random, SendRpc, SystemNode } from "../types.ts";
@@ -39,6 +40,17 @@ const CLIENT_TIMEOUT_MS = 3000;
 /** Minimum pause after a failed call, to avoid busy-looping against a node that is down. */
 const AFTER_FAILURE_MS = 200;
 const DECIDE_PAUSE_MS = 100;
+/** Number of final reads in flight. */
+const READERS = 8;
+/**
+ * Time after which a client leaves a call open. For a client that writes, it doubles with each open
+ * call on the same node, because every write of unknown outcome makes the check harder.
+ */
+const HANDOVER_MS = 250;
+/** Maximum number of calls that a client leaves open. It then waits for its current call. */
+const OPEN_MAX = { writer: 4, reader: 12 };
+/** Number of recent reads that can be repeated. */
+const REMEMBERED_MAX = 50_000;
 /** Probability that a moving client follows a successful call with a read on the next node. */
 const LOOK = 0.7;
 
@@ -46,10 +58,25 @@ function habitOf({ habit }: ClientOptions, client: number): ClientHabit {
   return habit === "mixed" ? CLIENT_HABITS[1 + client % 3]! : habit;
 }
 
+function isRead({ kind, input }: Call): boolean {
+  return ["get", "contains"].includes(kind) || kind.startsWith("read") ||
+    (input as { readonly f?: unknown }).f === "get";
+}
+
+/** Resolves like `pending`, or to undefined after `timeoutMs`. */
+function within<T>(pending: Promise<T>, timeoutMs: number): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(undefined), timeoutMs);
+    pending.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
 export class Clients {
   readonly #options: ClientOptions;
   readonly #run: WorkloadRun;
   readonly #recorder: Recorder;
+  /** Successful reads, by their position in the history. */
+  readonly #reads = new Map<number, Call>();
   #calls = 0;
 
   constructor(options: ClientOptions, run: WorkloadRun, recorder: Recorder) {
@@ -65,15 +92,40 @@ export class Clients {
     await Promise.all(Array.from({ length: concurrency }, (_, i) => this.#client(i)));
   }
 
+  /** Whether the calls of one client may overlap. A Maelstrom client is one process. */
+  get #overlaps(): boolean {
+    return this.#run.isSerial !== true && this.#options.askAs === undefined;
+  }
+
+  /** Executes independent reads, retrying each until it succeeds. Rejects after `timeoutMs`. */
+  async read(calls: readonly Call[], what: string, timeoutMs: number): Promise<void> {
+    const count = this.#overlaps ? READERS : 1;
+    const shares = Map.groupBy(calls, (_, i) => i % count);
+    const ends = await Promise.allSettled(
+      [...shares].map(([client, share]) =>
+        this.decide(share, what, timeoutMs, client % this.#options.concurrency)
+      ),
+    );
+    for (const end of ends) if (end.status === "rejected") throw end.reason;
+  }
+
+  /** Returns calls that repeat the reads at these positions, once each, on every node. */
+  repeatEverywhere(positions: readonly number[], readsMax: number): Call[] {
+    const reads = positions.flatMap((position) => this.#reads.get(position) ?? []);
+    return [...new Map(reads.map((call) => [JSON.stringify(call.input), call])).values()]
+      .slice(0, readsMax)
+      .flatMap((call) => this.#options.nodes().map((_, at) => ({ ...call, at })));
+  }
+
   /** Executes `calls` in order, retrying each until it succeeds. Rejects after `timeoutMs`. */
-  async decide(calls: readonly Call[], what: string, timeoutMs: number): Promise<void> {
+  async decide(calls: readonly Call[], what: string, timeoutMs: number, client = 0): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     let process = this.#recorder.process();
     for (const call of calls) {
       for (let attempt = 0; !this.#options.interrupted(); attempt++) {
         const outcome = await this.#do(
           process,
-          0,
+          client,
           call,
           (n) => {
             const nodes = this.#options.nodes();
@@ -99,32 +151,48 @@ export class Clients {
     const onlyReads = this.#isReader(client);
     const gapMs = 1000 * concurrency / rate;
     let process = this.#recorder.process();
+    /** The calls that this client has left open, with their nodes. A rejected call stays. */
+    const open = new Map<Promise<unknown>, SystemNode>();
+    let hasFailed = false;
     await sleep(gapMs * random());
-    while (!stopped()) {
+    while (!stopped() && !hasFailed) {
+      const idleMs = this.#run.idleMs?.() ?? 0;
+      if (idleMs > 0) await sleepUnlessAborted(idleMs + gapMs * random(), stopped);
       const startMs = performance.now();
       const nodes = this.#options.nodes();
-      const first = this.#nodeFor(nodes, habit, client);
+      const first = this.#nodeFor(nodes, habit, client, [...open.values()]);
       const moves = habit === "move" ||
         (habit === "follow" && this.#options.leader() === undefined);
       const next = (onlyReads ? this.#run.read?.() : undefined) ?? this.#run.next(client);
       let [call, at, calls] = [next, nodes.indexOf(first), 0];
-      let outcome: Outcome;
+      let outcome: Outcome | undefined;
       for (;;) {
         // Send each retry to the next node, in case the previous node is faulty.
-        const choose = (attempt: number) => nodes[(at + attempt) % nodes.length]!;
-        outcome = await this.#do(process, client, call, choose, stopped);
+        const start = at;
+        const choose = (attempt: number) => nodes[(start + attempt) % nodes.length]!;
+        const pending = this.#do(process, client, call, choose, stopped);
+        const stalls = [...open.values()].filter((node) => node === choose(0)).length;
+        outcome = await (this.#overlaps && open.size < OPEN_MAX[onlyReads ? "reader" : "writer"]
+          ? within(pending, HANDOVER_MS * (onlyReads ? 1 : 2 ** stalls))
+          : pending);
+        if (outcome === undefined) {
+          open.set(pending, choose(0));
+          pending.then(() =>
+            open.delete(pending), () => hasFailed = true);
+        }
         calls++;
-        const look = moves && outcome.type === "ok" && !stopped() && random() < LOOK
+        const look = moves && outcome?.type === "ok" && !stopped() && random() < LOOK
           ? this.#run.look?.(call)
           : undefined;
         if (look === undefined) break;
         [call, at] = [look, at + 1];
       }
-      if (outcome.type === "info") process = this.#recorder.process();
+      if (outcome === undefined || outcome.type === "info") process = this.#recorder.process();
       const tookMs = performance.now() - startMs;
-      const leastMs = outcome.type === "ok" ? 1 : AFTER_FAILURE_MS;
+      const leastMs = outcome === undefined || outcome.type === "ok" ? 1 : AFTER_FAILURE_MS;
       await sleep(Math.max(leastMs, calls * gapMs * (0.75 + 0.5 * random()) - tookMs));
     }
+    await Promise.all(open.keys());
   }
 
   /**
@@ -138,7 +206,13 @@ export class Clients {
       round === 1;
   }
 
-  #nodeFor(nodes: readonly SystemNode[], habit: ClientHabit, client: number): SystemNode {
+  /** @param stalled nodes on which the client has open calls, and which it avoids if it may */
+  #nodeFor(
+    nodes: readonly SystemNode[],
+    habit: ClientHabit,
+    client: number,
+    stalled: readonly SystemNode[],
+  ): SystemNode {
     const { random, leader } = this.#options;
     if (habit === "stick") {
       // With `mixed`, every third client sticks. Spread those over all nodes.
@@ -147,7 +221,9 @@ export class Clients {
     }
     const followed = habit === "follow" ? leader() : undefined;
     // The last known leader may have left the cluster.
-    return followed !== undefined && nodes.includes(followed) ? followed : pick(random, nodes);
+    if (followed !== undefined && nodes.includes(followed)) return followed;
+    const responsive = nodes.filter((node) => !stalled.includes(node));
+    return pick(random, responsive.length > 0 ? responsive : nodes);
   }
 
   async #do(
@@ -170,6 +246,10 @@ export class Clients {
     const outcome = await call.perform(session);
     this.#recorder.complete(recorded, outcome, session.attempts);
     this.#run.saw?.(call, outcome);
+    if (outcome.type === "ok" && isRead(call)) {
+      this.#reads.set(recorded.call, call);
+      if (this.#reads.size > REMEMBERED_MAX) this.#reads.delete(this.#reads.keys().next().value!);
+    }
     return outcome;
   }
 }

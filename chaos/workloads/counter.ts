@@ -22,8 +22,10 @@ const LAST_ATTEMPTS_MAX = 50;
 class CounterRun implements WorkloadRun {
   readonly #counters: readonly string[];
   readonly #random: Random;
+  readonly #nodes: WorkloadSettings["nodes"];
 
-  constructor({ keys, random }: WorkloadSettings) {
+  constructor({ keys, random, nodes }: WorkloadSettings) {
+    this.#nodes = nodes;
     this.#counters = Array.from({ length: keys }, (_, i) => `counter${i}`);
     this.#random = random;
   }
@@ -35,13 +37,15 @@ class CounterRun implements WorkloadRun {
   }
 
   after(): readonly Call[] {
-    return this.#counters.map((counter) => reading(counter, LAST_ATTEMPTS_MAX));
+    return this.#counters.flatMap((counter) =>
+      this.#nodes().map((_, first) => ({ ...reading(counter, LAST_ATTEMPTS_MAX), first }))
+    );
   }
 
-  conclude({ calls }: RecordedRun): Conclusion {
+  conclude({ calls, finalFrom }: RecordedRun): Conclusion {
     const added = calls.filter(({ kind, outcome }) => kind === "add" && outcome?.type === "ok");
     return {
-      flaws: this.#counters.flatMap((counter) => findMiscounts(calls, counter)),
+      flaws: this.#counters.flatMap((counter) => findMiscounts(calls, counter, finalFrom)),
       holds: "no addition was lost or counted twice",
       figures: [{
         label: "additions",
@@ -100,12 +104,25 @@ interface Beginning {
 
 /**
  * Checks the results of {@linkcode addition} and {@linkcode reading} calls on one counter: values
- * must be within bounds, must not decrease, and must differ between increments.
+ * must be within bounds, must not decrease, and must differ between increments. An increment is
+ * lost only if all reads from the position `finalFrom` on miss it.
  */
-export function findMiscounts(calls: readonly RecordedCall[], counter: string): Violation[] {
+export function findMiscounts(
+  calls: readonly RecordedCall[],
+  counter: string,
+  finalFrom = Infinity,
+): Violation[] {
   const own = calls.filter((call) =>
     inputOf(call).counter === counter && call.outcome?.type !== "fail"
   );
+  const lastReads = own.filter(({ call, outcome }) => call >= finalFrom && outcome?.type === "ok");
+  const acknowledged = own.filter(({ outcome }) => outcome?.type === "ok")
+    .reduce((sum, call) => sum + (inputOf(call).by ?? 0), 0);
+  const isLost = lastReads.length > 0 &&
+    lastReads.every(({ outcome }) =>
+      outcome?.type === "ok" && Number(outcome.output) < acknowledged
+    );
+  const isRetried = own.some((call) => inputOf(call).by !== undefined && call.attempts > 1);
   const moments = own.flatMap((call) => [
     { at: call.call, call, isEnd: false },
     ...(call.return === undefined ? [] : [{ at: call.return, call, isEnd: true }]),
@@ -133,9 +150,11 @@ export function findMiscounts(calls: readonly RecordedCall[], counter: string): 
     if (!(value >= before.surely && value <= perhaps)) {
       const message =
         `${counter}: the value ${value} is outside the possible range ${before.surely} to ${perhaps}`;
-      // A later increment continues from the true value, so only a read can be merely stale.
-      const isLost = by > 0 || call === own.at(-1) || violations.at(-1)?.anomaly === "lost write";
-      const anomaly = value > perhaps ? "duplicated write" : isLost ? "lost write" : "stale read";
+      const anomaly = value > perhaps
+        ? isRetried ? "retry applied twice" : "duplicated write"
+        : isLost
+        ? "lost write"
+        : "stale read";
       violations.push({ anomaly, message, calls: [call.call] });
     } else if (before.highest !== undefined && value < before.highest.value) {
       const message = `${counter} decreased from ${before.highest.value} to ${value}`;

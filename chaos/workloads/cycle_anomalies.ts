@@ -15,7 +15,11 @@ const NAMES: readonly (readonly [prefix: string, name: string])[] = [
   ["garbage-read", "value never written"],
   ["future-read", "value never written"],
   ["duplicate-elements", "duplicated write"],
-  ["incompatible-order", "lost write"],
+  ["incompatible-order", "divergence"],
+  ["fractured-read", "read skew"],
+  ["vanished-transaction", "read skew"],
+  ["causality-violation", "causality violation"],
+  ["long-fork", "long fork"],
   ["lost-update", "lost update"],
   ["dirty-update", "dirty read"],
   ["G0", "dirty write"],
@@ -55,7 +59,9 @@ export function findCycleAnomalies(
   }
   if (events.length === 0) return [];
   events.sort((a, b) => a.index - b.index);
-  return check(events).anomalies.map(({ type, text, transactions, cycle = [] }) => ({
+  const { anomalies, anomalyTypes } = check(events);
+  const forbidden = anomalies.filter(({ type }) => anomalyTypes.includes(type));
+  return forbidden.map(({ type, text, transactions, cycle = [] }) => ({
     anomaly: nameAnomaly(type),
     message: [`${type}: ${text}`, ...cycle.map((step) => `${step.text}.`)].join(" "),
     calls: transactions.map(({ index }) => places.get(index)!.call),

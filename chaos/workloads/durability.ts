@@ -8,7 +8,9 @@ import { kvRequest, requestCall, undecided } from "./kv_calls.ts";
 import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./types.ts";
 
 /** Number of keys that the final reads sample. */
-const FINAL_READS_MAX = 150;
+const FINAL_READS_MAX = 600;
+/** Number of newest keys, which get half of the reads because a failover loses the last writes. */
+const RECENT = 40;
 /** Every write with a multiple of this number has a large value. */
 const LARGE_EVERY = 25;
 /** Lengths of large values, just above common buffer sizes. */
@@ -67,6 +69,9 @@ function start({ random }: WorkloadSettings): WorkloadRun {
     model: kv(),
     next() {
       const [dice, old] = [random(), keys[draw(random, keys.length)]];
+      if (old !== undefined && dice < 0.17) {
+        return read(keys.at(-1 - draw(random, Math.min(RECENT, keys.length)))!);
+      }
       if (old !== undefined && dice < 0.35) return read(old);
       if (old !== undefined && dice < 0.45) return write(old, ++lastId);
       keys.push(`d${keys.length}`);

@@ -3,11 +3,13 @@
 //
 // The workload checks that no write with a stale token is accepted, that no two clients hold a lock
 // at once, and that each increment counts exactly once.
+//
+// The `mutex` workload needs only locks. It checks the holders and the order of their tokens.
 
 import type { Json } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
-import { sleep } from "../sleep.ts";
+import { sleepUnlessAborted } from "../sleep.ts";
 import { addition, findMiscounts, reading } from "./counter.ts";
 import { postRequest, undecided } from "./kv_calls.ts";
 import type { Request, Session } from "./session.ts";
@@ -18,6 +20,7 @@ import type {
   RecordedCall,
   RecordedRun,
   Violation,
+  Waivers,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -53,16 +56,19 @@ class LockRun implements WorkloadRun {
   readonly #locks: readonly string[];
   readonly #random: Random;
   readonly #now: () => number;
+  /** True for `mutex`, which has no counters, guarded writes or retries. */
+  readonly #isPlain: boolean;
 
-  constructor({ keys, random, now }: WorkloadSettings) {
-    this.#locks = Array.from({ length: keys }, (_, i) => `lock${i}`);
+  constructor({ keys, random, now }: WorkloadSettings, name: "lock" | "mutex") {
+    this.#isPlain = name === "mutex";
+    this.#locks = Array.from({ length: keys }, (_, i) => `${name}${i}`);
     this.#random = random;
     this.#now = now;
   }
 
   next(): Call {
     const lock = pick(this.#random, this.#locks);
-    if (this.#random() < 0.3) return addition(counterOf(lock), 1, ATTEMPTS_MAX);
+    if (!this.#isPlain && this.#random() < 0.3) return addition(counterOf(lock), 1, ATTEMPTS_MAX);
     const ttlMs = pick(this.#random, TTL_MS);
     const pauses = Array.from(
       { length: 1 + draw(this.#random, 3) },
@@ -80,18 +86,24 @@ class LockRun implements WorkloadRun {
   ): Call {
     const perform = async (session: Session): Promise<Outcome> => {
       const sentMs = this.#now();
-      const options = { name: lock, ttl: ttlMs / 1000, wait: waitMs / 1000 };
+      const options = { name: lock, ttl: ttlMs / 1000, wait: this.#isPlain ? 0 : waitMs / 1000 };
       const take = postRequest("/lock", options, [200, 409]);
-      const taken = await session.persist(take, `${session.id}/take`, ATTEMPTS_MAX);
+      const taken = await session.persist(
+        take,
+        `${session.id}/take`,
+        this.#isPlain ? 1 : ATTEMPTS_MAX,
+      );
       if (taken.kind !== "decided") return undecided(taken);
       if (taken.status !== 200) return { type: "fail", error: String(taken.body.code) };
       const token = taken.body.token as number;
       const guarded = write(lock, token, taken.body.guard);
       const fromMs = this.#now();
       let untilMs = sentMs + ttlMs;
-      const writes: Write[] = [];
+      // Without guarded writes, the grant itself must have the highest token so far.
+      const writes: Write[] = this.#isPlain ? [[0, token, sentMs, fromMs]] : [];
       for (const [i, pauseMs] of pausesMs.entries()) {
-        await sleep(pauseMs);
+        await sleepUnlessAborted(pauseMs, () => session.isStopped);
+        if (this.#isPlain) continue;
         const writtenMs = this.#now();
         const written = await session.persist(guarded, `${session.id}/${i}`, 2);
         if (written.kind !== "decided") continue;
@@ -110,7 +122,15 @@ class LockRun implements WorkloadRun {
   }
 
   after(): readonly Call[] {
-    return this.#locks.map((lock) => reading(counterOf(lock), LAST_ATTEMPTS_MAX));
+    return this.#isPlain
+      ? []
+      : this.#locks.map((lock) => reading(counterOf(lock), LAST_ATTEMPTS_MAX));
+  }
+
+  waived({ calls, faults }: RecordedRun): Waivers {
+    if (!faults.some(({ kind }) => kind === "clock-drift")) return {};
+    const holds = calls.filter(({ kind, outcome }) => kind === "hold" && outcome?.type === "ok");
+    return { "lock holders under clock drift": holds.length };
   }
 
   conclude(evidence: RecordedRun): Conclusion {
@@ -124,8 +144,15 @@ class LockRun implements WorkloadRun {
     const violations = this.#locks.flatMap((lock) => [
       ...findOldTokens(held, lock),
       ...findTwoHolders(held, lock, evidence),
-      ...findMiscounts(evidence.calls, counterOf(lock)),
+      ...findMiscounts(evidence.calls, counterOf(lock), evidence.finalFrom),
     ]);
+    if (this.#isPlain) {
+      return {
+        flaws: violations,
+        holds: "one holder at a time, with increasing tokens",
+        figures: [],
+      };
+    }
     return {
       flaws: violations,
       holds: "one holder at a time, no write with a stale token, and every increment counted once",
@@ -189,7 +216,7 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Violation[]
     if (newest === undefined || one.token >= newest.token) continue;
     violations.push({
       anomaly: "broken mutual exclusion",
-      message: `${lock}: a write with token ${one.token} came after one with token ${newest.token}`,
+      message: `${lock}: token ${one.token} was accepted after token ${newest.token}`,
       calls: [newest.call.call, one.call.call],
     });
   }
@@ -226,5 +253,13 @@ export const lockWorkload: WorkloadDefinition = {
   summary: "locks whose holders stall and then write with fencing tokens, and counters",
   needs: ["locks", "sums", "txn", "idempotency"],
   kinds: ["hold", "add"],
-  start: (settings) => new LockRun(settings),
+  start: (settings) => new LockRun(settings, "lock"),
+};
+
+export const mutexWorkload: WorkloadDefinition = {
+  name: "mutex",
+  summary: "locks with TTLs and fencing tokens",
+  needs: ["locks"],
+  kinds: ["hold"],
+  start: (settings) => new LockRun(settings, "mutex"),
 };

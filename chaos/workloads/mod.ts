@@ -5,11 +5,12 @@ import { MAELSTROM_WORKLOADS } from "../maelstrom/workloads/mod.ts";
 import { apiWorkload } from "./api.ts";
 import { appendWorkload } from "./append.ts";
 import { bankWorkload } from "./bank.ts";
+import { combineWorkloads } from "./combined.ts";
 import { counterWorkload } from "./counter.ts";
 import { durabilityWorkload } from "./durability.ts";
 import { listAppendWorkload } from "./list_append.ts";
 import { casRegister, kvWorkload, register } from "./registers.ts";
-import { lockWorkload } from "./lock.ts";
+import { lockWorkload, mutexWorkload } from "./lock.ts";
 import { predicateWorkload } from "./predicate.ts";
 import { queueWorkload } from "./queue.ts";
 import { scanWorkload } from "./scan.ts";
@@ -32,6 +33,7 @@ export const WORKLOADS: readonly WorkloadDefinition[] = [
   predicateWorkload,
   ttlWorkload,
   lockWorkload,
+  mutexWorkload,
   counterWorkload,
   queueWorkload,
   scanWorkload,
@@ -47,18 +49,17 @@ export function missingFeatures({ needs }: Workload, offers: readonly Feature[])
   );
 }
 
-/** Returns the workloads that `offers` supports, starting with one for each feature. */
+/** Returns the workloads that `offers` supports, without those that another includes. */
 export function rankWorkloads(offers: readonly Feature[]): readonly string[] {
-  const first = [
-    ...[register, apiWorkload, txnWorkload, durabilityWorkload, kvWorkload, counterWorkload],
-    ...[lockWorkload, appendWorkload, ttlWorkload, watchWorkload, scanWorkload, bankWorkload],
-  ];
-  return [...new Set([...first, ...WORKLOADS])]
-    .filter((workload) => missingFeatures(workload, offers).length === 0)
+  const supported = [...new Set([register, durabilityWorkload, ...WORKLOADS])]
+    .filter((workload) => missingFeatures(workload, offers).length === 0);
+  return supported.filter((one) => one !== mutexWorkload || !supported.includes(lockWorkload))
     .map(({ name }) => name);
 }
 
+/** Returns the workload `name`, or the combination of several names that are joined by "+". */
 export function findWorkload(name: string): WorkloadDefinition {
+  if (name.includes("+")) return combineWorkloads(name.split("+").map(findWorkload));
   const found = [...WORKLOADS, ...MAELSTROM_WORKLOADS].find((workload) => workload.name === name);
   if (found === undefined) throw new Error(`Cannot find a workload named ${name}`);
   return found;

@@ -22,6 +22,11 @@ export class Recorder {
     this.#write = write;
   }
 
+  /** Position of the next event. */
+  get position(): number {
+    return this.#sequence;
+  }
+
   /** Allocates a new process ID. */
   process(): number {
     return this.#nextProcess++;
@@ -32,6 +37,7 @@ export class Recorder {
       process,
       client,
       node,
+      ...call.workload && { workload: call.workload },
       kind: call.kind,
       input: call.input,
       call: this.#sequence++,
@@ -43,6 +49,7 @@ export class Recorder {
       process,
       type: "invoke",
       input: call.input,
+      workload: call.workload,
       kind: call.kind,
       node,
       timeMs: round(recorded.atMs),
@@ -60,6 +67,7 @@ export class Recorder {
     this.#event({
       process: recorded.process,
       ...outcome,
+      workload: recorded.workload,
       ...(attempts > 1 ? { attempts } : {}),
       timeMs: round(recorded.doneMs),
       sequence: recorded.return,

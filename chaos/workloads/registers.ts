@@ -1,7 +1,7 @@
 // The single-key workloads: `register` (reads and writes), `cas-register` (adds compare-and-set by
 // revision) and `kv` (adds deletes and all conditions). Each operation is one request.
 
-import { kv, type KvInput } from "../../checker/mod.ts";
+import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
 import { draw, pick } from "../random.ts";
 import type { Random } from "../types.ts";
 import { kvCall } from "./kv_calls.ts";
@@ -26,11 +26,23 @@ const QUIET = 0.5;
 const ENOUGH = 0.6;
 /** Number of final reads per key and node. */
 const LAST_ROUNDS = 2;
+/** Maximum number of keys that are replaced in one run. */
+const RETIRED_MAX = 10;
 
 class KeyRun implements WorkloadRun {
   readonly model = kv();
   readonly #nodes: WorkloadSettings["nodes"];
-  readonly #keys: readonly string[];
+  readonly #keys: string[];
+  /** Keys that had an outdated read. They are not overwritten, so that final reads can judge them. */
+  readonly #retired: string[] = [];
+  /** Keys that must be read before they are written again, because a call has failed. */
+  readonly #unverified = new Set<string>();
+  /** For each acknowledged value, the last value that had been drawn by then. */
+  readonly #acknowledgedAt = new Map<number, number>();
+  /** The highest acknowledged value of each key, now and when each read was created. */
+  readonly #highest = new Map<string, number>();
+  readonly #highestAtCall = new WeakMap<Call, number>();
+  readonly #deleted = new Set<string>();
   readonly #random: Random;
   readonly #choose: Choose;
   readonly #kindOf: (input: KvInput) => string;
@@ -55,13 +67,16 @@ class KeyRun implements WorkloadRun {
   next(): Call {
     const place = draw(this.#random, this.#keys.length);
     const key = this.#keys[place]!;
-    if (place % 2 === 1 && this.#random() < QUIET) return this.#read(key);
+    if (place % 2 === 1 && (this.#random() < QUIET || this.#unverified.has(key))) {
+      return this.#read(key);
+    }
     const input = this.#choose(
       this.#random(),
       key,
       ++this.#lastValue,
       this.#revisions.get(key),
     );
+    if (input.f === "delete") this.#deleted.add(key);
     return kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#reportsNew });
   }
 
@@ -70,10 +85,30 @@ class KeyRun implements WorkloadRun {
   }
 
   saw(call: Call, outcome: Outcome): void {
-    if (outcome.type !== "ok") return;
-    const { key } = call.input as unknown as KvInput;
-    const { revision } = outcome.output as { revision?: number };
-    if (revision !== undefined && revision > 0) this.#revisions.set(String(key), revision);
+    if (outcome.type !== "ok") {
+      for (const key of this.#keys) this.#unverified.add(key);
+      return;
+    }
+    const input = call.input as unknown as KvInput;
+    const key = String(input.key);
+    const { status, revision, value } = outcome.output as KvOutput;
+    if (revision !== undefined && revision > 0) this.#revisions.set(key, revision);
+    if (input.f === "get") {
+      this.#unverified.delete(key);
+      const writtenBy = status === 404 && !this.#deleted.has(key)
+        ? 0
+        : this.#acknowledgedAt.get(value as number) ?? Infinity;
+      if (writtenBy < (this.#highestAtCall.get(call) ?? 0)) this.#retire(key);
+    } else if (typeof input.value === "number" && status !== 412) {
+      this.#acknowledgedAt.set(input.value, this.#lastValue);
+      this.#highest.set(key, Math.max(input.value, this.#highest.get(key) ?? 0));
+    }
+  }
+
+  #retire(key: string): void {
+    const place = this.#keys.indexOf(key);
+    if (place < 0 || this.#retired.length >= RETIRED_MAX) return;
+    this.#keys[place] = `${key.split(".")[0]}.${this.#retired.push(key)}`;
   }
 
   look({ input }: Call): Call | undefined {
@@ -83,13 +118,15 @@ class KeyRun implements WorkloadRun {
 
   #read(key: string): Call {
     const input: KvInput = { f: "get", key };
-    return kvCall(input, { kind: this.#kindOf(input) });
+    const call = kvCall(input, { kind: this.#kindOf(input) });
+    this.#highestAtCall.set(call, this.#highest.get(key) ?? 0);
+    return call;
   }
 
   after(): readonly Call[] {
     return Array.from(
       { length: LAST_ROUNDS * this.#nodes().length },
-      (_, first) => this.#keys.map((key) => ({ ...this.#read(key), first })),
+      (_, first) => [...this.#keys, ...this.#retired].map((key) => ({ ...this.#read(key), first })),
     ).flat();
   }
 }

@@ -177,3 +177,14 @@ export function registerCycles(
     },
   );
 }
+
+/** Returns a function that gives the reads and writes of each of `calls`. */
+export function registerSteps(
+  calls: readonly RecordedCall[],
+): (call: RecordedCall) => readonly RegisterStep[] {
+  const versions = new Versions(calls);
+  return (call) =>
+    call.outcome?.type === "ok"
+      ? completedSteps(call, call.outcome.output, versions)
+      : requestedSteps(call, versions);
+}

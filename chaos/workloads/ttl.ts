@@ -4,6 +4,9 @@
 // - A key never expires early, even if one node's wall clock is wrong.
 // - With a stable leader, a key expires at most 200 ms late. Under faults, it must be gone once the
 //   store accepts writes again.
+//
+// Some keys outlive the run, so that a large step of time removes them. The clients pause now and
+// then, because a store may keep time only while it has requests.
 
 import { kv, type KvInput, type KvOutput } from "../../checker/mod.ts";
 import { SEEN_WITHIN_MS } from "../leader_observer.ts";
@@ -16,6 +19,7 @@ import type {
   RecordedCall,
   RecordedRun,
   Violation,
+  Waivers,
   WorkloadDefinition,
   WorkloadRun,
   WorkloadSettings,
@@ -33,6 +37,20 @@ const VOTE_AGE_MS = 1500;
 const READ_AFTER_DEADLINE_MS = 4400;
 /** Number of takes that are made at a higher rate, so that a short, slow run has enough of them. */
 const EARLY_TAKES = 25;
+/** TTLs that outlast a run, and the number of keys that get one. */
+const LONG_TTL_MS = [60_000, 3_600_000];
+const LONG_LEASES_MAX = 4;
+/** The clients are idle for the last `IDLE_MS` of every period. */
+const IDLE_PERIOD_MS = 8000;
+const IDLE_MS = 1200;
+/** Time by which an election may move a deadline: the difference between correct clocks. */
+const ELECTION_STEP_MS = 50;
+/** The same after an outage, when a network round trip includes a node that is busy recovering. */
+const BUSY_STEP_MS = 400;
+/** Matches the faults that can delay a vote, instead of losing it. */
+const DELAYS = /^(slow|lag|stall|loss|repeat|pause|swizzle|failing-sync|full-disk)/;
+/** Result of a check that the guarantee does not cover. */
+const WAIVED = Symbol("waived");
 
 interface Lease {
   readonly key: string;
@@ -68,7 +86,9 @@ class TtlRun implements WorkloadRun {
     const dice = this.#random();
     if (lease === undefined || (dice < 0.3 && this.#leases.length < this.#leasesMax)) {
       const value = ++this.#lastValue;
-      const ttlMs = pick(this.#random, this.#times.ttlMs);
+      const longCount = this.#leases.filter(({ ttlMs }) => LONG_TTL_MS.includes(ttlMs)).length;
+      const isLong = value % 5 === 0 && longCount < Math.min(LONG_LEASES_MAX, this.#leasesMax / 3);
+      const ttlMs = pick(this.#random, isLong ? LONG_TTL_MS : this.#times.ttlMs);
       const key = `t${value}`;
       this.#leases.push({
         key,
@@ -92,6 +112,11 @@ class TtlRun implements WorkloadRun {
     return kvCall({ f: "get", key }, { kind: "read" });
   }
 
+  idleMs(): number {
+    const leftMs = IDLE_PERIOD_MS - this.#now() % IDLE_PERIOD_MS;
+    return leftMs <= IDLE_MS ? leftMs : 0;
+  }
+
   after(): readonly Call[] {
     return this.#leases.map(({ key }) =>
       kvCall({ f: "get", key }, { kind: "read", attemptsMax: 50 })
@@ -99,7 +124,16 @@ class TtlRun implements WorkloadRun {
   }
 
   flaws(evidence: RecordedRun): readonly Violation[] {
+    return this.#check(evidence).violations;
+  }
+
+  waived(evidence: RecordedRun): Waivers {
+    return this.#check(evidence).waived;
+  }
+
+  #check(evidence: RecordedRun): { violations: Violation[]; waived: Waivers } {
     const violations: Violation[] = [];
+    const waived: Record<string, number> = {};
     const latestWriteMs = latestWrites(evidence.calls);
     for (const calls of byKey(evidence.calls).values()) {
       const lease = calls.find(({ kind }) => kind === "lease");
@@ -123,14 +157,39 @@ class TtlRun implements WorkloadRun {
           evidence,
         );
         if (violation === undefined) continue;
-        const anomaly = (other.outcome.output as KvOutput).status === 200
-          ? "late expiry"
-          : "early expiry";
-        violations.push({ anomaly, message: violation, calls: [lease.call, other.call] });
+        const isLate = (other.outcome.output as KvOutput).status === 200;
+        const anomaly = isLate ? "late expiry" : "early expiry";
+        if (violation === WAIVED) {
+          const reason = `${anomaly} ${
+            isLate ? "around a fault" : "under several wrong clocks or drift"
+          }`;
+          waived[reason] = (waived[reason] ?? 0) + 1;
+        } else {
+          violations.push({
+            anomaly: !isLate && isUnreplicated(lease, other, calls, evidence)
+              ? "stale read"
+              : anomaly,
+            message: violation,
+            calls: [lease.call, other.call],
+          });
+        }
       }
     }
-    return violations;
+    return { violations, waived };
   }
+}
+
+/** Returns whether `miss` went to a node that had not received the key yet. */
+function isUnreplicated(
+  lease: RecordedCall,
+  miss: RecordedCall,
+  calls: readonly RecordedCall[],
+  { faults }: RecordedRun,
+): boolean {
+  const hits = calls.filter((call) => call.outcome?.type === "ok" && saw(call, lease));
+  return hits.some(({ call }) => call > miss.return!) &&
+    !hits.some(({ call, node }) => call < miss.call && node === miss.node) &&
+    !faults.some(({ kind }) => kind.startsWith("clock-"));
 }
 
 /** Returns whether a read returned the value that `lease` wrote. Values are unique. */
@@ -207,16 +266,17 @@ function stepMs(
   const stepped = elections.filter((election) =>
     election.atMs > atMs && election.atMs - SEEN_WITHIN_MS <= doneMs
   );
-  const wasDelayed = stepped.some(({ partition }) => {
+  const earlierFaults = stepped.flatMap(({ partition }) => {
     const before = elections.findLast((election) =>
       election.partition === partition && election.atMs <= atMs
     );
-    return before !== undefined &&
-      faults.some((fault) =>
-        fault.atMs <= before.atMs && fault.untilMs >= before.atMs - SEEN_WITHIN_MS - VOTE_AGE_MS
-      );
+    return faults.filter((fault) =>
+      before !== undefined && !fault.kind.startsWith("clock-") && fault.atMs <= before.atMs &&
+      fault.untilMs >= before.atMs - SEEN_WITHIN_MS - VOTE_AGE_MS
+    );
   });
-  return wasDelayed ? VOTE_AGE_MS : 0;
+  if (earlierFaults.some(({ kind }) => DELAYS.test(kind))) return VOTE_AGE_MS;
+  return earlierFaults.length > 0 ? BUSY_STEP_MS : stepped.length > 0 ? ELECTION_STEP_MS : 0;
 }
 
 function checkExpiry(
@@ -226,16 +286,17 @@ function checkExpiry(
   lateMs: number,
   latestWriteMs: number,
   evidence: RecordedRun,
-): string | undefined {
+): string | typeof WAIVED | undefined {
   const { status } = (other.outcome as Outcome & { type: "ok" }).output as unknown as KvOutput;
   const key = (lease.input as unknown as KvInput).key;
   if (other.kind === "take" ? status === 201 : status === 404) {
     // The key's age is at most the time from the put's request to this response.
     const agedMs = other.doneMs! - lease.atMs;
     const earliestMs = ttlMs - EARLY_SLACK_MS - stepMs(lease.atMs, other.doneMs!, evidence);
-    return agedMs < earliestMs && !mayBeShortenedByClocks(lease.atMs, other.doneMs!, evidence)
-      ? `${key} had a TTL of ${ttlMs} ms but expired after at most ${agedMs.toFixed(0)} ms`
-      : undefined;
+    if (agedMs >= earliestMs) return undefined;
+    return mayBeShortenedByClocks(lease.atMs, other.doneMs!, evidence)
+      ? WAIVED
+      : `${key} had a TTL of ${ttlMs} ms but expired after at most ${agedMs.toFixed(0)} ms`;
   }
   if (status !== 200 || other.kind !== "read") return undefined;
   const endMs = lease.doneMs! + ttlMs;
@@ -255,7 +316,7 @@ function checkExpiry(
     ? `${late}, although a write sent ${
       writtenMs.toFixed(0)
     } ms after the deadline had been acknowledged`
-    : undefined;
+    : WAIVED;
 }
 
 export const ttlWorkload: WorkloadDefinition = {

@@ -27,6 +27,8 @@ export interface Call {
   readonly at?: number;
   /** Index of the node that a final read tries first. Default: 0. */
   readonly first?: number;
+  /** Name of the call's workload, in a run that combines several. */
+  readonly workload?: string;
   /** Operation kind, for coverage checks and charts. */
   readonly kind: string;
   /** Input of the operation, in the format of the workload's model. */
@@ -40,6 +42,7 @@ export interface RecordedCall {
   readonly client: number;
   /** Node that received the first request. */
   readonly node: string;
+  readonly workload?: string;
   readonly kind: string;
   readonly input: Json;
   /** Position of the invocation in the history. It also identifies the call. */
@@ -87,6 +90,8 @@ export interface RecordedRun {
    * false.
    */
   readonly isComplete?: boolean;
+  /** Position at which the final reads start, or Infinity if there were none. */
+  readonly finalFrom?: number;
 }
 
 /** A violation found by a workload's own checks. */
@@ -108,8 +113,26 @@ export interface Conclusion {
   readonly figures: readonly Statistic[];
 }
 
+/** One of the workloads of a run. */
+export interface WorkloadPart {
+  readonly name: string;
+  readonly kinds: readonly string[];
+  readonly run: WorkloadRun;
+}
+
+/** Number of checks that were not made, by reason. */
+export type Waivers = Readonly<Record<string, number>>;
+
 /** State of a workload during one run: its call generator and its checks. */
 export interface WorkloadRun {
+  /** The workloads that this one combines. Each is checked on its own calls. */
+  readonly parts?: readonly WorkloadPart[];
+  /** True if a client must complete one call before it starts the next. */
+  readonly isSerial?: boolean;
+  /** Returns the time for which the clients must pause now. Default: 0. */
+  idleMs?(): number;
+  /** Returns the checks that `flaws` or `conclude` skipped. */
+  waived?(evidence: RecordedRun): Waivers;
   /** Model for the linearizability checker. Absent if `conclude` determines the verdict. */
   readonly model?: AnyModel | AnyNondeterministicModel;
   /**
@@ -122,7 +145,7 @@ export interface WorkloadRun {
   /** Returns the next call for a client. */
   next(client: number): Call;
   /** Returns a read, for a client that only reads. Default: such a client calls `next`. */
-  read?(): Call;
+  read?(): Call | undefined;
   /** Called with the outcome of every call. */
   saw?(call: Call, outcome: Outcome): void;
   /**

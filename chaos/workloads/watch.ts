@@ -102,9 +102,19 @@ class WatchRun implements WorkloadRun {
       const writes = writesOf(calls, partition);
       this.#watchers.forEach((watcher, i) => {
         const sessions = watcher.sessions.get(partition) ?? [];
-        for (const { kind, message } of checkWatch(sessions, writes)) {
+        const flaws = checkWatch(sessions, writes);
+        const delivered = new Set<number>();
+        const repeated = new Set<number>();
+        for (const { revision } of sessions.flatMap(({ events }) => events)) {
+          (delivered.has(revision) ? repeated : delivered).add(revision);
+        }
+        for (const { kind, message, session, event, revision } of flaws) {
+          // A late event leaves a gap, and an event that is sent again is out of order.
+          if (kind === "gap" && delivered.has(revision!)) continue;
+          const isRepeated = kind === "out-of-order" &&
+            repeated.has(sessions[session]!.events[event]!.revision);
           violations.push({
-            anomaly: ANOMALIES[kind],
+            anomaly: ANOMALIES[isRepeated ? "repeated" : kind],
             message: `watcher ${i + 1}, partition ${partition}, ${kind}: ${message}`,
             calls: [],
           });

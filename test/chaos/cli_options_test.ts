@@ -20,6 +20,7 @@ Deno.test("parseCommand() plans one run by default", () => {
   const { system, workload, nemeses, nodes, timeLimitMs } = runs[0]!;
   assertEquals([system, workload, nodes, timeLimitMs], ["pontoon", "register", 3, 10_000]);
   assertEquals(nemeses, ["kill", "partition"]);
+  assertEquals(runs[0]!.partitions, 8);
 });
 
 Deno.test("Pontoon gets the series only with --series", () => {
@@ -48,7 +49,7 @@ Deno.test("a cmd: program defaults to a series of short runs that stops at the f
   const one = parseCommand(["--system", "cmd:./store {port}", "--nodes", "1"], () => 1);
   assertEquals(
     (one as Command & { kind: "runs" }).runs.map(({ workload, nemeses }) => [workload, nemeses]),
-    [["register", ["kill"]], ["durability", ["kill"]]],
+    [["register+durability", ["kill"]]],
   );
 });
 
@@ -207,7 +208,8 @@ Deno.test("a cmd: run is named after its program, and its command survives shell
 Deno.test("commandOf() returns a command that plans the same run", () => {
   const { runs } = runsOf(
     "--tiering --mutant ack-before-fsync --workload txn --nemesis kill+slow --nodes 5 --seed 9 --time-limit 1.5s " +
-      "--fault-duration 1s..4s --fault-interval 2s --recovery-time 1m --schedule sequential --negative-balances",
+      "--fault-duration 1s..4s --fault-interval 2s --recovery-time 1m --schedule sequential --negative-balances " +
+      "--failover-time 3s --availability 0.9 --partitions 2",
   );
   const again = formatCommand(runs[0]!).replace("deno task chaos ", "");
   assertEquals(runsOf(again).runs, runs);

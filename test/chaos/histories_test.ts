@@ -1,8 +1,14 @@
 // Tests of the history file formats (NDJSON and Jepsen's EDN) and of the server-sent events parser.
 
 import { assertEquals } from "@std/assert";
-import { check, kv, parseHistory } from "../../checker/mod.ts";
+import { check, checkTransactions, kv, modelNamed, parseHistory } from "../../checker/mod.ts";
 import { toEdn } from "../../chaos/report/edn.ts";
+import { seededRandom } from "../../chaos/random.ts";
+import { clientApi } from "../../chaos/systems/module/client_api.ts";
+import type { SystemNode } from "../../chaos/types.ts";
+import { findWorkload } from "../../chaos/workloads/mod.ts";
+import { Session } from "../../chaos/workloads/session.ts";
+import { memoryClient } from "./memory_client.ts";
 import { EventParser } from "../../chaos/workloads/event_stream.ts";
 import { kvCall } from "../../chaos/workloads/kv_calls.ts";
 import { Recorder } from "../../chaos/workloads/recorder.ts";
@@ -55,7 +61,7 @@ Deno.test("an EDN history uses Jepsen's event format", () => {
   const lines = toEdn(recorded()).trimEnd().split("\n");
   assertEquals(
     lines[0]!.startsWith(
-      '{:index 0, :time 1500000, :process 0, :type :invoke, :f :put, :value ["a" 1]',
+      '{:index 0, :time 1500000, :process 0, :type :invoke, :f :write, :value ["a" 1]',
     ),
     true,
   );
@@ -82,5 +88,56 @@ Deno.test("EventParser yields the same events for any chunk size", () => {
       { event: "put", data: '{"a":\n1}', id: "c1" },
       { event: "bye", data: "x", id: undefined },
     ]);
+  }
+});
+
+Deno.test("each workload's EDN history, reduced to Jepsen's fields, passes its Jepsen model", async () => {
+  const client = memoryClient();
+  const handler = clientApi(() => client, () => {});
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, handler);
+  const node = { name: "n1", http: `127.0.0.1:${server.addr.port}` } as SystemNode;
+  // The first request makes the gateway connect.
+  await handler(new Request("http://n1/leader"));
+  for (
+    const [workload, model] of [
+      ["cas-register", "cas-register"],
+      ["kv", "cas-register"],
+      ["set", "set"],
+      ["counter", "counter"],
+      ["bank", "bank"],
+      ["append", "list-append"],
+      ["list-append", "list-append"],
+      ["txn", "rw-register"],
+    ] as const
+  ) {
+    const lines: string[] = [];
+    const recorder = new Recorder(() => lines.length, (line) => lines.push(line));
+    const run = findWorkload(workload).start({
+      ...{ keys: 1, nodes: () => [node], random: seededRandom(1), now: () => 0 },
+      ...{ promisesApplied: false, hasIdempotency: false },
+    });
+    const pending = [...run.before ?? []];
+    for (let i = 0; i < 30; i++) {
+      // Drawing calls ahead makes some conditions fail.
+      while (pending.length < 3) pending.push(run.next(0));
+      const call = pending.shift()!;
+      const recorded = recorder.invoke(0, 0, call, "n1");
+      const timeouts = { serverTimeoutMs: 60_000, clientTimeoutMs: 60_000 };
+      const outcome = await call.perform(
+        new Session({ pick: () => node, ...timeouts, id: `${i}`, stopped: () => false }),
+      );
+      recorder.complete(recorded, outcome, 1);
+      run.saw?.(call, outcome);
+    }
+    const whole = toEdn(lines);
+    const reduced = whole.replaceAll(/, :(input|output|node|error) .*$/gm, "}");
+    const { operations } = parseHistory(reduced, { nil: "absent" });
+    const { verdict } = model === "list-append" || model === "rw-register"
+      ? checkTransactions(operations, { model })
+      : check(operations, modelNamed({ name: model }));
+    assertEquals(verdict === "linearizable" ? "legal" : verdict, "legal", reduced);
+    const results = (text: string) =>
+      parseHistory(text, { nil: "absent" }).operations.map(({ input, output }) => [input, output]);
+    assertEquals(results(whole), results(lines.join("\n")), workload);
   }
 });

@@ -362,6 +362,26 @@ Deno.test("a module outside the repository is a system, and a bypass makes it in
   }
 });
 
+Deno.test("a module can offer transactions, locks and watches, which run together", async () => {
+  const system = Deno.makeTempFileSync({ suffix: ".ts" });
+  Deno.writeTextFileSync(
+    system,
+    `import { memoryClient } from "${new URL("./memory_client.ts", import.meta.url)}";
+    const client = memoryClient();
+    export default { command: () => ["sleep", "600"], connect: () => client };`,
+  );
+  try {
+    const { passed, reason } = await judged({
+      system,
+      workload: "bank+mutex+watch",
+      timeLimitMs: 1500,
+    });
+    assertEquals(passed, ["bank", "mutex", "watch"], reason);
+  } finally {
+    Deno.removeSync(system);
+  }
+});
+
 Deno.test("a missing or incomplete module is reported with the reason", async () => {
   const system = Deno.makeTempFileSync({ suffix: ".ts" });
   Deno.writeTextFileSync(system, "export default { command: () => [] };");

@@ -20,12 +20,15 @@ import { WORKLOADS } from "../../chaos/workloads/mod.ts";
 import type { RecordedCall } from "../../chaos/workloads/types.ts";
 
 async function series(resultOf: (options: RunOptions) => object, ...flags: string[]) {
-  const command = parseCommand(["--system", "cmd:./store {port}", ...flags], () => 1);
+  const command = parseCommand(
+    ["--system", "cmd:./store {port}", "--jobs", "1", ...flags],
+    () => 1,
+  );
   const runs: RunOptions[] = [];
   const lines: string[] = [];
   const valid = await runSeries(command as Command & { kind: "runs" }, {
-    run(options, _, onOffers) {
-      onOffers?.(CAPABILITIES.program.features);
+    run(planned, _, onOffers) {
+      const options = { ...planned, ...onOffers?.(CAPABILITIES.program.features) ?? {} };
       runs.push(options);
       const results = { options, valid: true, gates: [], counts: { ok: 9 }, ...resultOf(options) };
       return Promise.resolve(results as unknown as RunResults);
@@ -40,32 +43,50 @@ Deno.test("a series runs every supported workload and lists the others", async (
   for (const flags of [[], ["--nodes", "1"]]) {
     const { valid, runs, output } = await series(() => ({}), ...flags);
     assertEquals(valid, true);
-    const missing = WORKLOADS.filter(({ name }) => !runs.some(({ workload }) => workload === name));
-    assertEquals(missing.map(({ name }) => name), ["predicate", "queue", "api"]);
+    const missing = WORKLOADS.filter(({ name }) => !runs[0]!.workload.split("+").includes(name));
+    assertEquals(missing.map(({ name }) => name), ["predicate", "mutex", "queue", "api"]);
     assertStringIncludes(output, "unsupported: predicate (needs frontends), queue (needs queues)");
   }
 });
 
 Deno.test("a series stops at the first violation and lists what it did not reach", async () => {
-  const { valid, runs, output } = await series(({ workload }) => ({ valid: workload !== "txn" }));
-  assertEquals([valid, runs.length], [false, 2]);
-  assertStringIncludes(output, "the series stopped: durability, kv");
+  const { valid, runs, output } = await series(
+    ({ seed }) => ({ valid: seed !== 1 }),
+    "--system",
+    "pontoon",
+    "--series",
+  );
+  assertEquals([valid, runs.length], [false, 1]);
+  assertStringIncludes(output, "the series stopped: api");
+});
+
+Deno.test("a series with several jobs has the same runs, and cancels the rest after a violation", async () => {
+  const [alone, together] = [await series(() => ({})), await series(() => ({}), "--jobs", "3")];
+  assertEquals([together.valid, together.runs], [true, alone.runs]);
+  const { valid, runs } = await series(({ seed }) => ({ valid: seed !== 2 }), "--jobs", "3");
+  assertEquals([valid, runs.length], [false, 4]);
+});
+
+Deno.test("a series lists the faults that network namespaces lack", async () => {
+  const { output } = await series(() => ({}), "--net", "netns");
+  assertStringIncludes(output, "does not support them: lag, lost-replies, flaky, stall");
 });
 
 Deno.test("a series is inconclusive if a workload never passes or the proxy is bypassed", async () => {
   const { valid, runs } = await series(({ workload }) => ({
-    valid: workload !== "ttl" || "unknown",
+    valid: !workload.includes("ttl") || "unknown",
+    passed: workload.split("+").filter((name) => name !== "ttl"),
   }));
-  assertEquals([valid, runs.filter(({ workload }) => workload === "ttl").length], ["unknown", 2]);
+  assertEquals([valid, runs.filter(({ workload }) => workload === "ttl").length], ["unknown", 1]);
   const bypassed = await series(({ seed }) =>
     seed === 3 ? { valid: "unknown", gates: [bypassCheck("n1 dialled n2")] } : {}
   );
   assertEquals([bypassed.valid, bypassed.runs.length], ["unknown", 3]);
 });
 
-Deno.test("a series injects every kind of fault before its tenth workload", async () => {
+Deno.test("a series injects every kind of fault in its first five runs", async () => {
   const { runs } = await series(() => ({}));
-  const early = runs.slice(0, runs.findIndex(({ workload }) => workload === "scan"));
+  const early = runs.slice(0, 5);
   for (
     const name of ["lag", "kill-all", "partition-leader", "clock-jump", "pause-leader", "flaky"]
   ) {

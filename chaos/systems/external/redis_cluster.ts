@@ -4,7 +4,7 @@
 
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
-import { freePorts } from "../../../scripts/support/ports.ts";
+import { takePorts } from "../ports.ts";
 import type { PartitionStatus } from "../../types.ts";
 import { until } from "../../sleep.ts";
 import { type Layout, split } from "../network_layout.ts";
@@ -41,7 +41,7 @@ function idOf({ shard, isMaster }: Server): string {
 
 /** Returns two servers per node: all masters, followed by all replicas. */
 function serversOf({ places }: Layout): Server[] {
-  const ports = freePorts(4 * places.length);
+  const ports = takePorts(4 * places.length);
   return [true, false].flatMap((isMaster) =>
     places.map(({ name, http }, i) => ({
       node: name,

@@ -2,6 +2,8 @@
 // lacks gives 501, so the usual probes detect the supported workloads.
 
 import type { Client } from "../../system_module.ts";
+import { keyApi } from "../api_adapter.ts";
+import { transactionalStore } from "./transactional_store.ts";
 
 /** Time after which a connection attempt is abandoned. */
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -22,12 +24,32 @@ function parseValue(text: string): unknown {
   }
 }
 
-async function handle(client: Client, request: Request): Promise<Response> {
+async function handle(
+  client: Client,
+  request: Request,
+  onFailure: (cause: unknown) => void,
+): Promise<Response> {
   const { pathname, search } = new URL(request.url);
   const { method, headers } = request;
   if (pathname === "/leader") return respond(200, { leader: await client.leader?.() ?? null });
   if (pathname === "/health/ready") return await client.get("ready").then(() => respond(200));
   const [, key, action] = /^\/key\/([^/]+)(\/increment)?$/.exec(pathname) ?? [];
+  if (client.lock !== undefined && client.unlock !== undefined && pathname.startsWith("/lock")) {
+    const { name, ttl, token } = await request.json();
+    if (pathname === "/lock/release") {
+      return await client.unlock(name, token).then(() => respond(200));
+    }
+    const taken = await client.lock(name, 1000 * ttl);
+    return taken === false
+      ? respond(409, { code: "held" })
+      : respond(200, { token: taken, guard: null });
+  }
+  const isTransactional = pathname === "/txn" ||
+    pathname === "/watch" && client.watch !== undefined ||
+    key !== undefined && action === undefined && search === "";
+  if (client.transact !== undefined && isTransactional) {
+    return await keyApi(transactionalStore(client, onFailure))(request);
+  }
   if (key === undefined || search !== "" || headers.has("If-None-Match")) return respond(501);
   const name = decodeURIComponent(key);
   if (action !== undefined) {
@@ -75,16 +97,19 @@ export function clientApi(
       nextAttemptMs = performance.now() + CONNECT_INTERVAL_MS;
     }
   };
+  const onFailure = (cause: unknown) => {
+    onError(cause);
+    void reconnect();
+  };
   return async (request) => {
     if (client === undefined) {
       void reconnect();
       return respond(503, { code: "not-connected" });
     }
     try {
-      return await handle(client, request);
+      return await handle(client, request, onFailure);
     } catch (cause) {
-      onError(cause);
-      void reconnect();
+      onFailure(cause);
       const notApplied = (cause as { notApplied?: unknown } | null)?.notApplied === true;
       const code = cause instanceof Error ? cause.message : String(cause);
       return respond(notApplied || request.method === "GET" ? 503 : 504, { code });

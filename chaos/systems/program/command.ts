@@ -25,6 +25,7 @@ export interface ProgramOptions {
 }
 
 export const COMMAND_PREFIX = "cmd:";
+const USUAL_LEADER_PATH = "/leader";
 const ASK_TIMEOUT_MS = 1000;
 const ANSWER_CHARACTERS_MAX = 200;
 
@@ -158,7 +159,7 @@ export function program(options: ProgramOptions): SystemKind {
  * Tracks the leader that the nodes report. If they report no terms, each new leader starts a term.
  */
 export class LeaderTracker {
-  readonly #path: string | undefined;
+  #path: string | undefined;
   readonly #said = new Map<string, string | undefined>();
   #term = 0;
   #leader: string | undefined;
@@ -169,7 +170,7 @@ export class LeaderTracker {
 
   /** Checks the leader endpoint. Throws `ContractError` on a 404 or an unparsable response. */
   async examine(place: NodeLocation, layout: Layout): Promise<void> {
-    if (this.#path === undefined) return;
+    if (this.#path === undefined) return await this.#discover(place, layout);
     const response = await fetch(`http://${place.http}${this.#path}`, {
       signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
     });
@@ -181,6 +182,22 @@ export class LeaderTracker {
         "a response that names the leader",
         "404",
       );
+    }
+  }
+
+  /** Adopts the usual path if the node reports a leader there. */
+  async #discover(place: NodeLocation, layout: Layout): Promise<void> {
+    try {
+      const response = await fetch(`http://${place.http}${USUAL_LEADER_PATH}`, {
+        signal: AbortSignal.timeout(ASK_TIMEOUT_MS),
+      });
+      const text = await response.text();
+      if (!response.ok) return;
+      // During the first election, only the name of the field shows that the route exists.
+      const { leader } = parseLeaderResponse(text, place, layout);
+      if (leader !== undefined || text.includes('"leader"')) this.#path = USUAL_LEADER_PATH;
+    } catch {
+      // The program has no such route.
     }
   }
 

@@ -38,6 +38,7 @@ const CLOCK_LAG_MS = 10_000;
 const INTERRUPT_CHANCE = 0.02;
 
 export class ApiRun implements WorkloadRun {
+  readonly isSerial = true;
   readonly #env: Environment;
   readonly #slots: (KeyGroup | undefined)[];
   readonly #groups: KeyGroup[] = [];

@@ -1,0 +1,111 @@
+// Runs several workloads in one cluster, so that they share every fault. Their keys are disjoint,
+// and each one's calls are checked separately.
+//
+// Races need concurrent calls on the same keys, which an even mix would make rare. Half of the calls
+// therefore go to one workload at a time, in short turns.
+
+import { pick } from "../random.ts";
+import type {
+  Call,
+  Outcome,
+  WorkloadDefinition,
+  WorkloadPart,
+  WorkloadRun,
+  WorkloadSettings,
+} from "./types.ts";
+
+const TURN_MS = 150;
+/** Shares of the other half. These workloads reveal a fault only if they write just before it. */
+const WEIGHTS: Readonly<Record<string, number>> = {
+  durability: 6,
+  register: 4,
+  ttl: 3,
+  counter: 2,
+};
+
+class CombinedRun implements WorkloadRun {
+  readonly parts: readonly WorkloadPart[];
+  readonly before: readonly Call[];
+  readonly #weighted: readonly WorkloadPart[];
+  readonly #settings: WorkloadSettings;
+  /** The workload of each call, and the object by which that workload knows the call. */
+  readonly #origins = new WeakMap<Call, readonly [WorkloadPart, Call]>();
+
+  constructor(definitions: readonly WorkloadDefinition[], settings: WorkloadSettings) {
+    this.#settings = settings;
+    this.parts = definitions.map(({ name, kinds, start }) => ({
+      name,
+      kinds,
+      run: start(settings),
+    }));
+    this.#weighted = this.parts.flatMap((part) => Array(WEIGHTS[part.name] ?? 1).fill(part));
+    this.before = this.parts.flatMap((part) => this.#tagAll(part, part.run.before ?? []));
+  }
+
+  #tag(part: WorkloadPart, call: Call): Call {
+    const tagged = { ...call, workload: part.name };
+    this.#origins.set(tagged, [part, call]);
+    return tagged;
+  }
+
+  #tagAll(part: WorkloadPart, calls: readonly Call[]): Call[] {
+    return calls.map((call) => this.#tag(part, call));
+  }
+
+  next(client: number): Call {
+    const { random, now } = this.#settings;
+    const part = random() < 0.5
+      ? this.parts[Math.floor(now() / TURN_MS) % this.parts.length]!
+      : pick(random, this.#weighted);
+    return this.#tag(part, part.run.next(client));
+  }
+
+  read(): Call | undefined {
+    const part = this.parts.find(({ run }) => run.read !== undefined);
+    const call = part?.run.read?.();
+    return call && this.#tag(part!, call);
+  }
+
+  saw(call: Call, outcome: Outcome): void {
+    const [part, own] = this.#origins.get(call) ?? [];
+    part?.run.saw?.(own!, outcome);
+  }
+
+  look(call: Call): Call | undefined {
+    const [part, own] = this.#origins.get(call)!;
+    const read = part.run.look?.(own);
+    return read && this.#tag(part, read);
+  }
+
+  after(): readonly Call[] {
+    return this.parts.flatMap((part) => this.#tagAll(part, part.run.after()));
+  }
+
+  async beside(stopped: () => boolean): Promise<void> {
+    await Promise.all(this.parts.map(({ run }) => run.beside?.(stopped)));
+  }
+
+  async finish(): Promise<void> {
+    await Promise.all(this.parts.map(({ run }) => run.finish?.()));
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.parts.map(({ run }) => run.close?.()));
+  }
+
+  files(): Readonly<Record<string, string>> {
+    return Object.assign({}, ...this.parts.map(({ run }) => run.files?.()));
+  }
+}
+
+/** Returns the workload that consists of `definitions`. */
+export function combineWorkloads(definitions: readonly WorkloadDefinition[]): WorkloadDefinition {
+  return {
+    name: definitions.map(({ name }) => name).join("+"),
+    summary: "several workloads on disjoint keys",
+    needs: [...new Set(definitions.flatMap(({ needs }) => needs))],
+    kinds: [],
+    partitions: Math.max(...definitions.map(({ partitions = 1 }) => partitions)),
+    start: (settings) => new CombinedRun(definitions, settings),
+  };
+}

@@ -24,7 +24,7 @@ import {
   SERVICE_CHECK,
 } from "./coverage_checks.ts";
 import { checkMajorityService, withoutConflicts } from "./availability.ts";
-import { awaitFailover } from "./nemeses/failover.ts";
+import { awaitFailover, FAILOVER_TIMEOUT_MS } from "./nemeses/failover.ts";
 import { toOperations } from "./operations.ts";
 import { describeRefusals, probeService } from "./recovery.ts";
 import { HistoryFile } from "./history_file.ts";
@@ -103,7 +103,8 @@ const RECOVERY_TIMEOUT_MS = 20_000;
 const PROBE_TIMEOUT_MS = 5000;
 /** Time in which the nodes that serve at all have done so, before the first fault. */
 const BASELINE_TIMEOUT_MS = 1000;
-const FAILOVER_TIMEOUT_MS = 5000;
+/** Longest wait before the next fault of a sequential schedule, until every node serves again. */
+const REJOIN_TIMEOUT_MS = 4000;
 /** Time without faults at the start of a sequential schedule. */
 const WARM_UP_MS = 1000;
 /** Time for which a combined run continues after a violation, for a more telling anomaly. */
@@ -425,7 +426,10 @@ class Run implements RunView {
       },
       isSequential,
       warmUpMs: isSequential ? WARM_UP_MS : 0,
-      awaitRecovery: (healedAtMs) => clock.awaitRecovery(healedAtMs - this.#originMs, stopped),
+      awaitRecovery: async (healedAtMs) => {
+        await clock.awaitRecovery(healedAtMs - this.#originMs, stopped);
+        if (isSequential) await this.#awaitAllNodes(system, healedAtMs - this.#originMs, stopped);
+      },
       awaitFailover: (deposed) => this.#awaitFailover(system, deposed, stopped),
       onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
       beforeHeal: (fault, sinceMs) => this.#lookForBypass(system, fault, sinceMs),
@@ -506,6 +510,21 @@ class Run implements RunView {
     return parts.flatMap(({ name, kinds }) =>
       checkSuccessCounts({ calls: driven.filter(({ workload }) => workload === name), kinds }, name)
     );
+  }
+
+  /** Waits until every node has served since `sinceMs`. A fault on a node that is out is wasted. */
+  async #awaitAllNodes(system: System, sinceMs: number, stopped: () => boolean): Promise<void> {
+    const { clients, concurrency } = this.options;
+    if (!this.#doAllServe || clients === "follow" || concurrency < system.nodes.length) return;
+    const haveServed = () => {
+      const waiting = new Set(system.nodes.map(({ name }) => name));
+      for (let i = this.calls.length - 1; i >= 0 && this.calls[i]!.atMs >= sinceMs; i--) {
+        const { node, outcome } = this.calls[i]!;
+        if (outcome?.type === "ok") waiting.delete(node);
+      }
+      return waiting.size === 0;
+    };
+    await sleepUnlessAborted(REJOIN_TIMEOUT_MS, () => stopped() || haveServed());
   }
 
   /** Holds a fault on the leader until another node acknowledges a write. */

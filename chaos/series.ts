@@ -5,6 +5,7 @@
 // The faults that expose the most common bugs come first. Some replication bugs need many calls on
 // one key, so a few runs have only registers.
 
+import { FAILOVER_TIMEOUT_MS } from "./nemeses/failover.ts";
 import { findNemeses } from "./nemeses/mod.ts";
 import type { RunOptions } from "./options.ts";
 import type { Ability } from "./types.ts";
@@ -20,7 +21,6 @@ interface Step
 }
 
 const BRIEF_PAUSE_MS = [400, 700] as const;
-const FAILOVER_MS = 5000;
 const REGISTERS = ["register", "cas-register"];
 
 /** Forces a failover, leaves a follower behind, and crashes one node and then all. */
@@ -138,7 +138,7 @@ export function planSeries(
     const groups = base.consistency === undefined ? [chosen] : chosen.map((name) => [name]);
     return groups.filter((group) => group.length > 0).map((group) => ({
       ...base,
-      failoverMs: FAILOVER_MS,
+      failoverMs: FAILOVER_TIMEOUT_MS,
       ...step,
       workload: group.join("+"),
       nemeses: step.nemeses.filter((name) => isSupported(name, abilities)),

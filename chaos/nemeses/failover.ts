@@ -11,6 +11,8 @@ export interface Failover {
   readonly hasStalled: boolean;
 }
 
+/** Default wait for a failover. Common systems need up to 6 s with their usual timeouts. */
+export const FAILOVER_TIMEOUT_MS = 7000;
 /** Shortest interruption of writes that counts as a stall. */
 const STALL_MS = 400;
 /** Time for which the fault stays after a failover, so that the old leader's data becomes stale. */

@@ -266,8 +266,14 @@ export function impliedAnomalies(types: Iterable<string>): ReadonlySet<string> {
   return closure(types, (type) => CASE_OF[type] ?? []);
 }
 
+/** For each model, itself and the models that it implies. */
+const WEAKER = new Map(CONSISTENCY_MODELS.map((model) => [
+  model,
+  closure([model], (name) => MODELS[name as ConsistencyModel].implies),
+]));
+
 function weakerModels(model: ConsistencyModel): ReadonlySet<string> {
-  return closure([model], (name) => MODELS[name as ConsistencyModel].implies);
+  return WEAKER.get(model)!;
 }
 
 /** Returns whether `model` is at least as strong as `other`. */
@@ -278,9 +284,10 @@ export function implies(model: ConsistencyModel, other: ConsistencyModel): boole
 /** Returns the models that these anomalies rule out. */
 export function ruledOut(types: Iterable<string>): ReadonlySet<ConsistencyModel> {
   const present = impliedAnomalies(types);
-  const broken = (name: string) =>
-    MODELS[name as ConsistencyModel].forbids.some((type: string) => present.has(type));
-  return new Set(CONSISTENCY_MODELS.filter((model) => [...weakerModels(model)].some(broken)));
+  const broken = CONSISTENCY_MODELS.filter((model) =>
+    MODELS[model].forbids.some((type: string) => present.has(type))
+  );
+  return new Set(CONSISTENCY_MODELS.filter((model) => broken.some((one) => implies(model, one))));
 }
 
 /** Returns whether `model` forbids the anomaly. */

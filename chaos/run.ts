@@ -390,6 +390,7 @@ class Run implements RunView {
     const stopped = () => failed || this.#isViolated || this.#interrupted() || clock.isOver;
     let clientsStopped = stopped;
     const isSequential = options.schedule === "sequential";
+    const readOnly = new Set<string>();
     const clients = new Clients(
       {
         nodes: () => system.nodes,
@@ -400,6 +401,7 @@ class Run implements RunView {
         runId: `chaos-${options.seed}-${Date.now()}`,
         stopped: () => clientsStopped(),
         interrupted: this.#interrupted,
+        readOnly,
         leader: () => this.#observer?.leader,
         ...(system.askAs && { askAs: (process) => system.askAs!(process) }),
       },
@@ -425,6 +427,7 @@ class Run implements RunView {
         quietMs: options.quietMs ?? (meanMs === undefined ? undefined : [meanMs / 2, meanMs * 1.5]),
       },
       isSequential,
+      readOnly,
       warmUpMs: isSequential ? WARM_UP_MS : 0,
       awaitRecovery: async (healedAtMs) => {
         await clock.awaitRecovery(healedAtMs - this.#originMs, stopped);

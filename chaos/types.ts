@@ -323,6 +323,8 @@ export interface NemesisContext {
   readonly random: Random;
   /** Returns true when the run is ending, so that a nemesis can stop waiting. */
   readonly stopped: () => boolean;
+  /** Names of the nodes to which clients send only reads. A nemesis may change it for a while. */
+  readonly readOnly?: Set<string> | undefined;
 }
 
 /** Ranges from which the pause before a fault and the fault's duration are drawn. */

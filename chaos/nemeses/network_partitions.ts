@@ -202,20 +202,37 @@ export const PARTITION_SINGLES: readonly Nemesis[] = Object.keys(SHAPES).map((sh
   strike: (arena) => injectPartition(arena, shape),
 }));
 
-/** Exposes reads from a follower's own copy, which the majority keeps overwriting. */
+/** Time allowed for the writes in flight at a follower to complete. */
+const DRAIN_MS = 400;
+
+/**
+ * Exposes reads from a follower's own copy, which the majority keeps overwriting. The follower gets
+ * no writes, because one that cannot commit may block the reads behind it, as in ZooKeeper.
+ */
 export const PARTITION_FOLLOWER: Nemesis = {
   ...PARTITION,
   name: "partition-follower",
-  summary: "Isolates a node that is not the leader",
+  summary: "Isolates a node that is not the leader, and sends it only reads",
   async strike(arena) {
     const names = nodeNames(arena.system.nodes);
     // Without a reported leader, the first node is the most likely one.
     const leader = (await arena.system.leader())?.name ?? names[0]!;
     const followers = names.filter((name) => name !== leader);
     if (followers.length === 0) return undefined;
-    const { random } = arena;
-    const { links, detail } = isolate(pick(random, followers), { names, leader, random });
-    return await injectLinkFault(arena, links, { kind: "blackhole" }, `follower: ${detail}`);
+    const { random, readOnly } = arena;
+    const follower = pick(random, followers);
+    readOnly?.add(follower);
+    await sleep(DRAIN_MS);
+    const { links, detail } = isolate(follower, { names, leader, random });
+    const fault = await injectLinkFault(arena, links, { kind: "blackhole" }, `follower: ${detail}`);
+    if (fault === undefined) readOnly?.delete(follower);
+    return fault && {
+      ...fault,
+      async heal() {
+        readOnly?.delete(follower);
+        await fault.heal();
+      },
+    };
   },
 };
 

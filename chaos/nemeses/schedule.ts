@@ -32,6 +32,7 @@ export interface ScheduleOptions {
   readonly awaitRecovery?: (healedAtMs: number) => Promise<void>;
   /** Waits until another node has taken over. Returns undefined if that cannot be expected. */
   readonly awaitFailover?: (deposed: Deposed) => Promise<Failover | undefined>;
+  readonly readOnly?: NemesisContext["readOnly"];
   /** Time without faults at the start, in addition to the first pause. Default: 0. */
   readonly warmUpMs?: number;
   /** Called when a nemesis has had its turn, before its last fault is healed. */
@@ -79,7 +80,7 @@ class Schedule {
     // others.
     const random = seededRandom(Math.floor(this.#options.random() * 2 ** 32));
     const stopped = () => this.#stopped;
-    const arena: NemesisContext = { system, random, stopped };
+    const arena: NemesisContext = { system, random, stopped, readOnly: this.#options.readOnly };
     try {
       await sleepUnlessAborted(this.#options.warmUpMs ?? 0, stopped);
       while (!stopped()) {

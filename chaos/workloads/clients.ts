@@ -31,6 +31,8 @@ export interface ClientOptions {
   readonly interrupted: () => boolean;
   /** Returns the most recently observed leader. */
   readonly leader: () => SystemNode | undefined;
+  /** Names of the nodes that currently get only reads, if the workload can generate them. */
+  readonly readOnly?: ReadonlySet<string>;
   /** Returns the RPC function of a process. Only for Maelstrom systems. */
   readonly askAs?: (process: number) => SendRpc;
 }
@@ -163,7 +165,8 @@ export class Clients {
       const first = this.#nodeFor(nodes, habit, client, [...open.values()]);
       const moves = habit === "move" ||
         (habit === "follow" && this.#options.leader() === undefined);
-      const next = (onlyReads ? this.#run.read?.() : undefined) ?? this.#run.next(client);
+      const reads = onlyReads || this.#options.readOnly?.has(first.name);
+      const next = (reads ? this.#run.read?.() : undefined) ?? this.#run.next(client);
       let [call, at, calls] = [next, nodes.indexOf(first), 0];
       let outcome: Outcome | undefined;
       for (;;) {

@@ -27,9 +27,16 @@ function valueAfter(steps: readonly Step[], key: Json): Json {
   return own[0]?.[0] === "append" ? own.map((step) => step[2]!) : own.at(-1)?.[2] ?? null;
 }
 
+/** Yields the commit orders in which no transaction reads a value that is written later. */
 function* orders(rest: Order, placed: Order = []): Generator<Order> {
   if (rest.every(({ outcome }) => outcome === "info")) yield placed;
-  for (const [i, next] of rest.entries()) yield* orders(rest.toSpliced(i, 1), [...placed, next]);
+  for (const [i, next] of rest.entries()) {
+    const others = rest.toSpliced(i, 1);
+    const later = others.flatMap(writesOf).map((step) => step[2]);
+    const read = next.steps.flatMap(([f, , value]) => f === "r" ? value : []);
+    if (next.outcome === "ok" && read.some((value) => later.includes(value))) continue;
+    yield* orders(others, [...placed, next]);
+  }
 }
 
 interface Read {

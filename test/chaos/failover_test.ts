@@ -162,3 +162,22 @@ Deno.test("one wrong clock does not excuse an early expiry, and two are a waived
   };
   assertEquals([check("n3"), check("n2", "n3")], [[["early expiry"], []], [[], [1]]]);
 });
+
+Deno.test("clients send only reads to a node that a nemesis has marked", async () => {
+  const recorder = new Recorder(() => 0, () => {});
+  const call = (kind: string) => ({
+    ...{ kind, input: {} },
+    perform: () => Promise.resolve<Outcome>({ type: "ok", output: null }),
+  });
+  await new Clients(
+    {
+      ...{ nodes: () => NODES, concurrency: 3, rate: 1e6, habit: "move", random: seededRandom(1) },
+      ...{ runId: "", interrupted: () => false, leader: () => undefined },
+      ...{ readOnly: new Set(["n2"]), stopped: () => recorder.calls.length >= 40 },
+    },
+    { next: () => call("write"), read: () => call("read"), after: () => [] },
+    recorder,
+  ).drive();
+  const seen = new Set(recorder.calls.map(({ node, kind }) => `${node} ${kind}`));
+  assertEquals([...seen].sort(), ["n1 write", "n2 read", "n3 write"]);
+});

@@ -1,6 +1,6 @@
 // Advances a replica's state machine, by applying committed entries in order, each exactly once, or
 // by loading a snapshot. Entries queue while a snapshot loads or while `apply_gate.ts` waits for
-// cold values. The replica decides when to apply them.
+// cold values or precomputes an entry. The replica decides when to apply them.
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex, Term } from "../base/ids.ts";
@@ -73,6 +73,7 @@ export class Applier<Result> {
     this.#lacksState = options.awaitingSnapshot;
     this.#gate = options.tier && new ApplyGate(options.tier, options.clock, {
       queued: () => this.#committed.values().flatMap(({ entries }) => entries),
+      precompute: (data) => options.machine.precompute?.(data),
       resume: options.wake,
       onUnreadable: (cause) => this.#onUnreadable(cause),
     });
@@ -197,7 +198,7 @@ export class Applier<Result> {
     return isDone;
   }
 
-  /** Applies one entry, or returns false with no effect if its values must be fetched first. */
+  /** Applies one entry, or returns false with no effect if it has to wait. */
   #applyEntry(entry: Entry): boolean {
     const { index, term, type, data } = entry;
     // The core must see every configuration change, even if a loaded state is already past it.
@@ -211,6 +212,7 @@ export class Applier<Result> {
     let result: Result | SharedResults<Result> | undefined;
     if (type === EntryType.Normal && data.length > 0) {
       const { machine, tier } = this.#options;
+      if (this.#gate?.isPrecomputed(entry) === false) return false;
       const wanted = this.#replica.proposals.awaits(index);
       if (tier?.hasColdRecords) {
         if (!this.#gate!.admitsEntry(entry)) return false;

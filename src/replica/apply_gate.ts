@@ -1,5 +1,5 @@
-// Decides when a replica with cold values may apply its next entry. Only that replica's apply
-// waits: its votes, appends and heartbeats continue.
+// Decides when a replica may apply its next entry, which may need cold values or precomputation
+// first. Only that replica's apply waits: its votes, appends and heartbeats continue.
 //
 // Eviction and compaction run during a wait, so the values may be cold again when it ends. The
 // replica repeats the check in the step that applies the entry (invariant: values-before-apply).
@@ -16,6 +16,8 @@ const RETRY_MS = 1000;
 interface GatedReplica {
   /** Yields the committed entries that are not yet applied. */
   readonly queued: () => Iterable<Entry>;
+  /** Implements `StateMachine.precompute`. */
+  precompute(data: Uint8Array): Iterator<void> | undefined;
   /** Called when a wait ends. */
   resume(): void;
   /** Called after each failed fetch, if the value is lost or its repair has timed out. */
@@ -32,6 +34,9 @@ export class ApplyGate {
   #hasWaitedForEviction = false;
   /** Monotonic time of the first failed fetch for the next entry. */
   #failingSinceMs: number | undefined;
+  /** Index of the entry whose precomputation has started, and its steps until they have ended. */
+  #precomputedIndex: LogIndex = 0;
+  #steps: Iterator<void> | undefined;
 
   constructor(tier: ColdTier, clock: Clock, replica: GatedReplica) {
     this.#tier = tier;
@@ -50,6 +55,15 @@ export class ApplyGate {
     return this.#admits(this.#tier.waitForEviction());
   }
 
+  /** Runs one step of the entry's precomputation. Returns true if none is left. */
+  isPrecomputed({ index, data }: Entry): boolean {
+    if (index !== this.#precomputedIndex) this.#steps = this.#replica.precompute(data);
+    this.#precomputedIndex = index;
+    if (this.#steps === undefined) return true;
+    if (this.#steps.next().done) this.#steps = undefined;
+    return this.#admits(new Promise((resolve) => this.#clock.defer(resolve)));
+  }
+
   /** Returns true if `entry` may be applied now. Otherwise starts a fetch. */
   admitsEntry(entry: Entry): boolean {
     const isAdmitted = this.#admits(this.#tier.prefetch(entry, this.#replica.queued));
@@ -65,6 +79,8 @@ export class ApplyGate {
   /** Cancels the wait without calling `resume`, because a snapshot loads or the replica stops. */
   cancel(): void {
     this.#wait = this.#failingSinceMs = undefined;
+    this.#steps = undefined;
+    this.#precomputedIndex = 0;
     this.#retry?.cancel();
     this.#tier.cancelPrefetch();
   }

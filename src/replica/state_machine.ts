@@ -47,6 +47,11 @@ export interface StateMachine<Result = unknown> {
     data: Uint8Array,
     wanted: boolean,
   ): Result | SharedResults<Result>;
+  /**
+   * Returns steps that do part of the next entry's work in advance, if it has much. They change no
+   * replicated state, and may be abandoned. No entry may be applied between two steps.
+   */
+  precompute?(data: Uint8Array): Iterator<void> | undefined;
   image(): StateSnapshot;
   /** Starts loading a snapshot of approximately `sizeBytes`. */
   beginLoad(sizeBytes: number, kind: SnapshotKind): MachineLoader;

@@ -310,6 +310,13 @@ export const COLLECTION_CHILDREN_MAX = 64;
 export const COLLECTION_SPARE_PAGES_MAX = 1024;
 /** Size at which a chunk of items ends. This value is part of the snapshot and backup formats. */
 export const EDIT_PIECE_SIZE_BYTES = 32 * KiB;
+/**
+ * Number of edits and inserted items that a replica applies in one step, in 10 to 20 ms. The edits of
+ * an entry with more are precomputed, in steps of a quarter of this number.
+ */
+export const EDIT_CHANGES_AT_ONCE_MAX = 16_384;
+/** Size of the pages that precomputed edits may copy. Further edits are applied in one step. */
+export const EDIT_PRECOMPUTED_BYTES_MAX = 128 * MiB;
 /** Size at which a run ends, so that eviction stays gradual. */
 export const PAST_RUN_STEPS_BYTES_MAX = PAST_VERSIONS_BYTES_MAX / 8;
 /** Maximum number of writes in one entry, which take a few ms to apply. */

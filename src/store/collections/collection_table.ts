@@ -8,6 +8,7 @@ import { assert } from "../../base/assert.ts";
 import { newTree, type Tree } from "../tree.ts";
 import type { Key } from "../types.ts";
 import { applyEdits, type Lists, UndoLog } from "./edits.ts";
+import type { PrecomputedEdit } from "./precomputed_edit.ts";
 import { CountedBTree, nextGeneration, type OnShared } from "./counted_btree.ts";
 
 /** Estimated memory of a collection apart from its leaves: its objects and its tree entry. */
@@ -33,7 +34,7 @@ export interface VersionKeeper {
   tracks(key: Key): boolean;
   /** Receives the undo edits after an edit of a tracked key. */
   onEdited(key: Key, undo: string): void;
-  /** Runs before the key's lists are deleted or moved. */
+  /** Runs before the key's lists are deleted, moved, or replaced by precomputed lists. */
   beforeEnd(key: Key): void;
 }
 
@@ -42,6 +43,11 @@ const undoLog = new UndoLog();
 export class CollectionTable {
   /** Observer of edits. Clones do not inherit it. */
   keeper: VersionKeeper | undefined;
+  /**
+   * Results for the next entry's edits, by key (invariant: precomputed-edits). Clones do not inherit
+   * them.
+   */
+  readonly precomputed = new Map<Key, PrecomputedEdit>();
   #values: Tree<LongValue> = newTree();
   #moment = nextGeneration();
   #sizeBytes = 0;
@@ -130,6 +136,7 @@ export class CollectionTable {
 
   /** Applies edits that have already been validated. */
   edit(key: Key, edits: Uint8Array): void {
+    if (this.precomputed.size > 0 && this.#adopt(key, edits)) return;
     const { lists, moment } = this.#own(key);
     this.#count(lists, -1);
     const undo = this.keeper?.tracks(key) ? undoLog : undefined;
@@ -142,10 +149,29 @@ export class CollectionTable {
     if (undo !== undefined) this.keeper?.onEdited(key, undo.take());
   }
 
+  /** Installs the precomputed result of an edit. Returns false if there is none. */
+  #adopt(key: Key, edits: Uint8Array): boolean {
+    const result = this.precomputed.get(key);
+    this.precomputed.delete(key);
+    const before = this.get(key);
+    if (before === undefined || !result?.isResultOf(edits, before)) return false;
+    this.keeper?.beforeEnd(key);
+    this.#count(before, -1);
+    this.#values.set(key, result.adopt(this.#onShared));
+    this.#count(this.get(key)!, 1);
+    return true;
+  }
+
+  /** Runs before the key's lists are deleted or moved. */
+  #beforeEnd(key: Key): void {
+    if (this.precomputed.get(key)?.isNew === false) this.precomputed.delete(key);
+    this.keeper?.beforeEnd(key);
+  }
+
   /** Moves a collection to the key `to`, replacing any collection there. */
   move(from: Key, to: Key): void {
     this.delete(to);
-    this.keeper?.beforeEnd(from);
+    this.#beforeEnd(from);
     const value = this.#values.get(from);
     assert(value !== undefined, "the source of a move must be a large collection");
     this.#values.delete(from);
@@ -155,7 +181,7 @@ export class CollectionTable {
   /** Deletes the key's collection, if it has one. */
   delete(key: Key): void {
     if (!this.#values.has(key)) return;
-    this.keeper?.beforeEnd(key);
+    this.#beforeEnd(key);
     const { lists } = this.#copies.size > 0 ? this.#own(key) : this.#values.get(key)!;
     this.#count(lists, -1);
     if (this.#copies.size > 0) { for (const list of lists) list?.drop(); }

@@ -217,6 +217,32 @@ export function applyEdits(
   }
 }
 
+/** Consecutive edits, and their number plus the number of items that they insert. */
+export interface EditsPiece {
+  readonly edits: Uint8Array;
+  readonly changeCount: number;
+}
+
+/**
+ * Splits `edits` between two edits, each time `countMin` changes are reached. Malformed edits end up
+ * in the last piece.
+ */
+export function* splitEdits(edits: Uint8Array, countMin: number): Generator<EditsPiece> {
+  const cursor = new EditCursor(edits);
+  let start = 0;
+  let changeCount = 0;
+  while (cursor.next()) {
+    let left = cursor.inserted;
+    while (left > 0 && cursor.nextItem()) left--;
+    if (left !== 0) break;
+    if ((changeCount += 1 + cursor.inserted) < countMin) continue;
+    yield { edits: edits.subarray(start, cursor.end), changeCount };
+    start = cursor.end;
+    changeCount = 0;
+  }
+  if (start < edits.length) yield { edits: edits.subarray(start), changeCount };
+}
+
 /** Builds the lists of a new collection from `edits`. */
 export function buildLists(edits: Uint8Array): Lists {
   const lists: CountedBTree[] = [];

@@ -1,0 +1,124 @@
+// Tests that an entry with many edits is precomputed in steps, and gives the same state as without.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level, READABLE_LEVEL } from "../../../src/base/levels.ts";
+import { EDIT_CHANGES_AT_ONCE_MAX } from "../../../src/base/limits.ts";
+import { CountedBTree } from "../../../src/store/collections/counted_btree.ts";
+import {
+  CollectionEditBuilder,
+  encodeEnvelope,
+  NewItem,
+  StoreMachine,
+  txnLimits,
+} from "../../../src/store/mod.ts";
+import { stateHash } from "../../../src/store/state_hash.ts";
+
+const COUNT = EDIT_CHANGES_AT_ONCE_MAX + 100;
+const contentType = "application/x-redis-list+json";
+const item = new NewItem();
+
+function edit(key, isNew, change) {
+  const draft = new CollectionEditBuilder();
+  if (!isNew) {
+    fill(draft, "old");
+    draft.take();
+  }
+  change(draft);
+  return { kind: "edit", key, contentType, isNew, edits: draft.take() };
+}
+
+function fill(draft, text) {
+  for (let i = 0; i < 2 * COUNT; i++) draft.splice(0, i, 0, item.begin(0).text(text + i % 7));
+}
+
+const create = (key, text = "old") => edit(key, true, (draft) => fill(draft, text));
+const thin = (key) =>
+  edit(key, false, (draft) => {
+    for (let i = COUNT - 1; i >= 0; i--) draft.splice(0, 2 * i, 1);
+  });
+const dropFirst = (key) => edit(key, false, (draft) => draft.splice(0, 0, 1));
+const txn = (then, compares = []) => ({
+  kind: "txn",
+  compares,
+  then,
+  else: [],
+  limits: txnLimits(),
+});
+
+/** Two replicas, of which only the first precomputes. */
+class Pair {
+  readonly machines = [0, 1].map(() => new StoreMachine(Level.BatchedTransactions, READABLE_LEVEL));
+  #index = 0;
+
+  /** Applies a command. Returns the number of pauses, and of the removals left for apply. */
+  apply(command, betweenSteps = () => {}) {
+    const [machine, plain] = this.machines;
+    // An edit needs a comparison of its key's revision.
+    const { then = [], compares } = command.txn ?? command;
+    for (const { key } of then) {
+      const revision = plain.store.get(key)?.revision ?? 0;
+      compares.push({ target: "revision", operator: "=", key, revision });
+    }
+    const data = encodeEnvelope({ timeMs: 0, command });
+    const before = machine.stateHash();
+    let pauses = 0;
+    for (const steps = machine.precompute(data); steps?.next().done === false; pauses++) {
+      betweenSteps();
+    }
+    assertEquals(machine.stateHash(), before);
+    const expected = plain.apply(++this.#index, 1, data, true);
+    const { remove } = CountedBTree.prototype;
+    let removals = 0;
+    CountedBTree.prototype.remove = function (...range) {
+      removals++;
+      remove.apply(this, range);
+    };
+    try {
+      assertEquals(machine.apply(this.#index, 1, data, true), expected);
+    } finally {
+      CountedBTree.prototype.remove = remove;
+    }
+    assertEquals(machine.stateHash(), plain.stateHash());
+    return { pauses, removals };
+  }
+}
+
+Deno.test("many edits are precomputed in steps, and snapshots taken meanwhile stay unchanged", () => {
+  const pair = new Pair();
+  const { store } = pair.machines[0];
+  assert(pair.apply(txn([create("a")])).pauses >= 8);
+  const before = pair.machines[0].stateHash();
+  const frozen = [];
+  const work = pair.apply(txn([thin("a")]), () => frozen.push(store.freeze()));
+  assertEquals(work, { pauses: 4, removals: 0 });
+  assertEquals(pair.apply(txn([dropFirst("a")])), { pauses: 0, removals: 1 });
+  assertEquals(store.lists("a")[0].size, COUNT - 1);
+  assertEquals([stateHash(frozen[0]), stateHash(frozen[3])], [before, before]);
+});
+
+Deno.test("the edits of a two-phase commit are precomputed before its settle entry", () => {
+  const pair = new Pair();
+  pair.apply(txn([create("a")]));
+  const attempt = { node: "n", boot: 1, number: 1 };
+  const prepare = { kind: "prepare", attempt, participants: [1, 2], txn: txn([thin("a")]) };
+  assertEquals(pair.apply(prepare).pauses, 0);
+  assertEquals(pair.apply({ kind: "settle", attempt, commits: true }), { pauses: 4, removals: 0 });
+  assertEquals(pair.machines[0].store.lists("a")[0].size, COUNT);
+});
+
+Deno.test("precomputed edits are not used if the entry fails or changes their lists first", () => {
+  const pair = new Pair();
+  const move = (from, key) => ({ kind: "move", from, key });
+  pair.apply(txn([create("a"), create("b", "other")]));
+  pair.apply(txn([thin("a")], [{ target: "exists", key: "a", exists: false }]));
+  pair.apply(txn([move("a", "c"), dropFirst("c"), move("c", "a"), thin("a")]));
+  pair.apply(txn([move("b", "a"), thin("a")]));
+  // The list is now too short for these edits, and the next ones are cut off.
+  pair.apply(txn([thin("a")]));
+  const whole = create("d");
+  pair.apply(txn([{ ...whole, edits: whole.edits.subarray(0, -1) }]));
+  assertEquals([pair.machines[0].store.lists("a")[0].size, pair.machines[0].store.get("d")], [
+    COUNT,
+    undefined,
+  ]);
+});

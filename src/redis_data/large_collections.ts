@@ -8,6 +8,7 @@ import {
   REDIS_ITEMS_CHANGED_MAX,
   REDIS_ITEMS_READ_MAX,
   REDIS_STEP_MEMBERS,
+  REDIS_STEP_UNITS,
 } from "../base/limits.ts";
 import {
   CollectionEditBuilder,
@@ -82,24 +83,30 @@ export function checkCount(count: number): void {
   );
 }
 
-/** Decodes the items in [from, to). Throws `CommandError` if there are too many. */
+/**
+ * Decodes the items in [from, to). With `mayStop`, it ends early once their bytes fill a step.
+ * Throws `CommandError` if there are too many.
+ */
 export function readItems<T>(
   list: CountedBTree,
   from: number,
   to: number,
   valueOf: (item: Item) => T,
+  mayStop = false,
 ): T[] {
   const count = Math.min(to, list.size) - from;
   if (count <= 0) return [];
   checkCount(count);
   const found: T[] = [];
+  let roomBytes = mayStop ? REDIS_STEP_UNITS / Cost.scannedByte : Infinity;
   try {
     list.walk(from, (item) => {
       if (count >= REDIS_BULK_READ_COUNT_MIN && item.bytes !== page) {
         pageText = latin1FromBytes(page = item.bytes);
       }
       found.push(valueOf(item));
-      return found.length < count;
+      roomBytes -= item.end - item.at;
+      return found.length < count && roomBytes > 0;
     });
   } finally {
     page = undefined;
@@ -110,7 +117,8 @@ export function readItems<T>(
 
 /** Members that can be read by index, inline or in a large collection. */
 export interface Sliceable<T> {
-  slice(from: number, to: number): readonly T[];
+  /** With `mayStop`, it may return only the first members, but at least one. */
+  slice(from: number, to: number, mayStop?: boolean): readonly T[];
 }
 
 /**
@@ -120,8 +128,9 @@ export interface Sliceable<T> {
 export function* readRange<T>(members: Sliceable<T>, from: number, to: number): Steps<T[]> {
   if (!Array.isArray(members) && !(members instanceof SortedSet)) checkCount(to - from);
   const found: T[] = [];
-  for (let at = from; at < to; at += REDIS_STEP_MEMBERS) {
-    const piece = members.slice(at, Math.min(to, at + REDIS_STEP_MEMBERS));
+  for (let at = from; at < to; at = from + found.length) {
+    const piece = members.slice(at, Math.min(to, at + REDIS_STEP_MEMBERS), true);
+    if (piece.length === 0) break;
     spend(piece.length * Cost.step);
     found.push(...piece);
     if (isPauseDue()) yield;
@@ -197,13 +206,15 @@ export class LargeHash extends LargeCollectionBase {
   }
 
   /** Returns the fields and values at indexes [from, to), in bytewise field order. */
-  slice(from: number, to: number): [string, string][] {
-    return readItems(this.draft.list(0), from, to, (item) => [keyIn(item), valueIn(item)]);
+  slice(from: number, to: number, mayStop?: boolean): [string, string][] {
+    return readItems(this.draft.list(0), from, to, (item) => [keyIn(item), valueIn(item)], mayStop);
   }
 
   /** The fields alone, for reading by index. */
   get fields(): Sliceable<string> {
-    return { slice: (from, to) => readItems(this.draft.list(0), from, to, keyIn) };
+    return {
+      slice: (from, to, mayStop) => readItems(this.draft.list(0), from, to, keyIn, mayStop),
+    };
   }
 }
 
@@ -225,8 +236,8 @@ export class LargeSet extends LargeCollectionBase {
   }
 
   /** Returns the members at indexes [from, to), in bytewise order. */
-  slice(from: number, to: number): string[] {
-    return readItems(this.draft.list(0), from, to, keyIn);
+  slice(from: number, to: number, mayStop?: boolean): string[] {
+    return readItems(this.draft.list(0), from, to, keyIn, mayStop);
   }
 }
 
@@ -243,8 +254,8 @@ export class LargeList extends LargeCollectionBase {
   }
 
   /** Returns the elements in [from, to). Negative indexes are not supported. */
-  slice(from = 0, to = this.size): string[] {
-    return readItems(this.draft.list(0), from, to, valueIn);
+  slice(from = 0, to = this.size, mayStop?: boolean): string[] {
+    return readItems(this.draft.list(0), from, to, valueIn, mayStop);
   }
 
   /** Works like `Array.prototype.splice`. `removed` may be `Infinity`. */
@@ -304,7 +315,7 @@ export class LargeSortedSet extends LargeCollectionBase {
   }
 
   /** Returns whether an entry of list 1 is orphaned. */
-  #isOrphan({ member, score }: Scored): boolean {
+  isOrphan({ member, score }: Scored): boolean {
     if (!this.hasOrphans) return false;
     this.#placeOf(member, score);
     return !this.draft.list(0).found;
@@ -322,7 +333,7 @@ export class LargeSortedSet extends LargeCollectionBase {
   #scoreAt(place: number, member: string): number | undefined {
     const { bytes, valueAt } = this.draft.list(1).at(place, seen);
     const score = scoreAt(bytes, valueAt);
-    return this.#isOrphan({ member, score }) ? undefined : score;
+    return this.isOrphan({ member, score }) ? undefined : score;
   }
 
   rank(member: string): number | undefined {
@@ -347,8 +358,8 @@ export class LargeSortedSet extends LargeCollectionBase {
   }
 
   /** Returns the members with ranks [from, to). */
-  slice(from: number, to: number): Scored[] {
-    return readItems(this.draft.list(0), from, to, scoredIn);
+  slice(from: number, to: number, mayStop?: boolean): Scored[] {
+    return readItems(this.draft.list(0), from, to, scoredIn, mayStop);
   }
 
   set(member: string, score: number): void {
@@ -385,22 +396,17 @@ export class LargeSortedSet extends LargeCollectionBase {
     let place = after === undefined ? 0 : this.indexAfter(after);
     const items = this.byMember(place, place + count);
     for (const item of items) {
-      if (this.#isOrphan(item)) this.draft.splice(1, place, 1);
+      if (this.isOrphan(item)) this.draft.splice(1, place, 1);
       else place++;
     }
     return items.length === count ? items[count - 1].member : undefined;
   }
 
   /** Returns entries of list 1 in bytewise member order, which score changes do not affect. */
-  byMember(from: number, to: number): Scored[] {
+  byMember(from: number, to: number, mayStop?: boolean): Scored[] {
     return readItems(this.draft.list(1), from, to, (item) => ({
       member: keyIn(item),
       score: scoreAt(item.bytes, item.valueAt),
-    }));
-  }
-
-  /** Removes the orphaned entries from a page of list 1. */
-  membersOf(items: readonly Scored[]): readonly Scored[] {
-    return this.hasOrphans ? items.filter((item) => !this.#isOrphan(item)) : items;
+    }), mayStop);
   }
 }

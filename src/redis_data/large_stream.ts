@@ -80,8 +80,8 @@ class LargeEntries implements ItemsById<Entry> {
     return this.#entryIn(this.#draft.list(ENTRIES).at(from, seen));
   }
 
-  slice(from = 0, to = this.length): Entry[] {
-    return readItems(this.#draft.list(ENTRIES), from, to, (item) => this.#entryIn(item));
+  slice(from = 0, to = this.length, mayStop?: boolean): Entry[] {
+    return readItems(this.#draft.list(ENTRIES), from, to, (item) => this.#entryIn(item), mayStop);
   }
 
   /** Removes `count` entries at `from`. Added entries are always appended. */

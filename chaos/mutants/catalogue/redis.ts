@@ -30,7 +30,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "secondary indexes that are cleaned up lazily",
     recipe: "deno test -A --filter removal test/redis/large_collections_test.ts",
     file: "src/redis_data/large_collections.ts",
-    target: "    return this.#isOrphan({ member, score }) ? undefined : score;",
+    target: "    return this.isOrphan({ member, score }) ? undefined : score;",
     replacement: "    return score;",
   },
   {

@@ -8,12 +8,14 @@
 import {
   REDIS_LONG_MS_MAX,
   REDIS_LONG_SLICE_MS,
+  REDIS_REPLY_PIECE_SIZE_BYTES,
   REDIS_SLICE_STEPS_MAX,
   REDIS_TRY_MS_MAX,
 } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
-import { withStepBudget } from "../../redis_data/budget.ts";
-import { ErrorReply } from "../../redis_data/resp/reply.ts";
+import { checkReplySize, checkReplySizeInSteps, withStepBudget } from "../../redis_data/budget.ts";
+import { ErrorReply, type Reply, type RespVersion } from "../../redis_data/resp/reply.ts";
+import { measureReply } from "../../redis_data/resp/reply_encoder.ts";
 import { finish, isSteps, type MaybeSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Key } from "../../store/types.ts";
 import { MissingKeys } from "./read_tracker.ts";
@@ -182,6 +184,18 @@ export class LongSlices implements Slices {
       return this.wait(() => this.#options.fetch(error.keys)).then(() => this.run(command));
     }
   }
+}
+
+/** Works like `checkReplySize`, but a long request yields while it measures a large reply. */
+export function checkReplySizeInSlices(
+  slices: Slices,
+  reply: Reply,
+  resp: RespVersion = 2,
+): number | Promise<number> {
+  const pieceBytes = REDIS_REPLY_PIECE_SIZE_BYTES;
+  return slices.mayYield && measureReply(reply, 2, pieceBytes) > pieceBytes
+    ? slices.run(() => checkReplySizeInSteps(reply, resp))
+    : checkReplySize(reply);
 }
 
 /** Passes a value to `next`, at once unless it is a promise. */

@@ -163,13 +163,13 @@ class TextSink implements Sink {
   }
 }
 
-/** Cached RESP2 sizes of large replies, which are measured several times before they are sent. */
-const knownSizes = new WeakMap<object, number>();
+/** Cached sizes of large replies, which are measured several times before they are sent. */
+const knownSizes = { 2: new WeakMap<object, number>(), 3: new WeakMap<object, number>() };
 
 /** Caches the RESP2 size of a list, given the total size of its items. */
 export function rememberListSize(list: readonly Reply[], itemsSizeBytes: number): void {
   if (itemsSizeBytes <= REDIS_REPLY_PIECE_SIZE_BYTES) return;
-  knownSizes.set(list, `*${list.length}\r\n`.length + itemsSizeBytes);
+  knownSizes[2].set(list, `*${list.length}\r\n`.length + itemsSizeBytes);
 }
 
 /**
@@ -185,7 +185,7 @@ export function measureReply(
   const sink = new CountingSink();
   const frame = open(reply, resp, sink);
   if (frame === undefined) return sink.length;
-  const known = resp === 2 ? knownSizes.get(reply as object) : undefined;
+  const known = knownSizes[resp].get(reply as object);
   if (known !== undefined) return known;
   const stack = [frame];
   while (stack.length > 0 && sink.length <= sizeBytesMax) {
@@ -193,9 +193,28 @@ export function measureReply(
     resume(stack, resp, sink, Math.min(sizeBytesMax, sink.length + REDIS_REPLY_PIECE_SIZE_BYTES));
     onElements?.(sink.listCount, sink.scalarCount);
   }
-  if (resp === 2 && stack.length === 0 && sink.length > REDIS_REPLY_PIECE_SIZE_BYTES) {
-    knownSizes.set(reply as object, sink.length);
+  if (stack.length === 0 && sink.length > REDIS_REPLY_PIECE_SIZE_BYTES) {
+    knownSizes[resp].set(reply as object, sink.length);
   }
+  return sink.length;
+}
+
+/** Works like {@linkcode measureReply}, but pauses after each piece, and always caches the size. */
+export function* measureReplyInSteps(
+  reply: Reply,
+  resp: RespVersion,
+  sizeBytesMax: number,
+): Generator<void, number, void> {
+  const sink = new CountingSink();
+  const frame = open(reply, resp, sink);
+  if (frame === undefined) return sink.length;
+  const known = knownSizes[resp].get(reply as object);
+  if (known !== undefined) return known;
+  for (const stack = [frame]; stack.length > 0; yield) {
+    resume(stack, resp, sink, sink.length + REDIS_REPLY_PIECE_SIZE_BYTES);
+    if (sink.length > sizeBytesMax) return sink.length;
+  }
+  knownSizes[resp].set(reply as object, sink.length);
   return sink.length;
 }
 

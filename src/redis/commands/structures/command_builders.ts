@@ -190,9 +190,9 @@ interface Scanning<S, T> {
   /**
    * Returns a page of a large collection, in an order that changes to other members do not affect.
    */
-  page(structure: Long<S>, from: number, to: number): readonly T[];
-  /** Filters a page down to its live members. If omitted, all are live. */
-  membersOf?(structure: Long<S>, page: readonly T[]): readonly T[];
+  page(structure: Long<S>, from: number, to: number, mayStop?: boolean): readonly T[];
+  /** Returns whether an item of a page is a live member. If omitted, all are live. */
+  isMember?(structure: Long<S>, item: T): boolean;
   /** Returns the reply elements of a member. The first is the string that MATCH applies to. */
   show(member: T): readonly [text: string, ...rest: Reply[]];
 }
@@ -205,7 +205,7 @@ const SCAN_COUNT = 10;
  */
 export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
-  { all, page, membersOf, show }: Scanning<CollectionKinds[K], T>,
+  { all, page, isMember, show }: Scanning<CollectionKinds[K], T>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const { context: { cursors }, words: [, , cursor, ...options] } = call;
@@ -224,11 +224,12 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
     return readCommand(kind, ["0", []], function* (structure) {
       let next = "0";
       let members: Iterable<T>;
+      let isLive = (_member: T) => true;
       if (isLargeCollection(structure)) {
         const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
         const from = after === undefined ? 0 : structure.indexAfter(after);
         const large = structure as Long<CollectionKinds[K]>;
-        const pages = { slice: (start: number, end: number) => page(large, start, end) };
+        const pages: Sliceable<T> = { slice: (...range) => page(large, ...range) };
         // Read one extra member to detect the last page.
         const found = yield* readRange(
           pages,
@@ -238,17 +239,14 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
         if (found.length > count) {
           next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
         }
-        const own = found.slice(0, count);
-        const live = {
-          slice: (start: number, end: number) => membersOf!(large, own.slice(start, end)),
-        };
-        members = membersOf === undefined ? own : yield* readRange(live, 0, own.length);
+        members = found.slice(0, count);
+        isLive = (member) => isMember?.(large, member) ?? true;
       } else members = all(structure as Parameters<typeof all>[0]);
       const results: Reply[] = [];
       for (const member of members) {
         spend(2 * Cost.element);
         const shown = show(member);
-        if (matches(shown[0])) results.push(...shown);
+        if (isLive(member) && matches(shown[0])) results.push(...shown);
         if (isPauseDue()) yield;
       }
       return [next, results];
@@ -325,7 +323,7 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
       (structure) =>
         afterSteps(sample(membersOf(structure), wanted, call), (found): MaybeSteps<Reply> => {
           if (isWhole) spend(found.length * 2 * Cost.nestedReply);
-          return isWhole ? whole.reply(found) : found.map(textOf);
+          return isWhole ? whole.reply(found) : mapInSteps(found, textOf);
         }),
     )(call);
   };

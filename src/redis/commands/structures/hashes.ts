@@ -208,7 +208,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       summary: "Iterates over fields and their values.",
       edit: scanCommand("hash", {
         all: (hash) => hash,
-        page: (hash, from, to) => hash.slice(from, to),
+        page: (hash, from, to, mayStop) => hash.slice(from, to, mayStop),
         show: (pair: readonly [string, string]) => pair,
       }),
     },

@@ -1,6 +1,10 @@
 // List commands (LPUSH, LPOP, LRANGE, LMOVE and others). The blocking forms are in `blocking.ts`.
 
-import { REDIS_ITEMS_COMPARED_MAX, REDIS_LIST_PIECE_LENGTH } from "../../../base/limits.ts";
+import {
+  REDIS_ITEMS_COMPARED_MAX,
+  REDIS_LIST_PIECE_LENGTH,
+  REDIS_STEP_UNITS,
+} from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, OK, type Reply } from "../../../redis_data/resp/reply.ts";
@@ -85,13 +89,16 @@ function* search(
 ): Steps<number[]> {
   const { length } = list;
   const all: number[] = [];
-  for (let done = 0; done < Math.min(length, most); done += REDIS_LIST_PIECE_LENGTH) {
+  // Each element may have to be compared with the whole member.
+  const fitCount = Math.ceil(REDIS_STEP_UNITS / (member.length * Cost.scannedByte));
+  const pieceLength = Math.min(REDIS_LIST_PIECE_LENGTH, fitCount);
+  for (let done = 0; done < Math.min(length, most); done += pieceLength) {
     if (done >= REDIS_ITEMS_COMPARED_MAX) {
       throw new CommandError(
         `ERR a command may search at most ${REDIS_ITEMS_COMPARED_MAX} members of a list`,
       );
     }
-    const end = Math.min(length, most, done + REDIS_LIST_PIECE_LENGTH);
+    const end = Math.min(length, most, done + pieceLength);
     const [start, stop] = from === "left" ? [done, end] : [length - end, length - done];
     const found = Array.isArray(list)
       ? searchArray(list, member, start, stop)

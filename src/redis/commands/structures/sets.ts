@@ -299,7 +299,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       summary: "Iterates over members.",
       edit: scanCommand("set", {
         all: (set) => set,
-        page: (set, from, to) => set.slice(from, to),
+        page: (set, from, to, mayStop) => set.slice(from, to, mayStop),
         show: (member: string) => [member],
       }),
     },

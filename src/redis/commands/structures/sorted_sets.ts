@@ -330,8 +330,8 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       summary: "Iterates over members and their scores.",
       edit: scanCommand("zset", {
         all: (set) => set.slice(0, set.size),
-        page: (set, from, to) => set.byMember(from, to),
-        membersOf: (set, page) => set.membersOf(page),
+        page: (set, from, to, mayStop) => set.byMember(from, to, mayStop),
+        isMember: (set, item) => !set.isOrphan(item),
         show: ({ member, score }: Scored) => [member, scoreText(score)],
       }),
     },

@@ -112,16 +112,22 @@ interface Claim {
 }
 
 /** Parses the IDs and options of XCLAIM. Throws `CommandError`. */
-function parseClaim(words: readonly string[], timeMs: number): Claim {
-  const firstOption = words.findIndex((text, i) => i >= 5 && parseStreamId(text) === undefined);
-  const end = firstOption < 0 ? words.length : firstOption;
+function* parseClaim(words: readonly string[], timeMs: number): Steps<Claim> {
+  const ids: StreamId[] = [];
+  for (const text of words.slice(5)) {
+    spend(Cost.streamId);
+    const id = parseStreamId(text);
+    if (id === undefined) break;
+    ids.push(id);
+    if (isPauseDue()) yield;
+  }
   let deliveredMs = -1;
   let deliveries = -1;
   let [isForced, wantsIds] = [false, false];
   let last: StreamId = ZERO_ID;
   const number = (text: string, option: string) =>
     parseIntegerAtLeast(text, -Infinity, `Invalid ${option} option argument for XCLAIM`);
-  for (let at = end; at < words.length; at++) {
+  for (let at = 5 + ids.length; at < words.length; at++) {
     const option = words[at].toUpperCase();
     const value = words[at + 1];
     if (option === "FORCE") isForced = true;
@@ -137,7 +143,7 @@ function parseClaim(words: readonly string[], timeMs: number): Claim {
     }
   }
   return {
-    ids: words.slice(5, end).map((text) => parseId(text)),
+    ids,
     // A negative or future time becomes the current time, because the client's clock may be ahead.
     deliveredMs: deliveredMs < 0 || deliveredMs > timeMs ? timeMs : deliveredMs,
     deliveries: deliveries < 0 ? undefined : deliveries,
@@ -173,7 +179,10 @@ function claim({ words }: Call): CollectionAccess {
         -Infinity,
         "Invalid min-idle-time argument for XCLAIM",
       );
-      const { ids, deliveredMs, deliveries, isForced, wantsIds, last } = parseClaim(words, timeMs);
+      const { ids, deliveredMs, deliveries, isForced, wantsIds, last } = yield* parseClaim(
+        words,
+        timeMs,
+      );
       let did = compareIds(last, group.last) > 0;
       if (did) group.last = last;
       const claimed: Reply[] = [];

@@ -18,7 +18,11 @@ import { printTable, writeJson } from "./support/report.ts";
 import { REDIS_SCRIPT_MS_MAX } from "../../src/base/limits.ts";
 
 const STALL_MS_MAX = 100;
-const SCRIPTING = /^(?:eval|script\|load)/;
+/**
+ * Scripting inputs whose work cannot yield, and which therefore get `REDIS_SCRIPT_MS_MAX`: compiling
+ * a script, one call of a string function, and converting a result.
+ */
+const UNSUSPENDABLE_SCRIPT = /^(?:eval|eval_ro|script load) \$(?:source|huge|upper|giant)/;
 /** The factors by which a size is lowered until it is accepted, and then raised again. */
 const SHRINK_FACTOR = 0.25;
 const REFINEMENTS = 2;
@@ -179,7 +183,7 @@ async function measure(
   }
   // A full garbage collection or a snapshot may coincide with any input. An input fails only if its
   // stall repeats, and both figures are reported.
-  const limitMs = SCRIPTING.test(name) ? REDIS_SCRIPT_MS_MAX : STALL_MS_MAX;
+  const limitMs = UNSUSPENDABLE_SCRIPT.test(input) ? REDIS_SCRIPT_MS_MAX : STALL_MS_MAX;
   if (row.stallMs >= limitMs) {
     const { stallMs: repeatMs } = await run(row.size);
     Object.assign(row, { repeatMs });

@@ -1,8 +1,9 @@
 // Tests replica selection in `kv recover`, with two scripted survivors of a five-node cluster.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { dumpBlocks, encodeBlock } from "../../src/backup/mod.ts";
+import { BlockType, dumpBlocks, encodeBlock, encodeMetadata } from "../../src/backup/mod.ts";
 import { encodeEnvelope, Store } from "../../src/store/mod.ts";
+import { Folder, LoopbackCluster, seen } from "../backup/loopback_cluster.ts";
 import { run } from "./terminal.ts";
 
 /** An address with no listener. */
@@ -14,6 +15,8 @@ interface Held {
   readonly index: number;
   readonly health?: string;
   readonly leads?: boolean;
+  /** A further key, whose value the replica cannot read. */
+  readonly damaged?: string;
 }
 
 /** Starts a fake node with the given replicas. Each holds one key, the node's name. */
@@ -29,7 +32,13 @@ function survivor(name: string, held: Readonly<Record<number, Held>>, addresses:
     store.apply(1, encodeEnvelope({ timeMs: 5, command: put }));
     const source = { partition, nodeId: name, copy: "c", applied: 1, state: store.freeze() };
     const blocks = [...dumpBlocks(source, { want: "records" })].flatMap((one) => one ?? []);
-    return new Response(new Blob(blocks.map(encodeBlock)).stream());
+    const { damaged: key } = held[partition];
+    if (key !== undefined) {
+      const payload = encodeMetadata({ key, isTransient: true });
+      blocks.splice(1, 0, { ...blocks[0], type: BlockType.Damaged, payload });
+    }
+    const encoded = blocks.map((block, sequence) => encodeBlock({ ...block, sequence }));
+    return new Response(new Blob(encoded).stream());
   });
   return { server, asked: requested, address: `127.0.0.1:${server.addr.port}` };
 }
@@ -85,4 +94,26 @@ Deno.test("recover picks the replica with the most up-to-date log and reports lo
     await Promise.all([first.server.shutdown(), second.server.shutdown()]);
     Deno.removeSync(dir, { recursive: true });
   }
+});
+
+Deno.test("recover stops at a damaged value, and --skip-damaged restores all other keys", async () => {
+  using folder = new Folder();
+  await using target = new LoopbackCluster("target");
+  const addresses: string[] = [];
+  const { server, address } = survivor(
+    "n1",
+    { 1: { term: 1, index: 1, damaged: "bad" } },
+    addresses,
+  );
+  await using _ = server;
+  addresses.push(address);
+  const file = folder.file("left.kvb");
+  const command = ["recover", file, "--lost", "n2,n3,n4,n5", "-e", address, "--into", target.url];
+  const stopped = await run(command);
+  assertMatch(stopped.err, /The value of bad is damaged.*--skip-damaged/);
+  assertEquals([stopped.code, seen(target).size], [5, 0]);
+  const { code, err } = await run([...command, "--force", "--skip-damaged"]);
+  assertMatch(err, /left out with a damaged value: bad\n.*lacks 1 keys/);
+  assertEquals([code, [...seen(target).keys()]], [1, ["n1"]]);
+  assertMatch((await run(["verify", file])).err, /left out with a damaged value: bad/);
 });

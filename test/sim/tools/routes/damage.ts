@@ -7,6 +7,7 @@ import { checkCopy } from "../compare.ts";
 import { require, type Scene, withClient } from "../scene.ts";
 import { sleep } from "../workload.ts";
 import { FILE, restore } from "./backup.ts";
+import { STEP_DOWN_MS } from "./recover.ts";
 
 const KEYS = Array.from({ length: 6 }, (_, i) => `{old}${i}`);
 /** Time in which values go cold, a checkpoint ends, or a node starts. */
@@ -54,6 +55,16 @@ async function loseDeletedValues(scene: Scene, keys: readonly string[]): Promise
   await waitFor("the node serves again", () => source.isReady());
 }
 
+/** Loses two of three nodes, and returns the command that recovers from the third. */
+async function loseQuorum({ source, nemesis }: Scene): Promise<string[]> {
+  const [survivor, ...lost] = source.nodes;
+  source.lose(lost);
+  nemesis.noteFault(STEP_DOWN_MS);
+  await sleep(STEP_DOWN_MS);
+  const names = lost.map(({ name }) => name).join();
+  return ["recover", FILE, "--lost", names, "-e", `http://${survivor.name}:80`];
+}
+
 export async function saveUndamaged(scene: Scene): Promise<void> {
   const { source, shell, random, workload } = scene;
   await workload.stop();
@@ -84,8 +95,11 @@ export async function saveUndamaged(scene: Scene): Promise<void> {
   const { out } = await shell.run(["endpoint", "health", ...urls]);
   require(/value files are damaged/.test(out), "health shows damage", out);
   const fromMs = Date.now();
+  const isRecovery = source.nodes.length === 3 && random.chance(0.5);
+  const command = [...isRecovery ? await loseQuorum(scene) : ["backup", FILE, ...urls], "--force"];
+  if (isRecovery) await shell.expectRefusal(command, /\{old\}\d is damaged/);
   const saved = await shell.retry(
-    () => shell.run(["backup", FILE, "--force", "--skip-damaged", ...urls], { steps: 100 }),
+    () => shell.run([...command, "--skip-damaged"], { steps: 100 }),
     ({ err }) => /All others can be restored/.test(err),
   );
   const skipped = [...saved.err.matchAll(/left out with a damaged value: (\S+)/g)].map(([, key]) =>
@@ -106,6 +120,7 @@ export async function saveUndamaged(scene: Scene): Promise<void> {
     missesRenewals: true,
     rename: (key) => lost.includes(key) ? undefined : key,
   });
+  if (isRecovery) return;
   await withClient(source, (kv) => Promise.all(lost.map((key) => kv.delete(key))));
   await shell.retry(() => shell.run(["backup", FILE, "--force", ...urls]));
 }

@@ -13,7 +13,7 @@ import { sleep } from "../workload.ts";
 import { FILE, restore } from "./backup.ts";
 
 /** Time in which a leader without a quorum steps down, also if its group was quiescent. */
-const STEP_DOWN_MS = 6000;
+export const STEP_DOWN_MS = 6000;
 
 /**
  * Returns the final states of those surviving logs of a partition that have as many committed

@@ -166,3 +166,19 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "More than one request per second is rejected as {{ $labels.reason }}: check for a missing bearer token, a wrong address or an intrusion attempt"
+      # These rules read the metrics of `kv backup --continuous --metrics`.
+      - alert: PontoonBackupIsStale
+        expr: time() - max by (repository) (max_over_time(pontoon_backup_last_restorable_timestamp_seconds[1d])) > 300
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The last restorable point in {{ $labels.repository }} is over five minutes old: read the log of kv backup"
+      - alert: PontoonBackupKeepsFailing
+        expr: |
+          sum by (repository) (increase(pontoon_backup_generation_failures_total[1h])) > 3
+            or sum by (repository) (increase(pontoon_backup_retention_failures_total[3h])) > 1
+            or max by (repository) (pontoon_backup_damaged_keys) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "kv backup cannot take a complete base or delete expired generations in {{ $labels.repository }}: read its log"

@@ -55,6 +55,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/chaos/tiering_test.ts", ...PROCESSES },
   { path: "test/chaos/netns_test.ts", ...PROCESSES },
   { path: "test/chaos/smoke_test.ts", ...PROCESSES },
+  { path: "test/e2e/continuous_backup_test.ts", ...PROCESSES, timeoutMs: 400_000 },
   // These files start processes, but tolerate a loaded machine.
   { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 600_000 },
   { path: "test/scripts/deno_versions_test.ts", ...PROCESSES, timeoutMs: 600_000 },
@@ -117,6 +118,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/conformance", ...UNIT },
   { path: "test/fuzz/fuzz_test.ts", ...LONG },
   { path: "test/backup/commands_test.ts", ...LONG },
+  { path: "test/backup/repository_test.ts", ...LONG },
   { path: "test/gossip/gossip_test.ts", ...LONG },
   { path: "test/client/faults_test.ts", ...LONG },
   { path: "checker/test/transactions_fuzz_test.ts", ...LONG },

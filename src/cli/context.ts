@@ -45,8 +45,8 @@ export function readOptions({ consistency, maxStaleness }: ConsistencyOptions): 
   return { consistency, maxStalenessMs };
 }
 
-/** Reads the file of `--ca`. Throws `Exit` if it has no certificate, which Deno would ignore. */
-function readAuthorities(path: string): string {
+/** Reads a file of CAs. Throws `Exit` if it has no certificate, which Deno would ignore. */
+export function readAuthorities(path: string): string {
   const text = readTextFile(path);
   if (text.includes("-----BEGIN CERTIFICATE-----")) return text;
   throw usage(`Cannot use the CA: ${path} contains no certificate in PEM format`);

@@ -7,9 +7,11 @@ function once<T>(load: () => Promise<T>): () => Promise<T> {
 
 /** The loader of each module. After its first call has resolved, a loader performs no I/O. */
 export const load = {
+  agent: once(() => import("./repository/agent.ts")),
   backup: once(() => import("./backup/backup.ts")),
   csv: once(() => import("./import/csv.ts")),
   follow: once(() => import("./follow/follow.ts")),
+  listing: once(() => import("./repository/listing.ts")),
   recover: once(() => import("./backup/recover.ts")),
   restore: once(() => import("./backup/restore.ts")),
   restorePoint: once(() => import("./backup/restore_point.ts")),

@@ -2,6 +2,7 @@
 // metrics.
 
 import { assert, assertEquals } from "@std/assert";
+import { BACKUP_METRICS } from "../../src/cli/repository/metrics.ts";
 import { Api } from "./harness.ts";
 
 const GRAFANA = new URL("../../scripts/grafana/", import.meta.url);
@@ -110,7 +111,10 @@ Deno.test("the Grafana dashboard and alert rules use only existing metrics", asy
       const family = types.get(name) === undefined
         ? name.replace(/_(?:bucket|sum|count)$/, "")
         : name;
-      assert(types.has(family), `${file} uses ${name}, which does not exist`);
+      assert(
+        types.has(family) || name in BACKUP_METRICS,
+        `${file} uses ${name}, which does not exist`,
+      );
     }
   }
   JSON.parse(Deno.readTextFileSync(new URL("dashboard.json", GRAFANA)));

@@ -20,6 +20,7 @@ type Series = Readonly<Record<string, string>>;
 const UP = `job="p",instance="n1"`;
 const NODE = `${UP},cluster="c1"`;
 const OTHER = `job="p",instance="n2",cluster="c1"`;
+const BACKUP = `job="b",instance="b1",repository="s3://bucket/prod"`;
 /** Labels of a second, healthy cluster, which must not mask an alert. */
 const ELSEWHERE = `job="q",instance="n1",cluster="c2"`;
 
@@ -69,6 +70,8 @@ const CALM: Series = {
   [`pontoon_most_remembered_outcomes{${NODE}}`]: "500x{n}",
   [`pontoon_refused_total{${NODE},reason="unauthorized"}`]: "3x{n}",
   [`pontoon_refused_total{${NODE},reason="rate-limited"}`]: "0+1000x{n}",
+  [`pontoon_backup_last_restorable_timestamp_seconds{${BACKUP}}`]: "0+60x{n}",
+  [`pontoon_backup_generation_failures_total{${BACKUP}}`]: "0x80 1x{n}",
 };
 
 /** For each alert, the overrides of `CALM` that must make it fire. */
@@ -113,6 +116,11 @@ const TROUBLES: Readonly<Record<string, Series>> = {
   PontoonTurnsManyAway: {
     [`pontoon_refused_total{${NODE},reason="unauthorized"}`]: "0+100x{n}",
   },
+  // The process ends after an hour.
+  PontoonBackupIsStale: {
+    [`pontoon_backup_last_restorable_timestamp_seconds{${BACKUP}}`]: "0+60x60 stale",
+  },
+  PontoonBackupKeepsFailing: { [`pontoon_backup_generation_failures_total{${BACKUP}}`]: "0+1x{n}" },
 };
 
 /** Builds the expectation that `count` alerts matching `alert` are firing at `atTime`. */

@@ -103,6 +103,8 @@ function relocate(command: readonly string[], dir: string, name: string): string
     "/etc/pontoon": `${dir}/secrets`,
     "/data": `${dir}/${name}`,
     "/var/lib/pontoon": `${dir}/${name}`,
+    "/var/lib/pontoon-backup": `${dir}/repository`,
+    "/var/tmp": `${dir}/tmp`,
     "/run/systemd/notify": `${dir}/notify`,
   };
   return command.slice(1).map((word) =>
@@ -171,6 +173,35 @@ Deno.test("the built file starts a node with the command lines of the image and 
       await assertServes(http, http);
       await node.stop();
     }
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("the backup unit's command line records into its state directory", async () => {
+  const dir = await shipped();
+  try {
+    const [http, peer] = freePorts(2).map((port) => `127.0.0.1:${port}`);
+    const options = ["--name", "n1", "--http", http, "--peer", peer];
+    await using node = startNode(dir, [...relocate(imageCommand, dir, "data"), ...options]);
+    await node.ready(http);
+    for (const name of ["repository", "tmp"]) Deno.mkdirSync(`${dir}/${name}`);
+    const command = joined(read("scripts/deploy/pontoon-backup.service"))
+      .find((line) => line.startsWith("ExecStart="))!
+      .replace("$PONTOON_BACKUP_OPTIONS", "/var/lib/pontoon-backup").split(/\s+/);
+    const env = { TMPDIR: `${dir}/tmp`, PONTOON_ENDPOINTS: http };
+    const backup = run(dir, relocate(command, dir, "data"), { env });
+    const timer = setTimeout(() => backup.kill("SIGKILL"), START_TIMEOUT_MS);
+    let log = "";
+    for await (const chunk of backup.stderr) {
+      const wasRestorable = log.includes("is restorable from");
+      log += text(chunk);
+      if (!wasRestorable && log.includes("is restorable from")) backup.kill("SIGTERM");
+    }
+    clearTimeout(timer);
+    await Promise.all([backup.stdin.close(), backup.stdout.cancel()]);
+    assertEquals((await backup.status).code, 0, log);
+    await node.stop();
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

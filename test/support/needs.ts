@@ -4,6 +4,7 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { findProgram } from "../../scripts/support/find_program.ts";
+import { findWeed } from "../../scripts/support/seaweed.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -34,7 +35,7 @@ export const SYSTEM_PYTHON = "/usr/bin/python3";
 const REDIS_PY = { path: "/usr/lib/python3/dist-packages/redis", apt: "python3-redis" } as const;
 
 /** A program, the Python Redis client, or the folder of conformance data. */
-export type Need = keyof typeof PROGRAMS | "redis-py" | "../shared";
+export type Need = keyof typeof PROGRAMS | "redis-py" | "weed" | "../shared";
 
 /**
  * The sorted Debian packages of all optional programs, except Node, which `npx` already implies.
@@ -55,6 +56,11 @@ export function sharedDir(): string {
 function reasonOf(need: Need): string | undefined {
   if (need === "../shared") {
     return existsSync(sharedDir()) ? undefined : "needs ../shared (or its path in PONTOON_SHARED)";
+  }
+  if (need === "weed") {
+    return findWeed() === undefined
+      ? "needs weed on PATH or in PONTOON_WEED (micromamba install -c conda-forge seaweedfs)"
+      : undefined;
   }
   if (need === "redis-py") {
     return existsSync(REDIS_PY.path)

@@ -17,6 +17,18 @@ export const BACKUP_FOLLOWER_PAUSES_MAX = 100;
 export const BACKUP_CONTINUATIONS_MAX = 2;
 /** Size of one read from a backup file. */
 export const BACKUP_READ_SIZE_BYTES = 1024 * KiB;
+/** Greatest age of the writes that a restorable time of a repository may lack. Beyond it is a gap. */
+export const CUT_LAG_MS_MAX = 2000;
+/** Size at which an object of a repository ends. An upload holds a few copies of it in memory. */
+export const REPOSITORY_OBJECT_SIZE_BYTES = 1 * MiB;
+/** Size of the blocks on disk that wait for their upload, at which partition dumps pause. */
+export const REPOSITORY_DUMP_SPOOL_BYTES_MAX = 64 * MiB;
+/** Size of the waiting blocks at which the recording of changes pauses too, which leaves a gap. */
+export const REPOSITORY_SPOOL_BYTES_MAX = 1024 * MiB;
+/** Number of restorable intervals at which a new generation starts, to keep manifests small. */
+export const REPOSITORY_INTERVALS_MAX = 5000;
+/** Maximum size of an object store's response, which fits the largest block. */
+export const REPOSITORY_RESPONSE_SIZE_BYTES_MAX = 32 * MiB;
 /** Minimum number of operations at which a batch of a bulk write is full. */
 export const BULK_COUNT_MIN = 1600;
 /** Number of operations per partition at which a batch of a bulk write is full. */

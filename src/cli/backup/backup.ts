@@ -24,6 +24,7 @@ import {
   BACKUP_FAILURES_MAX,
   BACKUP_FOLLOWER_PAUSES_MAX,
   BACKUP_POLL_CONCURRENCY,
+  CUT_LAG_MS_MAX,
 } from "../../base/limits.ts";
 import type { Context } from "../context.ts";
 import { errorMessage, EXIT, Exit, usage } from "../exit.ts";
@@ -45,6 +46,31 @@ export interface BackupOptions {
   readonly follow?: number | true;
   readonly parallel: number;
   readonly skipDamaged?: boolean;
+  readonly destination?: Destination;
+}
+
+/** The times of a consistent cut, by this machine's clock. */
+export interface CutTimes {
+  /** Times of the request and of its response. */
+  readonly requestedMs: number;
+  readonly wallMs: number;
+  /** Time of the recorded cut that has this state. It is earlier if nothing has changed since. */
+  readonly cutMs: number;
+  /** Number of the file's segment. */
+  readonly segment: number;
+  /** Whether the times of that segment include `cutMs`, as they do unless the clock was set back. */
+  readonly isInSegment: boolean;
+}
+
+/**
+ * A destination that applies backpressure, and offers only the times that cuts prove. It gets a cut
+ * every second even if no change was seen, because a follower that is cut off sees none.
+ */
+export interface Destination {
+  hasRoomForDump(): boolean;
+  hasRoomForChanges(): boolean;
+  /** Reports a cut, directly after its last block. */
+  onCut(cut: CutTimes): void;
 }
 
 /** Interval between polls for changes. The watch history retains far more than one interval. */
@@ -59,6 +85,8 @@ const CATCH_UP_MS_MAX = 2000;
 const FOLLOWER_PAUSE_MS = 20;
 /** Time without a successful poll after which the user is told. */
 const STALL_MS_MIN = 5000;
+/** Wait before asking again whether the destination has room. */
+const ROOM_PAUSE_MS = 50;
 const PAUSE_MS_MIN = 200;
 const PAUSE_MS_MAX = 5000;
 
@@ -142,7 +170,7 @@ function report(context: Context, path: string, { state, sizeBytes }: BackupWrit
   context.print(`content ${lasting.hash}, ${formatCount(expiring.count)} keys with a TTL`);
 }
 
-class BackupRun {
+export class BackupRun {
   readonly #context: Context;
   readonly #source: BackupSource;
   readonly #writer: BackupWriter;
@@ -164,6 +192,10 @@ class BackupRun {
   /** Whether the last poll left changes unread, so that the next one must not wait. */
   #isBehind = false;
   #nextMomentMs = 0;
+  /** The last recorded cut, the size of the file after it, and when it was last confirmed. */
+  #lastCut:
+    | { readonly cut: CutRecord; readonly sizeBytes: number; confirmedMs: number }
+    | undefined;
   #hasWarned = false;
 
   constructor(
@@ -226,6 +258,20 @@ class BackupRun {
   #note(line: string): void {
     this.#progress.clear();
     this.#context.note(`kv: ${line}`);
+  }
+
+  /** Throws `Exit` if another cluster has taken over the addresses. */
+  #checkCluster(): void {
+    const [{ clusterId }, own] = [this.#source, this.#writer.state.header.clusterId];
+    if (clusterId === own) return;
+    throw new Exit(EXIT.conflict, `Cluster ${own} has been replaced by ${clusterId}`);
+  }
+
+  async #waitForRoom(kind: "hasRoomForDump" | "hasRoomForChanges"): Promise<void> {
+    while (this.#options.destination?.[kind]() === false) {
+      this.#source.signal.throwIfAborted();
+      await this.#context.pause(ROOM_PAUSE_MS, this.#source.signal);
+    }
   }
 
   // Partition dumps.
@@ -327,6 +373,7 @@ class BackupRun {
       this.#writer.append(block.type, partition, run, block.payload);
       this.#keys += records() - before;
       this.#progress.update(this.#keys);
+      if (block.type !== BlockType.End) await this.#waitForRoom("hasRoomForDump");
     }
   }
 
@@ -339,9 +386,11 @@ class BackupRun {
     let isStalled = false;
     while (!signal.aborted && !interrupted.aborted) {
       this.#isBehind = false;
+      this.#checkCluster();
       try {
         await this.#readAll();
-        const isDue = this.#hasNewChanges && Date.now() >= this.#nextMomentMs;
+        const isWanted = this.#hasNewChanges || this.#options.destination !== undefined;
+        const isDue = isWanted && performance.now() >= this.#nextMomentMs;
         if (isDue && !signal.aborted && this.#listPending().length === 0) await this.#recordCut();
         if (isStalled) this.#note("the recording has caught up");
         isStalled = false;
@@ -391,7 +440,26 @@ class BackupRun {
    */
   async #recordCut(): Promise<void> {
     const dumps = [...this.#writer.state.partitions.values()];
+    const { destination } = this.#options;
+    const [requestedMs, startedMs] = [Date.now(), performance.now()];
     const moment = await this.#findCut();
+    const last = this.#lastCut;
+    const report = ({ wallMs }: CutRecord, cutMs: number) => {
+      const segments = this.#writer.state.segments();
+      const { fromMs, toMs } = segments.at(-1)!;
+      const isInSegment = fromMs <= cutMs && cutMs <= toMs;
+      destination?.onCut({ requestedMs, wallMs, cutMs, segment: segments.length, isInSegment });
+    };
+    if (destination !== undefined && moment !== undefined) {
+      this.#nextMomentMs = startedMs + CUT_INTERVAL_MS;
+      // Another cluster can have taken over during a pause, and its cuts would look valid.
+      if (moment.wallMs > (last?.confirmedMs ?? 0) + CUT_LAG_MS_MAX) await this.#source.identify();
+      this.#checkCluster();
+      if (last?.sizeBytes === this.#writer.sizeBytes && isSameCut(last.cut, moment)) {
+        last.confirmedMs = moment.wallMs;
+        return report(moment, last.cut.wallMs);
+      }
+    }
     this.#upTo = new Map(moment?.partitions.map(({ partition, applied }) => [partition, applied]));
     this.#hasNewChanges = false;
     try {
@@ -400,18 +468,20 @@ class BackupRun {
       this.#hasNewChanges = true;
       throw error;
     }
-    this.#nextMomentMs = Date.now() + CUT_INTERVAL_MS;
+    if (destination === undefined) this.#nextMomentMs = performance.now() + CUT_INTERVAL_MS;
     if (dumps.some(({ gone }) => gone !== undefined)) return;
     this.#gapCounts.clear();
     if (moment === undefined) return;
     this.#writer.append(BlockType.Moment, 0, 0, encodeMetadata(moment));
+    this.#lastCut = { cut: moment, sizeBytes: this.#writer.sizeBytes, confirmedMs: moment.wallMs };
+    report(moment, moment.wallMs);
   }
 
   async #findCut(): Promise<CutRecord | undefined> {
     try {
       return { ...await this.#source.moment(), wallMs: Date.now() };
     } catch (error) {
-      if (!(error instanceof Exit) || isTransient(error)) throw error;
+      if (!(error instanceof Exit) || isTransient(error) || this.#options.destination) throw error;
       if (!this.#hasWarned) {
         this.#note(`the backup will not be consistent across partitions: ${errorMessage(error)}`);
       }
@@ -440,6 +510,7 @@ class BackupRun {
     const { partitions } = this.#writer.state;
     const startedMs = performance.now();
     for (let pauses = 0;;) {
+      await this.#waitForRoom("hasRoomForChanges");
       const state = partitions.get(partition);
       if (state === undefined || state.gone !== undefined) return;
       let changes: Changes;
@@ -524,6 +595,11 @@ async function drain(
     waiting.length = 0;
     await Promise.allSettled(workers);
   }
+}
+
+function isSameCut(a: CutRecord, b: CutRecord): boolean {
+  const list = (cut: CutRecord) => cut.partitions.map((one) => `${one.partition}:${one.applied}`);
+  return list(a).join() === list(b).join();
 }
 
 function checkContinued(old: PartitionState, begin: CopyBegin): void {

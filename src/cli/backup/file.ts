@@ -15,7 +15,6 @@ import {
 } from "../../backup/mod.ts";
 import { CodecError } from "../../base/codec.ts";
 import { BACKUP_READ_SIZE_BYTES } from "../../base/limits.ts";
-import type { Context } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
 import { sizeText } from "../format.ts";
 import { type Output, OutputError } from "../io.ts";
@@ -26,26 +25,6 @@ import { BackupState } from "./state.ts";
 
 /** The file name that stands for standard input or output. */
 export const PIPE = "-";
-
-/**
- * Calls `use` with the path of a backup. Standard input is copied to a temporary file for that time,
- * because a backup is validated before it is used, and is read several times.
- */
-export async function withBackupFile(
-  { io, interrupted }: Context,
-  name: string,
-  use: (path: string) => Promise<void>,
-): Promise<void> {
-  if (name !== PIPE) return await use(name);
-  if (io.stdinIsTerminal) throw usage("Cannot read a backup from a terminal: redirect the input");
-  const folder = Deno.makeTempDirSync({ prefix: "kv-backup-" });
-  try {
-    await Deno.writeFile(`${folder}/stdin`, io.stdin(), { signal: interrupted });
-    await use(`${folder}/stdin`);
-  } finally {
-    Deno.removeSync(folder, { recursive: true });
-  }
-}
 
 /** A block and the byte offset of its end. */
 interface ReadBlock {
@@ -203,12 +182,19 @@ export class BackupWriter implements Disposable {
   /** Creates a backup on standard output. Its reader must make it durable. Throws `Exit`. */
   static stream(output: Output): BackupWriter {
     if (output.isTerminal) throw usage("Cannot write a backup to a terminal: redirect the output");
-    const writeSync = (bytes: Uint8Array) => {
-      output.write(bytes);
+    return BackupWriter.into(PIPE, (block) => {
+      output.write(block);
       if (output.isClosed) throw new OutputError("Cannot write the output: the pipe is closed");
-      return bytes.length;
+    });
+  }
+
+  /** Creates a backup that passes each encoded block to `write`, which must make it durable. */
+  static into(name: string, write: (block: Uint8Array) => void): BackupWriter {
+    const writeSync = (block: Uint8Array) => {
+      write(block);
+      return block.length;
     };
-    return new BackupWriter(PIPE, undefined, undefined, { writeSync, syncSync() {}, close() {} });
+    return new BackupWriter(name, undefined, undefined, { writeSync, syncSync() {}, close() {} });
   }
 
   /** Creates an empty file. Throws `Exit` if the file exists, unless `force` is set. */

@@ -16,12 +16,15 @@ import { formatCount, tryDecodeUtf8 } from "../format.ts";
 import { BulkWriter } from "../bulk_writer.ts";
 import { CollectionWriter, renderPages } from "../collection_writer.ts";
 import { Progress } from "../progress.ts";
+import type { DownloadOptions } from "../repository/download.ts";
+import { isRepository } from "../repository/location.ts";
 import { removeState, stateToResume, writeState } from "../resume_file.ts";
 import { raiseRevisionsAbove } from "../revision_floor.ts";
 import { noteDamaged } from "./damage.ts";
-import { PIPE, readBlocks, withBackupFile } from "./file.ts";
+import { PIPE, readBlocks } from "./file.ts";
+import { withBackup } from "./input.ts";
 import { type LongValue, replayCollections } from "./collections.ts";
-import type { PartitionRestorePoint, RestorePoint } from "./restore_point.ts";
+import type { PartitionRestorePoint } from "./restore_point.ts";
 import { BackupSource } from "./source.ts";
 import {
   formatRestorable,
@@ -31,15 +34,13 @@ import {
   isLivePut,
   type TargetState,
 } from "./restore_point.ts";
-import { computeContent, openTargetState } from "./target_state.ts";
+import { computeContent } from "./target_state.ts";
 
-export interface RestoreOptions {
-  readonly at: RestorePoint;
+export interface RestoreOptions extends DownloadOptions {
   /** The `--at` argument as typed. A resumed restore must use the same one. */
   readonly atText: string;
   readonly merge?: boolean;
   readonly resume?: boolean;
-  readonly unfinished?: boolean;
   readonly check: boolean;
 }
 
@@ -58,21 +59,31 @@ interface RestoreState {
 }
 
 export function restore(context: Context, name: string, options: RestoreOptions): Promise<void> {
-  if (name === PIPE && options.resume) throw usage("--resume needs a file");
-  return withBackupFile(
-    context,
-    name,
-    (path) => restoreFile(context, path, name === PIPE, options),
-  );
+  if (options.resume && (name === PIPE || isRepository(name))) {
+    throw usage("--resume needs a file: repeat the restore with --merge");
+  }
+  return withBackup(context, name, options, false, (wanted, origin) => {
+    if (origin === undefined) {
+      return restoreFile(context, wanted, options, name === PIPE ? "--merge" : undefined);
+    }
+    // The repository may have a later point by the time that the restore is repeated.
+    const { at, manifest } = origin;
+    const time = options.at.kind === "end" && at.kind === "time"
+      ? ` --at ${formatTime(manifest.restorable.at(-1)!.toMs)}`
+      : "";
+    const flags = `--merge --from ${manifest.generation}${time}`;
+    return restoreFile(context, wanted, { ...options, at }, flags);
+  });
 }
 
+/** `repeatFlags` are the flags that repeat a restore from a temporary file, which cannot resume. */
 async function restoreFile(
   context: Context,
-  path: string,
-  isPiped: boolean,
+  wanted: TargetState,
   options: RestoreOptions,
+  repeatFlags: string | undefined,
 ): Promise<void> {
-  const wanted = openTargetState(path, options.at, options.unfinished ?? false);
+  const { path } = wanted;
   if (!wanted.isCommon && (options.at.kind === "end" || options.at.kind === "time")) {
     context.note(
       "kv: the backup has no consistent snapshot at this point: cross-partition transactions may be partly restored",
@@ -101,8 +112,8 @@ async function restoreFile(
     const at = start.at === "end" ? "" : ` --at ${start.at}`;
     const flags = wanted.whole.trailer === undefined ? `${at} --unfinished` : at;
     const command = `kv restore ${path}${flags} -e ${context.endpoints.join()}`;
-    const advice = isPiped
-      ? "repeat it with --merge"
+    const advice = repeatFlags !== undefined
+      ? `repeat it with ${repeatFlags}`
       : `continue with --resume: ${command} --resume`;
     context.note(`kv: restore incomplete; ${advice}`);
     throw error;

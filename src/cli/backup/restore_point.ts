@@ -140,9 +140,12 @@ export function formatTime(wallMs: number): string {
 
 /** Words the intervals of time that a file can restore. */
 export function formatRestorable(state: BackupState): string {
-  const intervals = state.restorable()
-    .map(({ fromMs, toMs }) => `${formatTime(fromMs)} to ${formatTime(toMs)}`);
-  return intervals.join(", and ") || "no common time of all partitions";
+  return formatIntervals(state.restorable());
+}
+
+export function formatIntervals(intervals: readonly Pick<Segment, "fromMs" | "toMs">[]): string {
+  const texts = intervals.map(({ fromMs, toMs }) => `${formatTime(fromMs)} to ${formatTime(toMs)}`);
+  return texts.join(", and ") || "no common time of all partitions";
 }
 
 /** Returns the segment that holds the restore point. Throws `Exit` if no segment covers a time. */

@@ -1,39 +1,50 @@
-// Implements `kv verify`: validates a backup file, prints a summary, and optionally compares its
+// Implements `kv verify`: validates a backup, prints a summary, and optionally compares its
 // content hash with a cluster's.
 
 import { type Content, lastWholeRevision } from "../../backup/mod.ts";
 import type { Context } from "../context.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { formatCount, tableLines } from "../format.ts";
+import type { Download, DownloadOptions } from "../repository/download.ts";
 import {
+  formatIntervals,
   formatRestorable,
   formatTime,
-  type RestorePoint,
   type TargetState,
 } from "./restore_point.ts";
 import { requireUndamaged } from "./damage.ts";
-import { withBackupFile } from "./file.ts";
+import { withBackup } from "./input.ts";
 import { BackupSource } from "./source.ts";
-import { computeContent, openTargetState } from "./target_state.ts";
+import { computeContent } from "./target_state.ts";
 
-export interface VerifyOptions {
-  readonly at: RestorePoint;
-  readonly unfinished?: boolean;
+export interface VerifyOptions extends DownloadOptions {
   readonly cluster?: boolean;
 }
 
 export function verify(context: Context, name: string, options: VerifyOptions): Promise<void> {
-  return withBackupFile(context, name, (path) => verifyFile(context, path, options));
+  return withBackup(context, name, options, options.at.kind === "end", async (wanted, origin) => {
+    const { problems = [], at = options.at } = origin ?? {};
+    for (const problem of problems) context.note(`kv: ${problem}`);
+    await verifyFile(context, wanted, { ...options, at }, origin);
+    if (problems.length === 0) return;
+    throw new Exit(
+      EXIT.error,
+      `The newest generation is intact, but ${
+        formatCount(problems.length)
+      } of the others failed the check`,
+    );
+  });
 }
 
 async function verifyFile(
   context: Context,
-  path: string,
+  wanted: TargetState,
   options: VerifyOptions,
+  origin: Download | undefined,
 ): Promise<void> {
-  const wanted = openTargetState(path, options.at, options.unfinished ?? false);
+  const { path } = wanted;
   const content = computeContent(wanted);
-  print(context, wanted, content);
+  print(context, wanted, content, origin);
   requireUndamaged(context, wanted.state);
   const gaps = wanted.state.gaps().map(({ begin }) => begin.partition);
   if (gaps.length > 0 && options.at.kind === "end" && !options.unfinished) {
@@ -61,16 +72,24 @@ async function verifyFile(
   );
 }
 
-function print(context: Context, wanted: TargetState, content: Content): void {
+function print(
+  context: Context,
+  wanted: TargetState,
+  content: Content,
+  origin: Download | undefined,
+): void {
   const { path, whole, state, moments, cutMs } = wanted;
   const { header, trailer } = whole;
+  const restorable = origin?.isWhole
+    ? origin.manifest.restorable.map(({ fromMs, toMs }) => ({ fromMs, toMs }))
+    : whole.restorable();
   const rows = [...state.partitions.values()].sort((a, b) => a.begin.partition - b.begin.partition);
   if (context.form() === "json") {
     return context.printJson({
-      file: path,
+      file: origin?.name ?? path,
       clusterId: header.clusterId,
       finished: trailer !== undefined,
-      restorable: whole.restorable(),
+      restorable,
       cutMs,
       content,
       partitions: rows.map(({ begin, records, end, changes, changesTo, gone }) => ({
@@ -101,7 +120,7 @@ function print(context: Context, wanted: TargetState, content: Content): void {
   for (const line of lines) context.print(line);
   const cut = cutMs === undefined ? "" : `, at the cut of ${formatTime(cutMs)}`;
   context.print(`cluster ${header.clusterId}${cut}`);
-  context.print(`restorable: ${formatRestorable(whole)}`);
+  context.print(`restorable: ${formatIntervals(restorable)}`);
   const { lasting, expiring } = content;
   context.print(
     `content ${lasting.hash}: ${formatCount(lasting.count)} keys without a TTL, ` +

@@ -81,6 +81,7 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "PEER_REJECTIONS_REMEMBERED_MAX",
   ],
   ["it counts internal server errors, each of which fails the run", "CALL_FAULTS_MAX"],
+  ["only an object that no backup has written exceeds it", "REPOSITORY_RESPONSE_SIZE_BYTES_MAX"],
   ["it applies only to the backup tool of an earlier release", "OLD_BACKUP_ATTEMPTS_MAX"],
   ["it only words the error of a node of an earlier release", "TRANSACT_ITEMS_MAX_RELEASED"],
   [

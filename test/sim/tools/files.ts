@@ -77,8 +77,12 @@ class OpenFile {
 
 /** Returns the replacements for `banAmbient`. `disk` returns the calling process's view. */
 export function fileGlobals(disk: () => Disk, random: SeededRandom): Record<string, unknown> {
+  let temporaryCount = 0;
+  // A temporary folder is only a prefix of file names.
+  const isFolder = (path: string) => /^(\.|folder-\d+)$/.test(path);
+  const flat = (path: string) => path.replace(/^(folder-\d+)\//, "$1-");
   const existing = (path: string) => {
-    if (disk().exists(path)) return path;
+    if (disk().exists(flat(path))) return flat(path);
     throw new Deno.errors.NotFound(`No such file or directory: ${path}`);
   };
   const read = (path: string) => {
@@ -89,11 +93,11 @@ export function fileGlobals(disk: () => Disk, random: SeededRandom): Record<stri
   };
   return {
     "Deno.openSync": (path: string, { create, truncate }: Deno.OpenOptions = {}) => {
-      if (path === ".") {
+      if (isFolder(path)) {
         return { syncSync: () => disk().syncDirectorySync(""), [Symbol.dispose]() {} };
       }
       return new OpenFile(
-        disk().open(create ? path : existing(path), { create, truncate }),
+        disk().open(create ? flat(path) : existing(path), { create, truncate }),
         random,
       );
     },
@@ -104,8 +108,14 @@ export function fileGlobals(disk: () => Disk, random: SeededRandom): Record<stri
     "Deno.readFileSync": read,
     "Deno.readTextFileSync": (path: string) => new TextDecoder().decode(read(path)),
     "Deno.writeTextFileSync": (path: string, text: string) =>
-      disk().open(path, { create: true, truncate: true }).writeSync(utf8Bytes(text), 0),
-    "Deno.renameSync": (from: string, to: string) => disk().rename(existing(from), to),
-    "Deno.removeSync": (path: string) => disk().remove(existing(path)),
+      disk().open(flat(path), { create: true, truncate: true }).writeSync(utf8Bytes(text), 0),
+    "Deno.renameSync": (from: string, to: string) => disk().rename(existing(from), flat(to)),
+    "Deno.removeSync": (path: string) => isFolder(path) || disk().remove(existing(path)),
+    "Deno.makeTempDirSync": () => `folder-${temporaryCount++}`,
+    "Deno.makeTempFileSync": () => {
+      const path = `temporary-${temporaryCount++}`;
+      disk().open(path, { create: true });
+      return path;
+    },
   };
 }

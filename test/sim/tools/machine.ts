@@ -4,14 +4,16 @@
 // whose event ran last. A process must therefore wake another process only by an event.
 
 import type { Disk, Network, TimerHandle } from "../../../src/platform/ports.ts";
-import { simulatedFetch, simulatedGlobals } from "../api/runtime.ts";
+import { type Schedule, simulatedFetch, simulatedGlobals } from "../api/runtime.ts";
 import { Incarnation, type Scheduler } from "../clock.ts";
 import { SimDisk } from "../disk.ts";
 import type { SimNetwork } from "../network.ts";
 import type { SeededRandom } from "../random.ts";
 import type { SimEvent } from "../scheduler.ts";
 import { ProcessEnded, type SimNode } from "../sim_node.ts";
+import { S3_ENV, type SimBucket } from "./bucket.ts";
 import { fileGlobals } from "./files.ts";
+import { instantSubtle } from "./subtle.ts";
 
 const DIAL_TIMEOUT_MS = 2000;
 
@@ -41,6 +43,7 @@ export class Process extends Incarnation {
   readonly #machine: Machine;
   readonly #wire: Wire;
   readonly #fetch: typeof fetch;
+  readonly #carry: Schedule;
   readonly #ended = new AbortController();
 
   constructor(machine: Machine, name: string, wire: Wire) {
@@ -51,7 +54,7 @@ export class Process extends Incarnation {
     this.disk = machine.disk.mount();
     this.network = network.forNode(this);
     // Messages outlive their sender, so their events have no owner.
-    const carry = (delayMs: number, callback: () => void) =>
+    const carry = this.#carry = (delayMs: number, callback: () => void) =>
       scheduler.schedule(wire.delayMs(delayMs), () => {
         machine.current = this;
         callback();
@@ -80,7 +83,11 @@ export class Process extends Incarnation {
     this.#wire.onRequest?.(url);
     const signal = AbortSignal.any([this.#ended.signal, ...init.signal ? [init.signal] : []]);
     const body = init.body instanceof InstantBlob ? init.body.part : init.body;
-    return this.#whileAlive(this.#fetch(url, { ...init, body, signal }));
+    const { bucket } = this.#machine;
+    const response = bucket !== undefined && url.startsWith(S3_ENV.AWS_ENDPOINT_URL)
+      ? bucket.fetch(this.#carry, url, { ...init, signal })
+      : this.#fetch(url, { ...init, body, signal });
+    return this.#whileAlive(response);
   }
 
   async connect({ hostname, port }: Deno.ConnectOptions) {
@@ -113,6 +120,8 @@ export class Machine {
   readonly disk = new SimDisk();
   /** The process whose event ran last. */
   current!: Process;
+  /** The object store, if the route has one. */
+  bucket: SimBucket | undefined;
 
   constructor(deps: MachineDeps) {
     this.deps = deps;
@@ -126,6 +135,7 @@ export class Machine {
       ...fileGlobals(() => this.current.disk, random),
       fetch: (url: string, init?: RequestInit) => this.current.fetch(url, init),
       Blob: InstantBlob,
+      "crypto.subtle": instantSubtle,
       "Deno.connect": (options: Deno.ConnectOptions) => this.current.connect(options),
       setInterval: (callback: () => void, delayMs: number): TimerHandle => {
         const { current } = this;

@@ -13,7 +13,9 @@ const ROUTES = [
   ...["backup", "backup", "backup", "follow", "follow", "follow", "follow"],
   ...["export", "export", "redis", "recover", "documents"],
 ] as const;
-export type RouteName = typeof ROUTES[number] | "damage";
+export type RouteName = typeof ROUTES[number] | "damage" | "repository";
+/** Share of the backups and live migrations that go through a repository instead. */
+const REPOSITORY_CHANCE = 0.3;
 const DAMAGE_CHANCE = 0.06;
 
 /** Options of a migration. `SimOptions` has the shape of the source. */
@@ -111,8 +113,10 @@ export function toolsTheme(random: SeededRandom, drawn: SimOptions): Plot {
   }
   // An inline collection must fit a value.
   const hasSmallValues = "REDIS_DOCUMENT_SIZE_BYTES_MAX" in limits && random.chance(0.7);
+  const isRepository = (route === "backup" || route === "follow") &&
+    random.stream("s3").chance(REPOSITORY_CHANCE);
   const tools: ToolsOptions = {
-    route,
+    route: isRepository ? "repository" : route,
     target: { nodes: random.pick([1, 1, 3]), partitions: random.pick([1, 2, 3]) },
     valueSizeBytesMax: hasSmallValues ? 1024 : 1024 * 1024,
     writeShare: random.pick([0.3, 0.6, 1]),

@@ -27,6 +27,7 @@ import { exportAndImport } from "./routes/export.ts";
 import { followAndCutOver } from "./routes/follow.ts";
 import { recoverSurvivors } from "./routes/recover.ts";
 import { importFromRedis } from "./routes/redis.ts";
+import { backUpToBucket } from "./routes/repository.ts";
 import type { Scene } from "./scene.ts";
 import { Shell } from "./shell.ts";
 import { sleep, Workload } from "./workload.ts";
@@ -39,6 +40,7 @@ const ROUTES: Readonly<Record<RouteName, (scene: Scene) => Promise<void>>> = {
   follow: followAndCutOver,
   recover: recoverSurvivors,
   redis: importFromRedis,
+  repository: backUpToBucket,
 };
 
 const RUN_MS_MAX = 900_000;

@@ -9,6 +9,7 @@ import type { LimitOverrides, ShrinkableLimit } from "../limits/ranges.ts";
 import type { SeededRandom } from "../random.ts";
 import { countExcuse } from "../tally.ts";
 import type { Trace } from "../trace.ts";
+import { S3_ENV } from "./bucket.ts";
 import { streamChunks } from "./files.ts";
 import { type Machine, Process, type Wire } from "./machine.ts";
 import type { Nemesis } from "./nemesis.ts";
@@ -162,7 +163,7 @@ export class Shell {
         });
       },
       stdinIsTerminal: false,
-      env: () => undefined,
+      env: (name) => S3_ENV[name],
       onSignal: (signals, callback) => {
         const listener = (signal: Signal) => signals.includes(signal) && callback(signal);
         listeners.add(listener);

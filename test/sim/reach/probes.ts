@@ -298,6 +298,11 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "const bytes = length <= this.#short.length",
     "length > LIMIT",
   ],
+  REDIS_RESERVED_BATCHES: [
+    "redis/execution/batch_commit.ts",
+    "if (mustReserve) this.reservingCount--;",
+    "this.reservingCount === 1",
+  ],
   REDIS_SCAN_PAGE_SIZE_BYTES: SCAN_PAGE,
   RETIRED_KEPT_MAX: [
     "partition/apply_moves.ts",

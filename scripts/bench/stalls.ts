@@ -79,6 +79,8 @@ let failureCount = 0;
 const rows: Row[] = [];
 const loaded = new Set<string>();
 let leaders = await currentLeaders();
+// The stalls of starting a node belong to no input.
+console.log(`Longest stall during startup: ${await takeStallMs()} ms`);
 
 function fail(message: string): void {
   console.error(`FAILED ${message}`);

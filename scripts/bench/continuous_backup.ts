@@ -16,6 +16,8 @@ import { printTable } from "./support/report.ts";
 
 const CLI = fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
+/** The flags of `pontoon-backup.service`. */
+const V8_FLAGS = "--v8-flags=--max-semi-space-size=2";
 const REPOSITORY = "s3://backups/bench";
 const MIB = 1024 * 1024;
 const WRITERS = 8;
@@ -52,7 +54,18 @@ Deno.writeFileSync(keyFile, randomBytes(32));
 const startedMs = performance.now();
 await using tool = new Deno.Command(Deno.execPath(), {
   args: [
-    ...["run", "--quiet", "--config", CONFIG, "-A", CLI, "backup", REPOSITORY, "--continuous"],
+    ...[
+      "run",
+      "--quiet",
+      V8_FLAGS,
+      "--config",
+      CONFIG,
+      "-A",
+      CLI,
+      "backup",
+      REPOSITORY,
+      "--continuous",
+    ],
     ...["--key-file", keyFile, "-e", http],
   ],
   env: { ...s3.env },

@@ -72,7 +72,7 @@ export interface Responder {
  * malformed input, which closes that link. Any other exception terminates the process.
  */
 export interface TransportHandlers {
-  /** Handles a Raft message. `wallMs` is the sender's wall clock (invariant: partition-time). */
+  /** Handles a Raft message. `wallMs` is the sender's wall clock. */
   onRaft(from: NodeId, group: PartitionId, message: Message, wallMs: number): void;
   /**
    * Wraps `deliver`, which dispatches all frames from one socket read. If omitted, `deliver` is

@@ -122,7 +122,7 @@ export function loadSecrets(
 ): () => readonly Uint8Array[] {
   const read = (previous: readonly Uint8Array[] | undefined): readonly Uint8Array[] => {
     const first = Deno.readFileSync(path);
-    if (first.length === 0) throw new Error(`--secret-file ${path} is empty`);
+    if (first.length === 0) throw new Error(`--secret-file ${path} is empty (--help)`);
     if (previous?.some((secret) => bytesEqual(secret, first)) === false) {
       throw new Error("Cannot use the new secret without a restart: it was not the second secret");
     }

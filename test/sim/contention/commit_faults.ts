@@ -45,8 +45,8 @@ export class CommitFaults {
   /** Makes a replica drop its messages while its partition is lost. */
   tap(replica: Replica): void {
     const step = replica.step.bind(replica);
-    replica.step = (message, wallMs) => {
-      if (!this.lost.has(replica.group)) step(message, wallMs);
+    replica.step = (message) => {
+      if (!this.lost.has(replica.group)) step(message);
     };
   }
 

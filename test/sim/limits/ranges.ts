@@ -292,7 +292,7 @@ export const SMALL_VALUES = {
 export type ShrinkableLimit = keyof typeof SMALL_VALUES;
 
 /** Values that replace the production limits in one run. */
-export type LimitOverrides = { readonly [Name in ShrinkableLimit]?: number };
+export type LimitOverrides = { readonly [Name in ShrinkableLimit | "REDIS_LONG_MS_MAX"]?: number };
 
 /** Limits that matter only in the few runs that idle for minutes, which always shrink them. */
 export const RETENTION_LIMITS: LimitOverrides = {

@@ -124,7 +124,8 @@ export class Client {
     if (response.status !== 200) {
       throw new Failed(`${code} (${response.status}): ${detail}`, outcome);
     }
-    return results.filter(({ op }) => op === "get").map(({ record }) => showRecord(record));
+    const all: { op: string; record: Parameters<typeof showRecord>[0] }[] = results;
+    return all.filter(({ op }) => op === "get").map(({ record }) => showRecord(record));
   }
 
   async sdk(): Promise<Kv> {

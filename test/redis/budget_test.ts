@@ -234,3 +234,16 @@ Deno.test("LCS finds a longest subsequence of strings that span several words", 
     assertEquals(await client.call("LCS", "a", "b", "LEN"), row[b.length]);
   }
 });
+
+Deno.test("XREADGROUP splits a long backlog into replies that a node can forward", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  const add = ["XADD", "stream", "*", "f", "v".repeat(1500)];
+  for (let i = 0; i < 9; i++) await client.pipeline(Array.from({ length: 1000 }, () => add));
+  await client.call("XGROUP", "CREATE", "stream", "g", 0);
+  const read = async () =>
+    (await client.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">"))[0][1].length;
+  const first = await read();
+  assertEquals([first >= 5000, first * 1600 < 12 * 2 ** 20], [true, true]);
+  assertEquals(await read(), 9000 - first);
+});

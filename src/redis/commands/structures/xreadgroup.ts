@@ -53,6 +53,14 @@ interface Allowance {
 const PIECE_LENGTH = 64;
 /** Approximate size of the framing of an ID, a field or a value in a reply. */
 const FRAMING_SIZE_BYTES = 16;
+/** Size of the reply at which delivery stops. */
+const DELIVERY_BYTES_MAX = REDIS_REPLY_SIZE_BYTES_MAX / 2;
+/**
+ * Number of entries beyond which delivery already stops at `FORWARDABLE_BYTES`, so that a node
+ * without a replica can forward the reply to a backlog of any length.
+ */
+const LONG_DELIVERY_LENGTH = 5000;
+const FORWARDABLE_BYTES = 8 * 1024 * 1024;
 
 /**
  * Delivers entries that no consumer of the group has received yet. It delivers at least one, because
@@ -80,6 +88,8 @@ function* deliverNew(
         left.sizeBytes -= FRAMING_SIZE_BYTES + text.length;
       }
     });
+    const isLarge = DELIVERY_BYTES_MAX - left.sizeBytes > FORWARDABLE_BYTES;
+    if (isLarge && replies.length >= LONG_DELIVERY_LENGTH) left.count = 0;
     const isSpent = left.count <= 0 || left.sizeBytes <= 0;
     if (entries.length < count || replies.length === countMax || isSpent) break;
   }
@@ -134,7 +144,7 @@ export function readForGroup(
     const replies: [Key, Reply][] = [];
     const left = {
       count: countDeliveriesMax(groupName, name),
-      sizeBytes: REDIS_REPLY_SIZE_BYTES_MAX / 2,
+      sizeBytes: DELIVERY_BYTES_MAX,
     };
     for (const { key, after, shared } of found) {
       const entries = after === ">"

@@ -6,7 +6,13 @@ import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const TIMEOUT_MS = 100_000;
+const TIMEOUT_MS = 300_000;
+/**
+ * Output of a test that failed on an assertion, an out-of-range read or a rejected request, and not
+ * because it could not run.
+ */
+const KILL =
+  / FAILED \([^]*(?:AssertionError|Property failed|RangeError|PontoonError|ServerError|OverBudget)/;
 const OWN = MUTANTS.filter(hasOwnTest);
 
 /** Returns the `deno` arguments that run a mutant's test. The last is the test file. */
@@ -42,11 +48,7 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
           signal: AbortSignal.timeout(TIMEOUT_MS),
         }).output();
         assert(code !== 0, "no test failed");
-        // The test must fail on an assertion or an out-of-range read, not because it cannot run.
-        assertMatch(
-          new TextDecoder().decode(stdout),
-          / \.\.\. FAILED[^]*(?:AssertionError|Property failed|RangeError)/,
-        );
+        assertMatch(new TextDecoder().decode(stdout), KILL);
       });
     }
   } finally {

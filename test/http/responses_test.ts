@@ -154,6 +154,8 @@ const CALLS: readonly Call[] = [
     status: 200,
   },
   { method: "DELETE", path: "/keys", target: "/keys", status: 400 },
+  post("/keys/moment", {}),
+  post("/keys/moment", {}, 400, "/keys/moment?partition=0"),
   { method: "DELETE", path: "/keys/moment", target: "/keys/moment?moment=gone", status: 200 },
   { method: "DELETE", path: "/keys/moment", target: "/keys/moment", status: 400 },
   get("/watch", 400),

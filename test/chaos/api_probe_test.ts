@@ -30,7 +30,7 @@ Deno.test("probing detects a program's features, which determine its workloads",
   for (
     const [hasConditions, offers, workloads] of [
       [false, ["kv"], ["register", "durability"]],
-      [true, ["kv", "conditions"], ["register", "durability", "kv", "cas-register"]],
+      [true, ["kv", "conditions"], ["register", "durability", "cas-register", "kv"]],
     ] as const
   ) {
     await using server = Deno.serve({ port: 0, onListen() {} }, store(hasConditions));

@@ -158,7 +158,7 @@ const PLACES = [
 ] as const;
 
 for (const [place, prefixes, isLeader] of PLACES) {
-  Deno.test(`a request may change and read 20,000 keys of each partition, in ${place}`, async () => {
+  Deno.test(`a request may change 20,000 keys of each partition, and no more, in ${place}`, async () => {
     await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
     test.node.isLeader = isLeader;
     const client = await test.client();
@@ -174,7 +174,8 @@ for (const [place, prefixes, isLeader] of PLACES) {
       "ERR a command or transaction may read at most 65000 keys and write at most " +
       "20000 in each partition; nothing was done";
     assertEquals(await execute([["MSET", ...pairs(tooMany)]]), rejection);
-    assertEquals(await execute([["EXISTS", ...tooMany], ["DEL", "k2"]]), rejection);
+    const tooManyReads = keys(65_001 * prefixes.length);
+    assertEquals(await execute([["EXISTS", ...tooManyReads], ["DEL", "k2"]]), rejection);
     // As BullMQ does, the script finds its keys in a collection.
     await client.call("RPUSH", "index", ...keys(1100));
     const removeAll = `local count = 0

@@ -55,6 +55,7 @@ export const LONG_PATHS: readonly string[] = [
   // These take many seconds of CPU time.
   "checker/test/fuzz_test.ts",
   "test/http/property_test.ts",
+  "test/redis/scripts_test.ts",
   "test/store/records_test.ts",
   "test/store/cold",
   "test/values/model_test.ts",
@@ -65,6 +66,8 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/batch_test.ts",
   "test/sim/catch_up_test.ts",
   "test/sim/full_memory_test.ts",
+  "test/sim/join_cost_test.ts",
+  "test/sim/partial/scenario_test.ts",
   "test/sim/reach/reach_test.ts",
   "test/sim/redis_contention_test.ts",
   "test/sim/redis_large_collections_test.ts",

@@ -77,6 +77,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/wal/power_cut_test.ts", ...LONG },
   { path: "test/values/model_test.ts", ...LONG },
   { path: "test/http/property_test.ts", ...LONG },
+  { path: "test/redis/scripts_test.ts", ...LONG, timeoutMs: 600_000 },
   { path: "test/sim/reach/reach_test.ts", ...LONG, timeoutMs: 1_500_000 },
   { path: "test/sim/seeds_test.ts", ...LONG, timeoutMs: 1_500_000 },
   { path: "test/sim", ...LONG, shares: true },

@@ -257,8 +257,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "a restored backup is a consistent cut",
     recipe: MOMENTS,
     file: "src/node/routing/consistent_cut.ts",
-    target: " || !second[i].isStill",
-    replacement: "",
+    target: "!second[i].isStill",
+    replacement: "second[i] === undefined",
   },
   {
     name: "moment-of-a-lost-answer",

@@ -115,7 +115,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     file: "src/node/hosting/replica_manager.ts",
     target: "    if (message.to !== hosted.replicaId) return;\n",
     replacement: "    if (message.to !== hosted.replicaId) {\n" +
-      "      return hosted.replica.step({ ...message, to: hosted.replicaId }, wallMs);\n    }\n",
+      "      return hosted.replica.step({ ...message, to: hosted.replicaId });\n    }\n",
   },
   {
     name: "damaged-replica-never-replaced",

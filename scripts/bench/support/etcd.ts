@@ -78,10 +78,23 @@ export function grpcBody(...fields: readonly string[]): string {
   return framed(fields.reduce((message, field, i) => message + lengthDelimited(i + 1, field), ""));
 }
 
-/** Encodes a gRPC transaction that puts `value` to each of `keys`. */
-export function grpcTxnBody(keys: readonly string[], value: string): string {
+/**
+ * Encodes a gRPC transaction that puts `value` to each of `keys`. With `operators`, it first compares
+ * each key's revision with 0.
+ */
+export function grpcTxnBody(
+  keys: readonly string[],
+  value: string,
+  operators: readonly ("=" | ">")[] = [],
+): string {
+  // The fields of `Compare`: result (1) is EQUAL or GREATER, target (2) is MOD, mod_revision (6) is 0.
+  const compare = (operator: string, i: number) =>
+    `\x08${operator === "=" ? "\x00" : "\x01"}\x10\x02${lengthDelimited(3, keys[i])}\x30\x00`;
   const put = (key: string) => lengthDelimited(1, key) + lengthDelimited(2, value);
-  return framed(keys.map((key) => lengthDelimited(2, lengthDelimited(2, put(key)))).join(""));
+  return framed(
+    operators.map((operator, i) => lengthDelimited(1, compare(operator, i))).join("") +
+      keys.map((key) => lengthDelimited(2, lengthDelimited(2, put(key)))).join(""),
+  );
 }
 
 /** Encodes a length-delimited protobuf field. */

@@ -10,7 +10,7 @@ const RELATIVE_IMPORT = /^(?:import|export)\s(?:[^;]*?\sfrom\s+)?"(\.[^"]+)"/gm;
  * Maximum number of files that take part in an import cycle, by folder. A folder that is not listed
  * must have no cycle. Lower a limit when you shrink a cycle.
  */
-const CYCLIC_FILES_MAX: Record<string, number> = { client: 7, dashboard: 2, raft: 8, redis: 16 };
+const CYCLIC_FILES_MAX: Record<string, number> = { client: 7, dashboard: 2, raft: 8 };
 
 function* sourceFiles(folder: URL): Generator<string> {
   for (const { name, isDirectory } of Deno.readDirSync(folder)) {

@@ -5,21 +5,7 @@ import type { LogIndex, Revision } from "../base/ids.ts";
 import type { Address } from "../platform/ports.ts";
 import type { Key } from "../store/types.ts";
 import type { Principal } from "../auth/mod.ts";
-import type { Command } from "./commands/command.ts";
-import type { SubscriptionKind } from "./push/channels.ts";
 import type { PushReply, Reply, RespVersion } from "../redis_data/resp/reply.ts";
-import type { Tracked } from "./push/tracking.ts";
-
-/** A request with its resolved command. */
-export interface ResolvedCommand {
-  readonly command: Command;
-  readonly words: readonly string[];
-}
-
-/** A request that is adapted to its database, as queued between MULTI and EXEC. */
-export interface QueuedCommand extends ResolvedCommand {
-  readonly database: number;
-}
 
 /**
  * Version of a key at the time of WATCH. Sent as JSON when EXEC is forwarded: do not rename the
@@ -33,8 +19,8 @@ export interface WatchedVersion {
 }
 
 /** An open MULTI block. */
-export interface Transaction {
-  readonly queued: QueuedCommand[];
+export interface Transaction<Queued = unknown> {
+  readonly queued: Queued[];
   /** Whether a request was rejected, in which case EXEC aborts. */
   isBroken: boolean;
   sizeBytes: number;
@@ -42,6 +28,37 @@ export interface Transaction {
   database: number;
   /** Whether a SELECT is queued, so that EXEC decides the database of the requests after it. */
   selects: boolean;
+}
+
+/** Kind of subscription: SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
+export type SubscriptionKind = "channel" | "pattern" | "shard";
+
+/** Options of CLIENT TRACKING. */
+export interface TrackingOptions {
+  /** ID of the connection that receives this client's invalidations. */
+  readonly redirect: number | undefined;
+  /**
+   * Prefixes in BCAST mode. Every matching key is invalidated, whether or not the client has read
+   * it.
+   */
+  readonly prefixes: readonly string[] | undefined;
+  /** Reads to track: all, only those after CACHING YES, or all except those after CACHING NO. */
+  readonly counts: "all" | "optin" | "optout";
+  /** Whether its own writes cause no invalidations. */
+  readonly noLoop: boolean;
+}
+
+/** Tracking state of one client. */
+export interface Tracked {
+  readonly wish: TrackingOptions;
+  /** CLIENT CACHING setting for the next command or transaction. */
+  caching: boolean | undefined;
+  /** Store keys that the client has read and that have not been invalidated since. */
+  readonly keys: Set<Key>;
+  /** Keys of the reads that are still in flight. */
+  reading: Key[];
+  /** Whether an invalidation was lost because the redirect target had disconnected. */
+  isRedirectBroken: boolean;
 }
 
 /** Operations on the connection that are available to commands. */
@@ -64,7 +81,8 @@ export const NO_CONNECTION: ConnectionHandle = {
   close: () => {},
 };
 
-export class Client {
+/** The state of one connection. Only the code that executes commands needs to know `Queued`. */
+export class Client<Queued = unknown> {
   resp: RespVersion = 2;
   /** Selected database. */
   database = 0;
@@ -74,7 +92,7 @@ export class Client {
   /** Bearer token of the client, retained so that it can be checked again when tokens change. */
   token: string | undefined;
   principal: Principal | undefined;
-  transaction: Transaction | undefined;
+  transaction: Transaction<Queued> | undefined;
   /** Keys that must not change before EXEC. */
   readonly watched = new Map<Key, WatchedVersion>();
   /** Whether a WATCH failed or was revoked. EXEC must then abort instead of running unprotected. */

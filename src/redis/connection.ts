@@ -10,7 +10,6 @@ import {
 } from "../base/limits.ts";
 import type { Address, Connection } from "../platform/ports.ts";
 import { Client, type ConnectionHandle } from "./client.ts";
-import type { RedisContext } from "./context.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
 import { Pipeline } from "./execution/pipeline.ts";
 import { ErrorReply, type PushReply, type Reply } from "../redis_data/resp/reply.ts";
@@ -18,6 +17,7 @@ import { ProtocolError, type Request, RequestParser } from "./protocol/request_p
 import { ReadAhead } from "./execution/read_ahead.ts";
 import { ReplyBuffer } from "../redis_data/resp/reply_encoder.ts";
 import { REPLY_TOO_LARGE } from "../redis_data/budget.ts";
+import type { CommandClient, CommandContext } from "./commands/command.ts";
 
 /**
  * First words of an HTTP request, which a web page can make a browser send to this port. Like
@@ -37,10 +37,10 @@ export interface ConnectionOptions {
 }
 
 export class ClientConnection implements ConnectionHandle {
-  readonly client: Client;
+  readonly client: CommandClient;
   /** Buffered request and reply bytes, as last reported to the server. */
   heldBytes = 0;
-  readonly #context: RedisContext;
+  readonly #context: CommandContext;
   readonly #connection: Connection;
   readonly #onHeldChange: ConnectionOptions["onHeldChange"];
   readonly #parser = new RequestParser();
@@ -66,7 +66,7 @@ export class ClientConnection implements ConnectionHandle {
   #isClosed = false;
   readonly #ended = Promise.withResolvers<void>();
 
-  constructor(context: RedisContext, connection: Connection, acceptance: ConnectionOptions) {
+  constructor(context: CommandContext, connection: Connection, acceptance: ConnectionOptions) {
     const { id, local, isClusterMode, onHeldChange } = acceptance;
     this.#onHeldChange = onHeldChange;
     this.#context = context;

@@ -5,6 +5,7 @@ import type { Key } from "../../store/types.ts";
 import type { BlockingCall, Call } from "../commands/command.ts";
 import { WRONG_TYPE } from "../errors.ts";
 import { EncodedReply, ErrorReply, NULL_ARRAY, type Reply } from "../../redis_data/resp/reply.ts";
+import type { ForwardableCommand } from "../execution/command_speculation.ts";
 import { fromCollectionAccess } from "../execution/speculative_command.ts";
 import { routeKeys } from "../execution/multi_exec.ts";
 import { REDIS_BLOCKING_KEYS_MAX } from "../../base/limits.ts";
@@ -72,9 +73,10 @@ async function attempt(
   const { context, client } = call;
   for (const keys of byPartition(call, blockingCall.keys)) {
     const edit = blockingCall.edit(keys);
+    const errand: ForwardableCommand = { call, noteWords: (words) => call.words = words };
     const drafted = await context.draft(client, routeKeys(call, edit.keys)!, {
       ...fromCollectionAccess(edit),
-      errand: { call, noteWords: (words) => call.words = words },
+      errand,
       // The leader would try all keys of the command, not only this run.
       offload: { isAllowed: () => keys.length === blockingCall.keys.length && !client.isLeaving },
     });

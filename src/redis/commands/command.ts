@@ -1,63 +1,18 @@
-// Types that define a Redis command: its metadata and its handler. Most handlers do not access the
-// store. They return the operations that they need and a function that builds the reply from the
-// results, so the same handler works in a pipeline, a transaction and a script.
+// Types that define the handler of a Redis command. Most handlers do not access the store. They
+// return the operations that they need and a function that builds the reply from the results, so
+// the same handler works in a pipeline, a transaction and a script.
 
 import type { Role } from "../../auth/mod.ts";
 import type { Key } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import type { Client, ResolvedCommand } from "../client.ts";
+import type { Client } from "../client.ts";
 import type { RedisContext } from "../context.ts";
 import type { SpeculativeCommand } from "../execution/speculative_command.ts";
 import type { Waiter } from "../blocking/blocked_clients.ts";
+import type { CommandInfo } from "./command_info.ts";
 import type { CollectionAccess, OperationPlan, ReadModifyWrite } from "./plans.ts";
 
 export type * from "./plans.ts";
-
-/** Command flags as reported by COMMAND. Cluster-aware clients use `readonly` for routing. */
-export type Flag =
-  | "write"
-  | "readonly"
-  | "admin"
-  | "fast"
-  | "noscript"
-  | "loading"
-  | "stale"
-  | "no_auth"
-  | "no_multi"
-  | "movablekeys"
-  | "pubsub"
-  | "skip_monitor"
-  | "skip_slowlog"
-  | "denyoom"
-  | "blocking";
-
-export type Group =
-  | "connection"
-  | "server"
-  | "cluster"
-  | "sentinel"
-  | "generic"
-  | "string"
-  | "bitmap"
-  | "transactions"
-  | "scripting"
-  | "hash"
-  | "set"
-  | "sorted-set"
-  | "list"
-  | "stream"
-  | "pubsub";
-
-/**
- * Positions of the keys among a request's arguments, in Redis's notation. The command name has
- * index 0.
- */
-export interface KeySpec {
-  readonly first: number;
-  /** Index of the last key; counted from the end if negative. */
-  readonly last: number;
-  readonly step: number;
-}
 
 /** A parsed blocking command. */
 export interface BlockingCall extends Waiter {
@@ -79,10 +34,18 @@ export interface BlockingCall extends Waiter {
   edit(keys: readonly Key[]): CollectionAccess;
 }
 
+/** A client, with the type of the commands that it queues. */
+export type CommandClient = Client<QueuedCommand>;
+
+/** The shared context, with the commands that run in it. */
+export interface CommandContext extends RedisContext {
+  readonly commands: CommandTable;
+}
+
 /** One invocation of a command: the client, the shared context and the arguments. */
 export interface Call {
-  readonly client: Client;
-  readonly context: RedisContext;
+  readonly client: CommandClient;
+  readonly context: CommandContext;
   /** The lowercase command name, followed by the arguments as received. */
   readonly words: readonly string[];
   /** Database of the command. In a transaction or script, it may differ from the client's. */
@@ -117,22 +80,7 @@ export type StaticHandler =
    */
   | { readonly steps: (call: Call) => Promise<Reply> | Reply };
 
-export type Command = Handler & {
-  /** Lowercase name. */
-  readonly name: string;
-  /** Number of arguments, including the name. A negative value means at least that many. */
-  readonly arity: number;
-  readonly flags: readonly Flag[];
-  readonly group: Group;
-  /** Redis version that introduced the command. */
-  readonly since: string;
-  readonly summary: string;
-  /** Key positions. Omitted if the command has no keys, or if only `keysOf` can find them. */
-  readonly keys?: KeySpec;
-  /** Extracts the keys if fixed positions cannot describe them. */
-  readonly keysOf?: (words: readonly string[]) => readonly Key[];
-  /** Whether the values of the declared keys determine further keys, as with SORT ... BY. */
-  readonly findsKeys?: boolean;
+export type Command = Handler & CommandInfo & {
   /**
    * Returns a replacement command if the arguments require another handler, as with SET ... GET.
    */
@@ -160,6 +108,17 @@ export type Command = Handler & {
   readonly reveals?: (words: readonly string[]) => boolean;
 };
 
+/** A request with its resolved command. */
+export interface ResolvedCommand {
+  readonly command: Command;
+  readonly words: readonly string[];
+}
+
+/** A request that is adapted to its database, as queued between MULTI and EXEC. */
+export interface QueuedCommand extends ResolvedCommand {
+  readonly database: number;
+}
+
 /** Registry of all supported commands. */
 export interface CommandTable {
   /**
@@ -172,15 +131,4 @@ export interface CommandTable {
   named(name: string): Command | undefined;
   /** Returns whether the command has subcommands. */
   isContainer(name: string): boolean;
-}
-
-/** Returns the keys among a request's arguments. */
-export function extractKeys(command: Command, words: readonly string[]): readonly Key[] {
-  if (command.keysOf !== undefined) return command.keysOf(words);
-  if (command.keys === undefined) return [];
-  const { first, last, step } = command.keys;
-  const end = last < 0 ? words.length + last : last;
-  const keys: Key[] = [];
-  for (let at = first; at <= end && at < words.length; at += step) keys.push(words[at]);
-  return keys;
 }

@@ -2,16 +2,17 @@
 // the database's prefix wherever a key reaches the store.
 
 import type { Key, TxnOperation } from "../../store/types.ts";
-import type { QueuedCommand, ResolvedCommand } from "../client.ts";
+import type {
+  Call,
+  CollectionAccess,
+  Command,
+  OperationPlan,
+  QueuedCommand,
+  ResolvedCommand,
+} from "./command.ts";
 import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.ts";
 import type { CollectionAccessor } from "../structures/accessor.ts";
-import {
-  type Call,
-  type CollectionAccess,
-  type Command,
-  extractKeys,
-  type OperationPlan,
-} from "./command.ts";
+import { extractKeys } from "./command_info.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
 /** Cache of wrapped commands, by database and command. */

@@ -3,7 +3,8 @@
 
 import { compileMatcher } from "../glob.ts";
 import { MapReply, type Reply, SetReply, Status } from "../../redis_data/resp/reply.ts";
-import { type Call, type Command, type CommandTable, extractKeys } from "./command.ts";
+import type { Call, Command, CommandTable } from "./command.ts";
+import { extractKeys } from "./command_info.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { Cost, spend } from "../../redis_data/budget.ts";
 

@@ -3,8 +3,7 @@
 
 import { allowsKey } from "../../auth/mod.ts";
 import { maySubscribe, ownsName } from "../push/channel_access.ts";
-import type { SubscriptionKind } from "../push/channels.ts";
-import type { Client } from "../client.ts";
+import type { Client, SubscriptionKind } from "../client.ts";
 import { compileMatcher, literalPrefix } from "../glob.ts";
 import { NOTHING, PushReply, type Reply } from "../../redis_data/resp/reply.ts";
 import type { Call, Command } from "./command.ts";

@@ -1,11 +1,10 @@
 // Commands for client-side caching: CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 import { allowsKey } from "../../auth/mod.ts";
-import type { Client } from "../client.ts";
+import type { Client, TrackingOptions } from "../client.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { syntaxError } from "../errors.ts";
 import { MapReply, OK, type Reply, SetReply } from "../../redis_data/resp/reply.ts";
-import type { TrackingOptions } from "../push/tracking.ts";
 import { parseInteger } from "./arguments.ts";
 import type { Call, Command } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";

@@ -2,11 +2,11 @@
 // fails during EXEC does not roll back the others. Execution is in `execution/multi_exec.ts`.
 
 import { REDIS_QUEUED_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import type { Client, QueuedCommand, Transaction } from "../client.ts";
+import type { Transaction } from "../client.ts";
+import type { Call, Command, CommandClient, QueuedCommand, StaticHandler } from "./command.ts";
 import { prefixOfDatabase } from "../../redis_data/databases.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
 import { chooseExecHandler, watchedVersions } from "../execution/multi_exec.ts";
-import type { Call, Command, StaticHandler } from "./command.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { parseDatabase } from "./connection.ts";
 
@@ -54,7 +54,7 @@ function exec(call: Call): StaticHandler {
  * Marks the client's open transaction as aborted after a request was rejected, and discards it if
  * that request was EXEC. Returns the error text for the reply.
  */
-export function abortMulti(client: Client, name: string, message: string): string {
+export function abortMulti(client: CommandClient, name: string, message: string): string {
   if (client.transaction !== undefined) client.transaction.isBroken = true;
   if (name.toLowerCase() !== "exec") return message;
   client.transaction = undefined;
@@ -81,7 +81,11 @@ async function watch(call: Call): Promise<Reply> {
 }
 
 /** Queues a request for EXEC. Throws `CommandError` if the transaction would exceed its limits. */
-export function queue(client: Client, transaction: Transaction, request: QueuedCommand): void {
+export function queue(
+  client: CommandClient,
+  transaction: Transaction<QueuedCommand>,
+  request: QueuedCommand,
+): void {
   const { command, words } = request;
   transaction.sizeBytes += words.reduce(
     (sum, word) => sum + Math.max(WORD_SIZE_BYTES_MIN, word.length),

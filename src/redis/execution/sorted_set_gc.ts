@@ -6,7 +6,7 @@ import { REDIS_ITEMS_CHANGED_MAX } from "../../base/limits.ts";
 import type { Key } from "../../store/types.ts";
 import { LargeSortedSet } from "../../redis_data/large_collections.ts";
 import { fromCollectionAccess, type SpeculativeCommand } from "./speculative_command.ts";
-import type { SpeculationResult } from "./optimistic_executor.ts";
+import type { SpeculationResult } from "./diversion.ts";
 
 export class SortedSetGc {
   readonly #execute: (draft: SpeculativeCommand) => Promise<SpeculationResult>;

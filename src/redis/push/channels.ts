@@ -4,7 +4,7 @@
 
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
 import type { Key } from "../../store/types.ts";
-import type { Client } from "../client.ts";
+import type { Client, SubscriptionKind } from "../client.ts";
 import { type BoundedMatcher, compileBoundedMatcher } from "../glob.ts";
 import { PushReply } from "../../redis_data/resp/reply.ts";
 import { mayReceive, SWITCH_MASTER_CHANNEL } from "./channel_access.ts";
@@ -15,9 +15,6 @@ import {
   REDIS_WORK_UNITS_MAX,
 } from "../../base/limits.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-
-/** Kind of subscription: SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
-export type SubscriptionKind = "channel" | "pattern" | "shard";
 
 /** Broadcast transport to the other nodes. */
 export interface Broadcasting {

@@ -9,38 +9,10 @@ import type { Key, WatchEvent } from "../../store/types.ts";
 import { Authors } from "./authors.ts";
 import { INVALIDATION_CHANNEL } from "./channel_access.ts";
 import type { ChangeFeed } from "./change_feed.ts";
-import type { Client } from "../client.ts";
-import { type Command, extractKeys } from "../commands/command.ts";
+import type { Client, TrackingOptions } from "../client.ts";
+import { type CommandInfo, extractKeys } from "../commands/command_info.ts";
 import { splitDatabaseKey } from "../../redis_data/databases.ts";
 import { PushReply } from "../../redis_data/resp/reply.ts";
-
-/** Options of CLIENT TRACKING. */
-export interface TrackingOptions {
-  /** ID of the connection that receives this client's invalidations. */
-  readonly redirect: number | undefined;
-  /**
-   * Prefixes in BCAST mode. Every matching key is invalidated, whether or not the client has read
-   * it.
-   */
-  readonly prefixes: readonly string[] | undefined;
-  /** Reads to track: all, only those after CACHING YES, or all except those after CACHING NO. */
-  readonly counts: "all" | "optin" | "optout";
-  /** Whether its own writes cause no invalidations. */
-  readonly noLoop: boolean;
-}
-
-/** Tracking state of one client. */
-export interface Tracked {
-  readonly wish: TrackingOptions;
-  /** CLIENT CACHING setting for the next command or transaction. */
-  caching: boolean | undefined;
-  /** Store keys that the client has read and that have not been invalidated since. */
-  readonly keys: Set<Key>;
-  /** Keys of the reads that are still in flight. */
-  reading: Key[];
-  /** Whether an invalidation was lost because the redirect target had disconnected. */
-  isRedirectBroken: boolean;
-}
 
 export class Tracking {
   readonly #changes: ChangeFeed;
@@ -113,7 +85,7 @@ export class Tracking {
    * Registers a command's keys. Call it before the command executes, so that no concurrent change
    * is missed.
    */
-  reads(client: Client, command: Command, words: readonly string[]): void {
+  reads(client: Client, command: CommandInfo, words: readonly string[]): void {
     const tracked = client.tracked!;
     const { wish, caching } = tracked;
     const isClientCommand = command.name.startsWith("client|");

@@ -1,0 +1,152 @@
+// Prepares a command for optimistic execution: builds its speculative form, finds the key by which
+// it is routed, and decides whether another node can execute it.
+
+import type { Key } from "../../store/types.ts";
+import { MissingKeys, ReadTracker } from "./read_tracker.ts";
+import type { WatchedVersion } from "../client.ts";
+import type { Call, Command, QueuedCommand } from "../commands/command.ts";
+import type { Reply } from "../../redis_data/resp/reply.ts";
+import type { RedisContext } from "../context.ts";
+import { failureReply } from "../errors.ts";
+import { CROSS_PARTITION_ID } from "./cross_partition.ts";
+import { FirstSlice, NEEDS_TO_YIELD } from "./slices.ts";
+import { SpeculationError } from "./speculation_error.ts";
+import { SpeculativeTxn } from "./speculative_txn.ts";
+import { checkReplySize, OverBudget, withBudget } from "../../redis_data/budget.ts";
+import {
+  type Forwardable,
+  fromCollectionAccess,
+  type SpeculativeCommand,
+} from "./speculative_command.ts";
+
+/** A queued command that its connection's node has already evaluated. */
+export interface EvaluatedCommand {
+  readonly reply: Reply;
+  /** Applies the command's effect once the transaction has committed. */
+  after?(): void;
+}
+
+/** The data needed to forward a command to another node. See `forwarding.ts`. */
+export interface ForwardableCommand extends Forwardable {
+  readonly call: Call;
+  /** For EXEC, the queued commands. `watched` has the keys that must not have changed. */
+  readonly queued?: readonly QueuedCommand[];
+  readonly watched?: ReadonlyMap<Key, WatchedVersion>;
+  /** The queued commands that concern the connection or its node, at their indexes in `queued`. */
+  readonly local?: readonly (EvaluatedCommand | undefined)[];
+  /**
+   * Receives the arguments that a blocking command must use when it retries, such as XREAD with `$`
+   * resolved.
+   */
+  noteWords?(words: readonly string[]): void;
+  /** Whether this node can execute the command too, so that the other node may decline it. */
+  readonly isOptional?: boolean;
+}
+
+/**
+ * Returns whether a command behaves the same on every node. Commands that reply locally use the
+ * state of their connection or node, and so do the cursors of HSCAN, SSCAN and ZSCAN.
+ */
+export function isPortable(command: Command): boolean {
+  return "answer" in command
+    ? ["ping", "echo", "time"].includes(command.name)
+    : !command.name.endsWith("scan");
+}
+
+/**
+ * Returns whether a command is read-only and names all its keys, so that it can be batched with
+ * plain reads.
+ */
+export function isPlainRead({ flags, findsKeys }: Command): boolean {
+  return flags.includes("readonly") && findsKeys !== true;
+}
+
+/** A command whose effect depends on the current values of its keys. */
+export type SpeculativeHandler = Extract<
+  Command,
+  { revise: unknown } | { edit: unknown } | { draft: unknown }
+>;
+
+/** Builds the speculative form of a command. Throws `CommandError`. */
+export function toSpeculativeCommand(
+  command: SpeculativeHandler,
+  call: Call,
+): SpeculativeCommand | Promise<SpeculativeCommand> {
+  if ("draft" in command) return command.draft(call);
+  if ("edit" in command) return fromCollectionAccess(command.edit(call));
+  const revision = command.revise(call);
+  return {
+    keys: revision.keys,
+    execute: (dryRun) => dryRun.slices.run(() => dryRun.revise(revision)),
+  };
+}
+
+const NO_ROOM = { valueSizeBytesMax: 0, documentSizeBytesMax: Infinity };
+
+/**
+ * Returns the draft with at least one key, if it uses any, so that it can be routed. A script need
+ * not declare its keys, so it is run until it accesses the first, or turns out to be long.
+ */
+export function withRoutingKey(
+  draft: SpeculativeCommand,
+  context: RedisContext,
+): SpeculativeCommand | Promise<SpeculativeCommand> {
+  if (draft.keys.length > 0 || draft.isLong) return draft;
+  const locate = () => {
+    const run = runWithoutRecords(draft, context);
+    if (run instanceof MissingKeys) return { ...draft, keys: run.keys };
+    return run.reply === NEEDS_TO_YIELD ? { ...draft, isLong: true } : draft;
+  };
+  const { pacer } = context.scripts;
+  return pacer.isPaused ? pacer.whenReady(locate) : locate();
+}
+
+function runWithoutRecords(
+  draft: SpeculativeCommand,
+  { clock }: RedisContext,
+): MissingKeys | { readonly reply: Reply; readonly dryRun?: SpeculativeTxn } {
+  const dryRun = new SpeculativeTxn(ReadTracker.empty(), NO_ROOM, new FirstSlice(clock));
+  try {
+    const reply = withBudget(() => draft.execute(dryRun) as Reply);
+    checkReplySize(reply);
+    return { reply, dryRun };
+  } catch (error) {
+    if (error instanceof MissingKeys) return error;
+    if (error instanceof OverBudget) return { reply: NEEDS_TO_YIELD };
+    if (error instanceof SpeculationError) return { reply: error.reply };
+    throw error;
+  }
+}
+
+/** Executes a draft that is not known to use keys, and returns its reply. */
+export async function executeKeyless(
+  { client, context }: Call,
+  draft: SpeculativeCommand,
+): Promise<Reply> {
+  const run = await context.scripts.pacer.whenReady(() => runWithoutRecords(draft, context));
+  if (!(run instanceof MissingKeys) && run.reply !== NEEDS_TO_YIELD) {
+    run.dryRun?.done(0);
+    return run.reply;
+  }
+  // It has run more slowly than in `withRoutingKey`, or its path depends on chance.
+  const result = await context.draft(client, CROSS_PARTITION_ID, { ...draft, isLong: true });
+  return result.ok ? result.reply : failureReply(result);
+}
+
+/** Returns whether a request may write, and depends on no state of its connection or node. */
+export function isWorthOffloading(
+  { call: { client, context, words }, queued }: ForwardableCommand,
+): boolean {
+  // Client tracking records the reads and the authors of writes on the connection's node.
+  if (client.isForwarded || client.tracked !== undefined) return false;
+  const requests = queued ?? [{ command: context.commands.named(words[0])!, words }];
+  return requests.some(({ command }) => mayWrite(command)) &&
+    requests.every(({ command, words }) =>
+      isPortable(command) &&
+      (!command.name.startsWith("evalsha") || context.scripts.cache.peek(words[1]) !== undefined)
+    );
+}
+
+function mayWrite({ name, flags }: Command): boolean {
+  return flags.includes("write") || name === "eval" || name === "evalsha";
+}

@@ -1,6 +1,6 @@
 // The values to which a seed may shrink each limit, like FoundationDB's randomized knobs. With any
 // of these values, the product must return correct results or the limit's own error
-// (`../api/rejections.ts`). A new row also needs its name in `mutable.ts`.
+// (`../api/rejections.ts`). After adding a row, run `deno task build:limits`.
 
 import type { SeededRandom } from "../random.ts";
 import type { LimitName } from "./names.ts";

@@ -5,7 +5,8 @@ import { BOUNDS } from "../api/rounds/bounds.ts";
 import { findCausingLimit } from "../api/rejections.ts";
 import { SeededRandom } from "../random.ts";
 import { limit } from "../reach/recorder.ts";
-import * as mutable from "./mutable.ts";
+import { MUTABLE_LIMITS, renderMutableLimits } from "./generate.ts";
+import * as mutable from "./mutable.generated.ts";
 import { SIZE_LIMITS } from "./names.ts";
 import { drawLimits, parseLimits, RELATIONS, SMALL_VALUES } from "./ranges.ts";
 import { REACHED_UNSHRUNK, UNREACHABLE } from "./unshrunk.ts";
@@ -19,11 +20,16 @@ Deno.test("every limit has a range, is reached without one, or has a reason", ()
   );
 });
 
+Deno.test("the generated mutable limits are current", () => {
+  const committed = Deno.readTextFileSync(MUTABLE_LIMITS);
+  assertEquals(committed, renderMutableLimits(), "run `deno task build:limits`");
+});
+
 Deno.test("every range is below the production value, and takes effect", () => {
   for (const [name, values] of Object.entries(SMALL_VALUES)) {
     assert(values.every((value) => value < limit(name)), name);
     mutable.setLimits({ [name]: values[0] });
-    assertEquals(Reflect.get(mutable, name), values[0], `add ${name} to mutable.ts`);
+    assertEquals(Reflect.get(mutable, name), values[0], name);
     mutable.setLimits({});
     assertEquals(Reflect.get(mutable, name), limit(name), name);
   }

@@ -1,21 +1,13 @@
-// Controls the process of one node. It runs in its own session and writes its output directly to a
-// log file.
+// Controls the process of one node through its restarts. It runs in its own session.
 //
 // The node exits when its stdin closes, so that it does not outlive the runner. A paused process
 // cannot notice that, so on Linux it also gets a parent-death signal.
 
-import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { type Command, LoggedProcess } from "../../scripts/support/logged_process.ts";
 import { until } from "../../scripts/support/wait.ts";
 
-/** A program to run. */
-export interface Command {
-  readonly program: string;
-  readonly args: readonly string[];
-  readonly env?: Readonly<Record<string, string>>;
-  /** Working directory. Default: that of the runner. */
-  readonly folder?: string;
-}
+export type { Command };
 
 /** Operations on the process of a node. */
 export interface NodeControl {
@@ -44,14 +36,12 @@ export interface NodeControl {
 const SETPRIV = "/usr/bin/setpriv";
 /** Timeout for SIGSTOP to take effect. It is generous to allow for a loaded machine. */
 const PAUSE_TIMEOUT_MS = 5000;
-/** Size of the log tail that is searched for the exit reason. */
-const LOG_TAIL_BYTES = 16 * 1024;
 
 export class NodeProcess implements NodeControl {
   readonly #logFile: string;
   readonly #onOwnEnd: (code: number) => void;
   #requested = false;
-  #child: ChildProcess | undefined;
+  #process: LoggedProcess | undefined;
   #ended: Promise<number> = Promise.resolve(0);
 
   /**
@@ -63,54 +53,36 @@ export class NodeProcess implements NodeControl {
   }
 
   get running(): boolean {
-    return this.#child !== undefined;
+    return this.#process !== undefined && this.#process.exit === undefined;
   }
 
   get lastWords(): string {
-    const lines = new TextDecoder().decode(readFileSync(this.#logFile).subarray(-LOG_TAIL_BYTES))
-      .split("\n");
-    return lines.findLast((line) => /"level":"error"|^pontoon: |^error|^panic/.test(line)) ?? "";
+    return this.#process?.readLastError() ?? "";
   }
 
   start(command: Command): void {
-    if (this.#child !== undefined) return;
-    const guarded = Deno.build.os === "linux" && existsSync(SETPRIV);
-    const [program, ...args] = guarded
-      ? [SETPRIV, "--pdeathsig", "KILL", command.program, ...command.args]
-      : [command.program, ...command.args];
-    const log = openSync(this.#logFile, "a");
-    const child = spawn(program!, args, {
-      detached: true,
-      cwd: command.folder,
-      env: { ...Deno.env.toObject(), NO_COLOR: "1", ...command.env },
-      stdio: ["pipe", log, log],
-    });
-    closeSync(log);
-    // Closing the stdin of an exited process may report a broken pipe.
-    child.stdin?.on("error", () => {});
-    this.#child = child;
+    if (this.running) return;
+    if (Deno.build.os === "linux" && existsSync(SETPRIV)) {
+      const args = ["--pdeathsig", "KILL", command.program, ...command.args];
+      command = { ...command, program: SETPRIV, args };
+    }
+    this.#process = new LoggedProcess(command, this.#logFile, { hasOwnSession: true });
     this.#requested = false;
-    this.#ended = new Promise((resolve) => {
-      const settle = (code: number) => {
-        if (this.#child !== child) return;
-        this.#child = undefined;
-        resolve(code);
-        if (!this.#requested) this.#onOwnEnd(code);
-      };
-      child.on("exit", (code) => settle(code ?? -1));
-      child.on("error", () => settle(-1));
+    this.#ended = this.#process.status.then(({ code }) => {
+      if (!this.#requested) this.#onOwnEnd(code ?? -1);
+      return code ?? -1;
     });
   }
 
   async kill(): Promise<void> {
     this.#requested = true;
-    this.#signal("SIGKILL");
+    this.#process?.kill("SIGKILL");
     await this.#ended;
   }
 
   async terminate(timeoutMs: number): Promise<number> {
     this.#requested = true;
-    this.#signal("SIGTERM");
+    this.#process?.kill("SIGTERM");
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<undefined>((resolve) => {
       timer = setTimeout(() => resolve(undefined), timeoutMs);
@@ -123,30 +95,17 @@ export class NodeProcess implements NodeControl {
   }
 
   async pause(): Promise<void> {
-    const pid = this.#child?.pid;
-    if (pid === undefined) return;
-    this.#signal("SIGSTOP");
+    const process = this.#process;
+    if (process === undefined) return;
+    process.kill("SIGSTOP");
     await until("the process is stopped", PAUSE_TIMEOUT_MS, () => {
-      if (this.#child?.pid !== pid) return true;
-      const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+      if (process.exit !== undefined) return true;
+      const stat = readFileSync(`/proc/${process.pid}/stat`, "utf8");
       return stat.slice(stat.lastIndexOf(")") + 2).startsWith("T");
     });
   }
 
   resume(): void {
-    this.#signal("SIGCONT");
-  }
-
-  /**
-   * Sends a signal by PID. After `child.kill()`, any exit would be reported as caused by a signal.
-   */
-  #signal(signal: Deno.Signal): void {
-    const pid = this.#child?.pid;
-    if (pid === undefined) return;
-    try {
-      Deno.kill(pid, signal);
-    } catch {
-      // The process has just exited.
-    }
+    this.#process?.kill("SIGCONT");
   }
 }

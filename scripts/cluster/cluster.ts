@@ -37,7 +37,7 @@ export class Cluster {
 
   #start(spec: NodeSpec, shape: ClusterShape): NodeProcess {
     const node = new NodeProcess(spec, shape);
-    node.ended.then(() => this.#onEnd(node));
+    node.status.then(() => this.#onEnd(node));
     return node;
   }
 
@@ -76,7 +76,7 @@ export class Cluster {
   }
 
   get allEnded(): boolean {
-    return this.#nodes.every((node) => node.end !== undefined);
+    return this.#nodes.every((node) => node.exit !== undefined);
   }
 
   /** Polls every node's status and kills hung nodes. Takes at most about one second. */
@@ -85,7 +85,7 @@ export class Cluster {
     const observations = await Promise.all(nodes.map(({ spec }) => observe(spec.http)));
     return nodes.map((node, index) => ({
       name: node.spec.name,
-      pid: node.pid,
+      pid: node.pid || undefined,
       state: this.#state(node, observations[index]),
       partitions: observations[index].partitions,
     }));
@@ -101,14 +101,14 @@ export class Cluster {
 
   async #end(nodes: readonly NodeProcess[]): Promise<void> {
     for (const node of nodes) node.stop();
-    const timer = setTimeout(() => nodes.forEach((node) => node.kill()), STOP_TIMEOUT_MS);
-    await Promise.all(nodes.map((node) => node.ended));
+    const timer = setTimeout(() => nodes.forEach((node) => node.abort()), STOP_TIMEOUT_MS);
+    await Promise.all(nodes.map((node) => node.status));
     clearTimeout(timer);
   }
 
   /** Kills all nodes immediately. Acknowledged writes are already on disk. */
   kill(): void {
-    for (const node of this.#nodes) node.kill();
+    for (const node of this.#nodes) node.abort();
   }
 
   #state(node: NodeProcess, { health }: Observation): NodeState {
@@ -118,7 +118,7 @@ export class Cluster {
       this.#silentSinceMs.delete(node);
       return health;
     }
-    if (node.end !== undefined) {
+    if (node.exit !== undefined) {
       this.#silentSinceMs.delete(node);
       return "ended";
     }
@@ -126,7 +126,7 @@ export class Cluster {
     const nowMs = performance.now();
     const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
     this.#silentSinceMs.set(node, sinceMs);
-    if (nowMs - sinceMs >= this.#barrierMs) node.kill("it stopped responding");
+    if (nowMs - sinceMs >= this.#barrierMs) node.abort("it stopped responding");
     return "unresponsive";
   }
 }

@@ -4,6 +4,7 @@
 
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { LoggedProcess } from "./logged_process.ts";
 import { NODE_V8_FLAGS } from "./node_flags.ts";
 import { builtFile, nodeScript } from "./node_script.ts";
 import { freePorts } from "./ports.ts";
@@ -31,7 +32,7 @@ export interface TestNode {
   readonly redis: { readonly plain: number; readonly cluster: number };
   readonly dataDir: string;
   readonly logFile: string;
-  process: Deno.ChildProcess | undefined;
+  process: LoggedProcess | undefined;
   /** The checkout that the node runs at its next start. The default is this checkout. */
   checkout?: string;
 }
@@ -57,12 +58,6 @@ export interface TestClusterOptions {
   readonly checkout?: string;
   /** Whether the nodes open their Redis ports. */
   readonly redis?: boolean;
-}
-
-/** Writes each chunk to the log as it arrives. Piping the stream would buffer lines. */
-async function keepLog(stream: ReadableStream<Uint8Array>, log: Deno.FsFile): Promise<void> {
-  for await (const chunk of stream) log.writeSync(chunk);
-  log.close();
 }
 
 /** A cluster of real node processes. Use with `await using`. */
@@ -95,7 +90,6 @@ export class TestCluster implements AsyncDisposable {
 
   /** Starts or restarts a node's process. */
   spawn(node: TestNode, extra: readonly string[] = []): void {
-    const log = Deno.openSync(node.logFile, { create: true, append: true });
     const root = node.checkout ?? ROOT;
     const args = ["run", "--quiet", "--config", `${root}/deno.json`, ...NODE_PERMISSIONS];
     // A checkout given to a benchmark may have no bundle.
@@ -113,15 +107,8 @@ export class TestCluster implements AsyncDisposable {
     }
     args.push("--lifeline", "stdin", ...(this.#options.flags ?? []));
     args.push(...(this.#options.nodeFlags?.(node.name) ?? []), ...extra);
-    const child = new Deno.Command(Deno.execPath(), {
-      args,
-      env: { ...this.#options.env },
-      stdin: "piped",
-      stdout: "null",
-      stderr: "piped",
-    }).spawn();
-    keepLog(child.stderr, log);
-    node.process = child;
+    const command = { program: Deno.execPath(), args, env: this.#options.env };
+    node.process = new LoggedProcess(command, node.logFile);
   }
 
   /** Starts an additional node that joins the cluster through `seed`. */
@@ -165,11 +152,7 @@ export class TestCluster implements AsyncDisposable {
     const child = node.process;
     if (child === undefined) return;
     node.process = undefined;
-    try {
-      child.kill("SIGKILL");
-    } catch {
-      // The process has already exited.
-    }
+    child.kill("SIGKILL");
     await child.status;
   }
 
@@ -213,14 +196,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.nodes.map(async (node) => {
-      try {
-        node.process?.kill("SIGCONT");
-      } catch {
-        // The process has already exited.
-      }
-      await this.kill(node);
-    }));
+    await Promise.all(this.nodes.map((node) => this.kill(node)));
     if (this.#ownsDir) Deno.removeSync(this.dir, { recursive: true });
   }
 }

@@ -11,7 +11,8 @@ import {
 } from "../../scripts/cluster/launcher_watch.ts";
 import { claimDataDir, MARKER_FILE } from "../../scripts/cluster/data_dir.ts";
 import { isSettled, MoveProgress } from "../../scripts/cluster/move_progress.ts";
-import { lastLogLines, nodeArguments } from "../../scripts/cluster/node_process.ts";
+import { nodeArguments } from "../../scripts/cluster/node_process.ts";
+import { findLastError } from "../../scripts/support/logged_process.ts";
 import { ClusterError, type ClusterOptions, parseOptions } from "../../scripts/cluster/options.ts";
 import {
   parsePs,
@@ -123,16 +124,16 @@ Deno.test("--tiering reaches the nodes only if it is given", () => {
   assertEquals(hasFlag(), [false, false, false]);
 });
 
-Deno.test("lastWords() finds the fatal line among others", () => {
+Deno.test("findLastError() finds the fatal line among others", () => {
   const info = '{"level":"info","message":"node started"}';
   const error = '{"level":"error","message":"fatal: Cannot sync","error":"EIO\\n  at x"}';
-  assertEquals(lastLogLines(`${info}\npontoon: no room\n`), "no room");
-  assertEquals(lastLogLines(`${error}\n${info}\n{"level":"err`), "fatal: Cannot sync: EIO");
+  assertEquals(findLastError(`${info}\npontoon: no room\n`), "no room");
+  assertEquals(findLastError(`${error}\n${info}\n{"level":"err`), "fatal: Cannot sync: EIO");
   assertEquals(
-    lastLogLines(`${info}\nerror: Uncaught Error: x\n    at y\n`),
+    findLastError(`${info}\nerror: Uncaught Error: x\n    at y\n`),
     "error: Uncaught Error: x",
   );
-  assertEquals(lastLogLines(`${info}\n`), undefined);
+  assertEquals(findLastError(`${info}\n`), undefined);
 });
 
 async function withTempDir(use: (dir: string) => void | Promise<void>): Promise<void> {

@@ -37,8 +37,8 @@ Usage: deno task cluster [options]
   --fresh         delete an earlier cluster's data in DIR. Fails if this command
                   did not create the directory
   --help
-  --cors-origin, --allow-host, --log-level, --slow-ms, --dead-after-ms,
-  --request-timeout-ms, --value-size-max, --memory-max, --tiering, --snapshot-log-bytes
+  --cors-origin, --allow-host, --log-level, --slow, --dead-after,
+  --request-timeout, --value-size-max, --memory-max, --tiering, --snapshot-log-bytes
                   passed to every node; see \`deno task node --help\`
 
 Ctrl-C stops the nodes gracefully, and a second Ctrl-C kills them. Data persists across
@@ -68,8 +68,14 @@ export interface NodeSpec {
 
 /** Node flags that are passed through to every node. */
 const NODE_OPTIONS = [
-  ...["cors-origin", "allow-host", "log-level", "slow-ms", "dead-after-ms"],
-  ...["request-timeout-ms", "value-size-max", "memory-max", "snapshot-log-bytes"],
+  ...["cors-origin", "allow-host", "log-level", "slow", "slow-ms", "dead-after", "dead-after-ms"],
+  ...[
+    "request-timeout",
+    "request-timeout-ms",
+    "value-size-max",
+    "memory-max",
+    "snapshot-log-bytes",
+  ],
 ] as const;
 
 export interface ClusterOptions {

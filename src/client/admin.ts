@@ -1,6 +1,7 @@
 // Types of the cluster administration API: membership, replica placement and leadership. The
 // cluster executes an accepted change asynchronously, and `ClusterView` shows its progress.
 
+import type { LoadCounts } from "../base/load_view.ts";
 import type { TieringView } from "../base/tiering_view.ts";
 import type { CallOptions } from "./types.ts";
 
@@ -53,12 +54,17 @@ export interface ClusterView {
       readonly lag?: number;
     }[];
     readonly health: string;
+    readonly keys?: number;
+    readonly dataBytes?: number;
+    /** The operations that this replica has executed. Older versions omit them. */
+    readonly load?: LoadCounts;
   }[];
   readonly routing: readonly {
     readonly partition: number;
     readonly slots: readonly (readonly [number, number])[];
     readonly replicas: readonly string[];
     readonly leader?: string;
+    readonly preferredZone?: string;
   }[];
 }
 

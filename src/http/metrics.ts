@@ -6,6 +6,7 @@
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
 import { METRICS_DETAILED_MAX } from "../base/limits.ts";
+import type { LoadCounts } from "../base/load_view.ts";
 import { FAILURE_DOMAINS, type ToleranceView } from "../base/tolerance_view.ts";
 import { type NodeStats, OPERATIONS, type PartitionStats } from "../node/metrics.ts";
 import { ACCESS_DENIALS } from "./access/permissions.ts";
@@ -225,6 +226,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   addTiering(families, stats.tiering);
   addLinks(families, stats.links);
   addSums(gauge, view, stats.partitions);
+  addLoad(families, "executed", [[{}, stats.load]]);
   if (!(isDetailed ?? view.partitions.length <= METRICS_DETAILED_MAX)) return;
   addPartitions(families, view);
   addReplicas(families, stats.partitions);
@@ -285,6 +287,37 @@ function addSums(
     "reads",
     "Reads waiting for ReadIndex confirmation or for entries to be applied.",
     sum((one) => one.reads),
+  );
+}
+
+/** Adds the counters of reads and writes, with one pair of samples per element of `loads`. */
+function addLoad(
+  families: Families,
+  prefix: string,
+  loads: readonly (readonly [Labels, LoadCounts])[],
+): void {
+  const add = (suffix: string, help: string, read: keyof LoadCounts, write: keyof LoadCounts) =>
+    families.add(
+      "counter",
+      `${prefix}_${suffix}`,
+      help,
+      (name) =>
+        loads.flatMap(([labels, load]) => [
+          sample(name, load[read], { ...labels, kind: "read" }),
+          sample(name, load[write], { ...labels, kind: "write" }),
+        ]),
+    );
+  add(
+    "requests_total",
+    "Keys and scan pages that this node read or wrote for clients.",
+    "reads",
+    "writes",
+  );
+  add(
+    "bytes_total",
+    "Stored size of the records read, and size of the log entries written.",
+    "readBytes",
+    "writtenBytes",
   );
 }
 
@@ -412,6 +445,16 @@ function addPartitions(families: Families, view: ReturnType<NodeService["cluster
 
 function addReplicas(families: Families, partitions: readonly PartitionStats[]): void {
   const each = families.each(partitions, ({ partition }) => ({ partition: `${partition}` }));
+  addLoad(
+    families,
+    "partition",
+    partitions.map(({ partition, load }) => [{ partition: `${partition}` }, load]),
+  );
+  each(
+    "partition_data_bytes",
+    "Approximate size of the data in memory and on disk.",
+    ({ dataBytes }) => dataBytes,
+  );
   each("partition_sessions", "Client sessions in the idempotency table.", (one) => one.sessions);
   each(
     "partition_remembered_outcomes",

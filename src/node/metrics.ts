@@ -2,6 +2,7 @@
 
 import { DurationHistogram } from "../base/histogram.ts";
 import type { PartitionId } from "../base/ids.ts";
+import type { LoadCounts } from "../base/load_view.ts";
 import type { PeerStatus } from "../transport/mod.ts";
 import type { ValueStats } from "../values/mod.ts";
 import type { TieringView } from "./api_types.ts";
@@ -84,6 +85,9 @@ export class NodeMetrics {
 /** Gauges of one data replica. */
 export interface PartitionStats {
   readonly partition: PartitionId;
+  readonly load: LoadCounts;
+  /** Approximate size of the data in memory and on disk. */
+  readonly dataBytes: number;
   /** Number of client sessions in the idempotency table. */
   readonly sessions: number;
   readonly rememberedOutcomes: number;
@@ -105,6 +109,8 @@ export interface PartitionStats {
 /** Gauges of the node, sampled on request. */
 export interface NodeStats {
   readonly partitions: readonly PartitionStats[];
+  /** The load of all partitions, including those that have left the node. */
+  readonly load: LoadCounts;
   readonly requestsInFlight: number;
   readonly logBytes: number;
   readonly diskFreeBytes: number;

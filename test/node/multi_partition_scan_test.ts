@@ -2,6 +2,7 @@
 // changes, older nodes and locks.
 
 import { assert, assertEquals } from "@std/assert";
+import { PartitionLoad } from "../../src/node/hosting/partition_load.ts";
 import { Level } from "../../src/base/levels.ts";
 import { ScanMerge } from "../../src/http/scan/scan_merge.ts";
 import { openRequest } from "../../src/node/peer_codec.ts";
@@ -60,7 +61,7 @@ class Rig {
       return {
         partition,
         replica,
-        data: { store, appliedIndex: index, estimatedTimeMs: timeMs },
+        data: { store, appliedIndex: index, estimatedTimeMs: timeMs, load: new PartitionLoad() },
       } as unknown as HostedData;
     };
   }

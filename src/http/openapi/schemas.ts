@@ -307,6 +307,15 @@ export const ClusterSchema = z.object({
         description: "Whether the Raft group is quiesced because it is idle.",
       }),
       keys: z.int().optional(),
+      dataBytes: z.number().optional(),
+      load: z.object({
+        reads: z.int(),
+        writes: z.int(),
+        readBytes: z.int(),
+        writtenBytes: z.int(),
+      }).optional().openapi({
+        description: "Client operations that this node has executed since it was started.",
+      }),
       logBytes: z.number().openapi({ description: "Log bytes since the last snapshot." }),
       snapshotBytes: z.number(),
       health: z.string(),

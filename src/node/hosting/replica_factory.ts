@@ -37,6 +37,7 @@ import type { Topology } from "../topology.ts";
 import type { TxnSyncCoalescer } from "./txn_sync_coalescer.ts";
 import { type Admission, DataPartition } from "./data_partition.ts";
 import { estimateDataBytes, type HostedReplica } from "./hosted_replica.ts";
+import type { NodeLoad } from "./partition_load.ts";
 import type { PinnedViews } from "./pinned_views.ts";
 import { ReservationMemory } from "./reservations.ts";
 import { SharedGroupLog, SharedGroupSnapshots } from "../../replica/group_storage.ts";
@@ -64,6 +65,7 @@ interface ReplicaOpenerDeps {
   readonly isMemoryShort: () => boolean;
   readonly observer: ReplicaObserver;
   readonly moments: PinnedViews;
+  readonly load: NodeLoad;
   /** The replicas on this node. */
   readonly groups: ReadonlyMap<PartitionId, HostedReplica>;
 }
@@ -132,6 +134,7 @@ export class ReplicaFactory {
       this.#deps.tiering.valueStore,
       tier.verifier,
       this.#reservationMemory,
+      this.#deps.load.forPartition(partition),
     );
     return { kind: "data", ...base, replica, machine, tier, data };
   }

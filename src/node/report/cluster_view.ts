@@ -161,7 +161,13 @@ function partitionView(hosted: HostedReplica, topology: Topology): PartitionView
       ...confState.learners.map((id) => view(id, "learner")),
     ],
     asleep: replica.asleep,
-    ...(hosted.kind === "data" ? { keys: hosted.machine.store.size } : {}),
+    ...(hosted.kind === "data"
+      ? {
+        keys: hosted.machine.store.size,
+        dataBytes: hosted.machine.store.dataBytes,
+        load: hosted.data.load.counts,
+      }
+      : {}),
     logBytes: replica.logBytes,
     snapshotBytes: hosted.snapshots.latest?.sizeBytes ?? 0,
     health: replica.awaitingSnapshot

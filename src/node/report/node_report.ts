@@ -3,6 +3,7 @@
 
 import type { DurationHistogram } from "../../base/histogram.ts";
 import type { LogIndex, NodeId, PartitionId, ReplicaId, Term } from "../../base/ids.ts";
+import type { LoadCounts } from "../../base/load_view.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
 import type { TieringView } from "../api_types.ts";
@@ -62,6 +63,8 @@ export interface ReplicaReport {
   readonly keys?: number;
   /** Approximate size of the data in memory and on disk. Older versions omit it. */
   readonly dataBytes?: number;
+  /** The operations that the replica has executed. Older versions omit them. */
+  readonly load?: LoadCounts;
   readonly asleep?: true;
   /** Long-held locks. Only the leader reports them. */
   readonly locks?: LockReport;
@@ -230,6 +233,7 @@ function replicaReport(
       ? {
         keys: hosted.machine.store.size,
         dataBytes: hosted.machine.store.dataBytes,
+        load: hosted.data.load.counts,
         ...(replica.isLeader ? locksOf(hosted.data) : {}),
       }
       : {}),

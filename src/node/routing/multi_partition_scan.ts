@@ -65,7 +65,7 @@ export async function scanPages(
       });
       if (fresh.length > 0) return mergePage(statesOf(fresh), queryFor(fresh.length), "pass");
     };
-    take(await readPage(deps.values, readFresh, deadlineMs));
+    take(await readPage(deps, readFresh, deadlineMs));
   }
   const groups = groupByLeader(deps, left);
   await Promise.all(
@@ -150,11 +150,12 @@ export async function requestPage(
  * cut, the local pinned views are read instead.
  */
 export function readHere(
-  { hosted, values }: Pick<JointDeps, "hosted" | "values">,
+  deps: Pick<JointDeps, "hosted" | "values">,
   partitions: readonly PartitionId[],
   query: PageQuery,
   deadlineMs: number,
 ): Promise<MultiPartitionPage | undefined> {
+  const { hosted } = deps;
   const { moment } = query;
   if (moment !== undefined) {
     const findKept = () =>
@@ -163,7 +164,7 @@ export function readHere(
         return state === undefined ? [] : [{ partition, ...state }];
       });
     return Promise.resolve(
-      readPage(values, () => mergePage(findKept(), query, "pass"), deadlineMs),
+      readPage(deps, () => mergePage(findKept(), query, "pass"), deadlineMs),
     );
   }
   return new Promise((resolve) => {
@@ -177,7 +178,7 @@ export function readHere(
         const current = ready.filter(({ data }, i) => data.appliedIndex >= confirmed[i]);
         return mergePage(statesOf(current), query, "stop");
       };
-      resolve(readPage(values, read, deadlineMs));
+      resolve(readPage(deps, read, deadlineMs, query.limit > 0));
     };
     for (const partition of partitions) {
       const one = hosted(partition);
@@ -194,17 +195,26 @@ export function readHere(
 
 /**
  * Runs `read` with its cold values. A failure yields no page, so that the partitions are read
- * individually and the one at fault reports it.
+ * individually and the one at fault reports it. `isLoad` is false for a probe of the applied index.
  */
 function readPage(
-  values: ValueReader,
+  { hosted, values }: Pick<JointDeps, "hosted" | "values">,
   read: () => MultiPartitionPage | undefined,
   deadlineMs: number,
+  isLoad = true,
 ): MultiPartitionPage | undefined | Promise<MultiPartitionPage | undefined> {
+  const finish = (page: MultiPartitionPage | Failure | undefined) => {
+    if (page === undefined || !("parts" in page)) return undefined;
+    if (isLoad) {
+      const recordsByPart = Object.groupBy(page.records, (_, i) => page.places[i]);
+      for (const [i, { partition }] of page.parts.entries()) {
+        hosted(partition)?.data.load.countPage(recordsByPart[i] ?? []);
+      }
+    }
+    return page;
+  };
   const page = readValues(values, read, deadlineMs);
-  return page instanceof Promise
-    ? page.then((found) => found && "parts" in found ? found : undefined)
-    : page;
+  return page instanceof Promise ? page.then(finish) : finish(page);
 }
 
 interface PartitionState extends ReadAt {

@@ -34,6 +34,7 @@ import type { Key, RecordView, TxnOperation } from "../../store/types.ts";
 import { CROSS_PARTITION } from "../errors.ts";
 import type { Pacer } from "../lua/pacer.ts";
 import type { DecodedCache } from "../structures/decoded_cache.ts";
+import { countBatch } from "./batch_load.ts";
 import { BatchReads, type Needs } from "./batch_reads.ts";
 import { CROSS_PARTITION_ID } from "./cross_partition.ts";
 import { type Caller, Escalation } from "./escalation.ts";
@@ -233,7 +234,10 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
           : await keyspace.unchanged(this.#partition, basis.seen());
         if (!result.ok) return { count: group.length, failure: result };
         if (result.unchanged) {
-          if ("done" in tried) tried.done(0);
+          if ("done" in tried) {
+            tried.done(0);
+            countBatch(group, tried, basis);
+          }
           return tried;
         }
         const { locked } = basis;
@@ -253,6 +257,7 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
       }
       if (!mustReserve || !writes || this.#escalation !== undefined) {
         const outcome = await this.#submit(tried, basis, needs);
+        if (outcome === tried) countBatch(group, tried, basis);
         if (outcome !== "conflict") return outcome;
         conflicts++;
         const changed = aborted?.changedIn(basis) ?? [];

@@ -143,12 +143,12 @@ export class BatchReads {
       this.isOwn(key) &&
       (state.coldSizeBytes(key) === 0 || written.has(key) ||
         values?.find(state, key) !== undefined);
-    const { lists, isLocked, appliedIndex } = state;
+    const { lists, isLocked, appliedIndex, load } = state;
     const timeMs = this.#keyspace.leads(this.#partition)
       ? state.timeMs
       : this.leaderClock.correct(state.timeMs);
     const findColdMetadata = (key: Key) => has(key) ? undefined : state.metadata(key);
-    const source = { isLocal: true, has, get, findColdMetadata, lists, isLocked };
+    const source = { isLocal: true, has, get, findColdMetadata, lists, isLocked, load };
     // After the first cold value, guessing finds the others in few rounds.
     return new ReadTracker(source, { appliedIndex, timeMs }, isConfirmed, values !== undefined);
   }

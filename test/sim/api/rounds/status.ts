@@ -82,6 +82,8 @@ async function checkMetrics(http: NodeClient, view: Json): Promise<void> {
   const after = await readMetrics(http);
   for (const [series, value] of before) {
     const isCounter = /^pontoon_(?!link)\w+_(total|count|bucket)\b/.test(series);
+    // A replica that has moved away takes its series with it.
+    if (series.includes("partition=") && !after.has(series)) continue;
     assert(!isCounter || after.get(series)! >= value, `${series} fell from ${value}`);
   }
   const puts = 'pontoon_request_duration_seconds_count{operation="put"}';

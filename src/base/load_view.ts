@@ -1,0 +1,37 @@
+// The load on partitions and keys, as the HTTP API, the CLI and the dashboard show it.
+
+/** Client operations that a node has executed since it was started. */
+export interface LoadCounts {
+  /** Keys and scan pages read. */
+  readonly reads: number;
+  /** Keys written, deleted or given a new TTL. */
+  readonly writes: number;
+  /** Stored size of the records read. */
+  readonly readBytes: number;
+  /** Size of the log entries of the writes. */
+  readonly writtenBytes: number;
+}
+
+export const NO_LOAD: LoadCounts = { reads: 0, writes: 0, readBytes: 0, writtenBytes: 0 };
+
+export function sumLoads(loads: readonly LoadCounts[]): LoadCounts {
+  return loads.reduce((sum, load) => ({
+    reads: sum.reads + load.reads,
+    writes: sum.writes + load.writes,
+    readBytes: sum.readBytes + load.readBytes,
+    writtenBytes: sum.writtenBytes + load.writtenBytes,
+  }), NO_LOAD);
+}
+
+/** Returns the rates per second between two samples of one replica's counts. */
+export function computeLoadRates(before: LoadCounts, now: LoadCounts, spanMs: number): LoadCounts {
+  // A restarted node counts from zero.
+  const start = now.reads < before.reads || now.writes < before.writes ? NO_LOAD : before;
+  const rate = (name: keyof LoadCounts) => Math.max(0, now[name] - start[name]) * 1000 / spanMs;
+  return {
+    reads: rate("reads"),
+    writes: rate("writes"),
+    readBytes: rate("readBytes"),
+    writtenBytes: rate("writtenBytes"),
+  };
+}

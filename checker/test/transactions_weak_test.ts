@@ -224,6 +224,93 @@ for (const model of ["rw-register", "list-append"] as const) {
   });
 }
 
+/** Interleaves the steps of transactions without any isolation. A read may return an old version. */
+function interleavedHistory(model: TransactionModel, random: () => number): Transaction[] {
+  const draw = (limit: number) => Math.floor(random() * limit);
+  const history = Array.from(
+    { length: 2 + draw(4) },
+    (): Transaction => ({ outcome: random() < 0.9 ? "ok" : "info", steps: [] }),
+  );
+  const applied: Step[] = [];
+  for (let i = 0, length = 3 * history.length; i < length; i++) {
+    const key = random() < 0.5 ? "x" : "y";
+    const seen = random() < 0.8 ? applied : applied.slice(0, draw(applied.length));
+    const step: Step = random() < 0.5
+      ? ["r", key, valueAfter(seen, key)]
+      : [model === "list-append" ? "append" : "w", key, i + 1];
+    applied.push(step);
+    history[random() < 0.8 ? Math.floor(i / 3) : draw(history.length)]!.steps.push(step);
+  }
+  return history.filter(({ steps }) => steps.length > 0);
+}
+
+/** Yields every order of the committed transactions and any of the indeterminate ones. */
+function* permutations(rest: Order, placed: Order = []): Generator<Order> {
+  if (rest.every(({ outcome }) => outcome === "info")) yield placed;
+  for (const [i, next] of rest.entries()) {
+    yield* permutations(rest.toSpliced(i, 1), [...placed, next]);
+  }
+}
+
+/** Returns whether every read returns some version, if the writes are installed in this order. */
+function readsVersions(order: Order): boolean {
+  const steps = order.flatMap((t) => t.steps);
+  return order.flatMap((t) => t.outcome === "ok" ? t.steps : []).every(([f, key, value]) =>
+    f !== "r" || value === null ||
+    steps.some((_, i) => same(valueAfter(steps.slice(0, i + 1), key), value))
+  );
+}
+
+for (const model of ["rw-register", "list-append"] as const) {
+  Deno.test(`${model}: read-uncommitted and the session and real-time variants agree with brute force`, () => {
+    const random = randomFrom(SEED);
+    const counts: Record<string, Record<string, number>> = {};
+    for (let round = 0; round < HISTORIES; round++) {
+      const history = interleavedHistory(model, random);
+      const spread = [1, 3, 8][round % 3]!;
+      const busyUntil: number[] = [];
+      const times = new Map(history.map((t, i) => {
+        const [call, end] = [i - random() * spread, i + random() * spread];
+        // Mirror some histories in time, so that their dependencies oppose the time order.
+        return [t, { process: 0, call: round % 2 ? call : -end, end: round % 2 ? end : -call }];
+      }));
+      for (const [t, time] of [...times].sort(([, a], [, b]) => a.call - b.call)) {
+        time.process = Math.floor(random() * 2);
+        while (busyUntil[time.process]! > time.call) time.process++;
+        busyUntil[time.process] = t.outcome === "ok" ? time.end : Infinity;
+      }
+      const events = [...times].flatMap(([t, { process, call, end }]) =>
+        toEvents([t]).map((event, i) => ({ ...event, process, at: i === 0 ? call : end }))
+      ).sort((a, b) => a.at - b.at);
+      const possible = {
+        "read-uncommitted": [...permutations(history)].filter(readsVersions),
+        "read-committed": [...orders(history)].filter((order) => resolveReads(order)),
+      };
+      for (const [level, candidates] of Object.entries(possible)) {
+        for (const prefix of ["", "strong-session-", "strong-"]) {
+          const precedes = (a: Transaction, b: Transaction) =>
+            prefix !== "" && a.outcome === "ok" && times.get(a)!.end < times.get(b)!.call &&
+            (prefix === "strong-" || times.get(a)!.process === times.get(b)!.process);
+          const isLegal = candidates.some((order) =>
+            order.every((a, i) => !order.slice(0, i).some((b) => precedes(a, b)))
+          );
+          const consistency = prefix + level as ConsistencyModel;
+          const { verdict, remarks } = checkTransactions(events, { model, consistency });
+          const place = `PONTOON_TEST_SEED=${SEED}, ${consistency}: ${JSON.stringify([...times])}`;
+          assertEquals(verdict !== "illegal", isLegal, place);
+          if (verdict === "unknown") {
+            assertEquals(remarks[0]!.type, "empty-transaction-graph", place);
+          }
+          (counts[consistency] ??= { legal: 0, illegal: 0, unknown: 0 })[verdict]!++;
+        }
+      }
+    }
+    const { legal, illegal } = counts["strong-read-committed"]!;
+    assert(legal! > 0 && illegal! > 0, `seed ${SEED}`);
+    if (HISTORIES > 1000) console.table(counts);
+  });
+}
+
 /** Parses transactions such as `x:=1 y=2`, where `y=` reads the initial state. */
 function parse(...texts: string[]): TransactionEvent[] {
   return toEvents(texts.map((text) => ({

@@ -2,6 +2,10 @@
 // nanoseconds), `:process`, `:type`, `:f` and `:value`. These follow the conventions of Jepsen's
 // workloads (`jepsen.ts`). The extra `:input` and `:output` keys let the checker read the history
 // back without loss.
+//
+// Releases up to 0.2 wrote other values for `:type`, `:f` and `:value`. Where these differ, the map
+// repeats them under the string keys "type", "f" and "value". Jepsen's tools ignore those keys. The
+// checkers of those releases do not tell a string from a keyword, and take the later entry.
 
 import type { RecordedCall } from "../workloads/types.ts";
 import { Keyword, translateToJepsen } from "./jepsen.ts";
@@ -17,15 +21,21 @@ function edn(value: unknown): string {
     return `{${[...value].map((pair) => pair.map(edn).join(" ")).join(", ")}}`;
   }
   if (Array.isArray(value)) return `[${value.map(edn).join(" ")}]`;
-  return `{${
-    Object.entries(value).filter(([, field]) => field !== undefined)
-      .map(([key, field]) => `${formatKey(key)} ${edn(field)}`).join(", ")
-  }}`;
+  return `{${formatEntries(value, formatKey).join(", ")}}`;
+}
+
+function formatEntries(fields: object, format: (key: string) => string): string[] {
+  return Object.entries(fields).filter(([, field]) => field !== undefined)
+    .map(([key, field]) => `${format(key)} ${edn(field)}`);
 }
 
 /** Formats a map key as a keyword if possible, otherwise as a string. */
 function formatKey(key: string): string {
   return /^[A-Za-z][\w-]*$/.test(key) ? `:${key}` : JSON.stringify(key);
+}
+
+function toKeyword(name: string): Keyword {
+  return new Keyword(name.replaceAll(" ", "-"));
 }
 
 interface Event {
@@ -58,6 +68,21 @@ function pairEvents(events: readonly Event[]): Map<Event, RecordedCall> {
   return calls;
 }
 
+/** Returns `:type`, `:f` and `:value` as releases up to 0.2 wrote them. */
+function listReleasedFields({ type, output }: Event, { input }: RecordedCall): object {
+  const { f = "unknown", key, value: written } = (input ?? {}) as Record<string, unknown>;
+  const isObject = typeof output === "object" && !Array.isArray(output);
+  const read = isObject ? (output as { value?: unknown } | null)?.value : output;
+  const value = (type === "ok" && written === undefined ? read : written) ?? null;
+  // Those checkers take the value of such a completion for the stored value, even if it is a tuple.
+  const isStored = type === "ok" && (f === "cas" || f === "write");
+  return {
+    type: new Keyword(type),
+    f: toKeyword(String(f)),
+    value: key === undefined || isStored ? value : [key, value],
+  };
+}
+
 /** Converts the lines of `history.ndjson` to EDN. */
 export function toEdn(lines: Iterable<string>): string {
   const events = [...lines].filter((line) => line !== "").map((line): Event => JSON.parse(line));
@@ -68,15 +93,21 @@ export function toEdn(lines: Iterable<string>): string {
     const call = calls.has(event) ? translate(calls.get(event)!) : undefined;
     const answered = type === "ok" && call?.isRejected || undefined;
     const { f = event.f, invoked = event.value, completed = invoked } = call ?? {};
-    return edn({
+    const fields: Record<string, unknown> = {
       index,
       time: Math.round(event.timeMs * 1e6),
       process: typeof process === "number" ? process : new Keyword(process),
       type: new Keyword(answered ? "fail" : type),
-      // A keyword has no spaces.
-      f: new Keyword(f!.replaceAll(" ", "-")),
+      f: toKeyword(f!),
       value: (type === "ok" && !answered ? completed : invoked) ?? null,
       ...{ input, node, output, error, answered, applied, partition, workload },
-    }) + "\n";
+    };
+    const released = Object.entries(call ? listReleasedFields(event, calls.get(event)!) : {})
+      .filter(([name, field]) => edn(field) !== edn(fields[name]));
+    const entries = [
+      ...formatEntries(fields, formatKey),
+      ...formatEntries(Object.fromEntries(released), JSON.stringify),
+    ];
+    return `{${entries.join(", ")}}\n`;
   }).join("");
 }

@@ -144,7 +144,8 @@ export class EdnReader {
     }
   }
 
-  #sequence(close: string, depth: number): Json[] {
+  /** @param quoted receives the indexes of the items that are string literals */
+  #sequence(close: string, depth: number, quoted?: number[]): Json[] {
     const openLine = this.#line;
     this.#at++;
     const items: Json[] = [];
@@ -157,17 +158,21 @@ export class EdnReader {
         this.#at++;
         return items;
       }
+      if (this.#text[this.#at] === '"') quoted?.push(items.length);
       items.push(this.#read(depth + 1));
     }
   }
 
   #map(depth: number): Json {
-    const items = this.#sequence("}", depth);
+    const quoted: number[] = [];
+    const items = this.#sequence("}", depth, quoted);
     if (items.length % 2 !== 0) this.#fail("a map needs a value for every key");
     const map: Record<string, Json> = {};
     for (let i = 0; i < items.length; i += 2) {
       const key = items[i]!;
       const name = typeof key === "string" ? key : JSON.stringify(key);
+      // `:f` and "f" are different keys, and the fields of an event are the keywords.
+      if (Object.hasOwn(map, name) && quoted.includes(i)) continue;
       // A plain assignment to `__proto__` would set the prototype instead of creating a property.
       Object.defineProperty(map, name, {
         value: items[i + 1],

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { check, checkTransactions, kv, modelNamed, parseHistory } from "../../checker/mod.ts";
+import { EdnReader } from "../../checker/history/edn.ts";
 import { toEdn } from "../../chaos/report/edn.ts";
 import { seededRandom } from "../../chaos/random.ts";
 import { clientApi } from "../../chaos/systems/module/client_api.ts";
@@ -73,6 +74,24 @@ Deno.test("an EDN history uses Jepsen's event format", () => {
     ],
   );
   assertEquals(lines.every((line) => line.startsWith("{") && line.endsWith("}")), true);
+});
+
+Deno.test("a checker of release 0.2 finds that release's fields in an EDN history", () => {
+  const read = (name: string) =>
+    Deno.readTextFileSync(new URL(`released/${name}`, import.meta.url));
+  const events = (text: string) =>
+    [...new EdnReader(text).forms()].map(({ value }) => value as Record<string, unknown>);
+  const exported = toEdn(read("history.ndjson").split("\n"));
+  // That checker reads a string key like a keyword.
+  const seen = events(exported.replaceAll(/, "(type|f|value)" /g, ", :$1 "));
+  const expected = events(read("history.edn")).map((event) =>
+    // It mistook this tuple for the stored value, and reported a violation.
+    event.type === "ok" && event.f === "cas"
+      ? { ...event, value: (event.value as unknown[])[1] }
+      : event
+  );
+  assertEquals(seen.map(({ answered: _, ...released }) => released), expected);
+  assertEquals(events(exported).some(({ f }) => f === "put"), false);
 });
 
 Deno.test("EventParser yields the same events for any chunk size", () => {

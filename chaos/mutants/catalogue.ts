@@ -22,6 +22,7 @@ import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
 import { REDIS_DATA_MUTANTS } from "./catalogue/redis_data.ts";
 import { REDIS_PROGRESS_MUTANTS } from "./catalogue/redis_progress.ts";
+import { REGRESSION_MUTANTS } from "./catalogue/regressions.ts";
 import { REPLICA_MUTANTS } from "./catalogue/replica.ts";
 import { RESERVATION_MUTANTS } from "./catalogue/reservations.ts";
 import { SNAPSHOT_MUTANTS } from "./catalogue/snapshot.ts";
@@ -68,4 +69,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...TOOL_MUTANTS,
   ...GUARANTEE_MUTANTS,
   ...INPUT_MUTANTS,
+  ...REGRESSION_MUTANTS,
 ];

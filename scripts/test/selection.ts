@@ -72,7 +72,6 @@ export const LONG_PATHS: readonly string[] = [
   "test/sim/redis_contention_test.ts",
   "test/sim/redis_large_collections_test.ts",
   "test/sim/redis_partition_count_test.ts",
-  "test/sim/seeds_test.ts",
   "test/sim/snapshot_recovery_test.ts",
   "test/sim/tiering_limits_test.ts",
   "test/sim/tiering_repair_test.ts",

@@ -15,10 +15,10 @@ export function readKills(): Kills {
   }
 }
 
-/** Adds or replaces a mutant's kill, keeping the file in catalogue order. */
+/** Adds or replaces a mutant's kill, keeping the file in catalogue order with one kill per line. */
 export function storeKill(name: string, kill: Kill): void {
   const known: Record<string, Kill> = { ...readKills(), [name]: kill };
-  const kills = MUTANTS.filter((mutant) => known[mutant.name] !== undefined)
-    .map((mutant) => [mutant.name, known[mutant.name]]);
-  Deno.writeTextFileSync(FILE, JSON.stringify(Object.fromEntries(kills), null, 2) + "\n");
+  const lines = MUTANTS.filter((mutant) => mutant.name in known)
+    .map((mutant) => `"${mutant.name}":${JSON.stringify(known[mutant.name])}`);
+  Deno.writeTextFileSync(FILE, `{\n${lines.join(",\n")}\n}\n`);
 }

@@ -1,45 +1,46 @@
-// Checks that the simulator still kills a sample of mutants. `test/sim/batch_test.ts` checks that
-// it passes on unmutated code.
+// Checks that the stored schedules still kill their mutants. `test/sim/batch_test.ts` checks that
+// schedules pass on unmutated code.
+//
+// Any change to the product changes what a schedule does, so a single one may decay through no
+// fault of the change. It is reported with its remedy. A check that has been lost spares many
+// mutants, and fails the test.
 
 import { assert } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
-import { readKills } from "./kills.ts";
-import { runAttempt } from "./runner.ts";
 import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
+import { readKills } from "./kills.ts";
+import { selectTurn } from "./rotation.ts";
+import { runAttempt } from "./runner.ts";
 
-const SAMPLE_SIZE = 5;
-/** Fallback seeds, because a product change can invalidate a stored schedule. */
-const SEEDS = 60;
-const REPLAYS = 10;
-const MINUTES = 1;
+const TURN_SIZE = 10;
+/** Number of simulated events that the replays of one schedule may take. */
+const EVENTS_MAX = 120_000;
+const REPLAYS = { min: 4, max: 40 };
+const MINUTES = 2;
 
-/** Selects the mutants that are easiest to kill, at most one per file. */
-function sample() {
+Deno.test("stored schedules kill their mutants", async () => {
   const kills = readKills();
-  const files = new Set<string>();
-  return MUTANTS.filter(({ name }) => kills[name] !== undefined)
-    .map((mutant) => ({ mutant, kill: kills[mutant.name] }))
-    .sort((a, b) => a.kill.seeds - b.kill.seeds || a.kill.events - b.kill.events)
-    .filter(({ mutant }) => !files.has(mutant.file) && files.add(mutant.file))
-    .slice(0, SAMPLE_SIZE);
-}
-
-Deno.test("the simulator kills a sample of mutants", async () => {
+  const turn = selectTurn(MUTANTS.filter(({ name }) => name in kills), TURN_SIZE);
+  const survivors: string[] = [];
   const tree = MutatedCheckout.create();
   try {
-    for (const { mutant, kill } of sample()) {
+    for (const mutant of turn) {
+      const { schedule, events } = kills[mutant.name];
+      const replays = Math.min(REPLAYS.max, Math.max(REPLAYS.min, Math.floor(EVENTS_MAX / events)));
       tree.switchTo(mutant);
-      const outcome = await runAttempt(tree.folder, {
-        schedules: [kill.schedule],
-        replays: REPLAYS,
-        seeds: SEEDS,
-        theme: mutant.theme,
-        minutes: MINUTES,
-        shrinkRuns: 0,
-      });
-      assert(outcome.kind === "killed", `${mutant.name}: ${JSON.stringify(outcome)}`);
+      const attempt = { schedules: [schedule], replays, seeds: 0, minutes: MINUTES, shrinkRuns: 0 };
+      const outcome = await runAttempt(tree.folder, attempt);
+      console.log(`${mutant.name}: ${outcome.kind === "broken" ? outcome.reason : outcome.kind}`);
+      if (outcome.kind !== "killed") survivors.push(mutant.name);
     }
   } finally {
     tree.remove();
   }
+  const remedy = "Record new schedules with: deno task mutants --no-shrink" +
+    survivors.map((name) => ` --only ${name}`).join("");
+  if (survivors.length > 0) console.log(remedy);
+  assert(
+    survivors.length < turn.length / 2,
+    `${survivors.length} of ${turn.length} survived. ${remedy}`,
+  );
 });

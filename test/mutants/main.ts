@@ -5,6 +5,7 @@
 import { parseArgs } from "node:util";
 import { WorkerPool } from "../sim/worker_pool.ts";
 import { defaultJobs } from "../sim/launch.ts";
+import type { SimSchedule } from "../sim/schedule.ts";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { readKills, storeKill } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
@@ -25,6 +26,7 @@ The failing schedule must then pass on unmutated code, and is stored in test/mut
                     [number of cores, limited by memory]
   --fresh           ignore the stored kills, and also try the mutants with a dedicated test
   --stored          try only the stored kills, to find those that have decayed
+  --schedule FILE   try this schedule instead of the stored kill, to keep a bug that a seed found
   --no-shrink       store the failing schedule as it is, which other seeds kill with more often
   --list            list the mutants, the properties they break and their origin
   --help
@@ -44,6 +46,7 @@ interface Options {
   readonly minutes: number;
   readonly jobs: number;
   readonly fresh: boolean;
+  readonly schedule: SimSchedule | undefined;
   readonly shrinks: boolean;
 }
 
@@ -57,6 +60,7 @@ function readOptions(): Options | undefined {
       jobs: { type: "string", default: `${defaultJobs()}` },
       fresh: { type: "boolean", default: false },
       stored: { type: "boolean", default: false },
+      schedule: { type: "string" },
       "no-shrink": { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
@@ -84,6 +88,7 @@ function readOptions(): Options | undefined {
     minutes: positive("minutes", values.minutes),
     jobs: Math.ceil(positive("jobs", values.jobs)),
     fresh: values.fresh,
+    schedule: values.schedule && JSON.parse(Deno.readTextFileSync(values.schedule)),
     shrinks: !values["no-shrink"],
   };
 }
@@ -98,7 +103,7 @@ interface Verdict {
 async function tryMutant(
   mutant: Mutant,
   tree: MutatedCheckout,
-  { seeds, minutes, fresh, shrinks }: Options,
+  { seeds, minutes, fresh, schedule, shrinks }: Options,
 ): Promise<Verdict> {
   const verdict = (kind: Verdict["kind"], word: string, rest: string): Verdict => {
     return { kind, line: `${word.padEnd(8)}  ${mutant.name.padEnd(NAME_WIDTH)}  ${rest}` };
@@ -107,8 +112,8 @@ async function tryMutant(
     return verdict("skipped", "NEEDS", `a dedicated test: ${mutant.recipe}`);
   }
   tree.switchTo(mutant);
-  const known = fresh ? undefined : readKills()[mutant.name];
-  const schedules = known === undefined ? [] : [known.schedule];
+  const known = fresh || schedule ? undefined : readKills()[mutant.name];
+  const schedules = [schedule ?? known?.schedule].filter((first) => first !== undefined);
   const shrinkRuns = shrinks ? SHRINK_RUNS_MAX : 0;
   const { theme } = mutant;
   const attempt = { schedules, seeds, theme, minutes, shrinkRuns };

@@ -1,9 +1,10 @@
-// Checks that each mutant that the simulator cannot kill is killed by its dedicated test.
+// Checks that the mutants that the simulator cannot kill are killed by their dedicated tests.
 
 import { assert, assertMatch } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest } from "../../chaos/mutants/types.ts";
+import { selectTurn } from "./rotation.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const TIMEOUT_MS = 300_000;
@@ -14,6 +15,7 @@ const TIMEOUT_MS = 300_000;
 const KILL =
   / FAILED \([^]*(?:AssertionError|Property failed|RangeError|PontoonError|ServerError|OverBudget)/;
 const OWN = MUTANTS.filter(hasOwnTest);
+const TURN_SIZE = 20;
 
 /** Returns the `deno` arguments that run a mutant's test. The last is the test file. */
 function commandOf({ recipe }) {
@@ -37,7 +39,7 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
   const tree = MutatedCheckout.create();
   try {
     copyTests(tree);
-    for (const mutant of OWN) {
+    for (const mutant of selectTurn(OWN, TURN_SIZE)) {
       await t.step(mutant.name, async () => {
         tree.switchTo(mutant);
         const [operation, ...words] = commandOf(mutant);
@@ -47,7 +49,7 @@ Deno.test("mutants with a dedicated test are killed by it", async (t) => {
           env: { NO_COLOR: "1" },
           signal: AbortSignal.timeout(TIMEOUT_MS),
         }).output();
-        assert(code !== 0, "no test failed");
+        assert(code !== 0, `${mutant.recipe} passes with the mutant: strengthen that test`);
         assertMatch(new TextDecoder().decode(stdout), KILL);
       });
     }

@@ -135,6 +135,25 @@ Deno.test("lost pieces are sent again", async () => {
   assertEquals(await pair.scheduler.settle(readAll(pair.receiverStore)), CHUNKS);
 });
 
+Deno.test("an unanswered offer is repeated", async () => {
+  const pair = new Pair("offer");
+  const store = await pair.storeWithFile();
+  let count = 0;
+  pair.toReceiver = (message) => ++count === 1 ? undefined : message;
+  assertEquals((await pair.scheduler.settle(pair.send(store))).reason, "installed");
+});
+
+Deno.test("a transfer that supersedes another makes its sender stop at once", async () => {
+  const pair = new Pair("replace");
+  const store = await pair.storeWithFile();
+  pair.toReceiver = (message) =>
+    message.kind === "piece" && message.transfer === 1 ? undefined : message;
+  const first = pair.send(store);
+  await pair.scheduler.runFor(100);
+  const outcomes = await pair.scheduler.settle(Promise.all([first, pair.send(store)]));
+  assertEquals(outcomes.map(({ reason }) => reason), ["rejected: busy", "installed"]);
+});
+
 Deno.test("a sender times out without replies and reports a damaged local file", async () => {
   const pair = new Pair("silence");
   const store = await pair.storeWithFile();

@@ -1,9 +1,10 @@
 // Sends every Redis command and every HTTP route its most expensive inputs, and lists the longest
 // event-loop stalls in CPU time. Fails if a node dies, a leader changes, or a stall is too long.
 //
-//   deno task bench:stalls [--nodes 3] [--partitions 1] [--all] [REGEXP]
+//   deno task bench:stalls [--nodes 3] [--partitions 1] [--all] [--from N] [--seconds S] [REGEXP]
 //
-// REGEXP selects the inputs for which it matches `NAME: INPUT`.
+// REGEXP selects the inputs for which it matches `NAME: INPUT`. `--seconds` starts no input after
+// that time, and prints the `--from` with which another run continues.
 //
 // An input with a size starts at the largest size that fits a request. The size is lowered while
 // the node rejects the request for a limit; rejected attempts count, too.
@@ -56,6 +57,8 @@ const { values: options, positionals: [filter = ""] } = parseArgs({
     nodes: { type: "string", default: "3" },
     partitions: { type: "string", default: "1" },
     all: { type: "boolean", default: false },
+    from: { type: "string", default: "0" },
+    seconds: { type: "string", default: "Infinity" },
   },
 });
 const selected = <T>(inputs: Map<string, readonly T[]>, labelOf: (input: T) => string) =>
@@ -135,11 +138,15 @@ async function prepare(fixtures: readonly string[]): Promise<void> {
   if (missing.length > 0) await takeStallMs();
 }
 
-async function withDeadline<T>(work: Promise<T>, what: string): Promise<T> {
-  const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => late.reject(new Error(`No reply to ${what}`)), DEADLINE_MS);
+/** Awaits an attempt. A late attempt is a failure of its input, and the run continues. */
+async function withDeadline(attempt: ReturnType<Attempt>, input: string): ReturnType<Attempt> {
+  const late = Promise.withResolvers<Awaited<typeof attempt>>();
+  const timer = setTimeout(() => {
+    fail(`${input}: no reply within ${DEADLINE_MS} ms`);
+    late.resolve({ error: "no reply", isLimit: false });
+  }, DEADLINE_MS);
   try {
-    return await Promise.race([work, late.promise]);
+    return await Promise.race([attempt, late.promise]);
   } finally {
     clearTimeout(timer);
   }
@@ -220,23 +227,35 @@ async function request(method: string, input: HttpInput, size: number): ReturnTy
 }
 
 // Inputs that remove data go last, so that fixtures are loaded as rarely as possible.
+const measurements: (() => Promise<void>)[] = [];
 for (const isDestructive of [false, true]) {
   for (const [name, inputs] of routes) {
     if (DESTRUCTIVE.test(name) !== isDestructive) continue;
     for (const input of inputs) {
       const attempt = (size: number) => request(name.split(" ")[0], input, size);
-      await measure(name, input.label, input.fixtures ?? [], input.largestSize ?? 1, attempt);
+      const { label, fixtures = [], largestSize = 1 } = input;
+      measurements.push(() => measure(name, label, fixtures, largestSize, attempt));
     }
   }
   for (const [name, templates] of commands) {
     if (DESTRUCTIVE.test(name) !== isDestructive) continue;
     for (const template of templates) {
-      await measure(name, template, fixturesOf(template), largestSize(template), async (size) => {
+      const attempt = async (size: number) => {
         const { error } = await send(node.redis.plain, expand(template, size));
         return { error, isLimit: LIMIT_ERROR.test(error ?? "") };
-      });
+      };
+      measurements.push(() =>
+        measure(name, template, fixturesOf(template), largestSize(template), attempt)
+      );
     }
   }
+}
+for (let index = Number(options.from); index < measurements.length; index++) {
+  if (performance.now() > Number(options.seconds) * 1000) {
+    console.log(`Stopped before input ${index} of ${measurements.length}: pass --from ${index}`);
+    break;
+  }
+  await measurements[index]();
 }
 
 const longest = rows.toSorted((a, b) => b.stallMs - a.stallMs);

@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { REDIS_TRY_MS_MAX } from "../../src/base/limits.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { failureOf } from "../http/fake_node.ts";
+import { waitFor } from "./contention_harness.ts";
 import { ManualClock, TestRedisServer } from "./harness.ts";
 
 function shown(replies: readonly unknown[]): unknown[] {
@@ -207,6 +208,25 @@ for (const [place, isLeader] of PLACES) {
     assertEquals(await clients[4].call("MGET", "locked", "after"), ["4", "1"]);
   });
 }
+
+Deno.test("single reads of locked keys leave a place for the reads of other clients", async () => {
+  await using test = await TestRedisServer.open();
+  const [other, ...readers] = await Promise.all(Array.from({ length: 4 }, () => test.client()));
+  await other.call("MSET", "locked", 1, "free", 2);
+  const attempt = test.node.lock("locked");
+  const waiting = [];
+  const readMany = test.node.readMany.bind(test.node);
+  let readCount = 0;
+  test.node.readMany = (...query) => (readCount++, readMany(...query));
+  for (const reader of readers) {
+    const before = readCount;
+    waiting.push(reader.call("GET", "locked"));
+    await waitFor(() => readCount > before);
+  }
+  assertEquals(await other.call("GET", "free"), "2");
+  test.node.applyAlone({ kind: "settle", attempt, commits: false });
+  assertEquals(await Promise.all(waiting), ["1", "1", "1"]);
+});
 
 Deno.test("MSET, DEL, MULTI and scripts write several keys in one transaction at the leader", async () => {
   await using test = await TestRedisServer.open();

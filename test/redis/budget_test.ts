@@ -241,9 +241,12 @@ Deno.test("XREADGROUP splits a long backlog into replies that a node can forward
   const add = ["XADD", "stream", "*", "f", "v".repeat(1500)];
   for (let i = 0; i < 9; i++) await client.pipeline(Array.from({ length: 1000 }, () => add));
   await client.call("XGROUP", "CREATE", "stream", "g", 0);
-  const read = async () =>
-    (await client.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">"))[0][1].length;
-  const first = await read();
-  assertEquals([first >= 5000, first * 1600 < 12 * 2 ** 20], [true, true]);
-  assertEquals(await read(), 9000 - first);
+  const read = async (after: string) =>
+    (await client.call("XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", after))[0][1];
+  const first = await read(">");
+  assertEquals([first.length >= 5000, first.length * 1600 < 12 * 2 ** 20], [true, true]);
+  assertEquals((await read(">")).length, 9000 - first.length);
+  // A restarted consumer reads its pending entries in the same pieces.
+  assertEquals((await read("0")).length, first.length);
+  assertEquals((await read(first.at(-1)[0])).length, 9000 - first.length);
 });

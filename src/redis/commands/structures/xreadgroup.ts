@@ -4,14 +4,14 @@
 import type { Key } from "../../../store/types.ts";
 import { KeyedReply, NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
 import type { CollectionAccessor } from "../../structures/accessor.ts";
-import type { Stream } from "../../../redis_data/stream.ts";
+import type { Entry, Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { GREATEST_ID, idAfter, type StreamId } from "../../../redis_data/stream_id.ts";
 import type { CollectionAccess } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { countDeliveriesMax, entryReply, parseId, requireGroup } from "./stream_arguments.ts";
 import type { Consumer, StreamReadOptions } from "./xread_arguments.ts";
-import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/steps.ts";
+import { forEachInSteps, isSteps, type MaybeSteps, type Steps } from "../../../redis_data/steps.ts";
 import { REDIS_REPLY_SIZE_BYTES_MAX } from "../../../base/limits.ts";
 
 interface Shared {
@@ -43,7 +43,7 @@ function sharedIn(
   );
 }
 
-/** What the new entries of one command may still take, over all of its streams. */
+/** What the entries of one command may still take, over all of its streams. */
 interface Allowance {
   count: number;
   sizeBytes: number;
@@ -63,37 +63,54 @@ const LONG_DELIVERY_LENGTH = 5000;
 const FORWARDABLE_BYTES = 8 * 1024 * 1024;
 
 /**
- * Delivers entries that no consumer of the group has received yet. It delivers at least one, because
- * an empty list would mean that the stream has none. The next call continues after the allowance.
+ * Delivers entries in pieces until the allowance is spent. It delivers at least one, because an empty
+ * list would mean that there are none. `next` reads a piece, and `deliver` returns an entry's reply.
  */
-function* deliverNew(
+function* deliverInPieces<Item>(
+  countMax: number,
+  left: Allowance,
+  next: (count: number) => MaybeSteps<readonly Item[]>,
+  deliver: (item: Item) => Reply,
+): Steps<Reply[]> {
+  const replies: Reply[] = [];
+  for (;;) {
+    const allowed = left.sizeBytes > 0 ? Math.max(1, left.count) : 1;
+    const count = Math.min(PIECE_LENGTH, countMax - replies.length, allowed);
+    const piece = next(count);
+    const items = isSteps(piece) ? yield* piece : piece;
+    yield* forEachInSteps(items, (item) => void replies.push(deliver(item)));
+    const isLarge = DELIVERY_BYTES_MAX - left.sizeBytes > FORWARDABLE_BYTES;
+    if (isLarge && replies.length >= LONG_DELIVERY_LENGTH) left.count = 0;
+    const isSpent = left.count <= 0 || left.sizeBytes <= 0;
+    if (items.length < count || replies.length === countMax || isSpent) return replies;
+  }
+}
+
+/** Returns an entry's reply, and deducts the entry from the allowance. */
+function chargeEntry(entry: Entry, left: Allowance): Reply {
+  left.count--;
+  for (const text of [entry.id, ...entry.fields, ...entry.values]) {
+    left.sizeBytes -= FRAMING_SIZE_BYTES + text.length;
+  }
+  return entryReply(entry);
+}
+
+/** Delivers entries that no consumer of the group has received yet. */
+function deliverNew(
   { stream, group }: Shared,
   { countMax, staysPending }: StreamReadOptions,
   consumer: string,
   timeMs: number,
   left: Allowance,
 ): Steps<Reply[]> {
-  const replies: Reply[] = [];
-  for (let first = idAfter(group.last); first !== undefined; first = idAfter(group.last)) {
-    const allowed = left.sizeBytes > 0 ? Math.max(1, left.count) : 1;
-    const count = Math.min(PIECE_LENGTH, countMax - replies.length, allowed);
-    const entries = yield* stream.range(first, GREATEST_ID, count);
-    yield* forEachInSteps(entries, (entry) => {
-      const { id, fields, values } = entry;
-      stream.advance(group, id);
-      if (staysPending) group.put({ id, consumer, deliveredMs: timeMs, deliveries: 1 });
-      replies.push(entryReply(entry));
-      left.count--;
-      for (const text of [id, ...fields, ...values]) {
-        left.sizeBytes -= FRAMING_SIZE_BYTES + text.length;
-      }
-    });
-    const isLarge = DELIVERY_BYTES_MAX - left.sizeBytes > FORWARDABLE_BYTES;
-    if (isLarge && replies.length >= LONG_DELIVERY_LENGTH) left.count = 0;
-    const isSpent = left.count <= 0 || left.sizeBytes <= 0;
-    if (entries.length < count || replies.length === countMax || isSpent) break;
-  }
-  return replies;
+  return deliverInPieces(countMax, left, (count) => {
+    const first = idAfter(group.last);
+    return first === undefined ? [] : stream.range(first, GREATEST_ID, count);
+  }, (entry: Entry) => {
+    stream.advance(group, entry.id);
+    if (staysPending) group.put({ id: entry.id, consumer, deliveredMs: timeMs, deliveries: 1 });
+    return chargeEntry(entry, left);
+  });
 }
 
 /** Redelivers the consumer's pending entries. */
@@ -103,13 +120,16 @@ function* redeliverPending(
   { countMax }: StreamReadOptions,
   consumer: string,
   timeMs: number,
+  left: Allowance,
 ): Steps<Reply[]> {
-  const own = yield* group.pendingOf(consumer, after, countMax);
-  return yield* mapInSteps(own, (pending): Reply => {
+  const own = yield* group.pendingOf(consumer, after, Math.min(countMax, Math.max(1, left.count)));
+  let at = 0;
+  const next = (count: number) => own.slice(at, at += count);
+  return yield* deliverInPieces(countMax, left, next, (pending) => {
     const entry = stream.find(pending.id);
     if (entry === undefined) return [pending.id, NULL_ARRAY];
     group.put({ ...pending, deliveredMs: timeMs, deliveries: pending.deliveries + 1 });
-    return entryReply(entry);
+    return chargeEntry(entry, left);
   });
 }
 
@@ -149,7 +169,7 @@ export function readForGroup(
     for (const { key, after, shared } of found) {
       const entries = after === ">"
         ? yield* deliverNew(shared, options, name, timeMs, left)
-        : yield* redeliverPending(shared, parseId(after), options, name, timeMs);
+        : yield* redeliverPending(shared, parseId(after), options, name, timeMs, left);
       if (entries.length === 0 && after === ">") continue;
       shared.group.seenMs.set(name, timeMs);
       structures.changed(key);

@@ -2,6 +2,7 @@
 // literal character. Matching backtracks only to the last star, so it takes O(pattern length ×
 // input length) steps, which are charged to the current work budget.
 
+import { codeAt } from "../base/bytes.ts";
 import { REDIS_PATTERN_SIZE_BYTES_MAX } from "../base/limits.ts";
 import { Cost, spend } from "../redis_data/budget.ts";
 import { CommandError } from "../redis_data/command_error.ts";
@@ -100,7 +101,7 @@ function matches(
       afterStar = ++next;
       starEnd = at;
       if (next === tokens.length) at = text.length;
-    } else if (next < tokens.length && accepts(tokens[next], bitmaps, text.charCodeAt(at))) {
+    } else if (next < tokens.length && accepts(tokens[next], bitmaps, codeAt(text, at))) {
       next++;
       at++;
     } else if (afterStar < 0) break;

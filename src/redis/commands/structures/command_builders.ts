@@ -1,7 +1,11 @@
 // Handler builders and argument parsers that the collection commands share: reads, writes, scans
 // and random sampling.
 
-import { REDIS_ITEMS_READ_MAX, REDIS_SAMPLE_MAX } from "../../../base/limits.ts";
+import {
+  REDIS_ITEMS_READ_MAX,
+  REDIS_SAMPLE_MAX,
+  REDIS_STEP_MEMBERS,
+} from "../../../base/limits.ts";
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { compileMatcher } from "../../glob.ts";
@@ -317,7 +321,7 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
     }
     const wanted = parseInteger(count);
     if (options.length > (isWhole ? 1 : 0)) throw syntaxError();
-    return readCommand(
+    const access = readCommand(
       kind,
       [],
       (structure) =>
@@ -326,6 +330,8 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
           return isWhole ? whole.reply(found) : mapInSteps(found, textOf);
         }),
     )(call);
+    // With repetition, even a small collection has a long reply.
+    return -wanted > REDIS_STEP_MEMBERS ? { ...access, isBulk: true } : access;
   };
 }
 

@@ -15,8 +15,9 @@ const INFINITY = /^([+-]?)inf(?:inity)?$/i;
 export function tryParseDouble(text: string): number | undefined {
   spend(Cost.readMember + text.length * Cost.step);
   const digits = withoutHexadecimal(text);
-  if (NUMBER.test(digits)) {
-    const value = Number(digits);
+  const value = Number(digits);
+  // The expression would backtrack over all digits of a text that is no number.
+  if (!Number.isNaN(value) && NUMBER.test(digits)) {
     // Reject values that underflow or overflow a double.
     const isLost = value === 0 && /^[^e]*[1-9]/i.test(digits);
     // Adding 0 turns -0 into 0.

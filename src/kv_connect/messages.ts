@@ -50,6 +50,9 @@ export interface KvEntry {
   readonly versionstamp: Uint8Array;
 }
 
+/** Number of items at which decoding stops, because the request exceeds a limit anyway. */
+const DECODED_ITEMS_MAX = 2000;
+
 const SUCCESS = 1;
 const CHECK_FAILURE = 2;
 const NO_BYTES = new Uint8Array();
@@ -80,7 +83,7 @@ export function readSnapshotRead(message: Uint8Array): ReadRange[] {
       else if (part.number === 3) range.limit = requireVarint(part);
       else if (part.number === 4) range.reverse = requireVarint(part) !== 0;
     }
-    ranges.push(range);
+    if (ranges.push(range) === DECODED_ITEMS_MAX) break;
   }
   return ranges;
 }
@@ -93,6 +96,7 @@ export function readAtomicWrite(message: Uint8Array): AtomicWrite {
     if (field.number === 1) checks.push(readCheck(requireBytes(field)));
     else if (field.number === 2) mutations.push(readMutation(requireBytes(field)));
     else if (field.number === 3) enqueueCount++;
+    if (checks.length + mutations.length === DECODED_ITEMS_MAX) break;
   }
   return { checks, mutations, enqueueCount };
 }
@@ -131,7 +135,7 @@ export function readWatch(message: Uint8Array): string[] {
     for (const part of readFields(requireBytes(field))) {
       if (part.number === 1) key = latin1FromBytes(requireBytes(part));
     }
-    keys.push(key);
+    if (keys.push(key) === DECODED_ITEMS_MAX) break;
   }
   return keys;
 }

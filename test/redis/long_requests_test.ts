@@ -320,12 +320,29 @@ Deno.test("SCAN and KEYS in a script reflect its own writes", async () => {
   assertEquals(await client.call("EVAL", `${write} ${list}`, 0), [["c", "e", "d"], ["d"]]);
 });
 
+Deno.test("DBSIZE and RANDOMKEY in a script reflect its own writes", async () => {
+  await using test = await TestRedisServer.open();
+  const client = await test.client();
+  const run = (write: string) =>
+    client.call("EVAL", `${write} return {redis.call('DBSIZE'), redis.call('RANDOMKEY')}`, 0);
+  assertEquals(await run(""), [0, null]);
+  assertEquals(await run("redis.call('RPUSH', 'b', 'x')"), [1, "b"]);
+  await replies(client, "set a 1", "set far:c 1");
+  assertEquals(await run("redis.call('DEL', 'a', 'x') redis.call('LPOP', 'b')"), [1, "far:c"]);
+  const inOther = "redis.call('SELECT', 1) redis.call('SET', 'e', 1) redis.call('SELECT', 0)";
+  assertEquals(await run(`${inOther} redis.call('RENAME', 'far:c', 'd')`), [1, "d"]);
+  assertEquals(await run("redis.call('DEL', 'd')"), [0, null]);
+});
+
 Deno.test("a script lists only the keys of its token, and a failed listing applies nothing", async () => {
   await using test = await TestRedisServer.open({ access: BY_PREFIX });
   const [ann, bob] = [await logIn(test, "ann"), await logIn(test, "bob")];
   await Promise.all([ann.call("SET", "ann:1", 1), bob.call("SET", "bob:1", 1)]);
   assertEquals(await ann.call("EVAL", "return redis.call('KEYS', '*')", 0), ["ann:1"]);
   assertEquals([await ann.call("EVAL", RESET, 0, "*"), await bob.call("GET", "bob:1")], [1, "1"]);
+  for (const name of ["DBSIZE", "RANDOMKEY"]) {
+    await assertRejects(() => ann.call("EVAL", `redis.call('${name}')`, 0), ServerError, "NOPERM");
+  }
   test.node.scanPage = () => Promise.resolve(failureOf("unavailable"));
   const script = "redis.call('SET', 'ann:2', 1) redis.pcall('KEYS', '*')";
   await assertRejects(() => ann.call("EVAL", script, 0), ServerError, "TRYAGAIN");
@@ -342,4 +359,18 @@ Deno.test("cmsgpack is suspended inside large tables, and restores them", async 
     end
     return #copy.list`;
   assertEquals(await (await test.client()).call("EVAL", script, 0), 50_000);
+});
+
+Deno.test("a script is suspended while a long reply becomes a table", async () => {
+  await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+  const client = await test.client();
+  const names = times(20_000, (i) => `n${i}`);
+  await client.call("RPUSH", "list", ...names);
+  await client.call("SADD", "set", ...names);
+  await client.call("HSET", "hash", ...names.flatMap((name) => [name, name]));
+  const script =
+    `local list, hash = redis.call('LRANGE', 'list', 0, -1), redis.call('HGETALL', 'hash')
+    for i, name in ipairs(list) do assert(name == 'n' .. i - 1 and hash[2 * i] == hash[2 * i - 1]) end
+    return {#list, #redis.call('SMEMBERS', 'set'), #hash}`;
+  assertEquals(await client.call("EVAL", script, 0), [20_000, 20_000, 40_000]);
 });

@@ -245,7 +245,7 @@ async function countIn(call: Call, partition: PartitionId): Promise<number> {
   return sum;
 }
 
-async function dbsize(call: Call): Promise<Reply> {
+export async function dbsize(call: Call): Promise<number> {
   checkWholeDatabase(call);
   const partitions = call.context.partitionsFor(call.client);
   const counts = await Promise.all(partitions.map((partition) => countIn(call, partition)));
@@ -279,7 +279,7 @@ async function randomIn(
   return (await page(call, partition, query)).records[0]?.key ?? (query.reverse ? first : last);
 }
 
-async function randomkey(call: Call): Promise<Reply> {
+export async function randomkey(call: Call): Promise<Key | null> {
   checkWholeDatabase(call);
   const ranges = visibleRanges(call);
   const places = call.context.partitionsFor(call.client)

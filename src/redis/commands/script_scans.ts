@@ -1,37 +1,93 @@
-// SCAN and KEYS inside a script. The script is suspended while the partitions are read, so it is
-// always a long request.
+// SCAN, KEYS, DBSIZE and RANDOMKEY inside a script. The script is suspended while the partitions are
+// read, so it is always a long request.
 //
 // The listing is not part of the script's read set. Like a SCAN outside a script, it includes every
 // key that exists throughout, and may or may not include keys that others create or delete
 // meanwhile. It does reflect the keys that the script itself has created and deleted.
 
+import { Cost } from "../../redis_data/budget.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
-import { prefixOfDatabase } from "../../redis_data/databases.ts";
+import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.ts";
 import { ErrorReply, type Reply } from "../../redis_data/resp/reply.ts";
+import { forEachInSteps, type Steps } from "../../redis_data/steps.ts";
 import type { Key } from "../../store/types.ts";
 import { SpeculationError } from "../execution/speculation_error.ts";
 import type { SpeculativeTxn } from "../execution/speculative_txn.ts";
 import type { Call, Command } from "./command.ts";
-import { listKeys, listMatching, scan } from "./keyspace.ts";
+import { dbsize, listKeys, listMatching, randomkey, scan } from "./keyspace.ts";
+
+/** Number of keys among which RANDOMKEY chooses after it has met one that the script has deleted. */
+const RANDOM_PAGE_KEYS = 1000;
+
+type Listing = (call: Call, dryRun: SpeculativeTxn) => Promise<Reply>;
+
+const LISTINGS: ReadonlyMap<string, Listing> = new Map<string, Listing>([
+  ["scan", scanInScript],
+  ["keys", keysInScript],
+  ["dbsize", dbsizeInScript],
+  ["randomkey", randomkeyInScript],
+]);
 
 export function listsKeys({ name }: Command): boolean {
-  return name === "scan" || name === "keys";
+  return LISTINGS.has(name);
 }
 
-/** Executes SCAN or KEYS for a script. Throws `SpeculationError`, or rejects with it. */
+/** Executes a command that `listsKeys` for a script. Rejects with `SpeculationError`, or throws it. */
 export function listKeysInScript(call: Call, dryRun: SpeculativeTxn): Promise<Reply> {
-  const isScan = call.words[0] === "scan";
-  const read = async () => isScan ? await scan(call) : ["0", await listKeys(call)] as const;
-  return dryRun.slices.wait(read).then(([cursor, found]) =>
-    dryRun.slices.run((): Reply => {
-      const prefix = prefixOfDatabase(call.database);
-      const names = new Set<Key>(found.filter((name) => !dryRun.isDeleted(prefix + name)));
-      // The last page has the keys that no partition stores yet.
-      if (cursor === "0") {
-        for (const name of listMatching(call, dryRun.createdRecords())) names.add(name);
-      }
-      return isScan ? [cursor, [...names]] : [...names];
-    }), toScriptReply);
+  // A first attempt ends here: it cannot wait, and `rest` throws.
+  if (!dryRun.slices.mayYield) void dryRun.slices.rest();
+  return LISTINGS.get(call.words[0])!(call, dryRun).catch(toScriptReply);
+}
+
+/** Applies the script's deletions to stored names. The last page also gets its creations. */
+function applyOwnWrites(
+  call: Call,
+  dryRun: SpeculativeTxn,
+  stored: readonly Key[],
+  isLastPage: boolean,
+): Key[] | Promise<Key[]> {
+  return dryRun.slices.run(function* (): Steps<Key[]> {
+    const prefix = prefixOfDatabase(call.database);
+    const created = new Set(isLastPage ? listMatching(call, dryRun.createdRecords()) : []);
+    const kept: Key[] = [];
+    yield* forEachInSteps(stored, (name) => {
+      if (!created.has(name) && !dryRun.isDeleted(prefix + name)) kept.push(name);
+    }, Cost.hashedMember);
+    return kept.concat([...created]);
+  });
+}
+
+async function scanInScript(call: Call, dryRun: SpeculativeTxn): Promise<Reply> {
+  const [cursor, stored] = await dryRun.slices.wait(() => scan(call));
+  return [cursor, await applyOwnWrites(call, dryRun, stored, cursor === "0")];
+}
+
+async function keysInScript(call: Call, dryRun: SpeculativeTxn): Promise<Key[]> {
+  return await applyOwnWrites(call, dryRun, await dryRun.slices.wait(() => listKeys(call)), true);
+}
+
+async function dbsizeInScript(call: Call, dryRun: SpeculativeTxn): Promise<Reply> {
+  const storedCount = await dryRun.slices.wait(() => dbsize(call));
+  const count = (keys: readonly Key[]) =>
+    keys.filter((key) => belongsToDatabase(call.database, key)).length;
+  return await dryRun.slices.run(() => {
+    const createdCount = count(dryRun.createdRecords().map(({ key }) => key));
+    return Math.max(0, storedCount - count(dryRun.listDeletedKeys())) + createdCount;
+  });
+}
+
+/** Picks a stored key that the script has not deleted, or else a key that it has created. */
+async function randomkeyInScript(call: Call, dryRun: SpeculativeTxn): Promise<Reply> {
+  const { slices } = dryRun;
+  const picked = await slices.wait(() => randomkey(call));
+  const listing = { ...call, words: ["keys", "*"] };
+  let names = await applyOwnWrites(listing, dryRun, picked === null ? [] : [picked], false);
+  for (let cursor: string | undefined; names.length === 0 && cursor !== "0";) {
+    const words = ["scan", cursor ?? "0", "count", String(RANDOM_PAGE_KEYS)];
+    const [next, stored] = await slices.wait(() => scan({ ...call, words }));
+    names = await applyOwnWrites(listing, dryRun, stored, (cursor = next) === "0");
+  }
+  return names.length === 0 ? null : names[call.context.random.int(names.length)];
 }
 
 /** Passes a mistake to the script. A failed read aborts the script, so that nothing is applied. */

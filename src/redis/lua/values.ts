@@ -20,6 +20,7 @@ import {
   Status,
   VerbatimReply,
 } from "../../redis_data/resp/reply.ts";
+import type { Steps } from "../../redis_data/steps.ts";
 import { type Interpreter, type LuaState, LuaType } from "./interpreter.ts";
 import { formatGeneral, toInt64 } from "./numbers.ts";
 
@@ -76,6 +77,35 @@ function pushArray(
     pushReply(lua, state, items[i], resp);
     lua.setElement(state, -2, i + 1);
   }
+}
+
+/** Returns the items of a reply that becomes a Lua list of more than `lengthMin` elements. */
+export function findLongList(
+  reply: Reply,
+  resp: RespVersion,
+  lengthMin: number,
+): readonly Reply[] | undefined {
+  if (Array.isArray(reply)) return reply.length > lengthMin ? reply : undefined;
+  if (resp === 3) return undefined;
+  if (reply instanceof SetReply) return findLongList(reply.members, resp, lengthMin);
+  const isPairs = reply instanceof MapReply || reply instanceof PairsReply;
+  return isPairs && 2 * reply.pairs.length > lengthMin ? reply.pairs.flat() : undefined;
+}
+
+/** Pushes a list, and pauses whenever the script's time slice has ended. Returns 1. */
+export function* pushListInSteps(
+  lua: Interpreter,
+  state: LuaState,
+  items: readonly Reply[],
+  resp: RespVersion,
+): Steps<number> {
+  lua.pushTable(state, items.length);
+  for (let i = 0; i < items.length; i++) {
+    if (lua.isRestDue) yield;
+    pushReply(lua, state, items[i], resp);
+    lua.setElement(state, -2, i + 1);
+  }
+  return 1;
 }
 
 /** Pushes any other reply. It is separate so that the common replies allocate no closures. */

@@ -24,6 +24,7 @@ import {
   REDIS_READ_ROUNDS_MAX,
   REDIS_RESERVE_CONFLICTS_MIN,
   REDIS_RESERVED_BATCHES,
+  REDIS_TRY_MS_MAX,
   TXN_COMPARES_MAX,
 } from "../../base/limits.ts";
 import { busy, failure } from "../../node/errors.ts";
@@ -322,6 +323,11 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
     const isMet = await keyspace.check(basis.demands, !this.#hooks.mayWait);
     if (isMet === false) return { count, reply: DEMAND_UNMET };
     if (isMet !== true) return { count, failure: isMet };
+    // Two-phase commit reports no time. Only a long request can commit between two expiries.
+    if (basis.hasExpiryBy(outcome.timeMs || basis.timeMs + REDIS_TRY_MS_MAX)) {
+      needs.expiryCount = (needs.expiryCount ?? 0) + 1;
+      if (needs.expiryCount > REDIS_RESERVE_CONFLICTS_MIN) return { count, reply: NEEDS_TO_YIELD };
+    }
     needs.from = outcome.appliedIndex;
     return "conflict";
   }

@@ -32,6 +32,8 @@ export interface Needs {
   from: LogIndex;
   /** Whether a linearizable read has supplied `from`. */
   isConfirmed: boolean;
+  /** Number of commits that an expiry of a key may have made fail. */
+  expiryCount?: number;
 }
 
 export class BatchReads {

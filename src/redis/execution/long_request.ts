@@ -8,6 +8,7 @@
 // - Its first attempt holds up nobody, so an endless script costs only CPU time. After one conflict,
 //   a request that writes reserves its keys. A request that only reads never reserves: it runs
 //   again on a pinned snapshot.
+// - If its keys keep expiring, it commits between two expiries (`commit_timing.ts`).
 
 import type { PartitionId } from "../../base/ids.ts";
 import {
@@ -29,6 +30,7 @@ import {
   type Stopped,
   TOO_MANY_CONFLICTS,
 } from "./batch_commit.ts";
+import { type MissedCommit, timeCommit } from "./commit_timing.ts";
 import { CROSS_PARTITION_ID } from "./cross_partition.ts";
 import { type Caller, Escalation } from "./escalation.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -98,6 +100,11 @@ class LongRequest {
   #snapshot: ConsistentCut | undefined;
   /** False once a collection of a snapshot has turned out to be too large to fetch. */
   #mayPin = true;
+  /** The last attempt, if an expiry may have made its commit fail. */
+  #missedCommit: MissedCommit | undefined;
+  /** Monotonic times at which the running attempt has started, and may send its commit. */
+  #startedMs = 0;
+  #sendAtMs = 0;
 
   constructor(options: LongRequestOptions, draft: SpeculativeCommand, canForward: boolean) {
     const { clock, keyspace, anonymous } = this.#options = options;
@@ -118,6 +125,7 @@ class LongRequest {
   /** Makes the next attempt read a new snapshot. If there is none, it reads the replicas again. */
   async #pin(): Promise<"conflict"> {
     this.release();
+    this.#missedCommit = undefined;
     const { requestOptions } = this.#options.keyspace;
     const service = this.#caller.service();
     const cut = this.#mayPin && await service.pinSnapshot([...this.#partitions], requestOptions);
@@ -162,10 +170,14 @@ class LongRequest {
   async #attempt(): Promise<BatchResult | Stopped | Failure | Retry> {
     const { keyspace, clock } = this.#options;
     if (!this.#use(this.#keys)) return { count: 1, reply: ELSEWHERE };
+    this.#startedMs = clock.monotonicMs();
+    const timing = this.#missedCommit && timeCommit(this.#missedCommit, this.#startedMs);
+    this.#sendAtMs = timing?.sendAtMs ?? 0;
     const reads = new LongReads(keyspace, clock, this.#items, this.#snapshot);
     this.#failure = await reads.fetch(this.#keys, false) ?? await reads.fetch(this.#missed, true);
     if (this.#failure !== undefined) return await this.#handleFailure(this.#failure);
     const basis = new ReadTracker(reads, { appliedIndex: 0, timeMs: reads.timeMs }, false);
+    basis.expiredByMs = Math.max(basis.timeMs, timing?.expiredByMs ?? 0);
     const spansPartitions = this.#partitions.size > 1;
     const tried = await this.#execute(reads, basis, spansPartitions);
     if (this.#failure !== undefined) return await this.#handleFailure(this.#failure);
@@ -245,6 +257,8 @@ class LongRequest {
     } else if (basis.needsLogEntry) {
       return basis.size > TXN_COMPARES_MAX ? await this.#pin() : await this.#commit(tried, basis);
     }
+    // Only a commit can validate the absence of keys that have not expired yet.
+    if (basis.hasExpiryBy(basis.expiredByMs)) return await this.#pin();
     const isValid = await reads.validate(basis.seen());
     if (isValid !== true) return isValid === false ? await this.#pin() : isValid;
     if ("done" in tried) tried.done(0);
@@ -258,6 +272,10 @@ class LongRequest {
     const { keyspace, partition } = this.#target;
     const { operations, compares } = tried;
     const { reservation } = this.#escalation;
+    const { clock } = this.#options;
+    const readyMs = clock.monotonicMs();
+    if (this.#sendAtMs > readyMs) await keyspace.pause(this.#sendAtMs - readyMs);
+    const sentMs = clock.monotonicMs();
     const outcome = await keyspace.submit(partition, operations, compares, { reservation });
     if (!outcome.ok) return outcome;
     if (outcome.results.some(({ kind }) => kind === "failed")) return COMMIT_DIVERGED;
@@ -266,6 +284,14 @@ class LongRequest {
       return tried;
     }
     this.release();
+    const roundTripMs = clock.monotonicMs() - sentMs;
+    // Two-phase commit reports no time.
+    const committedAtMs = outcome.timeMs || basis.timeMs + sentMs - this.#startedMs;
+    if (this.#missedCommit !== undefined || basis.hasExpiryBy(committedAtMs + roundTripMs)) {
+      const { expiriesMs } = basis;
+      const runningMs = readyMs - this.#startedMs;
+      this.#missedCommit = { expiriesMs, runningMs, sentMs, roundTripMs, committedAtMs };
+    }
     const isMet = await keyspace.check(basis.demands, false);
     if (isMet !== true) return isMet === false ? { count: 1, reply: DEMAND_UNMET } : isMet;
     if (operations.length === 0) return await this.#pin();

@@ -10,7 +10,7 @@ import { emitChange, removeKey } from "./mutations.ts";
 import { evaluateRangeCompares } from "./range_comparisons.ts";
 import { evaluateCompare } from "./reads.ts";
 import type { PartitionState } from "./state.ts";
-import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
+import type { CommandResult, PartitionTimeMs, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
 
 /**
  * Evaluates an extended transaction and applies its changes, if there are any. Its relative TTLs
@@ -39,6 +39,11 @@ export function evaluateTxn(
   limits: TxnLimits,
   ttlDelayMs = 0,
 ): TxnOutcome {
+  const ahead = state.evaluatedAhead;
+  if (
+    ahead?.command === command && ahead.index === state.index && ahead.timeMs === state.timeMs &&
+    ahead.stepsMs === state.stepsMs
+  ) return ahead.outcome;
   const overlay = newOverlay(state, command);
   overlay.delayTtls(ttlDelayMs);
   return runExtendedTxn(
@@ -47,6 +52,30 @@ export function evaluateTxn(
     newComparer(state, command.compares),
     newRenderer(state),
   );
+}
+
+/**
+ * Evaluates the transaction of the next entry, whose time is `timeMs`, so that applying it has only
+ * the changes left (invariant: precomputed-edits). It does nothing if the evaluation may need cold
+ * values, or if a lease ends first.
+ */
+export function evaluateAhead(
+  state: PartitionState,
+  command: TxnCommand,
+  timeMs: PartitionTimeMs,
+): void {
+  const { index: appliedIndex, timeMs: appliedMs, stepsMs, records, leases } = state;
+  const next = { index: appliedIndex + 1, timeMs: Math.max(appliedMs, timeMs) };
+  if (command.limits === undefined || (records.cold?.liveBytes.size ?? 0) > 0) return;
+  if ((leases.nextEndMs ?? Infinity) <= next.timeMs - stepsMs) return;
+  Object.assign(state, next);
+  try {
+    const outcome = evaluateTxn(state, command, command.limits);
+    state.evaluatedAhead = { ...next, command, stepsMs, outcome };
+  } finally {
+    state.index = appliedIndex;
+    state.timeMs = appliedMs;
+  }
 }
 
 /** Returns a function that evaluates each of one transaction's comparisons on the current state. */

@@ -1,35 +1,49 @@
-// Incremental precomputation of a log entry's edits. Apply is one synchronous step, and an entry may
-// change hundreds of thousands of items. A replica therefore builds the resulting lists first, and
-// yields between the steps. Apply then only validates the edits and installs the lists (invariant:
-// precomputed-edits).
+// Incremental precomputation of a large log entry. Apply is one synchronous step, and an entry may
+// change hundreds of thousands of items or lock tens of thousands of keys. A replica therefore
+// decodes and evaluates the entry and builds the resulting lists and lock table first, and yields
+// between the steps. Apply then only installs the results (invariant: precomputed-edits).
 
 import { Level, readEntryLevel } from "../base/levels.ts";
 import { EDIT_CHANGES_AT_ONCE_MAX, EDIT_PRECOMPUTED_BYTES_MAX } from "../base/limits.ts";
 import { splitEdits } from "./collections/edits.ts";
 import { PrecomputedEdit } from "./collections/precomputed_edit.ts";
+import { countItems } from "./commands/operations.ts";
 import { isBatchedEntry } from "./entries/batched_entry.ts";
 import { decodeEnvelope, isPrepare, isResolutionEntry, readPartHead } from "./entries/envelope.ts";
+import { evaluateAhead } from "./extended_txn.ts";
 import type { PartitionState } from "./state.ts";
-import type { EditOperation, TxnCommand } from "./types.ts";
+import { decodePrepare } from "./txn/participant.ts";
+import type { Prepared } from "./txn/participant_state.ts";
+import type { EditOperation, Envelope, TxnCommand } from "./types.ts";
 
 /** Size of the smallest change: an empty item and its length. */
 const CHANGE_SIZE_BYTES_MIN = 2;
 
-function mayHaveManyEdits(entry: Uint8Array): boolean {
+/** An entry that was decoded ahead of its apply. */
+export interface DecodedEntry {
+  readonly data: Uint8Array;
+  readonly envelope?: Envelope;
+  /** The part of a `prepare`, with the time and level of the state that it was decoded for. */
+  readonly prepared?: Prepared;
+}
+
+export interface Precomputation {
+  readonly decoded?: DecodedEntry;
+  /** The remaining work, unless it is small enough for the apply itself. */
+  readonly steps?: Iterator<void> | undefined;
+}
+
+function mayBeLarge(entry: Uint8Array): boolean {
   return entry.length > EDIT_CHANGES_AT_ONCE_MAX * CHANGE_SIZE_BYTES_MIN;
 }
 
-/** Returns the transaction that an entry commits, unless it cannot have many edits. */
-function findLargeTxn(state: PartitionState, data: Uint8Array): TxnCommand | undefined {
-  if (isResolutionEntry(data)) {
-    const head = readPartHead(data);
-    const prepared = head?.commits ? state.transactions.find(head.attempt) : undefined;
-    return prepared && mayHaveManyEdits(prepared.entry) ? prepared.envelope.command.txn : undefined;
-  }
-  if (!mayHaveManyEdits(data) || isBatchedEntry(data) || isPrepare(data)) return undefined;
-  if (readEntryLevel(data) < Level.LargeCollections) return undefined;
-  const { command } = decodeEnvelope(data);
-  return command.kind === "txn" ? command : undefined;
+/** Returns the number of keys or changes in one step. */
+function countPerStep(): number {
+  return EDIT_CHANGES_AT_ONCE_MAX / 4;
+}
+
+function hasManyKeys(txn: TxnCommand): boolean {
+  return countItems(txn) > countPerStep();
 }
 
 function hasManyChanges(operations: readonly EditOperation[]): boolean {
@@ -41,20 +55,62 @@ function hasManyChanges(operations: readonly EditOperation[]): boolean {
   );
 }
 
-/** Returns the steps that precompute the next entry's edits, or undefined if it has only few. */
+/** Starts the precomputation of the next entry. Returns undefined if the entry is small. */
 export function precomputeEntry(
   state: PartitionState,
   data: Uint8Array,
-): Iterator<void> | undefined {
-  const operations = findLargeTxn(state, data)?.then.filter((one) => one.kind === "edit");
-  return operations && hasManyChanges(operations) ? precomputeEdits(state, operations) : undefined;
+): Precomputation | undefined {
+  const { transactions } = state;
+  if (isResolutionEntry(data)) {
+    const head = readPartHead(data);
+    const prepared = head && transactions.find(head.attempt);
+    if (prepared === undefined || !mayBeLarge(prepared.entry)) return undefined;
+    const { txn } = prepared.envelope.command;
+    const edits = head!.commits ? planEdits(state, txn) : undefined;
+    if (!hasManyKeys(txn)) return { steps: edits };
+    return { steps: chain(transactions.precomputeLocks(prepared, countPerStep()), edits) };
+  }
+  if (!mayBeLarge(data) || isBatchedEntry(data)) return undefined;
+  if (isPrepare(data)) {
+    const prepared = decodePrepare(state, data);
+    const { command: { txn }, timeMs } = prepared.envelope;
+    const steps = hasManyKeys(txn)
+      ? chain(transactions.precomputeLocks(prepared, countPerStep()), evaluate(state, txn, timeMs))
+      : undefined;
+    return { decoded: { data, prepared }, steps };
+  }
+  if (readEntryLevel(data) < Level.LargeCollections) return undefined;
+  const envelope = decodeEnvelope(data);
+  const { command } = envelope;
+  const edits = command.kind === "txn" ? planEdits(state, command) : undefined;
+  const steps = command.kind === "txn" && hasManyKeys(command)
+    ? chain(edits, evaluate(state, command, envelope.timeMs))
+    : edits;
+  return { decoded: { data, envelope }, steps };
+}
+
+/** Pauses, because decoding has taken a step, and then runs the parts in turn. */
+function* chain(...parts: (Generator<void> | undefined)[]): Generator<void> {
+  yield;
+  for (const part of parts) if (part !== undefined) yield* part;
+}
+
+function* evaluate(state: PartitionState, txn: TxnCommand, timeMs: number): Generator<void> {
+  evaluateAhead(state, txn, timeMs);
+  yield;
+}
+
+/** Returns the steps that precompute a transaction's edits, or undefined if it has only few. */
+function planEdits(state: PartitionState, txn: TxnCommand): Generator<void> | undefined {
+  const operations = txn.then.filter((operation) => operation.kind === "edit");
+  return hasManyChanges(operations) ? precomputeEdits(state, operations) : undefined;
 }
 
 function* precomputeEdits(
   { records }: PartitionState,
   operations: readonly EditOperation[],
 ): Generator<void> {
-  const stepCount = EDIT_CHANGES_AT_ONCE_MAX / 4;
+  const stepCount = countPerStep();
   let copiedBytes = 0;
   let count = 0;
   for (const operation of operations) {

@@ -36,6 +36,9 @@ const TEXTS: Readonly<Record<string, string>> = {
   calls: "while true do redis.call('get',KEYS[1]) end",
   upper: "local s=('x'):rep(2^23) while true do s:upper() end",
   writes: "for i=1,20000 do redis.call('hset','written'..i,'f',i) end",
+  // With several partitions, these two commit by two-phase commit, with the largest possible part.
+  compares: "for i=1,64990 do redis.call('exists','{a}'..i) end redis.call('mset','{a}',1,'{b}',1)",
+  spans: "for i=1,19990 do redis.call('set','{a}w'..i,i) end redis.call('set','{b}',1)",
   scans: "for _,k in ipairs(redis.call('keys','k1*')) do redis.call('exists',k) end",
   giant: "local s,t=('x'):rep(1e6),{} for i=1,2000 do t[i]=s end return t",
   source: "local a=1 " + "a=a+1 ".repeat(MiB),
@@ -110,6 +113,8 @@ const SCRIPTS = [
   "$calls 1 @number",
   "$upper 0",
   "$writes 0",
+  "$compares 0",
+  "$spans 0",
   "$scans 0 @keys",
   "$giant 0",
   "$source 0",

@@ -12,7 +12,7 @@
 // between nodes. The ages of holders and waiters are kept in memory only. Losing them causes extra
 // retries but is safe, because the locks themselves are replicated state.
 
-import { TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
+import { TXN_COMPARES_MAX, TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { ProposalOutcome } from "../../replica/proposals.ts";
 import {
@@ -23,6 +23,7 @@ import {
   type Store,
   touchedBy,
 } from "../../store/mod.ts";
+import { countItems } from "../../store/commands/operations.ts";
 import { readsHistory, withoutHistory } from "../../store/txn/legacy_prepare.ts";
 import { isBinding } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
@@ -93,7 +94,12 @@ export class TxnParticipant {
   ): void {
     const { command, timeMs: ageMs } = decodeEnvelope(envelope);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
-    if (command.ticket !== undefined) return this.#enqueue(envelope, command, deadlineMs, settle);
+    if (command.ticket !== undefined) {
+      const enqueue = () => this.#enqueue(envelope, command, deadlineMs, settle);
+      if (countItems(command.txn) <= TXN_COMPARES_MAX) return enqueue();
+      // Decoding so many keys and claiming them each take a turn of the event loop.
+      return void this.#deps.clock.setTimer(0, enqueue);
+    }
     const nowMs = this.#deps.clock.monotonicMs();
     this.#ask({
       envelope,

@@ -8,11 +8,15 @@ function contains({ start, end, isRange }: Touched, key: Key): boolean {
   return isRange ? key >= start && (end === undefined || key < end) : key === start;
 }
 
+/** Number of last accesses up to which removing each is cheaper than allocating empty tables. */
+const REMOVED_SINGLY_MAX = 16;
+
 export class Claims {
   /** Number of accesses to each key that only read it, and that may write it. */
   readonly #reads = new Map<Key, number>();
   readonly #writes = new Map<Key, number>();
   readonly #ranges = new Set<Touched>();
+  #size = 0;
 
   constructor(accesses: Iterable<Touched> = []) {
     this.add(accesses);
@@ -20,13 +24,19 @@ export class Claims {
 
   add(accesses: Iterable<Touched>): void {
     for (const access of accesses) {
+      this.#size++;
       if (access.isRange) this.#ranges.add(access);
       else this.#count(access, 1);
     }
   }
 
   /** Removes accesses. They must be the objects that were added. */
-  remove(accesses: Iterable<Touched>): void {
+  remove(accesses: readonly Touched[]): void {
+    this.#size -= accesses.length;
+    if (this.#size === 0 && accesses.length > REMOVED_SINGLY_MAX) {
+      for (const table of [this.#reads, this.#writes, this.#ranges]) table.clear();
+      return;
+    }
     for (const access of accesses) {
       if (access.isRange) this.#ranges.delete(access);
       else this.#count(access, -1);
@@ -42,6 +52,7 @@ export class Claims {
 
   /** Returns whether the access overlaps a claim, and at least one of the two may write. */
   blocks(access: Touched): boolean {
+    if (this.#size === 0) return false;
     const { start, isRange, writes } = access;
     for (const range of this.#ranges) {
       const overlaps = contains(range, start) || contains(access, range.start);

@@ -47,26 +47,28 @@ const txn = (then, compares = []) => ({
 
 /** Two replicas, of which only the first precomputes. */
 class Pair {
-  readonly machines = [0, 1].map(() => new StoreMachine(Level.BatchedTransactions, READABLE_LEVEL));
-  #index = 0;
+  readonly machines = [0, 1].map(() => new StoreMachine(Level.Reservations, READABLE_LEVEL));
+  index = 0;
+  term = 1;
+  timeMs = 0;
 
   /** Applies a command. Returns the number of pauses, and of the removals left for apply. */
   apply(command, betweenSteps = () => {}) {
     const [machine, plain] = this.machines;
     // An edit needs a comparison of its key's revision.
     const { then = [], compares } = command.txn ?? command;
-    for (const { key } of then) {
+    for (const { key } of then.filter(({ kind }) => kind !== "put" && kind !== "grant")) {
       const revision = plain.store.get(key)?.revision ?? 0;
       compares.push({ target: "revision", operator: "=", key, revision });
     }
-    const data = encodeEnvelope({ timeMs: 0, command });
+    const data = encodeEnvelope({ timeMs: this.timeMs, command });
     const before = machine.stateHash();
     let pauses = 0;
     for (const steps = machine.precompute(data); steps?.next().done === false; pauses++) {
       betweenSteps();
     }
     assertEquals(machine.stateHash(), before);
-    const expected = plain.apply(++this.#index, 1, data, true);
+    const expected = plain.apply(++this.index, this.term, data, true);
     const { remove } = CountedBTree.prototype;
     let removals = 0;
     CountedBTree.prototype.remove = function (...range) {
@@ -74,7 +76,7 @@ class Pair {
       remove.apply(this, range);
     };
     try {
-      assertEquals(machine.apply(this.#index, 1, data, true), expected);
+      assertEquals(machine.apply(this.index, this.term, data, true), expected);
     } finally {
       CountedBTree.prototype.remove = remove;
     }
@@ -121,4 +123,67 @@ Deno.test("precomputed edits are not used if the entry fails or changes their li
     COUNT,
     undefined,
   ]);
+});
+
+Deno.test("the locks of a large part are taken and released in steps", () => {
+  const pair = new Pair();
+  const keys = Array.from({ length: COUNT / 2 }, (_, i) => `k${i}`);
+  const prepare = (number, written, read = keys) => ({
+    kind: "prepare",
+    attempt: { node: "n", boot: 1, number },
+    participants: [1, 2],
+    txn: txn(
+      [{ kind: "delete", key: written }],
+      read.map((key) => ({ target: "exists", key, exists: false })),
+    ),
+  });
+  const resolve = (number, commits) => ({
+    kind: "settle",
+    attempt: prepare(number, "").attempt,
+    commits,
+  });
+  const apply = (command) => {
+    const { pauses } = pair.apply(command);
+    const [locks, expected] = pair.machines.map(({ store }) =>
+      Array.from(
+        store.transactions.locks.within("", undefined),
+        (key) => [key, store.transactions.locks.isWriting(key)],
+      ).join()
+    );
+    assert(locks === expected, "the lock tables differ");
+    return [pauses, pair.machines[0].store.transactions.locks.size];
+  };
+  assertEquals(apply(prepare(1, "a")), [4, keys.length + 1]);
+  assertEquals(apply(prepare(2, "b")), [4, keys.length + 2]);
+  assertEquals(apply(prepare(3, "k7")), [2, keys.length + 2], "a conflict takes no locks");
+  assertEquals(apply(resolve(1, true)), [3, keys.length + 1]);
+  assertEquals(apply(prepare(4, "a", [])), [0, keys.length + 2]);
+  assertEquals(apply(resolve(2, false)), [3, 1]);
+});
+
+Deno.test("a large transaction is evaluated ahead only for the revision and time that it gets", () => {
+  const pair = new Pair();
+  const value = new Uint8Array(8);
+  const putAll = (expiry) =>
+    Array.from(
+      { length: COUNT / 2 },
+      (_, i) => ({ kind: "put", key: `k${i}`, value, contentType, expiry }),
+    );
+  const grant = { kind: "grant", key: "lease", ttlMs: 100 };
+  const briefly = { kind: "after", ttlMs: 10 };
+  assertEquals(pair.apply(txn(putAll(briefly))).pauses, 2);
+  // The keys expire at the time of the next entry.
+  pair.timeMs += 10;
+  pair.apply(txn(putAll(briefly)));
+  // An entry without a command has taken a revision.
+  pair.index++;
+  pair.apply(txn(putAll(briefly)));
+  // A new leader's clock step does not count towards a lease.
+  pair.term++;
+  pair.timeMs += 50;
+  pair.apply(txn([grant, ...putAll({ kind: "lease", lease: 0 })]));
+  // The lease ends, and takes its keys along.
+  pair.timeMs += 100;
+  pair.apply(txn(putAll({ kind: "keep" })));
+  assertEquals(pair.machines[0].store.get("k0").createRevision, pair.index);
 });

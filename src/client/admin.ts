@@ -36,6 +36,8 @@ export interface ClusterView {
     readonly peer: string;
     readonly state: string;
     readonly reachable: boolean;
+    /** Present if the member has a copy of every partition and never votes. */
+    readonly role?: "read-replica";
     readonly zone?: string;
     readonly weight?: number;
     readonly load?: { readonly requestsPerSecond?: number };
@@ -63,6 +65,8 @@ export interface ClusterView {
     readonly partition: number;
     readonly slots: readonly (readonly [number, number])[];
     readonly replicas: readonly string[];
+    /** The active read replicas. */
+    readonly readers?: readonly string[];
     readonly leader?: string;
     readonly preferredZone?: string;
   }[];

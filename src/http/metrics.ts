@@ -211,17 +211,19 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     ],
   );
   gauge("map_epoch", "Epoch of the cluster map that this node has applied.", view.epoch);
-  gauge("members", "Members in the cluster map.", view.members.length);
+  const core = view.members.filter(({ role }) => role === undefined);
+  gauge("members", "Members in the cluster map, without read replicas.", core.length);
   gauge(
     "zones",
     "Zones of the members.",
-    new Set(view.members.flatMap(({ zone }) => zone ?? [])).size,
+    new Set(core.flatMap(({ zone }) => zone ?? [])).size,
   );
   gauge(
     "members_unreachable",
     "Members to which this node has no peer link.",
-    view.members.filter(({ reachable }) => !reachable).length,
+    core.filter(({ reachable }) => !reachable).length,
   );
+  addReadReplicas(gauge, view);
   gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
   addTiering(families, stats.tiering);
   addLinks(families, stats.links);
@@ -230,6 +232,22 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
   if (!(isDetailed ?? view.partitions.length <= METRICS_DETAILED_MAX)) return;
   addPartitions(families, view);
   addReplicas(families, stats.partitions);
+}
+
+function addReadReplicas(gauge: Families["gauge"], view: ReturnType<NodeService["cluster"]>): void {
+  const members = view.members.filter(({ role }) => role === "read-replica");
+  gauge("read_replicas", "Members with the role read-replica.", members.length);
+  gauge(
+    "read_replicas_unreachable",
+    "Read replicas to which this node has no peer link.",
+    members.filter(({ reachable }) => !reachable).length,
+  );
+  gauge(
+    "read_replica_lag_entries",
+    "Largest lag of a read replica, in log entries, among the partitions that this node leads.",
+    view.partitions.flatMap(({ replicas }) => replicas)
+      .reduce((most, { role, lag = 0 }) => role === "read-replica" ? Math.max(most, lag) : most, 0),
+  );
 }
 
 /**
@@ -265,7 +283,7 @@ function addSums(
     "most_lag_entries",
     "Largest follower lag, in log entries, among the partitions that this node leads.",
     view.partitions.flatMap(({ replicas }) => replicas)
-      .reduce((most, { lag }) => Math.max(most, lag ?? 0), 0),
+      .reduce((most, { role, lag = 0 }) => role === "read-replica" ? most : Math.max(most, lag), 0),
   );
   gauge(
     "most_locked_seconds",
@@ -420,7 +438,9 @@ function addPartitions(families: Families, view: ReturnType<NodeService["cluster
     "partition_lag_entries",
     "Largest follower lag in log entries. Reported by the leader only.",
     (one) => {
-      const lags = one.replicas.flatMap(({ lag }) => lag === undefined ? [] : [lag]);
+      const lags = one.replicas.flatMap(({ role, lag }) =>
+        role === "read-replica" ? [] : lag ?? []
+      );
       return lags.length === 0 ? undefined : Math.max(...lags);
     },
   );

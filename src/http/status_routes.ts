@@ -7,7 +7,7 @@ import type { Failure, NodeService } from "../node/service.ts";
 import { wantsPage } from "./dashboard/routes.ts";
 import { failureResponse, RequestError } from "./problem.ts";
 import { parseTimeoutMs, RequestHeaders } from "./request_headers.ts";
-import { parseQuery } from "./request_key.ts";
+import { parseFlag, parseQuery } from "./request_key.ts";
 import type { Handler, Route, RouteHost } from "./route.ts";
 
 /**
@@ -52,10 +52,11 @@ ${lines.join("\n")}
 
 export const live: Handler = bare(() => Response.json({ live: true }));
 
-export const ready: Handler = bare(({ service }) => {
-  const readiness = service.ready();
+/** Handles `GET /health/ready`. With `stale`, the node need only be able to serve stale reads. */
+export const ready: Handler = (_request, { service }, { query }) => {
+  const readiness = service.ready(parseFlag(parseQuery(query, ["stale"]), "stale"));
   return Response.json(readiness, { status: readiness.ready ? 200 : 503 });
-});
+};
 
 /** Handles `GET /health/stoppable`. `nodes` and `zone` select other nodes than this one. */
 export const stoppable: Handler = async (_request, { service }, { path, query }) => {

@@ -114,10 +114,13 @@ interface SharedState {
 }
 
 export class Databases {
+  /** Whether reads may be stale, and so use the local replica. */
+  readonly isEventual: boolean;
   readonly #options: DatabasesOptions;
   readonly #shared: SharedState;
 
-  constructor(options: DatabasesOptions, shared?: SharedState) {
+  constructor(options: DatabasesOptions, shared?: SharedState, isEventual = false) {
+    this.isEventual = isEventual;
     this.#options = options;
     this.#shared = shared ?? {
       service: options.service,
@@ -129,9 +132,9 @@ export class Databases {
   }
 
   /** Returns a view of the same databases that reads and writes through `service`. */
-  through(service: NodeService): Databases {
-    if (service === this.#options.service) return this;
-    return new Databases({ ...this.#options, service }, this.#shared);
+  through(service: NodeService, isEventual = false): Databases {
+    if (service === this.#options.service && isEventual === this.isEventual) return this;
+    return new Databases({ ...this.#options, service }, this.#shared, isEventual);
   }
 
   /** Returns the database's ID, which is the same on every node of the cluster. */
@@ -153,7 +156,8 @@ export class Databases {
   }
 
   #request(client?: RequestClient): RequestOptions {
-    return { forward: "forward", timeoutMs: this.#options.requestTimeoutMs, client };
+    const forward = this.isEventual ? "local-reads" : "forward";
+    return { forward, timeoutMs: this.#options.requestTimeoutMs, client };
   }
 
   // Generations.
@@ -177,9 +181,10 @@ export class Databases {
     if (clusterId === "") {
       throw new KvConnectError(503, "Not applied: this node does not belong to a cluster yet");
     }
-    if (found?.clusterId === clusterId) {
-      this.#shared.generations.set(database.name, found);
-      return found;
+    if (found?.clusterId === clusterId) return this.#remember(database, found);
+    // The leader may have a generation that the local replica lacks.
+    if (this.isEventual) {
+      return await this.through(this.#options.service).#claimGeneration(database, record);
     }
     const next = nextGeneration(found, clusterId);
     const key = database.generationKey;
@@ -271,10 +276,15 @@ export class Databases {
   #current(database: Database, record: RecordView | undefined): Generation | Promise<Generation> {
     const found = readGeneration(record);
     if (found !== undefined && found.clusterId === this.#cluster()) {
-      this.#shared.generations.set(database.name, found);
-      return found;
+      return this.#remember(database, found);
     }
     return this.#claimGeneration(database, record);
+  }
+
+  /** Caches a generation, unless it comes from a stale read. */
+  #remember({ name }: Database, generation: Generation): Generation {
+    if (!this.isEventual) this.#shared.generations.set(name, generation);
+    return generation;
   }
 
   /** Reads up to ten keys at one applied index. Throws `KvConnectError`. */

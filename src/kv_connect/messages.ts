@@ -160,6 +160,7 @@ function writeEntry(writer: MessageWriter, field: number, entry: KvEntry): void 
  */
 export function* snapshotReadOutput(
   ranges: readonly (readonly KvEntry[])[],
+  isEventual = false,
 ): Generator<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>> {
   let writer = new MessageWriter();
   for (const entries of ranges) {
@@ -172,7 +173,7 @@ export function* snapshotReadOutput(
       writeEntry(writer, 1, entry);
     }
   }
-  return writer.number(4, 1).number(8, SUCCESS).take();
+  return writer.number(4, isEventual ? 0 : 1).number(8, SUCCESS).take();
 }
 
 export function atomicWriteOutput(versionstamp: Uint8Array): Uint8Array<ArrayBuffer> {

@@ -28,6 +28,8 @@ import { KvConnectError } from "./errors.ts";
 import { watchFrames } from "./watch.ts";
 
 const PREFIX = "/kv/";
+/** Suffix of a database name that makes all reads and watches eventually consistent. */
+const EVENTUAL = ":eventual";
 const ACTIONS: ReadonlySet<string> = new Set(["snapshot_read", "atomic_write", "watch"]);
 /**
  * Supported protocol versions, preferred first. Version 1 lacks relative endpoint URLs, which let a
@@ -60,11 +62,12 @@ export interface KvConnectOptions {
  */
 export function parseKvConnectPath(
   path: string,
-): { readonly name: string; readonly action: string } | undefined {
+): { readonly name: string; readonly action: string; readonly isEventual: boolean } | undefined {
   if (!path.startsWith(PREFIX)) return undefined;
-  const [name, action = "", ...rest] = path.slice(PREFIX.length).split("/");
+  const [segment, action = "", ...rest] = path.slice(PREFIX.length).split("/");
   if (rest.length > 0 || (action !== "" && !ACTIONS.has(action))) return undefined;
-  return { name, action };
+  const isEventual = segment.endsWith(EVENTUAL);
+  return { name: isEventual ? segment.slice(0, -EVENTUAL.length) : segment, action, isEventual };
 }
 
 /** Returns the key prefix of the database in a path, or undefined if the path has no valid name. */
@@ -76,11 +79,13 @@ export function parseDatabaseTag(path: string): string | undefined {
 export class KvConnectRoutes {
   readonly #options: Omit<KvConnectOptions, "service">;
   readonly #databases: Databases;
+  readonly #isReadReplica: boolean;
   #watchCount = 0;
   readonly #pace: ResponsePacer;
 
   constructor(options: KvConnectOptions) {
     this.#options = options;
+    this.#isReadReplica = options.service.isReadReplica;
     this.#pace = new ResponsePacer(options.clock);
     this.#databases = new Databases(options);
   }
@@ -127,7 +132,8 @@ export class KvConnectRoutes {
     }
     const database = new Database(named.name);
     const body = await this.#options.readBody(request, KV_CONNECT_BODY_SIZE_BYTES_MAX);
-    const databases = this.#databases.through(service);
+    const isEventual = named.isEventual && named.action !== "atomic_write";
+    const databases = this.#databases.through(service, isEventual);
     if (named.action === "") return await this.#exchange(request, databases, database, body);
     this.#checkHeaders(request.headers, database);
     switch (named.action) {
@@ -140,7 +146,7 @@ export class KvConnectRoutes {
         );
       }
       default:
-        return await this.#watch(service, database, readWatch(body), client);
+        return await this.#watch(service, databases, database, readWatch(body), client);
     }
   }
 
@@ -160,10 +166,17 @@ export class KvConnectRoutes {
     }
     await databases.open(database);
     const token = /^Bearer +(\S+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
+    const url = `${PREFIX}${database.name}`;
+    // Deno sends every request to the strong endpoint, and rejects a response that is weaker than
+    // its caller wants. Other clients choose the endpoint for each read.
+    const endpoints = [{ url: databases.isEventual ? url + EVENTUAL : url, consistency: "strong" }];
+    if (databases.isEventual || this.#isReadReplica) {
+      endpoints.push({ url: url + EVENTUAL, consistency: "eventual" });
+    }
     const metadata = {
       version,
       databaseId: this.#databases.idOf(database),
-      endpoints: [{ url: `${PREFIX}${database.name}`, consistency: "strong" }],
+      endpoints,
       token: token ?? NO_TOKEN,
       expiresAt: EXPIRES_AT,
     };
@@ -191,7 +204,7 @@ export class KvConnectRoutes {
     const sizeBytes = readSizeMax(ranges);
     if (sizeBytes <= ANSWER_CHUNK_SIZE_BYTES) {
       const found = await databases.read(database, ranges);
-      return messageResponse(snapshotReadOutput(found.ranges).next().value);
+      return messageResponse(snapshotReadOutput(found.ranges, databases.isEventual).next().value);
     }
     const response = await this.#begin(client, sizeBytes);
     try {
@@ -199,7 +212,9 @@ export class KvConnectRoutes {
       response.signal.addEventListener("abort", () => found.release?.());
       const entries = found.ranges.flat();
       response.shrink(entries.reduce((sum, { valueLength }) => sum + valueLength, 0));
-      return messageResponse(await response.body(snapshotReadOutput(found.ranges)));
+      return messageResponse(
+        await response.body(snapshotReadOutput(found.ranges, databases.isEventual)),
+      );
     } catch (error) {
       response.end();
       throw error;
@@ -218,6 +233,7 @@ export class KvConnectRoutes {
 
   async #watch(
     service: NodeService,
+    databases: Databases,
     database: Database,
     keys: readonly string[],
     client: RequestClient,
@@ -230,7 +246,6 @@ export class KvConnectRoutes {
     this.#watchCount++;
     response.signal.addEventListener("abort", () => this.#watchCount--);
     try {
-      const databases = this.#databases.through(service);
       const first = await databases.readKeys(database, keys, { client });
       const host = { databases, service, clock: this.#options.clock };
       const frames = watchFrames(host, database, keys, first, response);

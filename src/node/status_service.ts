@@ -43,9 +43,9 @@ export interface StatusService {
   ): Promise<HashesResponse | Failure>;
   /**
    * Returns whether the node is ready for traffic: it has caught up with its leaders and is not
-   * stopping.
+   * stopping. With `isForStaleReads`, having a usable replica of every partition is enough.
    */
-  ready(): Readiness;
+  ready(isForStaleReads?: boolean): Readiness;
   /**
    * Returns whether every partition would stay available without the given nodes, by default
    * this one. Queries all members.

@@ -4,7 +4,7 @@
 // Such nodes therefore wait longer than such a pause lasts. A process that exits is still detected
 // immediately.
 
-import type { ClusterMap } from "../partition/mod.ts";
+import { type ClusterMap, listCoreMembers } from "../partition/mod.ts";
 
 /** Number of replicas per node up to which simultaneous elections do not cause another pause. */
 const FEW_REPLICAS = 128;
@@ -16,7 +16,8 @@ const PATIENCE_OF_MANY = 3;
 export function timeoutMultiplier(
   { members, partitions, replication }: Pick<ClusterMap, "members" | "partitions" | "replication">,
 ): number {
-  const copies = Math.min(replication, members.length);
-  const perNode = partitions.length * copies / Math.max(1, members.length);
+  const nodeCount = listCoreMembers({ members }).length;
+  const copies = Math.min(replication, nodeCount);
+  const perNode = partitions.length * copies / Math.max(1, nodeCount);
   return perNode > FEW_REPLICAS ? PATIENCE_OF_MANY : 1;
 }

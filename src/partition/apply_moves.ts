@@ -43,11 +43,11 @@ export function beginMove(map: ClusterMap, epoch: LogIndex, command: BeginMove):
   }
   const wrong = validateNodes(map, entry, command) ?? validateReplicas(entry, command);
   if (wrong !== undefined) return rejected("invalid-move", wrong);
-  const next = isMeta(entry)
-    ? beginMetaMove(entry, epoch, command)
+  const next = isMeta(entry) || replacesLearner(entry, command)
+    ? beginLearnerMove(entry, epoch, command)
     : beginDataMove(entry, epoch, command);
   if (next.dropping.length > DROPPING_MAX) {
-    return rejected("limit", "too many replaced replicas are still in the meta group; try again");
+    return rejected("limit", "too many replaced replicas are still in their group; try again");
   }
   return changed({ ...map, epoch, partitions: withEntry(map, next) });
 }
@@ -72,6 +72,9 @@ function validateNodes(
     const nodeId = command.add[i];
     const member = findMember(map, nodeId);
     if (member === undefined) return `node ${nodeId} is not a member`;
+    if (member.role === "read-replica") {
+      return `${member.name} is a read replica, which never votes`;
+    }
     if (member.state !== "active") {
       return `${member.name} is ${member.state} and accepts no new replicas`;
     }
@@ -104,6 +107,10 @@ function validateReplicas(entry: PartitionEntry, command: BeginMove): string | u
       return `replica ${replicaId} is both promoted and replaced`;
     }
   }
+  if (!isMeta(entry) && replacesLearner(entry, command)) {
+    const changesVoters = add.length + remove.length > 0 || replace.some((id) => voters.has(id));
+    if (changesVoters) return "a read replica's learner is replaced separately from voters";
+  }
   const count = voters.size + add.length - remove.length;
   const countMax = isMeta(entry) ? META_VOTERS_MAX : REPLICATION_MAX;
   if (count < 1) return "the move would remove the last replica";
@@ -111,6 +118,10 @@ function validateReplicas(entry: PartitionEntry, command: BeginMove): string | u
     return `the move would result in ${count} voters; the maximum is ${countMax}`;
   }
   return undefined;
+}
+
+function replacesLearner({ learners }: PartitionEntry, { replace }: BeginMove): boolean {
+  return learners.some(({ replicaId }) => replace.includes(replicaId));
 }
 
 function beginDataMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMove): PartitionEntry {
@@ -127,9 +138,13 @@ function beginDataMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMov
 
 /**
  * Starts a move in the meta group, where new voters are promoted from its learners. A damaged
- * learner is replaced directly, without a move.
+ * learner of any group is replaced directly, without a move.
  */
-function beginMetaMove(entry: PartitionEntry, epoch: LogIndex, command: BeginMove): PartitionEntry {
+function beginLearnerMove(
+  entry: PartitionEntry,
+  epoch: LogIndex,
+  command: BeginMove,
+): PartitionEntry {
   const learners = [...entry.learners];
   const dropping = [...entry.dropping];
   const adding: ReplicaRef[] = [];

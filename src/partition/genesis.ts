@@ -77,6 +77,9 @@ export function decodeGenesis(bytes: Uint8Array): Genesis {
   };
   fields.end();
   if (genesis.members.length === 0) fields.fail("members", "at least one member is required");
+  if (genesis.members.some(({ role }) => role !== undefined)) {
+    fields.fail("members", "an initial member cannot be a read replica");
+  }
   const wrong = validateMembers(activeMembers(genesis));
   if (wrong !== undefined) fields.fail("members", wrong);
   return genesis;

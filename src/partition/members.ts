@@ -45,12 +45,13 @@ export function readDetails(fields: FieldReader): MemberDetails {
     ...(fields.has("host") ? { host: readLabel(fields, "host") } : {}),
     ...(fields.has("zone") ? { zone: readLabel(fields, "zone") } : {}),
     weight: fields.integer("weight", 1, WEIGHT_MAX),
+    ...(fields.has("role") ? { role: fields.oneOf("role", ["read-replica"] as const) } : {}),
   };
 }
 
 /** Returns only the `MemberDetails` fields of `source`, in canonical order. */
 export function canonicalDetails(source: MemberDetails): MemberDetails {
-  const { name, peer, http, host, zone, weight } = source;
+  const { name, peer, http, host, zone, weight, role } = source;
   return {
     name,
     peer,
@@ -58,13 +59,14 @@ export function canonicalDetails(source: MemberDetails): MemberDetails {
     ...(host === undefined ? {} : { host }),
     ...(zone === undefined ? {} : { zone }),
     weight,
+    ...(role === undefined ? {} : { role }),
   };
 }
 
 /** Returns true if all details are equal. */
 export function sameDetails(a: MemberDetails, b: MemberDetails): boolean {
   return a.name === b.name && a.peer === b.peer && a.http === b.http && a.host === b.host &&
-    a.zone === b.zone && a.weight === b.weight;
+    a.zone === b.zone && a.weight === b.weight && a.role === b.role;
 }
 
 /** Returns a description of a name or address conflict with another member, or undefined. */

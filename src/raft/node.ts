@@ -163,10 +163,10 @@ export class RawNode {
   /**
    * Quiesces the group if every replica is up to date and nothing is pending (invariant:
    * safe-quiescence). Returns true on success. Call this only on a leader that is connected to all
-   * members. Any input unquiesces the group.
+   * members but the learners in `absent`. Any input unquiesces the group.
    */
-  quiesce(): boolean {
-    return quiesce(this.#raft);
+  quiesce(absent?: readonly ReplicaId[]): boolean {
+    return quiesce(this.#raft, absent);
   }
 
   /**

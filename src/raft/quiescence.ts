@@ -6,7 +6,9 @@
 //
 // Source: CockroachDB's quiescence and TiKV's hibernate regions.
 
+import type { ReplicaId } from "../base/ids.ts";
 import { handleHeartbeat, hearLeader } from "./follower.ts";
+import type { Progress } from "./progress.ts";
 import type { Raft } from "./raft.ts";
 import { type Message, MessageType, newMessage, NONE, Role } from "./types.ts";
 
@@ -14,13 +16,17 @@ import { type Message, MessageType, newMessage, NONE, Role } from "./types.ts";
  * Quiesces the group if this replica is the leader, every member is active and up to date, and
  * nothing is pending. Otherwise returns false with no effect.
  *
- * The caller must be connected to all members, and must wake the group when a link fails.
+ * The caller must be connected to all members, and must wake the group when a link fails. The
+ * learners in `absent` are left out, and the caller must wake the group when they return.
  */
-export function quiesce(raft: Raft): boolean {
-  if (!mayQuiesce(raft)) return false;
+export function quiesce(raft: Raft, absent: readonly ReplicaId[] = []): boolean {
+  const members = raft.tracker.members.filter(({ id, isLearner }) =>
+    !isLearner || !absent.includes(id)
+  );
+  if (!mayQuiesce(raft, members)) return false;
   const index = raft.log.lastIndex();
   const logTerm = raft.log.lastTerm();
-  for (const progress of raft.tracker.members) {
+  for (const progress of members) {
     if (progress.id === raft.id) continue;
     const message = newMessage(MessageType.Quiesce, progress.id, raft.id);
     message.index = index;
@@ -33,13 +39,13 @@ export function quiesce(raft: Raft): boolean {
   return true;
 }
 
-function mayQuiesce(raft: Raft): boolean {
+function mayQuiesce(raft: Raft, members: readonly Progress[]): boolean {
   if (raft.role !== Role.Leader || raft.leadTransferee !== NONE) return false;
   if (raft.reads.length > 0 || raft.tracker.config.outgoing.length > 0) return false;
   // A fully applied log also rules out a pending membership change.
   if (!isSettled(raft)) return false;
   const last = raft.log.lastIndex();
-  return raft.tracker.members.every((progress) =>
+  return members.every((progress) =>
     progress.match === last && (progress.id === raft.id || progress.recentActive)
   );
 }

@@ -117,6 +117,10 @@ export class Client<Queued = unknown> {
   isOffloaded = false;
   /** Whether this client represents a forwarded command whose sender awaits no long request. */
   mustBeBrief = false;
+  /** Whether READONLY is in effect, which it can be only on a read replica. */
+  isReadOnly = false;
+  /** Whether the commands now being executed are stale reads. `local_reads.ts` decides. */
+  readsLocally = false;
   lastCommand = "";
   lastUsedMs: number;
 
@@ -166,5 +170,6 @@ export class Client<Queued = unknown> {
     this.transaction = undefined;
     this.forgetWatched();
     this.silence = "none";
+    this.isReadOnly = false;
   }
 }

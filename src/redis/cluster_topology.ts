@@ -101,17 +101,20 @@ export class ClusterTopology {
       if (report.redis === undefined) this.#addresses.delete(nodeId);
       else this.#addresses.set(nodeId, report.redis);
     }
-    return this.#service.cluster().members.every(({ nodeId, reachable }) =>
-      !reachable || reports.has(nodeId) || this.#addresses.has(nodeId)
+    return this.#service.cluster().members.every(({ nodeId, reachable, role }) =>
+      !reachable || role === "read-replica" || reports.has(nodeId) || this.#addresses.has(nodeId)
     );
   }
 
-  /** Returns every member with a known Redis address. Call `refresh` first. */
+  /**
+   * Returns every member with a known Redis address. Other nodes that are read replicas are
+   * omitted, because clients connect to all nodes. Call `refresh` first.
+   */
   masters(): Master[] {
-    const { members, routing } = this.#service.cluster();
-    return members.flatMap(({ nodeId, reachable }): Master[] => {
+    const { members, routing, nodeId: own } = this.#service.cluster();
+    return members.flatMap(({ nodeId, reachable, role }): Master[] => {
       const address = this.#addresses.get(nodeId);
-      if (address === undefined) return [];
+      if (address === undefined || role === "read-replica" && nodeId !== own) return [];
       const slots = routing.filter(({ leader }) => leader === nodeId)
         .flatMap((partition) => partition.slots)
         .map(([start, end]) => [start, end - 1] as const)

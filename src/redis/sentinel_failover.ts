@@ -68,7 +68,8 @@ export class SentinelFailover {
     if (this.#listNames().size === 0) return;
     this.#ownFailures = checkHealth(this.#context).isUp ? 0 : this.#ownFailures + 1;
     if (this.#ownFailures === FAILED_CHECKS) this.#closeConnections();
-    if (this.#ownFailures === 0) this.#announceLosses();
+    // A read replica must not attract the clients of a lost node.
+    if (this.#ownFailures === 0 && !service.isReadReplica) this.#announceLosses();
     else this.#failures.clear();
   }
 
@@ -95,7 +96,8 @@ export class SentinelFailover {
 
   /** Sentinel clients cannot be told from others, so all clients of the standalone port must go. */
   #closeConnections(): void {
-    for (const { isClusterMode, line, listening } of [...this.#context.clients()]) {
+    for (const { isClusterMode, isReadOnly, line, listening } of [...this.#context.clients()]) {
+      if (isReadOnly) continue;
       if (!isClusterMode && !listening.channel.has(SWITCH_MASTER_CHANNEL)) line.close();
     }
   }
@@ -104,7 +106,8 @@ export class SentinelFailover {
     const { members } = this.#context.service.cluster();
     const before = this.#failures;
     this.#failures = new Map();
-    for (const { nodeId, reachable, http } of members) {
+    for (const { nodeId, reachable, http, role } of members) {
+      if (role === "read-replica") continue;
       const count = reachable ? 0 : (before.get(nodeId) ?? 0) + 1;
       this.#failures.set(nodeId, count);
       if (count !== FAILED_CHECKS) continue;

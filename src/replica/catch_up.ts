@@ -5,7 +5,8 @@
 //    step 1.
 // 3. Meanwhile it holds the WAL segments that a live follower needs. If they outgrow the retention
 //    budget, it throttles the group's writes, because otherwise the follower might start over
-//    indefinitely. A silent or stalled follower holds nothing and throttles nothing.
+//    indefinitely. A silent or stalled follower holds nothing and throttles nothing. A read
+//    replica loses its hold instead of throttling (invariant: read-replicas-never-count).
 
 import type { LogIndex, ReplicaId, Term } from "../base/ids.ts";
 import { NO_BYTES } from "../base/bytes.ts";
@@ -37,7 +38,10 @@ const SNAPSHOT_BYTES_PER_MS_MIN = 2048;
 /** Size of the log after a snapshot, relative to the snapshot, above which a new one is taken. */
 const STALE_SNAPSHOT_SHARE = 1 / 4;
 
-type Options = Pick<ReplicaOptions<unknown>, "log" | "snapshots" | "clock" | "wake" | "dataBytes">;
+type Options = Pick<
+  ReplicaOptions<unknown>,
+  "log" | "snapshots" | "clock" | "wake" | "dataBytes" | "isReadReplica"
+>;
 
 export interface CatchUpReplica {
   core(): Pick<RawNode, "firstIndex" | "status" | "resumeAppends">;
@@ -48,6 +52,8 @@ export interface CatchUpReplica {
 
 /** State of one follower that is behind the log cache. */
 interface Lagging {
+  /** False for a read replica that has outgrown the retention budget since its last snapshot. */
+  mayHold: boolean;
   readAhead: ReadAhead | undefined;
   /** Highest index that cannot be sent from the WAL. A snapshot must cover it. */
   unavailableIndex: LogIndex;
@@ -105,7 +111,7 @@ export class CatchUp implements CompactedLog {
     const { readAhead } = follower;
     const heldBytes = readAhead.sizeBytes;
     readAhead.acknowledge(match);
-    this.#throttle?.acknowledged(heldBytes - readAhead.sizeBytes);
+    if (follower.mayHold) this.#throttle?.acknowledged(heldBytes - readAhead.sizeBytes);
     if (readAhead.nextIndex > follower.unavailableIndex) this.#read(to, follower, Infinity);
     else if (next >= readAhead.nextIndex) return null;
     return readAhead.entriesFrom(next, maxBytes);
@@ -136,6 +142,7 @@ export class CatchUp implements CompactedLog {
     const follower = this.#followers.get(to);
     if (follower === undefined) return;
     follower.snapshot = point;
+    follower.mayHold = true;
     follower.startIndex = point.index;
   }
 
@@ -170,21 +177,35 @@ export class CatchUp implements CompactedLog {
       }
       if (status.match > follower.match) follower.progressMs = nowMs;
       follower.match = status.match;
+      if (!follower.mayHold) continue;
       if (nowMs - follower.progressMs > this.#patienceMs(follower, status)) continue;
       heldIndex = Math.min(heldIndex, Math.max(follower.startIndex, status.match));
     }
     log.hold(heldIndex === Infinity ? undefined : heldIndex);
     if (heldIndex === Infinity || !log.isHoldOverBudget) this.#throttle = undefined;
+    else if (this.#revokeReadReplicaHolds()) this.tick();
     else (this.#throttle ??= new WriteThrottle(nowMs)).refill(nowMs);
+  }
+
+  /** Returns whether any read replica had a hold. */
+  #revokeReadReplicaHolds(): boolean {
+    const holders = [...this.#followers]
+      .filter(([id, { mayHold }]) => mayHold && this.#options.isReadReplica?.(id));
+    for (const [, follower] of holders) follower.mayHold = false;
+    return holders.length > 0;
   }
 
   /** Forgets an unreachable follower, or all followers. */
   forget(id?: ReplicaId): void {
     if (id === undefined) this.#followers.clear();
     else this.#followers.delete(id);
-    if (this.#followers.size > 0) return;
+    if (this.#hasHolder) return;
     this.#options.log.hold(undefined);
     this.#throttle = undefined;
+  }
+
+  get #hasHolder(): boolean {
+    return this.#followers.values().some(({ mayHold }) => mayHold);
   }
 
   #track(id: ReplicaId, startIndex: LogIndex): Lagging {
@@ -192,6 +213,7 @@ export class CatchUp implements CompactedLog {
     if (follower !== undefined) return follower;
     const nowMs = this.#options.clock.monotonicMs();
     follower = {
+      mayHold: true,
       readAhead: undefined,
       // An empty replica needs a snapshot, because a group's initial state is not in its log.
       unavailableIndex: 1,
@@ -204,7 +226,7 @@ export class CatchUp implements CompactedLog {
       activeMs: nowMs,
       progressMs: nowMs,
     };
-    if (this.#followers.size === 0) this.#options.log.hold(startIndex);
+    if (!this.#hasHolder) this.#options.log.hold(startIndex);
     this.#followers.set(id, follower);
     return follower;
   }

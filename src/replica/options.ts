@@ -60,6 +60,10 @@ export interface ReplicaOptions<Result> {
    * true.
    */
   readonly maySleep: () => boolean;
+  /** Returns whether a replica of the group, which may be this one, is on a read replica. */
+  readonly isReadReplica?: (id: ReplicaId) => boolean;
+  /** Returns the disconnected read replicas. The node must wake the group when one connects. */
+  readonly listAbsentReaders?: () => readonly ReplicaId[];
   /** Election timeout multiplier. Defaults to 1. */
   readonly patience?: number;
 }

@@ -1,6 +1,7 @@
 // Quiescence policy for one group: tracks idle time and decides when the group stops ticking. A
 // replica that is waiting for a tick or a message must never quiesce (invariant: safe-quiescence).
 
+import type { ReplicaId } from "../base/ids.ts";
 import { type Message, MessageType, type RawNode } from "../raft/mod.ts";
 
 /** Number of idle ticks after which a leader quiesces its group. */
@@ -9,15 +10,17 @@ const IDLE_TICKS = 10;
 export class Quiescer {
   readonly #core: RawNode;
   readonly #mayBegin: () => boolean;
+  readonly #listAbsent: (() => readonly ReplicaId[]) | undefined;
   /** Ticks since the last proposal, read or non-heartbeat message. */
   #idleTicks = 0;
   #wasAsleep = false;
 
   /**
    * Creates the policy. `mayBegin` returns true if neither the replica nor the node needs the group
-   * to stay active.
+   * to stay active. `listAbsent` returns the learners without which the group may quiesce.
    */
-  constructor(core: RawNode, mayBegin: () => boolean) {
+  constructor(core: RawNode, mayBegin: () => boolean, listAbsent?: () => readonly ReplicaId[]) {
+    this.#listAbsent = listAbsent;
     this.#core = core;
     this.#mayBegin = mayBegin;
   }
@@ -29,7 +32,10 @@ export class Quiescer {
 
   /** Ticks an active group, or quiesces it if it has been idle long enough. */
   tick(isLeader: boolean): void {
-    if (!isLeader || ++this.#idleTicks < IDLE_TICKS || !this.#mayBegin() || !this.#core.quiesce()) {
+    if (
+      !isLeader || ++this.#idleTicks < IDLE_TICKS || !this.#mayBegin() ||
+      !this.#core.quiesce(this.#listAbsent?.())
+    ) {
       this.#core.tick();
     }
   }

@@ -33,7 +33,7 @@ export class ClusterClock {
   readonly #peers: ReadonlyMap<NodeId, unknown>;
   readonly #reports = new Map<NodeId, ClockReport>();
 
-  /** The keys of `peers` must always be the other members. */
+  /** The keys of `peers` must always be the other members, except for read replicas. */
   constructor(clock: Clock, peers: ReadonlyMap<NodeId, unknown>) {
     this.#clock = clock;
     this.#peers = peers;

@@ -43,6 +43,12 @@ import { dialThrough, type Endpoint, RELAY_VERSION, serveTunnel } from "./relay.
 import { RequestServer } from "./request_server.ts";
 import type { CallResult } from "./requests.ts";
 
+/** A member to dial. */
+export interface Peer extends Endpoint {
+  /** Whether the member must neither relay for others nor count toward the cluster's clock. */
+  readonly isReadReplica?: boolean;
+}
+
 /** Link statistics for one peer, for operators. */
 export interface PeerStatus extends Endpoint {
   readonly outboundUp: boolean;
@@ -67,6 +73,8 @@ export class Transport {
   readonly #environment: TransportEnvironment;
   readonly #handlers: TransportHandlers;
   readonly #outbound = new Map<NodeId, OutboundLink>();
+  /** The outbound links to all peers but the read replicas. */
+  readonly #coreLinks = new Map<NodeId, OutboundLink>();
   readonly #inbound = new Map<NodeId, InboundLink>();
   readonly #bootNonces = new Map<NodeId, number>();
   readonly #requestServer: RequestServer;
@@ -87,7 +95,7 @@ export class Transport {
     assert(nodeId !== "" && isName(nodeId), `not a node id: ${nodeId}`);
     assert(Number.isSafeInteger(bootNonce) && bootNonce >= 0, `not a boot nonce: ${bootNonce}`);
     this.#environment = environment;
-    this.clusterClock = new ClusterClock(environment.clock, this.#outbound);
+    this.clusterClock = new ClusterClock(environment.clock, this.#coreLinks);
     this.#rejections = new RejectionLog(environment.clock, environment.log);
     this.#handlers = handlers;
     this.#requestServer = new RequestServer(
@@ -129,7 +137,7 @@ export class Transport {
    * Sets the peers to dial and closes the outbound links to all others. The list may include this
    * node.
    */
-  setPeers(peers: readonly Endpoint[]): void {
+  setPeers(peers: readonly Peer[]): void {
     if (this.#stopped) return;
     const wanted = new Map(peers.map((peer) => [peer.nodeId, peer.address]));
     wanted.delete(this.#environment.nodeId);
@@ -144,6 +152,11 @@ export class Transport {
       if (this.#outbound.has(nodeId)) continue;
       const link = new OutboundLink(nodeId, address, this.#environment, this.#outboundEvents);
       this.#outbound.set(nodeId, link);
+    }
+    this.#coreLinks.clear();
+    for (const { nodeId, isReadReplica } of peers) {
+      const link = this.#outbound.get(nodeId);
+      if (link !== undefined && !isReadReplica) this.#coreLinks.set(nodeId, link);
     }
   }
 
@@ -421,7 +434,7 @@ export class Transport {
     isOutlived: (session) => this.#isSuperseded(session),
     findRelays: (target) => {
       const relays: Endpoint[] = [];
-      for (const { nodeId, directEndpoint } of this.#outbound.values()) {
+      for (const { nodeId, directEndpoint } of this.#coreLinks.values()) {
         const broken = this.brokenLinksOf(nodeId);
         if (nodeId === target || directEndpoint === undefined || broken === undefined) continue;
         if (dialsDirectly(broken, target)) relays.push(directEndpoint);

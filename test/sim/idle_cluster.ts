@@ -73,7 +73,7 @@ export class IdleCluster {
     for (const { name } of initial) this.#add(name, { initial, join: [] });
   }
 
-  #add(name: string, how: Pick<NodeConfig, "initial" | "join">): SimNode {
+  #add(name: string, how: Pick<NodeConfig, "initial" | "join" | "role">): SimNode {
     const memoryMaxBytes = this.#options.memoryMaxBytesOf?.[name] ?? this.#options.memoryMaxBytes;
     const budgetBytes = this.#options.budgetBytesOf?.[name];
     const {
@@ -116,8 +116,8 @@ export class IdleCluster {
   }
 
   /** Starts a new node that joins through the first node. */
-  join(name: string): SimNode {
-    const node = this.#add(name, { initial: [], join: [this.nodes[0].config.peer] });
+  join(name: string, role?: NodeConfig["role"]): SimNode {
+    const node = this.#add(name, { initial: [], join: [this.nodes[0].config.peer], role });
     this.scheduler.schedule(0, () => node.start());
     return node;
   }

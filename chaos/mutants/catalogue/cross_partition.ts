@@ -18,8 +18,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "a multi-partition read is a consistent cut",
     recipe: LOOKS,
     file: "src/node/routing/optimistic_read.ts",
-    target: "if (views.length < 2) return buildResponse(views, keys.length);",
-    replacement: "if (views.length > 0) return buildResponse(views, keys.length);",
+    target: "if (views.length < 2 || isStale) return buildResponse(views, keys.length);",
+    replacement: "if (views.length > 0 || isStale) return buildResponse(views, keys.length);",
   },
   {
     name: "key-came-and-went-unseen",

@@ -178,7 +178,10 @@ export const TRIMS_BEGUN_MAX = 32;
 export const IDLE_COMPACTION_STEP_BYTES = 8 * MiB;
 /** Bytes of records compacted per partition after a measurement, which takes at most 1 ms. */
 export const MEMORY_COMPACTION_STEP_BYTES = 1024 * KiB;
-/** Maximum number of concurrent outgoing snapshots. Each is also rate-limited. */
+/**
+ * Maximum number of concurrent outgoing snapshots, beside one to a read replica. Each is also
+ * rate-limited.
+ */
 export const SNAPSHOT_TRANSFERS_MAX = 2;
 /** Number of hashing steps per turn of the event loop, which take about 1 ms. */
 export const STATE_HASH_STEPS_AT_ONCE = 8;
@@ -244,6 +247,8 @@ export const TXN_FINISHED_TOGETHER_MAX = 100;
 export const PARTITIONS_MAX = 1024;
 /** Maximum number of members. It bounds the map, gossip and the meta group's learners. */
 export const MEMBERS_MAX = 256;
+/** Maximum number of read replicas. A leader sends its log to each of them. */
+export const READ_REPLICAS_MAX = 8;
 /** Maximum number of meta group voters. All other members are learners. */
 export const META_VOTERS_MAX = 5;
 /** Number of retired replicas listed per partition. Older IDs are implied by `nextReplicaId`. */

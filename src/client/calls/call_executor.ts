@@ -321,15 +321,16 @@ export class CallExecutor {
   #choose({ request, tried, nowMs }: Call): Target {
     const { pool, routing, keeper } = this.#deps;
     const { partition, kind } = request;
+    const reader = kind === "stale" ? pool.findNearReader(nowMs, tried) : undefined;
     if (partition === undefined) {
       const node = kind === "once"
         ? pool.mostReliable(nowMs, tried)
-        : pool.nearest([], nowMs, tried);
+        : reader ?? pool.nearest([], nowMs, tried);
       return { node, forward: true, hedged: NOT_HEDGED };
     }
     const replicas = routing.replicasOf(partition);
     if (kind === "stale") {
-      const node = pool.nearest(replicas, nowMs, tried, true);
+      const node = reader ?? pool.nearest(replicas, nowMs, tried, true);
       const hedged = this.#deps.hedgeAfterMs === undefined
         ? NOT_HEDGED
         : replicas.filter((other) => other !== node && pool.isUsable(other, nowMs)).slice(0, 1);

@@ -19,6 +19,8 @@ const REQUEST_TIMEOUT_MS = 2000;
 const REFRESH_INTERVAL_MS_MIN = 100;
 /** Age at which the next call triggers a refresh. */
 const REFRESH_AFTER_MS = 5_000;
+/** Time without a response after which a refresh measures a read replica's latency again. */
+const MEASURE_AFTER_MS = 30_000;
 
 interface MapRefresherDeps {
   readonly alarms: DeadlineTimer;
@@ -109,7 +111,9 @@ export class MapRefresher {
       signal,
     );
     const isNew = this.#deps.routing.adopt(document);
-    for (const node of this.#deps.pool.unproven()) this.#probe(node);
+    const { pool } = this.#deps;
+    const readers = pool.listUnmeasuredReaders(performance.now() - MEASURE_AFTER_MS);
+    for (const node of [...pool.unproven(), ...readers]) this.#probe(node);
     if (!isNew) return;
     const { epoch, members } = this.#deps.routing;
     this.#deps.hooks.onMap?.({ epoch, members });

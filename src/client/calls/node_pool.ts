@@ -97,11 +97,15 @@ export class NodePool {
   readonly #scheme: string;
   readonly #nodes = new Map<string, PooledNode>();
   readonly #seeds: readonly PooledNode[];
+  /** The members without the read replicas. */
   #members: readonly PooledNode[] = [];
+  /** The read replicas. They may be far away or unreachable, so no request tries them unmeasured. */
+  #readers: readonly PooledNode[] = [];
   #clusterId = "";
   /**
    * Seeds that reach the cluster at an address that is not a member's, such as a tunnel, a
-   * forwarded port or a load balancer. They may be the only route to the cluster.
+   * forwarded port or a load balancer, or that are read replicas. They may be the only route to the
+   * cluster.
    */
   #proxies: readonly PooledNode[] = [];
 
@@ -129,17 +133,22 @@ export class NodePool {
   }
 
   /** Replaces the member list, and drops nodes that are neither members nor seeds. */
-  setMembers(members: readonly Member[], clusterId = ""): void {
+  setMembers(
+    members: readonly Member[],
+    clusterId = "",
+    readers: readonly PooledNode[] = [],
+  ): void {
+    this.#readers = readers;
     this.#members = members.map(({ url }) => this.at(url));
     this.#clusterId = clusterId;
     this.#findProxies();
-    const kept = new Set([...this.#members, ...this.#seeds]);
+    const kept = new Set([...this.#members, ...readers, ...this.#seeds]);
     for (const [url, node] of this.#nodes) if (!kept.has(node)) this.#nodes.delete(url);
   }
 
   /** Returns whether a member advertises this base URL. */
   isMember(url: string): boolean {
-    return this.#members.some((member) => member.url === url);
+    return [...this.#members, ...this.#readers].some((member) => member.url === url);
   }
 
   /** Records the cluster ID that a node reported, or undefined if it did not respond. */
@@ -164,6 +173,27 @@ export class NodePool {
   unproven(): readonly PooledNode[] {
     if (this.#proxies.length === 0) return [];
     return this.#members.filter(({ clusterId }) => clusterId !== this.#clusterId);
+  }
+
+  /** Returns the read replicas to probe: those that have not responded to a probe since `sinceMs`. */
+  listUnmeasuredReaders(sinceMs: number): readonly PooledNode[] {
+    return this.#readers.filter((node) =>
+      node.clusterId !== this.#clusterId || !node.hasRespondedSince(sinceMs)
+    );
+  }
+
+  /** Returns the nearest usable read replica, unless a member is known to be nearer. */
+  findNearReader(nowMs: number, tried: ReadonlySet<PooledNode>): PooledNode | undefined {
+    if (this.#readers.length === 0) return undefined;
+    const isCandidate = (node: PooledNode) =>
+      node.latencyMs > 0 && node.isUp(nowMs) && !tried.has(node);
+    const readers = this.#readers.filter((node) =>
+      node.clusterId === this.#clusterId && isCandidate(node)
+    );
+    if (readers.length === 0) return undefined;
+    const best = [...readers, ...this.#members.filter(isCandidate)]
+      .reduce((best, node) => node.latencyMs < best.latencyMs ? node : best);
+    return readers.includes(best) ? best : undefined;
   }
 
   /**

@@ -12,11 +12,12 @@ export interface ClusterDocument {
   readonly epoch: number;
   /** Feature level. The first release omits it. */
   readonly featureLevel?: { readonly level: number };
-  readonly members: readonly { nodeId: string; name: string; http: string }[];
+  readonly members: readonly { nodeId: string; name: string; http: string; role?: string }[];
   readonly routing: readonly {
     partition: number;
     slots: readonly (readonly [number, number])[];
     replicas: readonly string[];
+    readers?: readonly string[];
     leader?: string;
   }[];
 }
@@ -122,7 +123,10 @@ export class Routing {
       name,
       url: this.#pool.resolveUrl(http),
     }));
-    this.#pool.setMembers(this.#members, document.clusterId);
+    const core = this.#members.filter((_, i) => document.members[i].role !== "read-replica");
+    // Every read replica has all partitions, so the first partition lists them all.
+    const readers = (document.routing[0].readers ?? []).flatMap((nodeId) => nodeOf(nodeId) ?? []);
+    this.#pool.setMembers(core, document.clusterId, readers);
     const places = new Map<number, PartitionRoute>();
     const partitionOfSlot = new Uint16Array(SLOT_COUNT);
     for (const { partition, slots, replicas, leader } of document.routing) {

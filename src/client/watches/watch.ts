@@ -115,7 +115,8 @@ export class ResumingWatch<T> implements KvWatch<T> {
     try {
       while (!signal.aborted) {
         const replicas = this.#partition === undefined ? [] : routing.replicasOf(this.#partition);
-        const node = pool.nearest(replicas, performance.now(), tried);
+        const nowMs = performance.now();
+        const node = pool.findNearReader(nowMs, tried) ?? pool.nearest(replicas, nowMs, tried);
         try {
           for await (const events of this.#stream(node)) {
             failures = 0;

@@ -215,7 +215,7 @@ export const HealthSchema = z.object({
 const ReplicaSchema = z.object({
   replicaId: z.int(),
   nodeId: z.string(),
-  role: z.enum(["voter", "learner"]),
+  role: z.enum(["voter", "learner", "read-replica"]),
   matchIndex: z.int().optional().openapi({ description: "Known to the leader only." }),
   lag: z.int().optional(),
 }).openapi("Replica");
@@ -278,6 +278,9 @@ export const ClusterSchema = z.object({
         description: "Number of data partition replicas assigned in the cluster map.",
       }),
       weight: z.number(),
+      role: z.literal("read-replica").optional().openapi({
+        description: "Present if the member has a copy of every partition and never votes.",
+      }),
       zone: z.string().optional(),
       host: z.string().optional(),
       reachable: z.boolean(),
@@ -329,6 +332,9 @@ export const ClusterSchema = z.object({
       }),
       replicas: z.array(z.string()).openapi({
         description: "Node IDs of the voters in the cluster map. See `moves` for pending changes.",
+      }),
+      readers: z.array(z.string()).optional().openapi({
+        description: "Node IDs of the active read replicas, which serve stale reads.",
       }),
       leader: z.string().optional().openapi({ description: "Absent while the leader is unknown." }),
       preferredZone: z.string().optional(),

@@ -6,9 +6,11 @@
 import { META_PARTITION, type PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
 import {
+  acceptsVoters,
   type BeginMove,
   type Capacity,
   drainBlocker,
+  listCoreMembers,
   type Member,
   type MetaCommand,
   moveBlocker,
@@ -89,7 +91,7 @@ export class Administration {
     }
     const accepted = await this.#propose({ kind: "setReplication", copies }, timeoutMs);
     if (!accepted.ok) return accepted;
-    const active = map.members.filter(({ state }) => state === "active").length;
+    const active = map.members.filter(acceptsVoters).length;
     return {
       ...accepted,
       missing: Math.max(0, copies - active),
@@ -146,8 +148,16 @@ export class Administration {
     if (partition === META_PARTITION || map.partitions[partition] === undefined) {
       return unknownPartition(partition);
     }
-    if (zone !== undefined && !map.members.some((member) => member.zone === zone)) {
-      return failure("conflict", "none", `no member is in zone ${zone}`);
+    if (zone !== undefined && !listCoreMembers(map).some((member) => member.zone === zone)) {
+      return failure(
+        "conflict",
+        "none",
+        `no member is in zone ${zone}${
+          map.members.some((member) => member.zone === zone)
+            ? " but read replicas, which never lead"
+            : ""
+        }`,
+      );
     }
     const wanted = zone === undefined ? {} : { zone };
     return await this.#propose({ kind: "preferZone", partition, ...wanted }, timeoutMs);

@@ -2,7 +2,7 @@
 // is down costs every other member one link, so costs are relative to the best-connected member.
 
 import type { NodeId } from "../../base/ids.ts";
-import type { LinkCost } from "../../partition/mod.ts";
+import { type LinkCost, listCoreMembers } from "../../partition/mod.ts";
 import type { BrokenLink } from "../../transport/mod.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
@@ -42,11 +42,12 @@ export class LinkCosts {
       ) => [nodeId, this.#brokenSinceMs.get(nodeId) ?? nowMs]),
     );
     const counts = new Map<NodeId, LinkCost>();
-    for (const { nodeId } of map.members) {
+    const members = listCoreMembers(map);
+    for (const { nodeId } of members) {
       const broken = this.#brokenLinksOf(nodeId);
-      if (broken !== undefined) counts.set(nodeId, countLinks(broken));
+      if (broken !== undefined) counts.set(nodeId, this.#countLinks(broken));
       else if (!transport.isConnected(nodeId)) {
-        counts.set(nodeId, { unusable: map.members.length, relayed: 0 });
+        counts.set(nodeId, { unusable: members.length, relayed: 0 });
       }
     }
     const fewest = Math.min(...counts.values().map(({ unusable }) => unusable));
@@ -89,9 +90,11 @@ export class LinkCosts {
     const { transport } = this.#deps;
     return nodeId === this.#deps.nodeId ? transport.brokenLinks() : transport.brokenLinksOf(nodeId);
   }
-}
 
-function countLinks(broken: readonly BrokenLink[]): LinkCost {
-  const unusable = broken.filter(({ isUsable }) => !isUsable).length;
-  return { unusable, relayed: broken.length - unusable };
+  /** Counts the links within the core. A link to a read replica must not move leaders. */
+  #countLinks(all: readonly BrokenLink[]): LinkCost {
+    const broken = all.filter(({ nodeId }) => !this.#deps.topology.isReadReplica(nodeId));
+    const unusable = broken.filter(({ isUsable }) => !isUsable).length;
+    return { unusable, relayed: broken.length - unusable };
+  }
 }

@@ -4,6 +4,7 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
 import type { Address } from "../../platform/ports.ts";
 import { decodeMap, encodeMap, type MetaCommand, type MetaResult } from "../../partition/mod.ts";
 import { adoptGenesis, type ControlFailure, pause, sendControlRequest } from "./bootstrap.ts";
@@ -21,7 +22,7 @@ import {
   rediscoverPeers,
   takeAnnouncement,
 } from "./address_discovery.ts";
-import { failure } from "../errors.ts";
+import { failure, featureLevelError } from "../errors.ts";
 import { type Accepted, toAdminResponse } from "../routing/meta_proposals.ts";
 import type { Failure } from "../api_types.ts";
 
@@ -42,6 +43,20 @@ type JoinQuestion = ControlRequest & { readonly ask: "join" };
 
 function isRejected(result: MetaResult | Failure): result is Exclude<MetaResult, { ok: true }> {
   return !result.ok && !("outcome" in result);
+}
+
+/**
+ * Calls `join` if the seed's map is at a level that has read replicas. An older seed would ignore the
+ * role, and admit the node as a voter.
+ */
+async function joinAsReadReplica(
+  mapResponse: ControlResponse | undefined,
+  join: () => Promise<ControlResponse | undefined>,
+): Promise<ControlResponse | undefined> {
+  if (!mapResponse?.ok || mapResponse.map === undefined) return mapResponse;
+  const { level } = decodeMap(utf8Bytes(mapResponse.map));
+  if (level >= Level.Reservations) return await join();
+  return { ok: false, reason: featureLevelError(Level.Reservations, level).detail };
 }
 
 export class Membership {
@@ -178,14 +193,14 @@ export class Membership {
       const { nodeId, clusterId } = this.#deps.keeper.record;
       if (clusterId !== "") return;
       const seed = seeds[i % seeds.length];
-      const question = { ask: "join", nodeId, details: this.#deps.details } as const;
       let why: ControlFailure | undefined;
-      const response = await sendControlRequest(
-        this.#deps.transport,
-        seed,
-        question,
-        (found) => why = found,
-      );
+      const send = (request: ControlRequest) =>
+        sendControlRequest(this.#deps.transport, seed, request, (found) => why = found);
+      const { details } = this.#deps;
+      const join = () => send({ ask: "join", nodeId, details });
+      const response = details.role === undefined
+        ? await join()
+        : await joinAsReadReplica(await send({ ask: "map" }), join);
       if (response?.ok && response.clusterId !== undefined && response.map !== undefined) {
         await this.#adopt(response.clusterId, response.map);
         this.#deps.log.log("info", "joined", {

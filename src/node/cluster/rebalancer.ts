@@ -208,6 +208,7 @@ export class Rebalancer {
 
   #holdsReplicas(nodeId: NodeId): boolean {
     const { index, map } = this.#deps.topology;
+    if (this.#deps.topology.isReadReplica(nodeId)) return false;
     return index.hostedBy(nodeId).some(({ partition }) => partition !== META_PARTITION) ||
       map.partitions[META_PARTITION].replicas.some((ref) => ref.nodeId === nodeId);
   }

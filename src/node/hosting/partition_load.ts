@@ -15,6 +15,7 @@ import {
 } from "../../store/mod.ts";
 import { recordSizeBytes } from "../../store/records/record_page.ts";
 import type { Command, TxnOperation } from "../../store/types.ts";
+import type { ReadManyResponse } from "../api_types.ts";
 
 /** Receiver of the keys that are accessed while hot keys are being sampled. */
 export interface KeySampler {
@@ -42,6 +43,11 @@ export class PartitionLoad {
     this.#reads++;
     if (record !== undefined) this.#readBytes += recordSizeBytes(record);
     this.sampler?.add(key, false);
+  }
+
+  countReadMany(keys: readonly Key[], found: Pick<ReadManyResponse, "records" | "ranges">): void {
+    keys.forEach((key, i) => this.countRead(key, found.records[i]));
+    for (const records of found.ranges) this.countPage(records);
   }
 
   /** Counts a page of a scan as one read. Its keys are not sampled. */

@@ -3,7 +3,7 @@
 // that all replicas share.
 
 import { assert } from "../../base/assert.ts";
-import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
+import { META_PARTITION, type NodeId, type PartitionId, type ReplicaId } from "../../base/ids.ts";
 import { Level, readEntryLevel } from "../../base/levels.ts";
 import {
   LOG_WINDOW_BYTES_MAX,
@@ -215,6 +215,11 @@ export class ReplicaFactory {
       notices: this.#notices,
       awaitingSnapshot,
       maySleep: () => this.#maySleep(group),
+      isReadReplica: (id: ReplicaId) => topology.isReadReplica(topology.nodeOf(group, id)),
+      listAbsentReaders: () =>
+        topology.map.partitions[group].learners
+          .filter(({ nodeId }) => topology.isReadReplica(nodeId) && !transport.isUsable(nodeId))
+          .map(({ replicaId }) => replicaId),
       patience: timeoutMultiplier(topology.map),
       snapshotLogBytes: config.snapshotLogBytes,
       windowBytes: () => this.#windowBytes(),
@@ -235,7 +240,8 @@ export class ReplicaFactory {
 
   /**
    * Returns whether a group may quiesce: it has no pending move or background work, and all its
-   * members are connected in both directions.
+   * members are connected in both directions. Only the links of a read replica to its leader matter,
+   * and only to the read replica.
    */
   #maySleep(partition: PartitionId): boolean {
     const { groups, topology, nodeId, transport } = this.#deps;
@@ -245,9 +251,12 @@ export class ReplicaFactory {
     if (entry === undefined || entry.move !== undefined || entry.dropping.length > 0) return false;
     if (hosted.kind === "data" && !hosted.data.mayQuiesce()) return false;
     const { voters, learners } = hosted.replica.configuration.confState;
-    return [...voters, ...learners].every((replicaId) => {
+    const needed = topology.isReadReplica(nodeId)
+      ? [hosted.replica.leader]
+      : [...voters, ...learners];
+    return needed.every((replicaId) => {
       const member = topology.nodeOf(partition, replicaId);
-      return member === nodeId ||
+      return member === nodeId || topology.isReadReplica(member) ||
         member !== undefined && transport.isUp(member) && transport.isInboundUp(member);
     });
   }

@@ -57,6 +57,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
         state: memberState(member, held.get(member.nodeId) ?? 0),
         replicas: held.get(member.nodeId) ?? 0,
         weight: member.weight,
+        ...(member.role === undefined ? {} : { role: member.role }),
         ...(member.zone === undefined ? {} : { zone: member.zone }),
         ...(member.host === undefined ? {} : { host: member.host }),
         reachable: member.nodeId === nodeId || transport.isUsable(member.nodeId),
@@ -78,10 +79,14 @@ export function clusterView(deps: ViewDeps): ClusterView {
 }
 
 /** Counts the data replicas on each node, including those that a move is adding. */
-function replicaCounts({ map }: Topology): Map<NodeId, number> {
+function replicaCounts(topology: Topology): Map<NodeId, number> {
   const counts = new Map<NodeId, number>();
-  for (const entry of map.partitions.slice(1)) {
-    for (const { nodeId } of [...entry.replicas, ...entry.move?.adding ?? []]) {
+  for (const entry of topology.map.partitions.slice(1)) {
+    // Nothing has to move off a read replica, so it is drained at once.
+    const readers = entry.learners.filter(({ nodeId }) =>
+      topology.member(nodeId)?.state === "active"
+    );
+    for (const { nodeId } of [...entry.replicas, ...readers, ...entry.move?.adding ?? []]) {
       counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
     }
   }
@@ -140,10 +145,11 @@ function partitionView(hosted: HostedReplica, topology: Topology): PartitionView
   const progress = new Map(replica.core.status().progress.map((one) => [one.id, one]));
   const view = (replicaId: number, role: ReplicaView["role"]): ReplicaView => {
     const match = progress.get(replicaId)?.match;
+    const nodeId = topology.nodeOf(partition, replicaId) ?? "";
     return {
       replicaId,
-      nodeId: topology.nodeOf(partition, replicaId) ?? "",
-      role,
+      nodeId,
+      role: topology.isReadReplica(nodeId) ? "read-replica" : role,
       matchIndex: match,
       lag: match === undefined ? undefined : Math.max(0, replica.core.lastIndex - match),
     };

@@ -134,6 +134,16 @@ export class CatchUpTracker {
     return true;
   }
 
+  /** Whether the node can serve stale reads of all data partitions without any other node. */
+  get hasEveryPartition(): boolean {
+    const { hosting, keeper, topology } = this.#deps;
+    return topology.member(keeper.record.nodeId) !== undefined &&
+      topology.index.dataPartitions.every((partition) => {
+        const replica = hosting.data(partition)?.replica;
+        return replica !== undefined && replica.serving && replica.admitted;
+      });
+  }
+
   /** Returns why the node is not ready, or undefined if it is. */
   blocker(): string | undefined {
     const { hosting, keeper: { record }, topology } = this.#deps;
@@ -166,6 +176,7 @@ export class CatchUpTracker {
   #counts(partition: PartitionId): boolean {
     if (partition === META_PARTITION) return true;
     const { keeper: { record }, topology } = this.#deps;
+    if (topology.isReadReplica(record.nodeId)) return true;
     const entry = topology.map.partitions[partition];
     const isHere = ({ nodeId }: ReplicaRef) => nodeId === record.nodeId;
     if (entry === undefined || !intendedVoters(entry).some(isHere)) return false;
@@ -179,8 +190,10 @@ export class CatchUpTracker {
     }
     const { replica } = hosted;
     if (replica.leader === NONE && !this.#isWhole) return "no leader";
-    const isLearning = hosted.kind === "data" &&
-      (!replica.admitted || replica.configuration.confState.learners.includes(replica.id));
+    const { keeper, topology } = this.#deps;
+    const awaitsPromotion = !topology.isReadReplica(keeper.record.nodeId) &&
+      replica.configuration.confState.learners.includes(replica.id);
+    const isLearning = hosted.kind === "data" && (!replica.admitted || awaitsPromotion);
     const isCurrent = this.#isWhole || replica.appliedIndex === replica.core.committed &&
         (replica.isLeader || hosted.kind === "meta" || this.#current.has(replica));
     return !replica.serving || isLearning || !isCurrent ? "catching up" : undefined;

@@ -15,6 +15,7 @@ import type {
 import {
   type ClusterMap,
   intendedVoters,
+  listCoreMembers,
   type Member,
   type PartitionEntry,
   type ReplicaRef,
@@ -63,8 +64,12 @@ export class Tolerance {
   readonly #links: LinkGraph;
   readonly #sets: readonly VoterSet[];
 
-  constructor(map: ClusterMap, reports: Reports) {
-    this.#map = map;
+  /** Read replicas neither vote nor relay, so their reports and links are ignored. */
+  constructor(map: ClusterMap, allReports: Reports) {
+    const members = listCoreMembers(map);
+    const coreIds = new Set(members.map(({ nodeId }) => nodeId));
+    const reports = new Map(allReports.entries().filter(([nodeId]) => coreIds.has(nodeId)));
+    this.#map = { ...map, members };
     this.#reports = reports;
     this.#links = new LinkGraph(reports);
     const reported = map.partitions.map(() => new Map<NodeId, ReplicaReport>());

@@ -13,7 +13,7 @@ import type { HostedData } from "../hosting/hosted_replica.ts";
 import { PAGE } from "./read_kinds.ts";
 import type { Router } from "./router.ts";
 import type { Failure, FrozenPartition, RequestOptions } from "../api_types.ts";
-import { isServingVoter } from "./watch_source.ts";
+import { isEstablished } from "./watch_source.ts";
 
 interface FreezeDeps {
   readonly nodeId: NodeId;
@@ -35,7 +35,7 @@ export async function freezePartition(
   options: RequestOptions,
 ): Promise<FrozenPartition | Failure> {
   const { clock, hosted, nodeId, leaderHttp } = deps;
-  if (hosted === undefined || !isServingVoter(hosted)) {
+  if (hosted === undefined || !isEstablished(hosted)) {
     const detail = "this node has no healthy replica of the partition";
     return { ...NOT_LEADER, detail, leaderHttp };
   }
@@ -91,11 +91,12 @@ export async function salvagePartition(
   nodeId: NodeId,
   hosted: HostedData | undefined,
 ): Promise<FrozenPartition | Failure> {
-  if (hosted === undefined || !isServingVoter(hosted)) {
+  if (hosted === undefined || !isEstablished(hosted)) {
     return { ...NOT_LEADER, detail: "this node has no healthy replica of the partition" };
   }
   const { data, partition, replica, tier } = hosted;
-  if (replica.leader !== NONE) {
+  // A learner has no election timeout, so it can keep naming a leader that has stepped down.
+  if (replica.leader !== NONE && !replica.isOnReadReplica) {
     return failure("conflict", "none", "the partition has a leader: take a regular backup instead");
   }
   const salvaged = new StoreMachine(Level.First, READABLE_LEVEL);

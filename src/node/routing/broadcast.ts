@@ -80,7 +80,9 @@ export class Broadcast {
       // Older versions do not support broadcasts.
       const understands = (transport.versionOf(other) ?? 0) >= Level.ClusterIdSuffixes;
       if (other !== nodeId && understands && transport.isUp(other)) {
-        responses.push(this.#sendTo(other, request));
+        const response = this.#sendTo(other, request);
+        // A sender in the core never waits for a read replica, which may be far away.
+        if (!topology.isReadReplica(other)) responses.push(response);
       }
     }
     this.#gather(askers, responses);

@@ -42,7 +42,7 @@ export class LeaderCache {
 
   /** Returns the node that leads a data partition, if it is known. */
   leaderOf(partition: PartitionId): NodeId | undefined {
-    const hosted = this.#deps.hosting.data(partition);
+    const hosted = this.#deps.hosting.following(partition);
     if (hosted === undefined) return this.#noted.get(partition);
     const { leader } = hosted.replica;
     return leader === 0 ? undefined : this.#deps.topology.nodeOf(partition, leader);
@@ -76,7 +76,7 @@ export class LeaderCache {
   }
 
   route(partition: PartitionId): Route {
-    const hosted = this.#deps.hosting.data(partition);
+    const hosted = this.#deps.hosting.following(partition);
     if (hosted !== undefined && hosted.replica.isLeader && hosted.replica.serving) {
       return { kind: "local", partition: hosted.data };
     }

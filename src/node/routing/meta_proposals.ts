@@ -1,8 +1,14 @@
 // Proposes commands to the meta group, locally or by forwarding them to its leader, with retries.
 
-import { encodeCommand, type MetaCommand, type MetaResult } from "../../partition/mod.ts";
+import {
+  encodeCommand,
+  listCoreMembers,
+  type MetaCommand,
+  type MetaResult,
+  requiredLevel,
+} from "../../partition/mod.ts";
 import type { CallResult } from "../../transport/mod.ts";
-import { failure, unreadable } from "../errors.ts";
+import { failure, featureLevelError, unreadable } from "../errors.ts";
 import { decodeJsonResponse, encodeMetaRequest, tryDecode } from "../peer_codec.ts";
 import { RequestOutcome } from "../request_outcome.ts";
 import type { Failure } from "../api_types.ts";
@@ -27,7 +33,11 @@ export class MetaProposals {
    * Retries a command until it is applied, the state machine rejects it, or `timeoutMs` elapses.
    */
   async propose(command: MetaCommand, timeoutMs: number): Promise<MetaResult | Failure> {
-    const { clock, leaders, stopping } = this.#deps;
+    const { clock, leaders, stopping, topology: { map } } = this.#deps;
+    // A member that cannot decode an entry would stop.
+    if (command.kind !== "raiseLevel" && requiredLevel(command) > map.level) {
+      return featureLevelError(requiredLevel(command), map.level);
+    }
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const bytes = encodeCommand(command);
     const outcome = new RequestOutcome();
@@ -56,7 +66,7 @@ export class MetaProposals {
   ): Promise<MetaResult | Failure | undefined> {
     const { topology, nodeId, hosting, leaders, transport } = this.#deps;
     if (hosting.meta()?.replica.isLeader) return this.proposeHere(command, timeoutMs);
-    const { members } = topology.map;
+    const members = listCoreMembers(topology.map);
     const target = leaders.metaLeader() ??
       members[attempt % Math.max(1, members.length)]?.nodeId;
     if (target === undefined || target === nodeId) return undefined;

@@ -4,6 +4,7 @@
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
+import { listCoreMembers } from "../../partition/mod.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { type PageQuery, readMultiPartitionPage, type Store } from "../../store/mod.ts";
 import type { Transport } from "../../transport/mod.ts";
@@ -94,7 +95,7 @@ export async function scanPages(
     // A pinned view stays on the node that led when the cut was taken, which may no longer be the
     // leader.
     const query = queryFor(gone.length);
-    const others = topology.map.members.map(({ nodeId }) => {
+    const others = listCoreMembers(topology.map).map(({ nodeId }) => {
       return requestPage(deps, nodeId, gone, query, Math.max(1, deadlineMs - clock.monotonicMs()));
     });
     for (const page of await Promise.all([readHere(deps, gone, query, deadlineMs), ...others])) {

@@ -60,12 +60,14 @@ export async function readAndValidate(
   options: RequestOptions,
 ): Promise<AtomicReadResponse | Failure | undefined> {
   const deadlineMs = deps.clock.monotonicMs() + options.timeoutMs;
+  // Local replicas lag independently, so validation could not make a stale read atomic.
+  const isStale = options.forward === "local-reads";
   /**
    * Returns the options for the next step. It always forwards, because the partitions can have
    * different leaders.
    */
   const rest = (): RequestOptions => ({
-    forward: "forward",
+    forward: isStale ? "local-reads" : "forward",
     timeoutMs: Math.max(1, deadlineMs - deps.clock.monotonicMs()),
   });
   const views = groupByPartition(deps, keys);
@@ -76,7 +78,7 @@ export async function readAndValidate(
   for (let changes = 0; changes < OPTIMISTIC_READ_CHANGES_MAX; changes++) {
     const unread = await readPhase(deps, views, rest);
     if (unread !== undefined) return unread;
-    if (views.length < 2) return buildResponse(views, keys.length);
+    if (views.length < 2 || isStale) return buildResponse(views, keys.length);
     const responses = await Promise.all(
       views.map((view) => deps.service.validateReadSet(view.partition, seenBy(view), rest())),
     );

@@ -3,6 +3,7 @@
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
+import { listCoreMembers } from "../../partition/mod.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { Failure, RequestOptions } from "../api_types.ts";
 import { tryDecode } from "../peer_codec.ts";
@@ -34,7 +35,7 @@ export function readMaybePinned<Query extends { moment?: string }, Answer extend
       return new Promise((settle) => kind.run(data, query, deadlineMs, settle));
     }
     const budgetMs = forwardBudgetMs(Math.max(1, deadlineMs - clock.monotonicMs()));
-    const asked = topology.map.members
+    const asked = listCoreMembers(topology.map)
       .filter(({ nodeId }) => (transport.versionOf(nodeId) ?? 0) >= Level.Reservations)
       .map(async ({ nodeId }) => {
         const result = await transport.request(

@@ -1,5 +1,5 @@
-// Reads a partition's watch events from the local replica if it is a serving voter, and otherwise
-// by long-polling another node's replica. Positions are the same on all replicas, so switching the
+// Reads a partition's watch events from the local replica if it is established, and otherwise by
+// long-polling another node's replica. Positions are the same on all replicas, so switching the
 // source neither loses nor duplicates events.
 
 import type { PartitionId } from "../../base/ids.ts";
@@ -154,11 +154,13 @@ class RemoteEvents implements PendingEvents {
 }
 
 /**
- * Returns whether a replica is a serving voter. One that is still catching up would delay its
- * watchers.
+ * Returns whether a serving replica is a voter or a read replica's learner. Any other learner is
+ * still catching up, and would delay its watchers.
  */
-export function isServingVoter({ replica }: HostedData): boolean {
-  return replica.serving && replica.configuration.confState.voters.includes(replica.id);
+export function isEstablished({ replica }: HostedData): boolean {
+  if (!replica.serving) return false;
+  const { voters } = replica.configuration.confState;
+  return voters.includes(replica.id) || replica.isOnReadReplica && replica.admitted;
 }
 
 /** Returns the partition's events after a position. With `waits`, it waits for at least one. */
@@ -168,8 +170,8 @@ export function eventsFrom(
   query: EventQuery,
   waits: boolean,
 ): PendingEvents {
-  const hosted = deps.hosting.data(partition);
-  if (hosted === undefined || !isServingVoter(hosted)) {
+  const hosted = deps.hosting.following(partition);
+  if (hosted === undefined || !isEstablished(hosted)) {
     return new RemoteEvents(deps, partition, query, waits ? REMOTE_WAIT_MS : 0);
   }
   const pending = new LocalEvents(hosted, query, deps.clock);

@@ -208,16 +208,22 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     name: "readonly",
     arity: 1,
     flags: ["fast", ...BASE.flags],
-    summary: "Has no effect: leaders serve all reads.",
-    answer: () => OK,
+    summary: "Lets a read replica serve this connection's reads, which may then be stale.",
+    answer: ({ client, context }) => {
+      client.isReadOnly = context.service.isReadReplica;
+      return OK;
+    },
   },
   {
     ...BASE,
     name: "readwrite",
     arity: 1,
     flags: ["fast", ...BASE.flags],
-    summary: "Has no effect: leaders serve all reads.",
-    answer: () => OK,
+    summary: "Makes this connection's reads linearizable again.",
+    answer: ({ client }) => {
+      client.isReadOnly = false;
+      return OK;
+    },
   },
   {
     ...BASE,

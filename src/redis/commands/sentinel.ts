@@ -40,12 +40,17 @@ interface Health {
   readonly memberCount: number;
   readonly reachableCount: number;
   readonly quorum: number;
-  /** Whether the node reaches a majority. Otherwise, clients should try another node. */
+  /**
+   * Whether the node reaches a majority of the members, without read replicas. Otherwise, clients
+   * should try another node.
+   */
   readonly isUp: boolean;
 }
 
 export function checkHealth({ service }: RedisContext): Health {
-  const members = service.cluster().members.filter(({ state }) => state !== "drained");
+  const members = service.cluster().members.filter(({ state, role }) =>
+    state !== "drained" && role === undefined
+  );
   const reachableCount = members.filter(({ reachable }) => reachable).length;
   const quorum = Math.floor(members.length / 2) + 1;
   const isUp = service.hasMap && reachableCount >= quorum;

@@ -229,7 +229,10 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
         continue;
       }
       if ("reply" in tried && (tried.count > 1 || tried.reply === NEEDS_TO_YIELD)) return tried;
-      if ("reply" in tried || tried.operations.length === 0 && !basis.needsLogEntry) {
+      if (
+        "reply" in tried ||
+        tried.operations.length === 0 && (!basis.needsLogEntry || keyspace.isStale)
+      ) {
         const result = basis.isConfirmed
           ? { ok: true, unchanged: basis.locked.length === 0 } as const
           : await keyspace.unchanged(this.#partition, basis.seen());

@@ -254,7 +254,7 @@ class LongRequest {
     } else if (this.#snapshot !== undefined) {
       const isMet = await this.#options.keyspace.check(basis.demands, false);
       if (isMet !== true) return isMet === false ? { count: 1, reply: DEMAND_UNMET } : isMet;
-    } else if (basis.needsLogEntry) {
+    } else if (basis.needsLogEntry && !this.#options.keyspace.isStale) {
       return basis.size > TXN_COMPARES_MAX ? await this.#pin() : await this.#commit(tried, basis);
     }
     // Only a commit can validate the absence of keys that have not expired yet.

@@ -43,6 +43,7 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "GOSSIP_MEMBERS_MAX",
     "INBOUND_LINKS_MAX",
     "MEMBERS_MAX",
+    "READ_REPLICAS_MAX",
     "PARTITIONS_MAX",
     "REPLICATION_MAX",
   ],

@@ -1,0 +1,84 @@
+// Backpressure on a read replica. A full voter makes its leaders reject writes, which a read replica
+// must never do (invariant: read-replicas-never-count). It stops following its data partitions
+// instead, and catches up from the log or a snapshot once it has room.
+//
+// A paused replica would never see the deletions that make room. One partition at a time therefore
+// keeps following, as long as its leader has less data than the local replica.
+
+import type { PartitionId } from "../../base/ids.ts";
+import type { Wal } from "../../wal/mod.ts";
+import type { MemoryGuard } from "../hosting/memory_guard.ts";
+import type { NodeDeps } from "../routing/node_deps.ts";
+
+/** Interval between comparisons with the leaders' sizes. */
+const COMPARE_INTERVAL_MS = 250;
+
+interface ReplicationPauseDeps extends NodeDeps {
+  readonly wal: Pick<Wal, "diskFull" | "diskStalled">;
+  readonly memory: Pick<MemoryGuard, "isFull">;
+  readonly overview: {
+    follow(onChange: () => void): () => void;
+    listLeaderSizes(): ReadonlyMap<PartitionId, number>;
+  };
+}
+
+export class ReplicationPause {
+  readonly #deps: ReplicationPauseDeps;
+  /** Callback that ends the polling of reports, which lasts as long as the pause. */
+  #stopPolling: (() => void) | undefined;
+  #nextCompareMs = 0;
+
+  constructor(deps: ReplicationPauseDeps) {
+    this.#deps = deps;
+  }
+
+  /** Why this node cannot take further entries, or undefined if it can. */
+  get cause(): string | undefined {
+    const { hosting, memory, wal } = this.#deps;
+    if (memory.isFull) return "the memory is full";
+    if (wal.diskFull || hosting.tiering.reserve.isReached) return "the disk is full";
+    return wal.diskStalled ? "the disk is stalled" : undefined;
+  }
+
+  /** Pauses or resumes the data partitions. Call on every tick. */
+  tick(): void {
+    const { clock, hosting, log, overview, topology } = this.#deps;
+    const { cause } = this;
+    if (cause === undefined) return this.#resume();
+    const nowMs = clock.monotonicMs();
+    if (this.#stopPolling === undefined) {
+      this.#stopPolling = overview.follow(() => {});
+      log.log("warn", "read replica stops following its leaders", {
+        event: "replication.paused",
+        reason: cause,
+      });
+    } else if (nowMs < this.#nextCompareMs) return;
+    this.#nextCompareMs = nowMs + COMPARE_INTERVAL_MS;
+    const shrinking = this.#findShrinking();
+    hosting.pause(topology.index.dataPartitions.filter((partition) => partition !== shrinking));
+  }
+
+  #resume(): void {
+    if (this.#stopPolling === undefined) return;
+    this.#stopPolling();
+    this.#stopPolling = undefined;
+    this.#deps.hosting.pause([]);
+    this.#deps.log.log("info", "read replica follows its leaders again", {
+      event: "replication.resumed",
+    });
+  }
+
+  /** Returns the partition that would free the most by catching up, if any would free something. */
+  #findShrinking(): PartitionId | undefined {
+    const { hosting, overview } = this.#deps;
+    let best: PartitionId | undefined;
+    let bestGainBytes = 0;
+    for (const [partition, dataBytes] of overview.listLeaderSizes()) {
+      const gainBytes = (hosting.data(partition)?.data.store.dataBytes ?? 0) - dataBytes;
+      if (gainBytes <= bestGainBytes) continue;
+      best = partition;
+      bestGainBytes = gainBytes;
+    }
+    return best;
+  }
+}

@@ -44,7 +44,9 @@ function announcement({ nodes }: ClusterOptions): string {
   return [
     "",
     "cluster ready",
-    ...nodes.map((node) => `  ${node.name}  http://${node.http}  log ${shortPath(node.logPath)}`),
+    ...nodes.map(({ name, http, logPath, role }) =>
+      `  ${name}  http://${http}  log ${shortPath(logPath)}${role ? `  ${role}` : ""}`
+    ),
     ...(redis === undefined ? [] : [`  redis  ${redis.plain}`]),
     "",
     `open ${url(0)} in a browser, or try`,
@@ -111,7 +113,7 @@ class Run {
    * crash.
    */
   #add(): NodeSpec {
-    const { numbers, highest, first } = this.#roster;
+    const { numbers, highest } = this.#roster;
     if (numbers.length >= NODES_MAX) {
       throw new ClusterError(`Cannot add a node: a local cluster has at most ${NODES_MAX} nodes`);
     }
@@ -120,17 +122,17 @@ class Run {
     const wanted = { ...nodeSpec(number, this.#options), joins: true };
     assertPortsFree([wanted]);
     const [spec] = withFreeRedisPorts([wanted], print);
-    this.#note({ numbers: [...numbers, number], highest: number, first });
+    this.#note({ ...this.#roster, numbers: [...numbers, number], highest: number });
     this.#cluster.add(spec);
     print(`${spec.name} added: http://${spec.http}`);
     return spec;
   }
 
   async #remove(name: string): Promise<boolean> {
-    const { numbers, highest, first } = this.#roster;
+    const { numbers } = this.#roster;
     const rest = numbers.filter((number) => nodeSpec(number, this.#options).name !== name);
     if (rest.length === numbers.length) return false;
-    this.#note({ numbers: rest, highest, first });
+    this.#note({ ...this.#roster, numbers: rest });
     print(`${name} removed`);
     return await this.#cluster.remove(name);
   }
@@ -229,9 +231,10 @@ async function main(): Promise<void> {
   const options = parseOptions(Deno.args);
   if (options === undefined) return console.log(HELP);
   const claim = claimDataDir(options);
-  const { numbers, first } = claim.roster;
+  const { numbers, first, readReplicas } = claim.roster;
   const nodes = numbers.map((number): NodeSpec => {
     const spec = nodeSpec(number, options);
+    if (readReplicas?.includes(number)) return { ...spec, joins: true, role: "read-replica" };
     return number > first ? { ...spec, joins: true } : spec;
   });
   assertPortsFree(nodes);

@@ -28,6 +28,7 @@ interface Marker {
   readonly highest?: number;
   /** Number of initial nodes. Nodes with higher numbers joined later. */
   readonly first?: number;
+  readonly readReplicas?: readonly number[];
 }
 
 /** The nodes that belong to a cluster directory. */
@@ -36,6 +37,8 @@ export interface Roster {
   readonly highest: number;
   /** Number of initial nodes. */
   readonly first: number;
+  /** Numbers that were assigned to read replicas, including removed ones. */
+  readonly readReplicas?: readonly number[];
 }
 
 /** Exclusive lock on a data directory. It is held until {@linkcode release} or process exit. */
@@ -81,6 +84,25 @@ function rosterOf(marker: Marker): Roster {
     numbers: marker.numbers ?? Array.from({ length: nodes }, (_, index) => index + 1),
     highest: marker.highest ?? nodes,
     first: marker.first ?? nodes,
+    ...marker.readReplicas && { readReplicas: marker.readReplicas },
+  };
+}
+
+function countVoters({ numbers, readReplicas = [] }: Roster): number {
+  return numbers.filter((number) => !readReplicas.includes(number)).length;
+}
+
+/** Returns the roster with further read replicas, if it has fewer than `count`. */
+function withReadReplicas(roster: Roster, count: number): Roster {
+  const { numbers, highest, readReplicas = [] } = roster;
+  const missing = count - (numbers.length - countVoters(roster));
+  if (missing <= 0) return roster;
+  const more = Array.from({ length: missing }, (_, index) => highest + index + 1);
+  return {
+    ...roster,
+    numbers: [...numbers, ...more],
+    highest: highest + missing,
+    readReplicas: [...readReplicas, ...more],
   };
 }
 
@@ -90,13 +112,9 @@ function wantedRoster(present: Roster | undefined, { nodes, nodesGiven }: Cluste
     const count = nodes.length;
     return { numbers: nodes.map((_, index) => index + 1), highest: count, first: count };
   }
-  const missing = nodesGiven ? Math.max(0, nodes.length - present.numbers.length) : 0;
+  const missing = nodesGiven ? Math.max(0, nodes.length - countVoters(present)) : 0;
   const more = Array.from({ length: missing }, (_, index) => present.highest + index + 1);
-  return {
-    numbers: [...present.numbers, ...more],
-    highest: present.highest + missing,
-    first: present.first,
-  };
+  return { ...present, numbers: [...present.numbers, ...more], highest: present.highest + missing };
 }
 
 function writeMarker(file: Deno.FsFile, roster: Roster, port: number): void {
@@ -134,11 +152,12 @@ function assertSameCluster(
   marker: Marker,
   { dataDir, nodes, nodesGiven, port }: ClusterOptions,
 ): void {
-  const enough = !nodesGiven || marker.nodes <= nodes.length;
+  const voters = countVoters(rosterOf(marker));
+  const enough = !nodesGiven || voters <= nodes.length;
   if (enough && marker.port === port) return;
   throw new ClusterError(
-    `${dataDir} contains a cluster of ${marker.nodes} nodes on port ${marker.port}: start it with ` +
-      `--nodes ${marker.nodes} --port ${marker.port}, erase it with --fresh, or choose another --data`,
+    `${dataDir} contains a cluster of ${voters} nodes on port ${marker.port}: start it with ` +
+      `--nodes ${voters} --port ${marker.port}, erase it with --fresh, or choose another --data`,
   );
 }
 
@@ -195,7 +214,7 @@ function claim(options: ClusterOptions): DataDirClaim {
     }
     const existing = !fresh && content.length > 0;
     const present = existing && marker !== undefined ? rosterOf(marker) : undefined;
-    const roster = wantedRoster(present, options);
+    const roster = withReadReplicas(wantedRoster(present, options), options.readReplicas ?? 0);
     const note = (next: Roster) => writeMarker(file, next, options.port);
     note(roster);
     return { existing, roster, note, release: () => file.close() };

@@ -66,6 +66,7 @@ export function nodeFlags(spec: NodeSpec, cluster: ClusterShape): string[] {
     peer,
   ];
   if (redis !== undefined) own.push("--redis", redis.plain, "--redis-cluster", redis.cluster);
+  if (spec.role !== undefined) own.push("--role", spec.role);
   if (spec.joins) {
     const others = cluster.nodes.filter((node) => node.name !== name).map((node) => node.peer);
     // The only remaining node has no peers to join, and already has its state.

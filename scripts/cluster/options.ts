@@ -3,6 +3,7 @@
 
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { READ_REPLICAS_MAX } from "../../src/base/limits.ts";
 
 const HOST = "127.0.0.1";
 const NODES_DEFAULT = 3;
@@ -24,6 +25,7 @@ export const HELP =
 Usage: deno task cluster [options]
 
   --nodes N       number of nodes, named n1, n2, …; may grow on restart  [3]
+  --read-replicas N  further nodes that copy all data and never vote     [0]
   --port PORT     HTTP port of n1; later nodes use the following ports   [7001]
   --peer-port PORT           first port for traffic between nodes      [HTTP + ${PEER_PORT_DISTANCE}]
   --redis-port PORT          first Redis port                          [HTTP + ${REDIS_PORT_DISTANCE}]
@@ -64,6 +66,8 @@ export interface NodeSpec {
   readonly logPath: string;
   /** Whether the node joins an existing cluster instead of being an initial member. */
   readonly joins?: boolean;
+  /** Role of a joining node, if it is not a voter. */
+  readonly role?: "read-replica";
 }
 
 /** Node flags that are passed through to every node. */
@@ -84,6 +88,8 @@ export interface ClusterOptions {
    * Whether `--nodes` was given. Otherwise an existing directory determines the number of nodes.
    */
   readonly nodesGiven: boolean;
+  /** Minimum number of read replicas, in addition to `nodes`. Defaults to 0. */
+  readonly readReplicas?: number;
   /** HTTP port of the first node. */
   readonly port: number;
   /** Peer port of the first node. */
@@ -117,6 +123,7 @@ function readFlags(args: string[]) {
       strict: true,
       options: {
         nodes: text,
+        "read-replicas": { ...text, default: "0" },
         port: { ...text, default: "7001" },
         "peer-port": text,
         "redis-port": text,
@@ -147,7 +154,10 @@ function readFlags(args: string[]) {
 export function parseOptions(args: string[]): ClusterOptions | undefined {
   const values = readFlags(args);
   if (values.help) return undefined;
-  const count = integer(values.nodes ?? String(NODES_DEFAULT), "--nodes", 1, NODES_MAX);
+  const voters = integer(values.nodes ?? String(NODES_DEFAULT), "--nodes", 1, NODES_MAX);
+  const readReplicasMax = Math.min(READ_REPLICAS_MAX, NODES_MAX - voters);
+  const readReplicas = integer(values["read-replicas"], "--read-replicas", 0, readReplicasMax);
+  const count = voters + readReplicas;
   const firstPort = integer(values.port, "--port", 1, PORT_MAX - count + 1);
   if (values.data === "") throw new ClusterError("--data takes a directory: got nothing");
   const dataDir = resolve(values.data);
@@ -173,14 +183,15 @@ export function parseOptions(args: string[]): ClusterOptions | undefined {
   const nodesGiven = values.nodes !== undefined;
   const partitions = integer(values.partitions, "--partitions", 1, PARTITIONS_MAX);
   const place = { port: firstPort, peerPort, ...redisPorts, dataDir };
-  const nodes = Array.from({ length: count }, (_, index) => nodeSpec(index + 1, place));
+  const nodes = Array.from({ length: voters }, (_, index) => nodeSpec(index + 1, place));
   const restart = !values["no-restart"];
   const nodeOptions = NODE_OPTIONS.flatMap((name) => {
     const given = (values as Record<string, unknown>)[name] as string[] | undefined;
     return given?.flatMap((value) => [`--${name}`, value]) ?? [];
   });
   if (values.tiering) nodeOptions.push("--tiering");
-  return { ...place, nodes, nodesGiven, partitions, fresh: values.fresh, restart, nodeOptions };
+  const shape = { nodes, nodesGiven, partitions, ...readReplicas > 0 && { readReplicas } };
+  return { ...place, ...shape, fresh: values.fresh, restart, nodeOptions };
 }
 
 /** Throws ClusterError if two port ranges overlap. */

@@ -191,3 +191,8 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffe
 }
 
 export { prefixEnd } from "./key_ranges.ts";
+
+/** Returns a copy of `text`. V8 may represent a substring as a view that keeps its parent alive. */
+export function copyString(text: string): string {
+  return ` ${text}`.slice(1);
+}

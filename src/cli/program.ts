@@ -10,6 +10,7 @@ import { addCompletionCommand } from "./commands/completion.ts";
 import { addDenoKvCommands } from "./commands/deno_kv.ts";
 import { addExportImportCommands } from "./commands/export.ts";
 import { addFollowCommand } from "./commands/follow.ts";
+import { addHotCommand } from "./commands/hot.ts";
 import { addReadCommands } from "./commands/read.ts";
 import { addStatusCommand } from "./commands/status.ts";
 import { addTopCommand } from "./commands/top.ts";
@@ -75,6 +76,7 @@ export function createProgram(io: Io): Command {
   addClusterCommands(program, run);
   addBenchCommand(program, run);
   addTopCommand(program, run);
+  addHotCommand(program, run);
   addCompletionCommand(program, run);
   setOutput(program, io);
   return program;

@@ -3,7 +3,7 @@
 
 import type { LoadCounts } from "../base/load_view.ts";
 import type { TieringView } from "../base/tiering_view.ts";
-import type { CallOptions } from "./types.ts";
+import type { CallOptions, Key } from "./types.ts";
 
 /** Response of `GET /cluster`: the cluster as one node sees it. Unknown fields are preserved. */
 export interface ClusterView {
@@ -72,6 +72,35 @@ export interface ClusterView {
   }[];
 }
 
+/** The busiest keys during a sampling. */
+export interface HotKeys {
+  /** Reads and writes of all keys. */
+  readonly accessesPerSecond: number;
+  /** The keys, busiest first. Their rates are lower bounds. */
+  readonly keys: readonly {
+    readonly key: Key;
+    /** Set if `key` is only the first 256 bytes or so of the key. */
+    readonly truncated?: true;
+    readonly partition: number;
+    /** Name of the partition's leader, if it is known. */
+    readonly leader?: string;
+    readonly readsPerSecond: number;
+    readonly writesPerSecond: number;
+    /** Fraction of all accesses. */
+    readonly share: number;
+  }[];
+  /** Names of the members whose load is missing, because they are silent, busy or too old. */
+  readonly unknown: readonly string[];
+}
+
+/** Options of {@linkcode Admin.hotKeys}. */
+export interface HotKeysOptions extends CallOptions {
+  /** Time to sample, at most 30 seconds. Defaults to 5 seconds. */
+  readonly durationMs?: number;
+  /** Number of keys to return, at most 100. Defaults to 10. */
+  readonly limit?: number;
+}
+
 /**
  * Cluster administration. A method resolves once the change is accepted, which means that it is
  * durable. Failures are `PontoonError`s: `conflict` if the change is not possible now, and
@@ -113,6 +142,13 @@ export interface Admin {
   move(partition: number, from: string, to: string, options?: CallOptions): Promise<void>;
   /** Transfers the leadership of a partition. `to` is the new leader's name or node ID. */
   transfer(partition: number, to: string, options?: CallOptions): Promise<void>;
+  /** Keeps a partition's leader in `zone` whenever it has a voter there. Null clears the preference. */
+  preferZone(partition: number, zone: string | null, options?: CallOptions): Promise<void>;
+  /**
+   * Samples the reads and writes on all members, and returns the busiest keys. It needs the roles
+   * admin and read, for all keys. The default timeout is the duration plus 10 seconds.
+   */
+  hotKeys(options?: HotKeysOptions): Promise<HotKeys>;
   /**
    * Releases the locks of transactions that are stuck because `partition` is permanently lost, and
    * returns the number of abandoned transactions. This can leave a transaction partly applied, but

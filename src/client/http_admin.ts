@@ -1,10 +1,15 @@
 // Implements `Admin` over the HTTP API. A change that may have been applied is never retried.
 
-import type { Admin, ClusterView } from "./admin.ts";
+import type { Admin, ClusterView, HotKeys, HotKeysOptions } from "./admin.ts";
 import type { CallExecutor } from "./calls/call_executor.ts";
+import { decodeKeyFields, type KeyFields } from "./encoding/key.ts";
 import { PontoonError } from "./error.ts";
 import type { CallOptions } from "./types.ts";
 import { type CallResponse, classifyResponse, type RetryDecision } from "./calls/retry_policy.ts";
+
+const HOT_DURATION_MS_DEFAULT = 5000;
+/** Time that a request for hot keys gets beyond the sampling. */
+const HOT_RESPONSE_MS = 10_000;
 
 export class HttpAdmin implements Admin {
   readonly #caller: CallExecutor;
@@ -68,6 +73,30 @@ export class HttpAdmin implements Admin {
 
   transfer(partition: number, to: string, options?: CallOptions): Promise<void> {
     return this.#change("/cluster/transfer", { partition, to }, options);
+  }
+
+  preferZone(partition: number, zone: string | null, options?: CallOptions): Promise<void> {
+    return this.#change(`/cluster/partitions/${partition}/zone`, { preferredZone: zone }, options);
+  }
+
+  async hotKeys(options: HotKeysOptions = {}): Promise<HotKeys> {
+    const { durationMs = HOT_DURATION_MS_DEFAULT, limit, ...rest } = options;
+    const response = await this.#caller.call({
+      method: "POST",
+      route: "/cluster/hot",
+      target: "/cluster/hot",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ durationMs, limit }),
+      partition: undefined,
+      kind: "read",
+      waitMs: durationMs,
+    }, { ...rest, timeoutMs: rest.timeoutMs ?? durationMs + HOT_RESPONSE_MS });
+    const found: HotKeys & { keys: KeyFields[] } = JSON.parse(response.text);
+    const keys = found.keys.map((fields) => {
+      const { key64: _, ...rates } = fields as HotKeys["keys"][number] & KeyFields;
+      return { ...rates, key: decodeKeyFields(fields as KeyFields) };
+    });
+    return { ...found, keys };
   }
 
   async abandon(partition: number, options?: CallOptions): Promise<number> {

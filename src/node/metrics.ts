@@ -88,6 +88,10 @@ export interface PartitionStats {
   readonly load: LoadCounts;
   /** Approximate size of the data in memory and on disk. */
   readonly dataBytes: number;
+  /** Number of keys that have a TTL. */
+  readonly expiringKeys: number;
+  /** Number of expired keys that the replica has removed since it was loaded. */
+  readonly expiredKeys: number;
   /** Number of client sessions in the idempotency table. */
   readonly sessions: number;
   readonly rememberedOutcomes: number;

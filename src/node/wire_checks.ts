@@ -10,6 +10,7 @@ import type * as Api from "./api_types.ts";
 import type { ControlRequest, ControlResponse } from "./cluster/control_messages.ts";
 import type { RequestKind } from "./peer_codec.ts";
 import type { ManyReadPiece } from "./read_many_codec.ts";
+import type { KeySample } from "./report/hot_keys.ts";
 import type { NodeReport } from "./report/node_report.ts";
 import type { ReservationResponse } from "./reservation_codec.ts";
 import type { LeadsResponse } from "./routing/leader_discovery.ts";
@@ -92,6 +93,7 @@ export type WireChecks = [
   AssertNone<Difference<MetaResult, Wire.WireMetaResponse>>,
   AssertNone<Difference<LeadsResponse, Wire.WireLeadsResponse>>,
   AssertNone<Difference<NodeReport, Wire.WireReportResponse>>,
+  AssertNone<Difference<KeySample, Wire.WireHotKeysResponse>>,
   AssertNone<Difference<ControlRequest, Wire.WireControlRequest>>,
   AssertNone<Difference<ControlResponse, Wire.WireControlResponse>>,
 ];

@@ -10,6 +10,7 @@ import {
 } from "../base/limits.ts";
 import type { Address, Connection } from "../platform/ports.ts";
 import { Client, type ConnectionHandle } from "./client.ts";
+import { CommandTimer } from "./command_timer.ts";
 import { UNBLOCKED } from "./blocking/blocking_call.ts";
 import { Pipeline } from "./execution/pipeline.ts";
 import { ErrorReply, type PushReply, type Reply } from "../redis_data/resp/reply.ts";
@@ -46,6 +47,7 @@ export class ClientConnection implements ConnectionHandle {
   readonly #parser = new RequestParser();
   readonly #replies = new ReplyBuffer();
   readonly #pipeline: Pipeline;
+  readonly #timer: CommandTimer;
   /**
    * Reader that keeps reading during a blocking command, which is the only way to detect a
    * disconnect.
@@ -73,8 +75,13 @@ export class ClientConnection implements ConnectionHandle {
     this.#connection = connection;
     const nowMs = context.clock.monotonicMs();
     this.client = new Client(id, connection.remote, local, isClusterMode, nowMs, this);
+    const timer = this.#timer = new CommandTimer(context, this.client);
     this.#pipeline = new Pipeline(context, this.client, {
-      answer: (reply) => this.#queueReply(reply),
+      expect: (name, words, state) => timer.start(name, words, state),
+      answer: (reply, followsAtOnce = false) => {
+        timer.finish(reply, followsAtOnce);
+        this.#queueReply(reply);
+      },
       unsentBytes: () => this.#replies.length,
       waitForDrain: () => this.#write(),
     });
@@ -171,6 +178,7 @@ export class ClientConnection implements ConnectionHandle {
   }
 
   watchForDisconnect(onGone: () => void): void {
+    this.#timer.block();
     void this.#write();
     this.#ahead ??= new ReadAhead(this.#connection);
     this.#ahead.watch(onGone);

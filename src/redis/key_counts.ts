@@ -16,11 +16,18 @@ import {
 /** Time for which counts are cached, because some clients send INFO on every connect. */
 const COUNTED_FOR_MS = 5000;
 
+interface KeyCount {
+  keys: number;
+  /** Number of the keys that have a TTL. */
+  expiring: number;
+}
+
 export class KeyCounts {
-  readonly #service: Pick<NodeService, "cluster" | "dataPartitions" | "scanPage">;
+  readonly #service: Pick<NodeService, "cluster" | "dataPartitions" | "scanPage" | "stats">;
   readonly #clock: Clock;
   readonly #options: RequestOptions;
-  #others: readonly number[] = [];
+  /** Counts of databases 1 to 15, for each partition that has such keys. */
+  #others = new Map<PartitionId, readonly KeyCount[]>();
   #countedMs = -Infinity;
   #counting: Promise<void> | undefined;
 
@@ -31,14 +38,23 @@ export class KeyCounts {
   }
 
   /**
-   * Key counts by database, as of the last scan. The total covers only partitions with a replica on
-   * this node.
+   * Key counts by database, as of the last scan. Database 0 covers only the partitions with a
+   * replica on this node.
    */
-  get all(): readonly number[] {
-    const { partitions } = this.#service.cluster();
-    const total = partitions.reduce((sum, { keys = 0 }) => sum + keys, 0);
-    const others = this.#others.reduce((sum, count) => sum + count, 0);
-    return [Math.max(0, total - others), ...this.#others];
+  get all(): readonly KeyCount[] {
+    const counts = Array.from({ length: DATABASES }, () => ({ keys: 0, expiring: 0 }));
+    const add = (database: number, { keys, expiring }: KeyCount, sign = 1) => {
+      counts[database].keys += sign * keys;
+      counts[database].expiring += sign * expiring;
+    };
+    for (const { keys = 0 } of this.#service.cluster().partitions) counts[0].keys += keys;
+    for (const { partition, expiringKeys } of this.#service.stats().partitions) {
+      counts[0].expiring += expiringKeys;
+      for (const count of this.#others.get(partition) ?? []) add(0, count, -1);
+    }
+    for (const others of this.#others.values()) others.forEach((count, i) => add(i + 1, count));
+    counts[0].expiring = Math.max(0, Math.min(counts[0].expiring, counts[0].keys));
+    return counts;
   }
 
   /**
@@ -54,19 +70,27 @@ export class KeyCounts {
   }
 
   async #count(): Promise<void> {
-    const others: number[] = new Array(DATABASES - 1).fill(0);
+    const others = new Map<PartitionId, KeyCount[]>();
     for (const partition of this.#service.dataPartitions()) {
-      if (await this.#countIn(partition, PREFIXED_DATABASES_RANGE, 1) === 0) continue;
-      for (let i = 0; i < others.length; i++) {
-        const [range] = rangesOfDatabase(i + 1);
-        others[i] += await this.#countIn(partition, range, Infinity);
+      if ((await this.#countIn(partition, PREFIXED_DATABASES_RANGE, 1)).keys === 0) {
+        continue;
       }
+      const counts: KeyCount[] = [];
+      for (let database = 1; database < DATABASES; database++) {
+        const [range] = rangesOfDatabase(database);
+        counts.push(await this.#countIn(partition, range, Infinity));
+      }
+      others.set(partition, counts);
     }
     this.#others = others;
   }
 
-  async #countIn(partition: PartitionId, range: KeyRange, most: number): Promise<number> {
-    let sum = 0;
+  async #countIn(
+    partition: PartitionId,
+    range: KeyRange,
+    most: number,
+  ): Promise<KeyCount> {
+    const count = { keys: 0, expiring: 0 };
     let query: PageQuery | undefined = {
       ...range,
       reverse: false,
@@ -74,12 +98,15 @@ export class KeyCounts {
       limit: Math.min(most, Number.MAX_SAFE_INTEGER),
       sizeBytesMax: REDIS_COUNT_PAGE_SIZE_BYTES,
     };
-    while (query !== undefined && sum < most) {
+    while (query !== undefined && count.keys < most) {
       const page = await this.#service.scanPage(partition, query, {}, this.#options);
       if (!page.ok) throw new Error(page.detail);
-      sum += page.count;
+      count.keys += page.count;
+      count.expiring += page.expiringCount ?? 0;
       query = page.resume === undefined ? undefined : pageAfter(query, page.resume);
+      // A local page is ready at once, so without this the loop would block the event loop.
+      if (query !== undefined) await new Promise<void>((resume) => this.#clock.defer(resume));
     }
-    return sum;
+    return count;
   }
 }

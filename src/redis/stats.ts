@@ -15,7 +15,19 @@ const NOTHING = {
 
 type Counts = typeof NOTHING;
 
+/** Statistics of one command. A rejected call was not executed, and a failed call was. */
+interface CommandCounts {
+  calls: number;
+  durationUs: number;
+  rejectedCalls: number;
+  failedCalls: number;
+}
+
 export class RedisStats {
+  /** Statistics of the commands that have been received, by name. */
+  readonly commands = new Map<string, CommandCounts>();
+  /** Number of expired keys at the last reset. */
+  expiredBefore = 0;
   /** Highest memory usage that INFO has observed. */
   peakBytes = 0;
   #counts: Counts = { ...NOTHING };
@@ -28,6 +40,15 @@ export class RedisStats {
 
   get counts(): Counts {
     return this.#counts;
+  }
+
+  forCommand(name: string): CommandCounts {
+    let counts = this.commands.get(name);
+    if (counts === undefined) {
+      counts = { calls: 0, durationUs: 0, rejectedCalls: 0, failedCalls: 0 };
+      this.commands.set(name, counts);
+    }
+    return counts;
   }
 
   /**
@@ -46,7 +67,9 @@ export class RedisStats {
   }
 
   /** Resets the counters. */
-  reset(nowMs: number): void {
+  reset(nowMs: number, expiredKeys: number): void {
+    this.commands.clear();
+    this.expiredBefore = expiredKeys;
     this.#counts = { ...NOTHING };
     this.#before = { atMs: nowMs, counts: NOTHING };
   }

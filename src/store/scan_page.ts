@@ -37,6 +37,8 @@ export interface Page {
   readonly records: readonly RecordView[];
   /** Number of live records found. It is the only result of a `count` query. */
   readonly count: number;
+  /** Number of the counted records that have an expiry. Only a `count` query that found one sets it. */
+  readonly expiringCount?: number;
   /**
    * Last key examined, if the page ended before the end of the range. The scan resumes after it.
    */
@@ -63,24 +65,31 @@ export function readPage(
     return { records: found, count: 0, resume: undefined };
   }
   let count = 0;
+  let expiringCount = 0;
   let examined = 0;
   let sizeBytes = 0;
   let last: StoredRecord | undefined;
+  const toPage = (resume: Key | undefined): Page => (
+    { records: found, count, resume, ...(expiringCount === 0 ? {} : { expiringCount }) }
+  );
   for (const record of records.range(start, end, reverse)) {
     if (count >= limit || sizeBytes >= sizeBytesMax || examined >= SCAN_EXAMINED_MAX) {
-      return { records: found, count, resume: last?.key };
+      return toPage(last?.key);
     }
     examined++;
     last = record;
     const { expiresAtMs } = record;
     if (expiresAtMs !== undefined && expiresAtMs <= timeMs) continue;
     count++;
-    if (want === "count") continue;
+    if (want === "count") {
+      if (expiresAtMs !== undefined) expiringCount++;
+      continue;
+    }
     found.push(want === "keys" ? record.view("") : record.copy());
     sizeBytes += want === "keys" ? record.keyLength : records.sizeOf(record);
   }
-  if (locked === undefined) return { records: found, count, resume: undefined };
-  return { records: found, count, resume: last?.key, ...(last === undefined ? { locked } : {}) };
+  if (locked === undefined) return toPage(undefined);
+  return { ...toPage(last?.key), ...(last === undefined ? { locked } : {}) };
 }
 
 /** Returns the query for the page that follows the key `resume`. */

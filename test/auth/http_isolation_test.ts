@@ -129,6 +129,7 @@ const FOR_ADMINS: readonly Case[] = [
   ["POST", `/cluster/partitions/${PARTITION}/transfer`, { to: "n2" }],
   ["POST", `/cluster/partitions/${PARTITION}/zone`, { preferredZone: "a" }],
   ["POST", `/cluster/partitions/${PARTITION}/abandon`, {}],
+  ["POST", "/cluster/hot", {}],
 ];
 
 /** Reads a body to its end, or the first chunks of a stream that has none. */

@@ -15,6 +15,7 @@ import {
   decodeWriteResponse,
   encodeBatchResponse,
   encodeCutRequest,
+  encodeHotKeysRequest,
   encodeItemsRequest,
   encodeJsonResponse,
   encodeLeadsRequest,
@@ -480,6 +481,14 @@ export const SAMPLES = {
     readReservationRequest,
   ),
   "reservation response": json({ ok: true, isHeld: true, appliedIndex: 9 }),
+
+  "hot-keys request": encodeOnly(() => encodeHotKeysRequest(5000)),
+  "hot-keys response": json({
+    ok: true,
+    durationMs: 5001,
+    total: 9,
+    keys: [{ key: "k", reads: 7, writes: 1 }],
+  }),
 
   "value request": sample(
     VALUE_QUERY,

@@ -1,10 +1,13 @@
-// Tests that the load counters count every client operation once, on the node that executes it.
+// Tests that the load counters count every client operation once, on the node that executes it,
+// and that sampling finds the busiest keys.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { sumLoads } from "../../src/base/load_view.ts";
+import { KeySummary } from "../../src/node/report/hot_keys.ts";
 import { preloadInterpreter } from "../../src/redis/lua/scripts.ts";
 import { TestClient } from "../redis/client.ts";
 import { Incarnation } from "./clock.ts";
+import { SeededRandom } from "./random.ts";
 import { sleep, withSdkCluster } from "./sdk_cluster.ts";
 
 const OPTIONS = { nodes: 3, partitions: 2, redis: true };
@@ -82,4 +85,78 @@ Deno.test("every operation counts once, whichever node and frontend receives it"
       readLoad([cluster.nodes[0]]).reads,
     );
   });
+});
+
+Deno.test("hot keys rank a key with 30% of the reads first, over HTTP, the SDK and Redis", async () => {
+  await withSdkCluster(OPTIONS, async ({ cluster, fetch, connect }) => {
+    const kv = await connect();
+    const random = new SeededRandom(1);
+    const redis = await Promise.all(cluster.nodes.map((node) => dialRedis(cluster, node)));
+    const readers = {
+      http: (keys, i) =>
+        Promise.all(
+          keys.map(async (key) =>
+            await (await fetch(`http://${cluster.nodes[i % 3].name}:80/key/${key}`)).text()
+          ),
+        ),
+      sdk: (keys, i) =>
+        Promise.all(
+          keys.map((key) => kv.get(key, { consistency: i % 2 ? "stale" : "linearizable" })),
+        ),
+      redis: (keys, i) => redis[i % 3].pipeline(keys.map((key) => ["GET", key])),
+    };
+    for (const [hot, read] of Object.entries(readers)) {
+      const sampling = kv.admin.hotKeys({ durationMs: 2000, limit: 3 });
+      await sleep(100);
+      for (let i = 0; i < 30; i++) {
+        const drawKey = (_, j) => j < 3 ? hot : `k${random.int(100_000)}`;
+        await read(Array.from({ length: 10 }, drawKey), i);
+      }
+      const { keys: [first, second], unknown } = await sampling;
+      assertEquals([first.key, first.partition, unknown], [hot, kv.partitionOf(hot), []]);
+      assertAlmostEquals(first.readsPerSecond, 45, 1);
+      assertAlmostEquals(first.share, 0.3, 0.01);
+      assert(second.readsPerSecond < 2);
+    }
+  });
+});
+
+Deno.test("hot keys include every kind of write, and name the members that are missing", async () => {
+  await withSdkCluster(OPTIONS, async ({ cluster, connect }) => {
+    const kv = await connect();
+    const [binary, long] = [Uint8Array.of(255), "x" + "é".repeat(200)];
+    const other = ["b", "c", "d", "e"].find((key) => kv.partitionOf(key) !== kv.partitionOf("a"));
+    const sampling = kv.admin.hotKeys({ durationMs: 1000 });
+    await sleep(100);
+    await Promise.all([kv.set(binary, 1), kv.set(long, 1), kv.increment("a")]);
+    await kv.txn({ then: ["a", other].map((key) => ({ op: "put", key, value: 1 })) });
+    const { keys } = await sampling;
+    assertEquals(
+      new Set(keys.map((hot) => [hot.key, hot.truncated, Math.round(hot.writesPerSecond)])),
+      new Set([["a", undefined, 2], [other, undefined, 1], [binary, undefined, 1], [
+        long.slice(0, 128),
+        true,
+        1,
+      ]]),
+    );
+
+    const { api } = cluster.nodes[0].life.running.node;
+    cluster.nodes[2].crash();
+    const responses = await Promise.all(Array.from({ length: 5 }, () => api.findHotKeys(100, 1)));
+    assertEquals(responses[0].unknown, [cluster.nodes[2].name]);
+    assertEquals(responses.map(({ code }) => code), [...new Array(4), "overloaded"]);
+  });
+});
+
+Deno.test("a summary of bounded size finds the hot keys among 100,000, also if they start late", () => {
+  const random = new SeededRandom(1);
+  const summary = new KeySummary();
+  for (let i = 0; i < 300_000; i++) {
+    const isLate = i >= 200_000 && i % 100 === 99;
+    summary.add(i % 10 < 3 ? "hot" : isLate ? "late" : `k${random.int(100_000)}`, isLate);
+  }
+  const top = summary.listTop();
+  assertEquals(top[0], { key: "hot", reads: 90_000, writes: 0 });
+  assertEquals([top[1].key, top.length], ["late", 100]);
+  assertAlmostEquals(top[1].writes, 1000, 20);
 });

@@ -195,6 +195,7 @@ const INPUTS: Readonly<Record<string, readonly HttpInput[]>> = {
   "POST /kv/{database}/watch": denoKv("watch", (i) => field(1, ...field(1, ...denoKvKey(i)))),
   "GET /cluster/hash": [get("/cluster/hash", "keys")],
   "POST /cluster/members": document("/cluster/members", { action: "drain", node: "none" }),
+  "POST /cluster/hot": document("/cluster/hot", { durationMs: 1 }),
   "POST /cluster/level": document("/cluster/level", { action: "raise" }),
   "POST /cluster/revisions": document("/cluster/revisions", { floor: 1 }),
   "POST /cluster/replicas": document("/cluster/replicas", { copies: 3 }),

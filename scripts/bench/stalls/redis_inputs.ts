@@ -99,6 +99,7 @@ const CONSTANT = (
   "ping,echo x,auth x,hello 3,quit,reset,select 1,client id,client getname,client setname x," +
   "client setinfo lib-name x,client info,client list,client kill id 0,client unblock 0," +
   "client reply on,client no-evict on,client caching yes,client trackinginfo,client getredir,info all," +
+  "slowlog get -1,slowlog len,slowlog reset,latency latest," +
   "config set save x,config resetstat,time,role,wait 0 0,save,bgsave,bgrewriteaof,lastsave," +
   "shutdown abort,debug x,command,command count,command list,cluster slots,cluster shards," +
   "cluster nodes,cluster info,cluster myid,cluster keyslot x,readonly,readwrite,asking,multi," +

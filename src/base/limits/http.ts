@@ -178,3 +178,12 @@ export const KV_CONNECT_IDS_KNOWN_MAX = 1000;
 export const KV_CONNECT_SPARE_WRITERS_MAX = 8;
 /** Responses per turn. Fewer cost extra turns, and more leave the client idle. */
 export const KV_CONNECT_RESPONSES_PER_TURN = 16;
+
+/** Maximum time for which one request samples hot keys. It is well below a request's timeout. */
+export const HOT_SAMPLING_MS_MAX = 30_000;
+/** Maximum number of concurrent samplings of hot keys on a node. Each adds work to every request. */
+export const HOT_SAMPLINGS_MAX = 4;
+/** Maximum number of hot keys in a response. */
+export const HOT_KEYS_MAX = 100;
+/** Number of keys that a sampling tracks. It finds every key with over 0.2% of a node's accesses. */
+export const HOT_SUMMARY_KEYS_MAX = 1024;

@@ -341,3 +341,5 @@ export const REDIS_REPLY_SHORT_PIECE_SIZE_BYTES = 4 * KiB;
 export const REDIS_REPLY_PIECE_SIZE_BYTES = 128 * KiB;
 /** The length from which a string is kept apart, because joining it with others would copy it. */
 export const REDIS_REPLY_LONG_LENGTH = 16 * 1024;
+/** Maximum of `slowlog-max-len`. An entry takes up to 5 KiB. */
+export const REDIS_SLOW_LOG_ENTRIES_MAX = 4096;

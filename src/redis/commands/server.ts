@@ -48,14 +48,30 @@ function memoryFields({ memoryBytes, service, tally }: RedisContext): Fields {
 function keyspaceFields({ keyCounts }: RedisContext, { principal }: Client): Fields {
   const fields: Record<string, string> = {};
   if (principal?.roles.has("read") === false) return fields;
-  keyCounts.all.forEach((keys, database) => {
+  keyCounts.all.forEach(({ keys, expiring }, database) => {
     if (principal !== undefined && !allowsKey(principal, prefixOfDatabase(database))) return;
-    if (keys > 0) fields[`db${database}`] = `keys=${keys},expires=0,avg_ttl=0`;
+    if (keys > 0) fields[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=0`;
   });
   return fields;
 }
 
-function statsFields({ channels, clock, tally, tracking }: RedisContext): Fields {
+/** Counts the keys that this node's replicas have removed because they expired. */
+function countExpiredKeys({ service }: RedisContext): number {
+  return service.stats().partitions.reduce((sum, { expiredKeys }) => sum + expiredKeys, 0);
+}
+
+function commandFields({ tally }: RedisContext): Fields {
+  return Object.fromEntries(
+    Array.from(tally.commands, ([name, { calls, durationUs, rejectedCalls, failedCalls }]) => [
+      `cmdstat_${name}`,
+      `calls=${calls},usec=${durationUs},usec_per_call=${(durationUs / (calls || 1)).toFixed(2)},` +
+      `rejected_calls=${rejectedCalls},failed_calls=${failedCalls}`,
+    ]),
+  );
+}
+
+function statsFields(context: RedisContext): Fields {
+  const { channels, clock, tally, tracking } = context;
   const { connections, commands, readBytes, writtenBytes, hits, misses } = tally.counts;
   const perSecond = tally.perSecond(clock.monotonicMs());
   return {
@@ -66,6 +82,7 @@ function statsFields({ channels, clock, tally, tracking }: RedisContext): Fields
     total_net_output_bytes: writtenBytes,
     instantaneous_input_kbps: (perSecond.readBytes / 1024).toFixed(2),
     instantaneous_output_kbps: (perSecond.writtenBytes / 1024).toFixed(2),
+    expired_keys: Math.max(0, countExpiredKeys(context) - tally.expiredBefore),
     evicted_keys: 0,
     keyspace_hits: hits,
     keyspace_misses: misses,
@@ -117,19 +134,20 @@ const SECTIONS: Readonly<Record<string, (context: RedisContext, call: Call) => F
     used_cpu_sys: "0.000000",
     used_cpu_user: (service.stats().cpuSeconds ?? 0).toFixed(6),
   }),
+  Commandstats: commandFields,
   Cluster: (_, call) => ({ cluster_enabled: reportMode(call) === "cluster" ? 1 : 0 }),
   Keyspace: (context, { client }) => keyspaceFields(context, client),
 };
 
-const ALL_SECTIONS: ReadonlySet<string> = new Set(["all", "default", "everything"]);
-
 function info(call: Call): Reply {
   const { context, words } = call;
   const wanted = new Set(words.slice(1).map((name) => name.toLowerCase()));
-  const all = wanted.size === 0 || [...wanted].some((name) => ALL_SECTIONS.has(name));
+  const all = wanted.has("all") || wanted.has("everything");
+  const defaults = wanted.size === 0 || wanted.has("default");
   const parts: string[] = [];
   for (const [name, fieldsOf] of Object.entries(SECTIONS)) {
-    if (!all && !wanted.has(name.toLowerCase())) continue;
+    const isDefault = name !== "Commandstats";
+    if (!all && !(defaults && isDefault) && !wanted.has(name.toLowerCase())) continue;
     const lines = Object.entries(fieldsOf(context, call)).map(([field, value]) =>
       `${field}:${value}\r\n`
     );
@@ -143,9 +161,10 @@ function info(call: Call): Reply {
  * behaviour.
  */
 function listSettings(call: Call): Fields {
-  const { encodings, notifications, port, service } = call.context;
+  const { encodings, notifications, port, service, slowLog } = call.context;
   return {
     ...encodings.settings(),
+    ...slowLog.settings(),
     appendfsync: "always",
     appendonly: "yes",
     "cluster-enabled": reportMode(call) === "cluster" ? "yes" : "no",
@@ -171,8 +190,8 @@ function configGet(call: Call): Reply {
 }
 
 /**
- * Handles CONFIG SET. Only notification flags and encoding thresholds can change. Any other setting
- * is accepted only with its current value, because it comes from the node's flags.
+ * Handles CONFIG SET. Only notification flags, encoding thresholds and the slow log can change. Any
+ * other setting is accepted only with its current value, because it comes from the node's flags.
  */
 function configSet(call: Call): Reply {
   const { context, words } = call;
@@ -198,6 +217,7 @@ function configSet(call: Call): Reply {
     }
     if (String(settings[name]) === words[at + 1].toLowerCase()) continue;
     if (context.encodings.set(name, words[at + 1])) continue;
+    if (context.slowLog.set(name, words[at + 1])) continue;
     throw new CommandError(
       `ERR CONFIG SET failed (possibly related to argument '${name}') - can't set immutable config`,
     );
@@ -250,7 +270,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: -4,
     flags: ["admin", "noscript", ...BASE.flags],
     since: "2.0.0",
-    summary: "Sets notification flags or encoding thresholds; other settings are immutable.",
+    summary: "Sets notification flags, encoding thresholds or the slow log; the rest is immutable.",
     answer: configSet,
   },
   {
@@ -261,7 +281,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     since: "2.0.0",
     summary: "Resets the statistics.",
     answer: ({ context }) => {
-      context.tally.reset(context.clock.monotonicMs());
+      context.tally.reset(context.clock.monotonicMs(), countExpiredKeys(context));
       return OK;
     },
   },

@@ -22,6 +22,7 @@ import { PUBSUB_COMMANDS } from "./pubsub.ts";
 import { SCRIPTING_COMMANDS } from "./scripting.ts";
 import { SENTINEL_COMMANDS } from "./sentinel.ts";
 import { SERVER_COMMANDS } from "./server.ts";
+import { SLOWLOG_COMMANDS } from "./slowlog.ts";
 import { STRING_COMMANDS } from "./strings.ts";
 import { STRUCTURE_COMMANDS } from "./structures/mod.ts";
 import { TRACKING_COMMANDS } from "./tracking.ts";
@@ -38,6 +39,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...CLIENT_COMMANDS,
     ...TRACKING_COMMANDS,
     ...SERVER_COMMANDS,
+    ...SLOWLOG_COMMANDS,
     ...INTROSPECTION_COMMANDS,
     ...CLUSTER_COMMANDS,
     ...SENTINEL_COMMANDS,

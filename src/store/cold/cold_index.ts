@@ -87,6 +87,8 @@ export class ColdIndex implements ColdValues, ColdManifest {
   /** Content types by number. The array is replaced when it grows, so clones share it. */
   types: readonly string[];
   size: number;
+  /** Number of records that have an expiry. */
+  expiringCount: number;
   /** Memory of the leaves, including leaves that are shared with clones. */
   sizeBytes: number;
   /** Leaves in key order. The first has an empty fence, and only a sole leaf can be empty. */
@@ -105,6 +107,7 @@ export class ColdIndex implements ColdValues, ColdManifest {
     this.liveBytes = new Map(from?.liveBytes);
     this.types = from?.types ?? [];
     this.size = from?.size ?? 0;
+    this.expiringCount = from?.expiringCount ?? 0;
     this.#leaves = from ? from.#leaves.slice() : [new Leaf("", this.#owner)];
     this.sizeBytes = from?.sizeBytes ?? this.#leaves[0].sizeBytes;
     this.#dueLeaves = from ? from.#dueLeaves.clone() : newTreeSet(compareDue);
@@ -328,6 +331,7 @@ export class ColdIndex implements ColdValues, ColdManifest {
     const splitAt = isLast ? leaf.used : undefined;
     leaf.insert(key, added);
     this.size++;
+    if (added.expiresAtMs !== Infinity) this.expiringCount++;
     this.#setDue(leaf, Math.min(leaf.dueMs, added.expiresAtMs));
     this.#endChange(this.#position, splitAt);
     return true;
@@ -358,6 +362,7 @@ export class ColdIndex implements ColdValues, ColdManifest {
     if (!body.isInline) this.#countLive(body.address, -measureFileEntry(key.length, body));
     leaf.remove(sought.at);
     this.size--;
+    if (body.expiresAtMs !== Infinity) this.expiringCount--;
     if (body.expiresAtMs === leaf.dueMs) this.#setDue(leaf, leaf.findEarliestExpiry(leaf.dueMs));
     this.#endChange(position);
     if (leaf.used < COLD_LEAF_SIZE_BYTES / 4 && !this.#join(position - 1)) this.#join(position);
@@ -449,6 +454,7 @@ export class ColdIndex implements ColdValues, ColdManifest {
     const leaf = new Leaf(fence, this.#owner, bytes);
     this.#leaves.push(leaf);
     this.sizeBytes += leaf.sizeBytes;
+    if (dueMs !== Infinity) this.expiringCount += leaf.countExpiring();
     this.#setDue(leaf, dueMs);
   }
 }

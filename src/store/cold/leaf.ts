@@ -310,6 +310,14 @@ export class Leaf {
     this.#replace(at, at + HEAD_BYTES + shared, writeHead(0, shared, bytes[1] - shared, bytes[2]));
   }
 
+  /** Counts the entries that have an expiry. */
+  countExpiring(): number {
+    const { bytes, used } = this;
+    let count = 0;
+    for (let at = 0; at < used; at = skipEntry(bytes, at)) if (bytes[at + 2] & WITH_EXPIRY) count++;
+    return count;
+  }
+
   /** Returns the earliest expiry, or Infinity. No entry may expire before `floorMs`. */
   findEarliestExpiry(floorMs = 0): PartitionTimeMs {
     const { bytes, used } = this;

@@ -67,6 +67,13 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "every page query needs a size limit, but a page that only counts keys has no size",
     "REDIS_COUNT_PAGE_SIZE_BYTES",
   ],
+  [
+    "it bounds a diagnostic, which `../load_test.ts` or the Redis tests drive to the bound",
+    "HOT_KEYS_MAX",
+    "HOT_SAMPLINGS_MAX",
+    "HOT_SUMMARY_KEYS_MAX",
+    "REDIS_SLOW_LOG_ENTRIES_MAX",
+  ],
   ["only the assertions between limits use it", "ENTRY_SIZE_BYTES_MAX"],
   [
     "it must fit the simulated nodes' largest value of 1 MiB, and no run sends that much at once",

@@ -40,6 +40,7 @@ function assertMatches(index, model, random, drawKey) {
   const sorted = [...model.values()].sort((a, b) => a.key < b.key ? -1 : 1);
   const keysOf = (records) => Array.from(records, ({ key }) => key).join();
   assertEquals(index.size, model.size);
+  assertEquals(index.expiringCount, sorted.filter((one) => one.expiresAtMs !== undefined).length);
   const found = log.read(() => Array.from(index.range("", undefined), (one) => one.view()));
   assertEquals(JSON.stringify(found), JSON.stringify(sorted));
   for (let i = 0; i < 4; i++) {

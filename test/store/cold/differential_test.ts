@@ -210,6 +210,7 @@ function assertSameReads(tiered: TieredDriver, plain, { pick, compare }: Workloa
   }
   const readMetadata = (store) => [
     store.size,
+    store.expiryCounts.expiringKeys,
     store.nextExpiryMs(),
     store.lists(key) !== undefined,
     store.page({ ...query, want: "keys" }, "pass"),

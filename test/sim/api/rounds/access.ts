@@ -85,6 +85,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "GET /cluster/partitions/{partition}/copy": { roles: "r", query: invalid },
   "GET /cluster/partitions/{partition}/changes": { roles: "r", query: invalid },
   "GET /cluster/moment": { roles: "r", query: invalid },
+  "POST /cluster/hot": admin,
   "POST /cluster/edits": admin,
   "GET /health/live": open,
   "GET /health/ready": open,

@@ -90,6 +90,24 @@ async function checkMetrics(http: NodeClient, view: Json): Promise<void> {
   assert(after.get(puts)! > (before.get(puts) ?? 0), "a write was not counted");
 }
 
+/** Checks that a key that is read throughout a sampling is listed. */
+async function checkHotKeys({ round }: NodeClient): Promise<void> {
+  const { kv, name } = round;
+  let [readCount, isOver] = [0, false];
+  const sampling = kv.admin.hotKeys({ durationMs: 1000, limit: 100 }).finally(() => isOver = true);
+  const read = async () => {
+    for (; !isOver; await new Promise((resume) => setTimeout(resume, 20))) {
+      await kv.get(`${name}-hot`);
+      readCount++;
+    }
+  };
+  const [{ keys, unknown }] = await Promise.all([sampling, read()]);
+  const found = keys.find(({ key }) => key === `${name}-hot`);
+  assertEquals(found?.writesPerSecond ?? 0, 0);
+  const isExplained = unknown.length > 0 || keys.length === 100 || readCount < 10;
+  assert(found !== undefined || isExplained, `${readCount} reads were not sampled`);
+}
+
 async function checkDashboard(http: NodeClient, view: Json): Promise<void> {
   using stream = await http.open({ method: "GET", path: "/dashboard/events" });
   await expectEventually(http.round, "the dashboard showed every leader", () => {
@@ -150,7 +168,9 @@ export async function checkStatus(round: Round): Promise<void> {
     );
   }
   const checks = [checkHashes, checkMetrics, checkDashboard];
-  for (const check of isLast ? checks : [random.pick(checks)]) await check(http, view);
+  for (const check of isLast ? [...checks, checkHotKeys] : [random.pick(checks)]) {
+    await check(http, view);
+  }
   // Building the descriptions takes much CPU time.
   if (isLast && random.chance(0.4)) await checkDescriptions(http);
 }

@@ -35,3 +35,35 @@ export function computeLoadRates(before: LoadCounts, now: LoadCounts, spanMs: nu
     writtenBytes: rate("writtenBytes"),
   };
 }
+
+/** The parts of a cluster view that determine who can lead. */
+interface Leadership {
+  readonly members: readonly {
+    readonly nodeId: string;
+    readonly name: string;
+    readonly state: string;
+    readonly reachable: boolean;
+    readonly zone?: string;
+    readonly role?: string;
+  }[];
+  readonly routing: readonly { readonly leader?: string; readonly preferredZone?: string }[];
+}
+
+/**
+ * Returns the names of the members that lead nothing because they outnumber the partitions. A member
+ * that is not meant to lead is not listed.
+ */
+export function findIdleMembers({ members, routing }: Leadership): string[] {
+  if (routing.some(({ leader }) => leader === undefined)) return [];
+  const candidates = members.filter(({ state, reachable, role, zone }) =>
+    state === "active" && reachable && role !== "read-replica" &&
+    routing.some(({ preferredZone = zone }) => preferredZone === zone)
+  );
+  if (candidates.length <= routing.length) return [];
+  const leaders = new Set(routing.map(({ leader }) => leader));
+  return candidates.filter(({ nodeId }) => !leaders.has(nodeId)).map(({ name }) => name).sort();
+}
+
+/** Advice for a cluster that has idle members. */
+export const MORE_PARTITIONS_ADVICE =
+  "To spread the load further, migrate to a cluster with more partitions.";

@@ -1,7 +1,8 @@
 // Pure functions that compute statistics from consecutive cluster samples and render `kv top`.
 
+import { computeLoadRates, type LoadCounts, sumLoads } from "../base/load_view.ts";
 import type { ClusterView } from "../client/mod.ts";
-import { durationText, formatCount, tableLines, truncate } from "./format.ts";
+import { durationText, formatCount, sizeText, tableLines, truncate } from "./format.ts";
 import { newestView, type NodeResponse } from "./endpoints.ts";
 
 /** One sample of all nodes. */
@@ -19,6 +20,8 @@ interface PartitionStats {
   readonly term: number;
   readonly commitIndex: number;
   readonly entriesPerSecond: number;
+  /** Rates per second on all replicas. Undefined if no node has reported them. */
+  readonly load: LoadCounts | undefined;
   readonly lag: number;
   readonly health: string;
 }
@@ -32,6 +35,8 @@ interface NodeStats {
   readonly leads: number;
   readonly holds: number;
   readonly entriesPerSecond: number;
+  /** Rates per second. Undefined if the node is down or too old. */
+  readonly load: LoadCounts | undefined;
   readonly answerMs: number;
 }
 
@@ -40,6 +45,7 @@ export interface Stats {
   readonly nodes: readonly NodeStats[];
   readonly partitions: readonly PartitionStats[];
   readonly entriesPerSecond: number;
+  readonly load: LoadCounts | undefined;
   readonly readMs: number | undefined;
 }
 
@@ -62,12 +68,39 @@ function highestCommitIndex(views: readonly ClusterView[], partition: number): n
   return commitIndex;
 }
 
+interface ReplicaRates {
+  readonly nodeId: string;
+  readonly partition: number;
+  readonly rates: LoadCounts;
+}
+
+/** Returns the rates of the replicas that have reported their load in both samples. */
+function listReplicaRates(before: Sample, now: Sample): ReplicaRates[] {
+  const earlier = new Map(
+    collectViews(before).flatMap(({ nodeId, partitions }) =>
+      partitions.map(({ partition, load }) => [`${nodeId} ${partition}`, load] as const)
+    ),
+  );
+  return collectViews(now).flatMap(({ nodeId, partitions }) =>
+    partitions.flatMap(({ partition, load }) => {
+      const start = earlier.get(`${nodeId} ${partition}`);
+      if (start === undefined || load === undefined) return [];
+      return [{ nodeId, partition, rates: computeLoadRates(start, load, now.atMs - before.atMs) }];
+    })
+  );
+}
+
+function sumRates(replicas: readonly ReplicaRates[]): LoadCounts | undefined {
+  return replicas.length === 0 ? undefined : sumLoads(replicas.map(({ rates }) => rates));
+}
+
 /** Computes the statistics between two samples. `before` is undefined for the first sample. */
 export function computeStats(before: Sample | undefined, now: Sample): Stats {
   const views = collectViews(now);
   const newest = newestView(now.nodes);
   const earlier = before === undefined ? [] : collectViews(before);
   const seconds = before === undefined ? 0 : (now.atMs - before.atMs) / 1000;
+  const rates = before === undefined ? [] : listReplicaRates(before, now);
   const names = new Map((newest?.members ?? []).map(({ nodeId, name }) => [nodeId, name]));
   const partitions = (newest?.routing ?? []).map(({ partition }): PartitionStats => {
     // Among the replicas that know a leader, trust the one with the highest term.
@@ -87,6 +120,7 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       term: seen[0]?.term ?? 0,
       commitIndex,
       entriesPerSecond: Math.max(0, entries),
+      load: sumRates(rates.filter((replica) => replica.partition === partition)),
       lag: Math.max(0, ...(leading?.replicas ?? []).map(({ lag }) => lag ?? 0)),
       health: leading?.health ?? seen[0]?.health ?? "unknown",
     };
@@ -105,6 +139,7 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       ).length,
       entriesPerSecond: led.reduce((sum, one) =>
         sum + one.entriesPerSecond, 0),
+      load: sumRates(rates.filter(({ nodeId }) => nodeId === body?.nodeId)),
       answerMs: durationMs,
     };
   });
@@ -113,6 +148,7 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
     nodes,
     partitions,
     entriesPerSecond: partitions.reduce((sum, one) => sum + one.entriesPerSecond, 0),
+    load: sumRates(rates),
     readMs: now.readMs,
   };
 }
@@ -169,7 +205,16 @@ export function screenLines(history: readonly Stats[], options: ScreenOptions): 
   const figure = (title: string, value: string, more: string, values: readonly number[]) =>
     truncate(`${title.padEnd(9)}${value.padStart(10)}  ${more.padEnd(20)}`, columns) +
     (columns > 56 ? ` ${sparkline(values)}` : "");
+  const loadFigure = (count: "reads" | "writes", size: "readBytes" | "writtenBytes") =>
+    figure(
+      count,
+      now.load === undefined ? "-" : `${formatCount(now.load[count])}/s`,
+      now.load === undefined ? "" : `${sizeText(now.load[size])}/s`,
+      recent.map(({ load }) => load?.[count] ?? 0),
+    );
   lines.push(
+    loadFigure("reads", "readBytes"),
+    loadFigure("writes", "writtenBytes"),
     figure(
       "entries",
       `${formatCount(now.entriesPerSecond)}/s`,
@@ -177,7 +222,7 @@ export function screenLines(history: readonly Stats[], options: ScreenOptions): 
       rates,
     ),
     figure(
-      "read",
+      "latency",
       now.readMs === undefined ? "failed" : `${now.readMs.toFixed(1)} ms`,
       reads.length === 0
         ? ""
@@ -207,6 +252,8 @@ function nodeLines(stats: Stats, columns: number, paint: Paint): string[] {
       state: node.up ? node.state : "down",
       leads: node.leads,
       holds: node.holds,
+      "reads/s": node.load?.reads,
+      "writes/s": node.load?.writes,
       "entries/s": node.entriesPerSecond,
       answersIn: node.up ? durationText(node.answerMs) : "-",
     })),
@@ -221,16 +268,20 @@ function nodeLines(stats: Stats, columns: number, paint: Paint): string[] {
 
 /** Renders the partition table, sorted with unhealthy partitions first and then by throughput. */
 function partitionLines(stats: Stats, columns: number, paint: Paint): string[] {
+  const countRequests = ({ load }: PartitionStats) => load ? load.reads + load.writes : 0;
   const sorted = stats.partitions.toSorted((a, b) =>
-    Number(a.health === "ok") - Number(b.health === "ok") ||
+    Number(a.health === "ok") - Number(b.health === "ok") || countRequests(b) - countRequests(a) ||
     b.entriesPerSecond - a.entriesPerSecond || a.partition - b.partition
   );
   const [title, ...rows] = tableLines(
-    sorted.map(({ partition, leader, term, commitIndex, entriesPerSecond, lag, health }) => ({
+    sorted.map(({ partition, leader, term, commitIndex, entriesPerSecond, load, lag, health }) => ({
       partition,
       leader,
       term,
       commit: commitIndex,
+      "reads/s": load?.reads,
+      "writes/s": load?.writes,
+      "bytes/s": load && load.readBytes + load.writtenBytes,
       "entries/s": entriesPerSecond,
       lag,
       health,
@@ -251,9 +302,11 @@ export function plainLine(stats: Stats): string {
   const down = stats.nodes.filter(({ up }) => !up).map(({ name }) => name);
   const leads = stats.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");
   const lag = Math.max(0, ...stats.partitions.map((one) => one.lag));
+  const { load } = stats;
   const read = stats.readMs === undefined ? "failed" : `${stats.readMs.toFixed(1)} ms`;
   return `${
     formatCount(stats.entriesPerSecond)
   } entries/s  read ${read}  leads ${leads}  lag ${lag}` +
+    (load ? `  ${formatCount(load.reads)} reads/s  ${formatCount(load.writes)} writes/s` : "") +
     (down.length === 0 ? "" : `  down ${down.join(" ")}`);
 }

@@ -16,6 +16,7 @@ import { dataPartitions, type Finding, type Tone } from "./finding.ts";
 import {
   farMembers,
   fewNodes,
+  fewPartitions,
   leavingMembers,
   mixedVersions,
   movesInProgress,
@@ -74,6 +75,7 @@ export function summarizeHealth(view: DashboardView): Health {
     ...farMembers(view),
     ...mixedVersions(view),
     ...fewNodes(view),
+    ...fewPartitions(view),
   ].sort((a, b) => ORDER.indexOf(a.tone) - ORDER.indexOf(b.tone));
   const [first, ...more] = findings;
   if (first === undefined || first.tone === "note") {

@@ -1,6 +1,7 @@
 // Health checks for conditions that are not faults: drains, replica moves, clock skew, distant
 // members, mixed versions and small clusters. All are pure functions.
 
+import { MORE_PARTITIONS_ADVICE } from "../base/load_view.ts";
 import { type Finding, sinceLast } from "./finding.ts";
 import type { DashboardView } from "./view.ts";
 import { bytes, counted, describeMove, duration, list } from "./format.ts";
@@ -106,6 +107,18 @@ export function mixedVersions({ members }: DashboardView): Finding[] {
     tone: "note",
     what: `The nodes run different versions: ${list(versions)}.`,
     doing: "Adjacent versions are compatible during a rolling upgrade.",
+  }];
+}
+
+export function fewPartitions({ idleMembers = [] }: DashboardView): Finding[] {
+  if (idleMembers.length === 0) return [];
+  return [{
+    tone: "note",
+    what: `${list(idleMembers)} ${
+      idleMembers.length === 1 ? "leads" : "lead"
+    } nothing, because there are fewer partitions than nodes.`,
+    doing: MORE_PARTITIONS_ADVICE,
+    members: idleMembers,
   }];
 }
 

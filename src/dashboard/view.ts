@@ -1,6 +1,7 @@
 // Types of the cluster view that a node streams to its dashboard, and the function that applies a
 // delta. The server (`http/dashboard`) and the page (`dashboard/page`) share them.
 
+import type { LoadCounts } from "../base/load_view.ts";
 import type { TieringView } from "../base/tiering_view.ts";
 import type { ToleranceView } from "../base/tolerance_view.ts";
 
@@ -82,6 +83,8 @@ export interface ReplicaCell {
   readonly unapplied?: number;
   /** Fault description: `corrupt: …` or `awaiting-snapshot`. */
   readonly trouble?: string;
+  /** Operations that its node has executed. Omitted without a report, and by older versions. */
+  readonly load?: LoadCounts;
 }
 
 export interface PartitionRow {
@@ -93,6 +96,7 @@ export interface PartitionRow {
   readonly term?: number;
   readonly commitIndex?: number;
   readonly keys?: number;
+  readonly dataBytes?: number;
   /** Long-held transaction locks: their age and count, sample keys, and the partitions involved. */
   readonly locks?: {
     readonly forMs: number;
@@ -154,6 +158,8 @@ export interface DashboardView {
   readonly members: readonly MemberRow[];
   /** Omitted until the serving node has a cluster map. */
   readonly tolerance?: ToleranceView;
+  /** Names of the members that lead nothing because there are too few partitions. */
+  readonly idleMembers?: readonly string[];
   /** Partitions, sorted by number. */
   readonly partitions: readonly PartitionRow[];
   readonly moves: readonly MoveRow[];

@@ -6,7 +6,7 @@
 import { type MetricValue, Registry } from "prom-client";
 import { DURATION_BOUNDS_SECONDS, type DurationHistogram } from "../base/histogram.ts";
 import { METRICS_DETAILED_MAX } from "../base/limits.ts";
-import type { LoadCounts } from "../base/load_view.ts";
+import { findIdleMembers, type LoadCounts } from "../base/load_view.ts";
 import { FAILURE_DOMAINS, type ToleranceView } from "../base/tolerance_view.ts";
 import { type NodeStats, OPERATIONS, type PartitionStats } from "../node/metrics.ts";
 import { ACCESS_DENIALS } from "./access/permissions.ts";
@@ -224,6 +224,11 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     core.filter(({ reachable }) => !reachable).length,
   );
   addReadReplicas(gauge, view);
+  gauge(
+    "members_idle",
+    "Members that lead nothing because there are too few partitions.",
+    findIdleMembers(view).length,
+  );
   gauge("moves", "Replica moves in progress, according to this node.", view.moves.length);
   addTiering(families, stats.tiering);
   addLinks(families, stats.links);

@@ -2,6 +2,7 @@
 // and state hashes. Their requests are validated without a schema.
 
 import type { NodeId } from "../base/ids.ts";
+import { findIdleMembers } from "../base/load_view.ts";
 import { failure, unknownMember } from "../node/errors.ts";
 import type { Failure, NodeService } from "../node/service.ts";
 import { wantsPage } from "./dashboard/routes.ts";
@@ -89,7 +90,9 @@ function selectMembers(
 export const status: Handler = async (_request, { service }, { path, query }) => {
   parseQuery(query, []);
   const view = await service.tolerance(true);
-  return view === undefined ? failureResponse(NO_MAP, path, false) : Response.json(view);
+  if (view === undefined) return failureResponse(NO_MAP, path, false);
+  const idleMembers = findIdleMembers(service.cluster());
+  return Response.json({ ...view, ...(idleMembers.length === 0 ? {} : { idleMembers }) });
 };
 
 /**

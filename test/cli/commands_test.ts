@@ -249,7 +249,7 @@ Deno.test("top prints samples as lines, as JSON and as a live screen", async () 
   const options = ["--interval", "200ms", "--count", "2"];
   assertMatch(
     (await kv(["top", ...options])).out,
-    /^(\d.* entries\/s {2}read .* leads n1:4 {2}lag \d+\n){2}$/,
+    /^(\d.* entries\/s {2}read .* leads n1:4 {2}lag \d+ {2}[1-9]\d* reads\/s {2}\d+ writes\/s\n){2}$/,
   );
   const json = (await kv(["top", ...options, "-o", "json"])).out.trim().split("\n");
   assertEquals(JSON.parse(json[1]).nodes[0].leads, 4);

@@ -2,6 +2,7 @@
 // `transactions` and `endpoint`.
 
 import { type Command, InvalidArgumentError } from "commander";
+import { sumLoads } from "../../base/load_view.ts";
 import type { ClusterView } from "../../client/mod.ts";
 import type { Context, Run } from "../context.ts";
 import { EXIT, Exit, usage } from "../exit.ts";
@@ -77,9 +78,11 @@ export function addClusterCommands(program: Command, run: Run): void {
       accepted(context, "the cluster uses the highest level that all members support");
     }));
   const partition = program.command("partition")
-    .summary("manage partitions: list, move, transfer")
+    .summary("manage partitions: list, move, transfer, prefer")
     .description("Lists partitions, moves replicas and transfers leadership.");
-  partition.command("list").description("Lists the partitions.").action(run(listPartitions));
+  partition.command("list").description(
+    "Lists the partitions, with their reads and writes since each node started.",
+  ).action(run(listPartitions));
   partition.command("move").argument("<partition>", "partition number", parsePartition)
     .requiredOption("--from <node>", "name or nodeId of the source member")
     .requiredOption("--to <node>", "name or nodeId of the destination member")
@@ -95,6 +98,12 @@ export function addClusterCommands(program: Command, run: Run): void {
       await (await context.kv()).admin.transfer(Number(id), node);
       accepted(context, `${node} leads partition ${id}`);
     }));
+  partition.command("prefer").argument("[zone]", "zone that should have the leaders")
+    .option("--all", "change all partitions")
+    .option("--partition <n>", "change only this partition", parsePartition)
+    .option("--clear", "remove the preference")
+    .description("Keeps leaders in a zone whenever they have a voter there.")
+    .action(run(preferZone));
   const transactions = program.command("transactions")
     .summary("manage cross-partition transactions: abort")
     .description("Resolves stuck cross-partition transactions.");
@@ -127,6 +136,20 @@ export function addClusterCommands(program: Command, run: Run): void {
     )
     .option("--partition <n>", "compare only this partition", parsePartition)
     .action(run((context, _, options: { partition?: number }) => hashEndpoints(context, options)));
+}
+
+async function preferZone(
+  context: Context,
+  [zone]: (string | undefined)[],
+  { all, partition, clear }: { all?: boolean; partition?: number; clear?: boolean },
+): Promise<void> {
+  if ((zone === undefined) === !clear) throw usage("Specify either a zone or --clear");
+  if ((partition === undefined) === !all) throw usage("Specify either --all or --partition");
+  const { admin } = await context.kv();
+  const chosen = partition === undefined ? (await admin.view()).routing : [{ partition }];
+  for (const { partition } of chosen) await admin.preferZone(partition, zone ?? null);
+  const subject = all ? "every partition" : `partition ${partition}`;
+  accepted(context, `${subject} prefers ${zone === undefined ? "no zone" : `a leader in ${zone}`}`);
 }
 
 async function drain(
@@ -317,12 +340,16 @@ async function listPartitions(context: Context): Promise<void> {
   const name = createNameLookup(newest);
   print(
     context,
-    newest.routing.map(({ partition, slots, replicas, leader }) => {
+    newest.routing.map(({ partition, slots, replicas, leader, preferredZone }) => {
       // Prefer the leader's view, which is the most current.
       const views_ = views.filter(({ nodeId }) => nodeId === leader);
       const seen = [...views_, ...views].flatMap(({ partitions }) => partitions)
         .find((one) => one.partition === partition);
       const lags = seen?.replicas.map(({ lag }) => lag ?? 0) ?? [];
+      const loads = views.flatMap(({ partitions }) =>
+        partitions.find((replica) => replica.partition === partition)?.load ?? []
+      );
+      const load = loads.length === 0 ? undefined : sumLoads(loads);
       return {
         partition,
         leader: name(leader),
@@ -332,6 +359,11 @@ async function listPartitions(context: Context): Promise<void> {
         lag: lags.length === 0 ? undefined : Math.max(...lags),
         health: seen?.health,
         slots: slots.map(([start, end]) => `${start}-${end - 1}`).join(","),
+        keys: seen?.keys,
+        bytes: seen?.dataBytes,
+        reads: load?.reads,
+        writes: load?.writes,
+        preferredZone,
       };
     }),
   );

@@ -1,6 +1,7 @@
 // Implements `status`, which shows how many failures the cluster tolerates and what has failed.
 
 import { type Command, Option } from "commander";
+import { MORE_PARTITIONS_ADVICE } from "../../base/load_view.ts";
 import {
   describeMargins,
   FAILURE_DOMAINS,
@@ -15,6 +16,8 @@ import { durationText } from "../format.ts";
 /** Timeout per node. A node waits up to three seconds for the other members, and one response suffices. */
 const STATUS_TIMEOUT_MS = 5000;
 
+type StatusView = ToleranceView & { readonly idleMembers?: readonly string[] };
+
 export function addStatusCommand(program: Command, run: Run): void {
   program.command("status").summary("show how many failures the cluster tolerates")
     .description(
@@ -28,8 +31,8 @@ export function addStatusCommand(program: Command, run: Run): void {
 }
 
 /** Returns the view of the node that hears from the most members. */
-async function fetchTolerance(context: Context): Promise<ToleranceView> {
-  const responses = await queryAllNodes<ToleranceView>(
+async function fetchTolerance(context: Context): Promise<StatusView> {
+  const responses = await queryAllNodes<StatusView>(
     {
       token: context.token,
       fetch: context.fetch,
@@ -47,8 +50,8 @@ async function fetchTolerance(context: Context): Promise<ToleranceView> {
   throw new Exit(code, `${endpoint.name}: ${error}`);
 }
 
-function listLines(view: ToleranceView): [heading: string, text: string][] {
-  const { tolerates, brokenLinks, stalledDisks, silent } = view;
+function listLines(view: StatusView): [heading: string, text: string][] {
+  const { tolerates, brokenLinks, stalledDisks, silent, idleMembers } = view;
   const limits = new Set(FAILURE_DOMAINS.flatMap((domain) => tolerates[domain]?.limit ?? []));
   const links = brokenLinks.map(({ between: [a, b], isRelayed, forMs }) =>
     `${a} and ${b} have had no direct link for ${durationText(forMs)}, ` +
@@ -62,6 +65,13 @@ function listLines(view: ToleranceView): [heading: string, text: string][] {
     ["Members", silent.length === 0 ? "all respond" : `no response from ${silent.join(", ")}`],
     ...section("Links", links.length === 0 ? ["none broken between responding members"] : links),
     ["Disks", stalledDisks.length === 0 ? "none stalled" : `stalled on ${stalledDisks.join(", ")}`],
+    ...section(
+      "Warning",
+      idleMembers === undefined ? [] : [
+        `There are fewer partitions than nodes, so none is led by ${idleMembers.join(", ")}.`,
+        MORE_PARTITIONS_ADVICE,
+      ],
+    ),
   ];
 }
 

@@ -37,10 +37,10 @@ export function addTopCommand(program: Command, run: Run): void {
     .addHelpText(
       "after",
       `
-"entries" is the number of log entries committed per second in all partitions, mostly writes.
-"read" is the latency of one linearizable read through the SDK. "lag" is the number of entries by
-which the slowest replica is behind. Without a terminal, or with -o raw or -o json, each sample is
-one line.
+"reads" and "writes" count keys, on the node that executes the request; "kv hot" names the busiest.
+"entries" counts committed log entries, each of which can hold many writes. "latency" is that of one
+linearizable read through the SDK. "lag" is the number of entries by which the slowest replica is
+behind. Without a terminal, or with -o raw or -o json, each sample is one line.
 
   kv top
   kv top --count 1 -o json`,

@@ -5,6 +5,7 @@
 import { applyFrame, type DashboardFrame, type DashboardView } from "../view.ts";
 import { ApiError, errorText } from "./client.ts";
 import { sharedEvents } from "./cross_tab_stream.ts";
+import { LoadRates } from "./load_rates.ts";
 import { MetricsHistory } from "./metrics_history.ts";
 
 /** Connection state. `rejected` needs a valid token; `lost` is retried indefinitely. */
@@ -34,10 +35,7 @@ export class Live {
   seenMs = 0;
   readonly history = new MetricsHistory();
   readonly #listeners = new Set<() => void>();
-  /** Smoothed committed entries per second, by partition. */
-  readonly loads = new Map<number, number>();
-  #commits = new Map<number, number>();
-  #commitsMs = 0;
+  readonly loads = new LoadRates();
   readonly #moves = new Map<string, Progress>();
   #attempt: AbortController | undefined;
 
@@ -103,24 +101,9 @@ export class Live {
     this.view = view;
     this.seenMs = Date.now();
     this.history.push(view);
-    this.#measureLoads(view);
+    this.loads.push(view);
     this.#measureMoves(view);
     this.#become("live", "");
-  }
-
-  #measureLoads({ atMs, partitions }: DashboardView): void {
-    const spanMs = atMs - this.#commitsMs;
-    if (spanMs >= 0 && spanMs < RATE_GAP_MS) return;
-    for (const { partition, commitIndex } of partitions) {
-      if (commitIndex === undefined) continue;
-      const before = this.#commits.get(partition);
-      this.#commits.set(partition, commitIndex);
-      if (before === undefined || spanMs <= 0) continue;
-      const perSecond = 1000 * Math.max(0, commitIndex - before) / spanMs;
-      const smooth = this.loads.get(partition) ?? perSecond;
-      this.loads.set(partition, smooth + SMOOTHING * (perSecond - smooth));
-    }
-    this.#commitsMs = atMs;
   }
 
   #measureMoves({ atMs, moves }: DashboardView): void {

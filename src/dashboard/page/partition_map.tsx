@@ -7,7 +7,7 @@
 import { useState } from "hono/jsx/dom";
 import { isUnreachable } from "../finding.ts";
 import type { DashboardView, PartitionRow, ReplicaCell } from "../view.ts";
-import { counted, number, short } from "../format.ts";
+import { bytes, counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";
 import { CompactPartitionMap } from "./partition_map_compact.tsx";
 import { type CellKind, cellKind, describeCell, partitionTitle } from "./replica_cell.ts";
@@ -225,7 +225,7 @@ function PartitionCard(
     member.state === "active" && !isUnreachable(member) &&
     !replicas.some((cell) => cell.member === index)
   );
-  const load = live.loads.get(partition);
+  const load = live.loads.findPartition(row);
   return (
     <Dialog title={partitionTitle(partition)} onClose={onClose}>
       {operation !== undefined
@@ -239,7 +239,17 @@ function PartitionCard(
                 name="Committed"
                 value={row.commitIndex === undefined ? "–" : number(row.commitIndex)}
               />
-              <Fact name="Entries per second" value={load === undefined ? "–" : short(load)} />
+              {load === undefined ? null : (
+                <Fact
+                  name="Per second"
+                  value={`${short(load.reads)} reads, ${short(load.writes)} writes, ${
+                    bytes(load.readBytes + load.writtenBytes)
+                  }`}
+                />
+              )}
+              {row.dataBytes === undefined
+                ? null
+                : <Fact name="Data" value={bytes(row.dataBytes)} />}
               {isData
                 ? <Fact name="Keys" value={row.keys === undefined ? "–" : number(row.keys)} />
                 : null}

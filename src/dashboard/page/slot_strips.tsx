@@ -1,10 +1,12 @@
 /** @jsxRuntime automatic */
 /** @jsxImportSource hono/jsx/dom */
 /// <reference lib="dom" />
-// Heat map of write load, with one strip per node that shows the hash slots that the node leads.
+// Heat map of the load, with one strip per node that shows the hash slots that it leads or serves.
 
-import type { DashboardView, MemberRow, PartitionRow } from "../view.ts";
-import { counted, number, short } from "../format.ts";
+import { useState } from "hono/jsx/dom";
+import { type LoadCounts, sumLoads } from "../../base/load_view.ts";
+import type { DashboardView, PartitionRow } from "../view.ts";
+import { bytes, counted, number, short } from "../format.ts";
 import type { Live } from "./live.ts";
 import { isUnreachable } from "../finding.ts";
 import { colour, prepare, Section, useCanvas } from "./ui.tsx";
@@ -13,25 +15,25 @@ const SLOTS = 16384;
 const ROWS_TALL_MAX = 12;
 /** Number of colour steps above idle. */
 const HEATS = 5;
-/**
- * Lower bound of the scale's maximum in writes per second, so that light load does not look hot.
- */
+/** Rate per second below which a partition is idle. */
+const IDLE_BELOW = 0.5;
+/** Lower bound of the scale's maximum per second, so that light load does not look hot. */
 const SCALE_TOP_MIN = 100;
 
 /**
- * Maps a load to 0 (idle) or 1 to `HEATS`. The scale is logarithmic so that one hot partition does
- * not make all others look idle.
+ * Maps a load to 0 (idle) or 1 to `HEATS`. The square root keeps light load visible, and still
+ * sets apart a partition that has twice the load of the others.
  */
 function heatOf(load: number, hottest: number): number {
-  if (load < 0.5 || hottest <= 0) return 0;
-  return Math.max(1, Math.ceil(HEATS * Math.log1p(load) / Math.log1p(hottest)));
+  if (load < IDLE_BELOW || hottest <= 0) return 0;
+  return Math.max(1, Math.ceil(HEATS * Math.sqrt(load / hottest)));
 }
 
 /** Segment layout: at the slots' positions, or packed with the busiest first. */
 type Placement = "slots" | "packed";
 
 interface StripProps {
-  readonly led: readonly PartitionRow[];
+  readonly served: readonly PartitionRow[];
   readonly loads: ReadonlyMap<number, number>;
   readonly hottest: number;
   readonly height: number;
@@ -42,7 +44,7 @@ interface StripProps {
 }
 
 function Strip(props: StripProps) {
-  const { led, loads, hottest, height, label, placement, slotsMax } = props;
+  const { served, loads, hottest, height, label, placement, slotsMax } = props;
   const ref = useCanvas((canvas, width) => {
     const context = prepare(canvas, width, height);
     context.fillStyle = colour("track");
@@ -52,7 +54,7 @@ function Strip(props: StripProps) {
     const loadOf = ({ partition }: PartitionRow) => loads.get(partition) ?? 0;
     const whole = packed ? slotsMax : SLOTS;
     let filled = 0;
-    for (const row of packed ? led.toSorted((a, b) => loadOf(b) - loadOf(a)) : led) {
+    for (const row of packed ? served.toSorted((a, b) => loadOf(b) - loadOf(a)) : served) {
       context.fillStyle = heats[heatOf(loadOf(row), hottest)];
       for (const [start, end] of row.slots) {
         const x = width * (packed ? filled : start) / whole;
@@ -76,49 +78,80 @@ function slotCount(rows: readonly PartitionRow[]): number {
   );
 }
 
+/** The quantities that the heat map can show. */
+const MEASURES = {
+  requests: ({ reads, writes }: LoadCounts) => reads + writes,
+  reads: ({ reads }: LoadCounts) => reads,
+  writes: ({ writes }: LoadCounts) => writes,
+  bytes: ({ readBytes, writtenBytes }: LoadCounts) => readBytes + writtenBytes,
+} as const;
+type Measure = keyof typeof MEASURES;
+
 export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) {
+  const [measure, setMeasure] = useState<Measure>("requests");
   const { members, partitions } = view;
   const data = partitions.filter(({ partition }) => partition !== 0);
-  const loads = live.loads;
-  const hottest = Math.max(
-    SCALE_TOP_MIN,
-    ...data.map(({ partition }) => loads.get(partition) ?? 0),
-  );
+  const strips = members.map((member, index) => {
+    const rates = data.flatMap(({ partition }) => {
+      const found = live.loads.findReplica(partition, index);
+      return found === undefined ? [] : [[partition, found] as const];
+    });
+    const loads = new Map(rates.map(([partition, found]) => [partition, MEASURES[measure](found)]));
+    return {
+      member,
+      loads,
+      total: rates.length === 0 ? undefined : sumLoads(rates.map(([, found]) => found)),
+      led: data.filter(({ leader }) => leader === index),
+      // A follower serves stale reads.
+      served: data.filter(({ leader, partition }) =>
+        leader === index || (loads.get(partition) ?? 0) >= IDLE_BELOW
+      ),
+    };
+  });
+  const hottest = Math.max(SCALE_TOP_MIN, ...strips.flatMap(({ loads }) => [...loads.values()]));
   const tall = members.length <= ROWS_TALL_MAX;
-  const slotsMax = Math.max(
-    1,
-    ...members.map((_, index) => slotCount(data.filter(({ leader }) => leader === index))),
-  );
+  const slotsMax = Math.max(1, ...strips.map(({ served }) => slotCount(served)));
   const orphans = data.filter(({ leader }) => leader === undefined);
   return (
     <Section
       id="load"
       title="Leaders and load"
       note={tall
-        ? "The 16,384 hash slots from left to right, by leader; a stronger colour means more load"
-        : "The hash slots that each node leads, one segment per partition; a stronger colour means more load"}
+        ? "The 16,384 hash slots from left to right, on the nodes that lead or serve them"
+        : "The hash slots that each node leads or serves, one segment per partition"}
       side={
         <span class="legend">
+          <span class="verbs">
+            {(Object.keys(MEASURES) as Measure[]).map((name) => (
+              <button
+                type="button"
+                key={name}
+                aria-pressed={String(name === measure)}
+                onClick={() => setMeasure(name)}
+              >
+                {name}
+              </button>
+            ))}
+          </span>
           <span>idle</span>
           <span class="scale">
             {Array.from({ length: HEATS + 1 }, (_, i) => <i key={`h${i}`} class={`heat${i}`} />)}
           </span>
-          <span>{short(hottest)} writes/s</span>
+          <span>{measure === "bytes" ? bytes(hottest) : short(hottest)}/s</span>
         </span>
       }
     >
       <div class={`card strips${tall ? "" : " dense"}`}>
-        {members.map((member, index) => {
-          const led = data.filter(({ leader }) => leader === index);
-          const load = led.reduce((sum, { partition }) => sum + (loads.get(partition) ?? 0), 0);
+        {strips.map(({ member, loads, total, led, served }) => {
+          const [reads, writes] = total ? [short(total.reads), short(total.writes)] : ["–", "–"];
           const words = `${counted(led.length, "leader")}, ${number(slotCount(led))} slots, ${
-            short(load)
-          } writes per second`;
+            total ? `${reads} reads and ${writes} writes per second` : "unknown load"
+          }`;
           return (
             <div key={member.nodeId} class={`strip-row${isUnreachable(member) ? " silent" : ""}`}>
               <span class="name">{member.name}</span>
               <Strip
-                led={led}
+                served={served}
                 loads={loads}
                 hottest={hottest}
                 height={tall ? 18 : 7}
@@ -126,12 +159,17 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
                 slotsMax={slotsMax}
                 label={`${member.name}: ${words}`}
               />
-              <LoadFigures
-                member={member}
-                leaders={led.length}
-                slots={slotCount(led)}
-                load={load}
-              />
+              <span class="figures">
+                <span class="wide-only">
+                  <b>{led.length}</b> {led.length === 1 ? "leader" : "leaders"}
+                </span>
+                <span>
+                  <b>{reads}</b> reads/s
+                </span>
+                <span>
+                  <b>{writes}</b> writes/s
+                </span>
+              </span>
             </div>
           );
         })}
@@ -142,23 +180,5 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
         )}
       </div>
     </Section>
-  );
-}
-
-function LoadFigures(
-  props: { member: MemberRow; leaders: number; slots: number; load: number },
-) {
-  return (
-    <span class="figures">
-      <span>
-        <b>{props.leaders}</b> {props.leaders === 1 ? "leader" : "leaders"}
-      </span>
-      <span class="wide-only">
-        <b>{number(props.slots)}</b> slots
-      </span>
-      <span>
-        <b>{short(props.load)}</b> writes/s
-      </span>
-    </span>
   );
 }

@@ -2,6 +2,7 @@
 // are pure. Metrics that no node has reported are left undefined.
 
 import { META_PARTITION, type NodeId, type PartitionId } from "../../base/ids.ts";
+import { findIdleMembers } from "../../base/load_view.ts";
 import type {
   DashboardView,
   EventRow,
@@ -67,6 +68,7 @@ export function composeView(parts: ViewInputs): DashboardView {
       memberRow(member, cluster.nodeId, leads[index], fresh.get(member.nodeId), clocks, distances)
     ),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
+    idleMembers: findIdleMembers(cluster),
     partitions,
     moves: cluster.moves
       .filter(({ partition }) => partition !== META_PARTITION)
@@ -232,6 +234,7 @@ function partitionRow(
       behind: behind === undefined ? undefined : behind[nodeId] ?? 0,
       unapplied: replica?.unapplied,
       trouble: replica?.trouble,
+      ...(replica?.load === undefined ? {} : { load: replica.load }),
     }];
   });
   const waits = [...reported.values()].flatMap(({ leaderlessMs }) => leaderlessMs ?? []);
@@ -243,6 +246,7 @@ function partitionRow(
     term,
     commitIndex: commits.length === 0 ? undefined : Math.max(...commits),
     keys: leading?.keys ?? [...reported.values()].find(({ keys }) => keys !== undefined)?.keys,
+    ...(leading?.dataBytes === undefined ? {} : { dataBytes: leading.dataBytes }),
     locks: leading?.locks && { ...leading.locks, keys: leading.locks.keys.map(keyText) },
     leaderlessMs: leader !== undefined || waits.length === 0
       ? undefined

@@ -201,6 +201,9 @@ export const StatusSchema = z.object({
   ),
   stalledDisks: z.array(z.string()),
   silent: z.array(z.string()).openapi({ description: "Members that did not respond." }),
+  idleMembers: z.array(z.string()).optional().openapi({
+    description: "Members that lead nothing because there are too few partitions.",
+  }),
 }).openapi("Status");
 
 export const HealthSchema = z.object({

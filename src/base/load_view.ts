@@ -47,13 +47,15 @@ interface Leadership {
     readonly role?: string;
   }[];
   readonly routing: readonly { readonly leader?: string; readonly preferredZone?: string }[];
+  readonly leaderPlacement?: { readonly placement: string };
 }
 
 /**
  * Returns the names of the members that lead nothing because they outnumber the partitions. A member
  * that is not meant to lead is not listed.
  */
-export function findIdleMembers({ members, routing }: Leadership): string[] {
+export function findIdleMembers({ members, routing, leaderPlacement }: Leadership): string[] {
+  if (leaderPlacement?.placement === "gathered") return [];
   if (routing.some(({ leader }) => leader === undefined)) return [];
   const candidates = members.filter(({ state, reachable, role, zone }) =>
     state === "active" && reachable && role !== "read-replica" &&

@@ -3,7 +3,8 @@
 
 import type { LoadCounts } from "../base/load_view.ts";
 import type { TieringView } from "../base/tiering_view.ts";
-import type { CallOptions, Key } from "./types.ts";
+import type { Key } from "./encoding/key.ts";
+import type { CallOptions } from "./types.ts";
 
 /** Response of `GET /cluster`: the cluster as one node sees it. Unknown fields are preserved. */
 export interface ClusterView {

@@ -122,7 +122,7 @@ table { border-collapse: collapse; width: 100%; }
 .strip-row .name { font-weight: 560; overflow: hidden; text-overflow: ellipsis; white-space: nowrap; } .dense .name { font-weight: 450; color: var(--dim); }
 .strip-row.silent .name { color: var(--bad); }
 .strip { min-width: 0; } .strip canvas { display: block; border-radius: 3px; }
-.figures { display: grid; grid-template-columns: 78px 1fr 92px; color: var(--dim); font-size: 12.5px; text-align: right; gap: 6px; } .dense .figures { font-size: 11px; }
+.figures { display: grid; grid-template-columns: 1fr 92px 92px; color: var(--dim); font-size: 12.5px; text-align: right; gap: 6px; } .dense .figures { font-size: 11px; }
 .figures b { color: var(--text); font-weight: 560; }
 .strips .under { border: 0; padding: 4px 0 0; min-height: 0; }
 
@@ -187,7 +187,7 @@ kbd { border: 1px solid var(--line); border-bottom-width: 2px; border-radius: 5p
   .wrap { padding: 12px 14px 56px; } .identity span + span { display: none; } section { margin-top: 30px; } .health { margin: 20px 0 24px; padding-left: 14px; }
   .headline { grid-template-columns: repeat(3, 1fr); border-bottom: 0; } .headline > div { padding: 9px 10px; border-bottom: 1px solid var(--line); } .headline > div:nth-child(3n+1) { border-left: 0; padding-left: 0; } .headline dd { font-size: 19px; }
   .head .side { margin-left: 0; width: 100%; margin-top: 4px; } .keys { grid-template-columns: 1fr; } .key-list ul { max-height: 44vh; }
-  .strip-row { grid-template-columns: 42px minmax(0, 1fr) 164px; gap: 8px; } .figures { grid-template-columns: 68px 1fr; white-space: nowrap; } .wide-only { display: none; }
+  .strip-row { grid-template-columns: 42px minmax(0, 1fr) 164px; gap: 8px; } .figures { grid-template-columns: 1fr 1fr; white-space: nowrap; } .wide-only { display: none; }
   .work-row { grid-template-columns: minmax(0, 1fr) minmax(0, 1fr); gap: 2px 12px; } .work-row .what { grid-column: 1 / -1; } .work-row .what small { display: inline; margin-left: 8px; }
   .figure { text-align: left; } .work-row .figure:nth-of-type(2) { grid-area: 2 / 1; } .work-row .figure:nth-of-type(4) { grid-area: 2 / 2; } .work-row .chart:nth-of-type(3) { grid-area: 3 / 1; } .work-row .chart:nth-of-type(5) { grid-area: 3 / 2; }
   .move { grid-template-columns: 30px 1fr auto; } .move progress, .move .dim { grid-column: 2 / -1; }

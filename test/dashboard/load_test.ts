@@ -35,6 +35,7 @@ Deno.test("a member is idle only if it could lead, and the partitions are too fe
   assertEquals(find([...two, { leader: "a" }]), []);
   assertEquals(find([{ leader: "a" }, {}]), []);
   assertEquals(find(two.map(({ leader }) => ({ leader, preferredZone: leader }))), []);
+  assertEquals(find(two, {}, { leaderPlacement: { placement: "gathered" } }), []);
   for (const last of [{ role: "read-replica" }, { state: "drained" }, { reachable: false }]) {
     assertEquals(find(two, last), []);
   }

@@ -72,7 +72,7 @@ Deno.test("the slow log shows a token only its own commands, and nobody a passwo
     ["SET", "b/k", "v"],
   ]);
   for (const words of ["AUTH second", "AUTHH second", "CONFIG SET requirepass second"]) {
-    await client.call(...words.split(" "));
+    await client.pipeline([words.split(" ")]);
   }
   const listSets = async (token) =>
     (await listCommands(await node.client(token))).filter((text) => text.startsWith("SET"));

@@ -129,7 +129,7 @@ Deno.test("hot keys include every kind of write, and name the members that are m
     const sampling = kv.admin.hotKeys({ durationMs: 1000 });
     await sleep(100);
     await Promise.all([kv.set(binary, 1), kv.set(long, 1), kv.increment("a")]);
-    await kv.txn({ then: ["a", other].map((key) => ({ op: "put", key, value: 1 })) });
+    await kv.txn({ then: ["a", other].map((key) => ({ op: "put", key, value: "v" })) });
     const { keys } = await sampling;
     assertEquals(
       new Set(keys.map((hot) => [hot.key, hot.truncated, Math.round(hot.writesPerSecond)])),

@@ -121,7 +121,7 @@ export function SlotStrips({ live, view }: { live: Live; view: DashboardView }) 
         : "The hash slots that each node leads or serves, one segment per partition"}
       side={
         <span class="legend">
-          <span class="verbs">
+          <span class="segments">
             {(Object.keys(MEASURES) as Measure[]).map((name) => (
               <button
                 type="button"

@@ -6,6 +6,7 @@ import { CHECKPOINT_MUTANTS } from "./catalogue/checkpoints.ts";
 import { CLIENT_MUTANTS } from "./catalogue/clients.ts";
 import { COLD_TIER_MUTANTS } from "./catalogue/cold_tier.ts";
 import { REPAIR_MUTANTS } from "./catalogue/repair.ts";
+import { COLOCATION_MUTANTS } from "./catalogue/colocation.ts";
 import { CONFIGURATION_MUTANTS } from "./catalogue/configuration.ts";
 import { CLIENT_CACHE_MUTANTS } from "./catalogue/client_cache.ts";
 import { DATA_MUTANTS } from "./catalogue/data.ts";
@@ -58,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CROSS_PARTITION_MUTANTS,
   ...TXN_BATCH_MUTANTS,
   ...RESERVATION_MUTANTS,
+  ...COLOCATION_MUTANTS,
   ...TRANSACT_MUTANTS,
   ...CLIENT_MUTANTS,
   ...REDIS_MUTANTS,

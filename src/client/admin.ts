@@ -30,6 +30,12 @@ export interface ClusterView {
   readonly tiering?: TieringView;
   /** Replication factor of each data partition. Older versions omit it. */
   readonly copies?: number;
+  /** The leader placement that is in force, and why. Older versions omit it. */
+  readonly leaderPlacement?: {
+    readonly placement: "gathered" | "spread";
+    readonly setting: "auto" | "gathered" | "spread";
+    readonly reason: string;
+  };
   readonly members: readonly {
     readonly nodeId: string;
     readonly name: string;
@@ -139,6 +145,14 @@ export interface Admin {
     copies: number,
     options?: CallOptions & { readonly force?: boolean },
   ): Promise<{ readonly missing: number; readonly survives: number }>;
+  /**
+   * Sets the leader placement. `gathered` suits cross-partition transactions, `spread` suits other
+   * requests, and `auto`, the default, follows the workload.
+   */
+  setLeaderPlacement(
+    placement: "auto" | "gathered" | "spread",
+    options?: CallOptions,
+  ): Promise<void>;
   /** Moves a replica of a partition. `from` and `to` are names or node IDs. */
   move(partition: number, from: string, to: string, options?: CallOptions): Promise<void>;
   /** Transfers the leadership of a partition. `to` is the new leader's name or node ID. */

@@ -67,6 +67,13 @@ export class HttpAdmin implements Admin {
     return JSON.parse((await this.#post("/cluster/replicas", document, rest)).text);
   }
 
+  setLeaderPlacement(
+    placement: "auto" | "gathered" | "spread",
+    options?: CallOptions,
+  ): Promise<void> {
+    return this.#change("/cluster/leaders", { placement }, options);
+  }
+
   move(partition: number, from: string, to: string, options?: CallOptions): Promise<void> {
     return this.#change(`/cluster/partitions/${partition}/move`, { from, to }, options);
   }

@@ -33,6 +33,8 @@ export const enum ResponseTag {
   /** Responses of `value_codec.ts`. */
   Value = 0x84,
   NoValue = 0x85,
+  /** Response of `txn_forwarding_codec.ts`. */
+  Transaction = 0x86,
 }
 
 /** Returns a codec for a value that may be absent: a u8 flag, and then the value if it is 1. */

@@ -1,8 +1,8 @@
-// Pure functions that apply the `preferZone` and `raiseLevel` commands to the cluster map.
+// Pure functions that apply the commands for settings and the feature level to the cluster map.
 
 import { type LogIndex, META_PARTITION } from "../base/ids.ts";
 import { withEntry } from "./apply_members.ts";
-import type { PreferZone, RaiseLevel } from "./commands.ts";
+import type { PreferZone, RaiseLevel, RecordWorkload, SetLeaderPlacement } from "./commands.ts";
 import type { ClusterMap } from "./map.ts";
 import { changed, type MetaOutcome, rejected, UNCHANGED } from "./result.ts";
 
@@ -20,6 +20,29 @@ export function preferZone(map: ClusterMap, epoch: LogIndex, command: PreferZone
   const { preferredZone: _, ...rest } = entry;
   const wanted = zone === undefined ? rest : { ...rest, preferredZone: zone };
   return changed({ ...map, epoch, partitions: withEntry(map, wanted) });
+}
+
+export function setLeaderPlacement(
+  map: ClusterMap,
+  epoch: LogIndex,
+  { placement }: SetLeaderPlacement,
+): MetaOutcome {
+  const { leaderPlacement = "auto", ...rest } = map;
+  if (placement === leaderPlacement) return UNCHANGED;
+  return changed({
+    ...rest,
+    epoch,
+    ...(placement === "auto" ? {} : { leaderPlacement: placement }),
+  });
+}
+
+export function recordWorkload(
+  map: ClusterMap,
+  epoch: LogIndex,
+  { transactionsDominate }: RecordWorkload,
+): MetaOutcome {
+  if (transactionsDominate === (map.transactionsDominate ?? false)) return UNCHANGED;
+  return changed({ ...map, epoch, transactionsDominate });
 }
 
 /**

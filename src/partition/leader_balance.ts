@@ -1,12 +1,17 @@
 // Leader balancing as a semi-matching problem: plans leadership transfers so that each node leads
 // its weighted share of partitions. The assignment is optimal when no chain of transfers improves
-// it.
+// it. If the placement is `gathered`, the partitions of each replica set are first pinned to one node.
 //
 // Source: Harvey, Ladner, Lovász and Tamir, "Semi-matchings for bipartite graphs and load
 // balancing" (2006).
 
 import type { NodeId, PartitionId, ReplicaId } from "../base/ids.ts";
-import type { ClusterMap, PartitionEntry } from "./map.ts";
+import {
+  type ClusterMap,
+  findLeaderPlacement,
+  listReplicaSets,
+  type PartitionEntry,
+} from "./map.ts";
 import { type ClusterStatus, isDamaged } from "./status.ts";
 
 export interface LeaderTransfer {
@@ -19,9 +24,9 @@ export interface LeaderTransfer {
 interface Movable {
   readonly partition: PartitionId;
   /** Indexes of the nodes that may lead the partition. */
-  readonly candidates: readonly number[];
-  /** Whether the candidates are restricted to a preferred zone or to better links. */
-  readonly pinned: boolean;
+  candidates: readonly number[];
+  /** Whether the candidates are restricted to a preferred zone, better links or a gathering node. */
+  pinned: boolean;
 }
 
 /**
@@ -29,8 +34,8 @@ interface Movable {
  * partition to its known leader.
  *
  * Afterwards, the leader counts of equally weighted nodes differ by at most one, provided that
- * their replica counts do too and no partition has a preferred zone. A balanced cluster needs no
- * transfers. Partitions with a move in progress count toward their current leader but are not
+ * their replica counts do too, no partition has a preferred zone, and the placement is `spread`. A
+ * balanced cluster needs no transfers. Partitions with a move in progress count toward their current leader but are not
  * transferred. Partitions without a known leader are ignored.
  */
 export function planLeaders(
@@ -39,14 +44,15 @@ export function planLeaders(
   status: ClusterStatus,
 ): LeaderTransfer[] {
   const plan = new LeaderPlan(map, leaders, status);
+  if (findLeaderPlacement(map) === "gathered") plan.gather();
   plan.leaveIneligible();
   plan.even();
   return plan.transfers();
 }
 
-function keepLowest(nodes: readonly NodeId[], cost: (nodeId: NodeId) => number): NodeId[] {
+function keepLowest<Node>(nodes: readonly Node[], cost: (node: Node) => number): Node[] {
   const lowest = Math.min(...nodes.map(cost));
-  return nodes.filter((nodeId) => cost(nodeId) === lowest);
+  return nodes.filter((node) => cost(node) === lowest);
 }
 
 class LeaderPlan {
@@ -103,6 +109,33 @@ class LeaderPlan {
       candidates: preferred.length > 0 ? preferred : candidates,
       pinned: preferred.length > 0 || status.linkCosts.has(leader!),
     });
+  }
+
+  /**
+   * Pins the partitions of each replica set to one node. Zones and links come first, so that node is
+   * a candidate for as many of them as possible. A node that leads most of them keeps them, and so a
+   * node that returns from a failure causes no elections (invariant: placement-is-damped).
+   */
+  gather(): void {
+    const replicaSets = listReplicaSets(this.#map);
+    const all = this.#led.flatMap((led, from) => [...led].map((movable) => ({ movable, from })));
+    for (const set of Map.groupBy(all, ({ movable }) => replicaSets[movable.partition]).values()) {
+      if (set.length < 2) continue;
+      const countLed = (node: number) => set.filter(({ from }) => from === node).length;
+      const listAllowed = (node: number) =>
+        set.filter(({ movable }) => movable.candidates.includes(node));
+      const nodes = [...new Set(set.flatMap(({ movable }) => movable.candidates))];
+      const allowed = keepLowest(nodes, (node) => -listAllowed(node).length);
+      const fill = (node: number) =>
+        (this.#counts[node] - countLed(node) + set.length) / this.#weights[node];
+      const home = allowed.find((node) => 2 * countLed(node) > set.length) ??
+        keepLowest(keepLowest(allowed, fill), (node) => -countLed(node))[0];
+      for (const { movable, from } of listAllowed(home)) {
+        movable.candidates = [home];
+        movable.pinned = true;
+        this.#shift(movable, from, home);
+      }
+    }
   }
 
   /**

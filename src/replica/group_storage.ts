@@ -54,16 +54,8 @@ export class SharedGroupLog implements GroupLog {
   readonly #wal: Wal;
   readonly #snapshots: SnapshotStore;
   readonly #group: PartitionId;
-  readonly #onAppend: (entries: LogAppend["entries"]) => void;
 
-  /** Creates the adapter. `onAppend` is called with the entries of every append. */
-  constructor(
-    wal: Wal,
-    snapshots: SnapshotStore,
-    group: PartitionId,
-    onAppend: (entries: LogAppend["entries"]) => void = () => {},
-  ) {
-    this.#onAppend = onAppend;
+  constructor(wal: Wal, snapshots: SnapshotStore, group: PartitionId) {
     this.#wal = wal;
     this.#snapshots = snapshots;
     this.#group = group;
@@ -73,7 +65,6 @@ export class SharedGroupLog implements GroupLog {
     let level = 0;
     for (const { data } of entries) level = Math.max(level, readEntryLevel(data));
     this.#wal.requireLevel(level);
-    this.#onAppend(entries);
     this.#wal.append(
       {
         group: this.#group,

@@ -9,7 +9,7 @@ import { splitEdits } from "./collections/edits.ts";
 import { PrecomputedEdit } from "./collections/precomputed_edit.ts";
 import { countItems } from "./commands/operations.ts";
 import { isBatchedEntry } from "./entries/batched_entry.ts";
-import { decodeEnvelope, isPrepare, isResolutionEntry, readPartHead } from "./entries/envelope.ts";
+import { decodeEnvelope, isPrepare, isResolutionEntry, readSettle } from "./entries/envelope.ts";
 import { evaluateAhead } from "./extended_txn.ts";
 import type { PartitionState } from "./state.ts";
 import { decodePrepare } from "./txn/participant.ts";
@@ -62,7 +62,7 @@ export function precomputeEntry(
 ): Precomputation | undefined {
   const { transactions } = state;
   if (isResolutionEntry(data)) {
-    const head = readPartHead(data);
+    const head = readSettle(data);
     const prepared = head && transactions.find(head.attempt);
     if (prepared === undefined || !mayBeLarge(prepared.entry)) return undefined;
     const { txn } = prepared.envelope.command;

@@ -199,6 +199,7 @@ const CALLS: readonly Call[] = [
   post("/cluster/members", { action: "add" }, 400),
   post("/cluster/hot", { durationMs: 1 }),
   post("/cluster/level", { action: "raise" }),
+  post("/cluster/leaders", { placement: "gathered" }),
   post("/cluster/replicas", { copies: 5 }),
   post("/cluster/revisions", { floor: 1000 }),
   post("/cluster/transfer", { partition: 1, to: "n1" }),

@@ -41,6 +41,12 @@ import {
   readReservationRequest,
 } from "../../src/node/reservation_codec.ts";
 import {
+  decodeTxnResponse,
+  encodeTxnRequest,
+  encodeTxnResponse,
+  readTxnRequest,
+} from "../../src/node/txn_forwarding_codec.ts";
+import {
   decodeValueResponse,
   encodeValueRequest,
   encodeValueResponse,
@@ -270,7 +276,10 @@ function encodeBroadcast() {
   return new Promise((resolve) => {
     const broadcast = new Broadcast({
       nodeId: "self",
-      topology: { map: { members: [{ nodeId: "self" }, { nodeId: NODE }] } },
+      topology: {
+        map: { members: [{ nodeId: "self" }, { nodeId: NODE }] },
+        isReadReplica: () => false,
+      },
       clock: { defer: queueMicrotask.bind(globalThis), setTimer: () => ({ cancel() {} }) },
       transport: {
         versionOf: () => 255,
@@ -299,6 +308,21 @@ const peerValue = (value) =>
     () => encodeValueResponse(VALUE_QUERY, value),
     (bytes) => decodeValueResponse(VALUE_QUERY, bytes),
   );
+
+const FORWARDED_TXN = {
+  kind: "txn",
+  compares: [{ target: "exists", key: "a", exists: true }],
+  then: [{ kind: "get", key: "b" }],
+  else: [],
+  onFailure: "continue",
+  limits: {
+    valueSizeBytesMax: 1,
+    rangeKeysMax: 2,
+    workSizeBytesMax: 3,
+    answerSizeBytesMax: 4,
+    keptSizeBytesMax: 5,
+  },
+};
 
 /** Samples by name. A name is `<case> request` or `<case> response`, with an optional variant. */
 export const SAMPLES = {
@@ -489,6 +513,23 @@ export const SAMPLES = {
     total: 9,
     keys: [{ key: "k", reads: 7, writes: 1 }],
   }),
+
+  "transaction request": sample(
+    { command: FORWARDED_TXN, idempotency: undefined, limits: FORWARDED_TXN.limits },
+    encodeTxnRequest,
+    (bytes) => readTxnRequest(openRequest(bytes).reader),
+  ),
+  "transaction response": sample(
+    {
+      ok: true,
+      result: { kind: "txn", succeeded: false, revision: 0, results: [] },
+      replayed: true,
+      applied: new Map([[1, 9], [2, 11]]),
+      timeMs: 5,
+    },
+    encodeTxnResponse,
+    decodeTxnResponse,
+  ),
 
   "value request": sample(
     VALUE_QUERY,

@@ -33,6 +33,7 @@ function schemaLiterals(property: string): string[] {
 /** Copies the fields that `expected` has if `actual` is a record class with accessors. */
 function toPlain(actual, expected) {
   if (typeof actual !== "object" || actual === null || actual instanceof Uint8Array) return actual;
+  if (actual instanceof Map) return actual;
   if (Array.isArray(actual)) return actual.map((element, i) => toPlain(element, expected?.[i]));
   const isPlain = Object.getPrototypeOf(actual) === Object.prototype;
   const keys = Object.keys(isPlain ? actual : expected);

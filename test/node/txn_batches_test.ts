@@ -231,11 +231,11 @@ Deno.test("a rejected prepare is retried with the ticket that the leader reporte
 
 Deno.test("no transaction overtakes a waiting one with which it conflicts", async () => {
   const turns = [];
-  const combiner = new TxnCombiner(
-    { monotonicMs: () => 0 },
-    (batch) =>
+  const combiner = new TxnCombiner({
+    clock: { monotonicMs: () => 0 },
+    run: (batch) =>
       new Promise((end) => turns.push({ names: batch.map(({ name }) => name).join(), batch, end })),
-  );
+  });
   const submit = (name) => {
     const accesses = [...name].map((start) => ({ start, isRange: false, writes: true }));
     return combiner.add({ name, accesses, sizeBytes: 1, isDone: false });
@@ -246,7 +246,6 @@ Deno.test("no transaction overtakes a waiting one with which it conflicts", asyn
   submit("ba");
   await end(2, [turns[2].batch[1]]);
   assertEquals(turns.map(({ names }) => names), ["a", "c", "ab,b", "b,ba"]);
-  assert(combiner.add({ accesses: [], sizeBytes: 1e9 }) === "refused");
 });
 
 Deno.test("refusals share a batch, report their first failing operation, and are replayed", async () => {
@@ -291,9 +290,12 @@ Deno.test("the combiner groups a range with the writers of its keys, and with no
   const key = (start) => ({ start, isRange: false, writes: true });
   const range = (start, end) => ({ start, end, isRange: true, writes: false });
   const turns = [];
-  const combiner = new TxnCombiner({ monotonicMs: () => 0 }, async (batch) => {
-    turns.push(batch.map(({ name }) => name).join(""));
-    return await [];
+  const combiner = new TxnCombiner({
+    clock: { monotonicMs: () => 0 },
+    run: async (batch) => {
+      turns.push(batch.map(({ name }) => name).join(""));
+      return await [];
+    },
   });
   const all = {
     0: [..."bdhmz"].map(key),

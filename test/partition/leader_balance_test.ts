@@ -152,3 +152,21 @@ Deno.test("planLeaders() places leaders in their preferred zone if it has a vote
   );
   fc.assert(property, { seed, numRuns: 200 });
 });
+
+Deno.test("gathering gives each replica set one leader, in its preferred zone if it has one", () => {
+  for (const memberCount of [3, 4, 6]) {
+    let map = createCluster(memberCount, 12, 3, (n) => genesisMember(n, { zone: "abc"[n % 3] }));
+    map = mustApply(map, { kind: "setLeaderPlacement", placement: "gathered" });
+    map = mustApply(map, { kind: "preferZone", partition: 5, zone: "b" });
+    const leaders = applyTransfers(map, firstReplicas(map));
+    const index = new MapIndex(map);
+    for (const [partition, leader] of leaders) {
+      assertEquals(leader, leaders.get(index.replicaSets[partition]));
+    }
+    assertEquals(index.member(leaders.get(5)).zone, "b");
+    assertEquals(planLeaders(map, leaders, ALL_HEALTHY), []);
+    const slow = new Set([leaders.get(1)]);
+    const after = applyTransfers(map, leaders, { ...ALL_HEALTHY, slow });
+    assert(!after.values().some((leader) => slow.has(leader)));
+  }
+});

@@ -108,7 +108,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     ...BATCHES,
     name: "deferred-member-reported-false",
     breaks: "only a failure on the committed state is reported",
-    target: 'if (verdict === "deferred") deferred.add(member);',
+    target: 'if (verdict === "deferred") this.#defer(member, deferred);',
     replacement: 'if (verdict === "deferred") finish(member, toFalseComparison(member, vote));',
   },
   {
@@ -138,8 +138,8 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     name: "waiting-transaction-overtaken",
     breaks: "transactions neither deadlock nor starve",
     file: "src/node/routing/txn_combiner.ts",
-    target: " && !this.#wanted.blocksAny(accesses)) {",
-    replacement: ") {",
+    target: " && !this.#wanted.blocksAny(accesses);",
+    replacement: ";",
   },
   {
     ...QUEUE,

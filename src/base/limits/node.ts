@@ -230,8 +230,6 @@ export const TXN_BATCH_SIZE_BYTES_MAX = 256 * KiB;
 export const TXN_COMBINER_WAITING_MAX = 4096;
 /** Maximum estimated size of those transactions. */
 export const TXN_COMBINER_SIZE_BYTES_MAX = 16 * MiB;
-/** Maximum number of unresolved transactions that are tracked. */
-export const TXN_SYNC_KNOWN_MAX = 1000;
 /** Maximum number of events in a node's event log. Beyond it, the oldest event is dropped. */
 export const CLUSTER_EVENTS_KEPT_MAX = 200;
 /** Maximum number of read-and-validate rounds. */

@@ -61,6 +61,12 @@ export function addClusterCommands(program: Command, run: Run): void {
       "allow fewer than three replicas; one lost disk can then lose acknowledged writes",
     )
     .action(run(replicas));
+  program.command("leaders").argument("[placement]", "auto, gathered or spread", parsePlacement)
+    .summary("show or set the leader placement")
+    .description(
+      "Shows whether leaders are gathered or spread, and why. `gathered` and `spread` fix the placement, and `auto` lets it follow the workload.",
+    )
+    .action(run(leaders));
   const level = program.command("level")
     .summary("manage the feature level: show, raise")
     .description("Shows and raises the cluster's feature level.");
@@ -254,6 +260,26 @@ async function replicas(
       survives === 1 ? "" : "s"
     }` + (missing === 0 ? "" : `; ${missing} of them are waiting for new members`),
   );
+}
+
+async function leaders(context: Context, [wanted]: (string | undefined)[]): Promise<void> {
+  const { admin } = await context.kv();
+  if (wanted !== undefined) {
+    await admin.setLeaderPlacement(parsePlacement(wanted));
+    return accepted(context, `the leader placement is ${wanted}`);
+  }
+  const { leaderPlacement: shown = OLD_PLACEMENT } = await admin.view();
+  context.printResult(shown, `${shown.placement}: ${shown.reason}`);
+}
+
+const OLD_PLACEMENT = {
+  placement: "spread",
+  reason: "this version cannot gather leaders",
+} as const;
+
+function parsePlacement(text: string): "auto" | "gathered" | "spread" {
+  if (text === "auto" || text === "gathered" || text === "spread") return text;
+  throw new InvalidArgumentError("Expected auto, gathered or spread.");
 }
 
 function parsePartition(text: string): number {

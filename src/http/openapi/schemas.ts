@@ -128,6 +128,14 @@ export const LevelSchema = z.strictObject({
   }),
 }).openapi("LevelChange");
 
+const PlacementSettingSchema = z.enum(["auto", "gathered", "spread"]).openapi({
+  description:
+    "`gathered` gives the partitions of a replica set one leader, which suits cross-partition transactions. `spread` gives every node its share. `auto` follows the workload.",
+});
+
+export const PlacementSchema = z.strictObject({ placement: PlacementSettingSchema })
+  .openapi("LeaderPlacementChange");
+
 export const CopiesSchema = z.strictObject({
   replicas: z.int().min(1).max(REPLICATION_MAX).optional().openapi({
     description: "Replication factor of each data partition. Required unless `copies` is given. " +
@@ -270,6 +278,11 @@ export const ClusterSchema = z.object({
     description: "The responding node's tiered storage, if it has `--tiering` or value files.",
   }),
   copies: z.int().openapi({ description: "Target replication factor of data partitions." }),
+  leaderPlacement: z.object({
+    placement: z.enum(["gathered", "spread"]).openapi({ description: "The placement in force." }),
+    setting: PlacementSettingSchema,
+    reason: z.string(),
+  }),
   members: z.array(
     z.object({
       nodeId: z.string(),

@@ -1,5 +1,5 @@
 // Admin operations on the cluster map: adding, draining and removing members, setting the
-// replication factor, moving replicas and choosing leader zones. Each operation is either rejected
+// replication factor, moving replicas and placing leaders. Each operation is either rejected
 // with a reason or proposed to the meta group. An operation that would cost a partition its quorum
 // must be rejected.
 
@@ -14,6 +14,7 @@ import {
   type Member,
   type MetaCommand,
   moveBlocker,
+  type PlacementSetting,
 } from "../../partition/mod.ts";
 import { failure, featureLevelError, unknownMember, unknownPartition } from "../errors.ts";
 import { type Accepted, type MetaProposals, toAdminResponse } from "../routing/meta_proposals.ts";
@@ -161,6 +162,13 @@ export class Administration {
     }
     const wanted = zone === undefined ? {} : { zone };
     return await this.#propose({ kind: "preferZone", partition, ...wanted }, timeoutMs);
+  }
+
+  /** Fixes the leader placement, or lets it follow the workload. */
+  async placeLeaders(placement: PlacementSetting, timeoutMs: number): Promise<Accepted | Failure> {
+    const { level } = this.#deps.topology.map;
+    if (level < Level.Reservations) return featureLevelError(Level.Reservations, level);
+    return await this.#propose({ kind: "setLeaderPlacement", placement }, timeoutMs);
   }
 
   async #propose(command: MetaCommand, timeoutMs: number): Promise<Accepted | Failure> {

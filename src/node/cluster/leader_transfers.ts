@@ -13,6 +13,11 @@ import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Delay between attempts to reach the partition's leader. */
 const RETRY_PAUSE_MS = 50;
+/**
+ * Time for which a rejected target is tried again. Every follower seems silent from Raft's quorum
+ * check until the next heartbeat.
+ */
+const SILENT_MS_MAX = 200;
 
 export class LeaderTransfers {
   readonly #deps: NodeDeps;
@@ -33,6 +38,7 @@ export class LeaderTransfers {
     const member = topology.findMember(to);
     if (member === undefined) return unknownMember(to);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const silentUntilMs = clock.monotonicMs() + SILENT_MS_MAX;
     const outcome = new RequestOutcome();
     let last: Failure = failure("no-leader", "none", `partition ${partition} has no leader`);
     for (;;) {
@@ -50,7 +56,8 @@ export class LeaderTransfers {
       if (response !== undefined) {
         outcome.recordFailure(response);
         // A transfer is idempotent, so it is repeated after a lost response.
-        if (response.code !== "not-leader" && response.code !== "timeout") {
+        const mayRespond = response.code === "conflict" && nowMs < silentUntilMs;
+        if (response.code !== "not-leader" && response.code !== "timeout" && !mayRespond) {
           return outcome.report(response);
         }
         last = response;

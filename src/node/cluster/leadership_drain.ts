@@ -32,15 +32,20 @@ export function transferLeaderships(
   return led;
 }
 
-/** Transfers all leaderships and waits up to `HANDOVER_MS_MAX` for the transfers to complete. */
+/**
+ * Transfers all leaderships. Waits up to `HANDOVER_MS_MAX` for the transfers to complete, and for
+ * the end of the transactions that this node coordinates for others.
+ */
 export async function handOver(
   hosting: ReplicaManager,
   clock: Clock,
   leaders: LeaderCache,
+  isCoordinating: () => boolean,
 ): Promise<void> {
-  if (!transferLeaderships(hosting)) return;
+  const hasStarted = transferLeaderships(hosting);
+  const isBusy = () => hasStarted && leadsForOthers(hosting) || isCoordinating();
   const deadlineMs = clock.monotonicMs() + HANDOVER_MS_MAX;
-  while (clock.monotonicMs() < deadlineMs && leadsForOthers(hosting)) {
+  while (clock.monotonicMs() < deadlineMs && isBusy()) {
     await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + LOOK_INTERVAL_MS));
   }
 }

@@ -1,13 +1,16 @@
 // Rebalancer. Runs on the meta group's leader, where it starts replica moves for repairs, drains
-// and balancing, removes members that have finished leaving, and balances leaders. Every plan is
+// and balancing, removes members that have finished leaving, and places leaders. Every plan is
 // computed from the current map, so a later leader continues where this one stopped.
 
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
+import { Level } from "../../base/levels.ts";
 import {
   admitSteps,
   Capacity,
   type ClusterStatus,
+  findLeaderPlacement,
   isLowPriority,
+  type LeaderPlacement,
   type MetaCommand,
   planLeaders,
   planMoves,
@@ -20,6 +23,8 @@ import type { ClusterHealth } from "./cluster_health.ts";
 import type { LeaderTransfers } from "./leader_transfers.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 import { timeoutMultiplier } from "../timeout_multiplier.ts";
+import type { LeaderDiscovery } from "../routing/leader_discovery.ts";
+import { WorkloadMonitor } from "./workload_monitor.ts";
 
 /** Interval between planning passes. */
 const PLAN_INTERVAL_MS = 500;
@@ -58,6 +63,7 @@ interface MoveStarterDeps extends NodeDeps {
   readonly health: ClusterHealth;
   readonly metaProposals: MetaProposals;
   readonly transfers: LeaderTransfers;
+  readonly survey: Pick<LeaderDiscovery, "traffic">;
   readonly fetchCapacity: () => Promise<Capacity>;
 }
 
@@ -77,6 +83,9 @@ export class Rebalancer {
   #replication = 0;
   #shrinkFromMs = 0;
   #lastPlan: PlanView | undefined;
+  readonly #workload = new WorkloadMonitor();
+  /** The leader placement at the last pass. */
+  #placement: LeaderPlacement | undefined;
 
   constructor(deps: MoveStarterDeps) {
     this.#deps = deps;
@@ -109,8 +118,25 @@ export class Rebalancer {
     if (!leads && this.#deps.leaders.metaLeader() !== undefined) {
       this.#nextLeadersMs = nowMs + LEADER_SETTLE_MS;
     }
+    this.#followWorkload(leads, nowMs);
     if (!leads) this.#lastPlan = undefined;
     else if (!this.#planning) this.#plan(nowMs);
+  }
+
+  /** Records a change of the workload in the map, and has a new placement carried out at once. */
+  #followWorkload(leads: boolean, nowMs: number): void {
+    const { topology: { map }, log, metaProposals, survey } = this.#deps;
+    if (map.level < Level.Reservations) return;
+    const placement = findLeaderPlacement(map);
+    if (leads && placement !== (this.#placement ?? placement)) {
+      log.log("info", "leader placement changed", { event: "leaders.placed", placement });
+      this.#nextLeadersMs = -Infinity;
+    }
+    this.#placement = placement;
+    this.#workload.follow(map.transactionsDominate, leads, nowMs);
+    const transactionsDominate = leads ? this.#workload.sample(survey.traffic, nowMs) : undefined;
+    if (transactionsDominate === undefined) return;
+    metaProposals.propose({ kind: "recordWorkload", transactionsDominate }, PROPOSAL_TIMEOUT_MS);
   }
 
   #plan(nowMs: number): void {

@@ -34,7 +34,6 @@ import type { Transport } from "../../transport/mod.ts";
 import type { Wal } from "../../wal/mod.ts";
 import { levelKnownBy, type NodeConfig } from "../config.ts";
 import type { Topology } from "../topology.ts";
-import type { TxnSyncCoalescer } from "./txn_sync_coalescer.ts";
 import { type Admission, DataPartition } from "./data_partition.ts";
 import { estimateDataBytes, type HostedReplica } from "./hosted_replica.ts";
 import type { NodeLoad } from "./partition_load.ts";
@@ -53,7 +52,6 @@ interface ReplicaOpenerDeps {
   readonly wal: Wal;
   readonly store: SnapshotStore;
   readonly scheduler: Scheduler;
-  readonly companions: TxnSyncCoalescer;
   readonly topology: Topology;
   readonly transport: Transport;
   readonly snapshotTransfers: SnapshotTransfers;
@@ -196,11 +194,11 @@ export class ReplicaFactory {
   ) {
     const { config, observer, platform, scheduler, snapshotTransfers, store, topology, wal } =
       this.#deps;
-    const { companions, transport } = this.#deps;
+    const { transport } = this.#deps;
     return {
       group,
       id: replicaId,
-      log: new SharedGroupLog(wal, store, group, (entries) => companions.appended(entries)),
+      log: new SharedGroupLog(wal, store, group),
       snapshots,
       links: new GroupTransport(group, { topology, transport, snapshotTransfers, snapshots }),
       clock: platform.clock,

@@ -1,7 +1,14 @@
 // Builds the response of `GET /cluster` from this node's view of the cluster.
 
 import type { NodeId } from "../../base/ids.ts";
-import type { Member, Move, PartitionEntry } from "../../partition/mod.ts";
+import { Level } from "../../base/levels.ts";
+import {
+  type ClusterMap,
+  findLeaderPlacement,
+  type Member,
+  type Move,
+  type PartitionEntry,
+} from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
 import type { FeatureLevelManager } from "../cluster/feature_level_manager.ts";
 import type { Liveness } from "../cluster/liveness.ts";
@@ -13,6 +20,7 @@ import type { HostedReplica } from "../hosting/hosted_replica.ts";
 import { routingView } from "../routing/routing_view.ts";
 import type {
   ClusterView,
+  LeaderPlacementView,
   MemberView,
   MoveView,
   PartitionView,
@@ -47,6 +55,7 @@ export function clusterView(deps: ViewDeps): ClusterView {
     epoch: topology.epoch,
     featureLevel: deps.levels.view(),
     copies: topology.map.replication,
+    leaderPlacement: describePlacement(topology.map),
     members: topology.map.members.map((member) => {
       const updates = memberWatch.gossipState(member.nodeId);
       return {
@@ -76,6 +85,16 @@ export function clusterView(deps: ViewDeps): ClusterView {
     plan: deps.planner.plan,
     ...describeTiering(hosting),
   };
+}
+
+function describePlacement(map: ClusterMap): LeaderPlacementView {
+  const setting = map.leaderPlacement ?? "auto";
+  const reason = map.level < Level.Reservations
+    ? `gathering needs feature level ${Level.Reservations}`
+    : setting !== "auto"
+    ? "fixed by the setting"
+    : `cross-partition transactions ${map.transactionsDominate ? "" : "do not "}dominate`;
+  return { placement: findLeaderPlacement(map), setting, reason };
 }
 
 /** Counts the data replicas on each node, including those that a move is adding. */

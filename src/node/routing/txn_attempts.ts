@@ -91,7 +91,8 @@ export class Retries {
   /** Releases its turn in the reservation queues, if it has one. */
   releaseTurn: (() => void) | undefined;
 
-  constructor(readonly startMs: number) {}
+  /** `onVoted` is called whenever an attempt has all its votes. */
+  constructor(readonly startMs: number, readonly onVoted?: () => void) {}
 
   endTurn(): void {
     this.releaseTurn?.();

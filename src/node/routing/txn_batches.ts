@@ -1,5 +1,5 @@
-// Coordinator side of batched two-phase commit. Conflicting transactions wait in the combiner
-// (`txn_combiner.ts`), and then share one attempt as its members (`store/txn/batch.ts`).
+// Coordinator side of batched two-phase commit. Conflicting or pooled transactions wait in the
+// combiner (`txn_combiner.ts`), and then share one attempt as its members (`store/txn/batch.ts`).
 //
 // If every participant accepts every member, the batch commits, and each member gets its own slice
 // of the results. Otherwise the attempt aborts, and is repeated according to the participants'
@@ -13,18 +13,23 @@
 //   members of a partition that rejects the batch, which thus never causes an error for the others.
 //
 // A repeated attempt never gains members or loses marks, so each turn ends (invariant: batch-order).
+//
+// Pooled members are mostly unrelated, so they should not pay for each other's objections. Their
+// comparisons are previewed, and a member that is likely to be false gets its verdict in a separate
+// prepare. If a pooled batch meets a lock or reservation, it dissolves into its conflict groups.
 
 import { assert } from "../../base/assert.ts";
 import type { PartitionId } from "../../base/ids.ts";
-import { TXN_OPERATIONS_MAX } from "../../base/limits.ts";
+import { TXN_BATCH_SIZE_BYTES_MAX, TXN_OPERATIONS_MAX } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { countItems } from "../../store/commands/operations.ts";
 import { touchedBy } from "../../store/mod.ts";
 import { joinMembers, mayJoinBatch, type MemberPart } from "../../store/txn/batch.ts";
-import type { MemberVerdict, TxnCommand, TxnLimits } from "../../store/types.ts";
+import type { Key, MemberVerdict, TxnAttemptId, TxnCommand, TxnLimits } from "../../store/types.ts";
 import type { CrossPartitionTxnResponse, Failure, WriteResponse } from "../api_types.ts";
 import { failure } from "../errors.ts";
 import { type Call, Retries, type TxnAttempts } from "./txn_attempts.ts";
+import type { TxnColocation } from "./txn_colocation.ts";
 import { type Combinable, TxnCombiner } from "./txn_combiner.ts";
 import { allot, NO_USAGE, type Part, txnFor } from "./txn_parts.ts";
 import { mergeResults, toTxnRejection, type Vote } from "./votes.ts";
@@ -35,8 +40,9 @@ export interface BatchDeps {
   readonly clock: Clock;
   readonly attempts: TxnAttempts;
   readonly limits: TxnLimits;
+  readonly colocation?: Pick<TxnColocation, "findPool" | "isUncontended" | "findFalsePart">;
   /** Runs the call as a single transaction, until its deadline. */
-  runAlone(call: Call): Promise<Answer>;
+  runAlone(call: Call, onVoted?: () => void): Promise<Answer>;
 }
 
 /**
@@ -60,6 +66,7 @@ interface Member extends Combinable {
   readonly call: Call;
   readonly resolve: (answer: Answer | Promise<Answer>) => void;
   isDone: boolean;
+  pool: number | undefined;
   /** Whether it belongs to an attempt that may commit. */
   isInFlight: boolean;
   /** The partitions in which an operation of the member has failed during this turn. */
@@ -67,10 +74,22 @@ interface Member extends Combinable {
   timer?: TimerHandle;
 }
 
+interface MemberWithPart {
+  readonly member: Member;
+  readonly part: Part;
+}
+
 /** The members that have a part in one partition, in the order of the batch. */
 interface Share {
   readonly partition: PartitionId;
-  readonly parts: { readonly member: Member; readonly part: Part }[];
+  readonly parts: MemberWithPart[];
+}
+
+/** Returns the estimated size of the call if it may be a member of a batch. */
+export function measureMember({ command, level }: Call): number | undefined {
+  if (countItems(command) > TXN_OPERATIONS_MAX || !mayJoinBatch(command, level)) return undefined;
+  const sizeBytes = estimateSize(command);
+  return sizeBytes <= TXN_BATCH_SIZE_BYTES_MAX ? sizeBytes : undefined;
 }
 
 export class TxnBatches {
@@ -79,23 +98,25 @@ export class TxnBatches {
 
   constructor(deps: BatchDeps) {
     this.#deps = deps;
-    this.#combiner = new TxnCombiner(deps.clock, (members) => this.#runTurn(members));
+    this.#combiner = new TxnCombiner<Member>({
+      clock: deps.clock,
+      run: (members, onVoted) => this.#runTurn(members, onVoted),
+      isUncontended: ({ call }) => deps.colocation!.isUncontended(call.parts),
+    });
   }
 
-  /** Runs the call in a batch if it conflicts with others at this node, and otherwise alone. */
-  run(call: Call): Promise<Answer> {
-    const { clock, attempts, runAlone } = this.#deps;
+  /** Runs a call of the size that `measureMember` returned, in a batch if it has company. */
+  run(call: Call, sizeBytes: number): Promise<Answer> {
+    const { clock, attempts, colocation, runAlone } = this.#deps;
     const { command, txnStartMs, deadlineMs } = call;
-    const isLarge = countItems(command) > TXN_OPERATIONS_MAX;
-    if (isLarge || !mayJoinBatch(command, call.level)) return runAlone(call);
     return new Promise((resolve) => {
       const accesses = touchedBy({ ...command, else: [] });
-      const sizeBytes = estimateSize(command);
       const member: Member = {
         call,
         resolve,
         accesses,
         sizeBytes,
+        pool: colocation?.findPool(call.parts),
         isDone: false,
         isInFlight: false,
       };
@@ -116,8 +137,8 @@ export class TxnBatches {
   }
 
   /** Runs the members' turn, and returns the deferred members. */
-  async #runTurn(batch: readonly Member[]): Promise<readonly Member[]> {
-    const retries = new Retries(this.#deps.clock.monotonicMs());
+  async #runTurn(batch: readonly Member[], onVoted: () => void): Promise<readonly Member[]> {
+    const retries = new Retries(this.#deps.clock.monotonicMs(), onVoted);
     try {
       return await this.#retry(batch, retries);
     } finally {
@@ -129,6 +150,8 @@ export class TxnBatches {
     const { clock, attempts } = this.#deps;
     const deferred = new Set<Member>();
     for (const member of batch) member.failsIn = undefined;
+    const isPooled = batch.length > 1 && batch.every(({ pool }) => pool !== undefined);
+    if (isPooled) batch = this.#preview(batch, deferred);
     for (;;) {
       const nowMs = clock.monotonicMs();
       for (const member of batch) {
@@ -138,15 +161,69 @@ export class TxnBatches {
       }
       const members = batch.filter((member) => !member.isDone && !deferred.has(member));
       if (members.length <= 1) retries.endTurn();
-      if (members.length === 1) await this.#runAlone(members[0]);
+      if (members.length === 1) await this.#runAlone(members[0], retries.onVoted);
       if (members.length <= 1) return batch.filter((member) => deferred.has(member));
       const deadlineMs = Math.max(...members.map(({ call }) => call.deadlineMs));
       const isBusy = await this.#attempt(members, deferred, retries, deadlineMs);
       const left = members.filter((member) => !member.isDone && !deferred.has(member));
+      if (isBusy && isPooled) {
+        for (const member of left) this.#defer(member, deferred);
+        continue;
+      }
       const hasTurn = retries.reserved.length > 0 &&
         await this.#awaitReservations(left, retries, deadlineMs);
       if (isBusy && !hasTurn) await attempts.backOff(retries, deadlineMs);
     }
+  }
+
+  /** Sends a member back to the queue, where it shares a batch only with conflicting members. */
+  #defer(member: Member, deferred: Set<Member>): void {
+    member.pool = undefined;
+    deferred.add(member);
+  }
+
+  /**
+   * Returns the batch without the members that are likely to be false, and confirms those apart.
+   * It also defers the members that compare an earlier member's write, as a participant would.
+   */
+  #preview(batch: readonly Member[], deferred: Set<Member>): readonly Member[] {
+    if (batch.every(({ call }) => call.command.compares.length === 0)) return batch;
+    const written = new Set<Key>();
+    const falseParts: MemberWithPart[] = [];
+    const rest = batch.filter((member) => {
+      const { parts, command: { compares } } = member.call;
+      const part = parts.length > 1 ? this.#deps.colocation!.findFalsePart(parts) : undefined;
+      if (part !== undefined) falseParts.push({ member, part });
+      else if (compares.some(({ key }) => written.has(key))) deferred.add(member);
+      else for (const { start, writes } of member.accesses) if (writes) written.add(start);
+      return part === undefined;
+    });
+    for (const share of groupByPartition(falseParts)) this.#confirmFalse(share);
+    return rest;
+  }
+
+  /**
+   * Gets the verdicts of one partition. The attempt cannot commit, because it names a participant
+   * that never gets a prepare (invariant: abort-needs-proof). The members that are not false after
+   * all run alone.
+   */
+  async #confirmFalse(share: Share): Promise<void> {
+    const { attempts, clock } = this.#deps;
+    const members = share.parts.map(({ member }) => member);
+    const participants = members[0].call.parts.map(({ partition }) => partition);
+    const deadlineMs = Math.max(...members.map(({ call }) => call.deadlineMs));
+    const attempt = attempts.nextId();
+    const retries = new Retries(clock.monotonicMs());
+    const [pending] = this.#prepare(attempt, participants, [share], deadlineMs, retries);
+    const vote = await pending;
+    for (const [at, member] of members.entries()) {
+      const isFalse = vote.kind === "objected" && vote.verdicts[at] === "false";
+      if (isFalse) finish(member, toFalseComparison(member, vote));
+    }
+    if (vote.kind === "yes") {
+      await attempts.within(deadlineMs, attempts.abort(attempt, [share.partition], [vote]));
+    }
+    for (const member of members) this.#runAlone(member);
   }
 
   /**
@@ -173,28 +250,25 @@ export class TxnBatches {
     return await awaitTurn(members.filter(isHeldUp), deadlineMs);
   }
 
-  async #runAlone(member: Member): Promise<void> {
+  async #runAlone(member: Member, onVoted?: () => void): Promise<void> {
     if (member.isDone) return;
-    const answer = this.#deps.runAlone(member.call);
+    const answer = this.#deps.runAlone(member.call, onVoted);
     finish(member, answer);
     await answer;
   }
 
-  /** Makes one attempt. Returns whether it met locks, so that the next one should back off. */
-  async #attempt(
-    members: readonly Member[],
-    deferred: Set<Member>,
-    retries: Retries,
+  /** Sends each share as a prepare, and returns the votes in the same order. */
+  #prepare(
+    attempt: TxnAttemptId,
+    participants: readonly PartitionId[],
+    shares: readonly Share[],
     deadlineMs: number,
-  ): Promise<boolean> {
+    retries: Retries,
+  ): Promise<Vote>[] {
     const { attempts, limits } = this.#deps;
-    const shares = groupByPartition(members);
-    const participants = shares.map(({ partition }) => partition);
-    const attempt = attempts.nextId();
     const ticket = attempts.nextTicket(retries);
     // All members together get the limits of one transaction (invariant: batch-work-budget).
-    const [allowance] = allot(shares.map(() => NO_USAGE), limits)!;
-    for (const member of members) member.isInFlight = true;
+    const [allowance] = allot(participants.map(() => NO_USAGE), limits)!;
     const prepares = shares.map(({ partition, parts }) => {
       const own = parts.map(({ member: { call, failsIn }, part }): MemberPart => ({
         idempotency: call.idempotency,
@@ -204,13 +278,32 @@ export class TxnBatches {
       const head = { kind: "prepare", attempt, participants, allowance, ticket } as const;
       return { timeMs: 0, command: { ...head, ...joinMembers(own, limits) } };
     });
-    const pending = attempts.requestVotes(participants, prepares, deadlineMs, retries);
+    const partitions = shares.map(({ partition }) => partition);
+    return attempts.requestVotes(partitions, prepares, deadlineMs, retries);
+  }
+
+  /** Makes one attempt. Returns whether it met locks, so that the next one should back off. */
+  async #attempt(
+    members: readonly Member[],
+    deferred: Set<Member>,
+    retries: Retries,
+    deadlineMs: number,
+  ): Promise<boolean> {
+    const { attempts } = this.#deps;
+    const shares = groupByPartition(
+      members.flatMap((member) => member.call.parts.map((part) => ({ member, part }))),
+    );
+    const participants = shares.map(({ partition }) => partition);
+    const attempt = attempts.nextId();
+    for (const member of members) member.isInFlight = true;
+    const pending = this.#prepare(attempt, participants, shares, deadlineMs, retries);
     const isNo = ({ kind }: Vote) => kind !== "yes" && kind !== "unknown";
     const abort = attempts.abortOn(isNo, attempt, participants, pending);
     for (const vote of pending) {
       vote.then((one) => isNo(one) && members.forEach((member) => member.isInFlight = false));
     }
     const votes = await Promise.all(pending);
+    retries.onVoted?.();
     if (votes.some(isNo)) {
       this.#dropObjected(shares, votes, deferred);
       await attempts.within(deadlineMs, abort());
@@ -231,7 +324,7 @@ export class TxnBatches {
       if (vote.kind === "yes" || vote.kind === "busy" || vote.kind === "unknown") continue;
       for (const [at, { member }] of shares[i].parts.entries()) {
         const verdict: MemberVerdict = vote.kind === "objected" ? vote.verdicts[at] : "alone";
-        if (verdict === "deferred") deferred.add(member);
+        if (verdict === "deferred") this.#defer(member, deferred);
         else if (verdict === "false") finish(member, toFalseComparison(member, vote));
         else if (verdict === "failed") (member.failsIn ??= new Set()).add(shares[i].partition);
         else if (verdict !== "accepted") alone.add(member);
@@ -264,8 +357,7 @@ function estimateSize({ compares, then, else: otherwise }: TxnCommand): number {
   return sizeBytes;
 }
 
-function groupByPartition(members: readonly Member[]): Share[] {
-  const parts = members.flatMap((member) => member.call.parts.map((part) => ({ member, part })));
+function groupByPartition(parts: readonly MemberWithPart[]): Share[] {
   return [...Map.groupBy(parts, ({ part }) => part.partition)]
     .map(([partition, parts]) => ({ partition, parts }))
     .sort((a, b) => a.partition - b.partition);

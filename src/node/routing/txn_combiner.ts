@@ -1,9 +1,13 @@
-// Flat combining of one node's conflicting cross-partition transactions into batches.
+// Flat combining of one node's cross-partition transactions into batches.
 //
 // A transaction that conflicts with no other at this node starts its turn at once, alone. The rest
 // wait. When a turn ends, the waiting transactions are grouped by their conflicts, and the longest
 // prefix of each group that fits in a batch starts a turn as soon as its keys are idle here. No
 // transaction overtakes an earlier one with which it conflicts (invariant: batch-order).
+//
+// Transactions whose partitions this node leads belong to a pool (`txn_colocation.ts`), and share a
+// batch even without a conflict. They wait while the last pooled batch collects its votes. The next
+// batch is therefore prepared while that batch commits, and the entries of both share a sync.
 //
 // The participants' locks provide the isolation, so the combiner affects only performance.
 
@@ -14,7 +18,7 @@ import {
   TXN_COMBINER_WAITING_MAX,
   TXN_OPERATIONS_MAX,
 } from "../../base/limits.ts";
-import type { Clock } from "../../platform/ports.ts";
+import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Touched } from "../../store/commands/operation.ts";
 import { compareKeys } from "../../store/tree.ts";
 import { Claims } from "../../store/txn/claims.ts";
@@ -25,6 +29,8 @@ import type { Key } from "../../store/types.ts";
  * unreachable partition would otherwise block keys that no partition has locked.
  */
 const TURN_MS_MAX = 250;
+/** Maximum time that pooled transactions wait for the last batch's votes, which may be distant. */
+const POOL_WAIT_MS_MAX = 20;
 
 export interface Combinable {
   /** One access for each comparison and operation. A range only reads, and has an end. */
@@ -32,6 +38,19 @@ export interface Combinable {
   readonly sizeBytes: number;
   /** Whether it no longer needs a turn, for example because its deadline has passed. */
   readonly isDone: boolean;
+  /** The pool whose other items it may join without a conflict. */
+  readonly pool?: number | undefined;
+}
+
+export interface CombinerDeps<Item> {
+  readonly clock: Pick<Clock, "monotonicMs" | "setTimer" | "defer">;
+  /**
+   * Runs one turn, and returns the items that need another. It calls `onVoted` once the turn has its
+   * votes, and never rejects.
+   */
+  run(batch: readonly Item[], onVoted: () => void): Promise<readonly Item[]>;
+  /** Returns whether a pooled item is unlikely to delay the other items of its batch. */
+  isUncontended(item: Item): boolean;
 }
 
 interface Turn {
@@ -40,37 +59,49 @@ interface Turn {
 }
 
 export class TxnCombiner<Item extends Combinable> {
-  readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #run: (batch: readonly Item[]) => Promise<readonly Item[]>;
+  readonly #deps: CombinerDeps<Item>;
   /** Turns in progress, oldest first, and their accesses. */
   readonly #turns = new Set<Turn>();
   readonly #running = new Claims();
   #waiting: Item[] = [];
   #waitingBytes = 0;
   #wanted = new Claims();
+  /** The last pooled turn, until it has its votes. */
+  #voting: Turn | undefined;
+  /** The next start of pooled items. It is set while any wait for nothing else. */
+  #poolTimer: TimerHandle | undefined;
 
-  /** `run` runs one turn, and returns the items that need another. It never rejects. */
-  constructor(
-    clock: Pick<Clock, "monotonicMs">,
-    run: (batch: readonly Item[]) => Promise<readonly Item[]>,
-  ) {
-    this.#clock = clock;
-    this.#run = run;
+  constructor(deps: CombinerDeps<Item>) {
+    this.#deps = deps;
   }
 
-  /** Starts or queues the item, or refuses it if it is too large or the queue is full. */
+  /** Starts or queues the item, or refuses it if the queue is full. */
   add(item: Item): "started" | "queued" | "refused" {
     const { accesses, sizeBytes } = item;
-    if (sizeBytes > TXN_BATCH_SIZE_BYTES_MAX) return "refused";
-    if (!this.#running.blocksAny(accesses) && !this.#wanted.blocksAny(accesses)) {
-      this.#start([item]);
+    const isFree = !this.#running.blocksAny(accesses) && !this.#wanted.blocksAny(accesses);
+    if (isFree && (item.pool === undefined || this.#turns.size + this.#waiting.length === 0)) {
+      this.#start([item], item.pool !== undefined);
       return "started";
     }
     const isFull = this.#waiting.length >= TXN_COMBINER_WAITING_MAX ||
       this.#waitingBytes + sizeBytes > TXN_COMBINER_SIZE_BYTES_MAX;
     if (isFull) return "refused";
     this.#enqueue(item);
+    if (isFree) this.#schedulePool();
     return "queued";
+  }
+
+  /** Starts the pooled items after the votes, or else with the rest of the requests that are read. */
+  #schedulePool(): void {
+    const { clock } = this.#deps;
+    this.#poolTimer ??= this.#voting === undefined
+      ? clock.defer(() => this.#openPool())
+      : clock.setTimer(POOL_WAIT_MS_MAX, () => this.#openPool());
+  }
+
+  #openPool(): void {
+    this.#voting = undefined;
+    if (this.#poolTimer !== undefined) this.#dispatch([]);
   }
 
   #enqueue(item: Item): void {
@@ -79,32 +110,60 @@ export class TxnCombiner<Item extends Combinable> {
     this.#wanted.add(item.accesses);
   }
 
-  async #start(batch: readonly Item[]): Promise<void> {
+  async #start(batch: readonly Item[], isPooled: boolean): Promise<void> {
     const accesses = batch.flatMap((item) => item.accesses);
-    const turn = { accesses, endMs: this.#clock.monotonicMs() + TURN_MS_MAX };
+    const turn = { accesses, endMs: this.#deps.clock.monotonicMs() + TURN_MS_MAX };
     this.#turns.add(turn);
     this.#running.add(accesses);
-    this.#end(turn, await this.#run(batch));
+    if (isPooled) this.#voting = turn;
+    const onVoted = () => void (this.#voting === turn && this.#openPool());
+    this.#end(turn, await this.#deps.run(batch, onVoted));
   }
 
-  /** Frees the turn's keys, puts `deferred` first in the queue, and starts what can start. */
+  /** Frees the turn's keys, and starts the items that have waited for it. */
   #end(turn: Turn, deferred: readonly Item[]): void {
     if (this.#turns.delete(turn)) this.#running.remove(turn.accesses);
-    if (deferred.length === 0 && !this.#wanted.blocksAny(turn.accesses)) return;
+    const wasVoting = this.#voting === turn;
+    if (wasVoting) this.#voting = undefined;
+    if (deferred.length > 0 || wasVoting || this.#wanted.blocksAny(turn.accesses)) {
+      this.#dispatch(deferred);
+    }
+  }
+
+  /** Puts `deferred` first in the queue, and starts what can start. */
+  #dispatch(deferred: readonly Item[]): void {
     const waiting = [...deferred, ...this.#waiting].filter((item) => !item.isDone);
-    const batches = groupByConflicts(waiting).map(takeBatch)
-      .filter((batch) => !batch.some(({ accesses }) => this.#running.blocksAny(accesses)));
-    const started = new Set(batches.flat());
+    const groups = groupByConflicts(waiting).map(takeBatch)
+      .filter((group) => !group.some(({ accesses }) => this.#running.blocksAny(accesses)));
+    const pools = Map.groupBy(groups, (group) => this.#findPool(group));
+    const unpooled = pools.get(undefined) ?? [];
+    pools.delete(undefined);
+    const mustWait = this.#voting !== undefined;
+    const pooled = mustWait ? [] : [...pools.values()].flatMap(packGroups);
+    const started = new Set([...unpooled, ...pooled].flat());
     this.#waiting = [];
     this.#waitingBytes = 0;
     this.#wanted = new Claims();
     for (const item of waiting) if (!started.has(item)) this.#enqueue(item);
-    for (const batch of batches) this.#start(batch);
+    if (mustWait && pools.size > 0) this.#schedulePool();
+    else {
+      this.#poolTimer?.cancel();
+      this.#poolTimer = undefined;
+    }
+    for (const batch of unpooled) this.#start(batch, false);
+    for (const batch of pooled) this.#start(batch, true);
+  }
+
+  /** Returns the pool that all items of the group may join now, if there is one. */
+  #findPool(group: readonly Item[]): number | undefined {
+    const [{ pool }] = group;
+    const mayJoin = (item: Item) => item.pool === pool && this.#deps.isUncontended(item);
+    return pool !== undefined && group.every(mayJoin) ? pool : undefined;
   }
 
   /** Ends the turns that have lasted too long. Call on every tick. */
   tick(): void {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     for (const turn of this.#turns) {
       if (turn.endMs > nowMs) return;
       this.#end(turn, []);
@@ -152,19 +211,45 @@ function groupByConflicts<Item extends Combinable>(items: readonly Item[]): Item
   return [...Map.groupBy(items, (_, i) => findRoot(i)).values()];
 }
 
-/** Returns the longest prefix of the group that fits in one batch, and at least its first item. */
-function takeBatch<Item extends Combinable>(group: readonly Item[]): Item[] {
-  let sizeBytes = 0;
-  let accessCount = 0;
-  let rangeCount = 0;
-  const end = group.findIndex((item, i) => {
-    sizeBytes += item.sizeBytes;
-    accessCount += item.accesses.length;
+/** The totals of a batch that is being filled. */
+class BatchSize {
+  #memberCount = 0;
+  #sizeBytes = 0;
+  #accessCount = 0;
+  #rangeCount = 0;
+
+  /** Adds the item, and returns whether the batch is still within its limits. */
+  add({ accesses, sizeBytes }: Combinable): boolean {
+    this.#memberCount++;
+    this.#sizeBytes += sizeBytes;
+    this.#accessCount += accesses.length;
     // Every write is checked against each locked range, so a batch has few ranges for each member.
-    for (const { isRange } of item.accesses) rangeCount += Number(isRange);
-    return i >= TXN_BATCH_MEMBERS_MAX || rangeCount > 2 * TXN_BATCH_MEMBERS_MAX ||
-      sizeBytes > TXN_BATCH_SIZE_BYTES_MAX ||
-      accessCount > TXN_OPERATIONS_MAX;
-  });
-  return group.slice(0, end < 0 ? group.length : Math.max(1, end));
+    for (const { isRange } of accesses) this.#rangeCount += Number(isRange);
+    return this.#memberCount <= TXN_BATCH_MEMBERS_MAX &&
+      this.#rangeCount <= 2 * TXN_BATCH_MEMBERS_MAX &&
+      this.#sizeBytes <= TXN_BATCH_SIZE_BYTES_MAX && this.#accessCount <= TXN_OPERATIONS_MAX;
+  }
+}
+
+/** Returns the longest prefix of the group that fits in one batch, and at least its first item. */
+function takeBatch<Item extends Combinable>(group: Item[]): Item[] {
+  if (group.length === 1) return group;
+  const size = new BatchSize();
+  const end = group.findIndex((item) => !size.add(item));
+  return end < 0 ? group : group.slice(0, Math.max(1, end));
+}
+
+/** Packs whole groups into batches, which thus do not conflict with each other. */
+function packGroups<Item extends Combinable>(groups: readonly Item[][]): Item[][] {
+  const batches: Item[][] = [];
+  let size = new BatchSize();
+  for (const group of groups) {
+    if (batches.length === 0 || !group.every((item) => size.add(item))) {
+      batches.push([]);
+      size = new BatchSize();
+      for (const item of group) size.add(item);
+    }
+    batches.at(-1)!.push(...group);
+  }
+  return batches;
 }

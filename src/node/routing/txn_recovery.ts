@@ -2,7 +2,7 @@
 // cooperative termination. See `txn_coordinator.ts` for the normal path.
 //
 // The leader of each partition periodically looks for prepares that are at least `LOCKED_MS_MAX`
-// old, and for each one does the following:
+// old, or whose coordinator is disconnected, and for each one does the following:
 //
 // 1. Query the other participants with an `ask` command, which goes through their Raft logs. A
 //    participant that has not prepared the attempt durably records that it never will, so a delayed
@@ -22,7 +22,7 @@
 // `AdminService.abandon`, which fences the parts. Recovery then commits if any participant has
 // committed, and otherwise aborts once all surviving parts are fenced (invariant: abandon-fences).
 
-import type { PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { TXN_FINISHED_TOGETHER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { countItems } from "../../store/commands/operations.ts";
@@ -37,6 +37,8 @@ export interface FinisherDeps {
   readonly hosting: Pick<ReplicaManager, "all">;
   readonly router: Pick<Router, "write">;
   readonly meters: Pick<NodeMetrics, "transactionsFinished">;
+  /** Returns whether this node has no connection to another node, which has probably crashed. */
+  readonly isDisconnected?: (nodeId: NodeId) => boolean;
 }
 
 /** Age at which a prepare is recovered. A healthy coordinator resolves it within milliseconds. */
@@ -94,7 +96,8 @@ export class TxnRecovery {
         const decided = veto === undefined ? undefined : "abort";
         const itemCount = countItems(command.txn) * command.participants.length;
         const furtherMs = Math.min(Math.floor(itemCount * LOCKED_MS_PER_ITEM), LARGE_LOCKED_MS_MAX);
-        if (lost === undefined && !isOld(timeMs, LOCKED_MS_MAX + furtherMs)) continue;
+        const isOrphaned = lost !== undefined || this.#deps.isDisconnected?.(command.attempt.node);
+        if (!isOrphaned && !isOld(timeMs, LOCKED_MS_MAX + furtherMs)) continue;
         if (!this.#begin(partition, { ...command, lost }, decided)) continue;
         if (--left === 0) break;
       }

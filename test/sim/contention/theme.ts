@@ -1,5 +1,5 @@
-// The theme `contended-transactions`: bursts of conflicting cross-partition transactions, with
-// faults that are timed to hit each burst.
+// The themes `contended-transactions` and `gathered-transactions`: bursts of conflicting
+// cross-partition transactions, with faults that are timed to hit each burst.
 
 import { Level } from "../../../src/base/levels.ts";
 import type { Fault, Target } from "../faults.ts";
@@ -67,6 +67,32 @@ export function contendedTransactions(random: SeededRandom, drawn: SimOptions): 
     options: abandons ? options : { ...options, safetyMs: lostAtMs + OUTAGE_MS + 300 },
     faults: [...faults, ...drawLoss(random, options, lostAtMs, abandons)],
   };
+}
+
+/**
+ * Gathers the leaders at one node, where unrelated transactions share batches. That node then also
+ * coordinates all of them, so the first faults strike it within a batch.
+ */
+export function gatheredTransactions(random: SeededRandom, drawn: SimOptions): Plot {
+  const plot = contendedTransactions(random, drawn);
+  const { beginsOld: _, oldLevel: __, ...options } = plot.options;
+  const leadersAt = random.int(options.nodes);
+  const { kinds, burstIntervalMs } = options.contention!;
+  const contention: ContentionOptions = {
+    ...options.contention!,
+    groups: random.pick([1, 3, 8]),
+    kinds: [...kinds, "cas", "stale"],
+  };
+  const faults = plot.faults.map((fault) =>
+    fault.kind === "stall-commits" && fault.downMs !== undefined && fault.atMs === 0
+      ? { ...fault, node: leadersAt }
+      : fault
+  );
+  // After a crash, the leaders gather at another node within seconds.
+  const atMs = random.int(2) * burstIntervalMs + random.int(40);
+  const kind = random.pick(["crash", "stop", undefined] as const);
+  if (kind) faults.push({ atMs, kind, node: { leaderOf: 1 }, downMs: 20 + random.int(400) });
+  return { options: { ...options, leadersAt, contention }, faults };
 }
 
 function drawBurstFault(random: SeededRandom, options: SimOptions, burstMs: number): Fault {

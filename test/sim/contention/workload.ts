@@ -1,7 +1,7 @@
 // Elle-style list-append workload under contention. Bursts of clients on all nodes send
 // cross-partition transactions on a few hot keys, so that they queue for locks and share commits.
 //
-// Each burst has a fresh group of keys, some of which are rarely written. A range comparison counts
+// Each burst has fresh groups of keys, some of which are rarely written. A range comparison counts
 // as a read of all its keys, so a phantom appears as a dependency cycle. Lists and counters only
 // grow, so a later read can confirm that a reported conflict or overflow was real.
 
@@ -18,6 +18,7 @@ import { ListHistory, parseList, type Step, type Transaction } from "./history.t
  * Kinds of requests:
  * - `narrow` and `wide` read and append to a few keys or to all hot keys, without comparisons.
  * - `cas` and `range` read, and then append if the keys or a range are unchanged.
+ * - `stale` appends if a key has a revision that it never had. Only `gathered-transactions` has it.
  * - `bounded` appends and increments a counter with a maximum. `failing` can never commit.
  * - `snapshot` reads the group in a transaction, and `scan` in a snapshot scan.
  * - `get` and `append` use one key.
@@ -34,7 +35,7 @@ export const REQUEST_KINDS = [
   "get",
   "append",
 ] as const;
-export type RequestKind = typeof REQUEST_KINDS[number];
+export type RequestKind = typeof REQUEST_KINDS[number] | "stale";
 
 export interface ContentionOptions {
   readonly bursts: number;
@@ -46,6 +47,8 @@ export interface ContentionOptions {
   /** Number of nodes that receive the requests of one burst. */
   readonly coordinators: number;
   readonly hotKeys: number;
+  /** Number of disjoint groups of keys among which a burst's clients are divided. Defaults to 1. */
+  readonly groups?: number;
   /** Kinds to draw from. A repeated kind is more likely. */
   readonly kinds: readonly RequestKind[];
   /** Probability that an idempotent request is sent twice at the same time. */
@@ -53,6 +56,7 @@ export interface ContentionOptions {
 }
 
 const COLD_KEYS = 4;
+const UNREACHED_REVISION = 2 ** 40;
 const COUNTER_MAX = 3;
 const ATTEMPTS_MAX = 3;
 const LAST_ATTEMPTS_MAX = 20;
@@ -148,8 +152,13 @@ export class ContendedWorkload {
   }
 
   #startBurst(): void {
+    const { clients, groups = 1 } = this.#options;
+    for (let i = 0; i < groups; i++) this.#startGroup(Math.ceil(clients / groups));
+  }
+
+  #startGroup(clients: number): void {
     const random = this.#random;
-    const { clients, requests, coordinators, hotKeys, kinds } = this.#options;
+    const { requests, coordinators, hotKeys, kinds } = this.#options;
     const name = `hot${random.int(1000)}-${this.#groups.length}`;
     const keys = Array.from({ length: hotKeys + COLD_KEYS }, (_, i) => `${name}/${i}`);
     const group = {
@@ -193,6 +202,10 @@ export class ContendedWorkload {
         const written = [...new Set([random.pick(group.keys), ...some(random.int(2))])];
         return seen && this.#write(group, written, { seen, comparesRange: kind === "range" });
       }
+      case "stale":
+        return this.#write(group, some(2), {
+          seen: new Map([[key(), { revision: UNREACHED_REVISION }]]),
+        });
       case "snapshot":
         return this.#read(group.keys);
       case "get":
@@ -292,6 +305,10 @@ export class ContendedWorkload {
       return this.#history.end(transaction, isUnknown ? "info" : "fail");
     }
     if (verdict === "ok") {
+      assert(
+        seen.values().every(({ revision }) => revision < UNREACHED_REVISION),
+        `${id} is stale`,
+      );
       const results: Read[] = bodies[verdicts.indexOf("ok")].results.slice(written.length);
       // A replayed response may lack the values.
       const found = reads.flatMap((key, i): Step[] => {

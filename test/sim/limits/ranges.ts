@@ -80,7 +80,6 @@ export const SMALL_VALUES = {
   TOGETHER_HELD_MAX: [1, 2],
   TXN_FINISHED_TOGETHER_MAX: [1],
   TXN_LEFT_OVER_MAX: [0],
-  TXN_SYNC_KNOWN_MAX: [1],
   // Replication, the log, snapshots and gossip
   APPEND_INFLIGHT_BYTES_MAX: [512, 2048],
   APPEND_INFLIGHT_MAX: [2, 4],

@@ -7,6 +7,7 @@
 import { preloadInterpreter } from "../../../src/redis/lua/scripts.ts";
 import { waitFor } from "../api/rounds/round.ts";
 import { meterCpu } from "../cpu_meter.ts";
+import { gatherLeaders } from "../contention/gather.ts";
 import { executeGuarded } from "../guard.ts";
 import { Violation } from "../invariants.ts";
 import type { RunResult } from "../run.ts";
@@ -37,6 +38,8 @@ export async function runProgress(schedule: SimSchedule, record: boolean): Promi
     async execute() {
       for (const node of stage.cluster.nodes) node.start();
       await scheduler.runUntil("all nodes are ready", BOOT_MS_MAX, () => stage.cluster.isReady());
+      const { leadersAt } = schedule.options;
+      if (leadersAt !== undefined) await gatherLeaders(scheduler, stage.cluster.nodes, leadersAt);
       await scheduler.settle(play(stage, leftovers), RUN_MS_MAX);
     },
   }, stage.globals);

@@ -75,6 +75,7 @@ export const PROBES: Readonly<Record<string, Probe>> = {
   "GET /cluster/hash": { ...status, query: invalid },
   "POST /cluster/members": admin,
   "POST /cluster/level": admin,
+  "POST /cluster/leaders": admin,
   "POST /cluster/replicas": admin,
   "POST /cluster/transfer": admin,
   "POST /cluster/partitions/{partition}/move": admin,

@@ -2,6 +2,7 @@
 // and must lose no data. The changes would disturb other checks, so they come after all of those.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { Level } from "../../../../src/base/levels.ts";
 import type { ClusterView } from "../../../../src/client/admin.ts";
 import { PontoonError } from "../../../../src/client/mod.ts";
 import { limit } from "../../reach/recorder.ts";
@@ -115,6 +116,17 @@ const raiseLevel: Change = async (round) => {
   );
 };
 
+const placeLeaders: Change = async (round, { featureLevel }) => {
+  const placement = round.env.random.pick(["auto", "gathered", "spread"] as const);
+  if (featureLevel.level < Level.Reservations) return;
+  await round.kv.admin.setLeaderPlacement(placement);
+  await expectView(
+    round,
+    `the leader placement was ${placement}`,
+    ({ leaderPlacement }) => leaderPlacement.setting === placement,
+  );
+};
+
 export async function checkAdmin(round: Round): Promise<void> {
   const { env: { random }, kv, name } = round;
   const keys = [..."abcdef"].map((letter) => `${name}/${letter}`);
@@ -128,6 +140,7 @@ export async function checkAdmin(round: Round): Promise<void> {
       drain,
       setReplicationFactor,
       raiseRevisions,
+      placeLeaders,
     ]
   ) {
     const view = await kv.admin.view();

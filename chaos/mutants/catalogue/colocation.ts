@@ -1,0 +1,73 @@
+// Mutants of transactions at one leader, and of the leader placement that brings them there.
+
+import type { Mutant } from "../types.ts";
+
+const COLOCATION = {
+  recipe: "deno test -A test/sim/txn_colocation_test.ts",
+  file: "src/node/routing/txn_colocation.ts",
+};
+const PLACEMENT = {
+  recipe: "deno test -A test/sim/leader_placement_test.ts",
+  breaks: "the leader placement changes rarely",
+};
+
+export const COLOCATION_MUTANTS: readonly Mutant[] = [
+  {
+    ...COLOCATION,
+    name: "forwarded-transaction-resent",
+    breaks: "a transaction without an idempotency key is applied at most once",
+    target: "return isDeclined ? undefined : response;",
+    replacement: "return isDeclined || !response?.ok ? undefined : response;",
+  },
+  {
+    ...COLOCATION,
+    name: "forwarded-transaction-loses-its-key",
+    breaks: "a retry returns the first result",
+    target: "body = encodeTxnRequest(txn);",
+    replacement: "body = encodeTxnRequest({ ...txn, idempotency: undefined });",
+  },
+  {
+    ...COLOCATION,
+    name: "reserved-member-joins-pool",
+    breaks: "a reservation delays only the writers of its keys",
+    target: "reservations.check(accesses) !== undefined",
+    replacement: "reservations.check([]) !== undefined",
+  },
+  {
+    ...COLOCATION,
+    name: "preview-decides",
+    breaks: "only a participant finds a comparison false",
+    file: "src/node/routing/txn_batches.ts",
+    target: "for (const member of members) this.#runAlone(member);",
+    replacement: "for (const member of members) finish(member, CONTENDED);",
+  },
+  {
+    ...COLOCATION,
+    name: "false-member-aborts-pool",
+    breaks: "false comparisons do not slow down other transactions",
+    target: "return !store.holds(compare);",
+    replacement: "return false;",
+  },
+  {
+    ...COLOCATION,
+    name: "stop-abandons-forwarded-transactions",
+    breaks: "a rolling restart fails no request",
+    file: "src/node/cluster/leadership_drain.ts",
+    target: " || isCoordinating();",
+    replacement: ";",
+  },
+  {
+    ...PLACEMENT,
+    name: "placement-changes-at-once",
+    file: "src/node/cluster/workload_monitor.ts",
+    target: "nowMs - sinceMs >= CHANGE_INTERVAL_MS_MIN",
+    replacement: "nowMs >= sinceMs",
+  },
+  {
+    ...PLACEMENT,
+    name: "returning-node-takes-gathered-leaders",
+    file: "src/partition/leader_balance.ts",
+    target: "2 * countLed(node) > set.length",
+    replacement: "countLed(node) > set.length",
+  },
+];

@@ -6,7 +6,10 @@ import { constants, crc32, zstdCompressSync } from "node:zlib";
 import { assert } from "../base/assert.ts";
 import { COMPRESSION_SAMPLE_BYTES, COMPRESSION_SAMPLED_FROM_BYTES } from "../base/limits.ts";
 import type { Change } from "./api_types.ts";
-import type { Command, CommandValue } from "../store/mod.ts";
+import type { Clock } from "../platform/ports.ts";
+import { type Command, type CommandValue, storedLength } from "../store/mod.ts";
+import type { TxnCommand, TxnOperation } from "../store/types.ts";
+import { TimeSlices } from "./time_slices.ts";
 
 export interface CompressionOptions {
   /** Minimum size of a value that is compressed. */
@@ -18,7 +21,17 @@ export interface CompressionOptions {
 /** Minimum fraction that compression must save to justify decompressing on every read. */
 const GAIN_MIN = 1 / 8;
 
+/** Size of the values that are compressed without a pause, in about 10 ms. */
+const AT_ONCE_BYTES_MAX = 2 * 1024 * 1024;
+
+function isPut(
+  operation: TxnOperation,
+): operation is Extract<TxnOperation, { kind: "put" | "putStamped" }> {
+  return operation.kind === "put" || operation.kind === "putStamped";
+}
+
 export class Compressor {
+  readonly #packed = new WeakSet<TxnCommand>();
   readonly #thresholdBytes: number;
   readonly #params: Record<number, number>;
 
@@ -28,19 +41,43 @@ export class Compressor {
     this.#params = { [constants.ZSTD_c_compressionLevel]: level };
   }
 
+  /** Returns whether the command is a transaction that `packInSlices` should compress first. */
+  needsSlices(command: Command): boolean {
+    if (command.kind !== "txn" || this.#packed.has(command)) return false;
+    let sizeBytes = 0;
+    for (const operation of command.then) {
+      if (isPut(operation)) sizeBytes += storedLength(operation.value);
+    }
+    return sizeBytes > AT_ONCE_BYTES_MAX;
+  }
+
+  /** Works like `pack`, but yields between the values. `pack` leaves the result unchanged. */
+  async packInSlices(command: Command, clock: Clock): Promise<TxnCommand> {
+    assert(command.kind === "txn", "only a transaction is compressed in slices");
+    const slices = new TimeSlices(clock);
+    const then: TxnOperation[] = [];
+    for (const operation of command.then) {
+      if (slices.isOver) await slices.rest();
+      then.push(this.#packOperation(operation));
+    }
+    await slices.rest();
+    const packed = { ...command, then, else: command.else.map(this.#packOperation) };
+    this.#packed.add(packed);
+    return packed;
+  }
+
+  readonly #packOperation = (operation: TxnOperation): TxnOperation =>
+    isPut(operation) ? { ...operation, value: this.value(operation.value) } : operation;
+
   /** Returns the command with each value compressed if that saves enough space. */
   pack(command: Command): Command {
     switch (command.kind) {
       case "put":
         return this.packChange(command);
       case "txn": {
-        const packAll = (operations: typeof command.then) =>
-          operations.map((operation) =>
-            operation.kind === "put" || operation.kind === "putStamped"
-              ? { ...operation, value: this.value(operation.value) }
-              : operation
-          );
-        return { ...command, then: packAll(command.then), else: packAll(command.else) };
+        if (this.#packed.has(command)) return command;
+        const then = command.then.map(this.#packOperation);
+        return { ...command, then, else: command.else.map(this.#packOperation) };
       }
       default:
         return command;

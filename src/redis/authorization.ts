@@ -19,7 +19,7 @@ const REDUCED = new ErrorReply(
   "NOPERM this connection's token has lost permissions; no element was consumed",
 );
 
-type Server = Pick<RedisContext, "access" | "channels" | "tracking">;
+type Server = Pick<RedisContext, "access" | "channels" | "clock" | "tracking">;
 
 /**
  * Authenticates a connection. Throws `CommandError` if the token is unknown or belongs to another
@@ -68,7 +68,7 @@ function dropRevokedState(client: Client, server: Server, next: Principal | unde
   if (client.transaction !== undefined) client.transaction.isBroken = true;
   if (client.watched.size > 0) client.isUnwatched = true;
   if (client.receivesPushes) client.isLeaving = true;
-  server.channels.leave(client);
+  server.channels.leave(client, server.clock);
   server.tracking.end(client);
   return true;
 }

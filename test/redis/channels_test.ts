@@ -2,7 +2,7 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
-import type { TestClient } from "./client.ts";
+import { encodeRequest, type TestClient } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";
 
 /** Returns two connected broadcast endpoints, one per node. */
@@ -132,4 +132,26 @@ Deno.test("messages from a transaction or script are delivered only if it commit
   assertEquals(await sender.call("EVAL", script, 1, "k"), 1);
   assertEquals(await sender.call("EVAL", "return redis.call('publish', 'a', 'keyless')", 0), 1);
   assertEquals(await takePushes(client), [["message", "a", "script"], ["message", "a", "keyless"]]);
+});
+
+Deno.test("RESET ends very many subscriptions at once, but not those that follow it", async () => {
+  await using test = await TestRedisServer.open();
+  const [client, other] = [await test.client(), await test.client()];
+  const names = Array.from({ length: 10_000 }, (_, i) => `c${i}`);
+  await client.call("HELLO", 3);
+  client.send(encodeRequest(["SUBSCRIBE", ...names]));
+  await takePushes(client);
+  const all = await other.call("PUBSUB", "NUMSUB", ...names);
+  assertEquals(all, names.flatMap((name) => [name, 1]));
+  const { channels, clock } = test.door;
+  const deferred: (() => void)[] = [];
+  const leave = channels.leave.bind(channels);
+  channels.leave = (client) => leave(client, { defer: (step) => void deferred.push(step) });
+  await client.pipeline([["RESET"], ["HELLO", 3]]);
+  channels.leave = (client) => leave(client, clock);
+  client.send(encodeRequest(["SUBSCRIBE", "c1"]));
+  await takePushes(client);
+  assertEquals([deferred.length, await other.call("PUBLISH", "c0", "x")], [1, 0]);
+  for (const step of deferred) step();
+  assertEquals(await other.call("PUBSUB", "CHANNELS"), ["c1"]);
 });

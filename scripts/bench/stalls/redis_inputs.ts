@@ -272,6 +272,9 @@ const PIPELINES: Readonly<Record<string, readonly string[]>> = {
   publish: ["PSUBSCRIBE [ *%a$a4k* ] ; HELLO 3 ; PUBLISH $a4k x"],
 };
 
+/** Requests of several milliseconds each. Repeating them more often only uses up the time limit. */
+const SLOW_REQUEST = /BITCOUNT|LCS|SMEMBERS @set|COMMAND/;
+
 /** Fixtures that consist of many keys. An input names them only to have them loaded. */
 const UNNAMED = new Set(["@keys"]);
 
@@ -314,7 +317,7 @@ export function fixturesOf(template: string): string[] {
 /** Returns the largest size worth trying, or 1 if the template has no size. */
 export function largestSize(template: string): number {
   const tokens = template.split(" ");
-  if (tokens.includes("(")) return 10_000;
+  if (tokens.includes("(")) return SLOW_REQUEST.test(template) ? 200 : 10_000;
   if (!tokens.includes("[")) return template.includes("#") ? 1_000_000 : 1;
   const sizeBytes = (size: number) =>
     expand(template, size).flat().reduce((sum, word) => sum + word.length + 32, 0);

@@ -192,7 +192,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     summary: "Resets the connection to its initial state.",
     steps: ({ client, context }) => {
       client.reset();
-      context.channels.leave(client);
+      context.channels.leave(client, context.clock);
       context.tracking.end(client);
       return new Status("RESET");
     },

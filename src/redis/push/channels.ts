@@ -3,6 +3,7 @@
 // disconnected or too slow.
 
 import { BytesReader, BytesWriter } from "../../base/codec.ts";
+import type { Clock } from "../../platform/ports.ts";
 import type { Key } from "../../store/types.ts";
 import type { Client, SubscriptionKind } from "../client.ts";
 import { type BoundedMatcher, compileBoundedMatcher } from "../glob.ts";
@@ -12,6 +13,7 @@ import {
   REDIS_PATTERNS_MAX,
   REDIS_PATTERNS_SIZE_BYTES_MAX,
   REDIS_REMOTE_COUNTS_MAX,
+  REDIS_ROUTED_PER_STEP,
   REDIS_WORK_UNITS_MAX,
 } from "../../base/limits.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
@@ -72,6 +74,8 @@ export class Channels {
   readonly #elsewhere = new Map<string, number>();
 
   #patternBytes = 0;
+  /** Number of unfinished removals by `leave`, during which audiences include former subscribers. */
+  #leavingCount = 0;
 
   constructor(broadcast: Broadcasting) {
     this.#broadcast = broadcast;
@@ -135,10 +139,26 @@ export class Channels {
     client.listening[how].delete(name);
   }
 
-  /** Removes all subscriptions of a client, on disconnect or RESET. */
-  leave(client: Client): void {
-    for (const how of ["channel", "pattern", "shard"] as const) {
-      for (const name of [...client.listening[how]]) this.unsubscribe(client, how, name);
+  /**
+   * Ends all subscriptions of a client, on disconnect or RESET. Delivery stops at once, but very
+   * many channels are removed from their audiences over several turns of the event loop.
+   */
+  leave(client: Client, clock: Pick<Clock, "defer">): void {
+    for (const name of [...client.listening.pattern]) this.unsubscribe(client, "pattern", name);
+    for (const how of ["channel", "shard"] as const) {
+      const listening = client.listening[how];
+      const names = [...listening];
+      listening.clear();
+      const removeSome = () => {
+        for (const name of names.splice(-REDIS_ROUTED_PER_STEP)) {
+          // The client may have subscribed again.
+          if (!listening.has(name)) this.unsubscribe(client, how, name);
+        }
+        if (names.length > 0) clock.defer(removeSome);
+        else this.#leavingCount--;
+      };
+      this.#leavingCount++;
+      removeSome();
     }
   }
 
@@ -200,7 +220,9 @@ export class Channels {
     };
     const how = isShard ? "shard" : "channel";
     const reply = new PushReply([isShard ? "smessage" : "message", channel, message]);
-    report(this.#audiences[how].get(channel)?.clients ?? [], reply);
+    const audience = this.#audiences[how].get(channel)?.clients ?? [];
+    const isListening = ({ listening }: Client) => listening[how].has(channel);
+    report(this.#leavingCount > 0 ? [...audience].filter(isListening) : audience, reply);
     if (isShard) return count;
     for (const [pattern, { matches, clients }] of this.#audiences.pattern) {
       if (!isMeant(pattern) || !matches!(channel, this.#unitsPerPattern)) continue;
@@ -265,8 +287,14 @@ export class Channels {
 
   /** Returns the cluster-wide subscriber count of each name, by exact match. */
   async counts(how: SubscriptionKind, names: readonly string[]): Promise<number[]> {
-    const results = await this.#queryAll({ counts: how, names }) as number[][];
-    return names.map((_, i) => results.reduce((sum, counts) => sum + counts[i], 0));
+    const sums: number[] = [];
+    // Each node handles a query in one turn of its event loop.
+    for (let at = 0; at < names.length; at += REDIS_ROUTED_PER_STEP) {
+      const piece = names.slice(at, at + REDIS_ROUTED_PER_STEP);
+      const results = await this.#queryAll({ counts: how, names: piece }) as number[][];
+      sums.push(...piece.map((_, i) => results.reduce((sum, counts) => sum + counts[i], 0)));
+    }
+    return sums;
   }
 }
 

@@ -374,3 +374,22 @@ Deno.test("a script is suspended while a long reply becomes a table", async () =
     return {#list, #redis.call('SMEMBERS', 'set'), #hash}`;
   assertEquals(await client.call("EVAL", script, 0), [20_000, 20_000, 40_000]);
 });
+
+for (const resp of [2, 3]) {
+  Deno.test(`a long transaction returns many large replies in RESP${resp}`, async () => {
+    await using test = await TestRedisServer.open({ requestTimeoutMs: 60_000 });
+    const client = await test.client();
+    await client.call("HELLO", resp);
+    await client.call("HSET", "hash", ...times(400, (i) => [`f${i}`, "v".repeat(1000)]).flat());
+    const read = ["HGETALL", "hash"];
+    const expected = await client.call(...read);
+    const all = await client.pipeline([
+      ["MULTI"],
+      ["EVAL", LINGER, 0],
+      ...times(6, () => read),
+      ["EXEC"],
+      ["ECHO", "next"],
+    ]);
+    assertEquals(all.slice(-2), [[null, ...times(6, () => expected)], "next"]);
+  });
+}

@@ -225,6 +225,21 @@ export function replyText(reply: Reply, resp: RespVersion): string {
   return sink.texts.join("");
 }
 
+/** Encodes an aggregate, and pauses after each piece. */
+export function* encodeReplyInSteps(
+  reply: Reply,
+  resp: RespVersion,
+): Generator<void, EncodedReply, void> {
+  const pieces: string[] = [];
+  const stack: Frame[] = [{ items: [reply], isFlat: false, at: 0 }];
+  for (; stack.length > 0; yield) {
+    const sink = new TextSink();
+    resume(stack, resp, sink, REDIS_REPLY_PIECE_SIZE_BYTES);
+    pieces.push(sink.texts.join(""));
+  }
+  return new EncodedReply(pieces.join(""), false);
+}
+
 /** Queues replies and returns their bytes in pieces. A queued reply must not be modified. */
 export class ReplyBuffer {
   /** The buffer that most replies fit into. */

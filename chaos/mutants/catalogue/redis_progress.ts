@@ -91,6 +91,14 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     replacement: "if (!this.#takesWholeScope || this.#keys.size > 0) {",
   },
   {
+    name: "commit-is-not-timed-between-expiries",
+    breaks: "a script over keys that keep expiring commits",
+    recipe: killedBy("test/sim/expiring_keys_test.ts")("3"),
+    file: "src/redis/execution/long_request.ts",
+    target: "this.#missedCommit !== undefined || basis.hasExpiryBy(",
+    replacement: "this.#missedCommit !== undefined && basis.hasExpiryBy(",
+  },
+  {
     name: "token-takes-all-long-requests",
     theme: "sustained-load",
     breaks: "one token cannot occupy all long requests",

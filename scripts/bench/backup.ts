@@ -10,11 +10,12 @@
 
 import { fileURLToPath } from "node:url";
 import type { Content } from "../../src/backup/mod.ts";
-import { residentBytes, TestCluster, type TestNode } from "../support/cluster.ts";
+import { residentBytes, TestCluster } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { fill } from "./support/fill.ts";
-import { h2load } from "./support/h2load.ts";
+import { createHttpSender } from "./support/http_connection.ts";
 import { readFlags } from "./support/flags.ts";
+import { closedLoop } from "./support/measure.ts";
 import { latencyRow, OpenLoop } from "./support/open_loop.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
@@ -30,28 +31,6 @@ const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
 
 function keyOf(i: number): string {
   return `key${String(i).padStart(9, "0")}`;
-}
-
-/** Measures the cluster's peak rate in puts per second with h2load. */
-async function peakRate(nodes: readonly TestNode[], keys: number): Promise<number> {
-  const bodyFile = Deno.makeTempFileSync();
-  Deno.writeFileSync(bodyFile, new Uint8Array(VALUE_SIZE_BYTES).fill(0x70));
-  try {
-    const loads = await Promise.all(nodes.map(({ http }) =>
-      h2load({
-        url: `http://${http}/key/${keyOf(0)}`,
-        paths: Array.from({ length: 500 }, (_, i) => `/key/${keyOf((i * 7919) % keys)}`),
-        connections: Math.ceil(PEAK_CONNECTIONS / nodes.length),
-        seconds: PEAK_SECONDS,
-        http1: true,
-        method: "PUT",
-        bodyFile,
-      })
-    ));
-    return loads.reduce((sum, { perSecond }) => sum + perSecond, 0);
-  } finally {
-    Deno.removeSync(bodyFile);
-  }
 }
 
 /** The fields of the CLI's JSON output that this benchmark uses. */
@@ -129,22 +108,14 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
       ),
     );
     console.error(`filled in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
-    const rate = perSecond ?? Math.round(await peakRate(nodes, keys) * LOAD_SHARE);
-    console.error(`load ${rate} puts/s`);
     const body = new Uint8Array(VALUE_SIZE_BYTES).fill(0x6c);
-    const load = new OpenLoop({
-      perSecond: rate,
-      retryMs: 0,
-      shot: (n) => ({
-        host: nodes[n % nodes.length].http,
-        method: "PUT",
-        path: `/key/${keyOf((n * 104_729) % keys)}`,
-        body,
-      }),
-    });
+    const send = createHttpSender(nodes.map(({ http }) => http));
+    const put = (n: number) => send("PUT", `/key/${keyOf((n * 104_729) % keys)}`, body);
+    const rate = perSecond ??
+      Math.round((await closedLoop(PEAK_CONNECTIONS, PEAK_SECONDS, put)).perSecond * LOAD_SHARE);
+    console.error(`load ${rate} puts/s`);
+    const load = new OpenLoop({ perSecond: rate, send: put });
     await sleep(WARM_UP_MS);
-    const between = (from: number, to: number) =>
-      load.results.filter(({ dueMs }) => dueMs >= from && dueMs < to);
     for (let round = 1; round <= rounds; round++) {
       const t0 = load.nowMs();
       await sleep(baseMs);
@@ -154,9 +125,9 @@ async function measureBackup({ file, keys, baseMs, perSecond, rounds }: BackupRu
       await sleep(baseMs);
       const t3 = load.nowMs();
       await sleep(1000); // Wait for the last responses.
-      const without = [...between(t0, t1), ...between(t2, t3)];
+      const without = [...load.results(t0, t1), ...load.results(t2, t3)];
       const beside = { what: `without ${round}`, ...latencyRow(without, t1 - t0 + t3 - t2) };
-      const during = { what: `during ${round}`, ...latencyRow(between(t1, t2), t2 - t1) };
+      const during = { what: `during ${round}`, ...latencyRow(load.results(t1, t2), t2 - t1) };
       rows.push(beside, during);
       ratios.push(Number(during["p99 ms"]) / Number(beside["p99 ms"]));
       content = end.document.content;

@@ -4,6 +4,7 @@
 import { runComparison } from "./runner/runner.ts";
 import { etcd, ETCD_CLIENTS, pontoon, PONTOON_CLIENTS } from "./runner/systems.ts";
 import { exitWithUsage, parseFlags, parseNumbers } from "./support/flags.ts";
+import { writeJson } from "./support/report.ts";
 
 const WORKLOADS = ["put", "get", "50/50", "95/5", "txn", "txn-if"];
 const HELP = `Usage: deno task bench:peers [ROUNDS [SECONDS [IN_FLIGHT,…]]] [options]
@@ -18,6 +19,9 @@ const HELP = `Usage: deno task bench:peers [ROUNDS [SECONDS [IN_FLIGHT,…]]] [o
   --warm-up N         seconds of warm-up per client and workload [8]
   --cold N            seconds for which the first workload is measured after the start [10]
   --quota CORES       CPU quota of every node, such as 0.4. It needs the right to create cgroups.
+  --open-loop SHARE   measures latency at this share of Pontoon's peak rate, such as 0.3
+  --leaders PLACEMENT gathered or spread. By default, the warm-up of transactions lasts until
+                      the leaders have gathered.
   --nodes LIST        sizes of Pontoon's cluster. Further sizes are compared with the first. [3]
   --partitions N      [8]
   --flags="FLAGS"     further flags for the nodes of this checkout
@@ -32,6 +36,8 @@ const { flags, words } = parseFlags(Deno.args, {
   "warm-up": 8,
   "cold": 10,
   "quota": 0,
+  "open-loop": 0,
+  "leaders": "",
   "nodes": [3],
   "partitions": 8,
   "flags": "",
@@ -46,20 +52,15 @@ if (
   !clients.every((name) => known.includes(name))
 ) exitWithUsage(HELP);
 
-const { partitions, against } = flags;
-const sizes = flags.nodes.map((nodes, i) => {
-  const options = { nodes, partitions, flags: flags.flags?.split(" ") };
-  if (flags.nodes.length === 1) return pontoon("Pontoon", options, clients);
-  return { ...pontoon(`${nodes} nodes`, options, clients), isBaseline: i === 0 };
+const { partitions, against, leaders } = flags;
+const sizes = flags.nodes.map((nodes) => {
+  const name = flags.nodes.length === 1 ? "Pontoon" : `${nodes} nodes`;
+  return pontoon(name, { nodes, partitions, clients, leaders, flags: flags.flags?.split(" ") });
 });
-const other = { nodes: flags.nodes[0], partitions, checkout: against };
-await runComparison({
-  name: "peers",
-  systems: [
-    ...sizes,
-    ...against === undefined ? [] : [{ ...pontoon("other", other, clients), isBaseline: true }],
-    ...etcd(clients),
-  ],
+const other = { nodes: flags.nodes[0], partitions, clients, checkout: against };
+const rows = await runComparison({
+  systems: [...sizes, ...against === undefined ? [] : [pontoon("other", other)], ...etcd(clients)],
+  baselines: [`${flags.nodes[0]} nodes`, "other", "etcd"],
   workloads,
   rounds: positional[0]?.[0] ?? flags.rounds,
   seconds: positional[1]?.[0] ?? flags.seconds,
@@ -67,4 +68,6 @@ await runComparison({
   warmUpSeconds: flags["warm-up"],
   coldSeconds: flags.cold,
   quota: flags.quota,
+  openLoopShare: flags["open-loop"],
 });
+writeJson("peers", rows);

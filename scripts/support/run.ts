@@ -5,6 +5,8 @@ export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Text for the program's standard input. Default: no input. */
   readonly input?: string;
+  /** Ends the program with SIGTERM. */
+  readonly signal?: AbortSignal;
 }
 
 /**

@@ -5,22 +5,32 @@ import { Cluster as RedisCluster } from "ioredis";
 import { connect } from "../../../src/client/mod.ts";
 import { grpcBody, grpcTxnBody } from "../support/etcd.ts";
 import { GrpcConnection } from "../support/grpc_connection.ts";
-import { HttpConnection, type HttpRequest } from "../support/http_connection.ts";
+import { createHttpSender, createPool } from "../support/http_connection.ts";
+import type { Loop } from "../support/measure.ts";
+import { redisBenchmarkFor } from "../support/redis_benchmark.ts";
 
 export const KEY_COUNT = 20_000;
 export const TEXT = "v".repeat(128);
 /** The share of `txn-if` transactions whose comparison is false. */
 const FALSE_SHARE = 0.05;
+const BATCH_SIZE = 16;
+const LARGE_TXN_OPERATIONS = 1000;
+const DENO_KV_LOAD_KEYS = 500;
 const encoder = new TextEncoder();
 const VALUE = encoder.encode(TEXT);
 
 /** One request. It resolves to whether the request succeeded. */
 export type Operation = () => Promise<boolean>;
 
-/** The workloads that a client can send, by name. */
-export type Client = Readonly<Record<string, Operation>>;
+/** A closed loop in another process. */
+export interface ExternalLoad {
+  run(inFlight: number, seconds: number): Promise<Loop>;
+}
 
-const pick = (count: number): number => Math.floor(Math.random() * count);
+/** The workloads that a client can send, by name. */
+export type Client = Readonly<Record<string, Operation | ExternalLoad>>;
+
+export const pick = (count: number): number => Math.floor(Math.random() * count);
 const randomKey = (): string => `k${pick(KEY_COUNT)}`;
 const succeeds = (call: Promise<unknown>): Promise<boolean> => call.then(() => true, () => false);
 
@@ -56,34 +66,38 @@ function createTxnDocument(keys: readonly string[], operators: readonly ("=" | "
   return { if: operators.map((op, i) => ({ key: keys[i], op, revision: 0 })), then };
 }
 
-/** Returns a function that lends an idle connection to a random host, and opens one if needed. */
-function createPool<Connection>(
-  hosts: readonly string[],
-  open: (host: string) => Promise<Connection>,
-): (use: (connection: Connection, host: string) => Promise<boolean>) => Promise<boolean> {
-  const idle = hosts.map((): Connection[] => []);
-  return async (use) => {
-    const node = pick(hosts.length);
-    const connection = idle[node].pop() ?? await open(hosts[node]);
-    const succeeded = await use(connection, hosts[node]);
-    idle[node].push(connection);
-    return succeeded;
-  };
-}
-
 /** Connects to Pontoon over plain HTTP/1.1, with one connection per request in flight. */
-export function connectByHttp(hosts: readonly string[]): Client {
-  const lend = createPool(hosts, HttpConnection.open);
-  const send = (method: HttpRequest["method"], path: string, body?: Uint8Array) =>
-    lend(async (connection, host) => await connection.send({ host, method, path, body }) < 300);
-  const post = (path: string, body: unknown) =>
-    send("POST", path, encoder.encode(JSON.stringify(body)));
+export function connectByHttp(hosts: readonly string[], headers?: string): Client {
+  const send = createHttpSender(hosts, headers);
+  const encode = (body: unknown) => encoder.encode(JSON.stringify(body));
+  const createPut = (key: string) => ({ op: "put", key, value: TEXT });
+  const largeTxn = encode({
+    then: Array.from({ length: LARGE_TXN_OPERATIONS }, (_, i) => {
+      const key = `{t}${i}`;
+      return i % 2 === 0 ? { op: "put", key, value: "12345678" } : { op: "increment", key };
+    }),
+  });
   return {
     ...createMixes(
       () => send("GET", `/key/${randomKey()}`),
       () => send("PUT", `/key/${randomKey()}`, VALUE),
     ),
-    ...createTransactions((keys, operators) => post("/txn", createTxnDocument(keys, operators))),
+    ...createTransactions((keys, operators) =>
+      send("POST", "/txn", encode(createTxnDocument(keys, operators)))
+    ),
+    "txn-local": () => {
+      // The hash tag puts all three keys in one partition.
+      const tag = `{${randomKey()}}`;
+      return send("POST", "/txn", encode({ then: ["a", "b", "c"].map((k) => createPut(tag + k)) }));
+    },
+    "txn-1000": () => send("POST", "/txn", largeTxn),
+    "batch": () => {
+      const operations = Array.from({ length: BATCH_SIZE }, () => createPut(randomKey()));
+      return send("POST", "/batch", encode({ operations }));
+    },
+    "scan-10": () => send("GET", "/keys?limit=10&start=k2"),
+    "scan-5000": () => send("GET", "/keys?limit=5000"),
+    "count": () => send("GET", "/keys?countOnly"),
   };
 }
 
@@ -110,6 +124,48 @@ export function connectByRedisCluster(port: number, stack: AsyncDisposableStack)
     () => succeeds(redis.get(randomKey())),
     () => succeeds(redis.set(randomKey(), TEXT)),
   );
+}
+
+/**
+ * Loads a Redis port with `redis-benchmark`. The workloads are `redis-set` and `redis-get`, and
+ * `redis-set-N` and `redis-get-N` for each of the pipeline depths. They count commands.
+ */
+export function connectByRedisBenchmark(
+  target: { readonly port: number; readonly cluster?: boolean },
+  pipelines: readonly number[],
+): Client {
+  const options = { ...target, valueBytes: TEXT.length, keys: KEY_COUNT };
+  return Object.fromEntries(
+    (["set", "get"] as const).flatMap((test) =>
+      pipelines.map((pipeline) => [nameRedisWorkload(test, pipeline), {
+        run: (connections: number, seconds: number) =>
+          redisBenchmarkFor({ ...options, test, pipeline, connections }, seconds),
+      }])
+    ),
+  );
+}
+
+export function nameRedisWorkload(test: "set" | "get", pipeline: number): string {
+  return pipeline === 1 ? `redis-${test}` : `redis-${test}-${pipeline}`;
+}
+
+/** Opens a Deno KV database, local or remote, and writes the keys. */
+export async function connectByDenoKv(path: string, stack: AsyncDisposableStack): Promise<Client> {
+  const kv = stack.use(await Deno.openKv(path));
+  for (let first = 0; first < KEY_COUNT; first += DENO_KV_LOAD_KEYS) {
+    const atomic = kv.atomic();
+    for (let i = 0; i < DENO_KV_LOAD_KEYS; i++) atomic.set([`k${first + i}`], TEXT);
+    await atomic.commit();
+  }
+  const checkAndSet = async (key: Deno.KvKey) =>
+    await kv.atomic().check(await kv.get(key)).set(key, TEXT).commit();
+  return {
+    ...createMixes(
+      () => succeeds(kv.get([randomKey()])),
+      () => succeeds(kv.set([randomKey()], TEXT)),
+    ),
+    "check-and-set": () => succeeds(checkAndSet([randomKey()])),
+  };
 }
 
 /**

@@ -1,8 +1,12 @@
 // The runner of all throughput benchmarks. It starts the systems of a comparison, warms them up,
 // and loads them in alternating rounds. A ratio is the median of the ratios within each round, which
 // cancels out changes in the machine's speed.
+//
+// The columns in µs are CPU time per request: of the busiest node, of each other node on average,
+// and of the load generator.
 
-import { cpuMs } from "../../support/cluster.ts";
+import { cpuMs, peakResidentBytes } from "../../support/cluster.ts";
+import { sleep } from "../../support/wait.ts";
 import {
   alternateRounds,
   closedLoop,
@@ -11,15 +15,14 @@ import {
   quantile,
   ratio,
 } from "../support/measure.ts";
-import { printTable, writeJson } from "../support/report.ts";
-import type { Client, Operation } from "./clients.ts";
+import { latencyRow, OpenLoop } from "../support/open_loop.ts";
+import { printTable } from "../support/report.ts";
+import type { Client, ExternalLoad, Operation } from "./clients.ts";
 import { CpuQuotas } from "./cpu_quota.ts";
 
 /** A server or cluster to compare. */
 export interface System {
   readonly name: string;
-  /** Whether the rates of the other systems are divided by this system's rates. */
-  readonly isBaseline?: boolean;
   /** Whether the system has no JIT compiler, and therefore needs only a short warm-up. */
   readonly isNative?: boolean;
   /** Starts the system with its keys loaded. `stack` stops it. */
@@ -29,170 +32,265 @@ export interface System {
 export interface RunningSystem {
   readonly pids: readonly number[];
   readonly clients: Readonly<Record<string, Client>>;
+  /** Resolves to whether the system is still adapting to a workload, which extends the warm-up. */
+  readonly isAdapting?: (workload: string) => Promise<boolean>;
 }
 
 /** What to measure. Every client runs each of the workloads that it has, at each concurrency. */
 export interface Comparison {
-  /** The name of the report in `out/bench`. */
-  readonly name: string;
   readonly systems: readonly System[];
-  readonly workloads: readonly string[];
+  /** Names of the systems by whose figures the others are divided. */
+  readonly baselines?: readonly string[];
+  /** The workloads, in order. Those of an inner list alternate, and are divided by its first. */
+  readonly workloads: readonly (string | readonly string[])[];
   readonly inFlight: readonly number[];
   readonly rounds: number;
   readonly seconds: number;
-  /** Warm-up per client and workload. V8 optimizes for the most recent workload. */
-  readonly warmUpSeconds: number;
+  /** Warm-up per client and workload. V8 optimizes for the most recent workload. Default: 4. */
+  readonly warmUpSeconds?: number;
   /** Duration of a measurement of the first workload before any warm-up. Default: none. */
   readonly coldSeconds?: number;
   /** CPU quota of every node in cores, from the end of the first warm-up. Default: none. */
   readonly quota?: number;
+  /**
+   * Replaces the closed loops by an open loop at this share of the peak rate. All systems get the
+   * same rate, which is derived from the first client of the first system.
+   */
+  readonly openLoopShare?: number;
 }
 
-/** One client of one system. */
+export type Row = Record<string, unknown>;
+
+/** One workload, sent by one client to one system. */
 interface Contender {
-  readonly name: string;
   readonly system: System;
-  readonly clientName: string;
-  readonly client: Client;
-  readonly pids: readonly number[];
+  readonly running: RunningSystem;
+  readonly client: string;
+  readonly workload: string;
+  readonly load: Operation | ExternalLoad;
 }
 
 interface Round {
   /** Successful requests per second. */
   readonly perSecond: number;
+  /** The 99th percentile of latency. It is NaN for an external load. */
   readonly p99Ms: number;
   /** CPU time of the busiest node per successful request. */
   readonly busiestUs: number;
+  /** Mean CPU time of the other nodes per successful request. */
+  readonly othersUs: number;
   /** CPU time of this process per successful request. It competes with the nodes for cores. */
   readonly clientUs: number;
   readonly failed: number;
 }
 
-type Row = Record<string, unknown>;
-
+const WARM_UP_SECONDS = 4;
 const WARM_UP_IN_FLIGHT = 64;
 const NATIVE_WARM_UP_SECONDS_MAX = 0.5;
+const ADAPTING_SECONDS_MAX = 20;
+const PEAK_SECONDS = 1;
+/** Number of connections that are opened before an open loop. */
+const OPEN_LOOP_CONNECTIONS = 512;
 
-async function measure(
-  pids: readonly number[],
-  operation: Operation,
+const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
+const format = (value: number, digits = 1): string =>
+  Number.isFinite(value) ? value.toFixed(digits) : "";
+
+async function runClosedLoop(
+  { running: { pids }, load }: Contender,
   inFlight: number,
   seconds: number,
 ): Promise<Round> {
   const beforeMs = pids.map(cpuMs);
   const ownBeforeMs = ownCpuMs();
   const latenciesMs: number[] = [];
-  const { count, perSecond } = await closedLoop(inFlight, seconds, async () => {
-    const startedMs = performance.now();
-    if (await operation()) latenciesMs.push(performance.now() - startedMs);
-  });
-  const clientMs = ownCpuMs() - ownBeforeMs;
-  const busiestMs = Math.max(...pids.map((pid, i) => cpuMs(pid) - beforeMs[i]));
-  const succeeded = latenciesMs.length;
+  let failed = 0;
+  const { count, perSecond } = "run" in load
+    ? await load.run(inFlight, seconds)
+    : await closedLoop(inFlight, seconds, async () => {
+      const startedMs = performance.now();
+      if (await load()) latenciesMs.push(performance.now() - startedMs);
+      else failed++;
+    });
+  const perRequestUs = (ms: number) => 1000 * ms / (count - failed);
+  const clientUs = "run" in load ? NaN : perRequestUs(ownCpuMs() - ownBeforeMs);
+  const [busiestUs, ...othersUs] = pids.map((pid, i) => perRequestUs(cpuMs(pid) - beforeMs[i]))
+    .sort((a, b) => b - a);
   return {
-    perSecond: perSecond * succeeded / count,
+    perSecond: perSecond * (count - failed) / count,
     p99Ms: quantile(latenciesMs, 0.99),
-    busiestUs: 1000 * busiestMs / succeeded,
-    clientUs: 1000 * clientMs / succeeded,
-    failed: count - succeeded,
+    busiestUs,
+    othersUs: sum(othersUs) / othersUs.length,
+    clientUs,
+    failed,
   };
 }
 
-function column(rounds: readonly Round[], name: keyof Round): number[] {
-  return rounds.map((round) => round[name]);
+/** Runs `measure` for each contender in alternating rounds, and returns the results of each. */
+async function alternate<Result>(
+  contenders: readonly Contender[],
+  rounds: number,
+  measure: (contender: Contender) => Promise<Result>,
+): Promise<Result[][]> {
+  const runs = contenders.map((contender, i) => [i, () => measure(contender)]);
+  return Object.values(await alternateRounds<string, Result>(rounds, Object.fromEntries(runs)));
 }
 
 /**
- * Returns the baselines of a contender. A baseline with the same client, such as another version of
- * Pontoon, is compared only through that client.
+ * Returns the contenders by which `own` is divided, each with its index and a label. A baseline
+ * with the same client, such as another version of Pontoon, is compared only through that client.
  */
-function findBaselines(own: Contender, all: readonly Contender[]): Contender[] {
-  if (own.system.isBaseline) return [];
-  const baselines = all.filter(({ system }) => system.isBaseline);
-  const twins = baselines.filter(({ clientName }) => clientName === own.clientName);
-  return baselines.filter((other) =>
-    twins.includes(other) || !twins.some(({ system }) => system === other.system)
-  );
+function findBaselines(
+  own: Contender,
+  all: readonly Contender[],
+  { baselines = [] }: Comparison,
+): (readonly [label: string, index: number])[] {
+  return all.flatMap(({ system, running, client, workload }, i) => {
+    if (system === own.system) {
+      const isFirst = workload === all[0].workload && workload !== own.workload;
+      return isFirst && client === own.client ? [[workload, i] as const] : [];
+    }
+    const isBaseline = baselines.includes(system.name) && !baselines.includes(own.system.name);
+    if (!isBaseline || workload !== own.workload) return [];
+    if (own.client in running.clients) return client === own.client ? [[system.name, i]] : [];
+    return [[`${system.name}, ${client}`, i]];
+  });
 }
 
-/** Measures one cell, and returns a row per contender. */
-async function measureCell(
+async function measureClosedLoops(
   contenders: readonly Contender[],
-  workload: string,
   inFlight: number,
-  { rounds, seconds }: Pick<Comparison, "rounds" | "seconds">,
+  comparison: Comparison,
 ): Promise<Row[]> {
-  const runs = contenders.map(({ name, pids, client }) =>
-    [name, () => measure(pids, client[workload], inFlight, seconds)] as const
-  );
-  const results = await alternateRounds(rounds, Object.fromEntries(runs));
-  return contenders.map((contender) => {
-    const own = results[contender.name];
-    const ratios = findBaselines(contender, contenders).map(({ name, system, clientName }) => [
-      `x ${clientName === contender.clientName ? system.name : name}`,
-      ratio(column(own, "perSecond"), column(results[name], "perSecond")).toFixed(2),
-    ]);
+  const { rounds, seconds } = comparison;
+  const results = await alternate(contenders, rounds, (c) => runClosedLoop(c, inFlight, seconds));
+  const column = (i: number, name: keyof Round) => results[i].map((round) => round[name]);
+  return contenders.map((contender, own) => {
+    const { system, running, client, workload } = contender;
+    const ratios = findBaselines(contender, contenders, comparison).flatMap(([label, other]) => {
+      const divide = (name: keyof Round) =>
+        format(ratio(column(own, name), column(other, name)), 2);
+      const isSameClient = contenders[other].client === client;
+      return [
+        [`x ${label}`, divide("perSecond")],
+        ...isSameClient ? [[`CPU x ${label}`, divide("busiestUs")]] : [],
+      ];
+    });
     return {
       workload,
       "in flight": inFlight,
-      client: contender.name,
+      client: `${system.name}, ${client}`,
       "per second": Math.round(median(column(own, "perSecond"))),
-      "p99 ms": median(column(own, "p99Ms")).toFixed(1),
-      "busiest µs": median(column(own, "busiestUs")).toFixed(1),
-      "client µs": median(column(own, "clientUs")).toFixed(1),
-      failed: column(own, "failed").reduce((sum, count) => sum + count),
+      "p99 ms": format(median(column(own, "p99Ms"))),
+      "busiest µs": format(median(column(own, "busiestUs"))),
+      "others µs": format(median(column(own, "othersUs"))),
+      "client µs": format(median(column(own, "clientUs"))),
+      "peak MB": format(Math.max(...running.pids.map(peakResidentBytes)) / 1e6, 0),
+      failed: sum(column(own, "failed")),
       ...Object.fromEntries(ratios),
     };
   });
 }
 
-async function startContenders(
-  systems: readonly System[],
-  stack: AsyncDisposableStack,
-): Promise<Contender[]> {
-  const started = await Promise.allSettled(systems.map((system) => system.start(stack)));
-  return started.flatMap((result, i) => {
-    if (result.status === "rejected") throw result.reason;
-    const [system, { pids, clients }] = [systems[i], result.value];
-    return Object.entries(clients).map(([clientName, client]) => {
-      return { name: `${system.name}, ${clientName}`, system, clientName, client, pids };
-    });
+async function measureOpenLoops(
+  contenders: readonly Contender[],
+  share: number,
+  comparison: Comparison,
+): Promise<Row[]> {
+  const { rounds, seconds } = comparison;
+  const peak = await runClosedLoop(contenders[0], WARM_UP_IN_FLIGHT, PEAK_SECONDS);
+  const run = async ({ load }: Contender, forSeconds: number) => {
+    if ("run" in load) throw new Error("Cannot run an external load as an open loop");
+    const loop = new OpenLoop({ perSecond: share * peak.perSecond, send: load });
+    await sleep(1000 * forSeconds);
+    await loop.stop();
+    return loop;
+  };
+  for (const contender of contenders) {
+    await runClosedLoop(contender, OPEN_LOOP_CONNECTIONS, 0.1);
+    // Small batches run code that the closed loop has left uncompiled.
+    await run(contender, warmUpSeconds(contender, comparison));
+  }
+  const loops = await alternate(contenders, rounds, (contender) => run(contender, seconds));
+  const rows = loops.map((own) =>
+    latencyRow(own.flatMap((loop) => loop.results()), 1000 * rounds * seconds)
+  );
+  return contenders.map((contender, own) => {
+    const ratios = findBaselines(contender, contenders, comparison).map(([label, other]) => [
+      `p99 x ${label}`,
+      format(Number(rows[own]["p99 ms"]) / Number(rows[other]["p99 ms"]), 2),
+    ]);
+    const { system, client, workload } = contender;
+    const names = { workload, client: `${system.name}, ${client}` };
+    return { ...names, ...rows[own], ...Object.fromEntries(ratios) };
   });
 }
 
-/** Runs a comparison, prints its table and saves it as JSON. */
-export async function runComparison(comparison: Comparison): Promise<void> {
-  const { workloads, warmUpSeconds, coldSeconds, quota } = comparison;
-  await using stack = new AsyncDisposableStack();
-  const quotas = quota ? stack.use(new CpuQuotas(quota)) : undefined;
-  // Cgroups and data directories would outlive an interrupted run.
-  for (const signal of ["SIGINT", "SIGTERM"] as const) {
-    Deno.addSignalListener(signal, () => stack.disposeAsync().finally(() => Deno.exit(1)));
+function warmUpSeconds({ system }: Contender, comparison: Comparison): number {
+  const seconds = comparison.warmUpSeconds ?? WARM_UP_SECONDS;
+  return system.isNative ? Math.min(seconds, NATIVE_WARM_UP_SECONDS_MAX) : seconds;
+}
+
+async function warmUp(contender: Contender, comparison: Comparison): Promise<void> {
+  const { running, workload } = contender;
+  for (let i = 0; i < ADAPTING_SECONDS_MAX && await running.isAdapting?.(workload); i++) {
+    await runClosedLoop(contender, WARM_UP_IN_FLIGHT, 1);
   }
-  const all = await startContenders(comparison.systems, stack);
+  const seconds = warmUpSeconds(contender, comparison);
+  if (seconds > 0) await runClosedLoop(contender, WARM_UP_IN_FLIGHT, seconds);
+}
+
+/** Measures the first client of each system, because only that client finds the system cold. */
+async function measureCold(
+  contenders: readonly Contender[],
+  seconds: number,
+  comparison: Comparison,
+): Promise<Row[]> {
+  const first = contenders.filter(({ system }, i) => system !== contenders[i - 1]?.system);
+  const once = { ...comparison, rounds: 1, seconds };
+  const rows = await measureClosedLoops(first, WARM_UP_IN_FLIGHT, once);
+  return rows.map((row) => ({ ...row, workload: `${row.workload}, first ${seconds} s` }));
+}
+
+/** Runs a comparison, and prints and returns its table. A failed request sets the exit code. */
+export async function runComparison(comparison: Comparison): Promise<Row[]> {
+  const { systems, coldSeconds, quota, openLoopShare } = comparison;
+  await using stack = new AsyncDisposableStack();
+  // Without this, cgroups, servers and data directories would outlive an interrupted run.
+  const interrupt = () => stack.disposeAsync().finally(() => Deno.exit(1));
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    Deno.addSignalListener(signal, interrupt);
+    stack.defer(() => Deno.removeSignalListener(signal, interrupt));
+  }
+  const quotas = quota ? stack.use(new CpuQuotas(quota)) : undefined;
+  const starts = systems.map((system) => system.start(stack));
+  // A failed start must not dispose of the stack while other starts still add to it.
+  await Promise.allSettled(starts);
+  const started = await Promise.all(starts);
+
   const rows: Row[] = [];
-  for (const workload of workloads) {
-    const contenders = all.filter(({ client }) => workload in client);
-    const isFirst = workload === workloads[0];
-    if (isFirst && coldSeconds) {
-      // Only the first client of a system finds it cold.
-      const cold = contenders.filter(({ system }, i) => system !== contenders[i - 1]?.system);
-      const timing = { rounds: 1, seconds: coldSeconds };
-      const label = `${workload}, first ${coldSeconds} s`;
-      const measured = await measureCell(cold, workload, WARM_UP_IN_FLIGHT, timing);
-      rows.push(...measured.map((row) => ({ ...row, workload: label })));
+  for (const [step, workloads] of comparison.workloads.entries()) {
+    const contenders = started.flatMap((running, i) =>
+      Object.entries(running.clients).flatMap(([client, loads]) =>
+        [workloads].flat().filter((workload) => workload in loads).map((workload) => {
+          return { system: systems[i], running, client, workload, load: loads[workload] };
+        })
+      )
+    );
+    if (step === 0 && coldSeconds) {
+      rows.push(...await measureCold(contenders, coldSeconds, comparison));
     }
-    for (const { pids, client, system } of contenders) {
-      const limit = system.isNative ? NATIVE_WARM_UP_SECONDS_MAX : Infinity;
-      await measure(pids, client[workload], WARM_UP_IN_FLIGHT, Math.min(warmUpSeconds, limit));
-    }
+    for (const contender of contenders) await warmUp(contender, comparison);
     // A quota would multiply the time that V8 needs to compile a node.
-    if (isFirst) new Set(all.flatMap(({ pids }) => pids)).forEach((pid) => quotas?.limit(pid));
-    for (const inFlight of comparison.inFlight) {
-      rows.push(...await measureCell(contenders, workload, inFlight, comparison));
+    if (step === 0) started.flatMap(({ pids }) => pids).forEach((pid) => quotas?.limit(pid));
+    if (openLoopShare) rows.push(...await measureOpenLoops(contenders, openLoopShare, comparison));
+    else {
+      for (const inFlight of comparison.inFlight) {
+        rows.push(...await measureClosedLoops(contenders, inFlight, comparison));
+      }
     }
   }
   printTable(rows);
-  console.log("\nµs: CPU time per request, of the busiest node and of the load generator");
-  writeJson(comparison.name, rows);
+  if (rows.some(({ failed }) => failed !== 0)) Deno.exitCode = 1;
+  return rows;
 }

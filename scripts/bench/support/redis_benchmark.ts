@@ -1,6 +1,7 @@
 // Runs `redis-benchmark` and parses its results.
 
 import { run } from "../../support/run.ts";
+import type { Loop } from "./measure.ts";
 
 export interface RedisLoad {
   readonly port: number;
@@ -20,18 +21,23 @@ export interface RedisLoad {
  */
 const ATTEMPTS_MAX = 5;
 
-/** Number of requests in the calibration run that sizes the real run. */
-const TRIAL_REQUESTS = 20_000;
+/** Round trips per connection in the calibration run that sizes the real run. */
+const TRIAL_ROUND_TRIPS = 30;
+
+/** Ends a run when this process exits, because `redis-benchmark` spins once its server is gone. */
+const exiting = new AbortController();
+addEventListener("unload", () => exiting.abort());
 
 /** Loads a server for approximately `seconds`. */
 export async function redisBenchmarkFor(
   load: Omit<RedisLoad, "requests">,
   seconds: number,
-): Promise<{ readonly requests: number; readonly perSecond: number }> {
-  const trial = await redisBenchmark({ ...load, requests: TRIAL_REQUESTS });
-  const requests = Math.max(TRIAL_REQUESTS, Math.round(trial * seconds));
+): Promise<Loop> {
+  const trialRequests = TRIAL_ROUND_TRIPS * load.connections * load.pipeline;
+  const trial = await redisBenchmark({ ...load, requests: trialRequests });
+  const requests = Math.max(trialRequests, Math.round(trial * seconds));
   const perSecond = await redisBenchmark({ ...load, requests });
-  return { requests: TRIAL_REQUESTS + requests, perSecond };
+  return { count: trialRequests + requests, perSecond };
 }
 
 /** Returns the reported requests per second, retrying a failed run. */
@@ -52,7 +58,7 @@ async function runOnce(load: RedisLoad): Promise<number> {
     ...["-p", String(port), "-n", String(requests), "-r", String(keys), "-t", test, "--csv"],
     ...["-d", String(valueBytes), "-c", String(connections), "-P", String(pipeline)],
     ...(load.cluster ? ["--cluster"] : []),
-  ]);
+  ], { signal: exiting.signal });
   // In cluster mode, a list of nodes precedes the CSV output.
   const [, rate] = new RegExp(`^"${test}","([\\d.]+)"`, "im").exec(text) ?? [];
   if (Number(rate) > 0) return Number(rate);

@@ -4,13 +4,15 @@
 import { sleep, until } from "../../support/wait.ts";
 import { clusterView, TestCluster } from "../../support/cluster.ts";
 import { fill } from "./fill.ts";
-import { median } from "./measure.ts";
+import { createHttpSender } from "./http_connection.ts";
+import { closedLoop, median } from "./measure.ts";
 import { latencyRow, OpenLoop } from "./open_loop.ts";
 import { printTable } from "./report.ts";
-import { keysByLeader, startEven, throughput, VALUE, viewOf } from "./scale_cluster.ts";
+import { startEven, viewOf } from "./scale_cluster.ts";
 
 const PARTITIONS = 16;
 const KEYS = 40_000;
+const VALUE = "v".repeat(128);
 const FILL_VALUE = "v".repeat(1024);
 const STEADY_MS = 10_000;
 const LOAD_SHARE = 0.3;
@@ -56,23 +58,23 @@ interface Disturbed {
   readonly duringMs: number;
 }
 
+/** Returns a function that alternates puts and gets through the first three nodes. */
+function createMixedLoad({ nodes }: TestCluster): (n: number) => Promise<boolean> {
+  const [large, small] = [FILL_VALUE, VALUE].map((text) => new TextEncoder().encode(text));
+  const send = createHttpSender(nodes.map(({ http }) => http));
+  return (n) => {
+    // Use only half of the keys, so that the partitions keep most of their size.
+    const path = `/key/g${(n * 7919) % (KEYS / 2)}`;
+    return n % 2 === 0 ? send("PUT", path, n % 64 === 0 ? large : small) : send("GET", path);
+  };
+}
+
 async function disturbed(
   cluster: TestCluster,
   perSecond: number,
   disturb: () => Promise<unknown>,
 ): Promise<Disturbed> {
-  const [value, small] = [FILL_VALUE, VALUE].map((text) => new TextEncoder().encode(text));
-  // Use only half of the keys, so that the partitions keep most of their size.
-  const load = new OpenLoop({
-    perSecond,
-    retryMs: RETRY_MS,
-    shot: (n) => ({
-      host: cluster.nodes[n % 3].http,
-      method: n % 2 === 0 ? "PUT" : "GET",
-      path: `/key/g${(n * 7919) % (KEYS / 2)}`,
-      body: n % 2 === 0 ? (n % 64 === 0 ? value : small) : undefined,
-    }),
-  });
+  const load = new OpenLoop({ perSecond, retryMs: RETRY_MS, send: createMixedLoad(cluster) });
   await sleep(2000);
   const beforeMs = load.nowMs();
   await sleep(STEADY_MS);
@@ -85,10 +87,7 @@ async function disturbed(
   const phase = (name: string, fromMs: number, toMs: number) => ({
     phase: name,
     seconds: ((toMs - fromMs) / 1000).toFixed(1),
-    ...latencyRow(
-      load.results.filter(({ dueMs }) => dueMs >= fromMs && dueMs < toMs),
-      toMs - fromMs,
-    ),
+    ...latencyRow(load.results(fromMs, toMs), toMs - fromMs),
   });
   const rows = [
     phase("before", beforeMs, fromMs),
@@ -109,14 +108,9 @@ interface Growth extends Disturbed {
 
 async function measureGrowth(): Promise<Growth> {
   await using cluster = await startEven(PARTITIONS);
-  const keys = await keysByLeader(cluster.nodes[0]);
-  const { perSecond: peak } = await throughput(cluster, keys, {
-    target: "any",
-    put: true,
-    connections: PEAK_CONNECTIONS,
-    seconds: PEAK_SECONDS,
-  });
   await fill(cluster.nodes[0].http, KEYS, (i) => ({ key: `g${i}`, value: FILL_VALUE }));
+  const mixedLoad = createMixedLoad(cluster);
+  const { perSecond: peak } = await closedLoop(PEAK_CONNECTIONS, PEAK_SECONDS, mixedLoad);
   const perSecond = Math.round(peak * LOAD_SHARE);
   console.log(`peak ${Math.round(peak)}/s to any node; load ${perSecond}/s`);
   const sentBefore = snapshotsSent(cluster);

@@ -2,7 +2,9 @@
 // snapshot plus the longest default log tail and from the log alone. Also reports its idle memory
 // after loading.
 //
-//   deno task bench:restart [KEYS]
+//   deno task bench:restart [KEYS [REST_SECONDS]]
+//
+// REST_SECONDS is the idle time before memory is measured. A node releases unused memory after 15 s.
 
 import { run } from "../support/run.ts";
 import { sleep, until } from "../support/wait.ts";
@@ -12,14 +14,13 @@ import { readNumbers } from "./support/flags.ts";
 import { printTable, writeJson } from "./support/report.ts";
 import { SNAPSHOT_LOG_BYTES } from "../../src/base/limits.ts";
 
-const [[KEYS]] = readNumbers("deno task bench:restart [KEYS]", "1000000");
+const USAGE = "deno task bench:restart [KEYS [REST_SECONDS]]";
+const [[KEYS], [REST_SECONDS]] = readNumbers(USAGE, "1000000", "40");
 const VALUE = "v".repeat(128);
 /** Size of one put in the log. */
 const LOG_BYTES_EACH = 215;
 /** A prime stride, which visits every key unless the number of keys is a multiple of it. */
 const STEP = 7_368_787;
-/** Idle time before memory is measured. A node releases unused memory after 15 s of idleness. */
-const REST_MS = 40_000;
 
 /** Writes `count` keys, mapping each index through `order`. */
 function put(http: string, count: number, order = (i: number) => i): Promise<void> {
@@ -63,7 +64,7 @@ async function measure(
   await load(node.http);
   const writing = peakResidentBytes(node.process!.pid);
   const log = await logBytes(node.dataDir);
-  await sleep(REST_MS);
+  await sleep(1000 * REST_SECONDS);
   const rested = residentBytes(node.process!.pid);
   const { ms, rss, peak } = await restart(cluster);
   rows.push({

@@ -196,6 +196,8 @@ export type LinkEffect =
     readonly bytesPerSecond?: number;
     /** If true, only the data from the node that opened the connection is delayed. */
     readonly isForwardOnly?: boolean;
+    /** Packet loss as TCP hides it: with this chance, a chunk and its successors arrive late. */
+    readonly resend?: { readonly chance: number; readonly afterMs: number };
   }
   /** Drops packets with probability `chance`. Not supported by the proxy. */
   | { readonly kind: "loss"; readonly chance: number }

@@ -141,7 +141,9 @@ export class DelayQueue {
     if (effect?.kind !== "slow") return 0;
     if (effect.isForwardOnly && this.#direction === "backward") return 0;
     counters.delayedBytes += lengthBytes;
-    const passageMs = effect.delayMs + random() * effect.jitterMs;
+    const { resend } = effect;
+    const resendMs = resend !== undefined && random() < resend.chance ? resend.afterMs : 0;
+    const passageMs = effect.delayMs + random() * effect.jitterMs + resendMs;
     const transferMs = 1000 * lengthBytes / (effect.bytesPerSecond ?? Infinity);
     const nowMs = performance.now();
     // A chunk cannot leave before its predecessor. This preserves order and enforces the bandwidth.

@@ -8,7 +8,7 @@ import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { median } from "./support/measure.ts";
 import { readNumbers } from "./support/flags.ts";
-import { ProxiedCluster } from "./support/proxied_cluster.ts";
+import { startProxiedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const [[ROUNDS]] = readNumbers("deno task bench:failover [ROUNDS]", "20");
@@ -85,7 +85,7 @@ async function measure({ strike, heal, ...fault }: Fault): Promise<number[]> {
 
 const LOG = ["--log-level", "info"];
 await using cluster = TestCluster.start({ nodes: 3, flags: LOG });
-await using relayed = new ProxiedCluster(LOG);
+await using relayed = await startProxiedCluster({ flags: LOG });
 const FAULTS: Readonly<Record<string, Fault>> = {
   SIGKILL: {
     barMs: 600,
@@ -103,8 +103,11 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   "silent blackhole": {
     barMs: 1200,
     cluster: relayed.cluster,
-    strike: ({ name }) => relayed.blackhole(name),
-    heal: () => relayed.blackhole(undefined),
+    strike: ({ name }) => {
+      const own = relayed.links.all.filter(({ from, to }) => from === name || to === name);
+      return relayed.links.set(own, { kind: "blackhole" });
+    },
+    heal: () => relayed.links.heal(),
   },
 };
 const rows = [];

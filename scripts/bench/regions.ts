@@ -7,8 +7,7 @@ import { connect, type Kv } from "../../src/client/mod.ts";
 import { sleep } from "../support/wait.ts";
 import { median, timeMs } from "./support/measure.ts";
 import { readFlags } from "./support/flags.ts";
-import { LinkDelayModel } from "./support/link_delay.ts";
-import { ProxiedCluster } from "./support/proxied_cluster.ts";
+import { startProxiedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
 const KEYS = 1000;
@@ -17,15 +16,17 @@ const FIRST_CALLS = 10;
 const STALE = { consistency: "stale" } as const;
 const flags = readFlags({ "away-ms": 80, calls: 15, partitions: 8 });
 const { "away-ms": awayMs, calls, partitions } = flags;
+/** Time until TCP resends a lost packet: Linux's minimum timeout plus a round trip. */
+const RESEND_MS = 200 + awayMs;
 
 /** Returns a `fetch` that adds the inter-region delay and loss for every node except `near`. */
 function farFetch(near: string, lossChance: number): typeof fetch {
+  const travel = () => sleep(awayMs / 2 + (Math.random() < lossChance ? RESEND_MS : 0));
   return async (input, init) => {
-    const isNear = new URL(String(input)).host === near;
-    const passage = new LinkDelayModel(isNear ? 0 : awayMs / 2, isNear ? 0 : lossChance);
-    await passage.next();
+    if (new URL(String(input)).host === near) return await fetch(input, init);
+    await travel();
     const response = await fetch(input, init);
-    await passage.next();
+    await travel();
     return response;
   };
 }
@@ -73,11 +74,10 @@ async function changeSeen(writer: Kv, kv: Kv, key: string): Promise<string> {
 
 const rows: Record<string, string>[] = [];
 for (const lossChance of [0, 0.01]) {
-  await using relayed = new ProxiedCluster(["--log-level", "error"], partitions, {
-    delayMs: awayMs / 2,
-    lossChance,
-  });
-  const { cluster } = relayed;
+  await using relayed = await startProxiedCluster({ flags: ["--log-level", "error"], partitions });
+  const { cluster, links } = relayed;
+  const resend = { chance: lossChance, afterMs: RESEND_MS };
+  await links.set(links.all, { kind: "slow", delayMs: awayMs / 2, jitterMs: 0, resend });
   await cluster.ready(120_000);
   const hosts = cluster.nodes.map(({ http }) => http);
   const programs = await Promise.all(

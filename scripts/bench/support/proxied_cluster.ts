@@ -1,66 +1,39 @@
-// A cluster whose peer links run through the TCP proxies of `tcp_proxy.ts`, which can add delay,
-// simulate packet loss or blackhole a node.
+// Starts a three-node cluster whose peer links run through the chaos runner's proxy, which can delay
+// them or drop their traffic.
 
-import { fileURLToPath } from "node:url";
-import { TestCluster } from "../../support/cluster.ts";
+import { ProxyLinks } from "../../../chaos/links/proxy_links.ts";
+import { TestCluster, type TestClusterOptions } from "../../support/cluster.ts";
 import { freePorts } from "../../support/ports.ts";
 
-/** Properties shared by all links. */
-export interface LinkKind {
-  /** One-way delay. */
-  readonly delayMs?: number;
-  /** Probability that a chunk is lost and retransmitted. */
-  readonly lossChance?: number;
+const NAMES = ["n1", "n2", "n3"];
+
+export interface ProxiedCluster extends AsyncDisposable {
+  readonly cluster: TestCluster;
+  readonly links: ProxyLinks;
 }
 
-const NAMES = ["n1", "n2", "n3"];
-const SCRIPT = fileURLToPath(new URL("./tcp_proxy.ts", import.meta.url));
-
-export class ProxiedCluster implements AsyncDisposable {
-  readonly cluster: TestCluster;
-  readonly #child: Deno.ChildProcess;
-  readonly #writer: WritableStreamDefaultWriter<Uint8Array>;
-
-  /** Starts three nodes and the proxy process. Does not wait for the nodes to become ready. */
-  constructor(flags: readonly string[], partitions = 1, kind: LinkKind = {}) {
-    const pairs = NAMES.flatMap((from) =>
-      NAMES.filter((to) => to !== from).map((to) => ({ from, to }))
-    );
-    const ports = freePorts(pairs.length);
-    const portOf = (from: string, to: string) =>
-      ports[pairs.findIndex((pair) => pair.from === from && pair.to === to)];
-    const dialled = (from: string) =>
-      NAMES.filter((to) => to !== from).map((to) => `${to}=127.0.0.1:${portOf(from, to)}`);
-    this.cluster = TestCluster.start({
-      nodes: NAMES.length,
-      partitions,
-      flags,
-      nodeFlags: (name) => ["--dial-override", dialled(name).join(",")],
-    });
-    const links = pairs.map(({ from, to }) => {
-      const target = this.cluster.nodes.find(({ name }) => name === to)!.peer;
-      return { from, to, port: portOf(from, to), target };
-    });
-    this.#child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--allow-net", SCRIPT, JSON.stringify({ links, ...kind })],
-      stdin: "piped",
-      stdout: "null",
-      stderr: "inherit",
-    }).spawn();
-    this.#writer = this.#child.stdin.getWriter();
-  }
-
-  /**
-   * Drops all traffic to and from `node` while keeping its connections open. Undefined heals the
-   * fault.
-   */
-  async blackhole(node: string | undefined): Promise<void> {
-    await this.#writer.write(new TextEncoder().encode(`${node ?? ""}\n`));
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.cluster[Symbol.asyncDispose]();
-    this.#child.kill("SIGKILL");
-    await this.#child.status;
-  }
+/** Starts the nodes and the proxy. Does not wait for the nodes to become ready. */
+export async function startProxiedCluster(
+  options: Pick<TestClusterOptions, "flags" | "partitions">,
+): Promise<ProxiedCluster> {
+  const ports = freePorts(NAMES.length * (NAMES.length - 1));
+  const routes = NAMES.flatMap((from) =>
+    NAMES.filter((to) => to !== from).map((to) => ({
+      from,
+      to,
+      listen: `127.0.0.1:${ports.pop()}`,
+    }))
+  );
+  const nodeFlags = (name: string) => {
+    const own = routes.filter(({ from }) => from === name);
+    return ["--dial-override", own.map(({ to, listen }) => `${to}=${listen}`).join(",")];
+  };
+  await using stack = new AsyncDisposableStack();
+  const cluster = stack.use(TestCluster.start({ ...options, nodes: NAMES.length, nodeFlags }));
+  const proxied = routes.map((route) => {
+    return { ...route, target: cluster.nodes[NAMES.indexOf(route.to)].peer, framed: false };
+  });
+  const links = stack.adopt(await ProxyLinks.start(proxied, 1), (proxy) => proxy.close());
+  const owned = stack.move();
+  return { cluster, links, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }

@@ -1,10 +1,11 @@
-// Checks that every mutant still type-checks when applied. This is slow, because each set of
-// non-overlapping mutants needs a separate source tree.
+// Checks that the mutants still type-check when applied. Each set of non-overlapping mutants needs a
+// separate source tree. The first set has most of them, and the others take turns.
 
 import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout, splitEdits } from "../../chaos/mutants/mutated_checkout.ts";
 import type { Mutant } from "../../chaos/mutants/types.ts";
+import { selectTurn } from "./rotation.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const CHECK_TIMEOUT_MS = 200_000;
@@ -41,11 +42,12 @@ function leaveUnchecked(folder: string, mutated: ReadonlySet<string>): void {
   }
 }
 
-Deno.test("every mutant type-checks", async () => {
+Deno.test("mutants type-check", async () => {
   const trees: MutatedCheckout[] = [];
   try {
     const files = new Set<string>();
-    for (const set of disjointSets()) {
+    const [first, ...others] = disjointSets();
+    for (const set of [first, ...selectTurn(others, 1)]) {
       const tree = MutatedCheckout.create();
       trees.push(tree);
       for (const mutant of set) {

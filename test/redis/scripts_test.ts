@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Principal } from "../../src/auth/mod.ts";
+import { DenoClock } from "../../src/platform/deno/mod.ts";
 import type { Access } from "../../src/redis/mod.ts";
 import { ServerError } from "../../src/redis_data/resp/reply_parser.ts";
 import { replies, type TestClient } from "./client.ts";
@@ -9,6 +10,19 @@ import { ManualClock, TestRedisServer } from "./harness.ts";
 
 async function errorOf(promise: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => promise, ServerError)).message;
+}
+
+/** Clock that can run faster than real time, so that a time limit is reached sooner. */
+class FastClock extends DenoClock {
+  speed = 1;
+  #realMs = performance.now();
+  #nowMs = 0;
+
+  override monotonicMs(): number {
+    const elapsedMs = performance.now() - this.#realMs;
+    this.#realMs += elapsedMs;
+    return this.#nowMs += elapsedMs * this.speed;
+  }
 }
 
 const evaluate = (client: TestClient, script: string, ...keys: string[]) =>
@@ -80,7 +94,8 @@ Deno.test("pipelined scripts fetch their undeclared keys in one batch", async ()
 });
 
 Deno.test("a script that loops forever or exhausts memory is aborted without effect", async () => {
-  await using test = await TestRedisServer.open();
+  const clock = new FastClock();
+  await using test = await TestRedisServer.open({ clock });
   const client = await test.client();
   for (
     const script of [
@@ -93,7 +108,9 @@ Deno.test("a script that loops forever or exhausts memory is aborted without eff
     ]
   ) {
     const whole = `redis.call("set", "a", 1) ${script}`;
+    clock.speed = script.includes("while true do end") ? 20 : 1;
     assertStringIncludes(await errorOf(evaluate(client, whole)), "nothing was done", script);
+    clock.speed = 1;
     assertEquals(await client.call("EXISTS", "a"), 0);
     assertEquals(await evaluate(client, "return 1"), 1);
   }

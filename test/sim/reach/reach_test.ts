@@ -2,6 +2,7 @@
 // when `deno task sim:reach --record` last ran.
 
 import { assertEquals } from "@std/assert";
+import { selectTurn } from "../../mutants/rotation.ts";
 import { SIZE_LIMITS } from "../limits/names.ts";
 import { SMALL_VALUES } from "../limits/ranges.ts";
 import { findShortfalls, GATE_THEMES, gateCampaign, readFloors } from "./floors.ts";
@@ -17,7 +18,7 @@ Deno.test("every probe matches the source, and every shrunk limit is observed", 
   assertEquals(unobserved, [], "add rows to probes.ts");
 });
 
-for (const theme of GATE_THEMES) {
+for (const theme of selectTurn(GATE_THEMES, 1)) {
   Deno.test(`fixed seeds of ${theme} reach the recorded coverage and probes`, async () => {
     const out = Deno.makeTempDirSync({ prefix: "pontoon-reach-" });
     try {

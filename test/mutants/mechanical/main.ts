@@ -26,7 +26,7 @@ changed test files on the survivors.
   --seed N          seed of the sample                                     [1]
   --folders A,B     folders of src to mutate        [store,node,http,redis,kv_connect,client]
   --cpu-seconds N   CPU time for the checks of one mutant in this run      [15]
-  --tests A,B       use only the test files whose path contains one of these
+  --tests A,B       record only the test files and themes whose name contains one of these
   --long            also use the test files of the long suite
   --jobs N          number of concurrent processes                         [1]
   --out DIR         directory of the campaign's state and tree             [out/mechanical]
@@ -163,7 +163,6 @@ function checkName(check: Check): string {
 async function record(state: State): Promise<void> {
   const files = findTestFiles(pathToFileURL(`${tree}/`))
     .filter((file) => TESTS.test(file.path) && !file.suite.alone)
-    .filter(({ path }) => flags.tests.split(",").some((filter) => path.includes(filter)))
     .filter((file) => flags.long || isSelected(file, "short"));
   const groups = [
     ...Object.entries(SEED_COUNTS).map(([theme, length]) => ({
@@ -176,7 +175,8 @@ async function record(state: State): Promise<void> {
       version: createHash("sha1").update(Deno.readFileSync(`${tree}/${path}`)).digest("hex"),
       checks: [{ file: path }],
     })).sort((a, b) => a.name.localeCompare(b.name)),
-  ].filter(({ name, version }) => state.recordings[name]?.version !== version);
+  ].filter(({ name }) => flags.tests.split(",").some((filter) => name.includes(filter)))
+    .filter(({ name, version }) => state.recordings[name]?.version !== version);
   const recordBatch = async (batch: typeof groups): Promise<void> => {
     const order = { checks: batch.flatMap(({ checks }) => checks) };
     const { reports, crash, cpuMs } = await runWorker(tree, order, () => RECORDING_CPU_MS_MAX);
@@ -199,7 +199,10 @@ async function record(state: State): Promise<void> {
     save(state);
     if (done < batch.length) await recordBatch(batch.slice(done));
   };
-  const batches = Map.groupBy(groups, (_, i) => Math.floor(i / FILES_TOGETHER_MAX));
+  const batches = Map.groupBy(
+    groups,
+    ({ name }, i) => name in SEED_COUNTS ? name : Math.floor(i / FILES_TOGETHER_MAX),
+  );
   await forEachConcurrently([...batches.values()], recordBatch);
 }
 

@@ -7,7 +7,6 @@ import type { ColdTier } from "./cold_tier.ts";
 import type { StateMachine } from "./state_machine.ts";
 import type { CommitUpdateFlusher } from "./batching/commit_piggyback.ts";
 import type { ProposalBatcher } from "./batching/proposal_batcher.ts";
-import type { ReadIndexBatcher } from "./batching/read_index_batcher.ts";
 
 /**
  * Reason for stopping a replica. `stopping` means that the node is shutting down. `not-leader`
@@ -33,9 +32,8 @@ export interface ReplicaOptions<Result> {
   readonly join: () => void;
   /** Runs `work` after the current turn's appends and messages have been flushed. */
   readonly afterFlush: (work: () => void) => void;
-  /** Node-wide proposal batcher. `readRounds` and `notices` are also shared by all groups. */
+  /** Node-wide proposal batcher. `notices` is also shared by all groups. */
   readonly proposalRounds: ProposalBatcher;
-  readonly readRounds: ReadIndexBatcher;
   readonly notices: CommitUpdateFlusher;
   /** Amount of log written since the last snapshot that triggers a new snapshot. */
   readonly snapshotLogBytes: number;

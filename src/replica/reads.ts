@@ -24,8 +24,6 @@ interface Round {
   readonly context: number;
   readonly startedMs: number;
   readonly reads: QueuedRead[];
-  /** Callback invoked once, when the round completes or is abandoned. */
-  readonly over: () => void;
 }
 
 /** Confirmed reads that are waiting for the state machine to reach `index`. */
@@ -85,20 +83,16 @@ export class Reads {
     return newest !== undefined && nowMs - newest.startedMs >= ROUND_RETRY_MS;
   }
 
-  /**
-   * Starts a round for the queued reads and returns its context. `over` is called once, when the
-   * round completes or is abandoned.
-   */
-  beginRound(nowMs: number, over: () => void): number {
+  /** Starts a round for the queued reads and returns its context. */
+  beginRound(nowMs: number): number {
     if (this.#rounds.length >= GROUP_READ_ROUNDS_KEPT_MAX) {
       const [oldest, next] = this.#rounds;
       // Merging is safe, because the oldest round's reads also arrived before the next round
       // started.
       this.#rounds.splice(0, 2, { ...next, reads: oldest.reads.concat(next.reads) });
-      oldest.over();
     }
     const context = this.#nextContext++;
-    this.#rounds.push({ context, startedMs: nowMs, reads: this.#queue, over });
+    this.#rounds.push({ context, startedMs: nowMs, reads: this.#queue });
     this.#queue = [];
     return context;
   }
@@ -110,8 +104,7 @@ export class Reads {
   confirmed(context: number, index: LogIndex, appliedIndex: LogIndex): number | undefined {
     let beganMs: number | undefined;
     while (this.#rounds.length > 0 && this.#rounds[0].context <= context) {
-      const { reads, startedMs, over } = this.#rounds.shift()!;
-      over();
+      const { reads, startedMs } = this.#rounds.shift()!;
       beganMs = startedMs;
       if (index <= appliedIndex) settleAll(reads, "ready");
       else this.#confirmed.push({ index, reads });
@@ -128,11 +121,9 @@ export class Reads {
 
   /** Rejects all unconfirmed reads after a loss of leadership. Confirmed reads remain valid. */
   lostLeadership(): void {
-    const rounds = this.#rounds;
-    const rejected = rounds.flatMap(({ reads }) => reads).concat(this.#queue);
+    const rejected = this.#rounds.flatMap(({ reads }) => reads).concat(this.#queue);
     this.#rounds = [];
     this.#queue = [];
-    for (const { over } of rounds) over();
     settleAll(rejected, "not-leader");
   }
 

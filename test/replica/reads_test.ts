@@ -11,8 +11,8 @@ function reader(reads: Reads, deadlineMs = 10_000): ReadOutcome[] {
 }
 
 /** Starts a round and returns its context, or 0 if no round is needed or allowed. */
-function round(reads: Reads, nowMs: number, over = () => {}): number {
-  return reads.isRoundDue(nowMs) ? reads.beginRound(nowMs, over) : 0;
+function round(reads: Reads, nowMs: number): number {
+  return reads.isRoundDue(nowMs) ? reads.beginRound(nowMs) : 0;
 }
 
 Deno.test("a round does not wait for the previous round or for its clients", () => {
@@ -152,24 +152,4 @@ Deno.test("a full queue rejects reads and stop() rejects queued reads", () => {
   assertEquals(reader(reads), ["overloaded"]);
   reads.stop("stopping");
   assertEquals(first, ["not-leader"]);
-});
-
-Deno.test("each round's callback runs once, whether it is confirmed, merged or abandoned", () => {
-  const reads = new Reads(100);
-  const over: number[] = [];
-  let started = 0;
-  const begin = (nowMs: number) => {
-    reader(reads, 1e9);
-    const name = ++started;
-    return round(reads, nowMs, () => over.push(name));
-  };
-  const answered = begin(0);
-  reads.confirmed(answered, 3, 3);
-  reads.confirmed(answered, 3, 3);
-  assertEquals(over, [1]);
-  for (let i = 1; i <= 17; i++) begin(200 * i);
-  assertEquals(over, [1, 2], "sixteen rounds are retained");
-  reads.lostLeadership();
-  reads.stop("stopping");
-  assertEquals(over, Array.from({ length: started }, (_, i) => i + 1));
 });

@@ -194,5 +194,3 @@ export const GROUP_READ_ROUNDS_MAX = 3;
  * one second.
  */
 export const GROUP_READ_ROUNDS_KEPT_MAX = 16;
-/** Like `GROUP_READ_ROUNDS_MAX`, for the rounds that all groups of a node share. */
-export const READ_ROUNDS_IN_FLIGHT_MAX = 3;

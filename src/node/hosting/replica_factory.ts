@@ -24,7 +24,6 @@ import { CommitUpdateFlusher } from "../../replica/batching/commit_piggyback.ts"
 import type { StateMachine } from "../../replica/state_machine.ts";
 import type { ReplicaObserver } from "../../replica/replica.ts";
 import { ProposalBatcher } from "../../replica/batching/proposal_batcher.ts";
-import { ReadIndexBatcher } from "../../replica/batching/read_index_batcher.ts";
 import { Replica } from "../../replica/replica.ts";
 import type { Scheduler } from "../../replica/scheduler.ts";
 import { loadSnapshot } from "../../replica/snapshot_loader.ts";
@@ -74,7 +73,6 @@ export class ReplicaFactory {
   /** The highest feature level that this node supports. No entry of a higher level may reach it. */
   readonly #levelKnown: number;
   readonly #proposalRounds: ProposalBatcher;
-  readonly #readRounds: ReadIndexBatcher;
   readonly #notices: CommitUpdateFlusher;
 
   constructor(deps: ReplicaOpenerDeps) {
@@ -82,7 +80,6 @@ export class ReplicaFactory {
     this.#levelKnown = levelKnownBy(deps.config);
     const { clock } = deps.platform;
     this.#proposalRounds = new ProposalBatcher(clock);
-    this.#readRounds = new ReadIndexBatcher(clock);
     this.#notices = new CommitUpdateFlusher(clock, () => this.#proposalRounds.hasQueued);
   }
 
@@ -209,7 +206,6 @@ export class ReplicaFactory {
       join: () => scheduler.join(group),
       afterFlush: (work: () => void) => scheduler.afterFlush(work),
       proposalRounds: this.#proposalRounds,
-      readRounds: this.#readRounds,
       notices: this.#notices,
       awaitingSnapshot,
       maySleep: () => this.#maySleep(group),

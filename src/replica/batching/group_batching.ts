@@ -1,6 +1,6 @@
-// Submits one group's queued proposals and reads to its Raft core, in the node-wide batches
-// scheduled by `proposal_batcher.ts` and `read_index_batcher.ts`. A proposal that the core does not accept
-// never enters the log, so it fails as not applied.
+// Submits one group's queued proposals and reads to its Raft core. Proposals go in the node-wide
+// batches of `proposal_batcher.ts`. A proposal that the core does not accept never enters the log,
+// so it fails as not applied.
 
 import { assert } from "../../base/assert.ts";
 import { NONE, type RawNode, Role } from "../../raft/mod.ts";
@@ -18,7 +18,7 @@ interface GroupBatchingDeps<Result> {
 }
 
 export class GroupBatching<Result> {
-  readonly #options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log">;
+  readonly #options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "log">;
   readonly #core: RawNode;
   readonly #proposals: Proposals<Result>;
   readonly #reads: Reads;
@@ -26,7 +26,7 @@ export class GroupBatching<Result> {
   readonly #member: BatchMember;
 
   constructor(
-    options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "readRounds" | "log" | "join">,
+    options: Pick<ReplicaOptions<unknown>, "proposalRounds" | "log" | "join">,
     { core, proposals, reads, times }: GroupBatchingDeps<Result>,
   ) {
     this.#options = options;
@@ -45,11 +45,6 @@ export class GroupBatching<Result> {
     const { queued, waiting } = this.#proposals;
     const isHeld = this.#core.leadTransferee !== NONE;
     this.#options.proposalRounds.note(this.#member, isHeld ? 0 : queued, waiting);
-  }
-
-  /** Signals that reads are queued. */
-  wantReads(): void {
-    this.#options.readRounds.want(this.#member);
   }
 
   /** Proposes the queued entries if the node-wide batch is open. */
@@ -73,14 +68,10 @@ export class GroupBatching<Result> {
     }
   }
 
-  /**
-   * Starts a ReadIndex round for the queued reads, if it is due and the in-flight limit allows it.
-   */
+  /** Starts a ReadIndex round for the queued reads, if one is due. */
   read(nowMs: number): void {
-    if (!this.#reads.isRoundDue(nowMs)) return this.#options.readRounds.leave(this.#member);
-    const over = this.#options.readRounds.begin(this.#member);
-    if (over === undefined) return;
-    const context = this.#reads.beginRound(nowMs, over);
+    if (!this.#reads.isRoundDue(nowMs)) return;
+    const context = this.#reads.beginRound(nowMs);
     const requested = this.#core.role === Role.Leader && this.#core.readIndex(context);
     if (!requested) this.#reads.lostLeadership();
   }
@@ -88,6 +79,5 @@ export class GroupBatching<Result> {
   /** Removes the group from the node-wide batches. */
   stop(): void {
     this.#options.proposalRounds.leave(this.#member);
-    this.#options.readRounds.leave(this.#member);
   }
 }

@@ -1,5 +1,5 @@
-// Tuning constants for the batching of proposals, ReadIndex rounds and commit index updates. They
-// trade latency for throughput, and none of them affects safety.
+// Tuning constants for the batching of proposals and commit index updates. They trade latency
+// for throughput, and none of them affects safety.
 
 // Lingering of proposal batches (`batch_policy.ts`).
 
@@ -41,14 +41,6 @@ export const EMPTY_ROUNDS = 3;
  * share one sync and one write per peer. A node with fewer requests saves that iteration instead.
  */
 export const BUSY_REQUESTS = 8;
-
-// ReadIndex rounds (`read_index_batcher.ts`).
-
-/**
- * Age at which a round stops counting toward the limit, because one of its groups has unreachable
- * or distant followers.
- */
-export const READ_ROUND_TIMEOUT_MS = 10;
 
 // Deferred commit index updates (`commit_piggyback.ts`).
 

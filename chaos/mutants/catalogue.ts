@@ -18,6 +18,7 @@ import { LEVEL_MUTANTS } from "./catalogue/levels.ts";
 import { LOG_MUTANTS } from "./catalogue/log.ts";
 import { COLLECTION_MUTANTS } from "./catalogue/collections.ts";
 import { PARTITION_MUTANTS } from "./catalogue/partitions.ts";
+import { READ_REPLICA_MUTANTS } from "./catalogue/read_replicas.ts";
 import { READ_MUTANTS } from "./catalogue/reads.ts";
 import { REDIS_MUTANTS } from "./catalogue/redis.ts";
 import { REDIS_CONTENTION_MUTANTS } from "./catalogue/redis_contention.ts";
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ELECTION_MUTANTS,
   ...CONFIGURATION_MUTANTS,
   ...READ_MUTANTS,
+  ...READ_REPLICA_MUTANTS,
   ...REPLICA_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...CHECKPOINT_MUTANTS,

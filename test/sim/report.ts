@@ -18,7 +18,8 @@ export function writeReport(folder: string, schedule: SimSchedule, result: RunRe
   write("calls.ndjson", result.calls.map((call) => JSON.stringify(call)).join("\n") + "\n");
   const { recorder } = result;
   if (recorder !== undefined) {
-    const nodes = Array.from({ length: schedule.options.nodes }, (_, i) => `n${i}`);
+    const length = schedule.options.nodes + (schedule.options.readReplicas ?? 0);
+    const nodes = Array.from({ length }, (_, i) => `n${i}`);
     const title = `seed ${schedule.seed}: ${failure?.invariant ?? "no property is broken"}`;
     const picture = renderDiagram({
       title,

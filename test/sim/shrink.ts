@@ -2,6 +2,7 @@
 // and time while the same invariant still fails. Each candidate is tested with a full run.
 
 import { type Fault, restrictToNodes } from "./faults.ts";
+import { affectsReadReplica } from "./read_replicas.ts";
 import { runSchedule } from "./run.ts";
 import type { SimOptions, SimSchedule, WorkloadMix } from "./schedule.ts";
 
@@ -132,6 +133,10 @@ class Shrinker {
 
   async #simplify(): Promise<void> {
     const { options } = this.best;
+    if (options.readReplicas) {
+      const faults = this.best.faults.filter((fault) => !affectsReadReplica(fault, options));
+      await this.#try({ ...this.best, options: { ...options, readReplicas: 0 }, faults });
+    }
     if (options.partitions > 1) await this.#with({ partitions: 1 });
     if (options.spares > 0) await this.#with({ spares: 0, nodes: options.nodes - options.spares });
     if (options.lostNode >= 0) await this.#with({ lostNode: -1 });

@@ -2,6 +2,7 @@
 // - All replicas have the same configuration at the same index.
 // - A configuration takes effect when it is applied, and not before.
 // - Every quorum of a configuration intersects every quorum of the next.
+// - A read replica is never a voter (invariant: read-replicas-never-count).
 
 import type { ReplicaId } from "../../../src/base/ids.ts";
 import type { ConfState } from "../../../src/raft/mod.ts";
@@ -33,6 +34,9 @@ export function checkConfiguration(watched: Watched): void {
       } uses voters ${active.incoming}/${active.outgoing}, but has applied ` +
         `${voters}/${votersOutgoing} at ${confIndex}`,
     );
+  }
+  if (watched.node.config.role === "read-replica" && voters.includes(watched.replica.id)) {
+    throw new Violation("a read replica never votes", describeReplica(watched));
   }
   const { configurations } = watched.facts;
   const text = JSON.stringify([voters, votersOutgoing, learners]);

@@ -121,7 +121,10 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       commitIndex,
       entriesPerSecond: Math.max(0, entries),
       load: sumRates(rates.filter((replica) => replica.partition === partition)),
-      lag: Math.max(0, ...(leading?.replicas ?? []).map(({ lag }) => lag ?? 0)),
+      lag: Math.max(
+        0,
+        ...(leading?.replicas ?? []).map(({ role, lag = 0 }) => role === "read-replica" ? 0 : lag),
+      ),
       health: leading?.health ?? seen[0]?.health ?? "unknown",
     };
   });
@@ -134,8 +137,8 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       up: body !== undefined,
       state: member?.state ?? "-",
       leads: led.length,
-      holds: (newest?.routing ?? []).filter(({ replicas }) =>
-        member !== undefined && replicas.includes(member.nodeId)
+      holds: (newest?.routing ?? []).filter(({ replicas, readers = [] }) =>
+        member !== undefined && [...replicas, ...readers].includes(member.nodeId)
       ).length,
       entriesPerSecond: led.reduce((sum, one) =>
         sum + one.entriesPerSecond, 0),

@@ -30,6 +30,7 @@ import {
   unknownMembers,
   zoneAtRisk,
 } from "./partial_failures.ts";
+import { readReplicaFaults, withoutReadReplicas } from "./read_replicas.ts";
 import type { DashboardView } from "./view.ts";
 import { counted } from "./format.ts";
 
@@ -49,9 +50,10 @@ const ORDER: readonly Tone[] = ["broken", "degraded", "busy", "note", "well"];
 /** Grace period in which a newly started node discovers its peers and the leaders. */
 const STARTUP_GRACE_MS = 10_000;
 
-export function summarizeHealth(view: DashboardView): Health {
-  const starting = startupStatus(view);
+export function summarizeHealth(whole: DashboardView): Health {
+  const starting = startupStatus(whole);
   if (starting !== undefined) return { tone: "busy", ...starting, more: [] };
+  const view = withoutReadReplicas(whole);
   const outages = leaderless(view);
   // Among findings of one tone, causes come before their effects.
   const findings = [
@@ -64,22 +66,23 @@ export function summarizeHealth(view: DashboardView): Health {
     ...fullDisks(view),
     ...fullMemories(view),
     ...damagedReplicas(view),
-    ...tieringFaults(view),
+    ...tieringFaults(whole),
     ...laggingReplicas(view),
     ...slowDisks(view),
-    ...leavingMembers(view),
+    ...readReplicaFaults(whole),
+    ...leavingMembers(whole),
     ...movesInProgress(view),
     ...unknownMembers(view),
     ...zoneAtRisk(view),
-    ...wrongClocks(view),
+    ...wrongClocks(whole),
     ...farMembers(view),
-    ...mixedVersions(view),
+    ...mixedVersions(whole),
     ...fewNodes(view),
     ...fewPartitions(view),
   ].sort((a, b) => ORDER.indexOf(a.tone) - ORDER.indexOf(b.tone));
   const [first, ...more] = findings;
   if (first === undefined || first.tone === "note") {
-    return { ...healthySummary(view), more: findings };
+    return { ...healthySummary(whole), more: findings };
   }
   return { tone: first.tone, sentence: first.what, doing: first.doing, forMs: first.forMs, more };
 }

@@ -95,7 +95,7 @@ export function farMembers({ members }: DashboardView): Finding[] {
     } round trip.`,
     doing:
       "Writes and elections that need a distant voter are slower. Keep the voters in one region, " +
-      "and use client-side caches for reads elsewhere.",
+      "and use read replicas for reads elsewhere.",
     members: names,
   }];
 }

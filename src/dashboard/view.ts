@@ -29,6 +29,7 @@ export interface MemberRow {
   readonly name: string;
   readonly http: string;
   readonly state: "active" | "draining" | "drained" | "leaving";
+  readonly role?: "read-replica";
   readonly zone?: string;
   readonly host?: string;
   readonly weight: number;
@@ -38,6 +39,8 @@ export interface MemberRow {
   readonly replicas: number;
   /** Number of data partitions that it leads. */
   readonly leads: number;
+  /** Number of entries that it lacks, in all partitions whose leaders have reported. */
+  readonly lag?: number;
   /** Whether this is the node that serves the page. */
   readonly isSelf: boolean;
   /** Whether the serving node is connected to it. */
@@ -154,7 +157,7 @@ export interface DashboardView {
   readonly waitsFor?: string;
   /** Time after which an unreachable member's replicas are replaced. */
   readonly deadAfterMs: number;
-  /** Members, sorted by name. */
+  /** Members, sorted by name, with the read replicas last. */
   readonly members: readonly MemberRow[];
   /** Omitted until the serving node has a cluster map. */
   readonly tolerance?: ToleranceView;

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { summarizeHealth, type Tone } from "../../src/dashboard/health.ts";
 import type { DashboardView } from "../../src/dashboard/view.ts";
-import { viewOf, withMember, withPartitions } from "./views.ts";
+import { member, viewOf, withMember, withPartitions } from "./views.ts";
 
 const HEALTHY = viewOf(3, 8);
 const DEAD = { reachable: false, status: "dead", statusForMs: 12_000 } as const;
@@ -38,6 +38,20 @@ const CASES: readonly {
     tone: "busy",
     sentence: "This node does not belong to a cluster yet.",
     doing: "is waiting",
+  },
+  {
+    name: "a far read replica is cut off",
+    view: {
+      ...HEALTHY,
+      members: [
+        ...HEALTHY.members,
+        member("e1", { ...DEAD, role: "read-replica", distanceMs: 150 }),
+      ],
+    },
+    tone: "degraded",
+    sentence: "The read replica e1 is unreachable.",
+    doing: "The other nodes are not affected",
+    more: [],
   },
   {
     name: "a member is far away",

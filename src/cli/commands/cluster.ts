@@ -23,7 +23,9 @@ export function addClusterCommands(program: Command, run: Run): void {
     "manage members: list, add, remove, drain",
   )
     .description("Lists and changes the members of the cluster.");
-  member.command("list").description("Lists the members.").action(run(listMembers));
+  member.command("list").description("Lists the members with their role, zone and lag.").action(
+    run(listMembers),
+  );
   member.command("add").argument("<peer>", "peer address of a running node: HOST:PORT")
     .description("Adds a running node that does not belong to a cluster yet.")
     .action(run(async (context, [peer]) => {
@@ -248,7 +250,7 @@ async function replicas(
   const { admin } = await context.kv();
   if (copies === undefined) {
     const { copies, members } = await admin.view();
-    const active = members.filter(({ state }) => state === "active").length;
+    const active = members.filter(({ state, role }) => state === "active" && !role).length;
     const words = `${copies ?? "?"} replicas per partition, ${active} active members`;
     return context.printResult({ copies, members: active }, words);
   }
@@ -307,10 +309,12 @@ async function listMembers(context: Context): Promise<void> {
   const view = await (await context.kv()).admin.view();
   const leads = (nodeId: string) => view.routing.filter(({ leader }) => leader === nodeId).length;
   const holds = (nodeId: string) =>
-    view.routing.filter(({ replicas }) => replicas.includes(nodeId)).length;
+    view.routing.filter(({ replicas, readers = [] }) => [...replicas, ...readers].includes(nodeId))
+      .length;
+  const lags = await fetchLags(context);
   print(
     context,
-    view.members.map(({ nodeId, name, http, peer, state, reachable }) => ({
+    view.members.map(({ nodeId, name, http, peer, state, reachable, role, zone }) => ({
       name,
       http,
       peer,
@@ -318,9 +322,23 @@ async function listMembers(context: Context): Promise<void> {
       reachable: reachable ? "yes" : "no",
       leads: leads(nodeId),
       holds: holds(nodeId),
+      role: role ?? "voter",
+      zone,
+      lag: lags.get(nodeId),
       nodeId,
     })),
   );
+}
+
+/** Returns the number of entries that each member lacks, according to the leaders that respond. */
+async function fetchLags(context: Context): Promise<Map<string, number>> {
+  const lags = new Map<string, number>();
+  for (const { body } of await fetchViews(context)) {
+    for (const { nodeId, lag } of body?.partitions.flatMap(({ replicas }) => replicas) ?? []) {
+      if (lag !== undefined) lags.set(nodeId, (lags.get(nodeId) ?? 0) + lag);
+    }
+  }
+  return lags;
 }
 
 async function showLevel(context: Context): Promise<void> {
@@ -348,18 +366,18 @@ function createNameLookup(view: ClusterView): (nodeId: string | undefined) => st
   return (nodeId) => nodeId === undefined ? "none" : names.get(nodeId) ?? nodeId;
 }
 
-async function listPartitions(context: Context): Promise<void> {
-  await context.kv(); // Fails with a clear error if the cluster is unreachable.
+async function fetchViews(context: Context) {
   const asking = {
     token: context.token,
     fetch: context.fetch,
     timeoutMs: Math.min(context.timeoutMs, LIST_TIMEOUT_MS),
   };
-  const responses = await queryAllNodes<ClusterView>(
-    asking,
-    await discoverEndpoints(context),
-    "/cluster",
-  );
+  return await queryAllNodes<ClusterView>(asking, await discoverEndpoints(context), "/cluster");
+}
+
+async function listPartitions(context: Context): Promise<void> {
+  await context.kv(); // Fails with a clear error if the cluster is unreachable.
+  const responses = await fetchViews(context);
   const views = responses.flatMap(({ body }) => body ?? []);
   const newest = newestView(responses);
   if (newest === undefined) throw new Exit(EXIT.unavailable, "No node is reachable");
@@ -371,7 +389,8 @@ async function listPartitions(context: Context): Promise<void> {
       const views_ = views.filter(({ nodeId }) => nodeId === leader);
       const seen = [...views_, ...views].flatMap(({ partitions }) => partitions)
         .find((one) => one.partition === partition);
-      const lags = seen?.replicas.map(({ lag }) => lag ?? 0) ?? [];
+      const lags = seen?.replicas.map(({ role, lag = 0 }) => role === "read-replica" ? 0 : lag) ??
+        [];
       const loads = views.flatMap(({ partitions }) =>
         partitions.find((replica) => replica.partition === partition)?.load ?? []
       );

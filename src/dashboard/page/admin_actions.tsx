@@ -53,10 +53,13 @@ export function moveAction(partition: number, from: string, to: string): AdminAc
 export function memberActions(view: DashboardView, member: MemberRow): AdminAction[] {
   const { name, replicas, leads, state } = member;
   const path = "/cluster/members";
-  const others = view.members.filter((one) => one !== member && one.state === "active").length;
+  const others =
+    view.members.filter((one) => one !== member && one.state === "active" && one.role === undefined)
+      .length;
   const away = `${counted(replicas, "replica")}${
     leads === 0 ? "" : ` and ${counted(leads, "leadership")}`
   }`;
+  const isReadReplica = member.role !== undefined;
   const narrow = others < 3
     ? ` Only ${counted(others, "other node")} ${
       others === 1 ? "is" : "are"
@@ -64,16 +67,20 @@ export function memberActions(view: DashboardView, member: MemberRow): AdminActi
     : "";
   const drain: AdminAction = {
     label: "Drain",
-    meaning: `Its ${away} move to other nodes. ${name} remains a member and can then be stopped. ` +
-      `All requests are still served, and the drain can be undone at any time.${narrow}`,
+    meaning: isReadReplica
+      ? `The SDK stops sending stale reads to ${name}, which keeps its data.`
+      : `Its ${away} move to other nodes. ${name} remains a member and can then be stopped. ` +
+        `All requests are still served, and the drain can be undone at any time.${narrow}`,
     confirm: `Drain ${name}`,
     path,
     document: { action: "drain", node: name },
   };
   const remove: AdminAction = {
     label: "Remove",
-    meaning: `Its ${away} move to other nodes, and then ${name} is removed from the cluster. ` +
-      `All requests are still served.${narrow}`,
+    meaning: isReadReplica
+      ? `${name} is removed from the cluster. No replica has to move.`
+      : `Its ${away} move to other nodes, and then ${name} is removed from the cluster. ` +
+        `All requests are still served.${narrow}`,
     confirm: `Remove ${name}`,
     danger: true,
     path,
@@ -81,7 +88,9 @@ export function memberActions(view: DashboardView, member: MemberRow): AdminActi
   };
   const activate: AdminAction = {
     label: "Reactivate",
-    meaning: `${name} can hold replicas again and gradually receives its share.`,
+    meaning: isReadReplica
+      ? `The SDK sends stale reads to ${name} again.`
+      : `${name} can hold replicas again and gradually receives its share.`,
     confirm: `Reactivate ${name}`,
     path,
     document: { action: "activate", node: name },

@@ -51,6 +51,7 @@ function clockText({ clockErrorMs }: MemberRow): string {
 const COLUMNS: readonly Column<MemberRow>[] = [
   { name: "Leads", text: ({ leads }) => String(leads) },
   { name: "Replicas", text: ({ replicas }) => String(replicas) },
+  { name: "Lag", text: (one) => orDash(one.lag, short) },
   { name: "Requests/s", text: (one) => orDash(one.requestsPerSecond, short) },
   {
     name: "Memory",
@@ -108,6 +109,7 @@ export function Members({ view }: { view: DashboardView }) {
           {member.name}
         </button>
         {member.isSelf ? <span class="tag">this node</span> : null}
+        {member.role === undefined ? null : <span class="tag">read replica</span>}
         <small>{place(member)}</small>
       </div>
     ),
@@ -162,6 +164,7 @@ function MemberCard(props: { view: DashboardView; member: MemberRow; onClose: ()
             <dl class="facts">
               <Fact name="State" value={stateOf(member, view).words} />
               <Fact name="Client address" value={member.http} />
+              <Fact name="Role" value={member.role === undefined ? "voter" : "read replica"} />
               <Fact name="Zone" value={member.zone ?? "none"} />
               <Fact name="Host" value={member.host ?? "none"} />
               <Fact name="Weight" value={String(member.weight)} />

@@ -28,7 +28,7 @@ function partitionName(partition: number): string {
 }
 
 function Legend({ view }: { view: DashboardView }) {
-  // Only the meta group has permanent learners, and only if there are more members than voters.
+  // Permanent learners exist on read replicas, and in the meta group of a large cluster.
   const hasLearners = view.partitions.some(({ replicas }) =>
     replicas.some(({ role, change }) => role === "learner" && change === undefined)
   );
@@ -222,7 +222,7 @@ function PartitionCard(
   const candidates = voters.map(({ member }) => view.members[member])
     .filter((member) => member.name !== leaderName && !isUnreachable(member));
   const targets = view.members.filter((member, index) =>
-    member.state === "active" && !isUnreachable(member) &&
+    member.state === "active" && member.role === undefined && !isUnreachable(member) &&
     !replicas.some((cell) => cell.member === index)
   );
   const load = live.loads.findPartition(row);

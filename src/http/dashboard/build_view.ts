@@ -45,13 +45,19 @@ export function composeView(parts: ViewInputs): DashboardView {
   for (const [nodeId, known] of parts.reports) {
     if (known.ageMs <= REPORT_AGE_MS_MAX) fresh.set(nodeId, known);
   }
-  const ordered = cluster.members.toSorted((a, b) => compareNames(a.name, b.name));
+  const ordered = cluster.members.toSorted((a, b) =>
+    Number(a.role !== undefined) - Number(b.role !== undefined) || compareNames(a.name, b.name)
+  );
   const names = new Map(ordered.map(({ nodeId, name }) => [nodeId, name]));
   const nameOf = (nodeId: NodeId) => names.get(nodeId) ?? nodeId.slice(0, 8);
   const indexOf = new Map(ordered.map(({ nodeId }, index) => [nodeId, index]));
   const partitions = partitionRows(cluster, fresh, indexOf);
   const leads = new Array<number>(ordered.length).fill(0);
-  for (const { partition, leader } of partitions) {
+  const lags = new Map<number, number>();
+  for (const { partition, leader, replicas } of partitions) {
+    for (const { member, behind } of replicas) {
+      if (behind !== undefined) lags.set(member, (lags.get(member) ?? 0) + behind);
+    }
     if (partition !== META_PARTITION && leader !== undefined) leads[leader]++;
   }
   const clocks = clockErrors(parts);
@@ -64,9 +70,11 @@ export function composeView(parts: ViewInputs): DashboardView {
     copies: cluster.copies,
     ...(parts.readiness?.ready === false ? { waitsFor: parts.readiness.reason } : {}),
     deadAfterMs: parts.reports.get(cluster.nodeId)?.report.deadAfterMs ?? 0,
-    members: ordered.map((member, index) =>
-      memberRow(member, cluster.nodeId, leads[index], fresh.get(member.nodeId), clocks, distances)
-    ),
+    members: ordered.map((member, index) => ({
+      ...memberRow(member, cluster.nodeId, fresh.get(member.nodeId), clocks, distances),
+      leads: leads[index],
+      lag: lags.get(index),
+    })),
     ...(parts.tolerance === undefined ? {} : { tolerance: parts.tolerance }),
     idleMembers: findIdleMembers(cluster),
     partitions,
@@ -98,17 +106,15 @@ function compareNames(a: string, b: string): number {
 function memberRow(
   member: ClusterView["members"][number],
   self: NodeId,
-  leads: number,
   known: Report | undefined,
   clocks: ReadonlyMap<string, number>,
   distances: ReadonlyMap<string, number>,
-): MemberRow {
+): Omit<MemberRow, "leads"> {
   const { peer: _, load, gossip, gossipForMs, ...shown } = member;
   const isSelf = member.nodeId === self;
   const report = known?.report;
   return {
     ...shown,
-    leads,
     isSelf,
     status: isSelf ? "alive" : gossip ?? "alive",
     statusForMs: isSelf ? undefined : gossipForMs,
@@ -176,6 +182,7 @@ function partitionRows(
     partition: META_PARTITION,
     slots: [],
     replicas: meta.replicas.map(({ nodeId }) => nodeId),
+    readers: meta.replicas.flatMap(({ nodeId, role }) => role === "read-replica" ? [nodeId] : []),
     leader: meta.leaderNodeId,
     preferredZone: undefined,
   }];
@@ -220,13 +227,15 @@ function partitionRow(
   const { leader, term } = findLeader(routing.leader, own.term, reported);
   const leading = leader === undefined ? undefined : reported.get(leader);
   const behind = leading?.role === "leader" ? leading.behind : undefined;
-  const nodes = new Set([...routing.replicas, ...move?.adding ?? []]);
+  const { readers = [] } = routing;
+  const nodes = new Set([...routing.replicas, ...readers, ...move?.adding ?? []]);
   const replicas = [...nodes].flatMap((nodeId): ReplicaCell[] => {
     const member = indexOf.get(nodeId);
     if (member === undefined) return [];
     const replica = reported.get(nodeId);
     const isAdding = move?.adding.includes(nodeId) ?? false;
-    const isLearner = replica === undefined ? isAdding : replica.role === "learner";
+    const isLearner = readers.includes(nodeId) ||
+      (replica === undefined ? isAdding : replica.role === "learner");
     return [{
       member,
       role: nodeId === leader ? "leader" : isLearner ? "learner" : "voter",

@@ -4,8 +4,8 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { CodecError } from "../../src/base/codec.ts";
 import { Level, READABLE_LEVEL, readEntryLevel } from "../../src/base/levels.ts";
-import { encodeEnvelope } from "../../src/store/mod.ts";
-import { Driver, imageOf, loaded, put } from "./support.ts";
+import { encodeEnvelope, OWNER_SIZE_BYTES } from "../../src/store/mod.ts";
+import { bareKey, Driver, imageOf, inSession, loaded, put } from "./support.ts";
 
 Deno.test("an entry can raise the level but not lower it, and snapshots and hashes include it", () => {
   const driver = new Driver();
@@ -30,4 +30,23 @@ Deno.test("an entry starts with its required level, and an unsupported level is 
   const driver = new Driver();
   const error = assertThrows(() => driver.store.apply(1, raise), CodecError);
   assert(error.message.includes(`level ${READABLE_LEVEL + 1}`), error.message);
+});
+
+Deno.test("at every level, a store that is loaded from its snapshot behaves like the original", () => {
+  for (let level = Level.First; level <= READABLE_LEVEL; level++) {
+    const [original, copy] = [new Driver(level), new Driver(level)];
+    const write = (driver, timeMs) =>
+      [bareKey("k"), inSession(1, 1)].flatMap((identity) =>
+        ["a", "b"].map((key) => {
+          const owned = level < Level.Owners
+            ? identity
+            : { ...identity, owner: key.repeat(OWNER_SIZE_BYTES) };
+          return driver.apply(put(key, "v", { ttlMs: 100 }), timeMs, owned);
+        })
+      );
+    for (const driver of [original, copy]) write(driver, 10);
+    copy.reload();
+    assertEquals(write(copy, 20), write(original, 20), `level ${level}`);
+    assertEquals([copy.store.level, copy.hash()], [level, original.hash()]);
+  }
 });

@@ -79,6 +79,7 @@ Deno.test("invalid options cause a one-line error and exit code 64 before the da
     [["--advertise-peer", "http://a:1"], /--advertise-peer takes host:port/],
     [["--name", ".x"], /--name takes 1 to 64 characters of .*: got \.x/],
     [["--zone", "a/b"], /--zone takes 1 to 64 characters of .*: got a\/b/],
+    [["--dead-after", "500ms"], /--dead-after takes a duration from 1s to 1d: got 500ms/],
     [["--join", "somewhere"], /--join takes host:port: got somewhere/],
     [["--dial-override", "n2=somewhere"], /--dial-override takes name=host:port/],
     [

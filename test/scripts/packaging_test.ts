@@ -1,6 +1,6 @@
 // Tests the deployment artifacts. The single-file build must start outside the repository with the
-// exact command lines of the Dockerfile and the systemd unit, and the files in `scripts/deploy`
-// must agree with each other and with the node.
+// exact command lines of the Dockerfile, the systemd units and the Kubernetes manifests, and the
+// files in `scripts/deploy` must agree with each other and with the node.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
@@ -10,6 +10,7 @@ import { freePorts } from "../../scripts/support/ports.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { isReady } from "../../scripts/support/cluster.ts";
 import { run as runProgram } from "../../scripts/support/run.ts";
+import { run as runKv } from "../cli/terminal.ts";
 import { lacks } from "../support/needs.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -96,7 +97,7 @@ const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
  * Returns the arguments of a deployed `deno` command with every system path moved into `dir`. That
  * includes systemd's socket, so the node can reach only a socket that the test has created.
  */
-function relocate(command: readonly string[], dir: string, name: string): string[] {
+function relocate(command: readonly string[], dir: string, name: string, more = {}): string[] {
   const places = {
     "/opt/pontoon": dir,
     "/usr/local/lib/pontoon": dir,
@@ -106,6 +107,7 @@ function relocate(command: readonly string[], dir: string, name: string): string
     "/var/lib/pontoon-backup": `${dir}/repository`,
     "/var/tmp": `${dir}/tmp`,
     "/run/systemd/notify": `${dir}/notify`,
+    ...more,
   };
   return command.slice(1).map((word) =>
     word.replaceAll(/(?<=^|[=,])\/[^,]*/g, (path) => {
@@ -127,10 +129,10 @@ function startNode(dir: string, args: readonly string[], options = {}) {
   };
   return {
     pid: child.pid,
-    ready: (http) =>
+    ready: (http, probe = () => isReady(http)) =>
       until(`${http} is ready`, START_TIMEOUT_MS, async () => {
         if (hasExited) throw new Error(`the node exited: ${JSON.stringify(await ending())}`);
-        return isReady(http);
+        return probe();
       }),
     async stop() {
       child.kill("SIGTERM");
@@ -285,6 +287,217 @@ Deno.test("the Compose file's nodes form a cluster and pass the health check des
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }
+});
+
+/** Returns the first three bytes of loopback addresses that nothing else uses, such as `127.9.8.`. */
+function drawLoopbackNetwork(): string {
+  const [second, third] = crypto.getRandomValues(new Uint8Array(2));
+  return `127.${1 + second % 254}.${third}.`;
+}
+
+/** Follows the manual to make a certificate in each folder, and returns a client with a token. */
+async function secureDeployment(dir: string, namesByFolder: Record<string, string>) {
+  const { authorization } = await createSecrets(dir);
+  const script = fileURLToPath(new URL("scripts/deploy/certificate.sh", ROOT));
+  for (const [folder, names] of Object.entries(namesByFolder)) {
+    await runProgram(script, [folder, names], { cwd: dir });
+    Deno.copyFileSync(`${dir}/secrets/tokens.json`, `${dir}/${folder}/tokens.json`);
+  }
+  const ca = Deno.readTextFileSync(`${dir}/ca.pem`);
+  const client = Deno.createHttpClient({ caCerts: [ca], allowHost: true });
+  return {
+    /** Returns the status of a request without a token, or 0 if there is no response. */
+    getStatus: (url: string, headers = {}) =>
+      fetch(url, { client, headers }).then(
+        (response) => response.text().then(() => response.status),
+        () => 0,
+      ),
+    async kv(http: string, line: string) {
+      const env = { PONTOON_TOKEN: authorization.split(" ")[1], PONTOON_CA: `${dir}/ca.pem` };
+      const args = [...line.split(" "), "-e", `https://${http}`];
+      const { code, out, err } = await runKv(args, { env });
+      return code === 0 ? out : `exit ${code}: ${out}${err}`;
+    },
+    [Symbol.dispose]: () => client.close(),
+  };
+}
+
+const template = joined(read("scripts/deploy/pontoon@.service"));
+
+Deno.test({
+  name: "the systemd template is valid, and confines a node as the plain unit does",
+  ignore: lacks("systemd-analyze"),
+  fn: async () => {
+    const listShared = (lines: string[]) =>
+      lines.filter((line) => !/^(Description|EnvironmentFile)=/.test(line))
+        .map((line) => line.replaceAll("-%i", "").replace(/ +(--name .*)?\$PONTOON_OPTIONS/, ""));
+    assertEquals(listShared(template), listShared(unit));
+    const dir = Deno.makeTempDirSync();
+    try {
+      const source = read("scripts/deploy/pontoon@.service");
+      Deno.writeTextFileSync(
+        `${dir}/pontoon@.service`,
+        source.replace("=/usr/local/bin/deno", "=/bin/true"),
+      );
+      const args = ["verify", `${dir}/pontoon@02.service`];
+      const { code, stderr } = await new Deno.Command("systemd-analyze", { args }).output();
+      assertEquals([code, text(stderr).match(/.*pontoon.*/g)], [0, null]);
+    } finally {
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
+});
+
+Deno.test({
+  name: "the production example runs two nodes on each of three machines, and survives a zone",
+  ignore: Deno.build.os !== "linux" || lacks("openssl"),
+  fn: async () => {
+    const dir = await shipped();
+    try {
+      await using stack = new AsyncDisposableStack();
+      const network = drawLoopbackNetwork();
+      const names = Object.fromEntries([1, 2, 3].map((i) => [`m${i}`, `IP:${network}${i}`]));
+      const { getStatus, kv } = stack.use(await secureDeployment(dir, names));
+      const example = joined(read("scripts/deploy/production.env").replaceAll("10.0.0.", network));
+      const nodes = [1, 2, 3].flatMap((i) =>
+        ["01", "02"].map((instance) => {
+          const env = {
+            ...Object.fromEntries(example.map((line) => /^(\w+)=(.*)/.exec(line)!.slice(1))),
+            ...{ MACHINE: `m${i}`, ADDRESS: `${network}${i}`, ZONE: `az-${i}` },
+          };
+          const command = template.find((line) => line.startsWith("ExecStart="))!
+            .replaceAll("%i", instance).replaceAll(/\$\{?(\w+)\}?/g, (_, name) => env[name]);
+          const data = `${dir}/m${i}-${instance}`;
+          Deno.mkdirSync(data);
+          const folders = {
+            "/etc/pontoon": `${dir}/m${i}`,
+            [`/var/lib/pontoon-${instance}`]: data,
+          };
+          const node = stack.use(startNode(dir, relocate(command.split(/\s+/), dir, "", folders)));
+          return { node, http: `${env.ADDRESS}:70${instance}` };
+        })
+      );
+      for (const { node, http } of nodes) {
+        await node.ready(http, async () => await getStatus(`https://${http}/health/ready`) === 200);
+      }
+      const [{ http }] = nodes;
+      assertEquals(await getStatus(`https://${http}/key/k`), 401);
+      await until(
+        "a zone may fail",
+        START_TIMEOUT_MS,
+        async () => (await kv(http, "status --require zone")).startsWith("Tolerates"),
+      );
+      assertMatch(await kv(http, "partition prefer --all az-2"), /^accepted/);
+      await until(
+        "all leaders prefer the zone",
+        START_TIMEOUT_MS,
+        async () => (await kv(http, "partition list -o raw")).match(/\taz-2$/gm)?.length === 24,
+      );
+
+      await Promise.all(nodes.slice(4).map(({ node }) => node[Symbol.asyncDispose]()));
+      assert(!(await kv(http, "put k v --timeout 60s")).startsWith("exit"));
+      let hot: string | undefined;
+      const sampling = kv(http, "hot --duration 1s -o table").then((table) => hot = table);
+      while (hot === undefined) assertMatch(await kv(http, "get k"), /^v/);
+      assertMatch(await sampling, /^KEY .*SHARE\nk +\d+ +m[12]-0\d +[1-9]\d* +0 +100\.0%\n$/);
+    } finally {
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
+});
+
+/** Returns the documents and schema errors of the manifests, and of a copy that has two mistakes. */
+async function validateManifests() {
+  const source = read("scripts/deploy/kubernetes.yaml");
+  const wrong = source.replace("maxSkew", "maxSkw").replace(": Parallel", ": parallel");
+  const script = fileURLToPath(new URL("kubernetes_schema.ts", import.meta.url));
+  const args = ["run", "--quiet", "--no-config", "--no-lock", "-RE", script, source, wrong];
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+  assert(success, text(stderr));
+  return text(stdout).trim().split("\n").map((line) => JSON.parse(line));
+}
+let manifests;
+
+Deno.test("the Kubernetes manifests match the API schema, and refer to each other correctly", async () => {
+  const [{ documents, errors }, wrong] = await (manifests ??= validateManifests());
+  assertEquals(errors, []);
+  assertMatch(wrong.errors.join("\n"), /podManagementPolicy violates enum[^]*\/maxSkw is unknown/);
+  const [headless, service, budget, { spec: set }] = documents;
+  const { metadata: { labels }, spec: pod } = set.template;
+  const [{ ports, env, volumeMounts }] = pod.containers;
+  const spreading = pod.topologySpreadConstraints.map(({ labelSelector }) => labelSelector);
+  for (const { matchLabels } of [budget.spec.selector, set.selector, ...spreading]) {
+    assertEquals(matchLabels, labels);
+  }
+  for (const { spec } of [headless, service]) {
+    assertEquals(spec.selector, labels);
+    for (const { port, targetPort } of spec.ports) {
+      assertEquals(ports.find(({ name }) => name === targetPort).containerPort, port);
+    }
+  }
+  assertEquals(set.serviceName, headless.metadata.name);
+  assertEquals(env.at(-1).value, `${set.serviceName}.$(NAMESPACE).svc`);
+  const volumes = [...set.volumeClaimTemplates.map(({ metadata }) => metadata), ...pod.volumes];
+  assertEquals(volumeMounts.map(({ name }) => name), volumes.map(({ name }) => name));
+  assertEquals(`${pod.securityContext.runAsUser}`, instructions("USER")[0].split(":")[0]);
+});
+
+Deno.test({
+  name: "the StatefulSet's pods form a cluster and pass their probes, and a fourth pod joins",
+  ignore: Deno.build.os !== "linux" || lacks("openssl"),
+  fn: async () => {
+    const [{ documents }] = await (manifests ??= validateManifests());
+    const [container] = documents.at(-1).spec.template.spec.containers;
+    const dir = await shipped();
+    try {
+      await using stack = new AsyncDisposableStack();
+      const network = drawLoopbackNetwork();
+      const addresses = [1, 2, 3, 4].map((i) => `${network}${i}`);
+      const names = { pods: addresses.map((address) => `IP:${address}`).join() };
+      const { getStatus, kv } = stack.use(await secureDeployment(dir, names));
+      const pods = addresses.map((address, i) => {
+        const fields = {
+          "metadata.name": `pontoon-${i}`,
+          "metadata.namespace": "shop",
+          "spec.nodeName": `machine-${i}`,
+          // A missing label is empty.
+          "metadata.labels['topology.kubernetes.io/zone']": i < 3 ? `az-${i}` : "",
+        };
+        const env = {};
+        const expand = (word) => word.replaceAll(/\$\((\w+)\)/g, (_, name) => env[name]);
+        for (const { name, value, valueFrom } of container.env) {
+          env[name] = valueFrom ? fields[valueFrom.fieldRef.fieldPath] : expand(value);
+        }
+        const args = container.args.map((word) =>
+          expand(word).replace("0.0.0.0", address)
+            .replaceAll(/pontoon-(\d)\.pontoon-nodes\.shop\.svc/g, (_, n) => addresses[n])
+        );
+        Deno.mkdirSync(`${dir}/${env.POD}/lost+found`, { recursive: true });
+        const folders = { "/etc/pontoon": `${dir}/pods` };
+        return stack.use(
+          startNode(dir, relocate([...imageCommand, ...args], dir, env.POD, folders)),
+        );
+      });
+      for (const [i, pod] of pods.entries()) {
+        for (const probe of ["startupProbe", "livenessProbe", "readinessProbe"]) {
+          const { scheme, port, path } = container[probe].httpGet;
+          const { containerPort } = container.ports.find(({ name }) => name === port);
+          const url = `${scheme}://${addresses[i]}:${containerPort}${path}`;
+          await pod.ready(url, async () => await getStatus(url) === 200);
+        }
+      }
+      const http = `${addresses[3]}:7001`;
+      assertEquals(
+        await getStatus(`https://${http}/key/k`, { host: "pontoon.shop.svc:7001" }),
+        401,
+      );
+      await kv(http, "put k v");
+      assertMatch(await kv(http, "get k"), /^v/);
+      assertEquals((await kv(http, "member list")).match(/^pontoon-\d/gm)?.length, 4);
+    } finally {
+      Deno.removeSync(dir, { recursive: true });
+    }
+  },
 });
 
 Deno.test("the built file includes the CLI and token tool and needs no other modules", async () => {

@@ -127,6 +127,8 @@ export interface Admin {
   drain(node: string, options?: CallOptions): Promise<void>;
   /** Cancels a drain or a pending removal. `node` is the member's name or node ID. */
   activate(node: string, options?: CallOptions): Promise<void>;
+  /** Sets a member's zone, until the node starts with `--zone`. Null clears the zone. */
+  setZone(node: string, zone: string | null, options?: CallOptions): Promise<void>;
   /** Raises the feature level after an upgrade. Nodes cannot be downgraded afterwards. */
   raiseLevel(options?: CallOptions): Promise<void>;
   /**

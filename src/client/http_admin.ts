@@ -46,6 +46,10 @@ export class HttpAdmin implements Admin {
     return this.#change("/cluster/members", { action: "activate", node }, options);
   }
 
+  setZone(node: string, zone: string | null, options?: CallOptions): Promise<void> {
+    return this.#change("/cluster/members", { action: "zone", node, zone }, options);
+  }
+
   raiseLevel(options?: CallOptions): Promise<void> {
     return this.#change("/cluster/level", { action: "raise" }, options);
   }

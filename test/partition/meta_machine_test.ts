@@ -89,6 +89,27 @@ Deno.test("updateMember changes addresses and rejects another member's address",
   assertRejected(map, { kind: "updateMember", nodeId: nodeId(9), details }, "unknown-member");
 });
 
+Deno.test("an assigned zone survives a start without a zone, but not one with another zone", () => {
+  const [member, details] = [{ nodeId: nodeId(2) }, memberDetails(2)];
+  const assign = { kind: "assignZone", ...member, zone: "a" };
+  assertEquals(readEntryLevel(encodeCommand(assign)), Level.Reservations);
+  assertEquals(decodeCommand(encodeCommand(assign)), assign);
+  let map = { ...createCluster(3, 2), level: Level.Reservations };
+  const apply = (command) => {
+    map = decodeMap(encodeMap(mustApply(map, { ...member, ...command })));
+    return new MapIndex(map).member(nodeId(2)).zone;
+  };
+  assertEquals(apply(assign), "a");
+  assertUnchanged(map, assign);
+  assertUnchanged(map, { kind: "updateMember", ...member, details });
+  assertEquals(apply({ kind: "updateMember", details: { ...details, weight: 2 } }), "a");
+  assertEquals(apply({ kind: "updateMember", details }), "a");
+  assertEquals(apply({ kind: "updateMember", details: { ...details, zone: "b" } }), "b");
+  assertEquals(apply({ kind: "updateMember", details }), undefined);
+  assertEquals([apply(assign), apply({ kind: "assignZone" })], ["a", undefined]);
+  assertRejected(map, { ...assign, nodeId: nodeId(9) }, "unknown-member");
+});
+
 Deno.test("leaveMember is reverted by stayMember and rejected for the last active member", () => {
   let map = createCluster(2, 1);
   map = mustApply(map, { kind: "leaveMember", nodeId: nodeId(1) });

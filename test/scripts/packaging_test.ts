@@ -494,6 +494,12 @@ Deno.test({
       await kv(http, "put k v");
       assertMatch(await kv(http, "get k"), /^v/);
       assertEquals((await kv(http, "member list")).match(/^pontoon-\d/gm)?.length, 4);
+      assertMatch(await kv(http, "member zone pontoon-3 az-9"), /^accepted/);
+      await until(
+        "the zone is in the map",
+        START_TIMEOUT_MS,
+        async () => (await kv(http, "partition prefer --partition 1 az-9")).startsWith("accepted"),
+      );
     } finally {
       Deno.removeSync(dir, { recursive: true });
     }

@@ -20,7 +20,7 @@ import { hashEndpoints } from "./hash.ts";
 
 export function addClusterCommands(program: Command, run: Run): void {
   const member = program.command("member").summary(
-    "manage members: list, add, remove, drain",
+    "manage members: list, add, remove, zone, drain",
   )
     .description("Lists and changes the members of the cluster.");
   member.command("list").description("Lists the members with their role, zone and lag.").action(
@@ -37,6 +37,14 @@ export function addClusterCommands(program: Command, run: Run): void {
     .action(run(async (context, [node]) => {
       await (await context.kv()).admin.remove(node);
       accepted(context, `${node} will be removed once its replicas have moved`);
+    }));
+  member.command("zone").argument("<node>", "name or nodeId").argument("[zone]", "its new zone")
+    .option("--clear", "remove the member from its zone")
+    .description("Sets a member's zone, which lasts until the node starts with --zone.")
+    .action(run(async (context, [node, zone], { clear }: { clear?: boolean }) => {
+      if ((zone === undefined) === !clear) throw usage("Specify either a zone or --clear");
+      await (await context.kv()).admin.setZone(node, zone ?? null);
+      accepted(context, `${node} is in ${clear ? "no zone" : `zone ${zone}`}`);
     }));
   for (const parent of [member, program]) {
     parent.command("drain")

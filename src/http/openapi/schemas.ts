@@ -108,6 +108,8 @@ function memberAction<Verb extends string>(operation: Verb, description: string)
   });
 }
 
+const ZoneLabel = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/);
+
 export const MemberChangeSchema = z.discriminatedUnion("action", [
   z.strictObject({
     action: z.literal("add"),
@@ -119,6 +121,11 @@ export const MemberChangeSchema = z.discriminatedUnion("action", [
   memberAction("remove", "Name or nodeId of a member."),
   memberAction("drain", "Member whose replicas are moved to other nodes. It remains a member."),
   memberAction("activate", "Member whose drain or pending removal is cancelled."),
+  z.strictObject({
+    action: z.literal("zone"),
+    node: NodeName.openapi({ description: "Member whose zone changes." }),
+    zone: ZoneLabel.nullable().openapi({ description: "The zone, or null for none." }),
+  }),
 ]).openapi("MemberChange");
 
 export const LevelSchema = z.strictObject({
@@ -163,7 +170,7 @@ export const HandOverSchema = z.strictObject({
 }).openapi("HandOver");
 
 export const ZoneSchema = z.strictObject({
-  preferredZone: z.string().regex(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/).nullable().openapi({
+  preferredZone: ZoneLabel.nullable().openapi({
     description:
       "Zone to which leadership moves if it contains a voter, or null for no preference.",
   }),

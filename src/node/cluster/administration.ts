@@ -48,6 +48,9 @@ export class Administration {
     const member = this.#deps.topology.findMember(change.node);
     if (member === undefined) return unknownMember(change.node);
     const { nodeId } = member;
+    if (change.kind === "zone") {
+      return await this.#propose({ kind: "assignZone", nodeId, zone: change.zone }, timeoutMs);
+    }
     if (change.kind === "activate") {
       return await this.#propose({ kind: "stayMember", nodeId }, timeoutMs);
     }

@@ -1,17 +1,22 @@
 // Measures failover time under load: from the loss of the leader to the next write acknowledged by
 // another node. The faults are SIGKILL, which peers detect by a connection reset, and SIGSTOP and a
-// network blackhole, which they detect only by timeout.
+// network blackhole, which they detect only by timeout. With gathered leaders, the write is a
+// transaction across all eight partitions, so it waits for the slowest of their elections.
 //
-//   deno task bench:failover [ROUNDS]
+//   deno task bench:failover [ROUNDS [FAULT]]
 
+import { connect } from "../../src/client/mod.ts";
 import { TestCluster, type TestNode } from "../support/cluster.ts";
 import { sleep } from "../support/wait.ts";
 import { median } from "./support/measure.ts";
-import { readNumbers } from "./support/flags.ts";
+import { exitWithUsage, parseNumbers } from "./support/flags.ts";
 import { startProxiedCluster } from "./support/proxied_cluster.ts";
 import { printTable, writeJson } from "./support/report.ts";
 
-const [[ROUNDS]] = readNumbers("deno task bench:failover [ROUNDS]", "20");
+const [[ROUNDS]] = parseNumbers(Deno.args.slice(0, 1), ["20"]) ??
+  exitWithUsage("Usage: deno task bench:failover [ROUNDS [FAULT]]");
+/** A part of the names of the faults to measure. */
+const WANTED = Deno.args[1] ?? "";
 const LOAD_CONNECTIONS = 8;
 
 /** Writes continuously through `nodes` until aborted. */
@@ -31,16 +36,31 @@ async function load(nodes: readonly TestNode[], signal: AbortSignal): Promise<vo
   }
 }
 
+type Probe = readonly [method: string, path: string, body: string];
+
+const PUT: Probe = ["PUT", "/key/probe", "1"];
+/** A transaction with enough keys to use every partition. */
+const WIDE_TXN: Probe = [
+  "POST",
+  "/txn",
+  JSON.stringify({
+    then: Array.from({ length: 48 }, (_, i) => ({ op: "put", key: `p${i}`, value: 1 })),
+  }),
+];
+
 /** Returns the milliseconds until any of `nodes` acknowledges a write. */
-async function nextWriteMs(nodes: readonly TestNode[], round: number): Promise<number> {
+async function nextWriteMs(
+  nodes: readonly TestNode[],
+  [method, path, body]: Probe,
+): Promise<number> {
   const startMs = performance.now();
   const attempts = nodes.map(async (node) => {
     for (;;) {
       try {
-        const response = await fetch(`http://${node.http}/key/probe`, {
-          method: "PUT",
-          body: `round ${round}`,
-          headers: { "pontoon-timeout-ms": "10000" },
+        const response = await fetch(`http://${node.http}${path}`, {
+          method,
+          body,
+          headers: { "content-type": "application/json", "pontoon-timeout-ms": "10000" },
           signal: AbortSignal.timeout(12_000),
         });
         await response.body?.cancel();
@@ -59,11 +79,12 @@ interface Fault {
   readonly barMs: number;
   /** Cluster to use. Default: the cluster without proxies. */
   readonly cluster?: TestCluster;
+  readonly probe?: Probe;
   strike(leader: TestNode): Promise<void> | void;
   heal(leader: TestNode): Promise<void> | void;
 }
 
-async function measure({ strike, heal, ...fault }: Fault): Promise<number[]> {
+async function measure({ strike, heal, probe = PUT, ...fault }: Fault): Promise<number[]> {
   const on = fault.cluster ?? cluster;
   await on.ready();
   const times: number[] = [];
@@ -74,7 +95,7 @@ async function measure({ strike, heal, ...fault }: Fault): Promise<number[]> {
     const loads = Array.from({ length: LOAD_CONNECTIONS }, () => load(others, abort.signal));
     await sleep(500);
     await strike(leader);
-    times.push(await nextWriteMs(others, round));
+    times.push(await nextWriteMs(others, probe));
     abort.abort();
     await Promise.all(loads);
     await heal(leader);
@@ -86,6 +107,12 @@ async function measure({ strike, heal, ...fault }: Fault): Promise<number[]> {
 const LOG = ["--log-level", "info"];
 await using cluster = TestCluster.start({ nodes: 3, flags: LOG });
 await using relayed = await startProxiedCluster({ flags: LOG });
+await using gathered = TestCluster.start({ nodes: 3, partitions: 8, flags: LOG });
+await gathered.ready();
+const kv = await connect([`http://${gathered.nodes[0].http}`]);
+await kv.admin.setLeaderPlacement("gathered");
+await kv.close();
+await sleep(2000);
 const FAULTS: Readonly<Record<string, Fault>> = {
   SIGKILL: {
     barMs: 600,
@@ -93,6 +120,16 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     heal: async (leader) => {
       await cluster.kill(leader);
       cluster.spawn(leader);
+    },
+  },
+  "SIGKILL, gathered leaders": {
+    barMs: 100,
+    cluster: gathered,
+    probe: WIDE_TXN,
+    strike: (leader) => leader.process!.kill("SIGKILL"),
+    heal: async (leader) => {
+      await gathered.kill(leader);
+      gathered.spawn(leader);
     },
   },
   SIGSTOP: {
@@ -112,6 +149,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 };
 const rows = [];
 for (const [name, fault] of Object.entries(FAULTS)) {
+  if (!name.includes(WANTED)) continue;
   const times = await measure(fault);
   rows.push({
     fault: name,

@@ -1,17 +1,30 @@
 // Notifies the local replicas when a peer node disconnects or is suspected of having failed.
 
-import type { NodeId, ReplicaId } from "../../base/ids.ts";
+import type { NodeId, PartitionId, ReplicaId } from "../../base/ids.ts";
+import { findLeaderPlacement } from "../../partition/mod.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Topology } from "../topology.ts";
 import type { ReplicaManager } from "./replica_manager.ts";
 
-/** Reports that both connections with a node are down. */
+/** Reports that both connections with a node are down. `ownId` is this node. */
 export function onPeerDisconnected(
   hosting: ReplicaManager,
   topology: Topology,
   nodeId: NodeId,
+  ownId: NodeId,
 ): void {
-  for (const { replica, peerId } of sharedWith(hosting, topology, nodeId)) replica.peerLost(peerId);
+  const { map, index } = topology;
+  const isGathered = findLeaderPlacement(map) === "gathered";
+  for (const { partition, replica, peerId } of sharedWith(hosting, topology, nodeId)) {
+    const successors = map.partitions[partition].replicas.map((voter) => voter.nodeId)
+      .filter((voter) => voter !== nodeId).sort();
+    // Gathered leaders fail over to one node, and spread leaders to all.
+    const rotation = isGathered ? index.replicaSets[partition] : partition;
+    const position = successors.indexOf(ownId);
+    // A voter that the map does not list yet goes last.
+    const rank = position < 0 ? successors.length : (position + rotation) % successors.length;
+    replica.peerLost(peerId, rank, successors.length);
+  }
 }
 
 /** Reports that one connection with a node broke, the node restarted, or gossip suspects it. */
@@ -27,11 +40,15 @@ function* sharedWith(
   topology: Topology,
   nodeId: NodeId,
 ): Generator<
-  { readonly replica: Pick<Replica, "peerLost" | "suspectPeer">; readonly peerId: ReplicaId }
+  {
+    readonly partition: PartitionId;
+    readonly replica: Pick<Replica, "peerLost" | "suspectPeer">;
+    readonly peerId: ReplicaId;
+  }
 > {
   for (const { partition, replicaId: peerId } of topology.index.hostedBy(nodeId)) {
     const hosted = hosting.get(partition);
     if (hosted === undefined || hosted.kind === "damaged") continue;
-    yield { replica: hosted.replica, peerId };
+    yield { partition, replica: hosted.replica, peerId };
   }
 }

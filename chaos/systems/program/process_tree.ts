@@ -15,6 +15,11 @@ const SHOWS_PROCESSES = existsSync("/proc/self/environ");
 /** Maximum number of kill rounds, in case a program forks faster than it is killed. */
 const ROUNDS_MAX = 100;
 const ROUND_MS = 20;
+/**
+ * Number of scans after which an unrelated process is no longer read, because reading all of `/proc`
+ * stalls the clients. One scan is not enough: a process has no environment during `exec`.
+ */
+const UNRELATED_SCANS = 2;
 
 interface ProcessInfo {
   readonly pid: number;
@@ -26,13 +31,13 @@ interface ProcessInfo {
   readonly environment: string;
 }
 
-function readProcess(pid: string): ProcessInfo | undefined {
+function readProcess(pid: number): ProcessInfo | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     if (fields[0] === "Z") return undefined;
     return {
-      pid: Number(pid),
+      pid,
       parent: Number(fields[1]),
       session: Number(fields[3]),
       state: fields[0]!,
@@ -45,10 +50,8 @@ function readProcess(pid: string): ProcessInfo | undefined {
   }
 }
 
-function processes(): ProcessInfo[] {
-  return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).flatMap((pid) =>
-    readProcess(pid) ?? []
-  );
+function listPids(): number[] {
+  return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).map(Number);
 }
 
 function signalled(pid: number, signal: NodeJS.Signals | 0): boolean {
@@ -68,6 +71,8 @@ export class ProcessTree {
   readonly #leaders = new Set<number>();
   /** Start times of the known processes, by PID. */
   #known = new Map<number, string>();
+  /** Number of consecutive scans that found a process to be unrelated, by PID. */
+  #unrelated = new Map<number, number>();
 
   /** @param mark prefix of the {@linkcode MARK} value in the program's environment */
   constructor(mark: string) {
@@ -77,6 +82,7 @@ export class ProcessTree {
   /** Adds a newly started root process. */
   add(leader: number): void {
     this.#leaders.add(leader);
+    this.#unrelated.delete(leader);
   }
 
   /** Rescans and returns the program's live processes. */
@@ -85,7 +91,10 @@ export class ProcessTree {
       return [...this.#leaders].map((pid) => ({ pid: -pid, state: "" }))
         .filter(({ pid }) => signalled(pid, 0));
     }
-    const all = processes();
+    const pids = listPids();
+    const countScans = (pid: number) => this.#unrelated.get(pid) ?? 0;
+    const all = pids.filter((pid) => countScans(pid) < UNRELATED_SCANS)
+      .flatMap((pid) => readProcess(pid) ?? []);
     const own = new Map<number, ProcessInfo>();
     const isMarked = ({ environment }: ProcessInfo) =>
       environment.startsWith(this.#mark) || environment.includes(`\0${this.#mark}`);
@@ -99,6 +108,9 @@ export class ProcessTree {
       }
     }
     this.#known = new Map([...own.values()].map(({ pid, startedAt }) => [pid, startedAt]));
+    this.#unrelated = new Map(
+      pids.filter((pid) => !own.has(pid)).map((pid) => [pid, countScans(pid) + 1]),
+    );
     return [...own.values()];
   }
 

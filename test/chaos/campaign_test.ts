@@ -64,11 +64,10 @@ Deno.test("in a campaign, pontoon passes under kills and the canary is caught", 
 
 Deno.test("workloads with their own checkers pass on a cluster without faults", async () => {
   const workloads = ["ttl", "lock", "scan", "watch"];
-  const what = ["--workload", workloads.join(), "--nemesis", "none", "--canary", "none"];
-  // Twice the time needed to pass the coverage check of each operation kind.
-  await bench([...what, "--time-limit", "2s", "--rate", "400"], (_dir, { code, output }) => {
+  const what = ["--workload", workloads.join("+"), "--nemesis", "none"];
+  await bench([...what, "--time-limit", "5s", "--rate", "400"], (dir, { code, output }) => {
     assertEquals(code, 0, output);
-    assertStringIncludes(output, "4 of 4 runs had the expected result");
+    assertEquals(resultsIn(`${dir}/pontoon-combined-none-${SEED}`).passed, workloads);
   });
 });
 

@@ -17,7 +17,7 @@ export async function runEnough(options: RunOptions, expectsViolation = false): 
   try {
     for (let { timeLimitMs } = options;; timeLimitMs *= 3) {
       const record = await run({ ...options, timeLimitMs }, { out });
-      const sawEnough = !/^coverage check failed: (at least \d+ )?operations/.test(record.reason) &&
+      const sawEnough = !/coverage check failed: (at least \d+ )?operations/.test(record.reason) &&
         !(expectsViolation && record.valid !== false);
       if (sawEnough || 3 * timeLimitMs > TIME_LIMIT_MS_MAX) return record;
     }

@@ -29,24 +29,30 @@ const UNNAMED = "consistency violation";
  * workloads, and a lost write, for example, also causes stale reads and lost updates.
  */
 const PRECEDENCE = [
+  "misdirected read",
   "retry applied twice",
   "duplicated write",
   "lost write",
-  "misdirected read",
   "value never written",
   "read skew",
   "dirty read",
   "stale read",
   "lost update",
+  "write skew",
 ];
+/** Anomalies that lost updates, write skew and read skew all cause. */
+const SYMPTOMS: readonly unknown[] = ["wrong total", "divergence", "ignored condition"];
 /** Workloads whose writes depend on reads. In them, a lost update also loses a write. */
 const READ_MODIFY_WRITE: readonly unknown[] = ["append", "counter", "lock"];
 /** Step limit of the search for a counterexample that matches the headline. */
 const FOCUS_STEPS_MAX = 2_000_000;
 
-function rank({ anomaly = UNNAMED }: Violation, { workload }: CheckResult): number {
-  if (anomaly === "lost write" && READ_MODIFY_WRITE.includes(workload)) return PRECEDENCE.length;
-  return PRECEDENCE.includes(anomaly) ? PRECEDENCE.indexOf(anomaly) : PRECEDENCE.length + 1;
+/** Orders anomalies by `PRECEDENCE`, with the certain names first and the unlisted ones last. */
+function rank({ anomaly = UNNAMED, isVague }: Violation, { workload }: CheckResult): number {
+  const { length } = PRECEDENCE;
+  if (anomaly === "lost write" && READ_MODIFY_WRITE.includes(workload)) return length;
+  if (!PRECEDENCE.includes(anomaly)) return 2 * length + (isVague ? 2 : 1);
+  return PRECEDENCE.indexOf(anomaly) + (isVague ? length + 1 : 0);
 }
 
 /** Names the anomalies of register-like operations. */
@@ -69,6 +75,24 @@ export function classify(
   }));
 }
 
+/** Finds transactions that returned the record of a key which only other calls had asked for. */
+function findMisdirectedReads(
+  { workload }: CheckResult,
+  calls: readonly RecordedCall[],
+): Violation[] {
+  let requested: string | undefined;
+  return calls.filter((call) => call.workload === workload).flatMap(({ outcome, call, node }) => {
+    const output = outcome?.type === "ok" ? outcome.output : null;
+    const [key, returned] = (output as { misdirected?: string[] } | null)?.misdirected ?? [];
+    if (returned === undefined) return [];
+    // A store may spell keys in its own way, so an unknown key proves nothing.
+    requested ??= JSON.stringify(calls.map(({ input }) => input));
+    if (!requested.includes(JSON.stringify(returned))) return [];
+    const message = `get ${key} in a transaction returned the record of ${returned} on ${node}`;
+    return [{ anomaly: "misdirected read", message, calls: [call] }];
+  });
+}
+
 /** Returns the anomalies of one workload, with the most telling first. */
 function listAnomalies(judgement: CheckResult, calls: readonly RecordedCall[]): Violation[] {
   if (!isViolation(judgement)) return [];
@@ -81,10 +105,21 @@ function listAnomalies(judgement: CheckResult, calls: readonly RecordedCall[]): 
   const classified = (model === undefined ? [] : classify(judgement, calls))
     .filter(({ calls }) => !calls.some((call) => early.has(call)));
   const named = new Set(classified.map(({ anomaly }) => anomaly));
-  const all = [...classified, ...flaws.filter(({ anomaly }) => !named.has(anomaly))];
+  const all = [
+    ...findMisdirectedReads(judgement, calls),
+    ...classified,
+    ...flaws.filter(({ anomaly }) => !named.has(anomaly)),
+  ];
   if (all.length > 0) return all.sort((a, b) => rank(a, judgement) - rank(b, judgement));
   const byPlace = new Map(calls.map((call) => [call.call, call]));
   return [describeCounterexample(judgement, verdict!.counterexample!, byPlace)];
+}
+
+/** Returns whether a workload has an anomaly whose name points to its cause. */
+export function hasNamedAnomaly(judgement: CheckResult, calls: readonly RecordedCall[]): boolean {
+  return listAnomalies(judgement, calls).some(({ anomaly, isVague }) =>
+    !isVague && !SYMPTOMS.includes(anomaly)
+  );
 }
 
 /**
@@ -150,7 +185,9 @@ function describeCounterexample(
   byPlace: ReadonlyMap<number, RecordedCall>,
 ): Violation {
   const call = byPlace.get(operations[blocked]?.call ?? NaN);
-  if (call === undefined) return { anomaly: UNNAMED, message: explanation, calls: [] };
+  if (call === undefined) {
+    return { anomaly: UNNAMED, message: explanation, calls: [], isVague: true };
+  }
   const { f } = call.input as { readonly f?: string };
   const isRead = ["get", "read", "contains", "scan"].includes(f ?? "") ||
     call.kind.startsWith("read");
@@ -164,6 +201,7 @@ function describeCounterexample(
       `${call.node} at ${((call.doneMs ?? call.atMs) / 1000).toFixed(3)} s, which no order of ` +
       "the calls before it explains",
     calls: [call.call],
+    isVague: true,
   };
 }
 

@@ -14,8 +14,8 @@ export type CheckRequest =
   & { readonly workload: string }
   & ({ readonly history: HistoryToCheck } | { readonly glimpse: PartialCheck });
 
-/** A `Finding` for a `history` request, or `isViolated` for a `glimpse` request. */
-export type CheckResponse = Finding & { readonly isViolated?: boolean };
+/** A `Finding` for a `history` request, or the two flags for a `glimpse` request. */
+export type CheckResponse = Finding & { readonly isViolated?: boolean; readonly isNamed?: boolean };
 
 export class CheckThread {
   readonly #worker = new Worker(new URL("./check_worker.ts", import.meta.url), { type: "module" });

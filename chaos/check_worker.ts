@@ -1,6 +1,7 @@
 // Entry point of the checker's worker thread. Models cannot be sent between threads, so the worker
 // builds the model from the workload's name.
 
+import { hasNamedAnomaly } from "./anomalies.ts";
 import { checkHistory, checkRun, isViolation, selectPart } from "./check.ts";
 import type { CheckRequest, CheckResponse } from "./check_thread.ts";
 import { seededRandom } from "./random.ts";
@@ -25,14 +26,21 @@ async function handleRequest(request: CheckRequest): Promise<CheckResponse> {
   });
   if ("history" in request) return checkHistory(request.history, run.model!);
   const { evidence } = request.glimpse;
-  const checks = run.parts?.filter((part) => part.run.model !== undefined)
-    .map((part) => [part.run, selectPart(evidence, part)] as const) ?? [[run, evidence] as const];
-  for (const [own, calls] of checks) {
-    if (isViolation(await checkRun(own, calls, settings.promisesApplied))) {
-      return { isViolated: true };
-    }
+  if (run.parts === undefined) {
+    const isViolated = isViolation(await checkRun(run, evidence, settings.promisesApplied));
+    return { isViolated };
   }
-  return { isViolated: false };
+  let isViolated = false;
+  for (const part of run.parts.filter(({ run }) => run.model !== undefined)) {
+    const own = selectPart(evidence, part);
+    const result = {
+      ...await checkRun(part.run, own, settings.promisesApplied),
+      workload: part.name,
+    };
+    if (hasNamedAnomaly(result, own.calls)) return { isViolated: true, isNamed: true };
+    isViolated ||= isViolation(result);
+  }
+  return { isViolated };
 }
 
 scope.onmessage = async ({ data }) => {

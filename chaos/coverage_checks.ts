@@ -161,6 +161,26 @@ export function describeOutages(
 
 export const SERVICE_CHECK = "operations succeeded during at least a third of the run";
 
+export const FAILOVER_CHECK = "another node acknowledged a write while the leader was cut off";
+
+/**
+ * Checks that a fault on the leader produced a failover. A system that never shows a second leader
+ * may have a fixed primary by design, and is exempt unless `mustFailOver` is true.
+ */
+export function checkFailover(
+  faults: readonly Fault[],
+  leaders: readonly string[],
+  mustFailOver: boolean,
+): CoverageCheck[] {
+  const failovers = faults.flatMap(({ failover }) => failover ?? []);
+  if (failovers.length === 0 || !mustFailOver && new Set(leaders).size < 2) return [];
+  return [{
+    name: FAILOVER_CHECK,
+    passed: failovers.includes(true),
+    detail: `during ${failovers.filter(Boolean).length} of ${failovers.length} faults`,
+  }];
+}
+
 /** Evaluates all coverage checks of a run. */
 export function checkCoverage(coverage: Coverage): CoverageCheck[] {
   const gates = [

@@ -17,6 +17,7 @@ import { runBackgroundLoad } from "./background_load.ts";
 import { ColdData, TIERING_FLAGS } from "./cold_data.ts";
 import {
   checkCoverage,
+  checkFailover,
   checkSuccessCounts,
   type CoverageCheck,
   describeOutages,
@@ -107,8 +108,8 @@ const BASELINE_TIMEOUT_MS = 1000;
 const REJOIN_TIMEOUT_MS = 4000;
 /** Time without faults at the start of a sequential schedule. */
 const WARM_UP_MS = 1000;
-/** Time for which a combined run continues after a violation, for a more telling anomaly. */
-const LINGER_MS = 1500;
+/** Time before a crash in which a combined run favours transactions. */
+const BEFORE_CRASH_MS = 200;
 /** Share of time without a success to which an extension of the run reduces its outages. */
 const OUTAGE_SHARE = 0.5;
 /** Limits of the search for outdated reads, which are repeated on every node after a pause. */
@@ -152,6 +153,8 @@ class Run implements RunView {
   #endedMs = 0;
   /** True if online checking found a violation and ended the run early. */
   #isViolated = false;
+  /** True once online checking has found a violation. The clients may still be running. */
+  #areFaultsOver = false;
   #isComplete = false;
   /** Time at which the clients stopped, before the final reads. */
   #drivenMs: number | undefined;
@@ -389,6 +392,7 @@ class Run implements RunView {
     const clock = new RunClock(options, nemeses, this.calls, () => this.#now());
     const stopped = () => failed || this.#isViolated || this.#interrupted() || clock.isOver;
     let clientsStopped = stopped;
+    const faultsStopped = () => stopped() || this.#areFaultsOver;
     const isSequential = options.schedule === "sequential";
     const readOnly = new Set<string>();
     const clients = new Clients(
@@ -430,13 +434,16 @@ class Run implements RunView {
       readOnly,
       warmUpMs: isSequential ? WARM_UP_MS : 0,
       awaitRecovery: async (healedAtMs) => {
-        await clock.awaitRecovery(healedAtMs - this.#originMs, stopped);
-        if (isSequential) await this.#awaitAllNodes(system, healedAtMs - this.#originMs, stopped);
+        await clock.awaitRecovery(healedAtMs - this.#originMs, faultsStopped);
+        if (isSequential) {
+          await this.#awaitAllNodes(system, healedAtMs - this.#originMs, faultsStopped);
+        }
       },
-      awaitFailover: (deposed) => this.#awaitFailover(system, deposed, stopped),
+      awaitFailover: (deposed) => this.#awaitFailover(system, deposed, faultsStopped),
+      beforeStrike: (nemesis) => fillWithTransfers(run, nemesis),
       onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
       beforeHeal: (fault, sinceMs) => this.#lookForBypass(system, fault, sinceMs),
-      stopped,
+      stopped: faultsStopped,
       onFault: (fault, place) => {
         this.faults[place] = fault;
         this.#recorder.fault(fault, fault.untilMs === Infinity ? "start" : "heal");
@@ -451,7 +458,7 @@ class Run implements RunView {
       orStop(bounded(clients.drive(), "the clients", stopped)),
       orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
       orStop(bounded(broken, "the final heal", stopped)),
-      (run.model ?? run.parts) && this.#checkOnline(settings, stopped),
+      (run.model ?? run.parts ?? run.hasPrefixChecks) && this.#checkOnline(run, settings, stopped),
     ]);
     this.#drivenMs = this.#now();
     for (const part of parts) if (part.status === "rejected") throw part.reason;
@@ -501,8 +508,11 @@ class Run implements RunView {
       const nowMs = this.#now();
       if (!isNeeded || nowMs < nextLookMs) return isNeeded;
       nextLookMs = nowMs + SETTLE_PAUSE_MS;
-      return isNeeded = nowMs < endMs &&
-        (nowMs < servedByMs || this.#checkParts(run).some(({ passed }) => !passed));
+      const lacking = this.#checkParts(run).flatMap(({ passed, workload }) =>
+        passed ? [] : workload!
+      );
+      run.favour?.(lacking);
+      return isNeeded = nowMs < endMs && (nowMs < servedByMs || lacking.length > 0);
     };
   }
 
@@ -619,12 +629,15 @@ class Run implements RunView {
   }
 
   /** Runs online checking, which ends the run at the first violation. */
-  async #checkOnline(settings: PartialCheck["settings"], stopped: () => boolean): Promise<void> {
+  async #checkOnline(
+    run: WorkloadRun,
+    settings: PartialCheck["settings"],
+    stopped: () => boolean,
+  ): Promise<void> {
     const glimpse = () => ({ evidence: this.#evidence(), settings });
     const { workload } = this.options;
-    if (!await untilViolation(workload, glimpse, stopped)) return;
-    if (workload.includes("+")) await sleepUnlessAborted(LINGER_MS, stopped);
-    this.#isViolated = true;
+    const onViolation = () => this.#areFaultsOver = true;
+    this.#isViolated = await untilViolation(workload, run, glimpse, onViolation, stopped);
   }
 
   /** Returns the calls, faults and elections recorded so far. */
@@ -721,16 +734,9 @@ class Run implements RunView {
     const outages = describeOutages(calls, this.#drivenMs ?? this.#endedMs, this.options.rate);
     if (outages !== undefined) gates.push({ name: SERVICE_CHECK, passed: false, detail: outages });
     const failovers = faults.flatMap(({ failover }) => failover ?? []);
-    // A user's program may have a fixed primary by design.
     const { system } = this.options;
     const mustFailOver = /^(pontoon|etcd)/.test(system) && !isModulePath(system);
-    if (mustFailOver && failovers.length > 0) {
-      gates.push({
-        name: "another node acknowledged a write while the leader was cut off",
-        passed: failovers.includes(true),
-        detail: `during ${failovers.filter(Boolean).length} of ${failovers.length} faults`,
-      });
-    }
+    gates.push(...checkFailover(faults, elections.map(({ leader }) => leader), mustFailOver));
     const own = { ...evidence, faults };
     const waivers = [
       ...run.parts?.map((part) => part.run.waived?.(selectPart(own, part))) ?? [run.waived?.(own)],
@@ -782,6 +788,14 @@ class Run implements RunView {
       ...(anomalies && { reason: formatViolation(anomalies, judgement) }),
     };
   }
+}
+
+/** Favours `bank` just before a crash, which can only tear a transaction that is in flight. */
+async function fillWithTransfers(run: WorkloadRun, nemesis: string): Promise<void> {
+  if (!/^(kill|restart-)/.test(nemesis) || !run.parts?.some(({ name }) => name === "bank")) return;
+  run.favour?.(["bank"]);
+  await sleep(BEFORE_CRASH_MS);
+  run.favour?.([]);
 }
 
 /** Returns the time at which clients observed the violation, if there is one. */

@@ -16,6 +16,8 @@ interface Step
     Partial<Pick<RunOptions, "schedule" | "faultMs" | "quietMs" | "failoverMs">> {
   /** The workloads that suit the step. Default: all. */
   readonly only?: readonly string[];
+  /** If true, the step is left out if no workload suits it. Default: it then runs them all. */
+  readonly isSpecific?: boolean;
   /** If true, the step tests a guarantee that other systems may not give. */
   readonly isForPontoon?: boolean;
 }
@@ -39,38 +41,50 @@ const STEPS: readonly Step[] = [
   {
     nemeses: ["lag"],
     only: ["register"],
-    timeLimitMs: 6000,
-    faultMs: [6000, 6000],
+    timeLimitMs: 5000,
+    faultMs: [5000, 5000],
     quietMs: [100, 200],
   },
   // These provoke retries, an election that a stale node could win, a leader that resumes with
-  // queued reads, and late messages.
+  // an old lease, and an election among nodes that have just restarted.
   {
-    nemeses: ["lost-replies", "stale-failover", "pause-leader", "lag"],
+    nemeses: ["lost-replies", "stale-failover", "pause-failover", "restart-failover"],
     schedule: "sequential",
-    timeLimitMs: 9000,
-    faultMs: [1600, 2000],
+    timeLimitMs: 7000,
+    faultMs: [1400, 1800],
     quietMs: [300, 500],
   },
   // Expiry and locks may rightly follow the wall clock.
   {
-    nemeses: ["clock-jump"],
+    nemeses: ["clock-rewind", "clock-jump"],
     only: [...REGISTERS, "durability"],
-    timeLimitMs: 3000,
+    isSpecific: true,
+    schedule: "sequential",
+    timeLimitMs: 4000,
     faultMs: [1000, 1200],
     quietMs: [200, 400],
   },
+  // The clients of `ttl` are idle for a while before the crash, which other workloads would hide.
+  {
+    nemeses: ["kill-all"],
+    only: ["ttl"],
+    isSpecific: true,
+    timeLimitMs: 5000,
+    faultMs: [300, 600],
+    quietMs: [3800, 3800],
+  },
   // Short outages allow several restarts, and a node that was down must catch up in between.
   {
-    nemeses: ["kill-all", "kill-one", "flaky", "stall"],
+    nemeses: ["kill-all", "kill-one", "lag", "kill-majority", "flaky", "stall"],
     schedule: "sequential",
     timeLimitMs: 8000,
     faultMs: [300, 900],
-    quietMs: [700, 1000],
+    quietMs: [500, 800],
   },
   {
     nemeses: ["clock-skew", "kill-leader"],
     only: ["ttl"],
+    isSpecific: true,
     isForPontoon: true,
     timeLimitMs: 12_000,
   },
@@ -129,10 +143,12 @@ export function planSeries(
   { base, given, abilities, repeats }: SeriesSettings,
   workloads: readonly string[],
 ): RunOptions[] {
-  const plan = ({ only, isForPontoon, ...step }: Step, names: readonly string[]): RunOptions[] => {
+  const plan = (
+    { only, isSpecific, isForPontoon, ...step }: Step,
+    names: readonly string[],
+  ): RunOptions[] => {
     const suited = only === undefined ? names : names.filter((name) => only.includes(name));
-    const isClocks = step.nemeses.some((name) => name.startsWith("clock-"));
-    if (isForPontoon && base.system !== "pontoon" || isClocks && suited.length === 0) return [];
+    if (isForPontoon && base.system !== "pontoon" || isSpecific && suited.length === 0) return [];
     const chosen = suited.length > 0 ? suited : names;
     // A weaker model is checked for one workload at a time.
     const groups = base.consistency === undefined ? [chosen] : chosen.map((name) => [name]);

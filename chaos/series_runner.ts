@@ -2,7 +2,9 @@
 
 import { BYPASS_CHECK } from "./bypass.ts";
 import type { Command } from "./cli_options.ts";
+import { FAILOVER_CHECK } from "./coverage_checks.ts";
 import { netnsUnavailableReason } from "./links/netns.ts";
+import { FAILOVER_TIMEOUT_MS } from "./nemeses/failover.ts";
 import type { RunOptions } from "./options.ts";
 import type { RunHooks } from "./run.ts";
 import type { RunResults } from "./run_record.ts";
@@ -25,6 +27,23 @@ export interface SeriesHooks {
 
 function hasClockFaults({ nemeses }: RunOptions): boolean {
   return nemeses.includes("clock-jump");
+}
+
+function hasLastingSkew({ nemeses }: RunOptions): boolean {
+  return nemeses.includes("clock-skew");
+}
+
+/** Wait for a failover in a system that has shown none. The last step still waits longer. */
+const FIXED_PRIMARY_WAIT_MS = 1500;
+
+/** Shortens the wait for a failover, if the finished runs suggest a fixed primary. */
+function adaptFailoverWait(options: RunOptions, done: readonly RunResults[]): RunOptions {
+  const failovers = done.flatMap(({ faults }) => faults.flatMap(({ failover }) => failover ?? []));
+  const isFixed = failovers.length > 0 && !failovers.includes(true) &&
+    done.every(({ gates }) => gates.every(({ name }) => name !== FAILOVER_CHECK));
+  return isFixed && options.failoverMs === FAILOVER_TIMEOUT_MS
+    ? { ...options, failoverMs: FIXED_PRIMARY_WAIT_MS }
+    : options;
 }
 
 function workloadsOf(runs: readonly RunOptions[]): string[] {
@@ -98,7 +117,7 @@ export async function runSeries(
     const before = `[${started}${probes ? "" : `/${runs.length}`}] `;
     const learn = (found: readonly Feature[]) => (runs = replan(offers = found))[0];
     const more = { signal: cancel.signal, isProbed: byOffers && !probes };
-    const results = run(options, before, probes ? learn : undefined, more);
+    const results = run(adaptFailoverWait(options, done), before, probes ? learn : undefined, more);
     running.set(options, results.then((own) => [options, own]));
   };
   announce();
@@ -157,5 +176,11 @@ export async function runSeries(
   }
   for (const line of describeOmissions(runs, done, offers)) print(line);
   if (noClocks !== undefined) print(`Clock faults were not tested: ${noClocks}`);
+  else if (workloadsOf(runs).includes("ttl") && !runs.some(hasLastingSkew)) {
+    print(
+      "TTLs were not tested under a wrong clock, because a system may expire keys by its wall " +
+        "clock. To demand Pontoon's guarantee, add --workload ttl --nemesis clock-skew+kill-leader",
+    );
+  }
   return verdict;
 }

@@ -13,10 +13,12 @@ import type {
   SystemNode,
 } from "../types.ts";
 import { sleepUnlessAborted } from "../sleep.ts";
-import { CHOICES, choose, nodeNames } from "./targets.ts";
+import { between as linksBetween, injectLinkFault } from "./network_partitions.ts";
+import { CHOICES, choose, findLeader, nodeNames } from "./targets.ts";
 
 const DAY_MS = 86_400_000;
 const STROBE_MS = 250;
+const REWIND_MS = 60_000;
 /** Minimum clock error for a clock fault to count as effective. */
 const CLOCK_ERROR_MS_MIN = 30;
 
@@ -98,6 +100,41 @@ export const CLOCK_SKEW: Nemesis = {
     // The node may be down when the run ends.
     const atStart = await fault.verify();
     return { ...fault, verify: () => atStart.bit ? atStart : fault.verify() };
+  },
+};
+
+/** Exposes a leader lease on the wall clock, which then outlasts the election of a successor. */
+export const CLOCK_REWIND: Nemesis = {
+  name: "clock-rewind",
+  summary: "Isolates the leader, and then moves its wall clock back by a minute",
+  needs: ["clocks", "links"],
+  layer: "links",
+  pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
+  async strike(arena) {
+    const deposed = await findLeader(arena);
+    const { name } = deposed.node;
+    const others = nodeNames(arena.system.nodes).filter((other) => other !== name);
+    const detail = `${name} is isolated, ${-REWIND_MS} ms`;
+    // The cut comes first, because the leader must not renew its lease by the wrong clock.
+    const links = linksBetween([name], others);
+    const cut = await injectLinkFault(arena, links, { kind: "blackhole" }, detail);
+    if (cut === undefined) return undefined;
+    const settings = () => ({ wallOffsetMs: -REWIND_MS });
+    const jump = await injectMachineFault(
+      arena,
+      [deposed.node],
+      settings,
+      detail,
+      describeClockError,
+    );
+    return {
+      ...jump,
+      deposed,
+      async heal() {
+        await cut.heal();
+        await jump.heal();
+      },
+    };
   },
 };
 

@@ -4,11 +4,12 @@ import type { Ability, Nemesis } from "../types.ts";
 import { commandNemesis } from "./custom_command.ts";
 import { DAMAGE_NEMESES, DAMAGE_SINGLES } from "./corruption.ts";
 import { LAG, LINK_NEMESES, LOST_REPLIES } from "./links.ts";
-import { CLOCK_SKEW, MACHINE_NEMESES } from "./clock_and_disk.ts";
+import { CLOCK_REWIND, CLOCK_SKEW, MACHINE_NEMESES } from "./clock_and_disk.ts";
 import { MEMBER_NEMESES } from "./members.ts";
 import { PARTITION_FOLLOWER, PARTITION_NEMESES, PARTITION_SINGLES } from "./network_partitions.ts";
 import { POWER_NEMESES } from "./power.ts";
 import { PROCESS_NEMESES, PROCESS_SINGLES } from "./processes.ts";
+import { PAUSE_FAILOVER, RESTART_FAILOVER } from "./deposed_leader.ts";
 import { STALE_FAILOVER } from "./stale_failover.ts";
 import { REPLACE_NEMESES } from "./disk_replacement.ts";
 
@@ -34,9 +35,12 @@ export const NEMESES: readonly Nemesis[] = [
   ...PARTITION_SINGLES,
   PARTITION_FOLLOWER,
   CLOCK_SKEW,
+  CLOCK_REWIND,
   LAG,
   LOST_REPLIES,
   STALE_FAILOVER,
+  PAUSE_FAILOVER,
+  RESTART_FAILOVER,
 ];
 
 /** Valid values of `--nemesis`. */

@@ -35,6 +35,8 @@ export interface ScheduleOptions {
   readonly readOnly?: NemesisContext["readOnly"];
   /** Time without faults at the start, in addition to the first pause. Default: 0. */
   readonly warmUpMs?: number;
+  /** Runs right before a nemesis injects a fault. */
+  readonly beforeStrike?: (nemesis: string) => Promise<void>;
   /** Called when a nemesis has had its turn, before its last fault is healed. */
   readonly onTurnEnd?: (nemesis: string) => void;
   /** Called before a fault is healed, with the time since which it was fully in place. */
@@ -106,6 +108,7 @@ class Schedule {
   /** Injects and heals one fault. Returns whether the nemesis must try the next node. */
   async #inject(nemesis: Nemesis, arena: NemesisContext, turn: number): Promise<boolean> {
     const { system, pace, awaitFailover, beforeHeal, onTurnEnd } = this.#options;
+    await this.#options.beforeStrike?.(nemesis.name);
     const atMs = performance.now();
     const strike = await nemesis.strike(arena);
     if (strike === undefined) return false;

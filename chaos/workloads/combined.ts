@@ -20,6 +20,8 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   durability: 6,
   register: 4,
   ttl: 3,
+  lock: 3,
+  mutex: 3,
   counter: 2,
 };
 
@@ -27,6 +29,8 @@ class CombinedRun implements WorkloadRun {
   readonly parts: readonly WorkloadPart[];
   readonly before: readonly Call[];
   readonly #weighted: readonly WorkloadPart[];
+  /** The workloads that get turns. */
+  #favoured: readonly WorkloadPart[];
   readonly #settings: WorkloadSettings;
   /** The workload of each call, and the object by which that workload knows the call. */
   readonly #origins = new WeakMap<Call, readonly [WorkloadPart, Call]>();
@@ -38,6 +42,7 @@ class CombinedRun implements WorkloadRun {
       kinds,
       run: start(settings),
     }));
+    this.#favoured = this.parts;
     this.#weighted = this.parts.flatMap((part) => Array(WEIGHTS[part.name] ?? 1).fill(part));
     this.before = this.parts.flatMap((part) => this.#tagAll(part, part.run.before ?? []));
   }
@@ -52,10 +57,16 @@ class CombinedRun implements WorkloadRun {
     return calls.map((call) => this.#tag(part, call));
   }
 
+  favour(names: readonly string[]): void {
+    this.#favoured = names.length > 0
+      ? this.parts.filter(({ name }) => names.includes(name))
+      : this.parts;
+  }
+
   next(client: number): Call {
     const { random, now } = this.#settings;
     const part = random() < 0.5
-      ? this.parts[Math.floor(now() / TURN_MS) % this.parts.length]!
+      ? this.#favoured[Math.floor(now() / TURN_MS) % this.#favoured.length]!
       : pick(random, this.#weighted);
     return this.#tag(part, part.run.next(client));
   }

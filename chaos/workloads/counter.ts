@@ -20,6 +20,7 @@ const BY_MAX = 5;
 const LAST_ATTEMPTS_MAX = 50;
 
 class CounterRun implements WorkloadRun {
+  readonly hasPrefixChecks = true;
   readonly #counters: readonly string[];
   readonly #random: Random;
   readonly #nodes: WorkloadSettings["nodes"];

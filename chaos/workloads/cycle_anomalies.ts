@@ -63,6 +63,7 @@ export function findCycleAnomalies(
   const forbidden = anomalies.filter(({ type }) => anomalyTypes.includes(type));
   return forbidden.map(({ type, text, transactions, cycle = [] }) => ({
     anomaly: nameAnomaly(type),
+    ...cycle.length > 0 && { isVague: true },
     message: [`${type}: ${text}`, ...cycle.map((step) => `${step.text}.`)].join(" "),
     calls: transactions.map(({ index }) => places.get(index)!.call),
   }));

@@ -27,6 +27,9 @@ import type {
 } from "./types.ts";
 
 const TTL_MS = [600, 1000, 2000] as const;
+/** TTL of one more lock, which nobody releases. It is held through every failover and restart. */
+const LASTING_TTL_MS = 60_000;
+const LASTING_SHARE = 0.3;
 /** Possible times that a client waits for a held lock. */
 const WAIT_MS = [0, 0, 400] as const;
 /** Allowed divergence of two monotonic clocks within one TTL. */
@@ -53,7 +56,9 @@ interface Held {
 }
 
 class LockRun implements WorkloadRun {
+  readonly hasPrefixChecks = true;
   readonly #locks: readonly string[];
+  readonly #lasting: string;
   readonly #random: Random;
   readonly #now: () => number;
   /** True for `mutex`, which has no counters, guarded writes or retries. */
@@ -62,11 +67,15 @@ class LockRun implements WorkloadRun {
   constructor({ keys, random, now }: WorkloadSettings, name: "lock" | "mutex") {
     this.#isPlain = name === "mutex";
     this.#locks = Array.from({ length: keys }, (_, i) => `${name}${i}`);
+    this.#lasting = `${name}-lasting`;
     this.#random = random;
     this.#now = now;
   }
 
   next(): Call {
+    if (this.#random() < LASTING_SHARE) {
+      return this.#hold(this.#lasting, LASTING_TTL_MS, 0, [], false);
+    }
     const lock = pick(this.#random, this.#locks);
     if (!this.#isPlain && this.#random() < 0.3) return addition(counterOf(lock), 1, ATTEMPTS_MAX);
     const ttlMs = pick(this.#random, TTL_MS);
@@ -128,7 +137,10 @@ class LockRun implements WorkloadRun {
   }
 
   waived({ calls, faults }: RecordedRun): Waivers {
-    if (!faults.some(({ kind }) => kind === "clock-drift")) return {};
+    if (!faults.some(({ kind }) => kind.startsWith("clock-"))) return {};
+    if (!faults.some(({ kind }) => kind === "clock-drift")) {
+      return { "long-held lock under a wrong clock": 1 };
+    }
     const holds = calls.filter(({ kind, outcome }) => kind === "hold" && outcome?.type === "ok");
     return { "lock holders under clock drift": holds.length };
   }
@@ -146,6 +158,10 @@ class LockRun implements WorkloadRun {
       ...findTwoHolders(held, lock, evidence),
       ...findMiscounts(evidence.calls, counterOf(lock), evidence.finalFrom),
     ]);
+    // Several wrong wall clocks may shorten a TTL.
+    if (!evidence.faults.some(({ kind }) => kind.startsWith("clock-"))) {
+      violations.push(...findTwoHolders(held, this.#lasting, evidence));
+    }
     if (this.#isPlain) {
       return {
         flaws: violations,

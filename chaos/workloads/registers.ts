@@ -37,6 +37,8 @@ class KeyRun implements WorkloadRun {
   readonly #retired: string[] = [];
   /** Keys that must be read before they are written again, because a call has failed. */
   readonly #unverified = new Set<string>();
+  /** Number of writes in flight, by key. An odd key is only read while it has one. */
+  readonly #writing = new Map<string, number>();
   /** For each acknowledged value, the last value that had been drawn by then. */
   readonly #acknowledgedAt = new Map<number, number>();
   /** The highest acknowledged value of each key, now and when each read was created. */
@@ -67,9 +69,8 @@ class KeyRun implements WorkloadRun {
   next(): Call {
     const place = draw(this.#random, this.#keys.length);
     const key = this.#keys[place]!;
-    if (place % 2 === 1 && (this.#random() < QUIET || this.#unverified.has(key))) {
-      return this.#read(key);
-    }
+    const isBlocked = this.#unverified.has(key) || (this.#writing.get(key) ?? 0) > 0;
+    if (place % 2 === 1 && (this.#random() < QUIET || isBlocked)) return this.#read(key);
     const input = this.#choose(
       this.#random(),
       key,
@@ -77,6 +78,7 @@ class KeyRun implements WorkloadRun {
       this.#revisions.get(key),
     );
     if (input.f === "delete") this.#deleted.add(key);
+    this.#countWrite(input, 1);
     return kvCall(input, { kind: this.#kindOf(input), tellsNew: this.#reportsNew });
   }
 
@@ -84,12 +86,18 @@ class KeyRun implements WorkloadRun {
     return this.#read(pick(this.#random, this.#keys));
   }
 
+  #countWrite({ f, key }: KvInput, change: number): void {
+    if (f === "get") return;
+    this.#writing.set(String(key), (this.#writing.get(String(key)) ?? 0) + change);
+  }
+
   saw(call: Call, outcome: Outcome): void {
+    const input = call.input as unknown as KvInput;
+    this.#countWrite(input, -1);
     if (outcome.type !== "ok") {
       for (const key of this.#keys) this.#unverified.add(key);
       return;
     }
-    const input = call.input as unknown as KvInput;
     const key = String(input.key);
     const { status, revision, value } = outcome.output as KvOutput;
     if (revision !== undefined && revision > 0) this.#revisions.set(key, revision);

@@ -40,6 +40,7 @@ class Versions {
    */
   readonly deleted = new Set<string>();
   readonly read = new Set<Json>();
+  readonly written = new Set<Json>();
   readonly #values = new Map<string, Json>();
 
   constructor(calls: readonly RecordedCall[]) {
@@ -47,6 +48,7 @@ class Versions {
       const steps = stepsOf(input);
       for (const step of [...steps.then ?? [], ...steps.else ?? []]) {
         if (step.kind === "delete") this.deleted.add(step.key);
+        else if (step.kind === "put") this.written.add(step.value);
       }
       if (outcome?.type !== "ok") continue;
       for (const [f, key, value, revision] of observedSteps(input, outcome.output)) {
@@ -161,7 +163,7 @@ export function registerCycles(
   consistency: ConsistencyModel = "strict-serializable",
 ): Violation[] {
   const versions = new Versions(calls);
-  return findCycleAnomalies(
+  const violations = findCycleAnomalies(
     calls,
     (events: readonly TransactionEvent[]) =>
       checkTransactions(events, {
@@ -175,6 +177,13 @@ export function registerCycles(
       asked: (call) => requestedSteps(call, versions) as unknown as Json,
       answered: (call, output) => completedSteps(call, output, versions) as unknown as Json,
     },
+  );
+  if (!versions.read.isSubsetOf(versions.written)) return violations;
+  // Every result is a written value, so the unwritten one comes from a condition.
+  return violations.map((violation) =>
+    violation.anomaly === "value never written"
+      ? { ...violation, anomaly: "ignored condition" }
+      : violation
   );
 }
 

@@ -40,9 +40,11 @@ const EARLY_TAKES = 25;
 /** TTLs that outlast a run, and the number of keys that get one. */
 const LONG_TTL_MS = [60_000, 3_600_000];
 const LONG_LEASES_MAX = 4;
-/** The clients are idle for the last `IDLE_MS` of every period. */
-const IDLE_PERIOD_MS = 8000;
-const IDLE_MS = 1200;
+/**
+ * Times within each period at which the clients become idle, resume, and write again. They read
+ * first, because a write may advance the store's clock.
+ */
+const IDLE = { periodMs: 8000, fromMs: 1800, untilMs: 3000, writesFromMs: 3150 };
 /** Time by which an election may move a deadline: the difference between correct clocks. */
 const ELECTION_STEP_MS = 50;
 /** The same after an outage, when a network round trip includes a node that is busy recovering. */
@@ -83,6 +85,10 @@ class TtlRun implements WorkloadRun {
       if (this.#leases[i]!.untilMs < now) this.#leases.splice(i, 1);
     }
     const lease = this.#leases[draw(this.#random, this.#leases.length)];
+    const phaseMs = now % IDLE.periodMs;
+    if (lease !== undefined && phaseMs >= IDLE.untilMs && phaseMs < IDLE.writesFromMs) {
+      return kvCall({ f: "get", key: lease.key }, { kind: "read" });
+    }
     const dice = this.#random();
     if (lease === undefined || (dice < 0.3 && this.#leases.length < this.#leasesMax)) {
       const value = ++this.#lastValue;
@@ -113,8 +119,8 @@ class TtlRun implements WorkloadRun {
   }
 
   idleMs(): number {
-    const leftMs = IDLE_PERIOD_MS - this.#now() % IDLE_PERIOD_MS;
-    return leftMs <= IDLE_MS ? leftMs : 0;
+    const phaseMs = this.#now() % IDLE.periodMs;
+    return phaseMs >= IDLE.fromMs ? Math.max(0, IDLE.untilMs - phaseMs) : 0;
   }
 
   after(): readonly Call[] {

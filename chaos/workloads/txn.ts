@@ -117,11 +117,15 @@ class TxnRun implements WorkloadRun {
 
   saw(call: Call, outcome: Outcome): void {
     if (outcome.type !== "ok") return;
-    const { key, value } = call.input as { key?: string; value?: Json };
-    const { revision } = outcome.output as { revision?: number };
-    if (key === undefined || revision === 0) return;
-    if (revision !== undefined) this.#revisions.set(key, revision);
-    if (typeof value === "number") this.#values.set(key, value);
+    const { revision, succeeded } = outcome.output as { revision?: number; succeeded?: boolean };
+    if (revision === 0) return;
+    const { then = [] } = call.input as { then?: readonly TxnStep[] };
+    const steps = succeeded ? then.filter(({ kind }) => kind === "put") : [call.input];
+    for (const { key, value } of steps as readonly { key?: string; value?: Json }[]) {
+      if (key === undefined) continue;
+      if (revision !== undefined) this.#revisions.set(key, revision);
+      if (typeof value === "number") this.#values.set(key, value);
+    }
   }
 
   look({ input }: Call): Call {

@@ -109,13 +109,24 @@ export function txnOutput(input: TxnInput, response: Decided): TxnOutput {
   const branch = (succeeded ? input.then : input.else) ?? [];
   const readsOnly = branch.every(({ kind }) => kind === "get");
   const results = (body.results as readonly Readonly<Record<string, Json>>[]).map(resultOf);
+  const misdirected = findMisdirected(branch, body.results!);
   return {
     succeeded,
     // Omit the revision of a read-only branch, since it identifies no write. Some stores also omit
     // it if nothing changed.
     ...(readsOnly || body.revision === undefined ? {} : { revision: body.revision as number }),
     results,
+    ...misdirected && { misdirected },
   };
+}
+
+/** Returns the key of a step, and the different key that the record in its result names. */
+function findMisdirected(steps: readonly TxnStep[], results: Json): [string, string] | undefined {
+  for (const [i, step] of steps.entries()) {
+    const key = (results as readonly { record?: { key?: Json } | null }[])[i]?.record?.key;
+    if (step.kind === "get" && typeof key === "string" && key !== step.key) return [step.key, key];
+  }
+  return undefined;
 }
 
 /** Builds a transaction call. If `persists`, it is retried under an idempotency key. */

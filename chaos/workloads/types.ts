@@ -98,6 +98,8 @@ export interface RecordedRun {
 export interface Violation {
   /** Name of the anomaly in lower case, such as "lost write". */
   readonly anomaly?: string;
+  /** True if the name fits several causes. A cycle does not tell a read from a condition. */
+  readonly isVague?: boolean;
   readonly message: string;
   /** `RecordedCall.call` positions of the calls involved. */
   readonly calls: readonly number[];
@@ -127,8 +129,12 @@ export type Waivers = Readonly<Record<string, number>>;
 export interface WorkloadRun {
   /** The workloads that this one combines. Each is checked on its own calls. */
   readonly parts?: readonly WorkloadPart[];
+  /** Gives more calls to the parts with these names. An empty list restores the even mix. */
+  favour?(names: readonly string[]): void;
   /** True if a client must complete one call before it starts the next. */
   readonly isSerial?: boolean;
+  /** True if `flaws` or `conclude` is cheap, and sound while calls are still in flight. */
+  readonly hasPrefixChecks?: boolean;
   /** Returns the time for which the clients must pause now. Default: 0. */
   idleMs?(): number;
   /** Returns the checks that `flaws` or `conclude` skipped. */

@@ -40,6 +40,7 @@ const ANOMALIES: Readonly<Record<WatchFlawKind, string>> = {
 
 class WatchRun implements WorkloadRun {
   readonly model = kv();
+  readonly hasPrefixChecks = true;
   readonly #keys: readonly string[];
   readonly #random: Random;
   readonly #watchers: readonly Watcher[];

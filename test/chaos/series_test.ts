@@ -30,7 +30,14 @@ async function series(resultOf: (options: RunOptions) => object, ...flags: strin
     run(planned, _, onOffers) {
       const options = { ...planned, ...onOffers?.(CAPABILITIES.program.features) ?? {} };
       runs.push(options);
-      const results = { options, valid: true, gates: [], counts: { ok: 9 }, ...resultOf(options) };
+      const results = {
+        options,
+        valid: true,
+        gates: [],
+        faults: [],
+        counts: { ok: 9 },
+        ...resultOf(options),
+      };
       return Promise.resolve(results as unknown as RunResults);
     },
     print: (line) => lines.push(line),
@@ -77,18 +84,18 @@ Deno.test("a series is inconclusive if a workload never passes or the proxy is b
     valid: !workload.includes("ttl") || "unknown",
     passed: workload.split("+").filter((name) => name !== "ttl"),
   }));
-  assertEquals([valid, runs.filter(({ workload }) => workload === "ttl").length], ["unknown", 1]);
+  assertEquals([valid, runs.filter(({ workload }) => workload === "ttl").length], ["unknown", 2]);
   const bypassed = await series(({ seed }) =>
     seed === 3 ? { valid: "unknown", gates: [bypassCheck("n1 dialled n2")] } : {}
   );
   assertEquals([bypassed.valid, bypassed.runs.length], ["unknown", 3]);
 });
 
-Deno.test("a series injects every kind of fault in its first five runs", async () => {
+Deno.test("a series injects every kind of fault in its first six runs", async () => {
   const { runs } = await series(() => ({}));
-  const early = runs.slice(0, 5);
+  const early = runs.slice(0, 6);
   for (
-    const name of ["lag", "kill-all", "partition-leader", "clock-jump", "pause-leader", "flaky"]
+    const name of ["lag", "kill-all", "partition-leader", "clock-jump", "pause-failover", "flaky"]
   ) {
     assert(early.some(({ nemeses }) => nemeses.includes(name)), name);
   }
@@ -106,6 +113,18 @@ Deno.test("a series uses clock faults only where they work, and says so", async 
   assertStringIncludes(broken.output, "Clock faults were not tested: n1 exited");
   assertEquals((await series((run) => ({ valid: !isClocks(run) }))).valid, false);
   assert(!(await series(() => ({}), "--workload", "ttl")).runs.some(isClocks));
+});
+
+Deno.test("a series waits less for the failover of a fixed primary, except in its last run", async () => {
+  for (const [failover, waitMs] of [[true, 7000], [false, 1500]] as const) {
+    const { runs } = await series(() => ({ faults: [{ failover }] }));
+    assertEquals([0, 1, -1].map((i) => runs.at(i)!.failoverMs), [7000, waitMs, 12_000]);
+  }
+});
+
+Deno.test("a series says that it tests only Pontoon's TTLs under a wrong clock", async () => {
+  assertStringIncludes((await series(() => ({}))).output, "TTLs were not tested");
+  assert(!(await series(() => ({}), "--system", "pontoon", "--series")).output.includes("TTLs"));
 });
 
 Deno.test("pacing flags override the plan of a series", async () => {

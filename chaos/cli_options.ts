@@ -58,6 +58,7 @@ Usage: deno task chaos [options]
   --mutant NAME      inject a bug into a copy of pontoon; list the names with
                      deno task mutants --list                           [none]
   --tiering          run pontoon with more data than its memory holds
+  --read-replicas N  add read replicas to pontoon, and check their staleness  [0]
   --workload A,B     workloads to run, or "${EACH}"; A+B runs both in one cluster
                            [register; for your own program, those it supports]
   --consistency C    weaker consistency model to check: sequential,
@@ -378,6 +379,7 @@ function parseFlags(args: readonly string[]) {
         leader: { type: "string" },
         mutant: { type: "string" },
         tiering: { type: "boolean" },
+        "read-replicas": { type: "string" },
         workload: { type: "string", short: "w" },
         consistency: { type: "string" },
         nemesis: { type: "string" },
@@ -464,6 +466,10 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
   if (flags.tiering && system !== "pontoon") {
     throw new UsageError(`--tiering requires --system pontoon: got ${system}`);
   }
+  const readReplicas = parseInteger(flags["read-replicas"] ?? "0", "read-replicas", 0);
+  if (readReplicas > 0 && system !== "pontoon") {
+    throw new UsageError(`--read-replicas requires --system pontoon: got ${system}`);
+  }
   if (flags.partitions !== undefined && !system.startsWith("pontoon")) {
     throw new UsageError(`--partitions requires --system pontoon: got ${system}`);
   }
@@ -478,6 +484,7 @@ export function parseCommand(args: readonly string[], drawSeed: () => number): C
     ...path("leader"),
     ...(flags.mutant === undefined ? {} : { mutant: parseMutant(flags.mutant, system) }),
     ...(flags.tiering && { tiering: true }),
+    ...(readReplicas > 0 && { readReplicas }),
     ...(faults.length > 0 ? { faults } : {}),
     ...(partitions !== undefined && { partitions: parseInteger(partitions, "partitions") }),
     nodes,

@@ -49,6 +49,8 @@ export interface RunOptions {
   readonly negativeBalances?: boolean;
   /** True if Pontoon runs with `--tiering` and holds more data than its memory budget. */
   readonly tiering?: boolean;
+  /** Number of Pontoon read replicas, in addition to `nodes`. */
+  readonly readReplicas?: number;
   readonly seed: number;
   /** Additional options for Maelstrom systems. */
   readonly maelstrom?: MaelstromOptions;
@@ -124,6 +126,7 @@ export function formatCommand(options: RunOptions): string {
       : [["availability", options.availability] as const]),
     ...(options.partitions === undefined ? [] : [["partitions", options.partitions] as const]),
     ...(options.schedule === undefined ? [] : [["schedule", options.schedule] as const]),
+    ...(options.readReplicas ? [["read-replicas", options.readReplicas] as const] : []),
     ["seed", options.seed],
     ...(options.expect.length > 0 ? [["expect", options.expect.join(",")] as const] : []),
   ];

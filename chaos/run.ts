@@ -49,6 +49,7 @@ import { bounded } from "./shutdown_timeout.ts";
 import { formatCommand, runName, type RunOptions } from "./options.ts";
 import { decideCombinedVerdict } from "./verdict.ts";
 import { seededRandom } from "./random.ts";
+import { ReadReplicaLoad } from "./read_replicas.ts";
 import type { RunRecord } from "./run_record.ts";
 import { writeReport } from "./report/write.ts";
 import { createSystem } from "./systems/mod.ts";
@@ -144,6 +145,7 @@ class Run implements RunView {
   #observer: LeaderObserver | undefined;
   #run: WorkloadRun | undefined;
   #coldData: ColdData | undefined;
+  #readReplicas: ReadReplicaLoad | undefined;
   #versions: Readonly<Record<string, string>> = {};
   #nodes: readonly string[] = [];
   #ends: readonly NodeExit[] = [];
@@ -252,16 +254,17 @@ class Run implements RunView {
 
   #system(tree: MutatedCheckout | undefined): Promise<System> {
     const { proxy, faulty, spares } = requiredSetup(this.#nemeses);
-    const { nemeses, faults } = this.options;
+    const { nemeses, faults, readReplicas = 0 } = this.options;
     const named = findNemeses(nemeses.filter((name) => name !== "all"), faults);
     return createSystem({
       name: this.options.system,
       nodes: this.options.nodes,
       seed: this.options.seed,
       dir: `${this.#out}/nodes`,
-      net: this.options.net === "netns" ? "netns" : proxy ? "proxy" : "none",
+      net: this.options.net === "netns" ? "netns" : proxy || readReplicas > 0 ? "proxy" : "none",
       faulty,
       spares,
+      readReplicas,
       redis: this.#workload.needs.includes("frontends"),
       program: this.options,
       mayKill: named.some(({ needs }) => needs.includes("processes")),
@@ -345,6 +348,9 @@ class Run implements RunView {
       this.phase = "writing cold data";
       this.#coldData = new ColdData(() => system.nodes, seededRandom(options.seed + 4));
       await this.#coldData.fill(() => this.#signal?.aborted === true);
+    }
+    if (options.readReplicas) {
+      this.#readReplicas = new ReadReplicaLoad(system, seededRandom(options.seed + 5));
     }
     this.#nodes = system.nodes.map(({ name }) => name);
     this.#promisesApplied = system.features.has("applied");
@@ -455,6 +461,7 @@ class Run implements RunView {
     const parts = await Promise.allSettled([
       orStop(bounded(filling, "the background load", stopped)),
       orStop(bounded(this.#coldData?.cycle(stopped), "the load on cold data", stopped)),
+      orStop(bounded(this.#readReplicas?.cycle(stopped), "the load on read replicas", stopped)),
       orStop(bounded(clients.drive(), "the clients", stopped)),
       orStop(bounded(run.beside?.(stopped), "the workload's background task", stopped)),
       orStop(bounded(broken, "the final heal", stopped)),
@@ -486,6 +493,7 @@ class Run implements RunView {
     while (run.settled?.() === false && !await this.#isOver(settleByMs)) await read();
     await this.#confirmOutdatedReads(run, clients);
     await this.#coldData?.finish();
+    await this.#readReplicas?.finish();
     this.#isComplete = !this.#interrupted();
     await run.finish?.();
   }
@@ -712,6 +720,7 @@ class Run implements RunView {
       ...damage,
       ...brokenInvariants(logs),
       ...this.#coldData?.violations ?? [],
+      ...this.#readReplicas?.violations ?? [],
       ...this.#notRecovered,
       ...service.violations,
     ];
@@ -730,6 +739,7 @@ class Run implements RunView {
       expect: this.options.expect,
     });
     if (this.#coldData !== undefined) gates.push(this.#coldData.coverageCheck);
+    if (this.#readReplicas !== undefined) gates.push(this.#readReplicas.coverageCheck);
     if (bypass !== undefined) gates.unshift(bypassCheck(bypass));
     const outages = describeOutages(calls, this.#drivenMs ?? this.#endedMs, this.options.rate);
     if (outages !== undefined) gates.push({ name: SERVICE_CHECK, passed: false, detail: outages });

@@ -127,6 +127,8 @@ export interface NodeExit {
 export interface System {
   readonly name: string;
   readonly nodes: readonly SystemNode[];
+  /** Members that never vote. They are not among `nodes`. */
+  readonly readReplicas?: readonly SystemNode[];
   readonly features: ReadonlySet<Feature>;
   readonly abilities: ReadonlySet<Ability>;
   readonly leases?: TtlBehaviour | undefined;

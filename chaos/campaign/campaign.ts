@@ -36,8 +36,9 @@ const CANARY_TIME_LIMIT_MS = 6000;
 /** Plans a short run of a buggy system, with the nemesis that exposes its bug. */
 function canaryRun(system: string, options: RunOptions): PlannedRun {
   const { ready: _1, leader: _2, maelstrom: _3, consistency: _4, faults: _5, ...paced } = options;
-  const { faultMs: _6, quietMs: _7, schedule: _8, availability: _9, partitions: _10, ...own } =
+  const { faultMs: _6, quietMs: _7, schedule: _8, availability: _9, partitions: _10, ...rest } =
     paced;
+  const { readReplicas: _11, ...own } = rest;
   return {
     isCanary: true,
     options: {

@@ -61,6 +61,8 @@ export interface ClusterOptions {
   readonly layout: Layout;
   /** Number of initial members. The remaining places in `layout` are spares. */
   readonly nodes: number;
+  /** Number of places at the end of `layout` that are read replicas instead of spares. */
+  readonly readReplicas?: number;
   readonly seed: number;
   /** Links to use instead of the proxy. The cluster closes them when it stops. */
   readonly links?: Links;
@@ -114,6 +116,7 @@ export class Cluster implements System {
   readonly membership: Membership | undefined;
   readonly layout: Layout;
   readonly ends: NodeExit[] = [];
+  readonly readReplicas: readonly ClusterNode[];
   readonly #options: ClusterOptions;
   readonly #everyone: readonly ClusterNode[];
   #members: ClusterNode[];
@@ -141,6 +144,7 @@ export class Cluster implements System {
       return new ClusterNode(place, i >= nodes, process);
     });
     this.#members = this.#everyone.slice(0, nodes);
+    this.readReplicas = this.#everyone.slice(layout.places.length - (options.readReplicas ?? 0));
     this.machines = kind.machines?.(this);
     this.membership = kind.membership?.(this);
   }
@@ -151,7 +155,9 @@ export class Cluster implements System {
 
   /** Nodes that are not members. */
   get spares(): readonly ClusterNode[] {
-    return this.#everyone.filter((node) => !this.#members.includes(node));
+    return this.#everyone.filter((node) =>
+      !this.#members.includes(node) && !this.readReplicas.includes(node)
+    );
   }
 
   get links(): Links | undefined {
@@ -162,7 +168,7 @@ export class Cluster implements System {
     const { layout, seed, links } = this.#options;
     this.#links = links ??
       (layout.links.length > 0 ? await ProxyLinks.start(layout.links, seed) : undefined);
-    for (const node of this.#members) await this.restart(node);
+    for (const node of [...this.#members, ...this.readReplicas]) await this.restart(node);
     await this.#startGateway();
     await this.ready(START_TIMEOUT_MS).catch((cause) => {
       const reason = this.#companion?.lastWords ?? "";
@@ -247,7 +253,7 @@ export class Cluster implements System {
         throw new Error(`${cause.message}: ${url} returned ${last}`);
       }
     };
-    await Promise.all(this.#members.map(wait));
+    await Promise.all([...this.#members, ...this.readReplicas].map(wait));
   }
 
   async status(given: SystemNode): Promise<readonly PartitionStatus[] | undefined> {

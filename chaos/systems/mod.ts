@@ -56,6 +56,8 @@ export interface SystemOptions {
   readonly nodes: number;
   /** Number of spare nodes, for systems that support membership changes. Default: 0. */
   readonly spares?: number;
+  /** Number of Pontoon read replicas, named e1, e2 and so on. Default: 0. */
+  readonly readReplicas?: number;
   /** Directory for data and logs. It is created if necessary. */
   readonly dir: string;
   /** Mechanism for link faults. Default: "none". */
@@ -76,7 +78,7 @@ export interface SystemOptions {
   readonly mayKill?: boolean;
 }
 
-/** A resolved system: its factory and its node names, with the spares last. */
+/** A resolved system: its factory and its node names, with the spares and read replicas last. */
 interface ResolvedSystem {
   readonly kind: (layout: Layout) => { readonly kind: SystemKind; readonly layout: Layout };
   readonly names: readonly string[];
@@ -95,9 +97,11 @@ function resolveSystem(options: SystemOptions): ResolvedSystem {
     faulty ? withMachines(kind, suffers) : kind;
   const plainly = (kind: SystemKind) => (layout: Layout) => ({ kind, layout });
   if (name === "pontoon" || name === "pontoon-deno-kv" || name === "pontoon-redis") {
-    const nodeKind = pontoon({ faulty, root, flags, redis }, names);
+    const readReplicas = Array.from({ length: options.readReplicas ?? 0 }, (_, i) => `e${i + 1}`);
+    const nodeKind = pontoon({ faulty, root, flags, redis, readReplicas }, names);
+    const all = [...namesOf(nodes + spares), ...readReplicas];
     return name === "pontoon"
-      ? { kind: plainly(nodeKind), names: namesOf(nodes + spares), nodes, shape: { framed: true } }
+      ? { kind: plainly(nodeKind), names: all, nodes, shape: { framed: true } }
       : {
         kind: (plain) => viaFrontend(name, nodeKind, plain),
         names,
@@ -168,7 +172,7 @@ export function clockObstacle(name: string): string | undefined {
  * @throws Error if the system is unknown or cannot run on this machine
  */
 export async function createSystem(options: SystemOptions): Promise<System> {
-  const { net = "none", seed } = options;
+  const { net = "none", seed, readReplicas = 0 } = options;
   // Use an absolute path, because nodes may have a different working directory.
   const dir = resolve(options.dir);
   Deno.mkdirSync(dir, { recursive: true });
@@ -187,7 +191,7 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   }
   if (net !== "netns") {
     const layout = loopbackLayout(names, dir, { ...shape, proxied: net === "proxy" });
-    return new Cluster({ ...kind(layout), nodes, seed });
+    return new Cluster({ ...kind(layout), nodes, readReplicas, seed });
   }
   const blocker = netnsUnavailableReason();
   if (blocker !== undefined) throw new Error(`Cannot use --net netns: ${blocker}`);
@@ -195,6 +199,7 @@ export async function createSystem(options: SystemOptions): Promise<System> {
   return new Cluster({
     ...kind(networkLayout(names, dir, { ...shape, addresses })),
     nodes,
+    readReplicas,
     seed,
     links: await NetnsLinks.start({ addresses, hostAddress, tag }, allLinks(names)),
     wrap: ({ program, args, ...rest }, { name }) => ({

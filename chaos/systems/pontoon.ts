@@ -22,6 +22,8 @@ export interface PontoonOptions {
   readonly flags?: readonly string[];
   /** If true, every node also listens for Redis clients. */
   readonly redis?: boolean;
+  /** Names of the nodes that join as read replicas. */
+  readonly readReplicas?: readonly string[];
 }
 
 const PERMISSIONS = ["--allow-read", "--allow-write", "--allow-net", "--allow-sys=statfs"];
@@ -83,7 +85,12 @@ export function pontoon(options: PontoonOptions, first: readonly string[]): Syst
       denoCommand(
         PERMISSIONS,
         script,
-        [...nodeArgs(place, layout, first, joining), ...redisFlags(place), ...flags],
+        [
+          ...nodeArgs(place, layout, first, joining),
+          ...redisFlags(place),
+          ...options.readReplicas?.includes(place.name) ? ["--role", "read-replica"] : [],
+          ...flags,
+        ],
         root,
       ),
     status,

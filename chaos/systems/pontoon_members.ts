@@ -24,7 +24,8 @@ function isSettled({ partitions }: ClusterView, nodes: number): boolean {
     if (health !== "ok") return false;
     // The meta group has learners on all nodes that are not its voters.
     if (partition === 0) return voters >= Math.min(REPLICATION, nodes);
-    return voters === replicas.length && voters === Math.min(REPLICATION, nodes);
+    const others = replicas.filter(({ role }) => role !== "voter" && role !== "read-replica");
+    return others.length === 0 && voters === Math.min(REPLICATION, nodes);
   });
 }
 

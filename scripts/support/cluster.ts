@@ -112,10 +112,10 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Starts an additional node that joins the cluster through `seed`. */
-  join(name: string, seed: TestNode): TestNode {
+  join(name: string, seed: TestNode, flags: readonly string[] = []): TestNode {
     const node = this.#nodeAt(name, freePorts(4));
     this.nodes.push(node);
-    this.spawn(node, ["--join", seed.peer]);
+    this.spawn(node, ["--join", seed.peer, ...flags]);
     return node;
   }
 

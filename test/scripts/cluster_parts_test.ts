@@ -215,6 +215,21 @@ Deno.test("claimDataDir() rejects fewer nodes or a different port unless --fresh
     claimDataDir(options(...fewer, "--fresh")).release();
   }));
 
+Deno.test("claimDataDir() remembers read replicas, which do not count toward --nodes", () =>
+  withTempDir((dir) => {
+    const rosterFor = (...args: string[]) => {
+      const claim = claimDataDir(options("--data", dir, ...args));
+      claim.release();
+      return claim.roster;
+    };
+    const first = rosterFor("--read-replicas", "1");
+    assertEquals(first, { numbers: [1, 2, 3, 4], highest: 4, first: 3, readReplicas: [4] });
+    Deno.mkdirSync(join(dir, "n1"));
+    assertEquals(rosterFor("--nodes", "3"), first);
+    const { numbers, readReplicas } = rosterFor("--nodes", "4", "--read-replicas", "2");
+    assertEquals([numbers.length, readReplicas], [6, [4, 6]]);
+  }));
+
 function node(name: string, changes: Partial<NodeStatus> = {}): NodeStatus {
   const view = (partition: number) => ({ partition, term: 2, leader: "n1" });
   return { name, pid: 1, state: "ready", partitions: [view(0), view(1)], ...changes };

@@ -46,6 +46,26 @@ Deno.test("writes through one node are visible to get, list and watch on another
   assertEquals((await other.get(["visits"])).value, null);
 });
 
+Deno.test("a read replica serves eventual reads and watches, also without the voters", async () => {
+  await using cluster = TestCluster.start({ nodes: 1 });
+  await cluster.ready();
+  cluster.join("edge", cluster.nodes[0], ["--role", "read-replica"]);
+  await cluster.ready();
+  const eventual = { consistency: "eventual" } as const;
+  using kv = await open(cluster, 1, "shop:eventual");
+  const watch = kv.watch([["a"]]).getReader();
+  assertEquals((await watch.read()).value?.[0].value, null);
+  await kv.set(["a"], 1);
+  assertEquals((await watch.read()).value?.[0].value, 1);
+  await watch.cancel();
+  await assertRejects(() => kv.get(["a"]));
+  using strong = await open(cluster, 1);
+  assertEquals((await strong.get(["a"])).value, 1);
+  await cluster.kill(cluster.nodes[0]);
+  assertEquals((await kv.get(["a"], eventual)).value, 1);
+  assertEquals((await Array.fromAsync(kv.list({ prefix: [] }, eventual))).length, 1);
+});
+
 Deno.test("a failing sum aborts the whole atomic operation, and the client throws", async () => {
   await using cluster = TestCluster.start({ nodes: 1 });
   await cluster.ready();

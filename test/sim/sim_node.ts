@@ -86,6 +86,8 @@ export class SimNode {
   readonly undamagedFiles = new Map<string, Uint8Array[]>();
   /** Number of values that requests and entries have fetched from value files. */
   coldReads = 0;
+  /** Memory that the process reports as used. By default, only its data counts. */
+  residentBytes: number | undefined;
   /** Whether `healFaults` has been called, after which a delayed fault must not strike. */
   isHealed = false;
 
@@ -215,6 +217,8 @@ export class SimNode {
       log: this.#log({}),
       digest: new SimDigest(),
       process: {
+        // Nodes treat an undefined result like a platform that cannot measure memory.
+        memoryBytes: () => this.residentBytes as number,
         fatal: (reason, cause) => {
           const text = `${reason}: ${cause instanceof Error ? cause.stack : cause}`;
           this.#end(life, text, text.includes("injected"));

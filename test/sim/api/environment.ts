@@ -20,8 +20,10 @@ export interface Environment<Node extends NamedNode = NamedNode> {
   /** Function that sends a request once. */
   readonly fetch: typeof fetch;
   readonly sdkOptions: ConnectOptions;
-  /** Whether a fault changes a clock during the run. */
+  /** Whether a clock fault may make keys, leases and sessions end early. */
   readonly hasClockFaults: boolean;
+  /** Whether a wall clock is wrong, which may only make keys expire late. */
+  readonly mayExpireLate?: boolean;
   /** Returns the probability with which to interrupt an SDK call. */
   interruptChance(): number;
   /** Returns the lowest feature level of any replica. */

@@ -31,6 +31,8 @@ const EXPLAINS = {
   "a damaged value file": (message: string) => VALUE_DAMAGED.test(message),
   "an upgrade": (message: string) => /feature.level/.test(message),
   "an overloaded partition": isBusy,
+  // A node that is short of memory drops its histories, and the SDK retries until its deadline.
+  "a full memory": (message: string) => TRANSIENT.test(message) && !/^MISCONF /.test(message),
   "lost outcomes": isBusy,
   "lost responses": hasTimedOut,
   "interrupted calls": hasTimedOut,

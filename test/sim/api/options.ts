@@ -69,7 +69,16 @@ export const ROUNDS = [
   "bursts",
   "idempotency",
   "revocation",
+  "routes",
+  "sdk-options",
 ] as const;
+/** Rounds that generate their inputs from pools, and so gain most from many seeds. */
+export const GENERATED_ROUNDS: readonly RoundName[] = [
+  "idempotency",
+  "revocation",
+  "routes",
+  "sdk-options",
+];
 export type RoundName = typeof ROUNDS[number];
 
 export interface ApiOptions {
@@ -104,6 +113,11 @@ export interface ApiOptions {
   readonly lostOutcomeChance?: number;
   /** Maximum duration for which one partition rejects all proposals. None does by default. */
   readonly overloadMsMax?: number;
+  /**
+   * Maximum duration for which the memory of a node is full. If it is set, even to 0, the memory of
+   * the healed cluster fills up too.
+   */
+  readonly fullMemoryMsMax?: number | undefined;
   /** Maximum duration of the pauses of the SDK's process. There are none by default. */
   readonly clientPauseMsMax?: number;
   /** Whether clients send requests to each node as soon as it listens. */
@@ -126,6 +140,7 @@ export const CALM_API = {
   interruptChance: 0,
   lostOutcomeChance: 0,
   overloadMsMax: 0,
+  fullMemoryMsMax: undefined,
   clientPauseMsMax: 0,
   dropsHistories: false,
   raisesRevisions: false,
@@ -161,7 +176,7 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     // Only some runs have tokens, and without them the access rounds do nothing.
     rounds: ROUNDS.filter((name) => {
       if (name === "bursts") return random.stream(name).chance(0.15);
-      if (name === "idempotency" || name === "revocation") return random.stream(name).chance(0.3);
+      if (GENERATED_ROUNDS.includes(name)) return random.stream(name).chance(0.3);
       return random.chance(name === "access" ? 0.5 : 0.2);
     }),
     administers: random.chance(0.15),
@@ -173,5 +188,6 @@ export function drawApiOptions(random: SeededRandom): ApiOptions {
     raisesRevisions: random.chance(0.15),
     restartsWhenIdle: random.chance(0.3),
     overloadMsMax: random.pick([0, 0, 0, 30, 400]),
+    ...random.chance(0.2) && { fullMemoryMsMax: random.pick([0, 600, 1500]) },
   };
 }

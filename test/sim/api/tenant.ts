@@ -7,6 +7,9 @@ import { GuardError, type Kv, PontoonError, type Transaction } from "../../../sr
 import { decodeBase64Url, encodeBase64Url } from "../../../src/http/base64url.ts";
 import { connectSdk, type Environment } from "./environment.ts";
 import { HttpUser, JSON_BODY } from "./http_user.ts";
+import { KeyGroup } from "./key_group.ts";
+import type { Words } from "./model/database.ts";
+import { MODEL_COMMANDS } from "./model/redis.ts";
 import { RedisUser } from "./redis_user.ts";
 
 /** Token of `../tokens.ts` that may access the groups whose names start with `in-`. */
@@ -21,11 +24,15 @@ const BOUNDS = ["", "ex-", "in", "in-", "in-own/", "in.", "out-", "~"];
 const COMMANDS = ("GET K|MGET in-own/1 K|DEL K|SET K x|RENAME in-own/1 K|COPY K in-copy|KEYS *|" +
   "SCAN 0 COUNT 1000|RANDOMKEY|FLUSHDB|FLUSHALL|SORT in-list BY nosort GET *|" +
   "SORT in-list ALPHA STORE K|EVAL return(redis.call('getdel',ARGV[1])) 0 K").split("|");
+const TEMPLATES = [...MODEL_COMMANDS.values()].flatMap(({ templates }) => templates);
 
 export class Tenant {
   readonly #env: Environment;
   readonly #http: HttpUser;
   readonly #redis: RedisUser;
+  readonly #reader: RedisUser;
+  /** Keys of the tenant that only forbidden commands write. */
+  readonly #untouched: KeyGroup;
   #kv: Kv | undefined;
   #hasForeignKeys = false;
 
@@ -33,6 +40,8 @@ export class Tenant {
     this.#env = env;
     this.#http = new HttpUser(env, TENANT, TENANT);
     this.#redis = new RedisUser(env, TENANT, TENANT);
+    this.#reader = new RedisUser(env, "reader", "reader");
+    this.#untouched = new KeyGroup("in-untouched", env.random.stream(TENANT), {}, () => 0);
   }
 
   /** Creates the keys, or else makes one round of requests. */
@@ -44,6 +53,7 @@ export class Tenant {
       const words = random.pick(COMMANDS).split(" ").map((word) => word === "K" ? key : word);
       this.#inspect(words.join(" "), JSON.stringify(await this.#redis.send([words])));
     }
+    for (let i = 0; i < 3; i++) await this.#sendModelled(key);
     const bounds = `start=${random.pick(BOUNDS)}&end=${random.pick(BOUNDS.slice(1))}`;
     await this.#send(random.pick(["GET", "PUT", "DELETE"]), `/key/${key}`);
     await this.#send("GET", `/keys?${bounds}`);
@@ -62,6 +72,24 @@ export class Tenant {
         );
       }
     }
+  }
+
+  /** Sends any modelled command as a token that may only read, and with one foreign key as the tenant. */
+  async #sendModelled(foreignKey: string): Promise<void> {
+    const { random } = this.#env;
+    const { redis, keys } = this.#untouched;
+    const wrap = random.pick<(words: Words) => Words[]>([
+      (words) => [words],
+      (words) => [["MULTI"], words, ["EXEC"]],
+      (words) => [["EVAL", "return redis.call(unpack(ARGV))", "0", ...words]],
+    ]);
+    const words = redis.command(random.pick(TEMPLATES));
+    if (await this.#reader.connect()) await this.#reader.send(wrap(words));
+    const positions = [...words.keys()].filter((i) => keys.includes(words[i]));
+    if (positions.length === 0 || !await this.#redis.connect()) return;
+    const requests = wrap(words.with(random.pick(positions), foreignKey));
+    const reply = (await this.#redis.send(requests)).at(-1);
+    assert(reply instanceof Error, `the tenant's ${requests.join(" ")} returned ${reply}`);
   }
 
   /** Sends range comparisons and transactions that name foreign keys, and so must be rejected. */
@@ -132,9 +160,11 @@ export class Tenant {
 
   async conclude(): Promise<void> {
     this.#redis.close();
+    this.#reader.close();
     await this.#kv?.close();
     if (!this.#hasForeignKeys) return;
     await using kv = (await connectSdk(this.#env))!;
+    assert(await kv.count(this.#untouched.prefix) === 0, "a forbidden command has written a key");
     for (const key of FOREIGN_KEYS) {
       const { value } = await kv.get(key);
       if (value !== SECRET) throw new Error(`The tenant changed ${key} to ${value}`);

@@ -23,7 +23,7 @@ const REASONS: readonly (readonly [reason: string, ...names: LimitName[]])[] = [
     "PAST_VERSION_OVERHEAD_BYTES",
   ],
   [
-    "simulated nodes report no memory use, so they are never short of memory",
+    "simulated nodes report a full memory or none, whatever the size of their data",
     "HISTORIC_BYTES_MIN",
     "HISTORY_BYTES_SHORT",
     "IDLE_COMPACTION_STEP_BYTES",

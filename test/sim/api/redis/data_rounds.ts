@@ -8,13 +8,13 @@ import { readTranscripts, replay, type Topic } from "./transcript.ts";
 
 /** Replays a random transcript on keys that share a partition, or on keys that do not. */
 export async function checkTranscript(round: Round, topic: Topic): Promise<void> {
-  const { name, isHealed, env: { random, hasClockFaults, featureLevel } } = round;
+  const { name, isHealed, env: { random, hasClockFaults, mayExpireLate, featureLevel } } = round;
   const transcript = random.pick(readTranscripts().filter((one) => one.topic === topic));
   const mayMissTransients = featureLevel() < Level.BindingVotes;
   // Stop before the first TTL if a clock may jump ahead, and before `WATCH` of a deleted key if the
   // cluster may miss that the key is set and deleted again.
   const end = transcript.exchanges.findIndex(({ words }, i, all) =>
-    hasClockFaults && /expire|'px'/.test(words.join()) ||
+    (hasClockFaults || mayExpireLate) && /expire|'px'/.test(words.join()) ||
     mayMissTransients && words[0] === "watch" && all[i - 1]?.words[0] === "del"
   );
   const exchanges = transcript.exchanges.slice(0, end >= 0 ? end : undefined);

@@ -101,7 +101,7 @@ const WRITES: readonly (readonly [request: string, ...events: string[]])[] = [
 ];
 
 export async function checkNotifications(round: Round): Promise<void> {
-  const { name, env: { random, hasClockFaults } } = round;
+  const { name, env: { random, hasClockFaults, mayExpireLate } } = round;
   const subscriber = await round.connect({ resp: random.pick(RESP_VERSIONS) });
   const writer = await round.connect();
   // Both settings give an explicit subscriber the same events, so rounds cannot disturb each other.
@@ -118,7 +118,9 @@ export async function checkNotifications(round: Round): Promise<void> {
   const expected: string[] = [];
   const received: unknown[] = [];
   for (let step = 0; step < 4; step++) {
-    const [request, ...events] = random.pick(hasClockFaults ? WRITES.slice(2) : WRITES);
+    const [request, ...events] = random.pick(
+      hasClockFaults || mayExpireLate ? WRITES.slice(2) : WRITES,
+    );
     await writer.expect([request.replace("K", name), /^(OK|1|\d+-\d+)$/]);
     received.push(...await subscriber.receive());
     await writer.expect([`DEL ${name}`, 1]);

@@ -9,6 +9,7 @@ import {
   checkScan,
   checkTranscript,
 } from "./data_rounds.ts";
+import { checkDatabases } from "./database_round.ts";
 import {
   checkKeyChain,
   checkManyReads,
@@ -42,6 +43,7 @@ const CHECKS = {
   "pending-entries": checkPendingEntries,
   "key-chain": checkKeyChain,
   "spread-collections": checkSpreadCollections,
+  databases: checkDatabases,
 } as const;
 export type RedisRoundName = keyof typeof CHECKS;
 export const REDIS_ROUNDS = Object.keys(CHECKS) as readonly RedisRoundName[];

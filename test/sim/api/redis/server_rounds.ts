@@ -113,6 +113,10 @@ export async function checkClients(round: Round): Promise<void> {
     () =>
       admin.expect([`CLIENT KILL ID ${other.id} ADDR ${address} TYPE normal SKIPME no`, /^[01]$/]),
   ];
+  await admin.expect(
+    [`CLIENT KILL ID ${other.id} USER nobody`, /^0$|No such user/],
+    [`CLIENT KILL ID ${other.id} LADDR nowhere:1`, 0],
+  );
   await random.pick(endings)();
   await round.waitFor("the connection closed", async () => await admin.call(list) === "");
   await admin.expect(["MULTI", "OK"], ["RESET", "RESET"], ["EXEC", /without MULTI|NOAUTH/]);

@@ -284,7 +284,7 @@ export async function checkDenoKv(round: Round): Promise<void> {
     await (env.random.chance(0.2) ? database.writeInvalid() : database.write());
   }
   if (isLast) await database.checkConcurrentSums();
-  if (isLast && !env.hasClockFaults) await database.checkExpiry();
+  if (isLast && !env.hasClockFaults && !env.mayExpireLate) await database.checkExpiry();
   await database.read();
   const { states } = database;
   await expectEventually(round, "a watch showed the last state", () => {

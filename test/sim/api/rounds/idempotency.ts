@@ -71,10 +71,19 @@ const TEMPLATES: readonly Template[] = [{
   build: (name, args) =>
     post(toPath(name, args, "/ttl"), { ttl: args.ttl ?? null }, args.condition),
 }, {
-  pools: { key, condition, by: [1, 2], max: [undefined, 1000] },
+  pools: {
+    key,
+    condition,
+    by: [1, 2],
+    max: [undefined, 1000],
+    min: [undefined, -1000],
+    initial: [undefined, 1],
+    beyond: [undefined, "clamp", "wrap"],
+    ttl: [...ttl, null],
+  },
   home: "tag",
-  build: (name, { by, max, ...args }) =>
-    post(toPath(name, args, "/increment"), { by, max }, args.condition),
+  build: (name, { key, condition, ...fields }) =>
+    post(toPath(name, { key }, "/increment"), fields, condition),
 }, {
   pools: { key: ["list-a", "list-b"], ttl, value },
   home: "tag",
@@ -84,10 +93,21 @@ const TEMPLATES: readonly Template[] = [{
       "if-none-match": "*",
     }),
 }, {
-  pools: { key, ttl, value },
+  pools: {
+    key,
+    ttl,
+    value,
+    only: [undefined, "present", "absent"],
+    exists: [true, false],
+    otherwise: key,
+  },
   home: "tag",
-  build: (name, { key, ...args }) =>
-    post("/txn", { then: [{ op: "put", key: `{${name}}${key}`, ...args }] }),
+  build: (name, { key, exists, otherwise, ...args }) =>
+    post("/txn", {
+      if: [{ key: `{${name}}a`, exists }],
+      then: [{ op: "put", key: `{${name}}${key}`, ...args }],
+      else: [{ op: "delete", key: `{${name}}${otherwise}` }],
+    }),
 }, {
   pools: { start: ["", "a"], end: ["b", "c"] },
   home: "tag",

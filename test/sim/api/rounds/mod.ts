@@ -12,6 +12,8 @@ import { checkDenoKv } from "./deno_kv.ts";
 import { checkIdempotency } from "./idempotency.ts";
 import { checkRevocation } from "./revocation.ts";
 import { inRounds } from "./round.ts";
+import { checkRoutes } from "./routes.ts";
+import { checkSdkOptions } from "./sdk_options.ts";
 import { checkStatus } from "./status.ts";
 import { checkTransact } from "./transact.ts";
 import { checkValues } from "./values.ts";
@@ -30,4 +32,6 @@ export const ROUND_FACTORIES: Readonly<Record<RoundName, (env: Environment) => S
   bursts: (env) => inRounds(env, "burst", checkBursts),
   idempotency: (env) => inRounds(env, "idempotency", checkIdempotency),
   revocation: (env) => inRounds(env, "revocation", checkRevocation),
+  routes: (env) => inRounds(env, "routes", checkRoutes),
+  "sdk-options": (env) => inRounds(env, "options", checkSdkOptions),
 };

@@ -14,7 +14,6 @@ const PROGRAMS = {
   curl: { program: "curl", apt: "curl" },
   etcd: { program: "etcd", apt: "etcd-server" },
   faketime: { program: "faketime", apt: "faketime" },
-  h2load: { program: "h2load", apt: "nghttp2-client" },
   haproxy: { program: "haproxy", apt: "haproxy" },
   "nats-server": { program: "nats-server", apt: "nats-server" },
   nginx: { program: "nginx", apt: "nginx" },

@@ -1,4 +1,5 @@
-// SLOWLOG and LATENCY LATEST. Every token may use them, because `../slow_log.ts` filters the entries.
+// SLOWLOG and LATENCY LATEST. They have the flag `admin`, as in Redis. Every token may read the slow
+// log all the same, because `../slow_log.ts` filters its entries.
 
 import { CommandError } from "../../redis_data/command_error.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
@@ -17,7 +18,12 @@ function listEntries({ client, context, words: [, countText = "10", ...rest] }: 
     ) => [id, Math.floor(wallMs / 1000), durationUs, words, address, clientName]);
 }
 
-const BASE = { group: "server", flags: ["noscript", "loading", "stale"], since: "2.2.12" } as const;
+const BASE = {
+  group: "server",
+  flags: ["admin", "noscript", "loading", "stale"],
+  since: "2.2.12",
+  roles: () => [],
+} as const;
 
 export const SLOWLOG_COMMANDS: readonly Command[] = [
   {
@@ -38,7 +44,7 @@ export const SLOWLOG_COMMANDS: readonly Command[] = [
     ...BASE,
     name: "slowlog|reset",
     arity: 2,
-    flags: ["admin", ...BASE.flags],
+    roles: () => ["admin"],
     summary: "Deletes the entries of the slow log that the token may see.",
     answer: ({ client, context }) => {
       context.slowLog.reset(client.principal);

@@ -42,7 +42,7 @@ export async function waitUntilHealthy(page: Page): Promise<void> {
       const banner = document.querySelector(".health");
       const findings = [...(banner?.querySelectorAll(".sentence, .more b") ?? [])];
       return findings.length > 0 && (banner.matches(".well") ||
-        findings.every(({ textContent }) => /^The disks? of /.test(textContent)));
+        findings.every(({ textContent }) => /^The disks? of | leads? nothing/.test(textContent)));
     })()`) as boolean);
 }
 

@@ -47,6 +47,7 @@ export async function checkServer(round: Round): Promise<void> {
     await session.expect(["SCRIPT FLUSH", "OK"], [`EVALSHA_RO ${digest} 0`, /^error: NOSCRIPT/]);
   }
   await checkCommandTable(session);
+  await session.expect(["QUIT", "OK"]);
 }
 
 async function checkCommandTable(session: Session): Promise<void> {

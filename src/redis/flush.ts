@@ -2,7 +2,8 @@
 // key that is written behind the scan position survives.
 
 import type { PartitionId } from "../base/ids.ts";
-import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../base/limits.ts";
+import { Level } from "../base/levels.ts";
+import { TXN_OPERATIONS_MAX, TXN_OPERATIONS_MAX_FORMAT_1 } from "../base/limits.ts";
 import type { RequestOutcome } from "../node/request_outcome.ts";
 import type { Failure, NodeService, RequestOptions } from "../node/service.ts";
 import { pageAfter, type PageQuery } from "../store/mod.ts";
@@ -22,7 +23,8 @@ export async function flushPartition(
   options: RequestOptions,
   outcome: RequestOutcome,
 ): Promise<Failure | undefined> {
-  const limit = TXN_OPERATIONS_MAX_FORMAT_1;
+  const isExtended = service.levelOf(partition) >= Level.ExtendedTxn;
+  const limit = isExtended ? TXN_OPERATIONS_MAX : TXN_OPERATIONS_MAX_FORMAT_1;
   const queries: PageQuery[] = ranges.map((range) => ({ ...PAGE, ...range, limit }));
   for (let query = queries.shift(); query !== undefined;) {
     const page = await service.scanPage(partition, query, undefined, options);

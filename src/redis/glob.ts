@@ -81,6 +81,24 @@ function accepts(token: number, bitmaps: readonly number[], code: number): boole
   return (bitmaps[token - FIRST_CLASS + (code >> 5)] >>> (code & 31) & 1) === 1;
 }
 
+/**
+ * Counts the tokens from `next` that accept the characters from `at`. A backtracking match spends its
+ * time here, and V8 optimizes a function that returns much sooner than a loop that never ends.
+ */
+function countAccepted(
+  tokens: readonly number[],
+  bitmaps: readonly number[],
+  next: number,
+  text: string,
+  at: number,
+  countMax: number,
+): number {
+  const end = Math.min(countMax, tokens.length - next, text.length - at) | 0;
+  let count = 0;
+  while (count < end && accepts(tokens[next + count], bitmaps, codeAt(text, at + count))) count++;
+  return count;
+}
+
 /** Calls `charge` with the steps taken. Gives up, without a match, after `stepsMax` steps. */
 function matches(
   { tokens, bitmaps }: Compiled,
@@ -94,16 +112,23 @@ function matches(
   let afterStar = -1;
   let starEnd = 0;
   let steps = 0;
+  let chargedSteps = 0;
   while (at < text.length) {
     if (++steps > stepsMax) return false;
-    if (steps % STEPS_PER_CHARGE === 0) charge(STEPS_PER_CHARGE * Cost.comparison);
+    if (steps - chargedSteps >= STEPS_PER_CHARGE) {
+      charge((steps - chargedSteps) * Cost.comparison);
+      chargedSteps = steps;
+    }
     if (next < tokens.length && tokens[next] === STAR) {
       afterStar = ++next;
       starEnd = at;
       if (next === tokens.length) at = text.length;
     } else if (next < tokens.length && accepts(tokens[next], bitmaps, codeAt(text, at))) {
-      next++;
-      at++;
+      const countMax = Math.min(STEPS_PER_CHARGE, Math.floor(stepsMax - steps));
+      const count = countAccepted(tokens, bitmaps, ++next, text, ++at, countMax);
+      next += count;
+      at += count;
+      steps += count;
     } else if (afterStar < 0) break;
     else {
       // The last star takes one more character. Earlier stars need not be tried again.
@@ -111,7 +136,7 @@ function matches(
       at = ++starEnd;
     }
   }
-  charge(Cost.element + steps % STEPS_PER_CHARGE * Cost.comparison);
+  charge(Cost.element + (steps - chargedSteps) * Cost.comparison);
   if (next < tokens.length && tokens[next] === STAR) next++;
   return at === text.length && next === tokens.length;
 }

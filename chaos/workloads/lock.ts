@@ -29,6 +29,8 @@ import type {
 const TTL_MS = [600, 1000, 2000] as const;
 /** TTL of one more lock, which nobody releases. It is held through every failover and restart. */
 const LASTING_TTL_MS = 60_000;
+/** Longest time for which a holder relies on a lock. Elections may move a distant deadline. */
+const RELIED_MS_MAX = 50_000;
 const LASTING_SHARE = 0.3;
 /** Possible times that a client waits for a held lock. */
 const WAIT_MS = [0, 0, 400] as const;
@@ -107,7 +109,7 @@ class LockRun implements WorkloadRun {
       const token = taken.body.token as number;
       const guarded = write(lock, token, taken.body.guard);
       const fromMs = this.#now();
-      let untilMs = sentMs + ttlMs;
+      let untilMs = sentMs + Math.min(ttlMs, RELIED_MS_MAX);
       // Without guarded writes, the grant itself must have the highest token so far.
       const writes: Write[] = this.#isPlain ? [[0, token, sentMs, fromMs]] : [];
       for (const [i, pauseMs] of pausesMs.entries()) {

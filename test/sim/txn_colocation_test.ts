@@ -103,13 +103,15 @@ Deno.test("a comparison that becomes true after its preview commits once, in eve
   }));
 
 Deno.test("a reserved key delays no unrelated transaction", () =>
-  withGathered(async ({ other, pair, send, timed }) => {
+  withGathered(async ({ other, pair, send, timed, countEntries }) => {
     const accesses = [{ start: pair(3)[0], isRange: false, writes: true }];
     const reservation = await other.reserve({ accesses }, OPTIONS);
+    const before = countEntries();
     const calls = range(8).map((i) => timed(send(txn(pair(i).map((key) => add(key))))));
     for (const { ok, ms } of await Promise.all(calls.toSpliced(3, 1))) {
       assert(ok && ms < 60, `${ms}`);
     }
+    assert(countEntries() - before < 20, "the batch of the others was aborted");
     other.releaseReservation(reservation);
     assertEquals(describe(await calls[3]), "1,1");
   }));

@@ -6,8 +6,8 @@
 // transaction overtakes an earlier one with which it conflicts (invariant: batch-order).
 //
 // Transactions whose partitions this node leads belong to a pool (`txn_colocation.ts`), and share a
-// batch even without a conflict. They wait while the last pooled batch collects its votes. The next
-// batch is therefore prepared while that batch commits, and the entries of both share a sync.
+// batch even without a conflict. They wait for the end of the last pooled batch. If many wait once
+// it has its votes, they are prepared while it commits, and the entries of both share a sync.
 //
 // The participants' locks provide the isolation, so the combiner affects only performance.
 
@@ -29,8 +29,13 @@ import type { Key } from "../../store/types.ts";
  * unreachable partition would otherwise block keys that no partition has locked.
  */
 const TURN_MS_MAX = 250;
-/** Maximum time that pooled transactions wait for the last batch's votes, which may be distant. */
-const POOL_WAIT_MS_MAX = 20;
+/** Maximum time that pooled transactions wait for the last batch, whose voters may be distant. */
+const POOL_WAIT_MS_MAX = 50;
+/**
+ * Number of waiting transactions from which a batch overlaps the last batch's commit. Every batch
+ * costs two entries per partition, so smaller ones lose more CPU time than the overlap saves.
+ */
+const OVERLAP_MEMBERS_MIN = 32;
 
 export interface Combinable {
   /** One access for each comparison and operation. A range only reads, and has an end. */
@@ -66,8 +71,8 @@ export class TxnCombiner<Item extends Combinable> {
   #waiting: Item[] = [];
   #waitingBytes = 0;
   #wanted = new Claims();
-  /** The last pooled turn, until it has its votes. */
-  #voting: Turn | undefined;
+  /** The last pooled turn, while the pool waits for it. */
+  #awaited: Turn | undefined;
   /** The next start of pooled items. It is set while any wait for nothing else. */
   #poolTimer: TimerHandle | undefined;
 
@@ -91,16 +96,16 @@ export class TxnCombiner<Item extends Combinable> {
     return "queued";
   }
 
-  /** Starts the pooled items after the votes, or else with the rest of the requests that are read. */
+  /** Starts the pooled items after the last batch, or else with the rest of the requests that are read. */
   #schedulePool(): void {
     const { clock } = this.#deps;
-    this.#poolTimer ??= this.#voting === undefined
+    this.#poolTimer ??= this.#awaited === undefined
       ? clock.defer(() => this.#openPool())
       : clock.setTimer(POOL_WAIT_MS_MAX, () => this.#openPool());
   }
 
   #openPool(): void {
-    this.#voting = undefined;
+    this.#awaited = undefined;
     if (this.#poolTimer !== undefined) this.#dispatch([]);
   }
 
@@ -115,17 +120,19 @@ export class TxnCombiner<Item extends Combinable> {
     const turn = { accesses, endMs: this.#deps.clock.monotonicMs() + TURN_MS_MAX };
     this.#turns.add(turn);
     this.#running.add(accesses);
-    if (isPooled) this.#voting = turn;
-    const onVoted = () => void (this.#voting === turn && this.#openPool());
+    if (isPooled) this.#awaited = turn;
+    const onVoted = () => {
+      if (this.#awaited === turn && this.#waiting.length >= OVERLAP_MEMBERS_MIN) this.#openPool();
+    };
     this.#end(turn, await this.#deps.run(batch, onVoted));
   }
 
   /** Frees the turn's keys, and starts the items that have waited for it. */
   #end(turn: Turn, deferred: readonly Item[]): void {
     if (this.#turns.delete(turn)) this.#running.remove(turn.accesses);
-    const wasVoting = this.#voting === turn;
-    if (wasVoting) this.#voting = undefined;
-    if (deferred.length > 0 || wasVoting || this.#wanted.blocksAny(turn.accesses)) {
+    const wasAwaited = this.#awaited === turn;
+    if (wasAwaited) this.#awaited = undefined;
+    if (deferred.length > 0 || wasAwaited || this.#wanted.blocksAny(turn.accesses)) {
       this.#dispatch(deferred);
     }
   }
@@ -138,7 +145,7 @@ export class TxnCombiner<Item extends Combinable> {
     const pools = Map.groupBy(groups, (group) => this.#findPool(group));
     const unpooled = pools.get(undefined) ?? [];
     pools.delete(undefined);
-    const mustWait = this.#voting !== undefined;
+    const mustWait = this.#awaited !== undefined;
     const pooled = mustWait ? [] : [...pools.values()].flatMap(packGroups);
     const started = new Set([...unpooled, ...pooled].flat());
     this.#waiting = [];

@@ -44,7 +44,7 @@ const WIDE_TXN: Probe = [
   "POST",
   "/txn",
   JSON.stringify({
-    then: Array.from({ length: 48 }, (_, i) => ({ op: "put", key: `p${i}`, value: 1 })),
+    then: Array.from({ length: 48 }, (_, i) => ({ op: "put", key: `p${i}`, value: "1" })),
   }),
 ];
 

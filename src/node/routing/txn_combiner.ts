@@ -85,7 +85,7 @@ export class TxnCombiner<Item extends Combinable> {
     const { accesses, sizeBytes } = item;
     const isFree = !this.#running.blocksAny(accesses) && !this.#wanted.blocksAny(accesses);
     if (isFree && (item.pool === undefined || this.#turns.size + this.#waiting.length === 0)) {
-      this.#start([item], item.pool !== undefined);
+      this.#start([item], this.#findPool([item]) !== undefined);
       return "started";
     }
     const isFull = this.#waiting.length >= TXN_COMBINER_WAITING_MAX ||

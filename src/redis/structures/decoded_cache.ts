@@ -57,6 +57,8 @@ export class DecodedCache {
     if (before !== undefined) this.#drop(key, before);
     this.#kept.set(key, kept);
     this.#sizeBytes += kept.sizeBytes;
+    // Starting an iteration skips all deleted entries, so it must not happen on every call.
+    if (this.#sizeBytes <= REDIS_KEPT_SIZE_BYTES_MAX) return;
     for (const [oldest, one] of this.#kept) {
       if (this.#sizeBytes <= REDIS_KEPT_SIZE_BYTES_MAX) break;
       this.#drop(oldest, one);

@@ -19,20 +19,27 @@ import {
   scanCommand,
   writeCommand,
 } from "./command_builders.ts";
-import { type Steps } from "../../../redis_data/steps.ts";
-import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
+import { afterSteps, forEachInSteps, type MaybeSteps } from "../../../redis_data/steps.ts";
+import { REDIS_STEP_MEMBERS } from "../../../base/limits.ts";
+import { Cost, spend } from "../../../redis_data/budget.ts";
 import { readRange } from "../../../redis_data/large_collections.ts";
 
 type Hash = CollectionKinds["hash"];
 
-function* setFields(hash: Hash, { words }: Call): Steps<Change> {
+function setFields(hash: Hash, { words }: Call): MaybeSteps<Change> {
   const before = hash.size;
+  const set = (at: number) => hash.set(words[at], words[at + 1]);
+  const toChange = () => ({ reply: words[0] === "hmset" ? OK : hash.size - before, did: true });
+  // Most commands set a few fields, and are cheaper without generators.
+  if (words.length > REDIS_STEP_MEMBERS) {
+    const positions = Array.from({ length: words.length / 2 - 1 }, (_, i) => 2 * i + 2);
+    return afterSteps(forEachInSteps(positions, set, Cost.insertedMember), toChange);
+  }
   for (let at = 2; at < words.length; at += 2) {
     spend(Cost.insertedMember);
-    hash.set(words[at], words[at + 1]);
-    if (isPauseDue()) yield;
+    set(at);
   }
-  return { reply: words[0] === "hmset" ? OK : hash.size - before, did: true };
+  return toChange();
 }
 
 function settingFields(call: Call): CollectionAccess {
@@ -48,8 +55,9 @@ function increment(hash: Hash, { words: [, , field, by] }: Call): Change {
   if (sum > INT64_MAX || sum < INT64_MIN) {
     throw new CommandError("ERR increment or decrement would overflow");
   }
-  hash.set(field, String(sum));
-  return { reply: integerReply(String(sum)), did: true };
+  const text = String(sum);
+  hash.set(field, text);
+  return { reply: integerReply(text), did: true };
 }
 
 function incrementFloat(call: Call): CollectionAccess {

@@ -24,7 +24,9 @@ async function someLinks(arena: NemesisContext): Promise<Link[]> {
     return all.filter(({ from, to }) => from === node!.name || to === node!.name);
   }
   const some = all.filter(() => arena.random() < 0.5);
-  return some.length > 0 ? some : all;
+  // The links between followers may be idle, so a subset must touch every node.
+  const touched = new Set(some.flatMap(({ from, to }) => [from, to]));
+  return touched.size === arena.system.nodes.length ? some : all;
 }
 
 /** Draws a delay, biased towards short ones so that fast links overtake slow links. */

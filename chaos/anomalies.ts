@@ -96,10 +96,10 @@ function findMisdirectedReads(
 /** Returns the anomalies of one workload, with the most telling first. */
 function listAnomalies(judgement: CheckResult, calls: readonly RecordedCall[]): Violation[] {
   if (!isViolation(judgement)) return [];
-  const { model, flaws, verdict } = judgement;
+  const { model, violations, verdict } = judgement;
   // The classifier knows no deadlines, and takes an early expiry for an outdated read.
   const early = new Set(
-    flaws.flatMap(({ anomaly, calls }) => anomaly === "early expiry" ? calls.slice(1) : []),
+    violations.flatMap(({ anomaly, calls }) => anomaly === "early expiry" ? calls.slice(1) : []),
   );
   // The classifier assumes linearizability, which a workload without a model does not require.
   const classified = (model === undefined ? [] : classify(judgement, calls))
@@ -108,7 +108,7 @@ function listAnomalies(judgement: CheckResult, calls: readonly RecordedCall[]): 
   const all = [
     ...findMisdirectedReads(judgement, calls),
     ...classified,
-    ...flaws.filter(({ anomaly }) => !named.has(anomaly)),
+    ...violations.filter(({ anomaly }) => !named.has(anomaly)),
   ];
   if (all.length > 0) return all.sort((a, b) => rank(a, judgement) - rank(b, judgement));
   const byPlace = new Map(calls.map((call) => [call.call, call]));

@@ -80,7 +80,7 @@ class NodeProbe {
     body?: Json,
     headers: Record<string, string> = {},
   ): Promise<ProbeResponse> {
-    let answer: ProbeResponse;
+    let result: ProbeResponse;
     try {
       const response = await fetch(`http://${this.#node.http}${path}`, {
         method,
@@ -92,15 +92,15 @@ class NodeProbe {
         signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       });
       const text = await response.text();
-      answer = { status: response.status, text, json: tryParseJson(text) };
+      result = { status: response.status, text, json: tryParseJson(text) };
     } catch (cause) {
       const text = cause instanceof Error ? cause.message : String(cause);
       throw new Undecided(`${method} ${path} got no response (${text})`);
     }
-    if (UNDECIDED.includes(answer.status)) {
-      throw new Undecided(`${method} ${path} returned ${formatResponse(answer)}`);
+    if (UNDECIDED.includes(result.status)) {
+      throw new Undecided(`${method} ${path} returned ${formatResponse(result)}`);
     }
-    return answer;
+    return result;
   }
 
   #fault(request: string, expected: string, response: ProbeResponse): ContractError {

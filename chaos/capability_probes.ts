@@ -27,7 +27,7 @@ export interface Probe {
   ): Promise<ProbeResponse>;
   /** Opens a streaming response and returns its status, with the content type in `text`. */
   open(path: string): Promise<ProbeResponse>;
-  fault(request: string, expected: string, answer: ProbeResponse): Error;
+  fault(request: string, expected: string, response: ProbeResponse): Error;
 }
 
 const PAUSE_MS = 100;

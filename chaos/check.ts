@@ -39,7 +39,7 @@ export interface Finding {
 
 export interface CheckResult {
   readonly verdict: Verdict | undefined;
-  readonly flaws: readonly Violation[];
+  readonly violations: readonly Violation[];
   /** Operations that were passed to the checker. */
   readonly operations: readonly Operation[];
   /** Model that the checker used. Absent if the workload has only its own checks. */
@@ -57,8 +57,8 @@ export interface CheckResult {
 }
 
 /** Returns whether the checker or the workload found a violation. */
-export function isViolation({ verdict, flaws }: CheckResult): boolean {
-  return verdict?.verdict === "illegal" || flaws.length > 0;
+export function isViolation({ verdict, violations }: CheckResult): boolean {
+  return verdict?.verdict === "illegal" || violations.length > 0;
 }
 
 const CHECK_TIMEOUT_MS = 30_000;
@@ -129,7 +129,7 @@ async function checkRunWith(
   let violations: readonly Violation[] = [];
   const none = (problem: string): CheckResult => ({
     verdict: undefined,
-    flaws: violations,
+    violations,
     operations,
     ...(model === undefined ? {} : { model }),
     problem,
@@ -137,13 +137,13 @@ async function checkRunWith(
   let conclusion: Conclusion | undefined;
   try {
     conclusion = operations.length > 0 ? run.conclude?.(evidence) : undefined;
-    violations = [...run.flaws?.(evidence) ?? [], ...conclusion?.flaws ?? []];
+    violations = [...run.violations?.(evidence) ?? [], ...conclusion?.violations ?? []];
   } catch (cause) {
     return none(`the workload's checker failed: ${errorMessage(cause)}`);
   }
   if (operations.length === 0) return none("no operations were recorded");
   if (model === undefined) {
-    return { verdict: undefined, flaws: violations, operations, ...(conclusion && { conclusion }) };
+    return { verdict: undefined, violations, operations, ...(conclusion && { conclusion }) };
   }
   const beside = run.decidedBeside;
   const { verdict, problem } = await checker({
@@ -153,7 +153,7 @@ async function checkRunWith(
   });
   return verdict === undefined
     ? none(problem ?? "the checker returned no verdict")
-    : { verdict, flaws: violations, operations, model, ...(beside && { holds: beside.holds }) };
+    : { verdict, violations, operations, model, ...(beside && { holds: beside.holds }) };
 }
 
 /** Checks a run on the calling thread. */

@@ -12,9 +12,9 @@ export interface PartialCheck {
 
 export type CheckRequest =
   & { readonly workload: string }
-  & ({ readonly history: HistoryToCheck } | { readonly glimpse: PartialCheck });
+  & ({ readonly history: HistoryToCheck } | { readonly partial: PartialCheck });
 
-/** A `Finding` for a `history` request, or the two flags for a `glimpse` request. */
+/** A `Finding` for a `history` request, or the two flags for a `partial` request. */
 export type CheckResponse = Finding & { readonly isViolated?: boolean; readonly isNamed?: boolean };
 
 export class CheckThread {

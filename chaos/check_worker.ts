@@ -9,14 +9,14 @@ import { findWorkload } from "./workloads/mod.ts";
 
 interface WorkerScope {
   onmessage: ((event: MessageEvent<CheckRequest>) => Promise<void>) | null;
-  postMessage(answer: CheckResponse): void;
+  postMessage(response: CheckResponse): void;
 }
 
 const scope = globalThis as unknown as WorkerScope;
 
 async function handleRequest(request: CheckRequest): Promise<CheckResponse> {
-  const settings = "glimpse" in request
-    ? request.glimpse.settings
+  const settings = "partial" in request
+    ? request.partial.settings
     : { keys: 1, promisesApplied: request.history.promisesApplied, hasIdempotency: false };
   const run = findWorkload(request.workload).start({
     ...settings,
@@ -25,7 +25,7 @@ async function handleRequest(request: CheckRequest): Promise<CheckResponse> {
     now: () => 0,
   });
   if ("history" in request) return checkHistory(request.history, run.model!);
-  const { evidence } = request.glimpse;
+  const { evidence } = request.partial;
   if (run.parts === undefined) {
     const isViolated = isViolation(await checkRun(run, evidence, settings.promisesApplied));
     return { isViolated };

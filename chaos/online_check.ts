@@ -27,7 +27,7 @@ function failsPrefixChecks(run: WorkloadRun, evidence: RecordedRun): boolean {
   }
   if (run.hasPrefixChecks !== true) return false;
   try {
-    return (run.flaws?.(evidence) ?? run.conclude?.(evidence).flaws ?? []).length > 0;
+    return (run.violations?.(evidence) ?? run.conclude?.(evidence).violations ?? []).length > 0;
   } catch {
     // The final check reports the error, if it persists.
     return false;
@@ -43,7 +43,7 @@ function failsPrefixChecks(run: WorkloadRun, evidence: RecordedRun): boolean {
 export async function untilViolation(
   workload: string,
   run: WorkloadRun,
-  glimpse: () => PartialCheck,
+  partial: () => PartialCheck,
   onViolation: () => void,
   stopped: () => boolean,
 ): Promise<boolean> {
@@ -54,11 +54,11 @@ export async function untilViolation(
     await sleepUnlessAborted(FIRST_CHECK_MS, isOver);
     while (!isOver()) {
       const startMs = performance.now();
-      const now = glimpse();
+      const now = partial();
       if (now.evidence.calls.length > CALLS_MAX) return;
       const { isViolated, isNamed } = failsPrefixChecks(run, now.evidence)
         ? { isViolated: true, isNamed: true }
-        : await thread.ask({ workload, glimpse: now });
+        : await thread.ask({ workload, partial: now });
       if (isViolated && foundAtMs === Infinity) {
         foundAtMs = performance.now();
         onViolation();

@@ -230,7 +230,7 @@ class Run implements RunView {
         this.#endedMs = this.#now();
         this.#ends = system.ends.slice(this.#probeExits);
         this.#stats = system.figures?.(this.#recorder.calls.length) ?? [];
-        this.#filesOf = (story) => system.files?.(story) ?? {};
+        this.#filesOf = (context) => system.files?.(context) ?? {};
         await system.stop();
       }
     } catch (cause) {
@@ -448,7 +448,7 @@ class Run implements RunView {
       awaitFailover: (deposed) => this.#awaitFailover(system, deposed, faultsStopped),
       beforeStrike: (nemesis) => fillWithTransfers(run, nemesis),
       onTurnEnd: (nemesis) => clock.faultEnded(nemesis),
-      beforeHeal: (fault, sinceMs) => this.#lookForBypass(system, fault, sinceMs),
+      beforeHeal: (fault, sinceMs) => this.#checkForBypass(system, fault, sinceMs),
       stopped: faultsStopped,
       onFault: (fault, place) => {
         this.faults[place] = fault;
@@ -511,11 +511,11 @@ class Run implements RunView {
       ? 0
       : measureOutages(this.calls, this.#now(), rate) / OUTAGE_SHARE;
     const endMs = this.#now() + timeLimitMs;
-    let [isNeeded, nextLookMs] = [true, 0];
+    let [isNeeded, nextCheckMs] = [true, 0];
     return () => {
       const nowMs = this.#now();
-      if (!isNeeded || nowMs < nextLookMs) return isNeeded;
-      nextLookMs = nowMs + SETTLE_PAUSE_MS;
+      if (!isNeeded || nowMs < nextCheckMs) return isNeeded;
+      nextCheckMs = nowMs + SETTLE_PAUSE_MS;
       const lacking = this.#checkParts(run).flatMap(({ passed, workload }) =>
         passed ? [] : workload!
       );
@@ -616,7 +616,7 @@ class Run implements RunView {
   }
 
   /** Collects evidence that a user's system avoids the proxy, at the end of a link fault. */
-  #lookForBypass(system: System, fault: Fault, sinceMs: number): void {
+  #checkForBypass(system: System, fault: Fault, sinceMs: number): void {
     const isProgram = system.name.startsWith(COMMAND_PREFIX);
     const { layer } = this.#nemeses.find(({ name }) => name === fault.kind)!;
     if (system.links?.net !== "proxy" || layer !== "links" || fault.kind === "clients") return;
@@ -642,10 +642,10 @@ class Run implements RunView {
     settings: PartialCheck["settings"],
     stopped: () => boolean,
   ): Promise<void> {
-    const glimpse = () => ({ evidence: this.#evidence(), settings });
+    const partial = () => ({ evidence: this.#evidence(), settings });
     const { workload } = this.options;
     const onViolation = () => this.#areFaultsOver = true;
-    this.#isViolated = await untilViolation(workload, run, glimpse, onViolation, stopped);
+    this.#isViolated = await untilViolation(workload, run, partial, onViolation, stopped);
   }
 
   /** Returns the calls, faults and elections recorded so far. */
@@ -724,7 +724,7 @@ class Run implements RunView {
       ...this.#notRecovered,
       ...service.violations,
     ];
-    const whole = { ...checked, flaws: [...checked.flaws, ...violations] };
+    const whole = { ...checked, violations: [...checked.violations, ...violations] };
     if (this.#isViolated && ![whole, ...whole.others ?? []].some(isViolation)) {
       problem ??= "online checking reported a violation that the complete history does not show";
     }
@@ -810,12 +810,12 @@ async function fillWithTransfers(run: WorkloadRun, nemesis: string): Promise<voi
 
 /** Returns the time at which clients observed the violation, if there is one. */
 function violationTimeMs(
-  { verdict, operations, flaws }: CheckResult,
+  { verdict, operations, violations }: CheckResult,
   calls: readonly RecordedCall[],
 ): number | undefined {
   const { counterexample } = verdict ?? {};
   const places = counterexample === undefined
-    ? flaws[0]?.calls ?? []
+    ? violations[0]?.calls ?? []
     : [operations[counterexample.blocked]?.call];
   const last = calls.findLast(({ call }) => places.includes(call));
   return last?.doneMs ?? last?.atMs;

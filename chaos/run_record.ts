@@ -69,7 +69,8 @@ export interface RunResults {
   readonly passed?: RunRecord["passed"];
   /** Reason why the run shows too little to pass. */
   readonly warning?: string;
-  readonly flaws: RunRecord["judgement"]["flaws"];
+  /** The violations, under the name that released reports have. */
+  readonly flaws: RunRecord["judgement"]["violations"];
   readonly figures?: RunRecord["figures"];
   readonly checker?: Readonly<Record<string, unknown>>;
 }

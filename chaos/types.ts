@@ -170,7 +170,7 @@ export interface System {
   /** Returns system-specific statistics for a run of `calls` calls. */
   figures?(calls: number): readonly Statistic[];
   /** Returns additional report files, by name. Called after `stop`. */
-  files?(story: ReportContext): Readonly<Record<string, string>>;
+  files?(context: ReportContext): Readonly<Record<string, string>>;
 }
 
 /**
@@ -270,7 +270,7 @@ export type MachineChange = {
 /** Effects of clock and disk faults since the node's process started. */
 export interface MachineCounters {
   /** Number of writes and free-space queries that found the disk full. */
-  readonly noSpaceAnswers: number;
+  readonly noSpaceErrors: number;
   readonly delayedSyncs: number;
   readonly failedSyncs: number;
   /** The node's wall clock minus the runner's. */
@@ -375,7 +375,7 @@ export interface Nemesis {
   readonly layer: Layer;
   readonly pace: Pace;
   /** Injects a fault. Returns undefined if no fault is possible right now. */
-  strike(arena: NemesisContext): Promise<ActiveFault | undefined>;
+  inject(arena: NemesisContext): Promise<ActiveFault | undefined>;
 }
 
 /** Input of `System.files`. Times are on the runner's `performance.now()` clock. */

@@ -18,13 +18,13 @@ export function decideVerdict(
   interrupted: boolean,
   problem: string | undefined,
 ): { readonly valid: Valid; readonly reason: string } {
-  const { verdict, flaws } = judgement;
+  const { verdict, violations } = judgement;
   if (verdict?.verdict === "illegal") {
     return { valid: false, reason: verdict.counterexample!.explanation };
   }
-  if (flaws.length > 0) {
-    const more = flaws.length > 1 ? ` (and ${flaws.length - 1} more)` : "";
-    return { valid: false, reason: flaws[0]!.message + more };
+  if (violations.length > 0) {
+    const more = violations.length > 1 ? ` (and ${violations.length - 1} more)` : "";
+    return { valid: false, reason: violations[0]!.message + more };
   }
   const unknown = (reason: string) => ({ valid: "unknown" as const, reason });
   // Errors during an interrupted shutdown are expected, so report the interruption instead.

@@ -49,7 +49,7 @@ export class Machine {
   settings: MachineSettings = {};
   /** Returns the current error of the wall clock. Set by `FaultyClock`. */
   wallErrorMs: () => number = () => 0;
-  noSpaceAnswers = 0;
+  noSpaceErrors = 0;
   delayedSyncs = 0;
   failedSyncs = 0;
   #generation = -1;
@@ -89,7 +89,7 @@ export class Machine {
     const status: MachineStatus = {
       generation: this.#generation,
       pid: Deno.pid,
-      noSpaceAnswers: this.noSpaceAnswers,
+      noSpaceErrors: this.noSpaceErrors,
       delayedSyncs: this.delayedSyncs,
       failedSyncs: this.failedSyncs,
       wallErrorMs: 10 * Math.round(this.wallErrorMs() / 10),

@@ -118,7 +118,7 @@ export class FaultyDisk implements Disk {
     const freeBytes = this.#disk.freeBytes();
     if (quotaBytes === undefined) return freeBytes;
     const leftBytes = Math.max(0, quotaBytes - usedBytes(this.#root));
-    if (leftBytes === 0) this.machine.noSpaceAnswers++;
+    if (leftBytes === 0) this.machine.noSpaceErrors++;
     return Math.min(freeBytes, leftBytes);
   }
 
@@ -129,7 +129,7 @@ export class FaultyDisk implements Disk {
     const { quotaBytes } = this.machine.settings;
     if (quotaBytes === undefined || growthBytes <= 0) return;
     if (usedBytes(this.#root) + growthBytes <= quotaBytes) return;
-    this.machine.noSpaceAnswers++;
+    this.machine.noSpaceErrors++;
     throw new DiskError("no-space", `Cannot write ${path}: no space left on device (quota)`);
   }
 

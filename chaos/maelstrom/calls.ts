@@ -25,7 +25,7 @@ export interface Rpc {
   /** Description of the required response fields, for error messages. */
   readonly expected?: string;
   /** Extracts the output of a response, or undefined if it is malformed. Default output: null. */
-  read?(answer: Fields): Json | undefined;
+  read?(response: Fields): Json | undefined;
   /** Returns an output for error codes that reveal state, such as "key does not exist". */
   readError?(code: number): Json | undefined;
 }
@@ -73,8 +73,8 @@ export function rpcCall(rpc: Rpc): Call {
     },
     ...(at === undefined ? {} : { at }),
     async perform(session) {
-      const { node, answer } = await session.message(body, timeoutMs);
-      return classifyResponse(rpc, node, answer);
+      const { node, response } = await session.message(body, timeoutMs);
+      return classifyResponse(rpc, node, response);
     },
   };
 }

@@ -46,7 +46,7 @@ class Log {
   readonly #key: string;
   readonly #byOffset = new Map<number, LogRecord>();
   readonly #byText = new Map<string, LogRecord>();
-  readonly flaws: Violation[] = [];
+  readonly violations: Violation[] = [];
   #offsets: readonly number[] | undefined;
 
   constructor(key: string) {
@@ -57,7 +57,7 @@ class Log {
     const { offset, text, call } = place;
     const there = this.#byOffset.get(offset);
     if (there !== undefined && there.text !== text) {
-      this.flaws.push({
+      this.violations.push({
         anomaly: "conflicting offsets",
         message: `offset ${offset} of log ${this.#key} holds two messages: ${there.text} from ` +
           `${there.call.node}, ${text} from ${call.node}`,
@@ -66,7 +66,7 @@ class Log {
     }
     const before = this.#byText.get(text);
     if (before !== undefined && before.offset !== offset) {
-      this.flaws.push({
+      this.violations.push({
         message:
           `message ${text} of log ${this.#key} appears at two offsets: ${before.offset} from ` +
           `${before.call.node}, ${offset} from ${call.node}`,
@@ -189,7 +189,7 @@ export function checkLogs({ sends, polls, finals, isComplete }: LogCalls): Viola
   });
   return [
     ...(isComplete ? lostMessages(sends, finals) : []),
-    ...[...logs.values()].flatMap((log) => log.flaws),
+    ...[...logs.values()].flatMap((log) => log.violations),
     ...ofPolls,
     ...checkSends(sends),
   ];

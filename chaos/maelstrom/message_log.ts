@@ -38,14 +38,14 @@ export class MessageLog {
     return performance.now() - this.#startedMs;
   }
 
-  sent(letter: Message): void {
+  sent(message: Message): void {
     if (this.#characters > CHARACTERS_MAX) return;
-    this.#characters += letter.text.length;
-    this.#entries.set(letter, { sentMs: this.#now() });
+    this.#characters += message.text.length;
+    this.#entries.set(message, { sentMs: this.#now() });
   }
 
-  arrived(letter: Message): void {
-    const entry = this.#entries.get(letter);
+  arrived(message: Message): void {
+    const entry = this.#entries.get(message);
     if (entry !== undefined) entry.arrivedMs ??= this.#now();
   }
 

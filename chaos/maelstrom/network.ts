@@ -26,7 +26,7 @@ export interface NetworkOptions {
   readonly random: Random;
 }
 
-export type Receiver = (letter: Message) => void;
+export type Receiver = (message: Message) => void;
 
 /** Message counts. */
 export interface Traffic {
@@ -71,9 +71,9 @@ export class Network implements Links {
 
   /** Faults apply to every message on a link, so they count as effective even without traffic. */
   readonly isWhole = true;
-  onSend: (letter: Message) => void = () => {};
+  onSend: (message: Message) => void = () => {};
   /** Called on every delivery, including deliveries of duplicates. */
-  onArrive: (letter: Message) => void = () => {};
+  onArrive: (message: Message) => void = () => {};
 
   constructor(nodes: readonly string[], options: NetworkOptions) {
     this.#options = options;
@@ -100,27 +100,27 @@ export class Network implements Links {
     };
   }
 
-  send(letter: Message): void {
+  send(message: Message): void {
     if (this.#closed) return;
-    this.#count(letter);
-    this.onSend(letter);
-    const wire = this.#wireOf(letter);
+    this.#count(message);
+    this.onSend(message);
+    const wire = this.#wireOf(message);
     const { random } = this.#options;
     const effect = wire?.effect;
-    let delayMs = this.#latencyMs(letter);
+    let delayMs = this.#latencyMs(message);
     if (effect?.kind === "slow") {
       delayMs += effect.delayMs + random() * effect.jitterMs;
-      wire!.counters.delayedBytes += letter.text.length;
+      wire!.counters.delayedBytes += message.text.length;
     }
-    this.#post(letter, delayMs);
+    this.#post(message, delayMs);
     if (effect?.kind !== "repeat") return;
     if (random() < effect.twice) {
       wire!.counters.repeatedFrames++;
-      this.#post(letter, delayMs);
+      this.#post(message, delayMs);
     }
     if (random() < effect.late) {
       wire!.counters.lateFrames++;
-      this.#post(letter, delayMs + random() * effect.renewMs);
+      this.#post(message, delayMs + random() * effect.renewMs);
     }
   }
 
@@ -151,9 +151,9 @@ export class Network implements Links {
     return latencyShape === "exponential" ? -Math.log(1 - random()) * latencyMs : latencyMs;
   }
 
-  #post(letter: Message, delayMs: number): void {
-    if (delayMs === 0) return this.#arrive(letter);
-    const { length } = letter.text;
+  #post(message: Message, delayMs: number): void {
+    if (delayMs === 0) return this.#arrive(message);
+    const { length } = message.text;
     if (this.#pendingBytes + length > PENDING_BYTES_MAX) {
       this.#lost++;
       return;
@@ -162,28 +162,28 @@ export class Network implements Links {
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
       this.#pendingBytes -= length;
-      this.#arrive(letter);
+      this.#arrive(message);
     }, delayMs);
     this.#timers.add(timer);
   }
 
-  #arrive(letter: Message): void {
-    const wire = this.#wireOf(letter);
-    if (wire?.effect !== undefined && !this.#passes(letter, wire, wire.effect)) return;
-    const receiver = this.#receivers.get(letter.dest);
+  #arrive(message: Message): void {
+    const wire = this.#wireOf(message);
+    if (wire?.effect !== undefined && !this.#passes(message, wire, wire.effect)) return;
+    const receiver = this.#receivers.get(message.dest);
     if (receiver === undefined) {
       this.#lost++;
       return;
     }
-    if (wire !== undefined) wire.counters.forwardedBytes += letter.text.length;
-    this.onArrive(letter);
-    receiver(letter);
+    if (wire !== undefined) wire.counters.forwardedBytes += message.text.length;
+    this.onArrive(message);
+    receiver(message);
   }
 
   /** Returns true if the message is delivered now. Otherwise drops or holds it. */
-  #passes(letter: Message, wire: Wire, effect: LinkEffect): boolean {
+  #passes(message: Message, wire: Wire, effect: LinkEffect): boolean {
     const { counters } = wire;
-    const { length } = letter.text;
+    const { length } = message.text;
     const lose = () => {
       counters.swallowedBytes += length;
       this.#lost++;
@@ -191,7 +191,7 @@ export class Network implements Links {
     };
     switch (effect.kind) {
       case "blackhole": {
-        const direction = isClient(letter.dest) ? "backward" : "forward";
+        const direction = isClient(message.dest) ? "backward" : "forward";
         const which = effect.direction ?? "both";
         return which === "both" || which === direction ? lose() : true;
       }
@@ -203,7 +203,7 @@ export class Network implements Links {
         return this.#options.random() < FLAKY_LOSS ? lose() : true;
       case "hold":
         counters.heldBytes += length;
-        wire.held.push(letter);
+        wire.held.push(message);
         return false;
       default:
         return true;
@@ -222,7 +222,7 @@ export class Network implements Links {
       wire.effect = effect;
       const { held } = wire;
       wire.held = [];
-      for (const letter of held) this.#arrive(letter);
+      for (const message of held) this.#arrive(message);
     }
     return Promise.resolve();
   }

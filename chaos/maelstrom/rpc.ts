@@ -34,7 +34,7 @@ export function errorText({ code, text }: Fields): string {
 }
 
 interface Waiting {
-  readonly resolve: (answer: Fields | undefined) => void;
+  readonly resolve: (response: Fields | undefined) => void;
   readonly reject: (cause: Error) => void;
 }
 
@@ -53,7 +53,7 @@ export class Clients {
   /** Registers a new client and returns its ID. */
   open(): string {
     const client = `c${this.#count++}`;
-    this.#network.attach(client, (letter) => this.#take(letter));
+    this.#network.attach(client, (message) => this.#take(message));
     return client;
   }
 

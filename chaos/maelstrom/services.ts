@@ -20,7 +20,7 @@ function unknown({ type }: Fields): Fields {
 
 /** Result of a request. `value` is set if the request changes the key. */
 interface Effect {
-  readonly answer: Fields;
+  readonly response: Fields;
   readonly value?: Json;
 }
 
@@ -28,18 +28,18 @@ interface Effect {
 function apply(request: Fields, present: Json | undefined): Effect {
   const { type, key, value, from, to } = request;
   const missing = () => ({
-    answer: failure(KEY_MISSING, `key ${canonicalJson(key)} does not exist`),
+    response: failure(KEY_MISSING, `key ${canonicalJson(key)} does not exist`),
   });
   if (type === "read") {
-    return present === undefined ? missing() : { answer: { type: "read_ok", value: present } };
+    return present === undefined ? missing() : { response: { type: "read_ok", value: present } };
   }
-  if (type === "write") return { answer: { type: "write_ok" }, value: value ?? null };
-  if (type !== "cas") return { answer: unknown(request) };
-  const done = { answer: { type: "cas_ok" }, value: to ?? null };
+  if (type === "write") return { response: { type: "write_ok" }, value: value ?? null };
+  if (type !== "cas") return { response: unknown(request) };
+  const done = { response: { type: "cas_ok" }, value: to ?? null };
   if (present === undefined) return request.create_if_not_exists === true ? done : missing();
   if (canonicalJson(present) === canonicalJson(from)) return done;
   const text = `the value is ${canonicalJson(present)}, not ${canonicalJson(from)}`;
-  return { answer: failure(PRECONDITION_FAILED, text) };
+  return { response: failure(PRECONDITION_FAILED, text) };
 }
 
 /** Creates the `lin-kv` service, a linearizable store. */
@@ -47,9 +47,9 @@ export function linearizableStore(): Service {
   const values = new Map<string, Json>();
   return (_, request) => {
     const key = canonicalJson(request.key);
-    const { answer, value } = apply(request, values.get(key));
+    const { response, value } = apply(request, values.get(key));
     if (value !== undefined) values.set(key, value);
-    return answer;
+    return response;
   };
 }
 
@@ -80,10 +80,10 @@ export function sequentialStore(random: Random): Service {
     const old = apply(request, valueAt(key, at));
     if (old.value === undefined) {
       seen.set(client, at);
-      return old.answer;
+      return old.response;
     }
     // Writes always apply to the newest state, because later changes depend on the past ones.
-    const { answer, value } = apply(request, newest.get(key));
+    const { response, value } = apply(request, newest.get(key));
     if (value !== undefined) {
       changes.push({ key, before: newest.get(key) });
       if (changes.length > STATES_MAX) changes.shift();
@@ -91,7 +91,7 @@ export function sequentialStore(random: Random): Service {
       version++;
     }
     seen.set(client, version);
-    return answer;
+    return response;
   };
 }
 
@@ -123,9 +123,9 @@ export function lastWriteWinsStore(random: Random): Service {
     }
     const copy = draw();
     const key = canonicalJson(request.key);
-    const { answer, value } = apply(request, copy.values.get(key)?.value);
+    const { response, value } = apply(request, copy.values.get(key)?.value);
     if (value !== undefined) copy.values.set(key, { stamp: copy.clock++, value });
-    return answer;
+    return response;
   };
 }
 

@@ -113,7 +113,7 @@ export function checkElements(
   })));
   const holds = `all ${known.length.toLocaleString("en")} ${noun}s are on every node`;
   return {
-    flaws: violations,
+    violations,
     holds,
     ...(isComplete ? {} : { undecided: "there were no final reads" }),
     figures: [latencyFigure(known, noun)],

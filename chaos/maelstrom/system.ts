@@ -44,7 +44,7 @@ const TYPES_SHOWN_MAX = 3;
 
 class MessageNode extends ManagedNode<MessageProcess> {
   /** Incarnation counter, incremented whenever the process is started or stopped. */
-  life = 0;
+  incarnation = 0;
 }
 
 /** Builds the `NodeLocation` of a node. Nodes are addressed by name, so every address is the name. */
@@ -99,7 +99,7 @@ export class MaelstromSystem implements System {
   readonly #clientOf = new Map<number, string>();
   readonly #words: CommandWords;
   readonly #reaping = new ReaperClient();
-  readonly #journal: MessageLog;
+  readonly #messageLog: MessageLog;
   /** ID of the client that sends the `init` messages. */
   readonly #initClient: string;
 
@@ -121,7 +121,7 @@ export class MaelstromSystem implements System {
       ...mayKill ? ["processes"] as const : [],
     ]);
     this.#words = parseProgramCommand(command, false);
-    this.#journal = new MessageLog(names);
+    this.#messageLog = new MessageLog(names);
     const random = seededRandom(seed + 10);
     this.links = new Network(names, { latencyMs, latencyShape, random });
     this.clients = new Clients(this.links);
@@ -139,8 +139,8 @@ export class MaelstromSystem implements System {
         this.#send(id, src, { ...response, in_reply_to: request.msg_id ?? null });
       });
     }
-    this.links.onSend = (letter) => this.#journal.sent(letter);
-    this.links.onArrive = (letter) => this.#journal.arrived(letter);
+    this.links.onSend = (message) => this.#messageLog.sent(message);
+    this.links.onArrive = (message) => this.#messageLog.arrived(message);
   }
 
   /** Returns the RPC function of a logical process. Each process has a separate client ID. */
@@ -165,10 +165,10 @@ export class MaelstromSystem implements System {
     }];
   }
 
-  files(story: ReportContext): Readonly<Record<string, string>> {
+  files(context: ReportContext): Readonly<Record<string, string>> {
     return {
-      "messages.ndjson": this.#journal.lines(),
-      "messages.svg": this.#journal.picture(story),
+      "messages.ndjson": this.#messageLog.lines(),
+      "messages.svg": this.#messageLog.picture(context),
     };
   }
 
@@ -228,7 +228,7 @@ export class MaelstromSystem implements System {
   }
 
   async start(): Promise<void> {
-    this.#journal.start();
+    this.#messageLog.start();
     await Promise.all(this.nodes.map((node) => this.#startNode(node)));
   }
 
@@ -236,29 +236,29 @@ export class MaelstromSystem implements System {
   async #startNode(node: MessageNode): Promise<void> {
     const { name, place, process } = node;
     const layout = {
-      places: this.nodes.map(({ place }) => place),
+      locations: this.nodes.map(({ place }) => place),
       links: [],
       dialAddress: (_: string, to: string) => to,
     };
     Deno.mkdirSync(place.dataDir, { recursive: true });
     process.start(programCommand(this.#words, place, layout));
     node.down = false;
-    const life = ++node.life;
-    this.#journal.recordLifecycle("start", name);
+    const incarnation = ++node.incarnation;
+    this.#messageLog.recordLifecycle("start", name);
     this.links.attach(name, ({ text }) => {
       process.send(text);
     });
     const ids = this.nodes.map(({ name }) => name);
     const body = { type: "init", node_id: name, node_ids: ids };
-    let isAnswered = false;
+    let hasResponse = false;
     const requested = this.clients.ask(this.#initClient, name, body, INIT_TIMEOUT_MS)
-      .finally(() => isAnswered = true);
-    const isOver = () => isAnswered || node.life !== life;
+      .finally(() => hasResponse = true);
+    const isOver = () => hasResponse || node.incarnation !== incarnation;
     const response = await Promise.race([
       requested,
       watchForPartialLine(name, process, isOver).then(() => requested),
     ]);
-    if (response?.type === "init_ok" || node.life !== life) return;
+    if (response?.type === "init_ok" || node.incarnation !== incarnation) return;
     const got = response === undefined
       ? `nothing within ${INIT_TIMEOUT_MS / 1000} s`
       : JSON.stringify(response);
@@ -279,9 +279,9 @@ export class MaelstromSystem implements System {
   #detach(given: SystemNode): MessageProcess {
     const node = this.#own(given);
     node.down = true;
-    node.life++;
+    node.incarnation++;
     this.links.attach(node.name, undefined);
-    this.#journal.recordLifecycle("end", node.name);
+    this.#messageLog.recordLifecycle("end", node.name);
     return node.process;
   }
 

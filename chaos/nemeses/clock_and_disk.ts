@@ -27,13 +27,13 @@ function undone(settings: MachineSettings): MachineChange {
   return Object.fromEntries(Object.keys(settings).map((name) => [name, undefined]));
 }
 
-/** Applies settings to the targets until healed. `bite` describes the observed effect, if any. */
+/** Applies settings to the targets until healed. `describeEffect` describes the observed effect, if any. */
 async function injectMachineFault(
   { system }: NemesisContext,
   targets: readonly SystemNode[],
   settings: (node: SystemNode) => MachineSettings,
   detail: string,
-  bite: (now: MachineCounters, before: MachineCounters) => string | undefined,
+  describeEffect: (now: MachineCounters, before: MachineCounters) => string | undefined,
 ): Promise<ActiveFault> {
   const machines = system.machines!;
   const before = await Promise.all(targets.map((node) => machines.counters(node)));
@@ -41,11 +41,11 @@ async function injectMachineFault(
   return {
     targets: nodeNames(targets),
     detail,
-    ...(bite === describeClockError &&
+    ...(describeEffect === describeClockError &&
       { clocks: Object.fromEntries(targets.map((node) => [node.name, settings(node)])) }),
     async verify(): Promise<FaultEffect> {
       const now = await Promise.all(targets.map((node) => machines.counters(node)));
-      const said = now.flatMap((counters, i) => bite(counters, before[i]!) ?? []);
+      const said = now.flatMap((counters, i) => describeEffect(counters, before[i]!) ?? []);
       return { bit: said.length > 0, detail: said.join(", ") };
     },
     async heal() {
@@ -71,7 +71,7 @@ const CLOCK_JUMP: Nemesis = {
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
-  async strike(arena) {
+  async inject(arena) {
     const targets = await choose(arena, pick(arena.random, CHOICES));
     // One jump is large enough to verify.
     const { visibleClockErrorMs } = arena.system.machines!;
@@ -91,7 +91,7 @@ export const CLOCK_SKEW: Nemesis = {
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [100, 300], faultMs: [DAY_MS, DAY_MS] },
-  async strike(arena) {
+  async inject(arena) {
     const targets = await choose(arena, "leader");
     const wallOffsetMs = pick(arena.random, [-DAY_MS, -DAY_MS / 24, DAY_MS / 24, DAY_MS]);
     const detail = `${targets[0]!.name} ${wallOffsetMs} ms`;
@@ -110,7 +110,7 @@ export const CLOCK_REWIND: Nemesis = {
   needs: ["clocks", "links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const deposed = await findLeader(arena);
     const { name } = deposed.node;
     const others = nodeNames(arena.system.nodes).filter((other) => other !== name);
@@ -144,7 +144,7 @@ const CLOCK_DRIFT: Nemesis = {
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const targets = await choose(arena, pick(arena.random, CHOICES));
     const rates = new Map(
       targets.map(({ name }) => [name, pick(arena.random, [0.5, 0.8, 1.25, 2])]),
@@ -161,7 +161,7 @@ const CLOCK_STROBE: Nemesis = {
   needs: ["clocks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
-  async strike(arena) {
+  async inject(arena) {
     const machines = arena.system.machines!;
     const targets = await choose(arena, pick(arena.random, CHOICES));
     const wallOffsetMs = jumpMs(arena.random);
@@ -205,7 +205,7 @@ const FULL_DISK: Nemesis = {
   needs: ["space"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
-  async strike(arena) {
+  async inject(arena) {
     const choice = pick(arena.random, CHOICES);
     const targets = await choose(arena, choice);
     return await injectMachineFault(
@@ -214,7 +214,7 @@ const FULL_DISK: Nemesis = {
       () => ({ quotaBytes: 0 }),
       choice,
       (now, before) => {
-        const times = now.noSpaceAnswers - before.noSpaceAnswers;
+        const times = now.noSpaceErrors - before.noSpaceErrors;
         return times > 0 ? `${times} out-of-space errors` : undefined;
       },
     );
@@ -227,7 +227,7 @@ const SLOW_DISK: Nemesis = {
   needs: ["disks"],
   layer: "machines",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const choice = pick(arena.random, CHOICES);
     const syncDelayMs = Math.round(between(arena.random, [20, 500]));
     const targets = await choose(arena, choice);

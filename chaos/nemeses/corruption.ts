@@ -81,14 +81,14 @@ const DAMAGE: Nemesis = {
   needs: ["processes", "graceful-stop", "files", "membership"],
   layer: "nodes",
   pace: { quietMs: [1000, 2000], faultMs: [0, 500] },
-  strike: (arena) => injectCorruption(arena),
+  inject: (arena) => injectCorruption(arena),
 };
 
 export const DAMAGE_SINGLES: readonly Nemesis[] = Object.keys(DAMAGES).map((way) => ({
   ...DAMAGE,
   name: `damage-${way}`,
   summary: `Corrupts files of a stopped minority, always with ${way}`,
-  strike: (arena) => injectCorruption(arena, way),
+  inject: (arena) => injectCorruption(arena, way),
 }));
 
 export const DAMAGE_NEMESES: readonly Nemesis[] = [DAMAGE];

@@ -73,7 +73,7 @@ export function commandNemesis(text: string): Nemesis {
     needs: [],
     layer: "machines",
     pace: { quietMs: [800, 2000], faultMs: [1200, 4000] },
-    async strike(arena): Promise<ActiveFault> {
+    async inject(arena): Promise<ActiveFault> {
       const [node] = await choose(arena, arena.random() < 0.5 ? "leader" : "one");
       const started = await run(begin, node!);
       return {

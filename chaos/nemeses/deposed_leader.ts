@@ -18,7 +18,7 @@ export const PAUSE_FAILOVER: Nemesis = {
   needs: ["links", "pauses"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [1500, 3000] },
-  async strike(arena) {
+  async inject(arena) {
     const { system, stopped } = arena;
     const deposed = await findLeader(arena);
     const { node } = deposed;
@@ -52,7 +52,7 @@ export const RESTART_FAILOVER: Nemesis = {
   needs: ["links", "processes"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [2500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const { system } = arena;
     const deposed = await findLeader(arena);
     const followers = system.nodes.filter((node) => node !== deposed.node);

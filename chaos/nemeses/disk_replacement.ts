@@ -11,7 +11,7 @@ const REPLACE: Nemesis = {
   needs: ["membership"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 300] },
-  async strike({ system, stopped }) {
+  async inject({ system, stopped }) {
     const membership = system.membership!;
     const replaced: string[] = [];
     for (const node of [...system.nodes]) {

@@ -48,7 +48,7 @@ const SLOW: Nemesis = {
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const isEven = arena.random() < EVEN;
     const isNarrow = isEven && arena.random() < 0.5;
     const effect = {
@@ -59,11 +59,11 @@ const SLOW: Nemesis = {
       ? `${effect.delayMs} ms + up to ${effect.jitterMs} ms${isNarrow ? ", limited bandwidth" : ""}`
       : "a different delay on each link";
     const links = await someLinks(arena);
-    const strike = await injectLinkFault(arena, links, effect, detail);
+    const fault = await injectLinkFault(arena, links, effect, detail);
     if (!isEven) {
       for (const link of links) await arena.system.links!.set([link], slowness(arena.random));
     }
-    return strike;
+    return fault;
   },
 };
 
@@ -87,18 +87,18 @@ export const LAG: Nemesis = {
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 3000] },
-  async strike(arena) {
+  async inject(arena) {
     const { system, random } = arena;
     const all = peerLinks(arena);
     const names = nodeNames(inTurn(arena, "links"));
     const delay = (delayMs: number) => ({ kind: "slow", delayMs, jitterMs: delayMs } as const);
-    const strike = await injectLinkFault(
+    const fault = await injectLinkFault(
       arena,
       all,
       delay(0),
       "each node's outgoing links in turn",
     );
-    if (strike === undefined) return undefined;
+    if (fault === undefined) return undefined;
     let isHealed = false;
     const rotate = async () => {
       for (let turn = 0; !isHealed; turn++) {
@@ -115,11 +115,11 @@ export const LAG: Nemesis = {
     // If the proxy fails, `heal` reports it.
     const rotating = rotate().catch(() => {});
     return {
-      ...strike,
+      ...fault,
       async heal() {
         isHealed = true;
         await rotating;
-        await strike.heal();
+        await fault.heal();
       },
     };
   },
@@ -131,7 +131,7 @@ const FLAKY: Nemesis = {
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const meanMs = Math.round(between(arena.random, [50, 600]));
     const effect: LinkEffect = arena.random() < 0.2 ? { kind: "reset" } : { kind: "flaky", meanMs };
     const detail = effect.kind === "reset"
@@ -151,7 +151,7 @@ export const LOST_REPLIES: Nemesis = {
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  strike: (arena) =>
+  inject: (arena) =>
     injectLinkFault(
       arena,
       peerLinks(arena),
@@ -167,7 +167,7 @@ const STALL: Nemesis = {
   layer: "links",
   // The range covers stalls both shorter and longer than the nodes' idle timeout.
   pace: { quietMs: [500, 1500], faultMs: [300, 2500] },
-  strike: async (arena) =>
+  inject: async (arena) =>
     await injectLinkFault(arena, await someLinks(arena), { kind: "hold" }, "stalled"),
 };
 
@@ -177,7 +177,7 @@ const LOSS: Nemesis = {
   needs: ["packet-loss"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const chance = pick(arena.random, [0.02, 0.1, 0.4]);
     const detail = `${100 * chance} % of packets`;
     return await injectLinkFault(arena, await someLinks(arena), { kind: "loss", chance }, detail);
@@ -190,7 +190,7 @@ const REPEAT: Nemesis = {
   needs: ["frames"],
   layer: "links",
   pace: { quietMs: [300, 1000], faultMs: [2000, 5000] },
-  strike: (arena) =>
+  inject: (arena) =>
     injectLinkFault(
       arena,
       peerLinks(arena),
@@ -217,26 +217,29 @@ const CLIENTS: Nemesis = {
   needs: ["slow-links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1000, 3000] },
-  async strike(arena) {
+  async inject(arena) {
     const targets = await choose(arena, pick(arena.random, ["one", "leader", "all"]));
     const links = targets.map(({ name }) => ({ from: CLIENT, to: name }));
     const { effect, detail } = pick(arena.random, CLIENT_EFFECTS);
-    const strike = await injectLinkFault(arena, links, effect, detail);
-    if (strike === undefined) return undefined;
+    const fault = await injectLinkFault(arena, links, effect, detail);
+    if (fault === undefined) return undefined;
     const crowds = targets.map(readFrontends).filter((frontends) => frontends !== undefined)
       .map((frontends) => new MisbehavingClients(frontends, arena.random, CROWD_COUNT));
     return {
-      ...strike,
+      ...fault,
       async verify() {
-        const bite = await strike.verify();
+        const effect = await fault.verify();
         const counts = crowds.flatMap(({ left }) => [...left.values()]);
         const left = counts.reduce((sum, count) => sum + count, 0);
         // Clients behind a gateway bypass the links, so abandoned responses also count as an
         // effect.
-        return { bit: bite.bit || left > 0, detail: `${bite.detail}, ${left} responses abandoned` };
+        return {
+          bit: effect.bit || left > 0,
+          detail: `${effect.detail}, ${left} responses abandoned`,
+        };
       },
       async heal() {
-        await Promise.all([strike.heal(), ...crowds.map((crowd) => crowd.end())]);
+        await Promise.all([fault.heal(), ...crowds.map((crowd) => crowd.end())]);
       },
     };
   },

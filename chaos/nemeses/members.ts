@@ -17,7 +17,7 @@ const MEMBERSHIP: Nemesis = {
   needs: ["membership"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 500] },
-  async strike({ system, random }) {
+  async inject({ system, random }) {
     const membership = system.membership!;
     const [spare] = membership.spares;
     if (spare === undefined) return undefined;
@@ -46,7 +46,7 @@ const TRANSFER: Nemesis = {
   needs: ["moves"],
   layer: "nodes",
   pace: { quietMs: [300, 1000], faultMs: [0, 300] },
-  async strike({ system, random, stopped }) {
+  async inject({ system, random, stopped }) {
     const membership = system.membership!;
     const done: string[] = [];
     for (let i = 0; i < TRANSFERS && !stopped(); i++) {
@@ -69,7 +69,7 @@ const MOVE: Nemesis = {
   needs: ["moves", "membership"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 300] },
-  async strike({ system, random, stopped }) {
+  async inject({ system, random, stopped }) {
     const membership = system.membership!;
     await membership.settled(CHANGE_TIMEOUT_MS);
     // If every node holds every partition, a move needs an additional node.

@@ -186,7 +186,7 @@ const PARTITION: Nemesis = {
   needs: ["links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [1200, 4000] },
-  strike(arena) {
+  inject(arena) {
     // A ring of three nodes has no link to cut.
     const shapes = Object.keys(SHAPES).filter((shape) =>
       shape !== "ring" || arena.system.nodes.length > 3
@@ -199,7 +199,7 @@ export const PARTITION_SINGLES: readonly Nemesis[] = Object.keys(SHAPES).map((sh
   ...PARTITION,
   name: `partition-${shape}`,
   summary: `Partitions the network, always with the shape ${shape}`,
-  strike: (arena) => injectPartition(arena, shape),
+  inject: (arena) => injectPartition(arena, shape),
 }));
 
 /** Time allowed for the writes in flight at a follower to complete. */
@@ -213,7 +213,7 @@ export const PARTITION_FOLLOWER: Nemesis = {
   ...PARTITION,
   name: "partition-follower",
   summary: "Isolates a node that is not the leader, and sends it only reads",
-  async strike(arena) {
+  async inject(arena) {
     const names = nodeNames(arena.system.nodes);
     // Without a reported leader, the first node is the most likely one.
     const leader = (await arena.system.leader())?.name ?? names[0]!;

@@ -57,7 +57,7 @@ const POWER_CUT: Nemesis = {
   needs: ["processes", "disks"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [200, 1500] },
-  async strike(arena) {
+  async inject(arena) {
     const machines = arena.system.machines!;
     const choice = pick(arena.random, CHOICES);
     const targets = await choose(arena, choice);
@@ -73,7 +73,7 @@ const FAILING_SYNC: Nemesis = {
   needs: ["processes", "disks"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [200, 1500] },
-  async strike(arena) {
+  async inject(arena) {
     const machines = arena.system.machines!;
     const choice = pick(arena.random, CHOICES);
     const targets = await choose(arena, choice);

@@ -81,7 +81,7 @@ const KILL: Nemesis = {
   needs: ["processes"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [500, 2500] },
-  strike: (arena) => kill(arena, pick(arena.random, CHOICES)),
+  inject: (arena) => kill(arena, pick(arena.random, CHOICES)),
 };
 
 const PAUSE: Nemesis = {
@@ -90,7 +90,7 @@ const PAUSE: Nemesis = {
   needs: ["pauses"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [500, 3000] },
-  strike: (arena) => pause(arena, pick(arena.random, CHOICES)),
+  inject: (arena) => pause(arena, pick(arena.random, CHOICES)),
 };
 
 /** Variants of `kill` and `pause` with a fixed choice of targets. */
@@ -99,13 +99,13 @@ export const PROCESS_SINGLES: readonly Nemesis[] = CHOICES.flatMap((choice) => [
     ...KILL,
     name: `kill-${choice}`,
     summary: `SIGKILL, always to: ${choice}`,
-    strike: (arena: NemesisContext) => kill(arena, choice),
+    inject: (arena: NemesisContext) => kill(arena, choice),
   },
   {
     ...PAUSE,
     name: `pause-${choice}`,
     summary: `SIGSTOP, always to: ${choice}`,
-    strike: (arena: NemesisContext) => pause(arena, choice),
+    inject: (arena: NemesisContext) => pause(arena, choice),
   },
 ]);
 
@@ -115,7 +115,7 @@ const RESTART: Nemesis = {
   needs: ["processes", "graceful-stop"],
   layer: "nodes",
   pace: { quietMs: [500, 1500], faultMs: [0, 0] },
-  async strike(arena) {
+  async inject(arena) {
     const { system, random } = arena;
     const targets = shuffled(random, system.nodes);
     const codes: number[] = [];
@@ -144,7 +144,7 @@ const SWIZZLE: Nemesis = {
   needs: ["processes"],
   layer: "nodes",
   pace: { quietMs: [800, 2000], faultMs: [300, 1500] },
-  async strike(arena) {
+  async inject(arena) {
     const { system, random, stopped } = arena;
     const pauses = random() < 0.5;
     const count = 2 + Math.floor(random() * (system.nodes.length - 1));

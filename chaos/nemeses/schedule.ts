@@ -110,19 +110,19 @@ class Schedule {
     const { system, pace, awaitFailover, beforeHeal, onTurnEnd } = this.#options;
     await this.#options.beforeStrike?.(nemesis.name);
     const atMs = performance.now();
-    const strike = await nemesis.strike(arena);
-    if (strike === undefined) return false;
-    const { targets, deposed, clocks } = strike;
+    const fault = await nemesis.inject(arena);
+    if (fault === undefined) return false;
+    const { targets, deposed, clocks } = fault;
     const place = this.faults.length;
     const fixed = { kind: nemesis.name, targets, atMs, ...clocks && { clocks } };
     const report = (fault: Omit<Fault, keyof typeof fixed>) => {
       this.faults[place] = { ...fixed, ...fault, ...deposed?.isGuess && { isGuess: true } };
       this.#options.onFault?.(this.faults[place], place);
     };
-    report({ untilMs: Infinity, bit: false, detail: strike.detail });
+    report({ untilMs: Infinity, bit: false, detail: fault.detail });
     const sinceMs = performance.now();
     let failover: Failover | undefined;
-    let bite: FaultEffect;
+    let effect: FaultEffect;
     let repeats: boolean;
     try {
       [failover] = await Promise.all([
@@ -132,24 +132,24 @@ class Schedule {
           arena.stopped,
         ),
       ]);
-      bite = await awaitEffect(strike, arena.stopped);
+      effect = await awaitEffect(fault, arena.stopped);
       repeats = deposed?.isGuess === true && failover?.hasStalled === false &&
         turn < system.nodes.length;
       if (failover?.isObserved === false) guessAgain(system, deposed!.node);
       if (!repeats) onTurnEnd?.(nemesis.name);
       beforeHeal?.(this.faults[place]!, sinceMs);
     } finally {
-      await strike.heal();
+      await fault.heal();
     }
     const details = [
-      strike.detail,
+      fault.detail,
       deposed?.isGuess && "no leader is reported, so the nodes are taken in turn",
-      bite.detail,
+      effect.detail,
       failover && `${failover.isObserved ? "another" : "no other"} node acknowledged a write`,
     ];
     report({
       untilMs: performance.now(),
-      bit: bite.bit,
+      bit: effect.bit,
       detail: details.filter(Boolean).join("; "),
       ...failover && { failover: failover.isObserved },
     });
@@ -158,11 +158,11 @@ class Schedule {
 }
 
 /** Waits, for at most `EXTENSION_MS`, until a fault has taken effect. */
-async function awaitEffect(strike: ActiveFault, stopped: () => boolean): Promise<FaultEffect> {
+async function awaitEffect(fault: ActiveFault, stopped: () => boolean): Promise<FaultEffect> {
   const deadlineMs = performance.now() + EXTENSION_MS;
   for (;;) {
-    const bite = await strike.verify();
-    if (bite.bit || stopped() || performance.now() > deadlineMs) return bite;
+    const effect = await fault.verify();
+    if (effect.bit || stopped() || performance.now() > deadlineMs) return effect;
     await sleepUnlessAborted(VERIFY_INTERVAL_MS, stopped);
   }
 }

@@ -17,7 +17,7 @@ export const STALE_FAILOVER: Nemesis = {
   needs: ["links"],
   layer: "links",
   pace: { quietMs: [500, 1500], faultMs: [2500, 4000] },
-  async strike(arena) {
+  async inject(arena) {
     const { links: controls } = arena.system;
     const names = nodeNames(inTurn(arena, "links"));
     const deposed = { ...await findLeader(arena), afterMs: BEHIND_MS + SWAP_MS };
@@ -25,13 +25,13 @@ export const STALE_FAILOVER: Nemesis = {
     const [follower, ...others] = names.filter((name) => name !== leader);
     if (follower === undefined) return undefined;
     const [followerLinks, leaderLinks] = [between([follower], others), between([leader], others)];
-    const strike = await injectLinkFault(
+    const fault = await injectLinkFault(
       arena,
       [...between([follower], [leader]), ...followerLinks],
       { kind: "blackhole" },
       `${follower} is isolated, then ${leader}`,
     );
-    if (strike === undefined) return undefined;
+    if (fault === undefined) return undefined;
     let isHealed = false;
     const swap = async () => {
       await sleepUnlessAborted(BEHIND_MS, () => isHealed);
@@ -42,13 +42,13 @@ export const STALE_FAILOVER: Nemesis = {
     // If the links cannot be controlled, `heal` reports it.
     const swapping = swap().catch(() => {});
     return {
-      ...strike,
+      ...fault,
       deposed,
       async heal() {
         isHealed = true;
         await swapping;
         await controls!.set(leaderLinks, undefined);
-        await strike.heal();
+        await fault.heal();
       },
     };
   },

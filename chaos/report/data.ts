@@ -166,11 +166,11 @@ function toColumns(record: RunRecord, kinds: readonly string[]): CallColumns {
 
 /** Returns the indexes of the calls in the counterexample and in the workload's violations. */
 function findViolationCalls({ judgement, calls }: RunRecord, { anomalies }: RunResults): number[] {
-  const { verdict, operations, flaws } = judgement;
+  const { verdict, operations, violations } = judgement;
   const places = new Set([
     ...anomalies?.calls ?? [],
     ...(verdict?.counterexample?.operations ?? []).map((id) => operations[id]!.call),
-    ...flaws.slice(0, MARKS_MAX).flatMap((violation) => violation.calls),
+    ...violations.slice(0, MARKS_MAX).flatMap((violation) => violation.calls),
   ]);
   return calls.flatMap(({ call }, i) => places.has(call) ? [i] : []).slice(0, MARKS_MAX);
 }

@@ -32,7 +32,7 @@ const SCRIPTS = [
 ];
 
 function why(data: ReportData): string {
-  const { valid, reason, flaws, anomalies, warning, checker } = data.results;
+  const { valid, reason, flaws: violations, anomalies, warning, checker } = data.results;
   const box = (tone: string, title: string, html: string) =>
     `<div class="why ${tone}"><b>${title}</b>${html}</div>`;
   const caveat = warning === undefined || reason.includes(warning)
@@ -42,7 +42,7 @@ function why(data: ReportData): string {
   if (anomalies === undefined) {
     return box("unknown", "Why this run is inconclusive", escapeHtml(reason)) + caveat;
   }
-  const items = flaws.slice(0, 8).map(({ message }) => `<li>${escapeHtml(message)}</li>`);
+  const items = violations.slice(0, 8).map(({ message }) => `<li>${escapeHtml(message)}</li>`);
   const illegal = checker?.verdict === "illegal" ? " The history cannot be linearized." : "";
   return box(
     "violated",

@@ -12,7 +12,7 @@ import { reportPage } from "./page.ts";
 import { formatTitle, formatVerdict } from "./format.ts";
 
 export function buildResults(record: RunRecord): RunResults {
-  const { verdict, flaws } = record.judgement;
+  const { verdict, violations } = record.judgement;
   const anomalies = summarizeAnomalies(record.judgement, record.calls, record.faults);
   const warning = record.valid === false
     ? undefined
@@ -39,7 +39,7 @@ export function buildResults(record: RunRecord): RunResults {
     ...(warning && { warning }),
     ...(record.waived && { waived: record.waived }),
     ...(record.passed && { passed: record.passed }),
-    flaws,
+    flaws: violations,
     figures: record.figures ?? [],
     ...(verdict === undefined ? {} : {
       checker: {

@@ -19,15 +19,15 @@ export function buggySystem(name: typeof BUGGY_SYSTEMS[number]): SystemKind {
     command: (place, layout) =>
       denoCommand(PERMISSIONS, NODE, [
         ...[name, place.name, place.http, place.dataDir],
-        layout.places.map((other) =>
+        layout.locations.map((other) =>
           other.name === place.name ? other.http : layout.dialAddress(place.name, other.name)
         ).join(","),
       ]),
-    status: (_, { places }) =>
+    status: (_, { locations }) =>
       Promise.resolve([{
         partition: "1",
         term: 1,
-        leader: name === "wrong-lww" ? undefined : places[0]!.name,
+        leader: name === "wrong-lww" ? undefined : locations[0]!.name,
       }]),
     versions: () => Promise.resolve({ deno: Deno.version.deno }),
   };

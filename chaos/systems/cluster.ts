@@ -29,7 +29,7 @@ export interface SystemKind {
   /** HTTP path that returns 2xx when a node is ready. */
   readonly readyPath: string;
   /** If true, any response from `readyPath` means ready, whatever its status. Default: false. */
-  readonly anyAnswer?: boolean;
+  readonly anyResponse?: boolean;
   /**
    * Returns the command that starts a node. `joining` is true unless the node is an initial member.
    */
@@ -138,13 +138,13 @@ export class Cluster implements System {
     if (layout.links.some(({ framed }) => framed)) linked.push("frames");
     if (kind.abilities.includes("processes")) linked.push("pauses");
     this.abilities = new Set([...kind.abilities, ...linked]);
-    this.#everyone = layout.places.map((place, i): ClusterNode => {
+    this.#everyone = layout.locations.map((place, i): ClusterNode => {
       const onOwnEnd = (code: number) => this.#onUnexpectedExit(this.#everyone[i]!, code);
       const process = kind.process?.(place, onOwnEnd) ?? new NodeProcess(place.logFile, onOwnEnd);
       return new ClusterNode(place, i >= nodes, process);
     });
     this.#members = this.#everyone.slice(0, nodes);
-    this.readReplicas = this.#everyone.slice(layout.places.length - (options.readReplicas ?? 0));
+    this.readReplicas = this.#everyone.slice(layout.locations.length - (options.readReplicas ?? 0));
     this.machines = kind.machines?.(this);
     this.membership = kind.membership?.(this);
   }
@@ -230,7 +230,7 @@ export class Cluster implements System {
   }
 
   async ready(timeoutMs: number): Promise<void> {
-    const { readyPath, anyAnswer = false } = this.#options.kind;
+    const { readyPath, anyResponse = false } = this.#options.kind;
     const before = this.ends.length;
     const wait = async (node: ClusterNode) => {
       const url = `http://${node.directHttp}${readyPath}`;
@@ -244,7 +244,7 @@ export class Cluster implements System {
           );
         }
         last = await statusAt(url);
-        return last !== undefined && (anyAnswer || (last >= 200 && last < 300));
+        return last !== undefined && (anyResponse || (last >= 200 && last < 300));
       };
       try {
         await until(`${node.name} serves (${node.logFile})`, timeoutMs, serves);

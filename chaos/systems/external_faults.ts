@@ -131,7 +131,7 @@ class OutsideMachines implements Machines {
     const isFull = this.#disks?.isFull(this.#cluster.own(node).dataDir) === true;
     const noSpaceResponses = (this.#full.get(node.name) ?? 0) + (isFull ? 1 : 0);
     this.#full.set(node.name, noSpaceResponses);
-    const none = { noSpaceAnswers: noSpaceResponses, delayedSyncs: 0, failedSyncs: 0 };
+    const none = { noSpaceErrors: noSpaceResponses, delayedSyncs: 0, failedSyncs: 0 };
     try {
       return {
         ...none,

@@ -41,7 +41,7 @@ export class FaultyMachines implements Machines {
   }
 
   counters(given: SystemNode): Promise<MachineCounters> {
-    const none = { noSpaceAnswers: 0, delayedSyncs: 0, failedSyncs: 0, wallErrorMs: 0 };
+    const none = { noSpaceErrors: 0, delayedSyncs: 0, failedSyncs: 0, wallErrorMs: 0 };
     const { status } = machineFiles(this.#cluster.own(given).dataDir);
     return Promise.resolve(readJson<MachineStatus>(status) ?? none);
   }

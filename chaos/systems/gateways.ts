@@ -28,13 +28,16 @@ export function withGateways(layout: Layout): {
   readonly layout: Layout;
   readonly fronts: readonly Front[];
 } {
-  const ports = takePorts(layout.places.length);
+  const ports = takePorts(layout.locations.length);
   const listen = (place: number) => `127.0.0.1:${ports[place]}`;
   return {
     layout: {
       ...layout,
-      places: layout.places.map((place, i) => ({ ...place, clientHttp: listen(i) })),
+      locations: layout.locations.map((place, i) => ({ ...place, clientHttp: listen(i) })),
     },
-    fronts: layout.places.map(({ clientHttp }, i) => ({ listen: listen(i), target: clientHttp })),
+    fronts: layout.locations.map(({ clientHttp }, i) => ({
+      listen: listen(i),
+      target: clientHttp,
+    })),
   };
 }

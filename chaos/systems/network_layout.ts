@@ -27,7 +27,7 @@ export interface NodeLocation {
 
 /** The nodes of a run and the links between them. */
 export interface Layout {
-  readonly places: readonly NodeLocation[];
+  readonly locations: readonly NodeLocation[];
   /** Proxied links. Empty if there is no proxy. */
   readonly links: readonly ProxiedLink[];
   /** Returns the address that `from` must dial to reach `to`, or its additional port `port`. */
@@ -117,7 +117,7 @@ export function loopbackLayout(
       ? extraAddress(to, port, from)
       : proxied.find((link) => link.from === from && link.to === to)?.listen ??
         (from === CLIENT ? httpOf(to) : peerOf(to));
-  const places = names.map((name) => ({
+  const locations = names.map((name) => ({
     name,
     http: httpOf(name),
     peer: peerOf(name),
@@ -127,7 +127,7 @@ export function loopbackLayout(
     dataDir: `${dir}/${name}`,
     logFile: `${dir}/${name}.log`,
   }));
-  return { places, links: [...proxied, ...extraLinks], dialAddress };
+  return { locations, links: [...proxied, ...extraLinks], dialAddress };
 }
 
 const HTTP_PORT = 7001;
@@ -140,7 +140,7 @@ export function networkLayout(
   dir: string,
   network: LinkShape & { readonly addresses: ReadonlyMap<string, string> },
 ): Layout {
-  const places = names.map((name) => {
+  const locations = names.map((name) => {
     const address = network.addresses.get(name)!;
     const http = `${address}:${HTTP_PORT}`;
     const peer = network.peersByHttp ? http : `${address}:${PEER_PORT}`;
@@ -158,9 +158,9 @@ export function networkLayout(
     };
   });
   const dialAddress = (from: string, to: string, port?: string) => {
-    const place = places.find(({ name }) => name === to)!;
+    const place = locations.find(({ name }) => name === to)!;
     if (port !== undefined) return `${network.addresses.get(to)}:${place.ports[port]}`;
     return from === CLIENT ? place.http : place.peer;
   };
-  return { places, links: [], dialAddress };
+  return { locations, links: [], dialAddress };
 }

@@ -46,10 +46,10 @@ function nodeArgs(
   first: readonly string[],
   joining: boolean,
 ): string[] {
-  const others = layout.places.filter((place) => place.name !== name);
+  const others = layout.locations.filter((place) => place.name !== name);
   const overrides = others.filter((other) => layout.dialAddress(name, other.name) !== other.peer)
     .map((other) => `${other.peer}=${layout.dialAddress(name, other.name)}`);
-  const founders = layout.places.filter((place) => first.includes(place.name));
+  const founders = layout.locations.filter((place) => first.includes(place.name));
   return [
     ...["--name", name, "--data", dataDir, "--http", http, "--peer", peer, "--lifeline", "stdin"],
     ...["--advertise-http", clientHttp],

@@ -14,7 +14,7 @@ export function viaFrontend(
   plain: Layout,
 ): { kind: SystemKind; layout: Layout } {
   const { layout, fronts } = withGateways(plain);
-  const ports = name === "pontoon-redis" ? takePorts(2 * plain.places.length) : [];
+  const ports = name === "pontoon-redis" ? takePorts(2 * plain.locations.length) : [];
   const frontends = Array.from(ports, (port) => `127.0.0.1:${port}`);
   const gateways = fronts.map(({ listen, target }, i) => ({
     listen,
@@ -26,8 +26,8 @@ export function viaFrontend(
     features: CAPABILITIES[name].features,
     companion: gatewayCommand(name.slice("pontoon-".length), gateways),
     command: (place, _, joining) => {
-      const i = plain.places.findIndex((one) => one.name === place.name);
-      const { args, ...rest } = nodes.command(plain.places[i]!, plain, joining);
+      const i = plain.locations.findIndex((one) => one.name === place.name);
+      const { args, ...rest } = nodes.command(plain.locations[i]!, plain, joining);
       const flags = ["--redis", frontends[2 * i]!, "--redis-cluster", frontends[2 * i + 1]!];
       return { ...rest, args: frontends.length === 0 ? args : [...args, ...flags] };
     },

@@ -143,7 +143,7 @@ class BankRun implements WorkloadRun {
     }
   }
 
-  look({ input }: Call): Call {
+  readBack({ input }: Call): Call {
     return this.#read((input as unknown as GroupTxn).group);
   }
 
@@ -155,7 +155,7 @@ class BankRun implements WorkloadRun {
     await this.#sdk?.close();
   }
 
-  flaws({ calls }: RecordedRun): readonly Violation[] {
+  violations({ calls }: RecordedRun): readonly Violation[] {
     const violations: Violation[] = [];
     for (const { kind, outcome, input, call } of calls) {
       if (kind !== "read" || outcome?.type !== "ok") continue;

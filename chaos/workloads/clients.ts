@@ -54,7 +54,7 @@ const OPEN_MAX = { writer: 4, reader: 12 };
 /** Number of recent reads that can be repeated. */
 const REMEMBERED_MAX = 50_000;
 /** Probability that a moving client follows a successful call with a read on the next node. */
-const LOOK = 0.7;
+const READ_BACK_CHANCE = 0.7;
 
 function habitOf({ habit }: ClientOptions, client: number): ClientHabit {
   return habit === "mixed" ? CLIENT_HABITS[1 + client % 3]! : habit;
@@ -184,11 +184,12 @@ export class Clients {
             open.delete(pending), () => hasFailed = true);
         }
         calls++;
-        const look = moves && outcome?.type === "ok" && !stopped() && random() < LOOK
-          ? this.#run.look?.(call)
-          : undefined;
-        if (look === undefined) break;
-        [call, at] = [look, at + 1];
+        const readBack =
+          moves && outcome?.type === "ok" && !stopped() && random() < READ_BACK_CHANCE
+            ? this.#run.readBack?.(call)
+            : undefined;
+        if (readBack === undefined) break;
+        [call, at] = [readBack, at + 1];
       }
       if (outcome === undefined || outcome.type === "info") process = this.#recorder.process();
       const tookMs = performance.now() - startMs;

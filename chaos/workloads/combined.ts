@@ -82,9 +82,9 @@ class CombinedRun implements WorkloadRun {
     part?.run.saw?.(own!, outcome);
   }
 
-  look(call: Call): Call | undefined {
+  readBack(call: Call): Call | undefined {
     const [part, own] = this.#origins.get(call)!;
-    const read = part.run.look?.(own);
+    const read = part.run.readBack?.(own);
     return read && this.#tag(part, read);
   }
 

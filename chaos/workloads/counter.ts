@@ -46,7 +46,7 @@ class CounterRun implements WorkloadRun {
   conclude({ calls, finalFrom }: RecordedRun): Conclusion {
     const added = calls.filter(({ kind, outcome }) => kind === "add" && outcome?.type === "ok");
     return {
-      flaws: this.#counters.flatMap((counter) => findMiscounts(calls, counter, finalFrom)),
+      violations: this.#counters.flatMap((counter) => findMiscounts(calls, counter, finalFrom)),
       holds: "no addition was lost or counted twice",
       figures: [{
         label: "additions",
@@ -124,7 +124,7 @@ export function findMiscounts(
       outcome?.type === "ok" && Number(outcome.output) < acknowledged
     );
   const isRetried = own.some((call) => inputOf(call).by !== undefined && call.attempts > 1);
-  const moments = own.flatMap((call) => [
+  const instants = own.flatMap((call) => [
     { at: call.call, call, isEnd: false },
     ...(call.return === undefined ? [] : [{ at: call.return, call, isEnd: true }]),
   ]).sort((a, b) => a.at - b.at);
@@ -134,7 +134,7 @@ export function findMiscounts(
   let surely = 0;
   let perhaps = 0;
   let highest: Seen | undefined;
-  for (const { call, isEnd } of moments) {
+  for (const { call, isEnd } of instants) {
     const { by = 0 } = inputOf(call);
     if (!isEnd) {
       perhaps += by;

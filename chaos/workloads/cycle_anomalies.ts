@@ -7,7 +7,7 @@ import type { RecordedCall, Violation } from "./types.ts";
 /** Extracts the micro-operations of a call, as requested and as completed. */
 export interface StepExtractor {
   asked(call: RecordedCall): Json;
-  answered(call: RecordedCall, output: Json): Json;
+  completed(call: RecordedCall, output: Json): Json;
 }
 
 /** Common names of Adya's and Elle's anomalies, by prefix. */
@@ -53,7 +53,7 @@ export function findCycleAnomalies(
     if (outcome === undefined || returned === undefined) continue;
     places.set(returned, recorded);
     const reported = outcome.type === "ok"
-      ? { value: steps.answered(recorded, outcome.output) }
+      ? { value: steps.completed(recorded, outcome.output) }
       : {};
     events.push({ process, type: outcome.type, index: returned, ...reported });
   }

@@ -33,7 +33,7 @@ export class Rotation {
   }
 
   /** The active entries. */
-  get places(): readonly Slot[] {
+  get slots(): readonly Slot[] {
     return this.#places;
   }
 

@@ -95,7 +95,7 @@ export function requestCall(
   kind: string,
   input: Json,
   request: Request,
-  report: (answer: Decided) => Json,
+  report: (response: Decided) => Json,
   attemptsMax?: number,
 ): Call {
   return {

@@ -35,7 +35,10 @@ const ATTEMPTS_MAX = 4;
 const ROUNDS_MAX = 6;
 
 /** Applies `steps` to `lists`, modifying them, and returns the steps with the reads filled in. */
-function answered(steps: readonly ListStep[], lists: ReadonlyMap<string, number[]>): ListStep[] {
+function completeSteps(
+  steps: readonly ListStep[],
+  lists: ReadonlyMap<string, number[]>,
+): ListStep[] {
   return steps.map(([f, key, element]): ListStep => {
     const list = lists.get(key)!;
     if (f === "r") return [f, key, [...list]];
@@ -54,20 +57,20 @@ function transact(
   const changed = [...new Set(steps.flatMap(([f, key]) => f === "append" ? [key] : []))];
   // Applied indexes of different partitions are not comparable.
   const places = isTagged(group) ? appliedPosition : () => ({});
-  const look = { f: "txn", then: keys.map((key) => ({ kind: "get", key } as const)) } as const;
+  const read = { f: "txn", then: keys.map((key) => ({ kind: "get", key } as const)) } as const;
   return {
     kind: changed.length === 0 ? "read" : "append",
     input: { f: "txn", group, value: steps as unknown as Json },
     async perform(session): Promise<Outcome> {
       for (let round = 0; round < ROUNDS_MAX; round++) {
-        const before = await session.persist(txnRequest(look), session.id, readsMax);
+        const before = await session.persist(txnRequest(read), session.id, readsMax);
         // The call has written nothing, so it definitely failed.
         if (before.kind !== "decided") return { type: "fail", error: before.error };
-        const found = txnOutput(look, before).results as readonly TxnStepResult[];
+        const found = txnOutput(read, before).results as readonly TxnStepResult[];
         const lists = new Map(
           keys.map((key, i) => [key, [...(found[i]!.value ?? []) as number[]]]),
         );
-        const output = answered(steps, lists) as unknown as Json;
+        const output = completeSteps(steps, lists) as unknown as Json;
         if (changed.length === 0) return { type: "ok", output, ...places(before) };
         const input = {
           f: "txn",
@@ -153,7 +156,7 @@ class ListAppendRun implements WorkloadRun {
     await this.#sdk?.close();
   }
 
-  look({ input }: Call): Call {
+  readBack({ input }: Call): Call {
     return this.#readAll((input as { readonly group: string }).group);
   }
 
@@ -161,7 +164,7 @@ class ListAppendRun implements WorkloadRun {
     return Array.from({ length: this.#groups.begun }, (_, i) => this.#readAll(`${GROUP}${i}`, 50));
   }
 
-  flaws({ calls }: RecordedRun): readonly Violation[] {
+  violations({ calls }: RecordedRun): readonly Violation[] {
     return cyclesIn(calls);
   }
 }

@@ -46,7 +46,7 @@ export function cyclesIn(
     (events) => checkTransactions(events, { model: "list-append", consistency }),
     {
       asked: ({ input }) => (input as { readonly value: Json }).value,
-      answered: (_call, output) => output,
+      completed: (_call, output) => output,
     },
   );
 }

@@ -43,7 +43,7 @@ const LAST_ATTEMPTS_MAX = 50;
  * An accepted guarded write: its applied index (0 if not reported), its fencing token, and its
  * request and response times in milliseconds since the start of the run.
  */
-type Write = readonly [applied: number, token: number, sentMs?: number, answeredMs?: number];
+type Write = readonly [applied: number, token: number, sentMs?: number, respondedMs?: number];
 
 interface Held {
   readonly lock: string;
@@ -166,13 +166,13 @@ class LockRun implements WorkloadRun {
     }
     if (this.#isPlain) {
       return {
-        flaws: violations,
+        violations,
         holds: "one holder at a time, with increasing tokens",
         figures: [],
       };
     }
     return {
-      flaws: violations,
+      violations,
       holds: "one holder at a time, no write with a stale token, and every increment counted once",
       figures: [
         {
@@ -216,9 +216,9 @@ function findOldTokens(held: readonly RecordedCall[], lock: string): Violation[]
   const own = held.filter((call) => lockOf(call) === lock);
   const isReported = own.every((call) => heldBy(call).writes.every(([applied]) => applied > 0));
   const writes = own.flatMap((call) =>
-    heldBy(call).writes.map(([applied, token, sentMs = 0, answeredMs = Infinity]) => ({
+    heldBy(call).writes.map(([applied, token, sentMs = 0, respondedMs = Infinity]) => ({
       begin: isReported ? applied : sentMs,
-      end: isReported ? applied : answeredMs,
+      end: isReported ? applied : respondedMs,
       token,
       call,
     }))

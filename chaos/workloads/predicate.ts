@@ -83,7 +83,7 @@ class PredicateRun implements WorkloadRun {
     });
   }
 
-  look({ input }: Call): Call {
+  readBack({ input }: Call): Call {
     return this.#call({ f: "read", group: (input as unknown as Input).group });
   }
 
@@ -96,7 +96,7 @@ class PredicateRun implements WorkloadRun {
     return this.#sdk.close();
   }
 
-  flaws({ calls }: RecordedRun): readonly Violation[] {
+  violations({ calls }: RecordedRun): readonly Violation[] {
     return calls.flatMap(({ input, outcome, call }) => {
       if (outcome?.type !== "ok" || (outcome.output as number[]).length <= QUOTA) return [];
       const { group } = input as unknown as Input;

@@ -91,7 +91,7 @@ class QueueRun implements WorkloadRun {
       kind === "take" && outcome?.type === "ok" && outcome.output !== null
     );
     return {
-      flaws: this.#queues.flatMap((queue) => checkQueue(calls, queue)),
+      violations: this.#queues.flatMap((queue) => checkQueue(calls, queue)),
       holds: "no job was lost or delivered twice",
       figures: [{ label: "jobs", value: given.length.toLocaleString("en"), note: "delivered" }],
     };

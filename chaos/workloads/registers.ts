@@ -119,7 +119,7 @@ class KeyRun implements WorkloadRun {
     this.#keys[place] = `${key.split(".")[0]}.${this.#retired.push(key)}`;
   }
 
-  look({ input }: Call): Call | undefined {
+  readBack({ input }: Call): Call | undefined {
     const { f, key } = input as unknown as KvInput;
     return f === "get" && this.#random() < ENOUGH ? undefined : this.#read(String(key));
   }

@@ -175,7 +175,7 @@ export function registerCycles(
       }),
     {
       asked: (call) => requestedSteps(call, versions) as unknown as Json,
-      answered: (call, output) => completedSteps(call, output, versions) as unknown as Json,
+      completed: (call, output) => completedSteps(call, output, versions) as unknown as Json,
     },
   );
   if (!versions.read.isSubsetOf(versions.written)) return violations;

@@ -145,7 +145,7 @@ class ScanRun implements WorkloadRun {
     });
   }
 
-  flaws({ calls }: RecordedRun): readonly Violation[] {
+  violations({ calls }: RecordedRun): readonly Violation[] {
     return calls.flatMap((call) => {
       if (call.kind !== "page" || call.outcome?.type !== "ok") return [];
       const message = checkPage(

@@ -94,13 +94,13 @@ export class Session {
     body: Readonly<Record<string, Json>>,
     timeoutMs: number,
   ): Promise<
-    { readonly node: string; readonly answer: Readonly<Record<string, Json>> | undefined }
+    { readonly node: string; readonly response: Readonly<Record<string, Json>> | undefined }
   > {
     const { pick, ask } = this.#options;
     this.#attempts++;
     // Use the call's first node throughout, because results are attributed to that node.
     const { name } = pick(0);
-    return { node: name, answer: await ask!(name, body, timeoutMs) };
+    return { node: name, response: await ask!(name, body, timeoutMs) };
   }
 
   /** Sends a request once. */

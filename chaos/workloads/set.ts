@@ -14,7 +14,7 @@ import type { Call, WorkloadDefinition, WorkloadRun, WorkloadSettings } from "./
 
 /** Elements per set. A read names all of them, and a transaction is limited to 128 operations. */
 const ELEMENTS = 16;
-const LOOKS_MAX = 24;
+const READS_MAX = 24;
 
 /** Returns the checker's set model, partitioned by set name. Inputs are `{f, set, value}`. */
 function setsByName(): AnyModel {
@@ -60,7 +60,7 @@ interface ActiveSet {
   added: number;
   readonly removable: number[];
   /** Read-only calls remaining before the set may be replaced. */
-  looksLeft: number;
+  readsLeft: number;
 }
 
 class SetRun implements WorkloadRun {
@@ -77,7 +77,7 @@ class SetRun implements WorkloadRun {
   #begin(): ActiveSet {
     const name = `set${this.#names.length}`;
     this.#names.push(name);
-    return { name, added: 0, removable: [], looksLeft: LOOKS_MAX };
+    return { name, added: 0, removable: [], readsLeft: READS_MAX };
   }
 
   next(): Call {
@@ -92,13 +92,13 @@ class SetRun implements WorkloadRun {
       const [element] = life.removable.splice(draw(this.#random, life.removable.length), 1);
       return onElement("remove", life.name, element!);
     }
-    if (--life.looksLeft < 0 && life.added === ELEMENTS) this.#lives[at] = this.#begin();
+    if (--life.readsLeft < 0 && life.added === ELEMENTS) this.#lives[at] = this.#begin();
     return dice < 0.7
       ? onElement("contains", life.name, draw(this.#random, ELEMENTS))
       : read(life.name);
   }
 
-  look({ input }: Call): Call {
+  readBack({ input }: Call): Call {
     const { set, value } = input as { readonly set: string; readonly value?: number };
     return value === undefined ? read(set) : onElement("contains", set, value);
   }

@@ -129,9 +129,12 @@ class TtlRun implements WorkloadRun {
     );
   }
 
-  flaws(evidence: RecordedRun): readonly Violation[] {
+  violations(evidence: RecordedRun): readonly Violation[] {
     return this.#check(evidence).violations;
   }
+
+  /** The released name of `violations`. */
+  readonly flaws = this.violations;
 
   waived(evidence: RecordedRun): Waivers {
     return this.#check(evidence).waived;

@@ -128,11 +128,11 @@ class TxnRun implements WorkloadRun {
     }
   }
 
-  look({ input }: Call): Call {
+  readBack({ input }: Call): Call {
     return readAll((input as { readonly group: string }).group, false);
   }
 
-  flaws({ calls }: RecordedRun): readonly Violation[] {
+  violations({ calls }: RecordedRun): readonly Violation[] {
     return registerCycles(calls);
   }
 

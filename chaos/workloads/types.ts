@@ -107,7 +107,7 @@ export interface Violation {
 
 /** Result of a workload that has no linearizability model. */
 export interface Conclusion {
-  readonly flaws: readonly Violation[];
+  readonly violations: readonly Violation[];
   /** Property that was established if there is no violation. It completes the verdict sentence. */
   readonly holds: string;
   /** Reason why the check was inconclusive, if it was. */
@@ -133,16 +133,16 @@ export interface WorkloadRun {
   favour?(names: readonly string[]): void;
   /** True if a client must complete one call before it starts the next. */
   readonly isSerial?: boolean;
-  /** True if `flaws` or `conclude` is cheap, and sound while calls are still in flight. */
+  /** True if `violations` or `conclude` is cheap, and sound while calls are still in flight. */
   readonly hasPrefixChecks?: boolean;
   /** Returns the time for which the clients must pause now. Default: 0. */
   idleMs?(): number;
-  /** Returns the checks that `flaws` or `conclude` skipped. */
+  /** Returns the checks that `violations` or `conclude` skipped. */
   waived?(evidence: RecordedRun): Waivers;
   /** Model for the linearizability checker. Absent if `conclude` determines the verdict. */
   readonly model?: AnyModel | AnyNondeterministicModel;
   /**
-   * Set if `flaws` alone is sufficient for a verdict. Gives the linearizability checker's timeout,
+   * Set if `violations` alone is sufficient for a verdict. Gives the linearizability checker's timeout,
    * and the property that is reported if it times out.
    */
   readonly decidedBeside?: { readonly timeoutMs: number; readonly holds: string };
@@ -157,7 +157,7 @@ export interface WorkloadRun {
   /**
    * Returns a read to send to the next node right after `call` succeeds, to expose stale replicas.
    */
-  look?(call: Call): Call | undefined;
+  readBack?(call: Call): Call | undefined;
   /** Returns the final reads, which run after the last heal. Each is retried until it succeeds. */
   after(): readonly Call[];
   /**
@@ -179,7 +179,7 @@ export interface WorkloadRun {
   /** Returns the operations for the checker. Default: all calls that did not fail. */
   operations?(calls: readonly RecordedCall[]): Operation[];
   /** Returns violations that the model cannot detect. */
-  flaws?(evidence: RecordedRun): readonly Violation[];
+  violations?(evidence: RecordedRun): readonly Violation[];
   /** Checks the run, for a workload without a model. */
   conclude?(evidence: RecordedRun): Conclusion;
 }

@@ -95,7 +95,7 @@ class WatchRun implements WorkloadRun {
     return { "watch.ndjson": this.#lines.map((line) => `${line}\n`).join("") };
   }
 
-  flaws({ calls }: RecordedRun): readonly Violation[] {
+  violations({ calls }: RecordedRun): readonly Violation[] {
     const partitions = new Set(this.#watchers.flatMap(({ sessions }) => [...sessions.keys()]));
     if (partitions.size === 0) throw new Error("no watcher received any event");
     const violations: Violation[] = [];
@@ -103,13 +103,13 @@ class WatchRun implements WorkloadRun {
       const writes = writesOf(calls, partition);
       this.#watchers.forEach((watcher, i) => {
         const sessions = watcher.sessions.get(partition) ?? [];
-        const flaws = checkWatch(sessions, writes);
+        const found = checkWatch(sessions, writes);
         const delivered = new Set<number>();
         const repeated = new Set<number>();
         for (const { revision } of sessions.flatMap(({ events }) => events)) {
           (delivered.has(revision) ? repeated : delivered).add(revision);
         }
-        for (const { kind, message, session, event, revision } of flaws) {
+        for (const { kind, message, session, event, revision } of found) {
           // A late event leaves a gap, and an event that is sent again is out of order.
           if (kind === "gap" && delivered.has(revision!)) continue;
           const isRepeated = kind === "out-of-order" &&

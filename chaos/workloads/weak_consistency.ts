@@ -55,7 +55,7 @@ export function withConsistencyModel(
       return promise === EVENTUAL
         ? new ConvergingRun(run, settings)
         : withoutModel(run, ({ calls }) => ({
-          flaws: CYCLE_CHECKERS[workload.name]!(calls, parseModel(promise)!),
+          violations: CYCLE_CHECKERS[workload.name]!(calls, parseModel(promise)!),
           holds: `no anomaly that ${promise} forbids`,
           figures: [],
         }));
@@ -126,7 +126,7 @@ class ConvergingRun implements WorkloadRun {
     return this.#divided().length === 0;
   }
 
-  #divided(): [key: string, answers: ReadonlyMap<number, Json>][] {
+  #divided(): [key: string, responses: ReadonlyMap<number, Json>][] {
     return [...this.#last].filter(([, responses]) => new Set(responses.values()).size > 1);
   }
 
@@ -169,7 +169,7 @@ class ConvergingRun implements WorkloadRun {
       }
     }
     return {
-      flaws: violations,
+      violations,
       holds: "all nodes converged on values that were written",
       ...(isComplete ? {} : { undecided: "the final reads did not complete" }),
       figures: [],

@@ -80,11 +80,11 @@ interface Fault {
   /** Cluster to use. Default: the cluster without proxies. */
   readonly cluster?: TestCluster;
   readonly probe?: Probe;
-  strike(leader: TestNode): Promise<void> | void;
+  inject(leader: TestNode): Promise<void> | void;
   heal(leader: TestNode): Promise<void> | void;
 }
 
-async function measure({ strike, heal, probe = PUT, ...fault }: Fault): Promise<number[]> {
+async function measure({ inject, heal, probe = PUT, ...fault }: Fault): Promise<number[]> {
   const on = fault.cluster ?? cluster;
   await on.ready();
   const times: number[] = [];
@@ -94,7 +94,7 @@ async function measure({ strike, heal, probe = PUT, ...fault }: Fault): Promise<
     const abort = new AbortController();
     const loads = Array.from({ length: LOAD_CONNECTIONS }, () => load(others, abort.signal));
     await sleep(500);
-    await strike(leader);
+    await inject(leader);
     times.push(await nextWriteMs(others, probe));
     abort.abort();
     await Promise.all(loads);
@@ -116,7 +116,7 @@ await sleep(2000);
 const FAULTS: Readonly<Record<string, Fault>> = {
   SIGKILL: {
     barMs: 600,
-    strike: (leader) => leader.process!.kill("SIGKILL"),
+    inject: (leader) => leader.process!.kill("SIGKILL"),
     heal: async (leader) => {
       await cluster.kill(leader);
       cluster.spawn(leader);
@@ -126,7 +126,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     barMs: 100,
     cluster: gathered,
     probe: WIDE_TXN,
-    strike: (leader) => leader.process!.kill("SIGKILL"),
+    inject: (leader) => leader.process!.kill("SIGKILL"),
     heal: async (leader) => {
       await gathered.kill(leader);
       gathered.spawn(leader);
@@ -134,13 +134,13 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
   SIGSTOP: {
     barMs: 1200,
-    strike: (leader) => cluster.signal(leader, "SIGSTOP"),
+    inject: (leader) => cluster.signal(leader, "SIGSTOP"),
     heal: (leader) => cluster.signal(leader, "SIGCONT"),
   },
   "silent blackhole": {
     barMs: 1200,
     cluster: relayed.cluster,
-    strike: ({ name }) => {
+    inject: ({ name }) => {
       const own = relayed.links.all.filter(({ from, to }) => from === name || to === name);
       return relayed.links.set(own, { kind: "blackhole" });
     },

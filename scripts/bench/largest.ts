@@ -15,7 +15,7 @@ import { printTable, writeJson } from "./support/report.ts";
 import { startVersions } from "./support/versions.ts";
 
 /** Time within which another server must answer for its answer to count. */
-const ANSWER_MS_MAX = 5_000;
+const RESPONSE_MS_MAX = 5_000;
 const BISECTIONS = 4;
 /** Size of the batches in which an input's data is loaded, which every version accepts. */
 const LOAD_BATCH = 2_000;
@@ -81,7 +81,7 @@ async function attempt(port: number, input: GrowingInput, size: number): Promise
 /** Returns how long another server takes at a size, or why its answer does not count. */
 async function compare(port: number, input: GrowingInput, size: number): Promise<number | string> {
   const { error, durationMs } = await attempt(port, input, size);
-  return error !== undefined ? "refuses" : durationMs > ANSWER_MS_MAX ? "too slow" : durationMs;
+  return error !== undefined ? "refuses" : durationMs > RESPONSE_MS_MAX ? "too slow" : durationMs;
 }
 
 const rows: Record<string, unknown>[] = [];

@@ -53,12 +53,12 @@ console.log(
 );
 
 const counter = kv.counter("counted");
-let answered = 0;
+let responded = 0;
 let isOver = false;
 const counting = Array.from({ length: COUNTING_CLIENTS }, async () => {
   while (!isOver) {
     await counter.add(1, { timeoutMs: 60_000 });
-    answered++;
+    responded++;
   }
 });
 for (let i = 0; i < kills; i++) {
@@ -72,6 +72,6 @@ isOver = true;
 await Promise.all(counting);
 const value = await counter.value();
 console.log(
-  `${answered} increments were acknowledged across ${kills} kills, and the counter is ${value}`,
+  `${responded} increments were acknowledged across ${kills} kills, and the counter is ${value}`,
 );
-if (handoverRate < HANDOVERS_PER_SECOND_MIN || value !== BigInt(answered)) Deno.exitCode = 1;
+if (handoverRate < HANDOVERS_PER_SECOND_MIN || value !== BigInt(responded)) Deno.exitCode = 1;

@@ -118,7 +118,7 @@ export class RemoteControl {
     await this.#call("DELETE", `/${encodeURIComponent(name)}`);
   }
 
-  async #call<Answer>(method: string, path: string): Promise<Answer> {
+  async #call<Result>(method: string, path: string): Promise<Result> {
     const { port, token } = this.#file;
     const request = {
       method,

@@ -16,7 +16,10 @@ function createPlaceholderNode(): NodeService {
   const tiering = withOnes({ values: withOnes({ readDuration: new DurationHistogram() }) });
   return {
     clusterId: "placeholder",
-    meters: { ...new NodeMetrics(), answers: new Map([[OPERATIONS[0], new Map([[200, 1]])]]) },
+    meters: {
+      ...new NodeMetrics(),
+      responseCounts: new Map([[OPERATIONS[0], new Map([[200, 1]])]]),
+    },
     cluster: () => withOnes({ partitions, members: [], moves: [], routing: [] }),
     tolerance: () => ({ tolerates: { node: withOnes() }, brokenLinks: [], stalledDisks: [] }),
     stats: () => withOnes({ partitions, memory: withOnes(), tiering, links: [withOnes()] }),

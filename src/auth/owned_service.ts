@@ -10,7 +10,9 @@ import type { Command, Idempotency, TxnOperation } from "../store/types.ts";
 import type { Scope } from "./scope.ts";
 import { scopedService } from "./scoped_service.ts";
 
-/** Returns the {@linkcode scopedService} of `scope`, with all writes made in its principal's name. */
+/**
+ * Returns the {@linkcode scopedService} of `scope`, with all writes made in its principal's name.
+ */
 export function ownedService(node: NodeService, scope: Scope, digest: Digest): NodeService {
   const { principal } = scope;
   const service = scopedService(node, scope);

@@ -55,7 +55,9 @@ interface Range {
   readonly end: Key | undefined;
 }
 
-/** Returns the parts of `range` that the principal may use, in order; no two of them are adjacent. */
+/**
+ * Returns the parts of `range` that the principal may use, in order; no two of them are adjacent.
+ */
 export function allowedParts(
   principal: Pick<Principal, "prefixes"> | undefined,
   range: Range,

@@ -84,7 +84,9 @@ export class Scope {
     return this.checkRole(need) ?? this.#checkKey(key);
   }
 
-  /** Like `checkKey`, for a caller that has checked for a revocation in the same synchronous step. */
+  /**
+   * Like `checkKey`, for a caller that has checked for a revocation in the same synchronous step.
+   */
   checkGranted(need: Need, key: Key): Failure | undefined {
     return this.#checkRole(need) ?? this.#checkKey(key);
   }
@@ -95,7 +97,9 @@ export class Scope {
     return denial;
   }
 
-  /** Checks [start, end). An inverted range is allowed only if both bounds lie within one prefix. */
+  /**
+   * Checks [start, end). An inverted range is allowed only if both bounds lie within one prefix.
+   */
   checkRange(need: Need, start: Key, end: Key | undefined): Failure | undefined {
     return this.checkRole(need) ?? this.#checkRange(start, end);
   }

@@ -37,7 +37,7 @@ export const BlockType = {
   /** Item chunks of large collections. They precede the records that they belong to. */
   Items: 8,
   /** JSON {@linkcode CutRecord}: a consistent cut. */
-  Moment: 9,
+  Cut: 9,
   /** JSON {@linkcode DamagedKey}: a key that the dump leaves out, because its value is damaged. */
   Damaged: 10,
 } as const;

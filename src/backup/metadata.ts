@@ -173,12 +173,12 @@ export function decodeHeader(payload: Uint8Array): FileHeader {
     version: text(fields, "version"),
     createdMs: integer(fields, "createdMs"),
     partitions: list(fields, "partitions").map((item) => {
-      const one = requireObject(item, "a partition");
-      const slots = list(one, "slots").map((pair): [number, number] => {
+      const fields = requireObject(item, "a partition");
+      const slots = list(fields, "slots").map((pair): [number, number] => {
         const ends = Array.isArray(pair) ? pair : fail("a slot range is not a pair");
         return [integer({ start: ends[0] }, "start"), integer({ end: ends[1] }, "end")];
       });
-      return { partition: integer(one, "partition"), slots };
+      return { partition: integer(fields, "partition"), slots };
     }),
   };
 }
@@ -221,11 +221,11 @@ export function decodeCut(payload: Uint8Array): CutRecord {
   return {
     wallMs: fields.wallMs === undefined ? 0 : integer(fields, "wallMs"),
     partitions: list(fields, "partitions").map((item) => {
-      const one = requireObject(item, "a partition");
+      const fields = requireObject(item, "a partition");
       return {
-        partition: integer(one, "partition"),
-        applied: integer(one, "applied"),
-        timeMs: integer(one, "timeMs"),
+        partition: integer(fields, "partition"),
+        applied: integer(fields, "applied"),
+        timeMs: integer(fields, "timeMs"),
       };
     }),
   };
@@ -238,20 +238,20 @@ export function decodeTrailer(payload: Uint8Array): FileTrailer {
     content: decodeContent(fields),
     sha256: text(fields, "sha256", /^[\da-f]{64}$/),
     partitions: list(fields, "partitions").map((item) => {
-      const one = requireObject(item, "a partition");
-      const position = requireObject(one.changesTo, "changesTo");
+      const fields = requireObject(item, "a partition");
+      const position = requireObject(fields.changesTo, "changesTo");
       return {
-        partition: integer(one, "partition"),
-        run: integer(one, "run"),
-        applied: integer(one, "applied"),
-        timeMs: integer(one, "timeMs"),
-        stateHash: text(one, "stateHash"),
-        content: decodeContent(one),
+        partition: integer(fields, "partition"),
+        run: integer(fields, "run"),
+        applied: integer(fields, "applied"),
+        timeMs: integer(fields, "timeMs"),
+        stateHash: text(fields, "stateHash"),
+        content: decodeContent(fields),
         changesTo: {
           revision: integer(position, "revision"),
           subIndex: integer(position, "subIndex"),
         },
-        changesTimeMs: integer(one, "changesTimeMs"),
+        changesTimeMs: integer(fields, "changesTimeMs"),
       };
     }),
   };

@@ -51,8 +51,8 @@ interface Leadership {
 }
 
 /**
- * Returns the names of the members that lead nothing because they outnumber the partitions. A member
- * that is not meant to lead is not listed.
+ * Returns the names of the members that lead nothing because they outnumber the partitions. A
+ * member that is not meant to lead is not listed.
  */
 export function findIdleMembers({ members, routing, leaderPlacement }: Leadership): string[] {
   if (leaderPlacement?.placement === "gathered") return [];

@@ -80,8 +80,8 @@ export class BulkWriter {
 
   /** Whether the caller should flush. */
   get isFull(): boolean {
-    const wanted = Math.max(BULK_COUNT_MIN, BULK_COUNT_PER_PARTITION * this.#partitions.size);
-    return this.#waiting.size >= wanted || this.#sizeBytes >= BULK_SIZE_BYTES_MAX;
+    const targetCount = Math.max(BULK_COUNT_MIN, BULK_COUNT_PER_PARTITION * this.#partitions.size);
+    return this.#waiting.size >= targetCount || this.#sizeBytes >= BULK_SIZE_BYTES_MAX;
   }
 
   get isEmpty(): boolean {
@@ -127,9 +127,12 @@ async function runByPartition(
   const order = [...operations.keys()].sort((a, b) => partitions[a] - partitions[b] || a - b);
   const results: BatchResult[] = [];
   for (let at = 0; at < order.length; at += BULK_IN_FLIGHT_MAX) {
-    const places = order.slice(at, at + BULK_IN_FLIGHT_MAX);
-    const done = await kv.batch(places.map((place) => operations[place]), bulkCallOptions(context));
-    done.forEach((result, i) => results[places[i]] = result);
+    const positions = order.slice(at, at + BULK_IN_FLIGHT_MAX);
+    const done = await kv.batch(
+      positions.map((position) => operations[position]),
+      bulkCallOptions(context),
+    );
+    done.forEach((result, i) => results[positions[i]] = result);
   }
   return results;
 }

@@ -116,14 +116,14 @@ export async function exportParts(
   output: Output,
 ): Promise<boolean> {
   let isComplete = false;
-  for await (const { page, ...place } of readParts(kv, key, options)) {
+  for await (const { page, ...part } of readParts(kv, key, options)) {
     // Without a snapshot, a value that is not a collection may have replaced the collection.
-    const isPlain = place.part === 1 && !place.more && findLayout(page.contentType) === undefined;
+    const isPlain = part.part === 1 && !part.more && findLayout(page.contentType) === undefined;
     const document = isPlain
       ? exportDocument(page)
-      : { ...entryDocument(page), value: page.value, encoding: "json", ...place };
+      : { ...entryDocument(page), value: page.value, encoding: "json", ...part };
     output.write(`${jsonLine(document)}\n`);
-    isComplete = !place.more;
+    isComplete = !part.more;
   }
   return isComplete;
 }

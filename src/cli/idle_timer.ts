@@ -15,8 +15,8 @@ export class IdleTimer implements Disposable {
   }
 
   /**
-   * Returns a signal that is aborted by the timer or by `other`. Unlike `AbortSignal.any`, it leaves
-   * nothing behind in `other`, which can live for millions of requests.
+   * Returns a signal that is aborted by the timer or by `other`. Unlike `AbortSignal.any`, it
+   * leaves nothing behind in `other`, which can live for millions of requests.
    */
   or(other: AbortSignal): AbortSignal {
     if (other.aborted) this.#controller.abort(other.reason);

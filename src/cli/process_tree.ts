@@ -90,7 +90,7 @@ export class ProcessTree {
       known.has(pid) || (this.#isApart ? group === this.#root.pid : known.has(parent));
     for (let count = 0; count < known.size;) {
       count = known.size;
-      for (const one of living) if (isOwn(one)) known.add(one.pid);
+      for (const process of living) if (isOwn(process)) known.add(process.pid);
     }
     return living.filter(isOwn).map(({ pid }) => pid);
   }

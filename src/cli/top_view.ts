@@ -53,16 +53,16 @@ export interface Stats {
 export const HISTORY_MAX = 60;
 const BARS = "▁▂▃▄▅▆▇█";
 
-function collectViews(look: Sample): ClusterView[] {
-  return look.nodes.flatMap(({ body }) => body ?? []);
+function collectViews(sample: Sample): ClusterView[] {
+  return sample.nodes.flatMap(({ body }) => body ?? []);
 }
 
 /** Returns the highest commit index that any node reports for a partition. */
 function highestCommitIndex(views: readonly ClusterView[], partition: number): number {
   let commitIndex = 0;
   for (const view of views) {
-    for (const one of view.partitions) {
-      if (one.partition === partition) commitIndex = Math.max(commitIndex, one.commitIndex);
+    for (const replica of view.partitions) {
+      if (replica.partition === partition) commitIndex = Math.max(commitIndex, replica.commitIndex);
     }
   }
   return commitIndex;
@@ -105,12 +105,12 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
   const partitions = (newest?.routing ?? []).map(({ partition }): PartitionStats => {
     // Among the replicas that know a leader, trust the one with the highest term.
     const seen = views.flatMap((view) =>
-      view.partitions.filter((one) => one.partition === partition)
+      view.partitions.filter((replica) => replica.partition === partition)
     )
       .toSorted((a, b) => b.term - a.term);
     const leaderId = seen.find(({ leaderNodeId }) => leaderNodeId !== undefined)?.leaderNodeId;
     const leading = views.find(({ nodeId }) => nodeId === leaderId)?.partitions
-      .find((one) => one.partition === partition);
+      .find((replica) => replica.partition === partition);
     const commitIndex = highestCommitIndex(views, partition);
     const commitBefore = highestCommitIndex(earlier, partition);
     const entries = seconds > 0 && commitBefore > 0 ? (commitIndex - commitBefore) / seconds : 0;
@@ -140,8 +140,8 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
       holds: (newest?.routing ?? []).filter(({ replicas, readers = [] }) =>
         member !== undefined && [...replicas, ...readers].includes(member.nodeId)
       ).length,
-      entriesPerSecond: led.reduce((sum, one) =>
-        sum + one.entriesPerSecond, 0),
+      entriesPerSecond: led.reduce((sum, row) =>
+        sum + row.entriesPerSecond, 0),
       load: sumRates(rates.filter(({ nodeId }) => nodeId === body?.nodeId)),
       answerMs: durationMs,
     };
@@ -150,7 +150,7 @@ export function computeStats(before: Sample | undefined, now: Sample): Stats {
     epoch: newest?.epoch ?? 0,
     nodes,
     partitions,
-    entriesPerSecond: partitions.reduce((sum, one) => sum + one.entriesPerSecond, 0),
+    entriesPerSecond: partitions.reduce((sum, row) => sum + row.entriesPerSecond, 0),
     load: sumRates(rates),
     readMs: now.readMs,
   };
@@ -304,7 +304,7 @@ function partitionLines(stats: Stats, columns: number, paint: Paint): string[] {
 export function plainLine(stats: Stats): string {
   const down = stats.nodes.filter(({ up }) => !up).map(({ name }) => name);
   const leads = stats.nodes.map(({ name, leads }) => `${name}:${leads}`).join(" ");
-  const lag = Math.max(0, ...stats.partitions.map((one) => one.lag));
+  const lag = Math.max(0, ...stats.partitions.map((replica) => replica.lag));
   const { load } = stats;
   const read = stats.readMs === undefined ? "failed" : `${stats.readMs.toFixed(1)} ms`;
   return `${

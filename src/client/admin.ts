@@ -159,7 +159,9 @@ export interface Admin {
   move(partition: number, from: string, to: string, options?: CallOptions): Promise<void>;
   /** Transfers the leadership of a partition. `to` is the new leader's name or node ID. */
   transfer(partition: number, to: string, options?: CallOptions): Promise<void>;
-  /** Keeps a partition's leader in `zone` whenever it has a voter there. Null clears the preference. */
+  /**
+   * Keeps a partition's leader in `zone` whenever it has a voter there. Null clears the preference.
+   */
   preferZone(partition: number, zone: string | null, options?: CallOptions): Promise<void>;
   /**
    * Samples the reads and writes on all members, and returns the busiest keys. It needs the roles

@@ -39,9 +39,9 @@ export function assignRounds(
 }
 
 /**
- * Groups the operations into rounds of concurrent calls, and lists for each call the positions of the
- * operations that it serves. Consecutive reads of one key share a call, because concurrent reads
- * could return an older value after a newer one.
+ * Groups the operations into rounds of concurrent calls, and lists for each call the positions of
+ * the operations that it serves. Consecutive reads of one key share a call, because concurrent
+ * reads could return an older value after a newer one.
  */
 export function planRounds(
   operations: readonly BatchOperation[],
@@ -49,12 +49,12 @@ export function planRounds(
 ): number[][][] {
   const rounds: number[][][] = [];
   const openReads = new Map<string, number[]>();
-  assignRounds(operations, keys).forEach((round, place) => {
-    const key = keys[place];
-    const isRead = operations[place].op === "get";
+  assignRounds(operations, keys).forEach((round, position) => {
+    const key = keys[position];
+    const isRead = operations[position].op === "get";
     const shared = isRead ? openReads.get(key) : undefined;
-    if (shared !== undefined) return void shared.push(place);
-    const call = [place];
+    if (shared !== undefined) return void shared.push(position);
+    const call = [position];
     (rounds[round] ??= []).push(call);
     if (isRead) openReads.set(key, call);
     else openReads.delete(key);

@@ -28,10 +28,10 @@ export function normalizeSelector(selector: ListSelector | Key, strict = false):
 
 /** Returns the `snapshot` option or its alias `moment`. Throws `TypeError` if both are set. */
 export function selectSnapshot<T>(
-  { snapshot, moment }: { readonly snapshot?: T; readonly moment?: T },
+  { snapshot, moment: snapshotId }: { readonly snapshot?: T; readonly moment?: T },
 ): T | undefined {
-  if (snapshot !== undefined && moment !== undefined) {
+  if (snapshot !== undefined && snapshotId !== undefined) {
     throw new TypeError("Cannot use both snapshot and its alias moment");
   }
-  return snapshot ?? moment;
+  return snapshot ?? snapshotId;
 }

@@ -23,11 +23,11 @@ function elected({ member, count, partitions, term }: EventRow): string {
 }
 
 /** Describes an event. An unknown kind from a newer version is displayed by name. */
-export function describeEvent(one: EventRow): EventText {
-  const { kind, member, count, durationMs = 0, partitions } = one;
+export function describeEvent(event: EventRow): EventText {
+  const { kind, member, count, durationMs = 0, partitions } = event;
   switch (kind) {
     case "elected":
-      return { tone: "change", text: elected(one) };
+      return { tone: "change", text: elected(event) };
     case "started":
       return { tone: "good", text: `${member} started` };
     case "suspect":
@@ -49,17 +49,17 @@ export function describeEvent(one: EventRow): EventText {
     case "move-began":
       return {
         tone: "plain",
-        text: `${capitalize(partitionsText(partitions))} started moving ${describeMove(one)}`,
+        text: `${capitalize(partitionsText(partitions))} started moving ${describeMove(event)}`,
       };
     case "move-done":
       return {
         tone: "good",
-        text: `${capitalize(partitionsText(partitions))} moved ${describeMove(one)}`,
+        text: `${capitalize(partitionsText(partitions))} moved ${describeMove(event)}`,
       };
     case "move-cancelled":
       return {
         tone: "change",
-        text: `The move of ${partitionsText(partitions)} ${describeMove(one)} was cancelled`,
+        text: `The move of ${partitionsText(partitions)} ${describeMove(event)} was cancelled`,
       };
     case "disk-low":
       return { tone: "bad", text: `${member}’s disk is full: it rejects writes` };

@@ -152,30 +152,32 @@ export function lockedKeys(view: DashboardView): Finding[] {
 
 export function unreachableMembers(view: DashboardView): Finding[] {
   const zones = findLostZones(view);
-  const alone = view.members.filter((one) => isUnreachable(one) && !zones.includes(one.zone!));
+  const alone = view.members.filter((member) =>
+    isUnreachable(member) && !zones.includes(member.zone!)
+  );
   return alone.map((member): Finding => {
     const index = view.members.indexOf(member);
-    const held = dataPartitions(view)
+    const hosted = dataPartitions(view)
       .filter(({ replicas }) => replicas.some((replica) => replica.member === index));
-    const atTheEdge = held.filter((row) => {
+    const atTheEdge = hosted.filter((row) => {
       const { alive, needed } = countQuorum(view, row);
       return alive === needed;
     });
-    const isElecting = held.some(({ leader }) => leader === undefined || leader === index);
+    const isElecting = hosted.some(({ leader }) => leader === undefined || leader === index);
     const forMs = member.status === "alive" ? undefined : member.statusForMs;
     return {
       tone: "degraded",
       what: `${member.name} is unreachable.`,
       forMs,
       doing: `${
-        held.length === 0
+        hosted.length === 0
           ? "It holds no replicas."
           : atTheEdge.length === 0
-          ? `Enough other replicas remain for its ${counted(held.length, "partition")}.`
+          ? `Enough other replicas remain for its ${counted(hosted.length, "partition")}.`
           : `No data is lost${
             isElecting ? "" : " and all requests are served"
           }, but another failure would stop ${counted(atTheEdge.length, "partition")}.`
-      } ${describeRepair(view, member, held.length, forMs)}`.trim(),
+      } ${describeRepair(view, member, hosted.length, forMs)}`.trim(),
       members: [member.name],
     };
   });
@@ -185,10 +187,10 @@ export function unreachableMembers(view: DashboardView): Finding[] {
 function describeRepair(
   view: DashboardView,
   member: MemberRow,
-  held: number,
+  replicaCount: number,
   forMs: number | undefined,
 ): string {
-  if (held === 0) return "";
+  if (replicaCount === 0) return "";
   const leaving = view.moves.filter(({ from }) => from.includes(member.name));
   if (leaving.length > 0) {
     return `Its replicas are being rebuilt elsewhere: ${
@@ -196,7 +198,8 @@ function describeRepair(
     } in progress.`;
   }
   const copies = Math.max(...dataPartitions(view).map((row) => voters(row).length));
-  const others = view.members.filter((one) => !isUnreachable(one) && one.state === "active").length;
+  const others =
+    view.members.filter((member) => !isUnreachable(member) && member.state === "active").length;
   if (others < copies) {
     return `No other node can take its replicas: restart it, or add ${
       others + 1 === view.members.length ? "a node" : "nodes"

@@ -44,7 +44,9 @@ export function sinceLast(
   kind: string,
   names: readonly string[],
 ): number | undefined {
-  const last = view.happenings.findLast((one) => one.kind === kind && names.includes(one.member));
+  const last = view.happenings.findLast((event) =>
+    event.kind === kind && names.includes(event.member)
+  );
   return last === undefined ? undefined : Math.max(0, view.atMs - last.atMs);
 }
 

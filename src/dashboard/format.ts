@@ -70,7 +70,7 @@ export function list(items: readonly string[], most = 4): string {
 /** Formats partition numbers: "partition 3", "partitions 3, 4 and 9". */
 export function partitionsText(partitions: readonly number[], most = 5): string {
   if (partitions.length === 1 && partitions[0] === 0) return "the meta group";
-  const named = partitions.map((one) => one === 0 ? "meta" : String(one));
+  const named = partitions.map((partition) => partition === 0 ? "meta" : String(partition));
   return `${partitions.length === 1 ? "partition" : "partitions"} ${list(named, most)}`;
 }
 

@@ -1,5 +1,5 @@
-// Health checks for failures that are not those of one whole node: lost zones, broken links, stalled
-// disks and members whose state is unknown. All are pure functions.
+// Health checks for failures that are not those of one whole node: lost zones, broken links,
+// stalled disks and members whose state is unknown. All are pure functions.
 
 import { describeMargins } from "../base/tolerance_view.ts";
 import { capitalize, type Finding, isUnreachable } from "./finding.ts";
@@ -29,7 +29,9 @@ export function lostZones(view: DashboardView, isServing: boolean): Finding[] {
   if (zones.length === 0) return [];
   const lost = view.members.filter(({ zone }) => zones.includes(zone!));
   const names = lost.map(({ name }) => name);
-  const forMs = Math.min(...lost.map((one) => one.status === "alive" ? 0 : one.statusForMs ?? 0));
+  const forMs = Math.min(
+    ...lost.map((member) => member.status === "alive" ? 0 : member.statusForMs ?? 0),
+  );
   return [{
     tone: isServing ? "degraded" : "broken",
     what: `${zones.length === 1 ? `Zone ${zones[0]} is` : `Zones ${list(zones)} are`} unreachable.`,
@@ -74,9 +76,13 @@ export function stalledDisks(view: DashboardView): Finding[] {
   }];
 }
 
-/** Reports what keeps the cluster from counting as healthy although nothing is known to be broken. */
+/**
+ * Reports what keeps the cluster from counting as healthy although nothing is known to be broken.
+ */
 export function unknownMembers({ members, tolerance }: DashboardView): Finding[] {
-  const names = members.filter((one) => !isUnreachable(one) && tolerance?.silent.includes(one.name))
+  const names = members.filter((member) =>
+    !isUnreachable(member) && tolerance?.silent.includes(member.name)
+  )
     .map(({ name }) => name);
   if (names.length === 0) return [];
   return [{

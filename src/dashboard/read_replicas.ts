@@ -1,5 +1,5 @@
-// Health checks for read replicas. Their faults cost the cluster no redundancy and no writes, so the
-// other checks run on a view without them. All are pure functions.
+// Health checks for read replicas. Their faults cost the cluster no redundancy and no writes, so
+// the other checks run on a view without them. All are pure functions.
 
 import { type Finding, isUnreachable } from "./finding.ts";
 import { counted } from "./format.ts";

@@ -194,14 +194,14 @@ export function applyFrame(
     return { ...rest, partitions, happenings: happenings ?? [] };
   }
   const changed = new Map(partitions.map((row) => [row.partition, row]));
-  const kept = before.partitions.map((row) => {
+  const rows = before.partitions.map((row) => {
     const now = changed.get(row.partition);
     changed.delete(row.partition);
     return now ?? row;
   });
   return {
     ...rest,
-    partitions: changed.size === 0 ? kept : [...kept, ...changed.values()],
+    partitions: changed.size === 0 ? rows : [...rows, ...changed.values()],
     happenings: happenings ?? before.happenings,
   };
 }

@@ -133,7 +133,8 @@ export class Gossip {
     if (this.#table.get(nodeId) !== undefined) this.#send(nodeId, this.#message("ping"));
   }
 
-  // ------------------------------------------------------------------------------------------- time
+  // -------------------------------------------------------------------------------------------
+  // time
 
   /** Advances probes and suspicion timeouts. Call this several times per probe interval. */
   tick(nowMs: number): void {

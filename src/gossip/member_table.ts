@@ -35,13 +35,13 @@ export class MemberTable {
 
   /** Sets the monitored nodes and forgets all others. New nodes start as alive. */
   setMembers(nodeIds: readonly NodeId[], nowMs: number): void {
-    const wanted = new Set(nodeIds.slice(0, GOSSIP_MEMBERS_MAX));
+    const members = new Set(nodeIds.slice(0, GOSSIP_MEMBERS_MAX));
     for (const nodeId of this.#members.keys()) {
-      if (wanted.has(nodeId)) continue;
+      if (members.has(nodeId)) continue;
       this.#members.delete(nodeId);
       this.#sendCounts.delete(nodeId);
     }
-    for (const nodeId of wanted) {
+    for (const nodeId of members) {
       if (this.#members.has(nodeId)) continue;
       this.#members.set(nodeId, {
         nodeId,

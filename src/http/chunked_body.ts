@@ -2,14 +2,14 @@
 // budget, and lets the node free them if the client never reads them.
 
 import { utf8Bytes } from "../base/bytes.ts";
-import { ANSWER_CHUNK_SIZE_BYTES } from "../base/limits.ts";
+import { RESPONSE_CHUNK_SIZE_BYTES } from "../base/limits.ts";
 import type { StreamedResponse } from "../node/response_budget.ts";
 
 function* splitIntoChunks(
   bytes: Uint8Array<ArrayBuffer>,
 ): Generator<Uint8Array<ArrayBuffer>, void> {
-  for (let at = 0; at < bytes.length; at += ANSWER_CHUNK_SIZE_BYTES) {
-    yield bytes.subarray(at, at + ANSWER_CHUNK_SIZE_BYTES);
+  for (let at = 0; at < bytes.length; at += RESPONSE_CHUNK_SIZE_BYTES) {
+    yield bytes.subarray(at, at + RESPONSE_CHUNK_SIZE_BYTES);
   }
 }
 
@@ -43,7 +43,7 @@ export function documentBody(
   let text = "";
   /** Appends parts until a chunk is full. Returns whether the body is complete. */
   const fill = (): boolean => {
-    while (text.length <= ANSWER_CHUNK_SIZE_BYTES) {
+    while (text.length <= RESPONSE_CHUNK_SIZE_BYTES) {
       const { done, value } = parts.next();
       if (done) return true;
       text += value;

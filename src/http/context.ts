@@ -17,7 +17,7 @@ export interface RouteDeps {
   /** Timeout for requests that do not specify one. */
   readonly requestTimeoutMs: number;
   readonly bodies: BodyReader;
-  readonly answers: ResponseBudget;
+  readonly responseBudget: ResponseBudget;
 }
 
 /** Dependencies of an object that serves all principals. Its `service` cannot access keys. */

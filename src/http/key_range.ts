@@ -50,8 +50,8 @@ export function bytesParameter(
 }
 
 /**
- * Returns the keys with `prefix` that are also in [start, end); undefined means no bound. The result
- * is never inverted: if no key can match, it is the empty range at the prefix or at `start`.
+ * Returns the keys with `prefix` that are also in [start, end); undefined means no bound. The
+ * result is never inverted: if no key can match, it is the empty range at the prefix or at `start`.
  */
 export function intersectRange(
   prefix: string | undefined,

@@ -105,7 +105,7 @@ function addAll(families: Families, service: NodeService, isDetailed: boolean | 
     "answers_total",
     "Responses by operation and HTTP status.",
     (name) =>
-      [...meters.answers].flatMap(([operation, responses]) =>
+      [...meters.responseCounts].flatMap(([operation, responses]) =>
         Array.from(
           responses,
           ([status, count]) => sample(name, count, { operation, status: String(status) }),
@@ -264,10 +264,10 @@ function addSums(
   view: ReturnType<NodeService["cluster"]>,
   replicas: readonly PartitionStats[],
 ): void {
-  const most = (value: (one: PartitionStats) => number) =>
-    replicas.reduce((most, one) => Math.max(most, value(one)), 0);
-  const sum = (value: (one: PartitionStats) => number) =>
-    replicas.reduce((sum, one) => sum + value(one), 0);
+  const most = (value: (replica: PartitionStats) => number) =>
+    replicas.reduce((most, replica) => Math.max(most, value(replica)), 0);
+  const sum = (value: (replica: PartitionStats) => number) =>
+    replicas.reduce((sum, replica) => sum + value(replica), 0);
   gauge(
     "partitions",
     "Partitions in the cluster, including the meta partition.",
@@ -293,23 +293,27 @@ function addSums(
   gauge(
     "most_locked_seconds",
     "Age of the oldest transaction lock among the partitions that this node leads.",
-    most((one) => one.lockedMs) / 1000,
+    most((replica) => replica.lockedMs) / 1000,
   );
   gauge(
     "most_remembered_outcomes",
     "Cached results in the largest idempotency table on this node.",
-    most((one) => one.rememberedOutcomes),
+    most((replica) => replica.rememberedOutcomes),
   );
   gauge(
     "watch_history_bytes",
     "Size of the watch history retained for resuming watches.",
-    sum((one) => one.historyBytes),
+    sum((replica) => replica.historyBytes),
   );
-  gauge("proposals", "Proposed writes that have no result yet.", sum((one) => one.proposals));
+  gauge(
+    "proposals",
+    "Proposed writes that have no result yet.",
+    sum((replica) => replica.proposals),
+  );
   gauge(
     "reads",
     "Reads waiting for ReadIndex confirmation or for entries to be applied.",
-    sum((one) => one.reads),
+    sum((replica) => replica.reads),
   );
 }
 
@@ -442,8 +446,8 @@ function addPartitions(families: Families, view: ReturnType<NodeService["cluster
   each(
     "partition_lag_entries",
     "Largest follower lag in log entries. Reported by the leader only.",
-    (one) => {
-      const lags = one.replicas.flatMap(({ role, lag }) =>
+    (replica) => {
+      const lags = replica.replicas.flatMap(({ role, lag }) =>
         role === "read-replica" ? [] : lag ?? []
       );
       return lags.length === 0 ? undefined : Math.max(...lags);
@@ -465,7 +469,11 @@ function addPartitions(families: Families, view: ReturnType<NodeService["cluster
     "Size of the log written since the last snapshot.",
     ({ logBytes }) => logBytes,
   );
-  each("partition_snapshot_bytes", "Size of the last snapshot.", (one) => one.snapshotBytes);
+  each(
+    "partition_snapshot_bytes",
+    "Size of the last snapshot.",
+    (replica) => replica.snapshotBytes,
+  );
 }
 
 function addReplicas(families: Families, partitions: readonly PartitionStats[]): void {
@@ -480,37 +488,45 @@ function addReplicas(families: Families, partitions: readonly PartitionStats[]):
     "Approximate size of the data in memory and on disk.",
     ({ dataBytes }) => dataBytes,
   );
-  each("partition_sessions", "Client sessions in the idempotency table.", (one) => one.sessions);
+  each(
+    "partition_sessions",
+    "Client sessions in the idempotency table.",
+    (replica) => replica.sessions,
+  );
   each(
     "partition_remembered_outcomes",
     "Cached write results in the idempotency table.",
-    (one) => one.rememberedOutcomes,
+    (replica) => replica.rememberedOutcomes,
   );
   each(
     "partition_remembered_bytes",
     "Size of the cached write results in the idempotency table.",
-    (one) => one.rememberedBytes,
+    (replica) => replica.rememberedBytes,
   );
   each(
     "partition_watch_history_bytes",
     "Size of the watch history retained for resuming watches.",
-    (one) => one.historyBytes,
+    (replica) => replica.historyBytes,
   );
   each(
     "partition_locked_keys",
     "Keys locked by cross-partition transactions.",
-    (one) => one.lockedKeys,
+    (replica) => replica.lockedKeys,
   );
   each(
     "partition_locked_seconds",
     "Age of the oldest transaction lock. Measured on the leader only.",
-    (one) => one.lockedMs / 1000,
+    (replica) => replica.lockedMs / 1000,
   );
-  each("partition_proposals", "Proposed writes that have no result yet.", (one) => one.proposals);
+  each(
+    "partition_proposals",
+    "Proposed writes that have no result yet.",
+    (replica) => replica.proposals,
+  );
   each(
     "partition_reads",
     "Reads waiting for ReadIndex confirmation or for entries to be applied.",
-    (one) => one.reads,
+    (replica) => replica.reads,
   );
 }
 

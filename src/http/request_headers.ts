@@ -156,7 +156,9 @@ function matchesEntityTag(header: string, revision: number, own: string): boolea
       `If-None-Match: ${header}: must be * or ETags in double quotes`,
     );
   }
-  return tags.map((one) => one.replace("W/", "")).some((one) => one === tag || one === own);
+  return tags.map((listed) => listed.replace("W/", "")).some((listed) =>
+    listed === tag || listed === own
+  );
 }
 
 const TAG = /(?:W\/)?"[\x21\x23-\x7e\x80-\xff]*"/g;

@@ -1,8 +1,9 @@
-// Builds the Hono app that routes the API from the route table. Hono matches the method and path, and
-// its router also supplies the Allow header of a 405 response.
+// Builds the Hono app that routes the API from the route table. Hono matches the method and path,
+// and its router also supplies the Allow header of a 405 response.
 //
-// Each route has exactly one Hono handler and there is no middleware, because Hono composes a promise
-// chain for every request that matches more than one handler. Access control wraps the handler instead.
+// Each route has exactly one Hono handler and there is no middleware, because Hono composes a
+// promise chain for every request that matches more than one handler. Access control wraps the
+// handler instead.
 
 import { type Handler, Hono } from "hono";
 import type { Log } from "../platform/ports.ts";
@@ -26,7 +27,9 @@ interface RouterOptions {
 const PATH_SHOWN = 200;
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 
-/** Converts a route's path to a Hono pattern. A key may contain slashes or be given in the query. */
+/**
+ * Converts a route's path to a Hono pattern. A key may contain slashes or be given in the query.
+ */
 function toPattern({ path }: Route): string {
   if (path === KEY_PATH) return "/key/*";
   return path.replace("{key}", ":key{.+}")

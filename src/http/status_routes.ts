@@ -37,8 +37,8 @@ export const index = (routes: readonly Route[]): Handler =>
   bare(({ dashboard }, request) => {
     if (wantsPage(request)) return dashboard.page(request);
     const lines = routes.map(({ method, path, text, takes }) => {
-      const place = `${method.padEnd(6)} ${path.replace(/\{(\w+)\}/g, ":$1")}`;
-      return `${place.padEnd(47)} ${text}${takes === undefined ? "" : `: ${takes}`}`;
+      const signature = `${method.padEnd(6)} ${path.replace(/\{(\w+)\}/g, ":$1")}`;
+      return `${signature.padEnd(47)} ${text}${takes === undefined ? "" : `: ${takes}`}`;
     });
     const text = `Pontoon
 
@@ -147,8 +147,8 @@ export const hashes: Handler = async (request, { service }, { path, query }) => 
   if (partition === undefined && applied !== undefined) {
     throw new RequestError("invalid-parameter", "applied requires the partition parameter");
   }
-  const wanted = partition === undefined ? undefined : { partition, applied: applied ?? 0 };
-  const response = await service.stateHashes(wanted, { forward: "never", timeoutMs });
+  const hashQuery = partition === undefined ? undefined : { partition, applied: applied ?? 0 };
+  const response = await service.stateHashes(hashQuery, { forward: "never", timeoutMs });
   if (!response.ok) return failureResponse(response, path, false);
   return Response.json({ node: response.nodeId, partitions: response.partitions });
 };

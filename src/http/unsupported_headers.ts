@@ -31,11 +31,11 @@ export function rejectUnsupportedHeaders(
     );
   }
   for (const name of METHOD_OVERRIDES) {
-    const wanted = headers.has(name) ? headers.get(name)! : method;
-    if (wanted.trim().toUpperCase() === method) continue;
+    const value = headers.has(name) ? headers.get(name)! : method;
+    if (value.trim().toUpperCase() === method) continue;
     throw new RequestError(
       "invalid-header",
-      `${name}: ${wanted}: method overrides are not supported; send the request as ${wanted}`,
+      `${name}: ${value}: method overrides are not supported; send the request as ${value}`,
     );
   }
   // A body with a Content-Length has no transfer coding.

@@ -163,7 +163,8 @@ export class Databases {
   // Generations.
 
   /**
-   * Returns the database's generation in this cluster, creating it if necessary. Throws `KvConnectError`.
+   * Returns the database's generation in this cluster, creating it if necessary. Throws
+   * `KvConnectError`.
    */
   async open(database: Database): Promise<Generation> {
     const known = this.#shared.generations.get(database.name);
@@ -318,7 +319,8 @@ export class Databases {
   }
 
   /**
-   * Commits a write. Returns its versionstamp, or undefined if a check failed. Throws `KvConnectError`.
+   * Commits a write. Returns its versionstamp, or undefined if a check failed. Throws
+   * `KvConnectError`.
    */
   async write(
     database: Database,

@@ -3,7 +3,7 @@
 
 import { latin1FromBytes } from "../base/bytes.ts";
 import { CodecError } from "../base/codec.ts";
-import { ANSWER_CHUNK_SIZE_BYTES } from "../base/limits.ts";
+import { RESPONSE_CHUNK_SIZE_BYTES } from "../base/limits.ts";
 import { type Field, fieldSize, MessageWriter, readFields } from "./protobuf.ts";
 
 /** Value encodings, numbered as in the schema. */
@@ -166,9 +166,9 @@ export function* snapshotReadOutput(
   for (const entries of ranges) {
     writer.head(1, entries.reduce((sum, entry) => sum + fieldSize(entrySize(entry)), 0));
     for (const entry of entries) {
-      if (writer.length + entry.valueLength > ANSWER_CHUNK_SIZE_BYTES) {
+      if (writer.length + entry.valueLength > RESPONSE_CHUNK_SIZE_BYTES) {
         yield writer.view();
-        writer = new MessageWriter(ANSWER_CHUNK_SIZE_BYTES);
+        writer = new MessageWriter(RESPONSE_CHUNK_SIZE_BYTES);
       }
       writeEntry(writer, 1, entry);
     }

@@ -51,19 +51,19 @@ function v8Bytes(value: number | bigint): Uint8Array {
   return Uint8Array.of(VERSION_TAG, VERSION, "Z".charCodeAt(0), ...head, size, ...digits);
 }
 
-function computeSum(held: CurrentValue | undefined, operand: Uint8Array): CurrentValue {
+function computeSum(current: CurrentValue | undefined, operand: Uint8Array): CurrentValue {
   const amount = decodeNumber(operand);
   if (amount === undefined) throw new KvConnectError(400, "The operand of a sum must be a number");
-  if (held === undefined) return { data: operand, encoding: Encoding.V8 };
-  if (held.encoding === Encoding.U64 && held.data.length === U64_SIZE_BYTES) {
+  if (current === undefined) return { data: operand, encoding: Encoding.V8 };
+  if (current.encoding === Encoding.U64 && current.data.length === U64_SIZE_BYTES) {
     if (typeof amount === "bigint" && amount === BigInt.asUintN(64, amount)) {
-      const data = held.data.slice();
+      const data = current.data.slice();
       const view = new DataView(data.buffer);
       view.setBigUint64(0, view.getBigUint64(0, true) + amount, true);
       return { data, encoding: Encoding.U64 };
     }
-  } else if (held.encoding === Encoding.V8) {
-    const before = decodeNumber(held.data);
+  } else if (current.encoding === Encoding.V8) {
+    const before = decodeNumber(current.data);
     if (typeof before === "bigint" && typeof amount === "bigint") {
       return { data: v8Bytes(before + amount), encoding: Encoding.V8 };
     }
@@ -75,13 +75,13 @@ function computeSum(held: CurrentValue | undefined, operand: Uint8Array): Curren
 }
 
 /**
- * Replaces each plain sum with a set of its result. `held` has the current values of those keys.
+ * Replaces each plain sum with a set of its result. `current` has the current values of those keys.
  */
 export function withSums(
   mutations: readonly Mutation[],
-  held: ReadonlyMap<string, CurrentValue | undefined>,
+  current: ReadonlyMap<string, CurrentValue | undefined>,
 ): Mutation[] {
-  const now = new Map(held);
+  const now = new Map(current);
   return mutations.map((mutation): Mutation => {
     const { type, key, data, encoding } = mutation;
     if (!now.has(key)) return mutation;

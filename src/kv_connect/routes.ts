@@ -4,10 +4,10 @@
 
 import { CodecError } from "../base/codec.ts";
 import {
-  ANSWER_CHUNK_SIZE_BYTES,
   KV_CONNECT_BODY_SIZE_BYTES_MAX,
   KV_CONNECT_WATCHES_MAX,
   READ_SIZE_BYTES_MAX,
+  RESPONSE_CHUNK_SIZE_BYTES,
 } from "../base/limits.ts";
 import type { Clock, Digest, Log, Random } from "../platform/ports.ts";
 import { Database, databaseTag } from "./key_layout.ts";
@@ -51,7 +51,7 @@ export interface KvConnectOptions {
   readonly digest: Digest;
   readonly random: Random;
   readonly log: Log;
-  readonly answers: ResponseBudget;
+  readonly responseBudget: ResponseBudget;
   readonly requestTimeoutMs: number;
   /** Reads the whole body, or rejects with an error whose `status` is below 500. */
   readBody(request: Request, sizeBytesMax: number): Promise<Uint8Array>;
@@ -202,7 +202,7 @@ export class KvConnectRoutes {
     client: RequestClient,
   ): Promise<Response> {
     const sizeBytes = readSizeMax(ranges);
-    if (sizeBytes <= ANSWER_CHUNK_SIZE_BYTES) {
+    if (sizeBytes <= RESPONSE_CHUNK_SIZE_BYTES) {
       const found = await databases.read(database, ranges);
       return messageResponse(snapshotReadOutput(found.ranges, databases.isEventual).next().value);
     }
@@ -222,8 +222,8 @@ export class KvConnectRoutes {
   }
 
   async #begin(client: RequestClient, sizeBytes: number): Promise<StreamedResponse> {
-    const { answers, requestTimeoutMs } = this.#options;
-    const response = await answers.begin(client, sizeBytes, requestTimeoutMs);
+    const { responseBudget, requestTimeoutMs } = this.#options;
+    const response = await responseBudget.begin(client, sizeBytes, requestTimeoutMs);
     if (response !== undefined) return response;
     throw new KvConnectError(
       503,

@@ -37,8 +37,8 @@ export async function* watchFrames(
 ): AsyncGenerator<Uint8Array<ArrayBuffer>, void> {
   const { clock } = host;
   const { signal } = response;
-  const bell = new WakeupEvent(clock);
-  signal.addEventListener("abort", () => bell.notify());
+  const wakeup = new WakeupEvent(clock);
+  signal.addEventListener("abort", () => wakeup.notify());
   let sent: string | undefined;
   let sentMs = clock.monotonicMs();
   let hasChanged = false;
@@ -48,7 +48,7 @@ export async function* watchFrames(
       const state = entries.map((entry) => entry?.versionstamp.join(".") ?? "").join("/");
       nextChange(host, database, keys, now, signal).then(() => {
         hasChanged = true;
-        bell.notify();
+        wakeup.notify();
       });
       now = undefined; // Drop the snapshot so that it is not retained while waiting.
       if (state === sent) continue;
@@ -61,12 +61,12 @@ export async function* watchFrames(
       hasChanged = false;
       readAgain(host, database, keys, signal).then((snapshot) => {
         now = snapshot;
-        bell.notify();
+        wakeup.notify();
       });
     } else {
       const leftMs = sentMs + KEEP_ALIVE_INTERVAL_MS - clock.monotonicMs();
       if (leftMs > 0) {
-        await bell.wait(leftMs);
+        await wakeup.wait(leftMs);
         continue;
       }
       sentMs = clock.monotonicMs();

@@ -30,7 +30,9 @@ function denoCommand(): string[] {
   return isUsable ? [Deno.execPath()] : findDeno();
 }
 
-/** Returns the arguments of `deno`. The node may access only its directory and the loopback host. */
+/**
+ * Returns the arguments of `deno`. The node may access only its directory and the loopback host.
+ */
 function denoArguments({ dir, isTemporary, partitions }: LocalNodeOptions): string[] {
   const resolve = (path: string) => fileURLToPath(new URL(path, import.meta.url));
   const config = resolve("../../deno.json");

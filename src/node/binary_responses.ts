@@ -159,12 +159,12 @@ export function decodeBinaryBatch(bytes: Uint8Array): BatchResponse {
   const responses: WriteResponse[] = [];
   while (responses.length < count) responses.push(readOutcome(reader));
   reader.end();
-  return { ok: true, count, at: (place) => responses[place] };
+  return { ok: true, count, at: (position) => responses[position] };
 }
 
 /**
- * Decodes a response that starts with `ResponseTag.Read`. `wantedKey` is the key that was requested,
- * which saves allocating it again. Throws `CodecError`.
+ * Decodes a response that starts with `ResponseTag.Read`. `wantedKey` is the key that was
+ * requested, which saves allocating it again. Throws `CodecError`.
  */
 export function decodeBinaryRead(bytes: Uint8Array, wantedKey: string): ReadResponse {
   const reader = open(bytes);

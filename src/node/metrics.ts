@@ -46,7 +46,7 @@ export class NodeMetrics {
   /** Number of those requests that are transactions across the partitions of one replica set. */
   colocatableTransactions = 0;
   /** Response counts by operation and HTTP status. */
-  readonly answers = new Map(
+  readonly responseCounts = new Map(
     OPERATIONS.map((operation) => [operation, new Map<number, number>()]),
   );
   /** Counts of requests rejected before routing, by reason. */
@@ -73,9 +73,9 @@ export class NodeMetrics {
   /** Number of open watch streams. */
   watchers = 0;
 
-  answered(operation: Operation, status: number, durationMs: number): void {
+  recordResponse(operation: Operation, status: number, durationMs: number): void {
     this.requests[operation].observeMs(durationMs);
-    const responses = this.answers.get(operation)!;
+    const responses = this.responseCounts.get(operation)!;
     responses.set(status, (responses.get(status) ?? 0) + 1);
   }
 

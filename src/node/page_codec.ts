@@ -28,7 +28,7 @@ const REVERSE = 1;
 const KEYS = 2;
 const COUNT = 4;
 const HAS_END = 8;
-const HAS_MOMENT = 16;
+const HAS_SNAPSHOT_ID = 16;
 
 export function encodePageRequest(
   partition: PartitionId,
@@ -47,12 +47,12 @@ export function encodeMultiPageRequest(
 }
 
 function withQuery(writer: BytesWriter, query: PageQuery): Uint8Array<ArrayBuffer> {
-  const { start, end, reverse, want, limit, sizeBytesMax, moment } = query;
+  const { start, end, reverse, want, limit, sizeBytesMax, snapshotId } = query;
   const flags = (reverse ? REVERSE : 0) | (want === "keys" ? KEYS : want === "count" ? COUNT : 0) |
-    (end === undefined ? 0 : HAS_END) | (moment === undefined ? 0 : HAS_MOMENT);
+    (end === undefined ? 0 : HAS_END) | (snapshotId === undefined ? 0 : HAS_SNAPSHOT_ID);
   writer.u8(flags).u32(limit).u32(sizeBytesMax).u16(start.length).latin1(start);
   writer.u16(end?.length ?? 0).latin1(end ?? "");
-  if (moment !== undefined) writer.u16(moment.length).latin1(moment);
+  if (snapshotId !== undefined) writer.u16(snapshotId.length).latin1(snapshotId);
   return writer.take();
 }
 
@@ -75,7 +75,7 @@ export function readPageRequest(reader: BytesReader): PageQuery {
   const sizeBytesMax = reader.u32();
   const start = reader.latin1(reader.u16());
   const end = reader.latin1(reader.u16());
-  const moment = flags & HAS_MOMENT ? reader.latin1(reader.u16()) : undefined;
+  const snapshotId = flags & HAS_SNAPSHOT_ID ? reader.latin1(reader.u16()) : undefined;
   reader.end();
   return {
     start,
@@ -84,7 +84,7 @@ export function readPageRequest(reader: BytesReader): PageQuery {
     want: flags & COUNT ? "count" : flags & KEYS ? "keys" : "records",
     limit,
     sizeBytesMax,
-    ...(moment === undefined ? {} : { moment }),
+    ...(snapshotId === undefined ? {} : { snapshotId }),
   };
 }
 
@@ -99,7 +99,7 @@ export function encodePageResponse(response: PageResponse | Failure): Uint8Array
 }
 
 export function encodeMultiPageResponse(
-  { parts, places, ...page }: MultiPartitionPage,
+  { parts, positions, ...page }: MultiPartitionPage,
 ): Uint8Array<ArrayBuffer> {
   const { records } = page;
   const types = indexContentTypes(records);
@@ -108,18 +108,20 @@ export function encodeMultiPageResponse(
     for (const { partition, appliedIndex, timeMs } of parts) {
       writer.u32(partition).f64(appliedIndex).f64(timeMs);
     }
-    for (const [i, record] of records.entries()) writeRecord(writer.u16(places[i]), record, types);
+    for (const [i, record] of records.entries()) {
+      writeRecord(writer.u16(positions[i]), record, types);
+    }
     return writer;
   });
 }
 
 /** Assigns an index to each distinct content type. */
 function indexContentTypes(records: readonly RecordView[]): ReadonlyMap<string, number> {
-  const places = new Map<string, number>();
+  const positions = new Map<string, number>();
   for (const { contentType } of records) {
-    if (!places.has(contentType)) places.set(contentType, places.size);
+    if (!positions.has(contentType)) positions.set(contentType, positions.size);
   }
-  return places;
+  return positions;
 }
 
 function describeRecords(
@@ -144,16 +146,16 @@ function writeRecord(
 export function decodePageResponse(bytes: Uint8Array): PageResponse | Failure {
   const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
-  const { recordCount, contentTypes, ...answer } = header;
+  const { recordCount, contentTypes, ...response } = header;
   const records: RecordView[] = [];
   for (let i = 0; i < recordCount; i++) records.push(readRecord(reader, contentTypes));
   reader.end();
-  return { ...answer, records };
+  return { ...response, records };
 }
 
 /**
- * Decodes the response to a `MultiPartitionPage` request, or returns undefined if it is an error. Throws
- * `CodecError`.
+ * Decodes the response to a `MultiPartitionPage` request, or returns undefined if it is an error.
+ * Throws `CodecError`.
  */
 export function decodeMultiPageResponse(bytes: Uint8Array): MultiPartitionPage | undefined {
   const { header, reader } = openResponse(bytes);
@@ -171,17 +173,17 @@ export function decodeMultiPageResponse(bytes: Uint8Array): MultiPartitionPage |
     });
   }
   const records: RecordView[] = [];
-  const places: number[] = [];
+  const positions: number[] = [];
   for (let i = 0; i < recordCount; i++) {
-    const place = reader.u16();
-    if (place >= parts.length) {
+    const position = reader.u16();
+    if (position >= parts.length) {
       throw new CodecError("page record has a partition index that is out of range");
     }
-    places.push(place);
+    positions.push(position);
     records.push(readRecord(reader, contentTypes));
   }
   reader.end();
-  return { parts, records, places, count, rest };
+  return { parts, records, positions, count, rest };
 }
 
 function readRecord(reader: BytesReader, contentTypes: unknown): RecordView {

@@ -74,7 +74,7 @@ function readKey(reader: BytesReader): string {
 
 export function encodeManyReadRequest(
   partition: PartitionId,
-  { keys, ranges, sizeBytesMax, failsFast, ignoresValues, moment }: ManyReadQuery,
+  { keys, ranges, sizeBytesMax, failsFast, ignoresValues, snapshotId }: ManyReadQuery,
 ): Uint8Array<ArrayBuffer> {
   const writer = new BytesWriter(1024).u8(RequestKind.ReadMany).u32(partition).u16(keys.length);
   for (const key of keys) writeKey(writer, key);
@@ -85,10 +85,10 @@ export function encodeManyReadRequest(
     writeKey(writer, end ?? "");
   }
   const flags = (failsFast ? FAILS_FAST : 0) | (ignoresValues ? IGNORES_VALUES : 0) |
-    (moment === undefined ? 0 : IS_PINNED);
+    (snapshotId === undefined ? 0 : IS_PINNED);
   if (flags !== 0) writer.u32(sizeBytesMax ?? READ_SIZE_BYTES_MAX).u8(flags);
   else if (sizeBytesMax !== undefined) writer.u32(sizeBytesMax);
-  if (moment !== undefined) writeKey(writer, moment);
+  if (snapshotId !== undefined) writeKey(writer, snapshotId);
   return writer.take();
 }
 
@@ -107,7 +107,7 @@ export function readManyRequest(reader: BytesReader): ManyReadQuery {
   const bound = reader.remaining === 0 ? {} : { sizeBytesMax: reader.u32() };
   const flags = reader.remaining === 0 ? 0 : reader.u8();
   if (flags > 7) throw new CodecError(`multi-key read with unknown flags ${flags}`);
-  const pinned = flags & IS_PINNED ? { moment: readKey(reader) } : {};
+  const pinned = flags & IS_PINNED ? { snapshotId: readKey(reader) } : {};
   reader.end();
   return {
     keys,
@@ -209,7 +209,7 @@ function writeItem(writer: BytesWriter, item: RecordView | undefined): void {
 export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece | Failure {
   const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
-  const { itemCount, rangeCounts = [], ...answer } = header;
+  const { itemCount, rangeCounts = [], ...response } = header;
   if (!Array.isArray(rangeCounts)) {
     throw new CodecError("multi-key read response has invalid range counts");
   }
@@ -232,7 +232,7 @@ export function decodePiece(bytes: Uint8Array, inPlace = false): ManyReadPiece |
     );
   }
   reader.end();
-  return { ...answer, rangeCounts, items };
+  return { ...response, rangeCounts, items };
 }
 
 /** Builds the response from its first piece and all its items. */

@@ -28,7 +28,8 @@ export class RequestOutcome {
   /** Returns the failure to report for the whole request when it ends because of `cause`. */
   report(cause: Failure): Failure {
     if (cause.outcome === "unknown" || this.isNone) return cause;
-    // The code changes too, because the status of a rejection also promises that nothing was applied.
+    // The code changes too, because the status of a rejection also promises that nothing was
+    // applied.
     return this.#unknown ??
       failure("timeout", "unknown", `the request may be applied in part: ${cause.detail}`);
   }

@@ -4,7 +4,11 @@
 // iterator, which is advanced only when the client can accept another chunk.
 
 import { utf8Bytes } from "../base/bytes.ts";
-import { ANSWER_STALLED_MS_MAX, ANSWER_YIELDS_MS, ANSWERS_WAITING_MAX } from "../base/limits.ts";
+import {
+  RESPONSE_STALLED_MS_MAX,
+  RESPONSE_YIELDS_MS,
+  RESPONSES_WAITING_MAX,
+} from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 
 /** The client that is waiting for a response. */
@@ -42,7 +46,7 @@ interface Waiting {
   readonly client: RequestClient;
   readonly sizeBytes: number;
   readonly timer: TimerHandle;
-  settle(answer: StreamedResponse | undefined): void;
+  done(response: StreamedResponse | undefined): void;
 }
 
 export class ResponseBudget {
@@ -61,7 +65,7 @@ export class ResponseBudget {
    */
   #turnOf: StreamedResponse | undefined;
   #turnEnd: TimerHandle | undefined;
-  readonly #turns: { readonly answer: StreamedResponse; readonly go: () => void }[] = [];
+  readonly #turns: { readonly response: StreamedResponse; readonly go: () => void }[] = [];
 
   constructor(clock: Clock, sizeBytesMax: number) {
     this.#clock = clock;
@@ -88,18 +92,18 @@ export class ResponseBudget {
     if (this.#hasCapacity(client, sizeBytes) || this.#evictUnread(client, sizeBytes)) {
       return this.#admit(client, sizeBytes);
     }
-    if (this.#waiting.size >= ANSWERS_WAITING_MAX) return Promise.resolve(undefined);
+    if (this.#waiting.size >= RESPONSES_WAITING_MAX) return Promise.resolve(undefined);
     return new Promise((resolve) => {
-      const timer = this.#clock.setTimer(timeoutMs, () => settle(undefined));
-      const settle = (response: StreamedResponse | undefined) => {
+      const timer = this.#clock.setTimer(timeoutMs, () => done(undefined));
+      const done = (response: StreamedResponse | undefined) => {
         this.#waiting.delete(waiting);
         timer.cancel();
         client.signal.removeEventListener("abort", leave);
         resolve(response);
       };
-      const leave = () => settle(undefined);
+      const leave = () => done(undefined);
       client.signal.addEventListener("abort", leave);
-      const waiting = { client, sizeBytes, timer, settle };
+      const waiting = { client, sizeBytes, timer, done };
       this.#waiting.add(waiting);
     });
   }
@@ -116,12 +120,12 @@ export class ResponseBudget {
   }
 
   /**
-   * Aborts responses that have been unread for `ANSWER_YIELDS_MS` until `sizeBytes` fit. Returns
+   * Aborts responses that have been unread for `RESPONSE_YIELDS_MS` until `sizeBytes` fit. Returns
    * whether they fit.
    */
   #evictUnread(client: RequestClient, sizeBytes: number): boolean {
     for (const response of this.#unread) {
-      if (this.#clock.monotonicMs() - response.unreadSinceMs < ANSWER_YIELDS_MS) return false;
+      if (this.#clock.monotonicMs() - response.unreadSinceMs < RESPONSE_YIELDS_MS) return false;
       response.abort();
       if (this.#hasCapacity(client, sizeBytes)) return true;
     }
@@ -152,19 +156,19 @@ export class ResponseBudget {
     if (own === 0) this.#byClient.delete(name);
     else this.#byClient.set(name, own);
     if (change > 0) return;
-    for (const { client, sizeBytes, settle } of this.#waiting) {
-      if (this.#hasCapacity(client, sizeBytes)) settle(this.#admit(client, sizeBytes));
+    for (const { client, sizeBytes, done } of this.#waiting) {
+      if (this.#hasCapacity(client, sizeBytes)) done(this.#admit(client, sizeBytes));
     }
   }
 
   /**
-   * Waits until `answer` may produce a chunk. Only one response does so per turn of the event loop;
-   * otherwise all other work would wait for one chunk from every response.
+   * Waits until `response` may produce a chunk. Only one response does so per turn of the event
+   * loop; otherwise all other work would wait for one chunk from every response.
    */
   #turn(response: StreamedResponse): Promise<void> | undefined {
     if (this.#turnOf === response) return undefined;
     if (this.#turnOf !== undefined) {
-      return new Promise((go) => this.#turns.push({ answer: response, go }));
+      return new Promise((go) => this.#turns.push({ response, go }));
     }
     this.#turnOf = response;
     this.#endTurnLater();
@@ -175,7 +179,7 @@ export class ResponseBudget {
     this.#turnEnd ??= this.#clock.defer(() => {
       this.#turnEnd = undefined;
       const next = this.#turns.shift();
-      this.#turnOf = next?.answer;
+      this.#turnOf = next?.response;
       if (next === undefined) return;
       this.#endTurnLater();
       next.go();
@@ -186,7 +190,7 @@ export class ResponseBudget {
     this.#sweep = undefined;
     const nowMs = this.#clock.monotonicMs();
     for (const response of this.#unread) {
-      const limitMs = this.#waiting.size > 0 ? ANSWER_YIELDS_MS : ANSWER_STALLED_MS_MAX;
+      const limitMs = this.#waiting.size > 0 ? RESPONSE_YIELDS_MS : RESPONSE_STALLED_MS_MAX;
       if (nowMs - response.unreadSinceMs < limitMs) break;
       response.abort();
     }
@@ -198,29 +202,29 @@ export class ResponseBudget {
 
 /** Callbacks from a response to the budget. */
 interface BudgetCallbacks {
-  turn(answer: StreamedResponse): Promise<void> | undefined;
+  turn(response: StreamedResponse): Promise<void> | undefined;
   count(client: string, change: number): void;
   /** Records that the client has requested more data. */
-  read(answer: StreamedResponse): void;
-  over(answer: StreamedResponse): void;
+  read(response: StreamedResponse): void;
+  over(response: StreamedResponse): void;
   /** Records that a chunk was sent and the client has not yet requested the next. */
-  unread(answer: StreamedResponse): void;
+  unread(response: StreamedResponse): void;
 }
 
 /** One response in flight, with its memory reservation. */
 export class StreamedResponse {
   readonly #client: string;
-  readonly #keeper: BudgetCallbacks;
+  readonly #callbacks: BudgetCallbacks;
   #sizeBytes: number;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #ending: AbortController | undefined;
   #isOver = false;
   unreadSinceMs = 0;
 
-  constructor(client: string, sizeBytes: number, keeper: BudgetCallbacks) {
+  constructor(client: string, sizeBytes: number, callbacks: BudgetCallbacks) {
     this.#client = client;
     this.#sizeBytes = sizeBytes;
-    this.#keeper = keeper;
+    this.#callbacks = callbacks;
   }
 
   /** Signal that aborts when no more chunks are needed. */
@@ -240,15 +244,15 @@ export class StreamedResponse {
     if (this.#isOver || sizeBytes === this.#sizeBytes) return;
     const change = sizeBytes - this.#sizeBytes;
     this.#sizeBytes = sizeBytes;
-    this.#keeper.count(this.#client, change);
+    this.#callbacks.count(this.#client, change);
   }
 
   /** Ends the response and releases its reservation. Idempotent. */
   end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#keeper.over(this);
-    this.#keeper.count(this.#client, -this.#sizeBytes);
+    this.#callbacks.over(this);
+    this.#callbacks.count(this.#client, -this.#sizeBytes);
     this.#ending?.abort();
   }
 
@@ -271,7 +275,7 @@ export class StreamedResponse {
    */
   async body(chunks: Chunks): Promise<Chunk | ReadableStream<Uint8Array>> {
     try {
-      await this.#keeper.turn(this);
+      await this.#callbacks.turn(this);
       const first = await chunks.next();
       if (!first.done) return this.stream(chunks, first.value);
       this.end();
@@ -293,7 +297,7 @@ export class StreamedResponse {
       let chunk: Chunk | void = made;
       made = undefined;
       if (chunk === undefined) {
-        if (inTurns) await this.#keeper.turn(this);
+        if (inTurns) await this.#callbacks.turn(this);
         if (this.#isOver) return;
         ({ done, value: chunk } = await chunks.next());
       }
@@ -301,17 +305,17 @@ export class StreamedResponse {
       if (chunk !== undefined) {
         controller.enqueue(typeof chunk === "string" ? utf8Bytes(chunk) : chunk);
       }
-      if (!done) return this.#keeper.unread(this);
+      if (!done) return this.#callbacks.unread(this);
       controller.close();
       this.end();
     };
     return new ReadableStream({
       start: (controller) => {
         this.#controller = controller;
-        this.#keeper.unread(this);
+        this.#callbacks.unread(this);
       },
       pull: async (controller) => {
-        this.#keeper.read(this);
+        this.#callbacks.read(this);
         try {
           await next(controller);
         } catch (error) {

@@ -38,7 +38,7 @@ export interface StatusService {
    * `applied`. Replicas at the same index must have the same hash.
    */
   stateHashes(
-    wanted: { readonly partition: PartitionId; readonly applied: LogIndex } | undefined,
+    query: { readonly partition: PartitionId; readonly applied: LogIndex } | undefined,
     options: RequestOptions,
   ): Promise<HashesResponse | Failure>;
   /**
@@ -52,8 +52,8 @@ export interface StatusService {
    */
   stoppable(nodeIds?: readonly NodeId[]): Promise<Stoppable>;
   /**
-   * Returns the failures that the cluster tolerates, if its map is known. Queries all members, which
-   * test their disks with a write if `probesDisks` is set.
+   * Returns the failures that the cluster tolerates, if its map is known. Queries all members,
+   * which test their disks with a write if `probesDisks` is set.
    */
   tolerance(probesDisks: boolean): Promise<ToleranceView | undefined>;
 }

@@ -8,7 +8,7 @@ import { type ClusterMap, listCoreMembers } from "../partition/mod.ts";
 
 /** Number of replicas per node up to which simultaneous elections do not cause another pause. */
 const FEW_REPLICAS = 128;
-const PATIENCE_OF_MANY = 3;
+const MULTIPLIER_FOR_MANY = 3;
 
 /**
  * Returns the timeout multiplier. Nodes may disagree on it temporarily, which affects only speed.
@@ -19,5 +19,5 @@ export function timeoutMultiplier(
   const nodeCount = listCoreMembers({ members }).length;
   const copies = Math.min(replication, nodeCount);
   const perNode = partitions.length * copies / Math.max(1, nodeCount);
-  return perNode > FEW_REPLICAS ? PATIENCE_OF_MANY : 1;
+  return perNode > FEW_REPLICAS ? MULTIPLIER_FOR_MANY : 1;
 }

@@ -75,11 +75,11 @@ function writeEvent(writer: BytesWriter, event: WatchEvent): void {
 export function decodeEventsResponse(bytes: Uint8Array): EventsResponse | Failure {
   const { header, reader } = openResponse(bytes);
   if (!header.ok) return header;
-  const { eventCount, ...answer } = header;
+  const { eventCount, ...response } = header;
   const events: WatchEvent[] = [];
   for (let i = 0; i < eventCount; i++) events.push(readEvent(reader));
   reader.end();
-  return { ...answer, events };
+  return { ...response, events };
 }
 
 function readEvent(reader: BytesReader): WatchEvent {

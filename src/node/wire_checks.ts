@@ -56,7 +56,9 @@ export type WireChecks = [
   AssertNone<Difference<Api.Failure, Wire.WireFailure>>,
   AssertNone<Difference<Api.WriteResponse, Wire.WireWriteResponse>>,
   AssertNone<Difference<Api.ReadResponse, Wire.WireReadResponse>>,
-  AssertNone<Difference<ItemsQuery, Wire.WireItemsRequest>>,
+  AssertNone<
+    Difference<Without<ItemsQuery, "snapshotId">, Without<Wire.WireItemsRequest, "moment">>
+  >,
   AssertNone<Difference<Api.ItemsResponse, Wire.WireItemsResponse>>,
   AssertNone<
     Difference<
@@ -66,7 +68,7 @@ export type WireChecks = [
   >,
   AssertNone<
     Difference<
-      Without<Api.MultiPartitionPage, "parts" | "records" | "places">,
+      Without<Api.MultiPartitionPage, "parts" | "records" | "positions">,
       Without<Wire.WireMultiPageResponse, "ok" | "partCount" | keyof Wire.WireRecordList>
     >
   >,

@@ -25,7 +25,7 @@ export class WriteSession {
   }
 
   /** Runs `write` with a new sequence number, which stays in flight until `write` completes. */
-  async run<Answer>(write: (idempotency: Idempotency) => Promise<Answer>): Promise<Answer> {
+  async run<Result>(write: (idempotency: Idempotency) => Promise<Result>): Promise<Result> {
     const sequence = ++this.#sequence;
     this.#open.add(sequence);
     const [oldestOpen] = this.#open;

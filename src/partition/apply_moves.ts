@@ -2,8 +2,8 @@
 //
 // 1. `beginMove` records the desired change and allocates new replica IDs (invariant:
 //    ids-never-reused). A partition has at most one move at a time.
-// 2. The group's leader changes its Raft configuration (`reconcile.ts`) and reports the result through
-//    `recordConfiguration`.
+// 2. The group's leader changes its Raft configuration (`reconcile.ts`) and reports the result
+//    through `recordConfiguration`.
 // 3. The move ends when the reported configuration matches the target or, after `cancelMove`, the
 //    original voters.
 //

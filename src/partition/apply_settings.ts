@@ -18,8 +18,8 @@ export function preferZone(map: ClusterMap, epoch: LogIndex, command: PreferZone
   }
   if (entry.preferredZone === zone) return UNCHANGED;
   const { preferredZone: _, ...rest } = entry;
-  const wanted = zone === undefined ? rest : { ...rest, preferredZone: zone };
-  return changed({ ...map, epoch, partitions: withEntry(map, wanted) });
+  const updated = zone === undefined ? rest : { ...rest, preferredZone: zone };
+  return changed({ ...map, epoch, partitions: withEntry(map, updated) });
 }
 
 export function setLeaderPlacement(

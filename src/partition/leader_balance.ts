@@ -1,6 +1,7 @@
 // Leader balancing as a semi-matching problem: plans leadership transfers so that each node leads
 // its weighted share of partitions. The assignment is optimal when no chain of transfers improves
-// it. If the placement is `gathered`, the partitions of each replica set are first pinned to one node.
+// it. If the placement is `gathered`, the partitions of each replica set are first pinned to one
+// node.
 //
 // Source: Harvey, Ladner, Lovász and Tamir, "Semi-matchings for bipartite graphs and load
 // balancing" (2006).
@@ -25,7 +26,9 @@ interface Movable {
   readonly partition: PartitionId;
   /** Indexes of the nodes that may lead the partition. */
   candidates: readonly number[];
-  /** Whether the candidates are restricted to a preferred zone, better links or a gathering node. */
+  /**
+   * Whether the candidates are restricted to a preferred zone, better links or a gathering node.
+   */
   pinned: boolean;
 }
 
@@ -35,8 +38,8 @@ interface Movable {
  *
  * Afterwards, the leader counts of equally weighted nodes differ by at most one, provided that
  * their replica counts do too, no partition has a preferred zone, and the placement is `spread`. A
- * balanced cluster needs no transfers. Partitions with a move in progress count toward their current leader but are not
- * transferred. Partitions without a known leader are ignored.
+ * balanced cluster needs no transfers. Partitions with a move in progress count toward their
+ * current leader but are not transferred. Partitions without a known leader are ignored.
  */
 export function planLeaders(
   map: ClusterMap,
@@ -80,10 +83,10 @@ class LeaderPlan {
     );
     this.#counts = map.members.map(() => 0);
     this.#led = map.members.map(() => new Set());
-    for (const entry of map.partitions.slice(1)) this.#place(entry, status);
+    for (const entry of map.partitions.slice(1)) this.#placeLeader(entry, status);
   }
 
-  #place(entry: PartitionEntry, status: ClusterStatus): void {
+  #placeLeader(entry: PartitionEntry, status: ClusterStatus): void {
     const leader = this.#leaders.get(entry.partition);
     const node = leader === undefined ? undefined : this.#numbers.get(leader);
     if (node === undefined) return;
@@ -112,9 +115,9 @@ class LeaderPlan {
   }
 
   /**
-   * Pins the partitions of each replica set to one node. Zones and links come first, so that node is
-   * a candidate for as many of them as possible. A node that leads most of them keeps them, and so a
-   * node that returns from a failure causes no elections (invariant: placement-is-damped).
+   * Pins the partitions of each replica set to one node. Zones and links come first, so that node
+   * is a candidate for as many of them as possible. A node that leads most of them keeps them, and
+   * so a node that returns from a failure causes no elections (invariant: placement-is-damped).
    */
   gather(): void {
     const replicaSets = listReplicaSets(this.#map);

@@ -33,8 +33,8 @@ export function drainBlocker(
 
 /**
  * Returns the reason that an operator's move must not start, or undefined if it may. The command
- * may be invalid, a destination may be down or lack memory, or the current or resulting voters may lack a live
- * quorum.
+ * may be invalid, a destination may be down or lack memory, or the current or resulting voters may
+ * lack a live quorum.
  */
 export function moveBlocker(
   map: ClusterMap,

@@ -227,8 +227,8 @@ function moveStep(
   if (promoting.length + leaving.length + removing.length === 0) return record(entry, conf);
 
   if (leaving.includes(self)) {
-    const heir = bestTransferee(conf.voters.filter((id) => !leaving.includes(id)), group);
-    if (heir !== undefined) return { kind: "transfer", to: heir };
+    const transferee = bestTransferee(conf.voters.filter((id) => !leaving.includes(id)), group);
+    if (transferee !== undefined) return { kind: "transfer", to: transferee };
     // No remaining voter can become leader, so promote the new replicas first and transfer later.
     if (promoting.length === 0) return wait("no other voter can take over as leader");
     return requireLiveQuorum(entry, group, [

@@ -77,8 +77,8 @@ export interface DiskFile {
   /** Reads up to `into.length` bytes at `offset`. Returns the number read, or 0 at end of file. */
   readSync(into: Uint8Array, offset: number): number;
   /**
-   * Works like `readSync`, but does not block the event loop. Use it for bulk reads. Reads and syncs
-   * of one `DiskFile` may run in sequence, so parallel reads need a `DiskFile` each.
+   * Works like `readSync`, but does not block the event loop. Use it for bulk reads. Reads and
+   * syncs of one `DiskFile` may run in sequence, so parallel reads need a `DiskFile` each.
    */
   read(into: Uint8Array, offset: number): Promise<number>;
   /**
@@ -198,7 +198,9 @@ export type LogLevel = "debug" | "info" | "warn" | "error";
 
 /** The fields of a log line. Their values must be plain JSON. */
 export interface LogFields {
-  /** A stable `area.name` identifier for programs to match on. Messages can change in any release. */
+  /**
+   * A stable `area.name` identifier for programs to match on. Messages can change in any release.
+   */
   readonly event: `${string}.${string}`;
   readonly [name: string]: unknown;
 }

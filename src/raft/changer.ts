@@ -30,7 +30,7 @@ export interface Membership {
 }
 
 /** Mutable copy of a membership, used while a change is computed. */
-interface Draft {
+interface PendingConfig {
   incoming: Set<ReplicaId>;
   outgoing: Set<ReplicaId>;
   learners: Set<ReplicaId>;
@@ -66,15 +66,15 @@ export class Changer {
    * ConfChangeError}.
    */
   enterJoint(autoLeave: boolean, changes: readonly ConfChangeSingle[]): Membership {
-    const draft = this.#draft();
-    if (draft.outgoing.size > 0) throw new ConfChangeError("config is already joint");
-    if (draft.incoming.size === 0) {
+    const pending = this.#beginChange();
+    if (pending.outgoing.size > 0) throw new ConfChangeError("config is already joint");
+    if (pending.incoming.size === 0) {
       throw new ConfChangeError("can't make a zero-voter config joint");
     }
-    draft.outgoing = new Set(draft.incoming);
-    this.#change(draft, changes);
-    draft.autoLeave = autoLeave;
-    return finish(draft);
+    pending.outgoing = new Set(pending.incoming);
+    this.#change(pending, changes);
+    pending.autoLeave = autoLeave;
+    return finish(pending);
   }
 
   /**
@@ -82,19 +82,19 @@ export class Changer {
    * ConfChangeError}.
    */
   leaveJoint(): Membership {
-    const draft = this.#draft();
-    if (draft.outgoing.size === 0) throw new ConfChangeError("can't leave a non-joint config");
-    for (const id of draft.learnersNext) {
-      draft.learners.add(id);
-      draft.members.get(id)!.isLearner = true;
+    const pending = this.#beginChange();
+    if (pending.outgoing.size === 0) throw new ConfChangeError("can't leave a non-joint config");
+    for (const id of pending.learnersNext) {
+      pending.learners.add(id);
+      pending.members.get(id)!.isLearner = true;
     }
-    draft.learnersNext.clear();
-    for (const id of draft.outgoing) {
-      if (!draft.incoming.has(id) && !draft.learners.has(id)) draft.members.delete(id);
+    pending.learnersNext.clear();
+    for (const id of pending.outgoing) {
+      if (!pending.incoming.has(id) && !pending.learners.has(id)) pending.members.delete(id);
     }
-    draft.outgoing.clear();
-    draft.autoLeave = false;
-    return finish(draft);
+    pending.outgoing.clear();
+    pending.autoLeave = false;
+    return finish(pending);
   }
 
   /**
@@ -102,19 +102,19 @@ export class Changer {
    * ConfChangeError}.
    */
   simple(changes: readonly ConfChangeSingle[]): Membership {
-    const draft = this.#draft();
-    if (draft.outgoing.size > 0) {
+    const pending = this.#beginChange();
+    if (pending.outgoing.size > 0) {
       throw new ConfChangeError("can't apply simple config change in joint config");
     }
-    this.#change(draft, changes);
+    this.#change(pending, changes);
     const before = new Set(this.#from.config.incoming);
-    if (before.symmetricDifference(draft.incoming).size > 1) {
+    if (before.symmetricDifference(pending.incoming).size > 1) {
       throw new ConfChangeError("more than one voter changed without entering joint config");
     }
-    return finish(draft);
+    return finish(pending);
   }
 
-  #draft(): Draft {
+  #beginChange(): PendingConfig {
     const { config, members } = this.#from;
     checkInvariants(this.#from);
     return {
@@ -127,66 +127,66 @@ export class Changer {
     };
   }
 
-  #change(draft: Draft, changes: readonly ConfChangeSingle[]): void {
+  #change(pending: PendingConfig, changes: readonly ConfChangeSingle[]): void {
     for (const { type, replicaId } of changes) {
       // The application cancels a change by setting its replica ID to 0.
       if (replicaId === 0) continue;
       switch (type) {
         case ConfChangeType.AddVoter:
-          this.#makeVoter(draft, replicaId);
+          this.#makeVoter(pending, replicaId);
           break;
         case ConfChangeType.AddLearner:
-          this.#makeLearner(draft, replicaId);
+          this.#makeLearner(pending, replicaId);
           break;
         case ConfChangeType.Remove:
-          remove(draft, replicaId);
+          remove(pending, replicaId);
           break;
         case ConfChangeType.Update:
           break;
       }
     }
-    if (draft.incoming.size === 0) throw new ConfChangeError("removed all voters");
+    if (pending.incoming.size === 0) throw new ConfChangeError("removed all voters");
   }
 
-  #makeVoter(draft: Draft, id: ReplicaId): void {
-    const progress = draft.members.get(id);
+  #makeVoter(pending: PendingConfig, id: ReplicaId): void {
+    const progress = pending.members.get(id);
     if (progress === undefined) {
-      this.#addMember(draft, id, false);
+      this.#addMember(pending, id, false);
       return;
     }
     progress.isLearner = false;
-    draft.learners.delete(id);
-    draft.learnersNext.delete(id);
-    draft.incoming.add(id);
+    pending.learners.delete(id);
+    pending.learnersNext.delete(id);
+    pending.incoming.add(id);
   }
 
-  #makeLearner(draft: Draft, id: ReplicaId): void {
-    const progress = draft.members.get(id);
+  #makeLearner(pending: PendingConfig, id: ReplicaId): void {
+    const progress = pending.members.get(id);
     if (progress === undefined) {
-      this.#addMember(draft, id, true);
+      this.#addMember(pending, id, true);
       return;
     }
     if (progress.isLearner) return;
-    remove(draft, id);
-    draft.members.set(id, progress);
+    remove(pending, id);
+    pending.members.set(id, progress);
     // Voters and learners are disjoint, so an outgoing voter becomes a learner only when the joint
     // configuration is left.
-    if (draft.outgoing.has(id)) {
-      draft.learnersNext.add(id);
+    if (pending.outgoing.has(id)) {
+      pending.learnersNext.add(id);
     } else {
       progress.isLearner = true;
-      draft.learners.add(id);
+      pending.learners.add(id);
     }
   }
 
-  #addMember(draft: Draft, id: ReplicaId, isLearner: boolean): void {
-    (isLearner ? draft.learners : draft.incoming).add(id);
+  #addMember(pending: PendingConfig, id: ReplicaId, isLearner: boolean): void {
+    (isLearner ? pending.learners : pending.incoming).add(id);
     const next = Math.max(this.#lastIndex, 1);
     const progress = new Progress(id, next, isLearner, this.#tracker.newInflights());
     // Treat a new member as active. Otherwise a CheckQuorum that runs before its first response
     // could make the leader step down.
     progress.recentActive = true;
-    draft.members.set(id, progress);
+    pending.members.set(id, progress);
   }
 }
 
@@ -220,28 +220,28 @@ export function restoreMembership(
   return membership;
 }
 
-function remove(draft: Draft, id: ReplicaId): void {
-  if (!draft.members.has(id)) return;
-  draft.incoming.delete(id);
-  draft.learners.delete(id);
-  draft.learnersNext.delete(id);
-  if (!draft.outgoing.has(id)) draft.members.delete(id);
+function remove(pending: PendingConfig, id: ReplicaId): void {
+  if (!pending.members.has(id)) return;
+  pending.incoming.delete(id);
+  pending.learners.delete(id);
+  pending.learnersNext.delete(id);
+  if (!pending.outgoing.has(id)) pending.members.delete(id);
 }
 
 function ascending(ids: Iterable<ReplicaId>): ReplicaId[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-function finish(draft: Draft): Membership {
+function finish(pending: PendingConfig): Membership {
   const membership: Membership = {
     config: {
-      incoming: ascending(draft.incoming),
-      outgoing: ascending(draft.outgoing),
-      learners: ascending(draft.learners),
-      learnersNext: ascending(draft.learnersNext),
-      autoLeave: draft.autoLeave,
+      incoming: ascending(pending.incoming),
+      outgoing: ascending(pending.outgoing),
+      learners: ascending(pending.learners),
+      learnersNext: ascending(pending.learnersNext),
+      autoLeave: pending.autoLeave,
     },
-    members: [...draft.members.values()].sort((a, b) => a.id - b.id),
+    members: [...pending.members.values()].sort((a, b) => a.id - b.id),
   };
   checkInvariants(membership);
   return membership;

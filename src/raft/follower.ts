@@ -87,8 +87,9 @@ export function handleAppendEntries(raft: Raft, message: Message): void {
   const committedBefore = raft.log.committed;
   const lastNew = raft.log.maybeAppend(index, logTerm, entries, commit);
   if (lastNew >= 0) {
-    // The response to a commit update would repeat an earlier acknowledgement. If that one was lost,
-    // the leader repeats the append after each heartbeat, and a repetition commits nothing new.
+    // The response to a commit update would repeat an earlier acknowledgement. If that one was
+    // lost, the leader repeats the append after each heartbeat, and a repetition commits nothing
+    // new.
     const isCommitUpdate = entries.length === 0 && raft.log.committed > committedBefore;
     if (isCommitUpdate && raft.config.silentCommitUpdates) return;
     response.index = lastNew;

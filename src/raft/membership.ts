@@ -16,7 +16,7 @@ import {
 } from "./conf_change.ts";
 import { Changer, ConfChangeError, type Membership, restoreMembership } from "./changer.ts";
 import type { Raft } from "./raft.ts";
-import { answerConfirmedReads } from "./read_only.ts";
+import { respondToConfirmedReads } from "./read_only.ts";
 import { bcastAppend, maybeCommit, maybeSendAppend } from "./replication.ts";
 import { toConfState } from "./tracker.ts";
 import { type ConfState, EntryType, NONE, Role, type SnapshotMetadata } from "./types.ts";
@@ -113,7 +113,7 @@ export function installMembership(raft: Raft, membership: Membership): ConfState
       if (progress.id !== raft.id) maybeSendAppend(raft, progress, false);
     }
   }
-  answerConfirmedReads(raft);
+  respondToConfirmedReads(raft);
   if (raft.leadTransferee !== NONE && !raft.tracker.isVoter(raft.leadTransferee)) {
     raft.leadTransferee = NONE;
   }

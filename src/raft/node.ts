@@ -181,8 +181,8 @@ export class RawNode {
 
   /**
    * Reports that recovery has appended more durable entries to the storage, and that the log is
-   * committed up to `commit`. This lets a long log be loaded and applied in pieces. The replica must
-   * have had no tick, proposal or peer message yet.
+   * committed up to `commit`. This lets a long log be loaded and applied in pieces. The replica
+   * must have had no tick, proposal or peer message yet.
    */
   recovered(commit: LogIndex): void {
     const { log, config } = this.#raft;

@@ -72,8 +72,8 @@ export interface ReadVote {
 }
 
 /**
- * Returns this replica's vote for a read that has already begun. Only a follower that has heard from
- * the leader of its term votes, because only such a follower would respond to a heartbeat.
+ * Returns this replica's vote for a read that has already begun. Only a follower that has heard
+ * from the leader of its term votes, because only such a follower would respond to a heartbeat.
  */
 export function castReadVote(raft: Raft): ReadVote | undefined {
   if (raft.role !== Role.Follower || raft.leader === NONE) return undefined;
@@ -104,17 +104,17 @@ export function acknowledgeReads(raft: Raft, from: ReplicaId, sequence: number):
   const progress = raft.tracker.progress(from);
   if (progress === undefined || sequence <= progress.readAck) return;
   progress.readAck = sequence;
-  answerConfirmedReads(raft);
+  respondToConfirmedReads(raft);
 }
 
 /** Completes the reads that a quorum of the current configuration has confirmed. */
-export function answerConfirmedReads(raft: Raft): void {
+export function respondToConfirmedReads(raft: Raft): void {
   const pending = raft.reads.pending;
   if (pending.length === 0) return;
   const confirmed = raft.tracker.confirmedRead();
   let done = 0;
   while (done < pending.length && pending[done].sequence <= confirmed) {
-    answer(raft, pending[done].from, pending[done].index, pending[done].context);
+    respond(raft, pending[done].from, pending[done].index, pending[done].context);
     done++;
   }
   if (done > 0) raft.reads.pending = pending.slice(done);
@@ -128,19 +128,19 @@ export function handleReadIndexResponse(raft: Raft, message: Message): void {
 function startRead(raft: Raft, from: ReplicaId, context: number): void {
   const index = raft.log.committed;
   if (raft.config.readOnly === "lease-based") {
-    answer(raft, from, index, context);
+    respond(raft, from, index, context);
     return;
   }
   const sequence = ++raft.reads.sequence;
   raft.reads.pending.push({ sequence, index, from, context });
   const self = raft.tracker.progress(raft.id);
   if (self !== undefined) self.readAck = sequence;
-  answerConfirmedReads(raft);
+  respondToConfirmedReads(raft);
   // A single voter has already confirmed the read and needs no heartbeat.
   if (raft.reads.pending.length > 0) bcastHeartbeat(raft);
 }
 
-function answer(raft: Raft, from: ReplicaId, index: LogIndex, context: number): void {
+function respond(raft: Raft, from: ReplicaId, index: LogIndex, context: number): void {
   if (from === NONE || from === raft.id) {
     raft.readStates.push({ index, context });
     return;

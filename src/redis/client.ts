@@ -50,7 +50,7 @@ export interface TrackingOptions {
 
 /** Tracking state of one client. */
 export interface Tracked {
-  readonly wish: TrackingOptions;
+  readonly options: TrackingOptions;
   /** CLIENT CACHING setting for the next command or transaction. */
   caching: boolean | undefined;
   /** Store keys that the client has read and that have not been invalidated since. */
@@ -125,8 +125,8 @@ export class Client<Queued = unknown> {
   lastUsedMs: number;
 
   /**
-   * `isClusterMode` is true on the cluster-mode port, where the node serves only the keys that it leads
-   * and redirects the others with MOVED.
+   * `isClusterMode` is true on the cluster-mode port, where the node serves only the keys that it
+   * leads and redirects the others with MOVED.
    */
   constructor(
     readonly id: number,

@@ -2,8 +2,9 @@
 // replies once per request and in order, so a queue pairs each reply with its command.
 //
 // A command is charged the time since the previous reply, or since its pipeline was read. Unlike in
-// Redis, that includes replication. Of the commands that are executed together, the first is charged
-// for all, so that a slow pipeline makes one entry. Time that a command spends blocked does not count.
+// Redis, that includes replication. Of the commands that are executed together, the first is
+// charged for all, so that a slow pipeline makes one entry. Time that a command spends blocked does
+// not count.
 
 import type { Principal } from "../auth/mod.ts";
 import type { Clock } from "../platform/ports.ts";
@@ -14,11 +15,13 @@ import type { RedisStats } from "./stats.ts";
 
 interface TimerDeps {
   readonly clock: Clock;
-  readonly tally: RedisStats;
+  readonly stats: RedisStats;
   readonly slowLog: SlowLog;
 }
 
-/** Whether a request has failed without being executed, has its reply already, or must still run. */
+/**
+ * Whether a request has failed without being executed, has its reply already, or must still run.
+ */
 export type StartState = "rejected" | "replied" | "pending";
 
 /** A request whose reply has not been sent yet. */
@@ -55,7 +58,7 @@ export class CommandTimer {
     this.#isBlocked = true;
   }
 
-  /** Records the reply to the oldest request. See `Output.answer` for `followsAtOnce`. */
+  /** Records the reply to the oldest request. See `Output.respond` for `followsAtOnce`. */
   finish(reply: Reply, followsAtOnce: boolean): void {
     if (!followsAtOnce) this.#isCharged = false;
     const { name, words, principal, state } = this.#started[this.#repliedCount++];
@@ -64,8 +67,8 @@ export class CommandTimer {
       this.#repliedCount = 0;
     }
     if (name === undefined) return;
-    const { clock, tally, slowLog } = this.#deps;
-    const counts = tally.forCommand(name);
+    const { clock, stats, slowLog } = this.#deps;
+    const counts = stats.forCommand(name);
     if (state === "rejected") return void counts.rejectedCalls++;
     counts.calls++;
     if (reply instanceof ErrorReply) counts.failedCalls++;

@@ -78,7 +78,7 @@ export class ClientConnection implements ConnectionHandle {
     const timer = this.#timer = new CommandTimer(context, this.client);
     this.#pipeline = new Pipeline(context, this.client, {
       expect: (name, words, state) => timer.start(name, words, state),
-      answer: (reply, followsAtOnce = false) => {
+      respond: (reply, followsAtOnce = false) => {
         timer.finish(reply, followsAtOnce);
         this.#queueReply(reply);
       },
@@ -189,7 +189,7 @@ export class ClientConnection implements ConnectionHandle {
     const chunks = await ahead.take();
     if (ahead.isOver) this.#ahead = undefined;
     for (const chunk of chunks) {
-      this.#context.tally.counts.readBytes += chunk.length;
+      this.#context.stats.counts.readBytes += chunk.length;
       for (let at = 0; at < chunk.length;) {
         const room = this.#parser.freeSpace();
         const piece = chunk.subarray(at, at + room.length);
@@ -216,7 +216,7 @@ export class ClientConnection implements ConnectionHandle {
       if (count === null) return false;
       this.#hasMore = count === room.length;
       this.#parser.filled(count);
-      this.#context.tally.counts.readBytes += count;
+      this.#context.stats.counts.readBytes += count;
       return true;
     } catch {
       return false;
@@ -247,7 +247,7 @@ export class ClientConnection implements ConnectionHandle {
         this.#countHeld();
         const results = this.#replies.take();
         await this.#connection.write(results);
-        this.#context.tally.counts.writtenBytes += results.length;
+        this.#context.stats.counts.writtenBytes += results.length;
         // Write one piece per event-loop turn, so that a large reply does not block other clients.
         if (this.#replies.length > 0) {
           await new Promise<void>((go) => this.#context.clock.defer(go));

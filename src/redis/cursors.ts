@@ -51,7 +51,7 @@ export class Cursors {
   /** Forgets the oldest cursor of the principal with the most, so that each keeps a fair share. */
   #evict(): void {
     const [name, largest] = this.#byOwner.entries()
-      .reduce((most, one) => one[1].size > most[1].size ? one : most);
+      .reduce((most, entry) => entry[1].size > most[1].size ? entry : most);
     largest.delete(largest.keys().next().value!);
     if (largest.size === 0) this.#byOwner.delete(name);
     this.#count--;

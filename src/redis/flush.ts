@@ -15,7 +15,10 @@ const PAGE: Omit<PageQuery, "start" | "end" | "limit"> = {
   sizeBytesMax: 1024 * 1024,
 };
 
-/** Deletes the keys in `ranges` and records each step in `outcome`. Returns the failure that stopped it. */
+/**
+ * Deletes the keys in `ranges` and records each step in `outcome`. Returns the failure that stopped
+ * it.
+ */
 export async function flushPartition(
   service: NodeService,
   partition: PartitionId,

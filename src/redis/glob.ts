@@ -82,8 +82,8 @@ function accepts(token: number, bitmaps: readonly number[], code: number): boole
 }
 
 /**
- * Counts the tokens from `next` that accept the characters from `at`. A backtracking match spends its
- * time here, and V8 optimizes a function that returns much sooner than a loop that never ends.
+ * Counts the tokens from `next` that accept the characters from `at`. A backtracking match spends
+ * its time here, and V8 optimizes a function that returns much sooner than a loop that never ends.
  */
 function countAccepted(
   tokens: readonly number[],

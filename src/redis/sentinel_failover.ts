@@ -57,10 +57,10 @@ export class SentinelFailover {
   }
 
   #check(): void {
-    const { channels, directory, service } = this.#context;
+    const { channels, topology, service } = this.#context;
     if (!service.hasMap) return;
     if (channels.hasSubscriber(SWITCH_MASTER_CHANNEL)) {
-      directory.noteMasterName(DEFAULT_MASTER_NAME);
+      topology.noteMasterName(DEFAULT_MASTER_NAME);
     }
     // Lettuce subscribes by a pattern.
     if (channels.listeners(false, SWITCH_MASTER_CHANNEL) === 0) this.#listenedChecks = 0;
@@ -84,14 +84,14 @@ export class SentinelFailover {
 
   #listNames(): Set<string> {
     const others = this.#others.values().flatMap(({ names }) => names);
-    return new Set([...this.#context.directory.masterNames(), ...others]);
+    return new Set([...this.#context.topology.masterNames(), ...others]);
   }
 
   #describe(): SentinelState {
-    const { advertisedAddress, directory, service } = this.#context;
+    const { advertisedAddress, topology, service } = this.#context;
     const { nodeId } = service.cluster();
     const { host, port } = connectable(this.#context, nodeId, parseAddress(advertisedAddress!));
-    return { nodeId, endpoint: `${host} ${port}`, names: directory.masterNames() };
+    return { nodeId, endpoint: `${host} ${port}`, names: topology.masterNames() };
   }
 
   /** Sentinel clients cannot be told from others, so all clients of the standalone port must go. */

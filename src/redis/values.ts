@@ -13,7 +13,7 @@ import { CommandError } from "../redis_data/command_error.ts";
 import { OPERATION_ERRORS, WRONG_TYPE } from "./errors.ts";
 import { DeferredString, type ErrorReply } from "../redis_data/resp/reply.ts";
 import { kindOf } from "../redis_data/codec.ts";
-import { readValue } from "./structures/accessor.ts";
+import { readValue } from "./collections/accessor.ts";
 
 /** A request argument converted to a store value. */
 export interface Written {
@@ -50,7 +50,9 @@ export function readString(record: RecordView | undefined): string | null {
   return record === undefined ? null : readValue(record.value);
 }
 
-/** Returns a string for a reply of many strings. A compressed one is expanded only as it is sent. */
+/**
+ * Returns a string for a reply of many strings. A compressed one is expanded only as it is sent.
+ */
 export function deferString({ value }: RecordView): string | DeferredString {
   if (typeof value === "string") return value;
   return new DeferredString(plainLength(value), () => readValue(value));

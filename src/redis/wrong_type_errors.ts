@@ -19,13 +19,13 @@ export function withType(
   result: TxnOperationResult,
   record: RecordView | undefined,
 ): TxnOperationResult {
-  const isStructure = record !== undefined && kindOf(record.contentType) !== undefined;
-  return isStructure && isNoNumber(result) ? WRONG_TYPE : result;
+  const isCollection = record !== undefined && kindOf(record.contentType) !== undefined;
+  return isCollection && isNoNumber(result) ? WRONG_TYPE : result;
 }
 
 /**
- * Returns whether a key is incremented and then replaced or deleted. `mapWrongTypeErrors` would find
- * the wrong record, so such operations must be executed speculatively.
+ * Returns whether a key is incremented and then replaced or deleted. `mapWrongTypeErrors` would
+ * find the wrong record, so such operations must be executed speculatively.
  */
 export function discardsWhatItIncrements(operations: readonly TxnOperation[]): boolean {
   let incremented: Set<Key> | undefined;
@@ -38,8 +38,9 @@ export function discardsWhatItIncrements(operations: readonly TxnOperation[]): b
 }
 
 /**
- * Corrects all results of a submission below level `Tiering`. It re-reads the keys of the operations
- * that failed with `not-a-number`, so a concurrent write can make it choose the other error.
+ * Corrects all results of a submission below level `Tiering`. It re-reads the keys of the
+ * operations that failed with `not-a-number`, so a concurrent write can make it choose the other
+ * error.
  */
 export async function mapWrongTypeErrors(
   keyspace: Keyspace,
@@ -48,14 +49,14 @@ export async function mapWrongTypeErrors(
   outcome: KeyspaceResult,
 ): Promise<KeyspaceResult> {
   if (!outcome.ok || !outcome.results.some(isNoNumber)) return outcome;
-  const looks = operations.flatMap((operation, i) =>
+  const reads = operations.flatMap((operation, i) =>
     isNoNumber(outcome.results[i]) && "key" in operation
       ? [{ kind: "get", key: operation.key } as const]
       : []
   );
-  const look = await keyspace.submit(partition, looks);
-  if (!look.ok) return outcome;
-  const records = look.results.map(recordOf);
+  const read = await keyspace.submit(partition, reads);
+  if (!read.ok) return outcome;
+  const records = read.results.map(recordOf);
   return {
     ...outcome,
     results: outcome.results.map((result) =>

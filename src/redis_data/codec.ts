@@ -48,7 +48,7 @@ export interface InlineKinds {
 
 /** Kind of collection, as named by Redis's TYPE command. */
 export type Kind = keyof CollectionKinds;
-export type Structure = CollectionKinds[Kind];
+export type AnyCollection = CollectionKinds[Kind];
 export type InlineCollection = InlineKinds[Kind];
 export type LargeCollection = LargeHash | LargeList | LargeSet | LargeSortedSet | LargeStream;
 /** Kinds whose key is deleted together with the last member. */
@@ -72,14 +72,14 @@ export function kindOf(contentType: ContentType): Kind | undefined {
 }
 
 export function emptyCollection<K extends CollectionKind>(kind: K): InlineKinds[K] {
-  const structure: ShortCollection = kind === "hash"
+  const collection: ShortCollection = kind === "hash"
     ? new Map()
     : kind === "list"
     ? []
     : kind === "set"
     ? new Set()
     : new SortedSet();
-  return structure as InlineKinds[K];
+  return collection as InlineKinds[K];
 }
 
 const LONG_KINDS = {
@@ -93,46 +93,47 @@ const LONG_KINDS = {
 /** Wraps a working copy of items as a large collection of the given kind. */
 export function openLargeCollection<K extends Kind>(
   kind: K,
-  draft: CollectionEditBuilder,
+  builder: CollectionEditBuilder,
 ): CollectionKinds[K] {
-  return new LONG_KINDS[kind](draft) as CollectionKinds[K];
+  return new LONG_KINDS[kind](builder) as CollectionKinds[K];
 }
 
-export function isLargeCollection(structure: Structure): structure is LargeCollection {
-  return "draft" in structure;
+export function isLargeCollection(collection: AnyCollection): collection is LargeCollection {
+  return "builder" in collection;
 }
 
-export function sizeOf(structure: Collection): number {
-  return Array.isArray(structure) ? structure.length : structure.size;
+export function sizeOf(collection: Collection): number {
+  return Array.isArray(collection) ? collection.length : collection.size;
 }
 
 /** Returns whether a collection is empty and its key must be deleted. Empty streams are kept. */
-export function isEmptyCollection(structure: Structure): boolean {
-  return !(structure instanceof Stream) && sizeOf(structure) === 0;
+export function isEmptyCollection(collection: AnyCollection): boolean {
+  return !(collection instanceof Stream) && sizeOf(collection) === 0;
 }
 
-// --------------------------------------------------------------------------------------------- writing
+// ---------------------------------------------------------------------------------------------
+// writing
 
-function encodeJson(structure: ShortCollection, quote: Quote): string {
-  if (structure instanceof Map) {
+function encodeJson(collection: ShortCollection, quote: Quote): string {
+  if (collection instanceof Map) {
     const pairs: string[] = [];
-    for (const [field, value] of structure) pairs.push(`${quote(field)}:${quote(value)}`);
+    for (const [field, value] of collection) pairs.push(`${quote(field)}:${quote(value)}`);
     return `{${pairs.join()}}`;
   }
-  if (structure instanceof SortedSet) {
-    const pairs = structure.ranked.map(({ member, score }) =>
+  if (collection instanceof SortedSet) {
+    const pairs = collection.ranked.map(({ member, score }) =>
       `[${quote(member)},${formatScore(score)}]`
     );
     return `[${pairs.join()}]`;
   }
   // One native call is several times faster than one call per member.
-  if (quote === JSON.stringify) return JSON.stringify([...structure]);
-  return `[${Array.from(structure, quote).join()}]`;
+  if (quote === JSON.stringify) return JSON.stringify([...collection]);
+  return `[${Array.from(collection, quote).join()}]`;
 }
 
 /** Returns the number of members, fields or entries, in constant time. */
-export function countMembers(structure: Structure): number {
-  return structure instanceof Stream ? structure.entries.length : sizeOf(structure);
+export function countMembers(collection: AnyCollection): number {
+  return collection instanceof Stream ? collection.entries.length : sizeOf(collection);
 }
 
 /** Length of the quotes and the separator of a string in JSON. */
@@ -142,29 +143,29 @@ export const JSON_STRING_OVERHEAD_BYTES = 3;
  * Returns a lower bound of the size of a collection's JSON, without building it. The members may
  * share strings, so the JSON can be far larger than the collection.
  */
-export function measureJson(structure: InlineCollection): number {
+export function measureJson(collection: InlineCollection): number {
   let count = 0;
   let sizeBytes = 0;
   const add = (text: string) => {
     count++;
     sizeBytes += text.length;
   };
-  if (structure instanceof Stream) {
-    for (const { id, values } of structure.entries.slice()) {
+  if (collection instanceof Stream) {
+    for (const { id, values } of collection.entries.slice()) {
       add(id);
       values.forEach(add);
     }
-    for (const { pending } of structure.groups.values()) count += 2 * pending.length;
-  } else if (structure instanceof SortedSet) {
-    for (const member of structure.members()) add(member);
-  } else if (structure instanceof Map) {
-    for (const [field, value] of structure) {
+    for (const { pending } of collection.groups.values()) count += 2 * pending.length;
+  } else if (collection instanceof SortedSet) {
+    for (const member of collection.members()) add(member);
+  } else if (collection instanceof Map) {
+    for (const [field, value] of collection) {
       add(field);
       add(value);
     }
   } else {
     // A loop of its own for each type is several times faster than one that iterates over both.
-    const members = Array.isArray(structure) ? structure : [...structure];
+    const members = Array.isArray(collection) ? collection : [...collection];
     for (let i = 0; i < members.length; i++) add(members[i]);
   }
   spend(count * Cost.step);
@@ -172,13 +173,14 @@ export function measureJson(structure: InlineCollection): number {
 }
 
 /** Encodes a collection as JSON in a latin1 string. */
-export function encodeCollection(structure: InlineCollection): string {
-  return structure instanceof Stream
-    ? encodeStream(structure)
-    : writeByteJson((quote) => encodeJson(structure, quote));
+export function encodeCollection(collection: InlineCollection): string {
+  return collection instanceof Stream
+    ? encodeStream(collection)
+    : writeByteJson((quote) => encodeJson(collection, quote));
 }
 
-// --------------------------------------------------------------------------------------------- reading
+// ---------------------------------------------------------------------------------------------
+// reading
 
 function decodeScored(pair: unknown, bytesOf: (text: string) => string): Scored {
   const [member, score] = expectArray(pair);

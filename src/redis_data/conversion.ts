@@ -24,23 +24,30 @@ function compareNames(a: string, b: string): number {
 }
 
 /** Copies a collection into an empty working copy. */
-export function* copyInto(draft: CollectionEditBuilder, structure: InlineCollection): Steps<void> {
-  function* append<T>(list: number, all: readonly T[], toItem: (one: T) => NewItem): Steps<void> {
+export function* copyInto(
+  builder: CollectionEditBuilder,
+  collection: InlineCollection,
+): Steps<void> {
+  function* append<T>(
+    list: number,
+    all: readonly T[],
+    toItem: (element: T) => NewItem,
+  ): Steps<void> {
     for (let at = 0; at < all.length; at += REDIS_STEP_MEMBERS) {
       const piece = all.slice(at, at + REDIS_STEP_MEMBERS);
-      draft.append(list, piece.length, piece.values().map(toItem));
+      builder.append(list, piece.length, piece.values().map(toItem));
       if (isPauseDue()) yield;
     }
   }
-  if (structure instanceof Stream) yield* copyStream(new LargeStream(draft), structure);
-  else if (structure instanceof Map) {
-    const fields = yield* sortInSteps([...structure.keys()], compareNames);
-    yield* append(0, fields, (field) => withKey(field).text(structure.get(field)!));
-  } else if (structure instanceof Set) {
-    yield* append(0, yield* sortInSteps([...structure], compareNames), withKey);
-  } else if (structure instanceof SortedSet) {
-    yield* structure.order();
-    const { ranked } = structure;
+  if (collection instanceof Stream) yield* copyStream(new LargeStream(builder), collection);
+  else if (collection instanceof Map) {
+    const fields = yield* sortInSteps([...collection.keys()], compareNames);
+    yield* append(0, fields, (field) => withKey(field).text(collection.get(field)!));
+  } else if (collection instanceof Set) {
+    yield* append(0, yield* sortInSteps([...collection], compareNames), withKey);
+  } else if (collection instanceof SortedSet) {
+    yield* collection.order();
+    const { ranked } = collection;
     yield* append(
       0,
       ranked,
@@ -48,7 +55,7 @@ export function* copyInto(draft: CollectionEditBuilder, structure: InlineCollect
     );
     const byName = yield* sortInSteps(ranked, (a, b) => compareNames(a.member, b.member));
     yield* append(1, byName, ({ member, score }) => withKey(member).score(score));
-  } else yield* append(0, structure, (value) => made.begin(0).text(value));
+  } else yield* append(0, collection, (value) => made.begin(0).text(value));
 }
 
 function* copyStream(to: LargeStream, from: Stream): Steps<void> {
@@ -56,7 +63,7 @@ function* copyStream(to: LargeStream, from: Stream): Steps<void> {
   for (const [name, { last, read, seenMs, pending }] of from.groups) {
     const group = new ConsumerGroup(last, read, to.pendingFor(name), seenMs);
     to.groups.set(name, group);
-    yield* forEachInSteps(pending.slice(), (one) => group.put(one));
+    yield* forEachInSteps(pending.slice(), (entry) => group.put(entry));
   }
   const { last, added, deleted } = from;
   Object.assign(to, { last, added, deleted }).flush();

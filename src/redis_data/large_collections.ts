@@ -1,6 +1,6 @@
 // Large hashes, lists, sets and sorted sets, whose items are stored in B+ trees outside the record
-// (`store/collections/layouts.ts`). They offer commands the same interface as the inline forms, and access
-// an item in logarithmic time.
+// (`store/collections/layouts.ts`). They offer commands the same interface as the inline forms, and
+// access an item in logarithmic time.
 
 import { latin1FromBytes, latin1FromRange } from "../base/bytes.ts";
 import {
@@ -27,10 +27,10 @@ const made = new NewItem();
 const seen = new Item();
 
 /** A working copy of a large collection that charges its edits to the request's budget. */
-export class MeteredDraft extends CollectionEditBuilder {
-  override splice(number: number, place: number, removed: number, item?: ItemBytes): void {
+export class MeteredEditBuilder extends CollectionEditBuilder {
+  override splice(number: number, position: number, removed: number, item?: ItemBytes): void {
     spend(item === undefined ? Cost.edit : editCost(item));
-    super.splice(number, place, removed, item);
+    super.splice(number, position, removed, item);
   }
 
   override append(number: number, count: number, items: Iterable<ItemBytes>): void {
@@ -140,20 +140,20 @@ export function* readRange<T>(members: Sliceable<T>, from: number, to: number): 
 
 /** Base class of large collections, which are modified through a working copy. */
 abstract class LargeCollectionBase {
-  readonly draft: CollectionEditBuilder;
+  readonly builder: CollectionEditBuilder;
 
-  constructor(draft: CollectionEditBuilder) {
-    this.draft = draft;
+  constructor(builder: CollectionEditBuilder) {
+    this.builder = builder;
   }
 
   get size(): number {
-    return this.draft.list(0).size;
+    return this.builder.list(0).size;
   }
 
   /**
    * Returns the index at which a key is or would be. The list's `found` is set if it is present.
    */
-  protected placeOf(list: CountedBTree, key: string): number {
+  protected positionOf(list: CountedBTree, key: string): number {
     return findKey(list, made.begin(key.length).text(key));
   }
 
@@ -162,43 +162,43 @@ abstract class LargeCollectionBase {
 
   /** Number of items in the list that is keyed by member or field. */
   get indexedCount(): number {
-    return this.draft.list(this.byKey).size;
+    return this.builder.list(this.byKey).size;
   }
 
   /** Returns the index of the first item whose key is greater than `key`. */
   indexAfter(key: string): number {
-    const list = this.draft.list(this.byKey);
-    const place = this.placeOf(list, key);
-    return list.found ? place + 1 : place;
+    const list = this.builder.list(this.byKey);
+    const position = this.positionOf(list, key);
+    return list.found ? position + 1 : position;
   }
 
   protected removeKey(number: number, key: string): boolean {
-    const list = this.draft.list(number);
-    const place = this.placeOf(list, key);
+    const list = this.builder.list(number);
+    const position = this.positionOf(list, key);
     if (!list.found) return false;
-    this.draft.splice(number, place, 1);
+    this.builder.splice(number, position, 1);
     return true;
   }
 }
 
 export class LargeHash extends LargeCollectionBase {
   get(field: string): string | undefined {
-    const list = this.draft.list(0);
-    const place = this.placeOf(list, field);
-    return list.found ? valueIn(list.at(place, seen)) : undefined;
+    const list = this.builder.list(0);
+    const position = this.positionOf(list, field);
+    return list.found ? valueIn(list.at(position, seen)) : undefined;
   }
 
   has(field: string): boolean {
-    const list = this.draft.list(0);
-    this.placeOf(list, field);
+    const list = this.builder.list(0);
+    this.positionOf(list, field);
     return list.found;
   }
 
   set(field: string, value: string): void {
-    const list = this.draft.list(0);
-    const place = this.placeOf(list, field);
+    const list = this.builder.list(0);
+    const position = this.positionOf(list, field);
     const removed = list.found ? 1 : 0;
-    this.draft.splice(0, place, removed, made.begin(field.length).text(field).text(value));
+    this.builder.splice(0, position, removed, made.begin(field.length).text(field).text(value));
   }
 
   delete(field: string): boolean {
@@ -207,28 +207,34 @@ export class LargeHash extends LargeCollectionBase {
 
   /** Returns the fields and values at indexes [from, to), in bytewise field order. */
   slice(from: number, to: number, mayStop?: boolean): [string, string][] {
-    return readItems(this.draft.list(0), from, to, (item) => [keyIn(item), valueIn(item)], mayStop);
+    return readItems(
+      this.builder.list(0),
+      from,
+      to,
+      (item) => [keyIn(item), valueIn(item)],
+      mayStop,
+    );
   }
 
   /** The fields alone, for reading by index. */
   get fields(): Sliceable<string> {
     return {
-      slice: (from, to, mayStop) => readItems(this.draft.list(0), from, to, keyIn, mayStop),
+      slice: (from, to, mayStop) => readItems(this.builder.list(0), from, to, keyIn, mayStop),
     };
   }
 }
 
 export class LargeSet extends LargeCollectionBase {
   has(member: string): boolean {
-    const list = this.draft.list(0);
-    this.placeOf(list, member);
+    const list = this.builder.list(0);
+    this.positionOf(list, member);
     return list.found;
   }
 
   add(member: string): void {
-    const list = this.draft.list(0);
-    const place = this.placeOf(list, member);
-    if (!list.found) this.draft.splice(0, place, 0, made.begin(member.length).text(member));
+    const list = this.builder.list(0);
+    const position = this.positionOf(list, member);
+    if (!list.found) this.builder.splice(0, position, 0, made.begin(member.length).text(member));
   }
 
   delete(member: string): boolean {
@@ -237,7 +243,7 @@ export class LargeSet extends LargeCollectionBase {
 
   /** Returns the members at indexes [from, to), in bytewise order. */
   slice(from: number, to: number, mayStop?: boolean): string[] {
-    return readItems(this.draft.list(0), from, to, keyIn, mayStop);
+    return readItems(this.builder.list(0), from, to, keyIn, mayStop);
   }
 }
 
@@ -247,15 +253,15 @@ export class LargeList extends LargeCollectionBase {
     return this.size;
   }
 
-  at(place: number): string | undefined {
-    const list = this.draft.list(0);
-    const from = place < 0 ? list.size + place : place;
+  at(position: number): string | undefined {
+    const list = this.builder.list(0);
+    const from = position < 0 ? list.size + position : position;
     return from >= 0 && from < list.size ? valueIn(list.at(from, seen)) : undefined;
   }
 
   /** Returns the elements in [from, to). Negative indexes are not supported. */
   slice(from = 0, to = this.size, mayStop?: boolean): string[] {
-    return readItems(this.draft.list(0), from, to, valueIn, mayStop);
+    return readItems(this.builder.list(0), from, to, valueIn, mayStop);
   }
 
   /** Works like `Array.prototype.splice`. `removed` may be `Infinity`. */
@@ -264,8 +270,8 @@ export class LargeList extends LargeCollectionBase {
     this.remove(from, taken.length);
     const items = added.map((text) => () => made.begin(0).text(text));
     if (from === this.size && added.length > 0) {
-      this.draft.append(0, added.length, items.values().map((make) => make()));
-    } else items.forEach((make, i) => this.draft.splice(0, from + i, 0, make()));
+      this.builder.append(0, added.length, items.values().map((make) => make()));
+    } else items.forEach((make, i) => this.builder.splice(0, from + i, 0, make()));
     return taken;
   }
 
@@ -274,26 +280,26 @@ export class LargeList extends LargeCollectionBase {
    * compared in place, without copying.
    */
   search(text: string, from: number, to: number): number[] {
-    const list = this.draft.list(0);
+    const list = this.builder.list(0);
     spend(text.length * Cost.copiedByte);
     const { bytes, keyAt, end } = made.begin(0).text(text);
     const found: number[] = [];
-    list.walk(from, (item, place) => {
+    list.walk(from, (item, position) => {
       const isSameLength = item.end - item.valueAt === text.length;
       spend(Cost.element + (isSameLength ? text.length * Cost.copiedByte : 0));
       if (
         isSameLength && compareBytes(item.bytes, item.valueAt, item.end, bytes, keyAt, end) === 0
       ) {
-        found.push(place);
+        found.push(position);
       }
-      return place + 1 < to;
+      return position + 1 < to;
     });
     return found;
   }
 
   /** Removes any number of elements without reading them. */
   remove(from: number, count: number): void {
-    if (count > 0) this.draft.splice(0, from, count);
+    if (count > 0) this.builder.splice(0, from, count);
   }
 }
 
@@ -311,42 +317,42 @@ export class LargeSortedSet extends LargeCollectionBase {
 
   /** Whether list 1 has orphaned entries. */
   get hasOrphans(): boolean {
-    return this.draft.list(1).size > this.size;
+    return this.builder.list(1).size > this.size;
   }
 
   /** Returns whether an entry of list 1 is orphaned. */
   isOrphan({ member, score }: Scored): boolean {
     if (!this.hasOrphans) return false;
-    this.#placeOf(member, score);
-    return !this.draft.list(0).found;
+    this.#positionOf(member, score);
+    return !this.builder.list(0).found;
   }
 
   score(member: string): number | undefined {
-    const scores = this.draft.list(1);
-    const place = this.placeOf(scores, member);
-    return scores.found ? this.#scoreAt(place, member) : undefined;
+    const scores = this.builder.list(1);
+    const position = this.positionOf(scores, member);
+    return scores.found ? this.#scoreAt(position, member) : undefined;
   }
 
   /**
    * Returns the score in the entry at an index of list 1, or undefined if the entry is orphaned.
    */
-  #scoreAt(place: number, member: string): number | undefined {
-    const { bytes, valueAt } = this.draft.list(1).at(place, seen);
+  #scoreAt(position: number, member: string): number | undefined {
+    const { bytes, valueAt } = this.builder.list(1).at(position, seen);
     const score = scoreAt(bytes, valueAt);
     return this.isOrphan({ member, score }) ? undefined : score;
   }
 
   rank(member: string): number | undefined {
     const score = this.score(member);
-    return score === undefined ? undefined : this.#placeOf(member, score);
+    return score === undefined ? undefined : this.#positionOf(member, score);
   }
 
-  #placeOf(member: string, score: number): number {
-    return findKey(this.draft.list(0), made.begin(8 + member.length).score(score).text(member));
+  #positionOf(member: string, score: number): number {
+    return findKey(this.builder.list(0), made.begin(8 + member.length).score(score).text(member));
   }
 
-  countBefore(order: (one: Scored) => number): number {
-    const list = this.draft.list(0);
+  countBefore(order: (scored: Scored) => number): number {
+    const list = this.builder.list(0);
     let low = 0;
     let high = list.size;
     while (low < high) {
@@ -359,19 +365,19 @@ export class LargeSortedSet extends LargeCollectionBase {
 
   /** Returns the members with ranks [from, to). */
   slice(from: number, to: number, mayStop?: boolean): Scored[] {
-    return readItems(this.draft.list(0), from, to, scoredIn, mayStop);
+    return readItems(this.builder.list(0), from, to, scoredIn, mayStop);
   }
 
   set(member: string, score: number): void {
-    const scores = this.draft.list(1);
-    const at = this.placeOf(scores, member);
+    const scores = this.builder.list(1);
+    const at = this.positionOf(scores, member);
     const removed = scores.found ? 1 : 0;
     const before = removed === 0 ? undefined : this.#scoreAt(at, member);
     if (before === score) return;
-    if (before !== undefined) this.draft.splice(0, this.#placeOf(member, before), 1);
-    const place = this.#placeOf(member, score);
-    this.draft.splice(0, place, 0, made.begin(8 + member.length).score(score).text(member));
-    this.draft.splice(1, at, removed, made.begin(member.length).text(member).score(score));
+    if (before !== undefined) this.builder.splice(0, this.#positionOf(member, before), 1);
+    const position = this.#positionOf(member, score);
+    this.builder.splice(0, position, 0, made.begin(8 + member.length).score(score).text(member));
+    this.builder.splice(1, at, removed, made.begin(member.length).text(member).score(score));
   }
 
   delete(member: string): boolean {
@@ -384,7 +390,7 @@ export class LargeSortedSet extends LargeCollectionBase {
   /** Removes the members of ranks [from, to). */
   deleteRanks(from: number, to: number): void {
     const removed = to - from > REDIS_ITEMS_CHANGED_MAX ? [] : this.slice(from, to);
-    if (to > from) this.draft.splice(0, from, to - from);
+    if (to > from) this.builder.splice(0, from, to - from);
     for (const { member } of removed) this.removeKey(1, member);
   }
 
@@ -393,18 +399,18 @@ export class LargeSortedSet extends LargeCollectionBase {
    * ones. Returns the last member examined, or undefined at the end of the list.
    */
   collectGarbage(after: string | undefined, count: number): string | undefined {
-    let place = after === undefined ? 0 : this.indexAfter(after);
-    const items = this.byMember(place, place + count);
+    let position = after === undefined ? 0 : this.indexAfter(after);
+    const items = this.byMember(position, position + count);
     for (const item of items) {
-      if (this.isOrphan(item)) this.draft.splice(1, place, 1);
-      else place++;
+      if (this.isOrphan(item)) this.builder.splice(1, position, 1);
+      else position++;
     }
     return items.length === count ? items[count - 1].member : undefined;
   }
 
   /** Returns entries of list 1 in bytewise member order, which score changes do not affect. */
   byMember(from: number, to: number, mayStop?: boolean): Scored[] {
-    return readItems(this.draft.list(1), from, to, (item) => ({
+    return readItems(this.builder.list(1), from, to, (item) => ({
       member: keyIn(item),
       score: scoreAt(item.bytes, item.valueAt),
     }), mayStop);

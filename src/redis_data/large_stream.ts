@@ -1,6 +1,6 @@
 // Large streams, whose entries and pending entries are stored in B+ trees outside the record
-// (`store/collections/stream_layout.ts`). They offer commands the same interface as inline streams. Only
-// the metadata of the stream, its groups and their consumers is loaded in full.
+// (`store/collections/stream_layout.ts`). They offer commands the same interface as inline streams.
+// Only the metadata of the stream, its groups and their consumers is loaded in full.
 
 import {
   type CollectionEditBuilder,
@@ -25,21 +25,21 @@ const CONSUMER_OFFSET = 16;
 const made = new NewItem();
 const seen = new Item();
 
-function find(draft: CollectionEditBuilder, list: number, key: string): number {
-  return findKey(draft.list(list), made.begin(key.length).text(key));
+function find(builder: CollectionEditBuilder, list: number, key: string): number {
+  return findKey(builder.list(list), made.begin(key.length).text(key));
 }
 
 /** Sets a key's value, or deletes the key if `value` is undefined. */
 function put(
-  draft: CollectionEditBuilder,
+  builder: CollectionEditBuilder,
   list: number,
   key: string,
   value: string | undefined,
 ): void {
-  const place = find(draft, list, key);
-  const removed = draft.list(list).found ? 1 : 0;
+  const position = find(builder, list, key);
+  const removed = builder.list(list).found ? 1 : 0;
   const item = value === undefined ? undefined : made.begin(key.length).text(key).text(value);
-  if (removed > 0 || item !== undefined) draft.splice(list, place, removed, item);
+  if (removed > 0 || item !== undefined) builder.splice(list, position, removed, item);
 }
 
 function encodeId(id: StreamId): string {
@@ -52,14 +52,14 @@ function idIn(bytes: string): StreamId {
 }
 
 class LargeEntries implements ItemsById<Entry> {
-  readonly #draft: CollectionEditBuilder;
+  readonly #builder: CollectionEditBuilder;
 
-  constructor(draft: CollectionEditBuilder) {
-    this.#draft = draft;
+  constructor(builder: CollectionEditBuilder) {
+    this.#builder = builder;
   }
 
   get length(): number {
-    return this.#draft.list(ENTRIES).size;
+    return this.#builder.list(ENTRIES).size;
   }
 
   #entryIn(item: Item): Entry {
@@ -74,53 +74,53 @@ class LargeEntries implements ItemsById<Entry> {
     return { id: idIn(keyIn(item)), fields, values };
   }
 
-  at(place: number): Entry | undefined {
-    const from = place < 0 ? this.length + place : place;
+  at(position: number): Entry | undefined {
+    const from = position < 0 ? this.length + position : position;
     if (from < 0 || from >= this.length) return undefined;
-    return this.#entryIn(this.#draft.list(ENTRIES).at(from, seen));
+    return this.#entryIn(this.#builder.list(ENTRIES).at(from, seen));
   }
 
   slice(from = 0, to = this.length, mayStop?: boolean): Entry[] {
-    return readItems(this.#draft.list(ENTRIES), from, to, (item) => this.#entryIn(item), mayStop);
+    return readItems(this.#builder.list(ENTRIES), from, to, (item) => this.#entryIn(item), mayStop);
   }
 
   /** Removes `count` entries at `from`. Added entries are always appended. */
   splice(from: number, count: number, ...added: readonly Entry[]): void {
-    if (count > 0) this.#draft.splice(ENTRIES, from, count);
+    if (count > 0) this.#builder.splice(ENTRIES, from, count);
     for (const { id, fields, values } of added) {
       const key = encodeId(id);
       const value = fields.map((field, i) => lengthPrefixed(field) + lengthPrefixed(values[i]))
         .join("");
-      this.#draft.append(ENTRIES, 1, [made.begin(key.length).text(key).text(value)]);
+      this.#builder.append(ENTRIES, 1, [made.begin(key.length).text(key).text(value)]);
     }
   }
 
   countBefore(id: StreamId): number {
-    return find(this.#draft, ENTRIES, encodeId(id));
+    return find(this.#builder, ENTRIES, encodeId(id));
   }
 }
 
 /** The pending entries of one group, in ID order. */
 class LargePending implements PendingItems {
-  readonly #draft: CollectionEditBuilder;
+  readonly #builder: CollectionEditBuilder;
   readonly #group: string;
 
   /** `group` is the encoded key prefix of the group. */
-  constructor(draft: CollectionEditBuilder, group: string) {
-    this.#draft = draft;
+  constructor(builder: CollectionEditBuilder, group: string) {
+    this.#builder = builder;
     this.#group = group;
   }
 
   /** Returns the index range of the items whose keys start with `prefix`. */
   #range(list: number, prefix: string): [from: number, to: number] {
     return [
-      find(this.#draft, list, prefix),
-      find(this.#draft, list, prefix + BEYOND_IDS),
+      find(this.#builder, list, prefix),
+      find(this.#builder, list, prefix + BEYOND_IDS),
     ];
   }
 
   get #from(): number {
-    return find(this.#draft, PENDING, this.#group);
+    return find(this.#builder, PENDING, this.#group);
   }
 
   get length(): number {
@@ -130,23 +130,23 @@ class LargePending implements PendingItems {
 
   #pendingIn(item: Item): Pending {
     spend(Cost.streamId);
-    const held = new StreamItemReader(valueIn(item));
-    const [deliveredMs, deliveries] = [held.number(), held.number()];
+    const reader = new StreamItemReader(valueIn(item));
+    const [deliveredMs, deliveries] = [reader.number(), reader.number()];
     const id = idIn(keyIn(item).slice(this.#group.length));
-    return { id, consumer: held.rest(), deliveredMs, deliveries };
+    return { id, consumer: reader.rest(), deliveredMs, deliveries };
   }
 
-  at(place: number): Pending | undefined {
+  at(position: number): Pending | undefined {
     const { length } = this;
-    const from = place < 0 ? length + place : place;
+    const from = position < 0 ? length + position : position;
     if (from < 0 || from >= length) return undefined;
-    return this.#pendingIn(this.#draft.list(PENDING).at(this.#from + from, seen));
+    return this.#pendingIn(this.#builder.list(PENDING).at(this.#from + from, seen));
   }
 
   slice(from = 0, to = Infinity): Pending[] {
     const start = this.#from;
     const end = Math.min(to, this.length);
-    const list = this.#draft.list(PENDING);
+    const list = this.#builder.list(PENDING);
     return readItems(list, start + from, start + end, (item) => this.#pendingIn(item));
   }
 
@@ -157,14 +157,14 @@ class LargePending implements PendingItems {
 
   /** Returns the index of an ID in the pending list, and its consumer if the ID is present. */
   #locate(idBytes: string): { place: number; owner: string | undefined } {
-    const list = this.#draft.list(PENDING);
-    const place = find(this.#draft, PENDING, this.#group + idBytes);
+    const list = this.#builder.list(PENDING);
+    const place = find(this.#builder, PENDING, this.#group + idBytes);
     if (!list.found) return { place, owner: undefined };
     return { place, owner: valueIn(list.at(place, seen)).slice(CONSUMER_OFFSET) };
   }
 
   #index(consumer: string, idBytes: string, value: "" | undefined): void {
-    put(this.#draft, BY_CONSUMER, this.#group + lengthPrefixed(consumer) + idBytes, value);
+    put(this.#builder, BY_CONSUMER, this.#group + lengthPrefixed(consumer) + idBytes, value);
   }
 
   put({ id, consumer, deliveredMs, deliveries }: Pending): void {
@@ -172,7 +172,7 @@ class LargePending implements PendingItems {
     const { place, owner } = this.#locate(idBytes);
     const item = made.begin(this.#group.length + idBytes.length).text(this.#group).text(idBytes)
       .text(encodeStreamNumber(deliveredMs)).text(encodeStreamNumber(deliveries)).text(consumer);
-    this.#draft.splice(PENDING, place, owner === undefined ? 0 : 1, item);
+    this.#builder.splice(PENDING, place, owner === undefined ? 0 : 1, item);
     if (owner === consumer) return;
     if (owner !== undefined) this.#index(owner, idBytes, undefined);
     this.#index(consumer, idBytes, "");
@@ -182,13 +182,13 @@ class LargePending implements PendingItems {
     const idBytes = encodeId(id);
     const { place, owner } = this.#locate(idBytes);
     if (owner === undefined) return false;
-    this.#draft.splice(PENDING, place, 1);
+    this.#builder.splice(PENDING, place, 1);
     this.#index(owner, idBytes, undefined);
     return true;
   }
 
   countBefore(id: StreamId): number {
-    return find(this.#draft, PENDING, this.#group + encodeId(id)) - this.#from;
+    return find(this.#builder, PENDING, this.#group + encodeId(id)) - this.#from;
   }
 
   countOf(consumer: string): number {
@@ -201,66 +201,66 @@ class LargePending implements PendingItems {
     const [first, end] = this.#range(BY_CONSUMER, prefix);
     let from = first;
     if (after !== undefined) {
-      from = find(this.#draft, BY_CONSUMER, prefix + encodeStreamId(after));
-      if (this.#draft.list(BY_CONSUMER).found) from++;
+      from = find(this.#builder, BY_CONSUMER, prefix + encodeStreamId(after));
+      if (this.#builder.list(BY_CONSUMER).found) from++;
     }
-    const list = this.#draft.list(BY_CONSUMER);
+    const list = this.#builder.list(BY_CONSUMER);
     return readItems(list, from, Math.min(end, from + countMax), keyIn).map((key) => {
-      const place = find(this.#draft, PENDING, this.#group + key.slice(prefix.length));
-      return this.#pendingIn(this.#draft.list(PENDING).at(place, seen));
+      const position = find(this.#builder, PENDING, this.#group + key.slice(prefix.length));
+      return this.#pendingIn(this.#builder.list(PENDING).at(position, seen));
     });
   }
 }
 
 export class LargeStream extends Stream {
-  readonly draft: CollectionEditBuilder;
+  readonly builder: CollectionEditBuilder;
   /** Contents of the metadata list as of the last `flush`. */
   readonly #metadata = new Map<string, string>();
 
-  constructor(draft: CollectionEditBuilder) {
-    super(new LargeEntries(draft));
-    this.draft = draft;
+  constructor(builder: CollectionEditBuilder) {
+    super(new LargeEntries(builder));
+    this.builder = builder;
     // A stream must stay usable however many consumers it has, if only to delete them.
     runIndivisible(() => this.#loadMetadata(), () => this.#metadata.size * Cost.key);
   }
 
   #loadMetadata(): void {
-    const { draft } = this;
-    const list = draft.list(FACTS);
+    const { builder } = this;
+    const list = builder.list(FACTS);
     for (
       const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
     ) {
       this.#metadata.set(key, value);
-      const place = new StreamItemReader(key);
-      const held = new StreamItemReader(value);
-      if (!place.hasMore) {
-        this.last = held.id() as StreamId;
-        this.deleted = held.id() as StreamId;
-        this.added = held.number();
+      const reader = new StreamItemReader(key);
+      const fields = new StreamItemReader(value);
+      if (!reader.hasMore) {
+        this.last = fields.id() as StreamId;
+        this.deleted = fields.id() as StreamId;
+        this.added = fields.number();
         continue;
       }
-      const name = place.text();
-      if (place.hasMore) {
-        this.groups.get(name)!.seenMs.set(place.rest().slice(1), held.number());
+      const name = reader.text();
+      if (reader.hasMore) {
+        this.groups.get(name)!.seenMs.set(reader.rest().slice(1), fields.number());
         continue;
       }
-      const last = held.id() as StreamId;
-      const read = held.number();
-      const pending = new LargePending(draft, lengthPrefixed(name));
+      const last = fields.id() as StreamId;
+      const read = fields.number();
+      const pending = new LargePending(builder, lengthPrefixed(name));
       this.groups.set(name, new ConsumerGroup(last, read < 0 ? undefined : read, pending));
     }
   }
 
   override pendingFor(group: string): PendingItems {
-    return new LargePending(this.draft, lengthPrefixed(group));
+    return new LargePending(this.builder, lengthPrefixed(group));
   }
 
   override removeGroup(name: string): boolean {
     for (const list of [PENDING, BY_CONSUMER]) {
       const group = lengthPrefixed(name);
-      const from = find(this.draft, list, group);
-      const count = find(this.draft, list, group + BEYOND_IDS) - from;
-      if (count > 0) this.draft.splice(list, from, count);
+      const from = find(this.builder, list, group);
+      const count = find(this.builder, list, group + BEYOND_IDS) - from;
+      if (count > 0) this.builder.splice(list, from, count);
     }
     return super.removeGroup(name);
   }
@@ -279,7 +279,7 @@ export class LargeStream extends Stream {
     for (const key of new Set([...this.#metadata.keys(), ...now.keys()])) {
       const value = now.get(key);
       if (value === this.#metadata.get(key)) continue;
-      put(this.draft, FACTS, key, value);
+      put(this.builder, FACTS, key, value);
       if (value === undefined) this.#metadata.delete(key);
       else this.#metadata.set(key, value);
     }

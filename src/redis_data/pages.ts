@@ -16,14 +16,14 @@ const PAGE = { itemsMax: ITEMS_PAGE_MAX / 2, sizeBytesMax: ITEMS_PAGE_SIZE_BYTES
 
 export function* encodePages(
   kind: Kind,
-  structure: InlineCollection,
+  collection: InlineCollection,
 ): Generator<ItemsPage, void, void> {
-  const draft = new CollectionEditBuilder();
-  finish(copyInto(draft, structure));
-  draft.take(); // discard the edit log
+  const builder = new CollectionEditBuilder();
+  finish(copyInto(builder, collection));
+  builder.take(); // discard the edit log
   let after: ItemsPosition | undefined;
   do {
-    const page = itemsAfter(CONTENT_TYPES[kind], draft.lists, after, PAGE)!;
+    const page = itemsAfter(CONTENT_TYPES[kind], builder.lists, after, PAGE)!;
     yield page;
     after = page.next;
   } while (after !== undefined);

@@ -1,5 +1,5 @@
-// A string value with a sparse set of changed bytes. The bitmap commands of one request share it, so
-// the value is read once and written once, however many bits they touch.
+// A string value with a sparse set of changed bytes. The bitmap commands of one request share it,
+// so the value is read once and written once, however many bits they touch.
 
 import { writeLatin1 } from "../base/bytes.ts";
 

@@ -80,13 +80,13 @@ export class SortedSet {
     const added = this.#added.splice(0).sort(compare);
     // Merge in place, from the end.
     let end = sorted.length;
-    for (const one of added) sorted.push(one);
+    for (const scored of added) sorted.push(scored);
     for (let i = added.length - 1; i >= 0; i--) {
-      const one = added[i];
-      const rank = countBefore(sorted, end, (other) => compare(other, one));
+      const scored = added[i];
+      const rank = countBefore(sorted, end, (other) => compare(other, scored));
       spend((end - rank) * Cost.step);
       for (; end > rank; end--) sorted[end + i] = sorted[end - 1];
-      sorted[rank + i] = one;
+      sorted[rank + i] = scored;
     }
     return sorted;
   }
@@ -114,7 +114,7 @@ export class SortedSet {
     const score = this.#scores.get(member);
     return score === undefined
       ? undefined
-      : this.countBefore((one) => compare(one, { member, score }));
+      : this.countBefore((scored) => compare(scored, { member, score }));
   }
 
   /** Returns the number of members for which `order` is negative, by binary search. */

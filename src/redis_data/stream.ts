@@ -79,8 +79,8 @@ export class Stream {
   }
 
   find(id: StreamId): Entry | undefined {
-    const place = indexOfId(this.entries, id);
-    return place === undefined ? undefined : this.entries.at(place);
+    const position = indexOfId(this.entries, id);
+    return position === undefined ? undefined : this.entries.at(position);
   }
 
   /** Creates the pending entries list of a new group. */
@@ -120,10 +120,10 @@ export class Stream {
 
   /** Deletes an entry. Returns false if it did not exist. */
   delete(id: StreamId): boolean {
-    const place = indexOfId(this.entries, id);
-    if (place === undefined) return false;
+    const position = indexOfId(this.entries, id);
+    if (position === undefined) return false;
     if (Array.isArray(this.entries)) spend(Cost.search + this.entries.length * Cost.copiedByte);
-    this.entries.splice(place, 1);
+    this.entries.splice(position, 1);
     if (compareIds(id, this.deleted) > 0) this.deleted = id;
     return true;
   }
@@ -166,9 +166,9 @@ export class Stream {
     if (order > 0) return undefined;
     const first = entries.at(0)!.id;
     const isWhole = deleted === ZERO_ID || compareIds(deleted, first) < 0;
-    const place = compareIds(id, first);
-    if (!isWhole || place > 0) return undefined;
-    return added - entries.length + (place === 0 ? 1 : 0);
+    const position = compareIds(id, first);
+    if (!isWhole || position > 0) return undefined;
+    return added - entries.length + (position === 0 ? 1 : 0);
   }
 
   /** Advances a group's position to a newly delivered entry. Earlier IDs are ignored. */

@@ -74,8 +74,8 @@ export class ConsumerGroup {
 
   #scanFor(consumer: string, after?: StreamId): Pending[] {
     spend(this.pending.length * Cost.element);
-    return this.pending.slice().filter((one) =>
-      one.consumer === consumer && (after === undefined || compareIds(one.id, after) > 0)
+    return this.pending.slice().filter((entry) =>
+      entry.consumer === consumer && (after === undefined || compareIds(entry.id, after) > 0)
     );
   }
 
@@ -84,25 +84,25 @@ export class ConsumerGroup {
   }
 
   find(id: StreamId): Pending | undefined {
-    const place = indexOfId(this.pending, id);
-    return place === undefined ? undefined : this.pending.at(place);
+    const position = indexOfId(this.pending, id);
+    return position === undefined ? undefined : this.pending.at(position);
   }
 
   /** Adds a pending entry, replacing any with the same ID. */
   put(pending: Pending): void {
     if (this.pending.put !== undefined) return this.pending.put(pending);
     spend(Cost.search);
-    const place = countBefore(this.pending, pending.id);
-    this.pending.splice(place, this.pending.at(place)?.id === pending.id ? 1 : 0, pending);
+    const position = countBefore(this.pending, pending.id);
+    this.pending.splice(position, this.pending.at(position)?.id === pending.id ? 1 : 0, pending);
   }
 
   /** Removes a pending entry. Returns false if it was not pending. */
   release(id: StreamId): boolean {
     if (this.pending.release !== undefined) return this.pending.release(id);
     spend(Cost.search);
-    const place = indexOfId(this.pending, id);
-    if (place === undefined) return false;
-    this.pending.splice(place, 1);
+    const position = indexOfId(this.pending, id);
+    if (position === undefined) return false;
+    this.pending.splice(position, 1);
     return true;
   }
 

@@ -77,7 +77,7 @@ export function idBefore(id: StreamId): StreamId | undefined {
 /** An array-like sequence of items in ID order. */
 export interface ItemsById<T extends { readonly id: StreamId }> {
   readonly length: number;
-  at(place: number): T | undefined;
+  at(position: number): T | undefined;
   slice(from?: number, to?: number): T[];
   splice(from: number, count: number, ...added: T[]): unknown;
   /** Optional faster implementation of {@linkcode countBefore}. */
@@ -105,6 +105,6 @@ export function indexOfId<T extends { readonly id: StreamId }>(
   items: ItemsById<T>,
   id: StreamId,
 ): number | undefined {
-  const place = countBefore(items, id);
-  return items.at(place)?.id === id ? place : undefined;
+  const position = countBefore(items, id);
+  return items.at(position)?.id === id ? position : undefined;
 }

@@ -20,21 +20,22 @@ import { type Entry, Stream } from "./stream.ts";
 import { ConsumerGroup, type Pending } from "./stream_group.ts";
 import { compareIds, isStreamId, type StreamId } from "./stream_id.ts";
 
-// --------------------------------------------------------------------------------------------- writing
+// ---------------------------------------------------------------------------------------------
+// writing
 
 /** The distinct field lists of a stream's entries. */
 class FieldLists {
   readonly all: (readonly string[])[] = [];
   /** Index of each list, by identity and by its JSON. */
-  readonly #places = new Map<readonly string[] | string, number>();
+  readonly #indexes = new Map<readonly string[] | string, number>();
 
-  placeOf(fields: readonly string[]): number {
-    let place = this.#places.get(fields);
-    if (place !== undefined) return place;
+  positionOf(fields: readonly string[]): number {
+    let fieldsIndex = this.#indexes.get(fields);
+    if (fieldsIndex !== undefined) return fieldsIndex;
     const text = JSON.stringify(fields);
-    place = this.#places.get(text) ?? this.all.push(fields) - 1;
-    this.#places.set(fields, place).set(text, place);
-    return place;
+    fieldsIndex = this.#indexes.get(text) ?? this.all.push(fields) - 1;
+    this.#indexes.set(fields, fieldsIndex).set(text, fieldsIndex);
+    return fieldsIndex;
   }
 }
 
@@ -53,11 +54,11 @@ function encodeGroup(group: ConsumerGroup, quote: Quote): string {
 }
 
 function encodeRows(entries: readonly Entry[], lists: FieldLists, quote: Quote): string {
-  const rows = entries.map(({ id, fields, values }) => [id, lists.placeOf(fields), ...values]);
+  const rows = entries.map(({ id, fields, values }) => [id, lists.positionOf(fields), ...values]);
   // One `JSON.stringify` call is much faster than quoting each string separately.
   if (quote === JSON.stringify) return JSON.stringify(rows).slice(1, -1);
   return rows.map((row) =>
-    `[${row.map((one) => typeof one === "string" ? quote(one) : one).join()}]`
+    `[${row.map((cell) => typeof cell === "string" ? quote(cell) : cell).join()}]`
   ).join();
 }
 
@@ -78,7 +79,8 @@ export function encodeStream(stream: Stream): string {
   return `{"entries":[${rows}${tail}`;
 }
 
-// --------------------------------------------------------------------------------------------- reading
+// ---------------------------------------------------------------------------------------------
+// reading
 
 /** Throws `TypeError` unless the condition holds. */
 function check(condition: boolean): asserts condition {
@@ -112,8 +114,8 @@ function decodeGroup(value: unknown, bytesOf: Quote): ConsumerGroup {
   const seenMs = Object.entries(expectObject(consumers)).map(([name, value]) => {
     const { seen, pending: own } = expectObject(value);
     const consumer = bytesOf(name);
-    for (const one of expectArray(own)) {
-      const [id, deliveredMs, deliveries] = expectArray(one);
+    for (const entry of expectArray(own)) {
+      const [id, deliveredMs, deliveries] = expectArray(entry);
       pending.push({
         id: decodeId(id),
         consumer,
@@ -134,8 +136,8 @@ export function decodeStream(value: unknown, bytesOf: Quote): Stream {
   const { entries, fields, last, added, deleted, groups } = expectObject(value);
   const lists = expectArray(fields).map((list) => decodeStrings(list, bytesOf));
   const all = expectArray(entries).map((entry): Entry => {
-    const [id, place, ...values] = expectArray(entry);
-    const own = lists[decodeCount(place)];
+    const [id, fieldsIndex, ...values] = expectArray(entry);
+    const own = lists[decodeCount(fieldsIndex)];
     check(own !== undefined && own.length > 0 && own.length === values.length);
     return { id: decodeId(id), fields: own, values: decodeStrings(values, bytesOf) };
   });

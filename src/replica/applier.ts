@@ -213,11 +213,11 @@ export class Applier<Result> {
     if (type === EntryType.Normal && data.length > 0) {
       const { machine, tier } = this.#options;
       if (this.#gate?.isPrecomputed(entry) === false) return false;
-      const wanted = this.#replica.proposals.awaits(index);
+      const isAwaited = this.#replica.proposals.awaits(index);
       if (tier?.hasColdRecords) {
         if (!this.#gate!.admitsEntry(entry)) return false;
-        result = tier.withValues(() => machine.apply(index, term, data, wanted));
-      } else result = machine.apply(index, term, data, wanted);
+        result = tier.withValues(() => machine.apply(index, term, data, isAwaited));
+      } else result = machine.apply(index, term, data, isAwaited);
     }
     this.#lacksValue = false;
     this.#appliedIndex = index;

@@ -5,7 +5,7 @@
 // replica repeats the check in the step that applies the entry (invariant: values-before-apply).
 
 import type { LogIndex } from "../base/ids.ts";
-import { VALUE_REPAIR_PATIENCE_MS } from "../base/limits.ts";
+import { VALUE_REPAIR_WAIT_MS_MAX } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../platform/ports.ts";
 import type { Entry } from "../raft/mod.ts";
 import type { ColdTier } from "./cold_tier.ts";
@@ -97,7 +97,7 @@ export class ApplyGate {
       if (this.#wait !== wait) return;
       this.#retry = this.#clock.setTimer(RETRY_MS, resume);
       const nowMs = this.#clock.monotonicMs();
-      const mayAwaitRepair = nowMs - (this.#failingSinceMs ??= nowMs) < VALUE_REPAIR_PATIENCE_MS;
+      const mayAwaitRepair = nowMs - (this.#failingSinceMs ??= nowMs) < VALUE_REPAIR_WAIT_MS_MAX;
       if (!mayAwaitRepair || !this.#tier.isTransient(cause)) this.#replica.onUnreadable(cause);
     });
     return false;

@@ -168,7 +168,7 @@ export class CatchUp implements CompactedLog {
     const { progress, firstIndex } = this.#replica.core().status();
     let heldIndex = Infinity;
     for (const [id, follower] of this.#followers) {
-      const status = progress.find((one) => one.id === id);
+      const status = progress.find((follower) => follower.id === id);
       if (status?.recentActive) follower.activeMs = nowMs;
       const isDead = nowMs - follower.activeMs > SILENCE_MS;
       if (status === undefined || status.match >= firstIndex - 1 || isDead) {
@@ -178,7 +178,7 @@ export class CatchUp implements CompactedLog {
       if (status.match > follower.match) follower.progressMs = nowMs;
       follower.match = status.match;
       if (!follower.mayHold) continue;
-      if (nowMs - follower.progressMs > this.#patienceMs(follower, status)) continue;
+      if (nowMs - follower.progressMs > this.#stallTimeoutMs(follower, status)) continue;
       heldIndex = Math.min(heldIndex, Math.max(follower.startIndex, status.match));
     }
     log.hold(heldIndex === Infinity ? undefined : heldIndex);
@@ -232,7 +232,7 @@ export class CatchUp implements CompactedLog {
   }
 
   /** Returns the time for which a follower may acknowledge nothing. */
-  #patienceMs({ snapshot }: Lagging, { state, match, next }: ProgressStatus): number {
+  #stallTimeoutMs({ snapshot }: Lagging, { state, match, next }: ProgressStatus): number {
     const isInstalling = snapshot !== undefined && match < snapshot.index &&
       (state === ProgressState.Snapshot || next > snapshot.index);
     return STALL_MS + (isInstalling ? this.#options.dataBytes() / SNAPSHOT_BYTES_PER_MS_MIN : 0);

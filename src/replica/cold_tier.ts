@@ -45,15 +45,17 @@ export interface ColdTier {
   /** Reports that a snapshot load finished or was abandoned. */
   loadEnded(): void;
   /**
-   * Takes the node's turn for a checkpoint, and returns the function that ends it. Otherwise returns
-   * undefined, and calls `wake` when it is worth trying again.
+   * Takes the node's turn for a checkpoint, and returns the function that ends it. Otherwise
+   * returns undefined, and calls `wake` when it is worth trying again.
    */
   tryBeginCheckpoint(wake: () => void): (() => void) | undefined;
   checkpoint(): Checkpoint;
   image(): StreamedImage;
   /** Makes every value that was appended so far durable. */
   sync(): Promise<void>;
-  /** Reports the value files of the snapshot that the log now names, and an own snapshot's index. */
+  /**
+   * Reports the value files of the snapshot that the log now names, and an own snapshot's index.
+   */
   snapshotDurable(files: ReadonlySet<number>, index?: LogIndex): void;
   /** Frees the state and files that a received snapshot is about to replace. */
   dropState(): void;

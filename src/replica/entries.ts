@@ -63,13 +63,13 @@ export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEn
       entries.push(...packUnbatched(proposal));
     } else if (proposal.envelopes !== undefined) {
       const { envelopes } = proposal;
-      for (let place = 0; place < count; place++) {
-        const envelope = envelopes[place];
+      for (let position = 0; position < count; position++) {
+        const envelope = envelopes[position];
         if (!batcher.admits(envelope, 0, envelope.length)) {
-          if (place > first) parts.push({ proposal, first, count: place - first });
+          if (position > first) parts.push({ proposal, first, count: position - first });
           close();
           batcher.admits(envelope, 0, envelope.length);
-          first = place;
+          first = position;
         }
         batcher.add(envelope, 0, envelope.length, true);
       }
@@ -78,17 +78,17 @@ export function packEntries<P extends Proposed>(queue: readonly P[]): ProposedEn
       const { data } = proposal;
       const change = new ChangeCursor(data);
       let start = 0;
-      for (let place = 0; place < count; place++) {
+      for (let position = 0; position < count; position++) {
         const before = change.end;
         change.next();
         if (batcher.admits(data, change.start, change.end)) continue;
-        if (place > first) {
+        if (position > first) {
           batcher.add(data, start, before, false);
-          parts.push({ proposal, first, count: place - first });
+          parts.push({ proposal, first, count: position - first });
         }
         close();
         batcher.admits(data, change.start, change.end);
-        first = place;
+        first = position;
         start = before;
       }
       batcher.add(data, start, change.end, false);

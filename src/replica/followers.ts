@@ -5,7 +5,7 @@ import type { RawNode } from "../raft/mod.ts";
 
 /** Returns true if replica `id` has responded since the last quorum check, or is quiesced. */
 export function isRecentlyActive(leader: RawNode, id: ReplicaId): boolean {
-  return leader.status().progress.some((one) => one.id === id && one.recentActive);
+  return leader.status().progress.some((follower) => follower.id === id && follower.recentActive);
 }
 
 /**
@@ -18,10 +18,10 @@ export function bestTransferee(
 ): ReplicaId | undefined {
   const { progress, config } = leader.status();
   let best: (typeof progress)[number] | undefined;
-  for (const one of progress) {
-    if (one.id === leader.id || one.isLearner || !one.recentActive) continue;
-    if (!config.incoming.includes(one.id) || !mayLead(one.id)) continue;
-    if (best === undefined || one.match > best.match) best = one;
+  for (const follower of progress) {
+    if (follower.id === leader.id || follower.isLearner || !follower.recentActive) continue;
+    if (!config.incoming.includes(follower.id) || !mayLead(follower.id)) continue;
+    if (best === undefined || follower.match > best.match) best = follower;
   }
   return best?.id;
 }

@@ -32,9 +32,9 @@ export interface ReplicaOptions<Result> {
   readonly join: () => void;
   /** Runs `work` after the current turn's appends and messages have been flushed. */
   readonly afterFlush: (work: () => void) => void;
-  /** Node-wide proposal batcher. `notices` is also shared by all groups. */
+  /** Node-wide proposal batcher. `commitFlusher` is also shared by all groups. */
   readonly proposalRounds: ProposalBatcher;
-  readonly notices: CommitUpdateFlusher;
+  readonly commitFlusher: CommitUpdateFlusher;
   /** Amount of log written since the last snapshot that triggers a new snapshot. */
   readonly snapshotLogBytes: number;
   /** Returns the memory limit for applied entries that are cached for lagging followers. */
@@ -63,5 +63,5 @@ export interface ReplicaOptions<Result> {
   /** Returns the disconnected read replicas. The node must wake the group when one connects. */
   readonly listAbsentReaders?: () => readonly ReplicaId[];
   /** Election timeout multiplier. Defaults to 1. */
-  readonly patience?: number;
+  readonly timeoutMultiplier?: number;
 }

@@ -45,13 +45,13 @@ interface Outcomes<Result> {
   readonly deadlineMs: number;
   /**
    * Reports that `count` changes starting at `first` were applied. Their results start at position
-   * `place` in `results`.
+   * `position` in `results`.
    */
   applied(
     first: number,
     count: number,
     results: SharedResults<Result>,
-    place: number,
+    position: number,
     index: LogIndex,
   ): void;
   /** Reports that `count` changes starting at `first` failed or have an unknown outcome. */
@@ -63,7 +63,7 @@ export interface Changes<Result> extends ProposedChanges, Outcomes<Result> {}
 
 type Proposal<Result> = Changes<Result> | Commands<Result>;
 
-type Settle<Result> = (outcome: ProposalOutcome<Result>) => void;
+type Callback<Result> = (outcome: ProposalOutcome<Result>) => void;
 
 /**
  * Maximum spread of deadlines that are merged into one. Deadlines are checked only once per tick.
@@ -77,7 +77,7 @@ const DEADLINES_APART_MS = 10;
 class Commands<Result> implements ProposedCommands, Outcomes<Result> {
   readonly envelopes: Uint8Array[] = [];
   readonly shares: boolean;
-  readonly #settles: Settle<Result>[] = [];
+  readonly #callbacks: Callback<Result>[] = [];
   readonly #earliestMs: number;
   /** Latest deadline of the commands. */
   deadlineMs: number;
@@ -98,9 +98,9 @@ class Commands<Result> implements ProposedCommands, Outcomes<Result> {
     return shares === this.shares && apartMs >= 0 && apartMs <= DEADLINES_APART_MS;
   }
 
-  add(envelope: Uint8Array, deadlineMs: number, settle: Settle<Result>): void {
+  add(envelope: Uint8Array, deadlineMs: number, done: Callback<Result>): void {
     this.envelopes.push(envelope);
-    this.#settles.push(settle);
+    this.#callbacks.push(done);
     if (deadlineMs > this.deadlineMs) this.deadlineMs = deadlineMs;
   }
 
@@ -108,16 +108,16 @@ class Commands<Result> implements ProposedCommands, Outcomes<Result> {
     first: number,
     count: number,
     results: SharedResults<Result>,
-    place: number,
+    position: number,
     index: LogIndex,
   ): void {
     for (let i = 0; i < count; i++) {
-      this.#settles[first + i]({ kind: "applied", result: results.at(place + i), index });
+      this.#callbacks[first + i]({ kind: "applied", result: results.at(position + i), index });
     }
   }
 
   failed(first: number, count: number, failure: ProposalFailure): void {
-    for (let i = first; i < first + count; i++) this.#settles[i](failure);
+    for (let i = first; i < first + count; i++) this.#callbacks[i](failure);
   }
 }
 
@@ -158,11 +158,11 @@ class Waiter<Result> {
     const results = this.#isShared
       ? result as SharedResults<Result>
       : { at: () => result as Result };
-    let place = 0;
+    let position = 0;
     for (let i = 0; i < this.#parts.length; i++) {
       const { proposal, first, count } = this.#parts[i];
-      if (!this.#notified?.[i]) proposal.applied(first, count, results, place, index);
-      place += count;
+      if (!this.#notified?.[i]) proposal.applied(first, count, results, position, index);
+      position += count;
     }
   }
 
@@ -252,14 +252,14 @@ export class Proposals<Result> {
   addCommand(
     envelope: Uint8Array,
     deadlineMs: number,
-    settle: Settle<Result>,
+    done: Callback<Result>,
     shares: boolean,
   ): void {
-    if (!this.#tryReserve(envelope.length)) return settle({ kind: "none", reason: "overloaded" });
+    if (!this.#tryReserve(envelope.length)) return done({ kind: "none", reason: "overloaded" });
     if (this.#commands?.admits(shares, deadlineMs) !== true) {
       this.#queue.push(this.#commands = new Commands(shares, deadlineMs));
     }
-    this.#commands.add(envelope, deadlineMs, settle);
+    this.#commands.add(envelope, deadlineMs, done);
   }
 
   /** Queues a multi-change proposal, or rejects it as `overloaded` if the queue is full. */
@@ -336,8 +336,8 @@ export class Proposals<Result> {
       this.#decide(waiter, index, term, result);
     }
     if (this.#displaced.length === 0) return;
-    const here = this.#displaced.filter((one) => one.index === index);
-    this.#displaced = this.#displaced.filter((one) => one.index !== index);
+    const here = this.#displaced.filter((proposal) => proposal.index === index);
+    this.#displaced = this.#displaced.filter((proposal) => proposal.index !== index);
     for (const { waiter } of here) this.#decide(waiter, index, term, result);
   }
 
@@ -370,8 +370,10 @@ export class Proposals<Result> {
       this.#waiting.delete(at);
       lost.push(waiter);
     }
-    lost.push(...this.#displaced.filter((one) => isLost(one.index)).map(({ waiter }) => waiter));
-    this.#displaced = this.#displaced.filter((one) => !isLost(one.index));
+    lost.push(
+      ...this.#displaced.filter((proposal) => isLost(proposal.index)).map(({ waiter }) => waiter),
+    );
+    this.#displaced = this.#displaced.filter((proposal) => !isLost(proposal.index));
     for (const waiter of lost) {
       this.#waitingCount -= waiter.left;
       waiter.fail({ kind: "unknown", reason });

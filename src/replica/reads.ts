@@ -17,7 +17,7 @@ export type ReadOutcome = "ready" | "not-leader" | "timeout" | "overloaded" | "s
 
 interface QueuedRead {
   readonly deadlineMs: number;
-  readonly settle: (outcome: ReadOutcome) => void;
+  readonly done: (outcome: ReadOutcome) => void;
 }
 
 interface Round {
@@ -55,17 +55,17 @@ export class Reads {
       inRounds;
   }
 
-  /** Queues a read. `settle` is called once. On `ready`, it may read the state synchronously. */
-  enqueue(deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
-    if (this.#queue.length >= this.#queueMax) settle("overloaded");
-    else this.#queue.push({ deadlineMs, settle });
+  /** Queues a read. `done` is called once. On `ready`, it may read the state synchronously. */
+  enqueue(deadlineMs: number, done: (outcome: ReadOutcome) => void): void {
+    if (this.#queue.length >= this.#queueMax) done("overloaded");
+    else this.#queue.push({ deadlineMs, done });
   }
 
   /** Holds a read that needs no round until the state machine reaches `index`. */
-  awaitApplied(index: LogIndex, deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
+  awaitApplied(index: LogIndex, deadlineMs: number, done: (outcome: ReadOutcome) => void): void {
     const last = this.#confirmed.at(-1);
-    if (last?.index === index) last.reads.push({ deadlineMs, settle });
-    else this.#confirmed.push({ index, reads: [{ deadlineMs, settle }] });
+    if (last?.index === index) last.reads.push({ deadlineMs, done });
+    else this.#confirmed.push({ index, reads: [{ deadlineMs, done }] });
   }
 
   /** Returns true if a round is needed and allowed. Call this at the end of a turn. */
@@ -106,7 +106,7 @@ export class Reads {
     while (this.#rounds.length > 0 && this.#rounds[0].context <= context) {
       const { reads, startedMs } = this.#rounds.shift()!;
       beganMs = startedMs;
-      if (index <= appliedIndex) settleAll(reads, "ready");
+      if (index <= appliedIndex) finishAll(reads, "ready");
       else this.#confirmed.push({ index, reads });
     }
     return beganMs;
@@ -115,7 +115,7 @@ export class Reads {
   /** Serves the confirmed reads whose read index is at most `appliedIndex`. */
   applied(appliedIndex: LogIndex): void {
     while (this.#confirmed.length > 0 && this.#confirmed[0].index <= appliedIndex) {
-      settleAll(this.#confirmed.shift()!.reads, "ready");
+      finishAll(this.#confirmed.shift()!.reads, "ready");
     }
   }
 
@@ -124,7 +124,7 @@ export class Reads {
     const rejected = this.#rounds.flatMap(({ reads }) => reads).concat(this.#queue);
     this.#rounds = [];
     this.#queue = [];
-    settleAll(rejected, "not-leader");
+    finishAll(rejected, "not-leader");
   }
 
   /** Fails the reads whose deadline has passed. */
@@ -144,21 +144,21 @@ export class Reads {
   /** Rejects all pending reads, including confirmed reads. */
   stop(outcome: ReadOutcome): void {
     this.lostLeadership();
-    for (const { reads } of this.#confirmed) settleAll(reads, outcome);
+    for (const { reads } of this.#confirmed) finishAll(reads, outcome);
     this.#confirmed = [];
   }
 }
 
-function settleAll(reads: readonly QueuedRead[], outcome: ReadOutcome): void {
-  for (const read of reads) read.settle(outcome);
+function finishAll(reads: readonly QueuedRead[], outcome: ReadOutcome): void {
+  for (const read of reads) read.done(outcome);
 }
 
 function expireReads(reads: QueuedRead[], nowMs: number): QueuedRead[] {
   if (!reads.some((read) => read.deadlineMs <= nowMs)) return reads;
-  const kept: QueuedRead[] = [];
+  const remaining: QueuedRead[] = [];
   for (const read of reads) {
-    if (read.deadlineMs > nowMs) kept.push(read);
-    else read.settle("timeout");
+    if (read.deadlineMs > nowMs) remaining.push(read);
+    else read.done("timeout");
   }
-  return kept;
+  return remaining;
 }

@@ -29,7 +29,9 @@ interface SendingReplica {
   hasEntriesAfter(to: ReplicaId, index: LogIndex): boolean;
   /** Keeps the entries after `point` until follower `to` has them. */
   retainEntriesAfter(to: ReplicaId, point: SnapshotPoint): void;
-  /** Reports the index that a transfer requested by the core delivered, or undefined if it failed. */
+  /**
+   * Reports the index that a transfer requested by the core delivered, or undefined if it failed.
+   */
   sent(to: ReplicaId, index: LogIndex | undefined): void;
 }
 
@@ -65,10 +67,10 @@ export class SnapshotSender {
   findOffer(to: ReplicaId): SnapshotPoint | undefined {
     if (!this.#isStreaming) return this.#options.snapshots.latest?.point;
     if (!this.#replica.serving()) return undefined;
-    const kept = this.#streams.findPoint(to);
-    const isResumable = kept !== undefined && this.#replica.hasEntriesAfter(to, kept.index) &&
-      isMember(kept.configuration.confState, to);
-    return isResumable ? kept : this.#snapshotting.appliedPoint();
+    const point = this.#streams.findPoint(to);
+    const isResumable = point !== undefined && this.#replica.hasEntriesAfter(to, point.index) &&
+      isMember(point.configuration.confState, to);
+    return isResumable ? point : this.#snapshotting.appliedPoint();
   }
 
   /** Sends a snapshot in response to a Snapshot message from the core. */

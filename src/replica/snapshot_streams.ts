@@ -36,7 +36,9 @@ export class SnapshotStreams {
     return this.#clones.get(to)?.point;
   }
 
-  /** Keeps a new clone for `to`, in place of any earlier clone. No transfer to it may be running. */
+  /**
+   * Keeps a new clone for `to`, in place of any earlier clone. No transfer to it may be running.
+   */
   add(to: ReplicaId, point: SnapshotPoint, image: StreamedImage): void {
     this.#release(to);
     const stream = this.#snapshots.stream(point, image.sizeBytes, () => this.#read(clone));
@@ -58,7 +60,9 @@ export class SnapshotStreams {
     clone.expiry = this.#clock.setTimer(SNAPSHOT_RESUME_MS, () => this.#release(to));
   }
 
-  /** Releases every clone. A transfer in progress fails at its next chunk, and then releases its. */
+  /**
+   * Releases every clone. A transfer in progress fails at its next chunk, and then releases its.
+   */
   revoke(): void {
     for (const [to, clone] of this.#clones) {
       clone.isRevoked = true;

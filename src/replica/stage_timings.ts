@@ -38,8 +38,8 @@ export class StageTimings {
    * change.
    */
   appended(index: LogIndex, nowMs: number): void {
-    const place = this.#count++ % BATCHES_KEPT;
-    this.#batches[place] = {
+    const slot = this.#count++ % BATCHES_KEPT;
+    this.#batches[slot] = {
       index,
       appendedMs: nowMs,
       durableMs: NaN,

@@ -28,7 +28,7 @@ export interface MachineLoader {
 
 /** Results of a batched entry, indexed by the position of each change. */
 export interface SharedResults<Result> {
-  at(place: number): Result;
+  at(position: number): Result;
 }
 
 /**
@@ -40,12 +40,12 @@ export interface SharedResults<Result> {
  * apply-never-throws).
  */
 export interface StateMachine<Result = unknown> {
-  /** Applies an entry. The result is ignored unless `wanted` is true. */
+  /** Applies an entry. The result is ignored unless `needsResult` is true. */
   apply(
     index: LogIndex,
     term: Term,
     data: Uint8Array,
-    wanted: boolean,
+    needsResult: boolean,
   ): Result | SharedResults<Result>;
   /**
    * Returns steps that do part of the next entry's work in advance, if it has much. They change no

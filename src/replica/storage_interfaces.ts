@@ -105,8 +105,8 @@ export interface ReplicaLinks {
   /** Sends a message on a best-effort basis. Returns false if it was definitely not sent. */
   send(to: ReplicaId, message: Message): boolean;
   /**
-   * Queues a snapshot transfer. `begin` chooses the snapshot when the transfer starts, or cancels it
-   * by returning undefined. Resolves to true once the receiver has stored the file durably.
+   * Queues a snapshot transfer. `begin` chooses the snapshot when the transfer starts, or cancels
+   * it by returning undefined. Resolves to true once the receiver has stored the file durably.
    */
   sendSnapshot(to: ReplicaId, begin: () => OutgoingSnapshot | undefined): Promise<boolean>;
 }

@@ -189,14 +189,14 @@ export class SnapshotFileReader {
     let at = offset - this.#windowStart;
     if (at < 0 || at + length > this.#window.length) {
       if (offset + length > this.sizeBytes) return undefined;
-      const wanted = Math.min(
+      const windowBytes = Math.min(
         Math.max(SNAPSHOT_READ_WINDOW_BYTES, length),
         this.sizeBytes - offset,
       );
       const { buffer } = this.#window;
-      const window = this.#isReused && buffer.byteLength >= wanted
-        ? new Uint8Array(buffer, 0, wanted)
-        : new Uint8Array(wanted);
+      const window = this.#isReused && buffer.byteLength >= windowBytes
+        ? new Uint8Array(buffer, 0, windowBytes)
+        : new Uint8Array(windowBytes);
       const read = await this.#file.read(window, offset);
       this.#window = window.subarray(0, read);
       this.#windowStart = offset;

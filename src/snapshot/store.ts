@@ -20,8 +20,8 @@ import {
 /** Default write rate limit per snapshot. It protects WAL syncs on the same disk. */
 const WRITE_BYTES_PER_SECOND_MAX = 32 * 1024 * 1024;
 /**
- * The higher default for a checkpoint. Large partitions take checkpoints in turn, and each turn must
- * end before the log has grown by three quarters of the checkpoint's size.
+ * The higher default for a checkpoint. Large partitions take checkpoints in turn, and each turn
+ * must end before the log has grown by three quarters of the checkpoint's size.
  */
 const CHECKPOINT_BYTES_PER_SECOND_MAX = 2 * WRITE_BYTES_PER_SECOND_MAX;
 const NAME = /^(\d+)-(\d{16})-(\d+)\.snap$/;

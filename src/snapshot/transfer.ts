@@ -169,8 +169,8 @@ export class ReceiveState {
   }
 
   /**
-   * Classifies a piece. For "take", store it and call `advance`. For "drop", ignore it. For "reply",
-   * ignore it and send `accept()` to report the gap.
+   * Classifies a piece. For "take", store it and call `advance`. For "drop", ignore it. For
+   * "reply", ignore it and send `accept()` to report the gap.
    */
   classify(piece: Piece): "take" | "drop" | "reply" {
     if (piece.transfer !== this.transfer || piece.offset < this.#expected) return "drop";

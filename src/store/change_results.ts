@@ -29,17 +29,17 @@ export class ChangeResults {
     return this.#codes.length;
   }
 
-  setCode(place: number, code: ChangeCode): void {
-    this.#codes[place] = code;
+  setCode(position: number, code: ChangeCode): void {
+    this.#codes[position] = code;
   }
 
-  set(place: number, applied: Applied): void {
-    this.#others.set(place, applied);
+  set(position: number, applied: Applied): void {
+    this.#others.set(position, applied);
   }
 
-  at(place: number): Applied {
-    const code: ChangeCode = this.#codes[place];
-    if (code === ChangeCode.Other) return this.#others.get(place)!;
+  at(position: number): Applied {
+    const code: ChangeCode = this.#codes[position];
+    if (code === ChangeCode.Other) return this.#others.get(position)!;
     return {
       result: expandChangeCode(code, this.index),
       appliedIndex: this.index,

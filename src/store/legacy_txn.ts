@@ -86,9 +86,9 @@ function applyOperation(
     }
     case "deleteRange": {
       // Expired keys count as absent. They are left to the reaper, which removes them in batches.
-      const doomed = [...liveInRange(state, operation.start, operation.end)];
-      for (const record of doomed) removeKey(state, record, "delete");
-      return { kind: "deleteRange", deletedCount: doomed.length };
+      const victims = [...liveInRange(state, operation.start, operation.end)];
+      for (const record of victims) removeKey(state, record, "delete");
+      return { kind: "deleteRange", deletedCount: victims.length };
     }
     default:
       throw new Error(`Cannot apply ${operation.kind}: format-1 transactions do not support it`);

@@ -1,7 +1,7 @@
 // Multi-partition scan page: a k-way merge over the partitions of one node, in key order.
 //
-// Like a single-partition page (`scan_page.ts`), it is bounded and synchronous. A scan therefore needs
-// one request per node, and no node sends more records than the scan can use.
+// Like a single-partition page (`scan_page.ts`), it is bounded and synchronous. A scan therefore
+// needs one request per node, and no node sends more records than the scan can use.
 
 import { Heap } from "../base/heap.ts";
 import { READ_DOCUMENTS_WORK_BYTES_MAX, SCAN_EXAMINED_MAX } from "../base/limits.ts";
@@ -20,7 +20,7 @@ export interface RangeLeft {
 export interface MergedPage {
   readonly records: readonly RecordView[];
   /** Index of each record's store. */
-  readonly places: readonly number[];
+  readonly positions: readonly number[];
   /** Number of live records found. It is the only result of a `count` query. */
   readonly count: number;
   readonly left: readonly RangeLeft[];
@@ -63,18 +63,18 @@ function countEach(
   const left: RangeLeft[] = [];
   const untouched: number[] = [];
   let count = 0;
-  for (const [place, store] of stores.entries()) {
+  for (const [position, store] of stores.entries()) {
     if (count >= SCAN_EXAMINED_MAX || left.length > 0) {
-      untouched.push(place);
+      untouched.push(position);
       continue;
     }
     const page = store.page(query, atLocks);
-    if (page.locked !== undefined) return { locked: page.locked, store: place };
+    if (page.locked !== undefined) return { locked: page.locked, store: position };
     count += page.count;
-    if (page.resume !== undefined) left.push({ stores: [place], after: page.resume });
+    if (page.resume !== undefined) left.push({ stores: [position], after: page.resume });
   }
   if (untouched.length > 0) left.push({ stores: untouched });
-  return { records: [], places: [], count, left };
+  return { records: [], positions: [], count, left };
 }
 
 function merged(
@@ -97,7 +97,7 @@ function merged(
     if (!done) heads.push({ place, following, record: value, key: value.key });
   }
   const records: RecordView[] = [];
-  const places: number[] = [];
+  const positions: number[] = [];
   let examined = 0;
   let sizeBytes = 0;
   let workBytes = 0;
@@ -114,7 +114,7 @@ function merged(
     const record = stores[head.place].copyForPage(head.record, query.want === "keys");
     if (record !== undefined) {
       records.push(record);
-      places.push(head.place);
+      positions.push(head.place);
       sizeBytes += recordSizeBytes(record);
     }
     const next = head.following.next();
@@ -129,7 +129,7 @@ function merged(
   if (locked !== undefined && last === undefined) return locked;
   const isWhole = head === undefined && locked === undefined;
   const left = isWhole ? [] : [{ stores: [...stores.keys()], after: last }];
-  return { records, places, count: records.length, left };
+  return { records, positions, count: records.length, left };
 }
 
 function firstLocked(
@@ -138,8 +138,8 @@ function firstLocked(
   isBefore: (a: Key, b: Key) => boolean,
 ): LockedAt | undefined {
   let first: LockedAt | undefined;
-  for (const [store, one] of stores.entries()) {
-    const locked = one.firstLockedIn(query);
+  for (const [store, source] of stores.entries()) {
+    const locked = source.firstLockedIn(query);
     if (locked === undefined || first !== undefined && !isBefore(locked, first.locked)) continue;
     first = { locked, store };
   }

@@ -72,27 +72,27 @@ export function removeKey(
 }
 
 /**
- * Publishes the change at the address `place` to the history and the listener, and detaches its
+ * Publishes the change at the address `address` to the history and the listener, and detaches its
  * key from any lease.
  */
-export function emitChange(state: PartitionState, place: RecordAddress): void {
+export function emitChange(state: PartitionState, address: RecordAddress): void {
   if (state.leases.keyCount > 0) {
     const { heap } = state.records;
-    state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));
+    state.leases.detach(heap.pageOf(address).key(heap.offsetOf(address)));
   }
-  if (state.lag.lagMs > 0) protectExpiry(state, state.records.expiryAt(place));
+  if (state.lag.lagMs > 0) protectExpiry(state, state.records.expiryAt(address));
   const subIndex = state.subIndex++;
-  state.history.append(place, subIndex);
-  state.pastVersions.record(place, subIndex, state.documentSizeBytesMax);
+  state.history.append(address, subIndex);
+  state.pastVersions.record(address, subIndex, state.documentSizeBytesMax);
   state.pastVersions.evictBefore(state.history.floorRevision);
-  state.onEvent?.(state.history.eventAt(place, subIndex));
+  state.onEvent?.(state.history.eventAt(address, subIndex));
 }
 
 /** Advances to the partition time of a command, and purges state whose retention has expired. */
 export function advanceTo(state: PartitionState, timeMs: PartitionTimeMs): void {
   advanceClock(state, timeMs);
   const steadyMs = state.steadyMs;
-  state.dedupe.purge(steadyMs);
+  state.idempotencyTable.purge(steadyMs);
   state.clearings.purge(steadyMs);
 }
 

@@ -44,7 +44,7 @@ export class RangeDeletions {
   }
 
   get(id: Revision): RangeDeletion | undefined {
-    return this.#all.find((one) => one.id === id);
+    return this.#all.find((deletion) => deletion.id === id);
   }
 
   /** Oldest unfinished deletion. */
@@ -67,7 +67,7 @@ export class RangeDeletions {
 
   /** Replaces the deletion that has the same ID. */
   update(clearing: RangeDeletion): void {
-    this.#all = this.#all.map((one) => one.id === clearing.id ? clearing : one);
+    this.#all = this.#all.map((deletion) => deletion.id === clearing.id ? clearing : deletion);
   }
 
   /** Marks a deletion as finished, and starts its retention period. */
@@ -80,7 +80,7 @@ export class RangeDeletions {
     if (this.#all.length === 0) return;
     const isOver = ({ forgottenMs }: RangeDeletion) =>
       forgottenMs !== undefined && forgottenMs <= steadyMs;
-    if (this.#all.some(isOver)) this.#all = this.#all.filter((one) => !isOver(one));
+    if (this.#all.some(isOver)) this.#all = this.#all.filter((deletion) => !isOver(deletion));
   }
 }
 
@@ -120,18 +120,21 @@ export function planDeletionStep(
   limit: number,
   locks: LockTable,
 ): { readonly doomed: readonly Key[]; readonly next: Key | undefined } {
-  const doomed: Key[] = [];
+  const victims: Key[] = [];
   let last: Key | undefined;
   let examined = 0;
   for (const record of records.range(next, end === "" ? undefined : end)) {
     if (examined === limit) break;
     // The next step starts at the locked key, whose transaction is still unresolved.
-    if (locks.has(record.key)) return { doomed, next: record.key };
+    if (locks.has(record.key)) return { doomed: victims, next: record.key };
     examined++;
     last = record.key;
     // Expired keys are left to the reaper, and keys written after the deletion started are kept.
-    if (record.revision < id && isLiveAt(record, timeMs)) doomed.push(last);
+    if (record.revision < id && isLiveAt(record, timeMs)) victims.push(last);
   }
   // Appending a zero byte gives the immediate successor of a key.
-  return { doomed, next: examined < limit || last === undefined ? undefined : last + "\0" };
+  return {
+    doomed: victims,
+    next: examined < limit || last === undefined ? undefined : last + "\0",
+  };
 }

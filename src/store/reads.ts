@@ -126,10 +126,10 @@ export function copyForPage(
   keyOnly: boolean,
 ): RecordView | undefined {
   if (!isLiveAt(record, state.timeMs)) return undefined;
-  const kept = keyOnly ? record.view("") : record.copy();
+  const copy = keyOnly ? record.view("") : record.copy();
   return state.leases.keyCount + state.records.longCount === 0
-    ? kept
-    : prepareForClient(state, kept);
+    ? copy
+    : prepareForClient(state, copy);
 }
 
 /**
@@ -228,17 +228,17 @@ export function readHistory(
   return { ...piece, events: piece.events.map((event) => prepareEvent(state, event)) };
 }
 
-/** Returns the version of a large collection after `event`, if it is available and `wanted`. */
+/** Returns the version of a large collection after `event`, if it is available and `which`. */
 export function findVersionAfter(
   state: PartitionState,
   event: WatchEvent,
-  wanted: "all" | "latest",
+  which: "all" | "latest",
 ): CollectionVersion | undefined {
   const { key, revision } = event;
   const isLatest = state.records.get(key)?.revision === revision &&
     !state.history.changesAgain(key, event);
   if (isLatest) return { base: state.records.lists(key) ?? [], edits: [] };
-  return wanted === "all" ? state.pastVersions.find(key, event) : undefined;
+  return which === "all" ? state.pastVersions.find(key, event) : undefined;
 }
 
 function prepareEvent(state: PartitionState, event: WatchEvent): WatchEvent {

@@ -20,7 +20,7 @@ export interface PageQuery {
   /** Size of keys and values at which the page ends, after the record that reaches it. */
   readonly sizeBytesMax: number;
   /** Name of a pinned view on the partition's leader. If absent, the current state is read. */
-  readonly moment?: string;
+  readonly snapshotId?: string;
 }
 
 /** Query that reads no records, and only obtains the applied index of a linearizable read. */
@@ -37,7 +37,9 @@ export interface Page {
   readonly records: readonly RecordView[];
   /** Number of live records found. It is the only result of a `count` query. */
   readonly count: number;
-  /** Number of the counted records that have an expiry. Only a `count` query that found one sets it. */
+  /**
+   * Number of the counted records that have an expiry. Only a `count` query that found one sets it.
+   */
   readonly expiringCount?: number;
   /**
    * Last key examined, if the page ended before the end of the range. The scan resumes after it.

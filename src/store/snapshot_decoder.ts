@@ -54,7 +54,7 @@ export class SnapshotDecoder {
   readonly #records: Records;
   /** Decoder of the cold index, if the snapshot is a checkpoint. */
   readonly #coldDecoder: ColdIndexDecoder | undefined;
-  readonly #dedupe = new IdempotencyTable();
+  readonly #idempotencyTable = new IdempotencyTable();
   readonly #history: WatchHistory;
   readonly #leases = new Leases();
   readonly #clearings = new RangeDeletions();
@@ -141,7 +141,7 @@ export class SnapshotDecoder {
       revisionOffset: this.#revisionOffset,
       isTiered: this.#isTiered,
       records: this.#records,
-      dedupe: this.#dedupe,
+      idempotencyTable: this.#idempotencyTable,
       history: this.#history,
       leases: this.#leases,
       clearings: this.#clearings,
@@ -173,19 +173,19 @@ export class SnapshotDecoder {
       case Item.Record:
         return this.#recordRun(reader, chunk);
       case Item.Session:
-        return this.#dedupe.restoreSession({
+        return this.#idempotencyTable.restoreSession({
           id: ownedName(hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)), owner),
           acknowledgedThrough: reader.integer(),
           lastUsedMs: reader.integer(),
         });
       case Item.Place:
-        return this.#dedupe.restoreSessionResult({
+        return this.#idempotencyTable.restoreSessionResult({
           sessionId: ownedName(hexFromBytes(reader.raw(SESSION_ID_SIZE_BYTES)), owner),
           sequence: reader.integer(),
           ...readOutcome(reader),
         });
       case Item.Key:
-        return this.#dedupe.restoreKey({
+        return this.#idempotencyTable.restoreKey({
           key: ownedName(reader.latin1(reader.u8()), owner),
           endMs: reader.integer(),
           ...readOutcome(reader),
@@ -195,7 +195,7 @@ export class SnapshotDecoder {
         const kind = PURGE_KINDS[reader.u8()];
         if (kind === undefined) throw new CodecError("Cannot load state: unknown purge kind");
         const id = ownedName(reader.latin1(reader.u8()), owner);
-        return this.#dedupe.restorePurge({ timeMs, kind, id });
+        return this.#idempotencyTable.restorePurge({ timeMs, kind, id });
       }
       case Item.Change: {
         const revision = reader.integer();
@@ -364,11 +364,11 @@ export class SnapshotDecoder {
         return records.writePast(put);
       }
       case "current": {
-        const place = records.find(chunk, keyAt, keyLength);
-        if (place === 0 || records.heap.record(place).revision !== revision) {
+        const address = records.find(chunk, keyAt, keyLength);
+        if (address === 0 || records.heap.record(address).revision !== revision) {
           throw new CodecError("Cannot load state: a history event refers to a missing record");
         }
-        return place;
+        return address;
       }
       default:
         return records.heap.writeRemoval(chunk, keyAt, keyLength, kind === "expire", revision);
@@ -388,7 +388,7 @@ export class SnapshotDecoder {
     if (this.#coldDecoder !== undefined && this.#coldDecoder.hotCount !== counts[Item.Record]) {
       throw new CodecError("Cannot load state: the manifest has a different number of hot records");
     }
-    const { sessionCount, outcomeCount, purgeCount } = this.#dedupe;
+    const { sessionCount, outcomeCount, purgeCount } = this.#idempotencyTable;
     if (
       sessionCount !== counts[Item.Session] || purgeCount !== counts[Item.Purge] ||
       outcomeCount !== counts[Item.Place] + counts[Item.Key]

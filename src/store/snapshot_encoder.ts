@@ -83,7 +83,7 @@ function* writeItems(
   use: "loaded" | "hashed" | "hot",
 ): Generator<ValueFetch | void> {
   const hashed = use === "hashed";
-  const { records, dedupe, history } = state;
+  const { records, idempotencyTable, history } = state;
   const { heap } = records;
   const begin = (item: Item) => {
     counts[item]++;
@@ -124,22 +124,22 @@ function* writeItems(
       yield writeColdRecord(writer, entry, hashed);
     } else yield entry;
   }
-  for (const session of dedupe.sessions()) {
+  for (const session of idempotencyTable.sessions()) {
     const id = beginOwned(Item.Session, session.id);
     writer.raw(sessionIdBytes(id));
     yield void writer.f64(session.acknowledgedThrough).f64(session.lastUsedMs);
   }
-  for (const outcome of dedupe.sessionResults()) {
+  for (const outcome of idempotencyTable.sessionResults()) {
     const id = beginOwned(Item.Place, outcome.sessionId);
     writer.raw(sessionIdBytes(id)).f64(outcome.sequence);
     yield writeOutcome(writer, outcome);
   }
-  for (const outcome of dedupe.keys()) {
+  for (const outcome of idempotencyTable.keys()) {
     const key = beginOwned(Item.Key, outcome.key);
     writer.u8(key.length).latin1(key).f64(outcome.endMs);
     yield writeOutcome(writer, outcome);
   }
-  for (const purge of dedupe.purges()) {
+  for (const purge of idempotencyTable.purges()) {
     const id = beginOwned(Item.Purge, purge.id);
     writer.f64(purge.timeMs).u8(PURGE_KINDS.indexOf(purge.kind));
     yield void writer.u8(id.length).latin1(id);

@@ -37,7 +37,8 @@ export type InlineValue = string | CompressedValue;
 /** Marker for a large collection, whose items are stored outside the record (`collections/`). */
 export interface CollectionMarker {
   /**
-   * Description of the change in a watch event (`collections/change.ts`). It is empty in a live record.
+   * Description of the change in a watch event (`collections/change.ts`). It is empty in a live
+   * record.
    */
   readonly long: string;
 }

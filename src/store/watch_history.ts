@@ -108,15 +108,15 @@ export class WatchHistory {
     this.#floorSubIndex = floor.subIndex;
   }
 
-  /** Appends the change at the address `place`, and drops the oldest events beyond the limits. */
-  append(place: RecordAddress, subIndex: number): void {
+  /** Appends the change at the address `address`, and drops the oldest events beyond the limits. */
+  append(address: RecordAddress, subIndex: number): void {
     if (this.#count === HISTORY_EVENTS_MAX) this.#dropFirst();
     const at = 2 * ((this.#first + this.#count) % HISTORY_EVENTS_MAX);
-    this.#ring.set(at, place);
+    this.#ring.set(at, address);
     this.#ring.set(at + 1, subIndex);
-    this.#heap.pin(place);
+    this.#heap.pin(address);
     this.#count++;
-    this.#sizeBytes += this.#sizeOf(place);
+    this.#sizeBytes += this.#sizeOf(address);
     while (this.#sizeBytes > HISTORY_BYTES_MAX && this.#count > 1) this.#dropFirst();
   }
 
@@ -131,21 +131,21 @@ export class WatchHistory {
     this.#first = 0;
   }
 
-  #sizeOf(place: RecordAddress): number {
-    const page = this.#heap.pageOf(place);
-    const at = this.#heap.offsetOf(place);
+  #sizeOf(address: RecordAddress): number {
+    const page = this.#heap.pageOf(address);
+    const at = this.#heap.offsetOf(address);
     const value = page.removal(at) === undefined ? page.storedLength(page.valueAt(at)) : 0;
     return EVENT_OVERHEAD_BYTES + page.keyLength(at) + value;
   }
 
   #dropFirst(): void {
-    const place = this.#addressAt(0);
+    const address = this.#addressAt(0);
     this.#floorRevision = this.#revisionOf(0);
     this.#floorSubIndex = this.#subIndexOf(0);
-    this.#sizeBytes -= this.#sizeOf(place);
+    this.#sizeBytes -= this.#sizeOf(address);
     this.#first = (this.#first + 1) % HISTORY_EVENTS_MAX;
     this.#count--;
-    this.#heap.unpin(place);
+    this.#heap.unpin(address);
   }
 
   /** Returns the record address of the event at index `i`, where 0 is the oldest. */
@@ -158,8 +158,8 @@ export class WatchHistory {
   }
 
   #revisionOf(i: number): Revision {
-    const place = this.#addressAt(i);
-    return this.#heap.pageOf(place).revision(this.#heap.offsetOf(place));
+    const address = this.#addressAt(i);
+    return this.#heap.pageOf(address).revision(this.#heap.offsetOf(address));
   }
 
   /** Yields all retained changes, oldest first. */
@@ -169,16 +169,16 @@ export class WatchHistory {
     }
   }
 
-  /** Decodes the change at the address `place` into a watch event. */
-  eventAt(place: RecordAddress, subIndex: number): WatchEvent {
-    const page = this.#heap.pageOf(place);
-    const at = this.#heap.offsetOf(place);
+  /** Decodes the change at the address `address` into a watch event. */
+  eventAt(address: RecordAddress, subIndex: number): WatchEvent {
+    const page = this.#heap.pageOf(address);
+    const at = this.#heap.offsetOf(address);
     const removed = page.removal(at);
     if (removed !== undefined) {
       return { revision: page.revision(at), subIndex, kind: removed, key: page.key(at) };
     }
     const { key, value, contentType, revision, createRevision, expiresAtMs } = this.#heap.record(
-      place,
+      address,
     );
     return {
       revision,
@@ -217,10 +217,10 @@ export class WatchHistory {
       ) return { events, resume };
       examined++;
       resume = { revision: this.#revisionOf(i), subIndex: this.#subIndexOf(i) };
-      const place = this.#addressAt(i);
-      const key = this.#heap.pageOf(place).key(this.#heap.offsetOf(place));
+      const address = this.#addressAt(i);
+      const key = this.#heap.pageOf(address).key(this.#heap.offsetOf(address));
       if (!matchesFilter(filter, key)) continue;
-      const event = this.eventAt(place, resume.subIndex);
+      const event = this.eventAt(address, resume.subIndex);
       events.push(event);
       sizeBytes += key.length + storedLength(event.value ?? "");
     }
@@ -236,8 +236,8 @@ export class WatchHistory {
     const first = this.#firstAfter({ revision, subIndex: WHOLE_REVISION });
     if (this.#count - first > WATCH_EXAMINED_MAX) return true;
     for (let i = first; i < this.#count; i++) {
-      const place = this.#addressAt(i);
-      if (keys.has(this.#heap.pageOf(place).key(this.#heap.offsetOf(place)))) return true;
+      const address = this.#addressAt(i);
+      if (keys.has(this.#heap.pageOf(address).key(this.#heap.offsetOf(address)))) return true;
     }
     return false;
   }
@@ -252,9 +252,9 @@ export class WatchHistory {
       i < this.#count;
       i++
     ) {
-      const place = this.#addressAt(i);
-      const page = this.#heap.pageOf(place);
-      const at = this.#heap.offsetOf(place);
+      const address = this.#addressAt(i);
+      const page = this.#heap.pageOf(address);
+      const at = this.#heap.offsetOf(address);
       // This loop may scan the entire history. Comparing lengths first avoids decoding most keys.
       if (page.keyLength(at) !== key.length || page.removal(at) !== undefined) continue;
       if (page.key(at) === key) return true;
@@ -266,8 +266,8 @@ export class WatchHistory {
   changesAgain(key: Key, position: WatchPosition): boolean {
     for (let i = this.#firstAfter(position); i < this.#count; i++) {
       if (this.#revisionOf(i) !== position.revision) return false;
-      const place = this.#addressAt(i);
-      if (this.#heap.pageOf(place).key(this.#heap.offsetOf(place)) === key) return true;
+      const address = this.#addressAt(i);
+      if (this.#heap.pageOf(address).key(this.#heap.offsetOf(address)) === key) return true;
     }
     return false;
   }

@@ -31,7 +31,7 @@ export interface TransportEnvironment {
   /** Returns the cluster's feature level. Older protocol versions are rejected. */
   readonly requiredVersion?: () => number;
   /** Returns the multiplier for the keepalive timeout. Defaults to 1. */
-  readonly patience?: () => number;
+  readonly timeoutMultiplier?: () => number;
   /** Requests a call to `Transport.flush()` at the end of this turn. */
   readonly scheduleFlush: () => void;
   /**
@@ -59,8 +59,8 @@ export interface Responder {
   /** Protocol version of the link on which the request arrived. */
   readonly version: number;
   /**
-   * Counts the request as a long poll, so that it cannot displace the peer's other requests. Returns
-   * false if the peer has too many, in which case the handler must not wait.
+   * Counts the request as a long poll, so that it cannot displace the peer's other requests.
+   * Returns false if the peer has too many, in which case the handler must not wait.
    */
   admitLongPoll(): boolean;
   /** Queues the response, which leaves with the current turn's flush. Call it once. */
@@ -80,10 +80,10 @@ export interface TransportHandlers {
    */
   onRead?(deliver: () => void): void;
   /**
-   * Executes a forwarded request, at most once. The handler either returns a promise of the response,
-   * or returns undefined and uses `responder`. If the promise rejects, the sender sees an unknown
-   * outcome. The handler owns `body`, but must copy what it keeps for long, because `body` keeps a
-   * shared block of memory alive.
+   * Executes a forwarded request, at most once. The handler either returns a promise of the
+   * response, or returns undefined and uses `responder`. If the promise rejects, the sender sees an
+   * unknown outcome. The handler owns `body`, but must copy what it keeps for long, because `body`
+   * keeps a shared block of memory alive.
    */
   onRequest(
     from: NodeId,

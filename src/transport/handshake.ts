@@ -317,21 +317,19 @@ export function dialHandshake(
   dialling: Dialling,
 ): Promise<Session> {
   return withTimeout(HANDSHAKE_TIMEOUT_MS, connection, environment.clock, async () => {
-    const conversation = new HandshakeChannel(connection, reader, environment.clock);
-    return await conversation.reportRejections(() =>
-      introduce(conversation, environment, dialling)
-    );
+    const channel = new HandshakeChannel(connection, reader, environment.clock);
+    return await channel.reportRejections(() => introduce(channel, environment, dialling));
   });
 }
 
 async function introduce(
-  conversation: HandshakeChannel,
+  channel: HandshakeChannel,
   environment: TransportEnvironment,
   dialling: Dialling,
 ): Promise<Session> {
   const { kind, wantedNodeId, version } = dialling;
   const hello = encodeHello(environment, dialling);
-  const welcome = await conversation.exchange(FrameType.Hello, hello, FrameType.Welcome);
+  const welcome = await channel.exchange(FrameType.Hello, hello, FrameType.Welcome);
   const fields = new BytesReader(welcome);
   checkVersion(fields.u16(), { oldest: version, newest: version }, "the acceptor");
   const session = readIntroduction(fields, kind, version);
@@ -339,13 +337,13 @@ async function introduce(
   const proof = fields.raw(PROOF_BYTES);
   fields.end();
   const { digest } = environment;
-  const secret = listSecrets(environment).find((one) =>
-    digest.equal(proof, computeProof("acceptor", hello, introduction, one, digest))
+  const secret = listSecrets(environment).find((candidate) =>
+    digest.equal(proof, computeProof("acceptor", hello, introduction, candidate, digest))
   );
   if (secret === undefined) {
     throw new HandshakeError("secret", "the acceptor does not have the same cluster secret");
   }
-  conversation.isProven = true;
+  channel.isProven = true;
   if (wantedNodeId !== "" && session.nodeId !== wantedNodeId) {
     throw new HandshakeError(
       "wrong-node",
@@ -356,8 +354,8 @@ async function introduce(
     throw new HandshakeError("cluster", `the acceptor is in cluster "${session.clusterId}"`);
   }
   const ownProof = computeProof("dialler", hello, welcome, secret, digest);
-  await conversation.exchange(FrameType.Proof, ownProof, FrameType.Ready);
-  return { ...session, roundTripMs: conversation.roundTripMs };
+  await channel.exchange(FrameType.Proof, ownProof, FrameType.Ready);
+  return { ...session, roundTripMs: channel.roundTripMs };
 }
 
 /**
@@ -372,13 +370,13 @@ export function acceptHandshake(
   isOutlived: (session: Session) => boolean,
 ): Promise<Session> {
   return withTimeout(HANDSHAKE_TIMEOUT_MS, connection, environment.clock, async () => {
-    const conversation = new HandshakeChannel(connection, reader, environment.clock);
-    return await conversation.reportRejections(async () => {
+    const channel = new HandshakeChannel(connection, reader, environment.clock);
+    return await channel.reportRejections(async () => {
       const hello = await withTimeout(
         HELLO_TIMEOUT_MS,
         connection,
         environment.clock,
-        () => conversation.receive(FrameType.Hello),
+        () => channel.receive(FrameType.Hello),
       );
       const { dialler, wantedNodeId } = decodeHello(hello, supportedVersions(environment));
       validateDialler(dialler, wantedNodeId, environment);
@@ -391,14 +389,14 @@ export function acceptHandshake(
         introduction,
         computeProof("acceptor", hello, introduction, secret, digest),
       ]);
-      const proof = await conversation.exchange(FrameType.Welcome, welcome, FrameType.Proof);
+      const proof = await channel.exchange(FrameType.Welcome, welcome, FrameType.Proof);
       const expected = computeProof("dialler", hello, welcome, secret, digest);
       if (!digest.equal(proof, expected)) {
         throw new HandshakeError("secret", "the dialler does not have the same cluster secret");
       }
-      const session = { ...dialler, roundTripMs: conversation.roundTripMs };
+      const session = { ...dialler, roundTripMs: channel.roundTripMs };
       if (session.kind === LinkKind.Link && isOutlived(session)) throw supersededError(session);
-      await conversation.send(FrameType.Ready, NO_BYTES);
+      await channel.send(FrameType.Ready, NO_BYTES);
       return session;
     });
   });

@@ -172,7 +172,7 @@ export class InboundLink {
   keepAlive(nowMs: number, stalled: boolean): void {
     if (stalled) this.#heardMs = nowMs;
     const silenceMs = nowMs - this.#heardMs;
-    if (silenceMs > KEEPALIVE_TIMEOUT_MS * (this.#environment.patience?.() ?? 1)) {
+    if (silenceMs > KEEPALIVE_TIMEOUT_MS * (this.#environment.timeoutMultiplier?.() ?? 1)) {
       this.close(`keepalive timed out after ${Math.round(silenceMs)} ms`);
     }
   }

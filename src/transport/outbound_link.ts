@@ -263,15 +263,15 @@ export class OutboundLink {
     this.#markDirty();
   }
 
-  /** Queues a request. `settle` is called exactly once, possibly before this returns. */
+  /** Queues a request. `done` is called exactly once, possibly before this returns. */
   request(
     sequence: number,
     body: Uint8Array,
     budgetMs: number,
     repeatable: boolean,
-    settle: (result: CallResult) => void,
+    done: (result: CallResult) => void,
   ): void {
-    const reject = (reason: string) => settle({ kind: "not-sent", reason });
+    const reject = (reason: string) => done({ kind: "not-sent", reason });
     const standing = this.#established;
     if (standing === null) return reject("no link to the peer");
     if (!(budgetMs > 0)) return reject("the deadline has passed");
@@ -289,7 +289,7 @@ export class OutboundLink {
       payloadBytes,
       deadlineMs,
       repeatable,
-      settle,
+      done,
     });
     this.#markDirty();
   }
@@ -361,7 +361,7 @@ export class OutboundLink {
     // No ping was sent during the pause, so allow a full round trip for the next pong.
     if (stalled) standing.heardMs = nowMs + (this.#distanceMs ?? 0);
     const silenceMs = nowMs - standing.heardMs;
-    if (silenceMs > KEEPALIVE_TIMEOUT_MS * (this.#environment.patience?.() ?? 1)) {
+    if (silenceMs > KEEPALIVE_TIMEOUT_MS * (this.#environment.timeoutMultiplier?.() ?? 1)) {
       this.#break(standing, `keepalive timed out after ${Math.round(silenceMs)} ms`);
       return;
     }

@@ -66,7 +66,7 @@ export class RequestServer {
   readonly #handlers: Pick<TransportHandlers, "onRequest">;
   readonly #respond: Respond;
   readonly #gates = new Map<NodeId, RequestDeduplicator>();
-  #held: BufferedResponse[] = [];
+  #buffered: BufferedResponse[] = [];
 
   constructor(
     environment: TransportEnvironment,
@@ -96,8 +96,8 @@ export class RequestServer {
       if (this.#respond(nodeId, bootNonce, sequence, status, body)) return true;
       if (body.length > BUFFERED_RESPONSE_BYTES_MAX) return false;
       // The copy does not keep the encoder's shared block of memory alive.
-      const kept = body.slice();
-      const retry = () => this.#respond(nodeId, bootNonce, sequence, status, kept);
+      const copy = body.slice();
+      const retry = () => this.#respond(nodeId, bootNonce, sequence, status, copy);
       this.#hold({ nodeId, deadlineMs, send: retry });
       return true;
     };
@@ -134,19 +134,19 @@ export class RequestServer {
   }
 
   #hold(response: BufferedResponse): void {
-    if (this.#held.length >= BUFFERED_RESPONSES_MAX) {
+    if (this.#buffered.length >= BUFFERED_RESPONSES_MAX) {
       const nowMs = this.#environment.clock.monotonicMs();
-      this.#held = this.#held.filter(({ deadlineMs }) => deadlineMs > nowMs);
+      this.#buffered = this.#buffered.filter(({ deadlineMs }) => deadlineMs > nowMs);
     }
-    if (this.#held.length < BUFFERED_RESPONSES_MAX) this.#held.push(response);
+    if (this.#buffered.length < BUFFERED_RESPONSES_MAX) this.#buffered.push(response);
   }
 
   /** Sends the buffered responses for a peer whose link is up again. */
   linkUp(nodeId: NodeId): void {
-    if (this.#held.length === 0) return;
-    const held = this.#held;
-    this.#held = held.filter((response) => response.nodeId !== nodeId);
-    for (const response of held) if (response.nodeId === nodeId) response.send();
+    if (this.#buffered.length === 0) return;
+    const buffered = this.#buffered;
+    this.#buffered = buffered.filter((response) => response.nodeId !== nodeId);
+    for (const response of buffered) if (response.nodeId === nodeId) response.send();
   }
 
   /**

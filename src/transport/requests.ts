@@ -12,7 +12,7 @@ import type { Batch } from "./send_queue.ts";
 
 /** Outcome of a forwarded request. */
 export type CallResult =
-  | { readonly kind: "answered"; readonly body: Uint8Array }
+  | { readonly kind: "responded"; readonly body: Uint8Array }
   /** Definitely not executed: no byte left this node, or the peer rejected it before starting. */
   | { readonly kind: "not-sent"; readonly reason: string }
   /** Possibly executed, either already or in the future. */
@@ -85,7 +85,7 @@ export function readResponse(
   const status = reader.u8();
   const body = reader.raw(reader.remaining);
   if (status === ResponseStatus.Ok) {
-    return { sequence, result: { kind: "answered", body: owned ? body : slab.copy(body) } };
+    return { sequence, result: { kind: "responded", body: owned ? body : slab.copy(body) } };
   }
   const kind = status === ResponseStatus.Refused ? "not-sent" : "unknown";
   return { sequence, result: { kind, reason: reasonText(body) } };
@@ -108,7 +108,7 @@ interface Outstanding {
   readonly deadlineMs: number;
   /** Whether the request is safe to retry. If so, it fails as soon as its response may be lost. */
   readonly repeatable: boolean;
-  readonly settle: (result: CallResult) => void;
+  readonly done: (result: CallResult) => void;
 }
 
 /** Requests to one peer that are waiting for a response. */
@@ -119,7 +119,7 @@ export class OutstandingRequests {
     return this.#bySequence.size;
   }
 
-  /** Registers a queued request. Its `settle` callback is called exactly once. */
+  /** Registers a queued request. Its `done` callback is called exactly once. */
   add(sequence: number, outstanding: Outstanding): void {
     this.#bySequence.set(sequence, outstanding);
   }
@@ -131,7 +131,7 @@ export class OutstandingRequests {
     const outstanding = this.#bySequence.get(sequence);
     if (outstanding === undefined) return;
     this.#bySequence.delete(sequence);
-    outstanding.settle(result);
+    outstanding.done(result);
   }
 
   /**
@@ -173,6 +173,6 @@ export class OutstandingRequests {
   }
 
   #giveUp(outstanding: Outstanding, reason: string): void {
-    outstanding.settle({ kind: outstanding.batch.begun ? "unknown" : "not-sent", reason });
+    outstanding.done({ kind: outstanding.batch.begun ? "unknown" : "not-sent", reason });
   }
 }

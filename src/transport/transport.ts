@@ -139,16 +139,16 @@ export class Transport {
    */
   setPeers(peers: readonly Peer[]): void {
     if (this.#stopped) return;
-    const wanted = new Map(peers.map((peer) => [peer.nodeId, peer.address]));
-    wanted.delete(this.#environment.nodeId);
+    const addresses = new Map(peers.map((peer) => [peer.nodeId, peer.address]));
+    addresses.delete(this.#environment.nodeId);
     for (const [nodeId, link] of this.#outbound) {
-      if (wanted.get(nodeId) === link.address) continue;
+      if (addresses.get(nodeId) === link.address) continue;
       const wasUp = link.isUp;
       this.#outbound.delete(nodeId);
       link.close();
       if (wasUp) this.#linkDown(nodeId, "outbound", "the peer was removed or has moved");
     }
-    for (const [nodeId, address] of wanted) {
+    for (const [nodeId, address] of addresses) {
       if (this.#outbound.has(nodeId)) continue;
       const link = new OutboundLink(nodeId, address, this.#environment, this.#outboundEvents);
       this.#outbound.set(nodeId, link);

@@ -102,17 +102,17 @@ export class FetchScope implements ActiveScope {
     const [first] = misses;
     if (first.outcome instanceof Error) return Promise.reject(first.outcome);
     if (this.#slots!.get(first.source)!.get(first.value.key)!.next !== undefined) this.refetches++;
-    const wanted = misses.filter((slot) => slot.outcome === undefined);
-    if (this.sizeBytes + sumUnreserved(wanted) > VALUE_SCOPE_BYTES_MAX) {
+    const missing = misses.filter((slot) => slot.outcome === undefined);
+    if (this.sizeBytes + sumUnreserved(missing) > VALUE_SCOPE_BYTES_MAX) {
       this.#drop((slot) => slot.isReserved && slot.neededIn !== this.#trials);
       let sizeBytes = this.sizeBytes;
-      const count = wanted.findIndex((slot) =>
+      const count = missing.findIndex((slot) =>
         (sizeBytes += slotBytes(slot)) > VALUE_SCOPE_BYTES_MAX
       );
       if (count === 0) return Promise.reject(tooLargeError());
-      if (count > 0) wanted.length = count;
+      if (count > 0) missing.length = count;
     }
-    return this.#load(wanted, "request");
+    return this.#load(missing, "request");
   }
 
   /**
@@ -134,12 +134,12 @@ export class FetchScope implements ActiveScope {
       slot.value = value;
       lacking.add(slot);
     }
-    const wanted = [...lacking];
-    if (priority !== "apply" && this.sizeBytes + sumUnreserved(wanted) > VALUE_SCOPE_BYTES_MAX) {
+    const missing = [...lacking];
+    if (priority !== "apply" && this.sizeBytes + sumUnreserved(missing) > VALUE_SCOPE_BYTES_MAX) {
       throw tooLargeError();
     }
-    await this.#load(wanted, priority);
-    for (const slot of wanted) {
+    await this.#load(missing, priority);
+    for (const slot of missing) {
       const { outcome, value } = slot;
       if (!(outcome instanceof Error)) continue;
       if (!onDamaged || !(outcome instanceof ValueReadError) || outcome.code !== "damaged") {
@@ -242,14 +242,14 @@ export class FetchScope implements ActiveScope {
     let freedBytes = 0;
     for (const byKey of this.#slots!.values()) {
       for (const [key, head] of byKey) {
-        let kept: Slot | undefined;
+        let existing: Slot | undefined;
         for (let slot: Slot | undefined = head, next; slot !== undefined; slot = next) {
           next = slot.next;
-          if (!isUnwanted(slot)) [slot.next, kept] = [kept, slot];
+          if (!isUnwanted(slot)) [slot.next, existing] = [existing, slot];
           else if (slot.isReserved) freedBytes += slotBytes(slot);
         }
-        if (kept === undefined) byKey.delete(key);
-        else byKey.set(key, kept);
+        if (existing === undefined) byKey.delete(key);
+        else byKey.set(key, existing);
       }
     }
     this.#account?.budget.free(this.#account, freedBytes);

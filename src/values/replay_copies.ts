@@ -1,8 +1,9 @@
 // A redo log of the cold values that a sole replica's entries have read since its checkpoint.
 //
 // Recovery applies those entries again, so it needs their values even if the keys have been deleted
-// since. No peer could supply a damaged one, and the partition would stop (invariant: replay-copies).
-// A record is `log index f64 | revision f64 | entry size u32 | entry of a value file`.
+// since. No peer could supply a damaged one, and the partition would stop
+// (invariant: replay-copies). A record is `log index f64 | revision f64 | entry size u32 | entry of
+// a value file`.
 
 import { bytesFromLatin1, latin1FromRange } from "../base/bytes.ts";
 import type { LogIndex, PartitionId, ReplicaId } from "../base/ids.ts";
@@ -14,13 +15,17 @@ import type { Resources } from "./resources.ts";
 
 export const REPLAY_FOLDER = "replay";
 const HEAD_BYTES = 20;
-/** Delay of a sync. Only damage to a value and a power failure within this time lose both copies. */
+/**
+ * Delay of a sync. Only damage to a value and a power failure within this time lose both copies.
+ */
 const SYNC_DELAY_MS = 1000;
 
 interface CopyFile {
   readonly path: string;
   sizeBytes: number;
-  /** Index of the last entry with a copy. It is infinite until an earlier process's file is read. */
+  /**
+   * Index of the last entry with a copy. It is infinite until an earlier process's file is read.
+   */
   lastIndex: LogIndex;
 }
 

@@ -83,13 +83,13 @@ export class ValueStore {
   /**
    * Runs `action`, which must have no side effects, until it finds all its values in memory. The
    * result is synchronous if the first run does. Rejects with `ValueReadError`. A caller that may
-   * repeat the read passes a scope as `kept`, and releases it.
+   * repeat the read passes a scope as `existingScope`, and releases it.
    */
-  read<T>(action: () => T, options: ReadOptions = {}, kept?: FetchScope): T | Promise<T> {
-    const scope = kept ?? new FetchScope(this.#resources);
+  read<T>(action: () => T, options: ReadOptions = {}, existingScope?: FetchScope): T | Promise<T> {
+    const scope = existingScope ?? new FetchScope(this.#resources);
     const outcome = scope.trial(action);
     if (outcome !== undefined) return outcome.result;
-    return this.#readCold(scope, action, options, scope === kept);
+    return this.#readCold(scope, action, options, scope === existingScope);
   }
 
   stats(): ValueStats {

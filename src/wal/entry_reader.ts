@@ -131,11 +131,11 @@ export class EntryReader {
     return index;
   }
 
-  #evictExtents(kept: SegmentIndex): void {
+  #evictExtents(inUse: SegmentIndex): void {
     let count = this.#indexes.values().reduce((sum, index) => sum + index.extentCount, 0);
     for (const index of this.#indexes.values()) {
       if (count <= WAL_INDEX_EXTENTS_MAX) return;
-      if (index === kept || !index.hasExtents) continue;
+      if (index === inUse || !index.hasExtents) continue;
       count -= index.extentCount;
       index.dropExtents();
     }

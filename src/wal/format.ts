@@ -51,8 +51,9 @@
 // | NodeRecord       | u32 kind, u32 length, bytes                                          |
 // | CheckpointBegin  | u32 number of groups that follow, u32 zero                           |
 // | GroupState       | u32 flags (1 damaged, 2 configuration, 4 snapshot), u32 zero, u64 replicaId, u64 term, u64 vote,
-// u64 commit, u64 last index, u64 last term, then as flagged u64 index + u32 length + bytes of the configuration, u64
-// index + u64 term + u32 length + bytes of the snapshot, u32 length + UTF-8 damage reason |
+// u64 commit, u64 last index, u64 last term, then as flagged u64 index + u32 length + bytes of the
+// configuration, u64 index + u64 term + u32 length + bytes of the snapshot, u32 length + UTF-8
+// damage reason |
 
 import { crc32 } from "node:zlib";
 import { hexFromBytes } from "../base/bytes.ts";

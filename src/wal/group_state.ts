@@ -89,8 +89,8 @@ export class GroupState {
       this.lastTerm = term;
       this.bytesSinceSnapshot = 0;
     } else {
-      const kept = (this.lastIndex - index) / (this.lastIndex - this.firstIndex + 1);
-      this.bytesSinceSnapshot = Math.round(this.bytesSinceSnapshot * kept);
+      const keptShare = (this.lastIndex - index) / (this.lastIndex - this.firstIndex + 1);
+      this.bytesSinceSnapshot = Math.round(this.bytesSinceSnapshot * keptShare);
       while (this.runs.length > 0 && this.runs[0].last <= index) this.runs.shift();
       if (this.runs.length > 0) this.runs[0].first = Math.max(this.runs[0].first, index + 1);
     }

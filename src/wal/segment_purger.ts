@@ -18,7 +18,7 @@ export class SegmentPurger {
   /** All segments, oldest first. The last segment is being written. */
   #segments: SegmentEntry[];
   /** Whether deletion is blocked because replay has not finished. */
-  #held = true;
+  #isHeld = true;
   #removing: Promise<void> | undefined;
 
   constructor(
@@ -63,7 +63,7 @@ export class SegmentPurger {
 
   /** Allows deletion. Call this once replay has finished or will not run. */
   release(): void {
-    this.#held = false;
+    this.#isHeld = false;
   }
 
   /**
@@ -71,7 +71,7 @@ export class SegmentPurger {
    * in-memory state is durable.
    */
   collect(current: number): void {
-    if (this.#held || this.#removing !== undefined) return;
+    if (this.#isHeld || this.#removing !== undefined) return;
     let count = 0;
     while (count < this.#segments.length - 1) {
       const { sequence } = this.#segments[count];

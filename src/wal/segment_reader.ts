@@ -93,17 +93,19 @@ export class SegmentReader {
   ensure(offset: number, length: number, keepFrom: number = offset): boolean {
     if (offset >= this.#from && offset + length <= this.#from + this.#filled) return true;
     if (offset + length > this.sizeBytes) return false;
-    const wanted = Math.min(
+    const windowBytes = Math.min(
       Math.max(this.#windowBytes, 2 * (offset + length - keepFrom)),
       this.sizeBytes - keepFrom,
     );
-    if (this.#freshWindows || this.#bytes.length < wanted) {
-      this.#bytes = new Uint8Array(Math.max(wanted, Math.min(this.#windowBytes, this.sizeBytes)));
+    if (this.#freshWindows || this.#bytes.length < windowBytes) {
+      this.#bytes = new Uint8Array(
+        Math.max(windowBytes, Math.min(this.#windowBytes, this.sizeBytes)),
+      );
       this.#view = viewOf(this.#bytes);
     }
     this.#windowBytes = WAL_READ_WINDOW_BYTES;
     this.#from = keepFrom;
-    this.#filled = this.#file.readSync(this.#bytes.subarray(0, wanted), keepFrom);
+    this.#filled = this.#file.readSync(this.#bytes.subarray(0, windowBytes), keepFrom);
     return offset + length <= this.#from + this.#filled;
   }
 

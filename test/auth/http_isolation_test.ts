@@ -178,7 +178,7 @@ async function openWorld() {
   const state = async () => {
     const { changes, moves, handOvers, zones, raises, copies, abandoned } = node.redis.node;
     const administered = [changes, moves, handOvers, zones, raises, copies, abandoned];
-    const isPinned = node.redis.node.moments.pinned.includes(moment);
+    const isPinned = node.redis.node.pinnedViews.pinned.includes(moment);
     const watchers = /^pontoon_watchers.*/m.exec(await seed("GET", "/metrics"))![0];
     return `${await node.dump()} ${JSON.stringify(administered)} ${watchers} ${isPinned}`;
   };

@@ -331,7 +331,7 @@ Deno.test("--at restores to the end, the copy, an index or a time", async () => 
     await recorded(file, 5);
   });
   assertEquals(code, 0);
-  const moments: [string, Record<string, string>][] = [
+  const restorePoints: [string, Record<string, string>][] = [
     ["copy", { a: "1", b: "1", c: "1", far: "1", soon: "1" }],
     [`${PARTITION}:6`, { a: "2", b: "1", c: "1", far: "1", soon: "1" }],
     [`${PARTITION}:7`, { a: "2", c: "1", far: "1", soon: "1" }],
@@ -339,7 +339,7 @@ Deno.test("--at restores to the end, the copy, an index or a time", async () => 
     [`${PARTITION}:9`, { a: "3", b: "3", c: "1", far: "1", soon: "1" }],
     ["end", { a: "3", b: "3", c: "1", d: "3", far: "1" }],
   ];
-  for (const [at, expected] of moments) {
+  for (const [at, expected] of restorePoints) {
     await using target = new LoopbackCluster("target");
     const { json } = await good(target, "restore", file, "--at", at);
     const found = [...seen(target)].map(([key, one]) => [key, (one as { value: string }).value]);
@@ -399,9 +399,9 @@ Deno.test("a restore stops at the last consistent cut by default, even if later 
   const { node } = source;
   const find = node.takeConsistentCut.bind(node);
   node.takeConsistentCut = async (options) => {
-    const moment = await find(options);
+    const restorePoint = await find(options);
     await put(source, "late", "1");
-    return moment;
+    return restorePoint;
   };
   await good(source, "backup", file);
   for (const [at, keys] of [["end", ["early"]], [`${PARTITION}:2`, ["early", "late"]]] as const) {
@@ -524,9 +524,9 @@ Deno.test("large collections are restored with their item edits at each restore 
   };
   const contentType = "application/x-redis-list+json";
   const code = await followed(source, file, async () => {
-    const draft = new CollectionEditBuilder(store.lists("jobs"));
-    draft.splice(0, 0, 2000);
-    await changes({ kind: "edit", key: "jobs", contentType, isNew: false, edits: draft.take() });
+    const builder = new CollectionEditBuilder(store.lists("jobs"));
+    builder.splice(0, 0, 2000);
+    await changes({ kind: "edit", key: "jobs", contentType, isNew: false, edits: builder.take() });
     await changes({ kind: "move", key: "queue", from: "jobs" });
     await addItems(source, "queue", "list", ["last"]);
     await addItems(source, "board", "zset", [["new", 50.5]]);

@@ -36,11 +36,11 @@ async function put(cluster: LoopbackCluster, operations: unknown[]): Promise<voi
 function beforeSecondPage(cluster: LoopbackCluster, act: () => void): void {
   const { node } = cluster;
   const read = node.scanPages.bind(node);
-  const moments = new Set<string | undefined>();
+  const snapshotIds = new Set<string | undefined>();
   node.scanPages = (partitions, queryFor, boundsOf, options) => {
-    const { want, start, moment } = queryFor(1);
-    if (want === "records" && start !== "" && !moments.has(moment)) {
-      moments.add(moment);
+    const { want, start, snapshotId } = queryFor(1);
+    if (want === "records" && start !== "" && !snapshotIds.has(snapshotId)) {
+      snapshotIds.add(snapshotId);
       act();
     }
     return read(partitions, queryFor, boundsOf, options);
@@ -80,7 +80,7 @@ Deno.test("after losing its snapshot, an export restarts to a file and continues
   let losses = 0;
   beforeSecondPage(cluster, () => {
     if (++losses > 2) return;
-    cluster.node.forgetMoments();
+    cluster.node.forgetPinnedViews();
     change(cluster);
   });
   const { code, err } = await run(["export", file, "-e", cluster.url]);

@@ -42,7 +42,7 @@ async function record(cluster, file, value) {
   await waitFor(
     "a cut",
     () =>
-      blocksOf(file, BlockType.Moment).some(({ block }) =>
+      blocksOf(file, BlockType.Cut).some(({ block }) =>
         JSON.parse(new TextDecoder().decode(block.payload)).wallMs > writtenMs
       ),
   );

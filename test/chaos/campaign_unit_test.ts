@@ -46,7 +46,7 @@ function results(
     elections: [],
     snapshotsSent: 0,
     gates: [],
-    flaws: [],
+    violations: [],
   };
 }
 

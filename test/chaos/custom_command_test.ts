@@ -19,21 +19,21 @@ Deno.test("a custom fault runs its inject and heal commands for the target node"
   const [nemesis] = findNemeses(["rules"], [
     `rules: touch '{data}/{name} {port}' / rm '{data}/{name} {port}'`,
   ]);
-  const strike = await nemesis!.strike(arena(dir));
-  assertEquals([strike!.targets, names()], [["n1"], ["n1 7"]]);
-  assertEquals((await strike!.verify()).bit, true);
-  await strike!.heal();
+  const fault = await nemesis!.inject(arena(dir));
+  assertEquals([fault!.targets, names()], [["n1"], ["n1 7"]]);
+  assertEquals((await fault!.verify()).bit, true);
+  await fault!.heal();
   assertEquals(names(), []);
   Deno.removeSync(dir);
 });
 
 Deno.test("a failed injection has no effect, and a failed heal aborts the run", async () => {
-  const failed = await commandNemesis("f: ls /no/such/place / false").strike(arena("/"));
+  const failed = await commandNemesis("f: ls /no/such/place / false").inject(arena("/"));
   const { bit, detail } = await failed!.verify();
   assertEquals(bit, false);
   assertStringIncludes(detail, "no/such/place");
   await failed!.heal();
-  const stuck = await commandNemesis("f: true / ls /no/such/place").strike(arena("/"));
+  const stuck = await commandNemesis("f: true / ls /no/such/place").inject(arena("/"));
   await assertRejects(() => stuck!.heal(), Error, "Cannot heal the fault f");
 });
 

@@ -40,7 +40,7 @@ async function listSteps(nemesis: string): Promise<string[]> {
     },
   } as unknown as System;
   const fault = await findNemeses([nemesis])[0]!
-    .strike({ system, random: seededRandom(1), stopped: () => false });
+    .inject({ system, random: seededRandom(1), stopped: () => false });
   steps.push(`await a successor of ${fault!.deposed!.node.name}`);
   await fault!.heal();
   return steps;
@@ -136,7 +136,7 @@ Deno.test("a response to another request and a false condition get their own nam
 Deno.test("a dependency cycle heads a report only if no workload names the cause", () => {
   const result = (anomaly: string, isVague: boolean): CheckResult => ({
     ...{ verdict: undefined, operations: [], workload: anomaly },
-    flaws: [{ anomaly, isVague, message: "", calls: [] }],
+    violations: [{ anomaly, isVague, message: "", calls: [] }],
   });
   const [cycle, named] = [result("stale read", true), result("write skew", false)];
   assertEquals([hasNamedAnomaly(cycle, []), hasNamedAnomaly(named, [])], [false, true]);

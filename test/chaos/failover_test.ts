@@ -77,7 +77,7 @@ Deno.test("without a reported leader, the nodes are taken in turn until writes s
   const nemesis: Nemesis = {
     ...{ name: "depose", summary: "", needs: [], layer: "nodes" },
     pace: { quietMs: [0, 0], faultMs: [0, 0] },
-    async strike(arena) {
+    async inject(arena) {
       const deposed = await findLeader(arena);
       const verify = () => ({ bit: true, detail: "" });
       return { targets: [deposed.node.name], detail: "", deposed, verify, heal() {} };
@@ -156,7 +156,7 @@ Deno.test("one wrong clock does not excuse an early expiry, and two are a waived
     const faults = [{ kind: "clock-jump", targets, atMs: -900, untilMs: 900 } as unknown as Fault];
     const [run, evidence] = [start("ttl"), { calls, faults, elections }];
     return [
-      run.flaws!(evidence).map(({ anomaly }) => anomaly),
+      run.violations!(evidence).map(({ anomaly }) => anomaly),
       Object.values(run.waived!(evidence)),
     ];
   };

@@ -124,7 +124,7 @@ Deno.test("lin-tso returns increasing timestamps", () => {
   assertEquals([0, 1, 2].map(() => service("n1", { type: "ts" }).ts), [0, 1, 2]);
 });
 
-function letter(src: string, dest: string, type = "x"): Message {
+function message(src: string, dest: string, type = "x"): Message {
   return { src, dest, type, text: JSON.stringify({ src, dest, body: { type } }) };
 }
 
@@ -136,7 +136,7 @@ Deno.test("network faults affect only the chosen links and directions", async ()
   const talk = () => {
     got.length = 0;
     for (const [a, b] of [["n1", "n2"], ["n2", "n1"], ["c1", "n2"], ["n2", "c1"]] as const) {
-      network.send(letter(a, b));
+      network.send(message(a, b));
     }
     return got.join(" ");
   };

@@ -57,19 +57,19 @@ class Writer {
   }
 }
 
-async function strikeEach(system: System): Promise<void> {
+async function injectEach(system: System): Promise<void> {
   const random = seededRandom(SEED);
   for (const name of NAMES) {
     const nemesis = NEMESES.find((one) => one.name === name);
     assert(nemesis !== undefined, name);
-    const strike = await nemesis.strike({ system, random, stopped: () => false });
-    assert(strike !== undefined, `${name} could not inject a fault, seed ${SEED}`);
+    const fault = await nemesis.inject({ system, random, stopped: () => false });
+    assert(fault !== undefined, `${name} could not inject a fault, seed ${SEED}`);
     try {
       await sleepUnlessAborted(FAULT_MS, () => false);
-      const what = `${name} takes effect (${strike.detail}), seed ${SEED}`;
-      await until(what, BITE_TIMEOUT_MS, async () => (await strike.verify()).bit);
+      const what = `${name} takes effect (${fault.detail}), seed ${SEED}`;
+      await until(what, BITE_TIMEOUT_MS, async () => (await fault.verify()).bit);
     } finally {
-      await strike.heal();
+      await fault.heal();
     }
     await system.ready(READY_TIMEOUT_MS);
   }
@@ -101,7 +101,7 @@ Deno.test("each nemesis takes effect and heals, and no acknowledged write is los
     await system.start();
     const writing = Promise.all(writers.map((writer, i) => writer.run(system, `w${i}`)));
     try {
-      await strikeEach(system);
+      await injectEach(system);
     } finally {
       for (const writer of writers) writer.stop();
       await writing;

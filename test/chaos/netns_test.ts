@@ -35,9 +35,9 @@ function namesOfProcess(pid: number, names: readonly string[]): string[] {
   return names.filter((name) => name.startsWith(`pnt${pid.toString(36)}_`));
 }
 
-async function strike(system: System, name: string): Promise<void> {
+async function fault(system: System, name: string): Promise<void> {
   const nemesis = NEMESES.find((one) => one.name === name)!;
-  const made = await nemesis.strike({ system, random: seededRandom(1), stopped: () => false });
+  const made = await nemesis.inject({ system, random: seededRandom(1), stopped: () => false });
   assert(made !== undefined);
   try {
     await until(`${name} takes effect`, BITE_TIMEOUT_MS, async () => (await made.verify()).bit);
@@ -56,7 +56,7 @@ Deno.test({
       assert(namesOfProcess(Deno.pid, await named()).length > 0);
       await system.start();
       for (const name of ["partition-leader", "partition-one-way", "loss"]) {
-        await strike(system, name);
+        await fault(system, name);
         await system.ready(READY_TIMEOUT_MS);
       }
       // A client that is partitioned from a node times out.

@@ -76,7 +76,7 @@ Deno.test("BoundedLog keeps the head and the tail of oversized output", () => {
 
 Deno.test("leaderIn() parses names, IDs, addresses and booleans", () => {
   const layout = loopbackLayout(["n1", "n2"], "x", { peersByHttp: true, proxied: true });
-  const [n1, n2] = layout.places;
+  const [n1, n2] = layout.locations;
   const link = layout.dialAddress("n1", "n2");
   for (
     const [text, leader] of [

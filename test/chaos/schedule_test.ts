@@ -28,7 +28,7 @@ class Recorder {
       needs: [],
       layer,
       pace: { quietMs: [0, 5], faultMs: [0, 10] },
-      strike: () => {
+      inject: () => {
         this.strikes++;
         for (const other of this.active.values()) this.overlaps.add([layer, other].sort().join());
         const inLayer = [...this.active.values()].filter((other) => other === layer).length;

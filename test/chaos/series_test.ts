@@ -188,7 +188,7 @@ Deno.test("a value that crosses a complete partition proves a bypass", () => {
 Deno.test("a program gets any number of named ports, which peers reach through the proxy", () => {
   const command = "sh {port} {port:raft} {port:gossip} {peers:raft} {named-peers:gossip}";
   const layout = loopbackLayout(["n1", "n2"], "x", { ...programLinks({ command }), proxied: true });
-  const [n1, n2] = layout.places.map((place) =>
+  const [n1, n2] = layout.locations.map((place) =>
     programCommand(parseProgramCommand(command, true), place, layout).args
   );
   assertEquals(new Set([...n1!, ...n2!]).size, 10);

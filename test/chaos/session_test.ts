@@ -5,7 +5,7 @@ import { createServer, type Socket } from "node:net";
 import { Session } from "../../chaos/workloads/session.ts";
 import type { SystemNode } from "../../chaos/types.ts";
 
-const ANSWER = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}";
+const RESPONSE = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}";
 
 Deno.test("an attempt whose connection is reset is not silently resent", async () => {
   let requests = 0;
@@ -15,7 +15,7 @@ Deno.test("an attempt whose connection is reset is not silently resent", async (
     socket.on("error", () => {});
     socket.on("data", () => {
       // Respond to the first request and keep its connection alive. Reset all later ones.
-      if (++requests === 1) socket.write(ANSWER);
+      if (++requests === 1) socket.write(RESPONSE);
       else socket.resetAndDestroy();
     });
   });

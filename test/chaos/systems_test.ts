@@ -11,7 +11,7 @@ import type { SystemNode } from "../../chaos/types.ts";
 import { until } from "../../scripts/support/wait.ts";
 import { lacks } from "../support/needs.ts";
 
-interface Answer {
+interface Result {
   readonly status: number;
   readonly body: Record<string, unknown>;
 }
@@ -22,7 +22,7 @@ async function ask(
   path: string,
   body?: unknown,
   headers: Record<string, string> = {},
-): Promise<Answer> {
+): Promise<Result> {
   const response = await fetch(`http://${node.http}${path}`, {
     method,
     headers: { "Content-Type": "application/json", ...headers },
@@ -115,7 +115,7 @@ Deno.test({
       const old = await system.leader();
       const nemesis = NEMESES.find(({ name }) => name === "partition-leader")!;
       const random = seededRandom(1);
-      const strike = await nemesis.strike({ system, random, stopped: () => false });
+      const fault = await nemesis.inject({ system, random, stopped: () => false });
       await until("the others have elected another leader", 15_000, async () => {
         const [one, two] = await Promise.all(
           system.nodes.filter(({ name }) => name !== old!.name).map((node) => system.status(node)),
@@ -123,8 +123,8 @@ Deno.test({
         const leader = one?.[0]?.leader;
         return leader !== undefined && leader !== old!.name && leader === two?.[0]?.leader;
       });
-      assert((await strike!.verify()).bit);
-      await strike!.heal();
+      assert((await fault!.verify()).bit);
+      await fault!.heal();
       await until("the old leader follows the new one", 15_000, async () => {
         return (await system.status(old!))?.[0]?.leader === (await system.leader())?.name;
       });
@@ -264,7 +264,7 @@ Deno.test("a node that exits and is then paused is restarted when it is resumed"
     status: () => Promise.resolve(undefined),
     versions: () => Promise.resolve({}),
   };
-  const layout = { places: [place], links: [] } as unknown as Layout;
+  const layout = { locations: [place], links: [] } as unknown as Layout;
   const cluster = new Cluster({ kind, layout, nodes: 1, seed: 1 });
   try {
     const [node] = cluster.nodes;

@@ -142,7 +142,7 @@ Deno.test("bank: a read with the wrong total is reported", () => {
   const calls = callsOf([
     ["read", { f: "txn", group: "bank0", then: [] }, ok({ succeeded: true, results })],
   ]);
-  const violations = runOf("bank").flaws!({ calls, faults: [], elections: [] });
+  const violations = runOf("bank").violations!({ calls, faults: [], elections: [] });
   assertEquals(violations.map(({ message }) => message), [
     "the accounts of bank0 sum to 510 instead of 500",
   ]);
@@ -162,7 +162,7 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
     faults: readonly Fault[] = [],
     electedMs: readonly number[] = [],
   ) =>
-    runOf("ttl").flaws!({
+    runOf("ttl").violations!({
       calls: callsOf([lease, step], [[2100, 2110], [2000 + atMs, 2005 + atMs]]),
       faults,
       elections: electedMs.map((atMs, i) => ({ atMs, partition: `${i}`, term: 2, leader: "n1" })),
@@ -189,7 +189,7 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
   assertEquals(violations(gone, 1000, [stall], [60]), 1);
   assertEquals(violations(gone, 1000, [stall], [60, 2600]), 1);
   const twice = (beforeMs: number) =>
-    runOf("ttl").flaws!({
+    runOf("ttl").violations!({
       calls: callsOf([lease, gone], [[2100, 2110], [3000, 3005]]),
       faults: [stall],
       elections: [beforeMs, 2600].map((atMs, i) => ({
@@ -208,7 +208,7 @@ Deno.test("ttl: early expiry is a violation, and late expiry is one if there was
 Deno.test("ttl: under faults, expiry is late once an acknowledged write shows that time has advanced", () => {
   const put = (key: string, more: object = {}) => ({ f: "put", key, value: 1, ...more });
   const violations = (writtenMs: number, kind = "kill") =>
-    runOf("ttl").flaws!({
+    runOf("ttl").violations!({
       calls: callsOf([
         ["lease", put("t1", { ttl: 1000 }), ok({ status: 201 })],
         ["lease", put("t2", { ttl: 1000 }), ok({ status: 201 })],
@@ -237,7 +237,7 @@ Deno.test("ttl: a read of a later writer's value is not checked against the orig
     return [calls[0]!, calls[1]!, { ...calls[2]!, call: calls[1]!.call - 0.5 }];
   };
   const violationsOf = (value: number) =>
-    runOf("ttl").flaws!({ calls: read(value), faults: [], elections: [] });
+    runOf("ttl").violations!({ calls: read(value), faults: [], elections: [] });
   assertEquals(violationsOf(2), []);
   assertEquals(violationsOf(1).length, 1);
 });
@@ -254,7 +254,7 @@ Deno.test("lock: without applied indexes, guarded writes are ordered by real tim
     return ["hold", { f: "hold", lock: "lock0", ttlMs: 1000 }, ok(output)] as const;
   };
   const violationsOf = (...steps: ReturnType<typeof hold>[]) =>
-    runOf("lock").conclude!({ calls: callsOf(steps), faults: [], elections: [] }).flaws;
+    runOf("lock").conclude!({ calls: callsOf(steps), faults: [], elections: [] }).violations;
   // The client that called first acquired the lock last.
   assertEquals(violationsOf(hold(9, 200), hold(5, 20)), []);
   assertEquals(violationsOf(hold(9, 20), hold(5, 200)).length, 1);
@@ -340,8 +340,8 @@ Deno.test("predicate: two purchases of the last ticket are a violation", async (
     return checkRun(runOf("predicate"), { calls, faults: [], elections: [] }, false);
   };
   const [legal, illegal] = [await check([1, 2], [1, 2]), await check([1], [1, 2, 3])];
-  assertEquals([legal.verdict?.verdict, legal.flaws], ["linearizable", []]);
-  assertEquals([illegal.verdict?.verdict, illegal.flaws[0]?.anomaly], ["illegal", "phantom"]);
+  assertEquals([legal.verdict?.verdict, legal.violations], ["linearizable", []]);
+  assertEquals([illegal.verdict?.verdict, illegal.violations[0]?.anomaly], ["illegal", "phantom"]);
 });
 
 Deno.test("list-append: a read that misses a completed append is a violation", async () => {
@@ -358,13 +358,13 @@ Deno.test("list-append: a read that misses a completed append is a violation", a
     ]);
     return checkRun(runOf("list-append"), { calls, faults: [], elections: [] }, false);
   };
-  assertEquals((await checked([1])).flaws, []);
-  const { flaws, verdict } = await checked([]);
+  assertEquals((await checked([1])).violations, []);
+  const { violations, verdict } = await checked([]);
   assertEquals(verdict?.verdict, "linearizable");
-  assertEquals(flaws.length, 1);
-  assertStringIncludes(flaws[0]!.message, "G-single-item-realtime: ");
-  assertStringIncludes(flaws[0]!.message, "missed the 1 that T2 appended");
-  assertEquals(flaws[0]!.calls, [6, 0]);
+  assertEquals(violations.length, 1);
+  assertStringIncludes(violations[0]!.message, "G-single-item-realtime: ");
+  assertStringIncludes(violations[0]!.message, "missed the 1 that T2 appended");
+  assertEquals(violations[0]!.calls, [6, 0]);
 });
 
 /** Builds a call of a separate client that spans the given history positions. */
@@ -394,9 +394,9 @@ Deno.test("txn: write skew is reported as a G2-item cycle", async () => {
     spanning([14, 15], { f: "get", key: "y", group: "g" }, ok({ status: 200, value: 1 })),
   ];
   const evidence = { calls, faults: [], elections: [] };
-  const { flaws } = await checkRun(runOf("txn"), evidence, false);
-  assertStringIncludes(flaws[0]!.message, "G2-item");
-  assertEquals(new Set(flaws[0]!.calls), new Set([0, 1]));
+  const { violations } = await checkRun(runOf("txn"), evidence, false);
+  assertStringIncludes(violations[0]!.message, "G2-item");
+  assertEquals(new Set(violations[0]!.calls), new Set([0, 1]));
   // In a serial order, the second transaction sees the first and takes its `else` branch.
   const legal = calls.with(
     1,
@@ -409,7 +409,7 @@ Deno.test("txn: write skew is reported as a G2-item cycle", async () => {
       }),
     ),
   ).toSpliced(2, 1);
-  assertEquals((await checkRun(runOf("txn"), { ...evidence, calls: legal }, false)).flaws, []);
+  assertEquals((await checkRun(runOf("txn"), { ...evidence, calls: legal }, false)).violations, []);
 });
 
 Deno.test("txn: an indeterminate transaction may have executed either branch", async () => {
@@ -420,8 +420,12 @@ Deno.test("txn: an indeterminate transaction may have executed either branch", a
       spanning([0, 10], input, lost),
       spanning([11, 12], { f: "get", key: "y", group: "g" }, ok({ status: 200, value })),
     ];
-    const { flaws } = await checkRun(runOf("txn"), { calls, faults: [], elections: [] }, false);
-    assertEquals(flaws.length === 0, valid, `${value}`);
+    const { violations } = await checkRun(
+      runOf("txn"),
+      { calls, faults: [], elections: [] },
+      false,
+    );
+    assertEquals(violations.length === 0, valid, `${value}`);
   }
 });
 
@@ -472,23 +476,23 @@ Deno.test("queue: duplicated, lost and undelivered jobs are violations, unless a
   const push = (job: string) => ["push", { queue: "q", job }, ok(null)] as const;
   const take = (job: string | null) => ["take", { queue: "q" }, ok(job)] as const;
   const silent = ["take", { queue: "q" }, { type: "info", error: "no answer in time" }] as const;
-  const look = (waiting: string[], taken: string[]) =>
+  const read = (waiting: string[], taken: string[]) =>
     ["look", { queue: "q" }, ok({ waiting, taken })] as const;
   const violations = (...steps: Parameters<typeof callsOf>[0]) =>
     checkQueue(callsOf(steps), "q").map(({ message }) => message);
   const pushes = [push("a"), push("b"), push("c")];
-  assertEquals(violations(...pushes, take("a"), silent, take(null), look(["c"], ["a", "b"])), []);
-  assertEquals(violations(...pushes, take("a"), look(["c"], ["a", "b"])), [
+  assertEquals(violations(...pushes, take("a"), silent, take(null), read(["c"], ["a", "b"])), []);
+  assertEquals(violations(...pushes, take("a"), read(["c"], ["a", "b"])), [
     "q: 1 jobs were taken but never delivered, and only 0 takes were indeterminate",
   ]);
-  assertEquals(violations(...pushes, take("a"), take("a"), look(["b"], ["a"])), [
+  assertEquals(violations(...pushes, take("a"), take("a"), read(["b"], ["a"])), [
     "q: a was delivered twice",
     "q: c is lost",
   ]);
-  assertEquals(violations(push("a"), take("a"), look(["a"], [])), [
+  assertEquals(violations(push("a"), take("a"), read(["a"], [])), [
     "q: a was delivered but is waiting again",
   ]);
-  assertEquals(violations(push("a"), take("a"), look(["a"], ["a"])), [
+  assertEquals(violations(push("a"), take("a"), read(["a"], ["a"])), [
     "q contains a job twice",
     "q: a was delivered but is waiting again",
   ]);

@@ -51,7 +51,7 @@ function calls(...all: readonly (readonly [number, string, Json, Json?])[]): Rec
 
 Deno.test("sequential: other clients may read a stale value, but the writer may not", () => {
   const violations = (...all: Parameters<typeof calls>) =>
-    runOf("sequential").conclude!({ calls: calls(...all), faults: [], elections: [] }).flaws;
+    runOf("sequential").conclude!({ calls: calls(...all), faults: [], elections: [] }).violations;
   assertEquals(violations([1, "r0", 1], [2, "r0", "read", null]), []);
   assertEquals(violations([1, "r0", 1], [1, "r0", "read", null]).length, 1);
   assertEquals(violations([1, "r0", 1], [2, "r0", "read", 1], [2, "r0", "read", null]).length, 1);
@@ -69,13 +69,13 @@ Deno.test("eventual: nodes must converge on a value that was written", () => {
       });
     read(finals[0]!, first);
     read(finals[1]!, second);
-    const { flaws } = run.conclude!({
+    const { violations } = run.conclude!({
       calls: calls([1, "r0", 1], [2, "r0", 2], ...more),
       faults: [],
       elections: [],
       isComplete: true,
     });
-    return [run.settled!(), ...flaws.map(({ message }) => message)];
+    return [run.settled!(), ...violations.map(({ message }) => message)];
   };
   assertEquals(check(1, 1, [3, "r0", "read", 2]), [true]);
   assertEquals(check(1, 2), [false, "nodes never converged on r0: n1 1, n2 2"]);

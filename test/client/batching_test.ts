@@ -118,12 +118,16 @@ Deno.test("an abort or a deadline ends only its own call, and an unsent call has
   const unsent = new AbortController();
   const never = kv.set("e", 1, { signal: unsent.signal });
   unsent.abort();
-  const fates = [aborted, late, never].map((call) =>
+  const statuses = [aborted, late, never].map((call) =>
     call.then(() => "", ({ code, outcome }) => `${code} ${outcome}`)
   );
   await new Promise((resolve) => setTimeout(resolve, 5));
   controller.abort();
-  assertEquals(await Promise.all(fates), ["aborted unknown", "deadline unknown", "aborted none"]);
+  assertEquals(await Promise.all(statuses), [
+    "aborted unknown",
+    "deadline unknown",
+    "aborted none",
+  ]);
   gate.open();
   assert((await Promise.all(others)).every(({ ok }) => ok));
   assertEquals(lines, [["PUT /key/a", "PUT /key/b", "PUT /key/c", "PUT /key/d"]]);

@@ -147,7 +147,7 @@ Deno.test("the stream parses responses that are split at any byte", async () => 
   const open = new CallStream(server.url, "Bearer t", performance.now());
   const response = Promise.withResolvers<unknown>();
   open.carry('"calls":["ü"]}', 1, {
-    answered: (responses) => response.resolve(responses),
+    onResponse: (responses) => response.resolve(responses),
     refused: response.reject,
     lost: response.reject,
   });
@@ -175,7 +175,7 @@ Deno.test("the stream closes on an invalid or finished response", async () => {
     const server = trickle(response);
     const open = new CallStream(server.url, undefined, performance.now());
     const lost = Promise.withResolvers<unknown>();
-    open.carry('"calls":[1]}', 1, { answered() {}, refused() {}, lost: lost.resolve });
+    open.carry('"calls":[1]}', 1, { onResponse() {}, refused() {}, lost: lost.resolve });
     assert(String(await lost.promise).includes(reason), reason);
     assertEquals(open.isReady, false);
     await open.close();

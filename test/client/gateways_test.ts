@@ -123,7 +123,7 @@ Deno.test("a stream fails its check if pings are much slower than fetch, or go u
     return probe;
   };
   const after = (probe: StreamProbe, delays: number[]) => {
-    for (const delayMs of delays) probe.answered(nowMs += delayMs);
+    for (const delayMs of delays) probe.onResponse(nowMs += delayMs);
     return [probe.hasPassed, probe.hasFailed(nowMs)];
   };
   assertEquals(after(start(1), [210, 210, 210, 210]), [false, true]);

@@ -61,8 +61,8 @@ Deno.test("Session acknowledges everything before the oldest open write, and not
 });
 
 Deno.test("Session blocks writes while a partition's window is full", async () => {
-  const alarms = new DeadlineTimer();
-  const session = new Session(ID, alarms);
+  const deadlines = new DeadlineTimer();
+  const session = new Session(ID, deadlines);
   const stuck = session.tryOpen(1)!;
   let opened = 0;
   for (;; opened++) {
@@ -76,7 +76,7 @@ Deno.test("Session blocks writes while a partition's window is full", async () =
   session.close(stuck);
   await moved;
   assert(session.tryOpen(1) !== undefined);
-  alarms.rest();
+  deadlines.rest();
 });
 
 const document = (epoch: number, leader?: string, clusterId = "c") => ({
@@ -116,8 +116,8 @@ Deno.test("NodePool prefers the lowest latency and avoids failed nodes", () => {
   const pool = new NodePool(["s:1"]);
   const [a, b] = ["http://a:1", "http://b:1"].map((url) => pool.at(url));
   pool.setMembers([a, b].map(({ url }) => ({ nodeId: url, name: url, url })));
-  a.answered(5, 0);
-  b.answered(1, 0);
+  a.onResponse(5, 0);
+  b.onResponse(1, 0);
   const none: ReadonlySet<PooledNode> = new Set();
   assertEquals(pool.nearest([a, b], 0, none), b);
   assertEquals(pool.nearest([a, b], 0, new Set([b])), a);
@@ -137,15 +137,15 @@ Deno.test("NodePool prefers the lowest latency and avoids failed nodes", () => {
 Deno.test("NodePool returns to a near node after one slow response", () => {
   const pool = new NodePool(["near:1", "far:1"]);
   const [near, far] = ["http://near:1", "http://far:1"].map((url) => pool.at(url));
-  near.answered(150, 0); // The node was busy.
-  far.answered(90, 0);
+  near.onResponse(150, 0); // The node was busy.
+  far.onResponse(90, 0);
   assertEquals(pool.nearest([near, far], 0, new Set()), far);
-  near.answered(2, 0);
+  near.onResponse(2, 0);
   assertEquals(pool.nearest([near, far], 0, new Set()), near);
 });
 
 Deno.test("firstAnswer() tries the next candidate after a failure or a delay, and aborts the rest", async () => {
-  const alarms = new DeadlineTimer();
+  const deadlines = new DeadlineTimer();
   const stopped: string[] = [];
   const ask = (name: string, signal: AbortSignal) =>
     name === "bad"
@@ -158,14 +158,14 @@ Deno.test("firstAnswer() tries the next candidate after a failure or a delay, an
           reject(new Error("stopped"));
         });
       });
-  assertEquals(await hedge(["bad", "slow", "good"], 10, alarms, ask), "good");
+  assertEquals(await hedge(["bad", "slow", "good"], 10, deadlines, ask), "good");
   assertEquals(stopped, ["slow"]);
-  await assertRejects(() => hedge(["bad", "bad"], 10, alarms, ask), Error, "bad");
+  await assertRejects(() => hedge(["bad", "bad"], 10, deadlines, ask), Error, "bad");
   const controller = new AbortController();
-  const given = hedge(["slow"], 10, alarms, ask, controller.signal);
+  const given = hedge(["slow"], 10, deadlines, ask, controller.signal);
   controller.abort(new Error("enough"));
   await assertRejects(() => given, Error, "enough");
-  alarms.rest();
+  deadlines.rest();
 });
 
 for (
@@ -234,20 +234,20 @@ Deno.test("roundsOf() orders operations on one key only where the order is obser
 });
 
 Deno.test("alarms with the same deadline fire once each, unless an earlier one cancels them", async () => {
-  const alarms = new DeadlineTimer();
+  const deadlines = new DeadlineTimer();
   const rung: string[] = [];
   const atMs = performance.now();
   await new Promise<void>((resolve) => {
-    alarms.set(atMs, () => {
+    deadlines.set(atMs, () => {
       rung.push("first");
-      alarms.cancel(second);
-      alarms.cancel(second);
-      alarms.set(atMs, () => rung.push("new"));
-      alarms.set(atMs + 2, resolve);
+      deadlines.cancel(second);
+      deadlines.cancel(second);
+      deadlines.set(atMs, () => rung.push("new"));
+      deadlines.set(atMs + 2, resolve);
     });
-    const second = alarms.set(atMs, () => rung.push("second"));
-    alarms.set(atMs, () => rung.push("third"));
+    const second = deadlines.set(atMs, () => rung.push("second"));
+    deadlines.set(atMs, () => rung.push("third"));
   });
   assertEquals(rung, ["first", "third", "new"]);
-  alarms.rest();
+  deadlines.rest();
 });

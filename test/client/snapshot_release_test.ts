@@ -32,7 +32,7 @@ for (const [ending, scan] of Object.entries(ENDINGS)) {
     const kv = await cluster.connect();
     await scan(kv);
     await kv.close();
-    assertEquals(cluster.api.node.moments.pinned.length, 0);
+    assertEquals(cluster.api.node.pinnedViews.pinned.length, 0);
   });
 }
 

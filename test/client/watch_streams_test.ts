@@ -20,8 +20,8 @@ Deno.test("closing a watch survives a connection that breaks during the response
     const headers = { "pontoon-stream": "1" };
     return new Response(stream, { status: stream === null ? 204 : 200, headers });
   };
-  const alarms = { set() {}, cancel() {} };
-  const streams = new WatchStreams((url, init) => Promise.resolve(respond(url, init)), alarms);
+  const deadlines = { set() {}, cancel() {} };
+  const streams = new WatchStreams((url, init) => Promise.resolve(respond(url, init)), deadlines);
   const node = { url: "http://localhost" };
   const { signal } = new AbortController();
   const [kept, closed] = ["a", "b"].map((key) =>

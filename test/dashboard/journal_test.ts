@@ -10,52 +10,52 @@ import { ManualClock } from "./manual_clock.ts";
 
 function journalAt() {
   const clock = new ManualClock();
-  return { clock, journal: new EventLog(clock) };
+  return { clock, eventLog: new EventLog(clock) };
 }
 
 Deno.test("Journal coalesces elections that are close in time", () => {
-  const { clock, journal } = journalAt();
+  const { clock, eventLog } = journalAt();
   for (let partition = 1; partition <= 20; partition++) {
-    journal.note("elected", "a", { partition, term: 2 });
+    eventLog.note("elected", "a", { partition, term: 2 });
     clock.pass(50);
   }
-  journal.note("elected", "b", { partition: 3, term: 4 });
-  const [row, other] = journal.since(0);
+  eventLog.note("elected", "b", { partition: 3, term: 4 });
+  const [row, other] = eventLog.since(0);
   assertEquals([row.nodeId, row.count, row.partitions.length], ["a", 20, 8]);
   assertEquals([other.nodeId, other.count, other.partitions], ["b", 1, [3]]);
   clock.pass(3000);
-  journal.note("elected", "a", { partition: 9, term: 7 });
-  assertEquals(journal.since(0).length, 3, "an election after a pause gets a new entry");
+  eventLog.note("elected", "a", { partition: 9, term: 7 });
+  assertEquals(eventLog.since(0).length, 3, "an election after a pause gets a new entry");
 });
 
 Deno.test("Journal coalesces slow fsyncs for a limited time and keeps the longest duration", () => {
-  const { clock, journal } = journalAt();
+  const { clock, eventLog } = journalAt();
   for (let i = 0; i < 30; i++) {
-    journal.note("disk-slow", "a", { durationMs: i === 4 ? 2500 : 600 });
+    eventLog.note("disk-slow", "a", { durationMs: i === 4 ? 2500 : 600 });
     clock.pass(1000);
   }
-  const rows = journal.since(0);
+  const rows = eventLog.since(0);
   assertEquals(rows[0].durationMs, 2500);
   assertEquals(rows.reduce((sum, { count }) => sum + count, 0), 30);
   assert(rows.length >= 3);
 });
 
 Deno.test("Journal.since() returns new and updated events, and ownSince() only node-local ones", () => {
-  const { journal } = journalAt();
-  journal.note("started", "a");
-  journal.note("elected", "a", { partition: 1, term: 2 });
-  const seen = journal.changes;
-  assertEquals(journal.since(seen), []);
-  journal.note("elected", "a", { partition: 2, term: 2 });
-  journal.note("joined", "d");
-  assertEquals(journal.since(seen).map(({ kind }) => kind), ["elected", "joined"]);
-  assertEquals(journal.ownSince(seen).map(({ partitions }) => partitions), [[1, 2]]);
+  const { eventLog } = journalAt();
+  eventLog.note("started", "a");
+  eventLog.note("elected", "a", { partition: 1, term: 2 });
+  const seen = eventLog.changes;
+  assertEquals(eventLog.since(seen), []);
+  eventLog.note("elected", "a", { partition: 2, term: 2 });
+  eventLog.note("joined", "d");
+  assertEquals(eventLog.since(seen).map(({ kind }) => kind), ["elected", "joined"]);
+  assertEquals(eventLog.ownSince(seen).map(({ partitions }) => partitions), [[1, 2]]);
 });
 
 Deno.test("Journal evicts the oldest events at its limit", () => {
-  const { journal } = journalAt();
-  for (let i = 0; i < CLUSTER_EVENTS_KEPT_MAX + 50; i++) journal.note("joined", `n${i}`);
-  const kept = journal.since(0);
+  const { eventLog } = journalAt();
+  for (let i = 0; i < CLUSTER_EVENTS_KEPT_MAX + 50; i++) eventLog.note("joined", `n${i}`);
+  const kept = eventLog.since(0);
   assertEquals([kept.length, kept[0].nodeId], [CLUSTER_EVENTS_KEPT_MAX, "n50"]);
 });
 
@@ -77,17 +77,17 @@ function mapOf(): ClusterMap {
 }
 
 Deno.test("noteMapChange() records membership changes and moves, but not the initial map", () => {
-  const { journal } = journalAt();
+  const { eventLog } = journalAt();
   const first = mapOf();
-  recordMapEvents(journal, { ...first, members: [] }, first);
-  assertEquals(journal.since(0), []);
+  recordMapEvents(eventLog, { ...first, members: [] }, first);
+  assertEquals(eventLog.since(0), []);
   const [a, b, c] = first.members;
   const joined = { ...c, nodeId: "d".repeat(32), name: "n4" };
   const drained: ClusterMap = {
     ...first,
     members: [a, { ...b, state: "draining" }, c, joined],
   };
-  recordMapEvents(journal, first, drained);
+  recordMapEvents(eventLog, first, drained);
   const move: Move = {
     beganEpoch: 9,
     adding: [{ replicaId: 9, nodeId: joined.nodeId }],
@@ -100,11 +100,11 @@ Deno.test("noteMapChange() records membership changes and moves, but not the ini
     partitions: drained.partitions.map((one) => one.partition === 1 ? { ...one, ...entry } : one),
   });
   const moving = withMove({ move });
-  recordMapEvents(journal, drained, moving);
-  recordMapEvents(journal, moving, withMove({ replicas: move.adding }));
-  recordMapEvents(journal, moving, drained);
-  recordMapEvents(journal, drained, first);
-  assertEquals(journal.since(0).map(({ kind }) => kind), [
+  recordMapEvents(eventLog, drained, moving);
+  recordMapEvents(eventLog, moving, withMove({ replicas: move.adding }));
+  recordMapEvents(eventLog, moving, drained);
+  recordMapEvents(eventLog, drained, first);
+  assertEquals(eventLog.since(0).map(({ kind }) => kind), [
     "draining",
     "joined",
     "move-began",

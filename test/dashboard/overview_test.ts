@@ -20,11 +20,11 @@ function rig() {
   const state = {
     up: new Set(["b", "c"]),
     members: ["a", "b", "c"],
-    answer: (_: string): NodeReport | Record<string, unknown> => reportOf(1),
+    response: (_: string): NodeReport | Record<string, unknown> => reportOf(1),
   };
   const overview = new ReportCollector({
     clock,
-    journal: new EventLog(clock),
+    eventLog: new EventLog(clock),
     nodeId: "a",
     topology: {
       get map() {
@@ -36,7 +36,10 @@ function rig() {
       request: (to, body) => {
         const { reader } = openRequest(body);
         requested.push({ to, boots: reader.f64(), change: reader.f64() });
-        const result: CallResult = { kind: "answered", body: encodeJsonResponse(state.answer(to)) };
+        const result: CallResult = {
+          kind: "responded",
+          body: encodeJsonResponse(state.response(to)),
+        };
         return Promise.resolve(result);
       },
     },
@@ -96,7 +99,7 @@ Deno.test("Overview reads a peer's events incrementally and starts over after th
     count: 1,
     partitions: [],
   } as const;
-  state.answer = () => reportOf(1, { changes: 4, happenings: [event] });
+  state.response = () => reportOf(1, { changes: 4, happenings: [event] });
   overview.follow(() => {});
   await pass(1500);
   assertEquals(asked.slice(0, 2), [{ to: "b", boots: 0, change: 0 }, {
@@ -106,7 +109,7 @@ Deno.test("Overview reads a peer's events incrementally and starts over after th
   }]);
   assertEquals(overview.happenings(), [event]);
   const reborn = { ...event, atMs: 20 };
-  state.answer = () => reportOf(2, { changes: 1, happenings: [reborn] });
+  state.response = () => reportOf(2, { changes: 1, happenings: [reborn] });
   await pass(1500);
   assertEquals(overview.happenings(), [reborn]);
 });
@@ -123,7 +126,7 @@ Deno.test("Overview ages reports, drops those of removed members and ignores err
   assert(reports.get("b")!.ageMs >= 2000);
   assertEquals(reports.get("a")!.ageMs, 0);
   state.members = ["a", "b", "c"];
-  state.answer = () => ({ ok: false, code: "internal" });
+  state.response = () => ({ ok: false, code: "internal" });
   await pass(1500);
   assertEquals([...overview.reports().keys()], ["a", "b"]);
 });

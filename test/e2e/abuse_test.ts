@@ -9,7 +9,7 @@ const SLOW_CLIENTS = 40;
 const PAIRS = 100;
 const READY_MS = 60_000;
 /** Timeout for a well-behaved client's write and read, generous for a loaded machine. */
-const ANSWER_MS_MAX = 30_000;
+const RESPONSE_MS_MAX = 30_000;
 const RSS_BYTES_MAX = 800 * 2 ** 20;
 const LARGE_BYTES = 900_000;
 
@@ -41,7 +41,7 @@ class Mob implements Disposable {
 async function behave(http: string, drip: () => Promise<void>): Promise<void> {
   for (let i = 0; i < PAIRS; i++) {
     const url = `http://${http}/key/good-${i}`;
-    const signal = AbortSignal.timeout(ANSWER_MS_MAX);
+    const signal = AbortSignal.timeout(RESPONSE_MS_MAX);
     const written = await fetch(url, { method: "PUT", body: `${i}`, signal });
     assert(written.ok, `${written.status}`);
     await written.body?.cancel();

@@ -10,7 +10,7 @@ import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { checkOutAndBuild, commitNamed } from "../support/earlier_version.ts";
 
-const PATIENCE_MS = 60_000;
+const WAIT_MS_MAX = 60_000;
 /** Commit of the first release. */
 const RELEASE = "711650c656";
 
@@ -34,7 +34,7 @@ Deno.test({
     try {
       checkOutAndBuild(commit!, dir);
       await using cluster = TestCluster.start({ nodes: 3, partitions: 2, checkout: dir });
-      await cluster.ready(PATIENCE_MS);
+      await cluster.ready(WAIT_MS_MAX);
       const [n1, n2, n3] = cluster.nodes;
       const written = new Map<string, string>();
       let stopped = false;
@@ -72,7 +72,7 @@ Deno.test({
         assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
         node.checkout = checkout;
         cluster.spawn(node);
-        await cluster.ready(PATIENCE_MS);
+        await cluster.ready(WAIT_MS_MAX);
       };
       const raise = async () => {
         const response = await fetch(`http://${n1.http}/cluster/level`, {
@@ -96,15 +96,15 @@ Deno.test({
       await watch.ready;
       const old = await placesAfter(n1, "followed");
       assertEquals([old.tag, old.cursor, old.watchCursor].filter((text) => text.includes(".")), []);
-      await until("the level is raised", PATIENCE_MS, async () => (await raise()).status === 200);
-      await until("every node reports the new level", PATIENCE_MS, async () => {
+      await until("the level is raised", WAIT_MS_MAX, async () => (await raise()).status === 200);
+      await until("every node reports the new level", WAIT_MS_MAX, async () => {
         const views = await Promise.all(cluster.nodes.map(({ http }) => clusterView(http)));
         return views.every((view) => view?.featureLevel?.level === NEWEST_LEVEL);
       });
       const before = acknowledged;
       await until(
         "writes continue",
-        PATIENCE_MS,
+        WAIT_MS_MAX,
         () => Promise.resolve(acknowledged > before + 50),
       );
       // Old cursors and ETags are still accepted, and the old SDK accepts the new ones.

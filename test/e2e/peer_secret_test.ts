@@ -7,7 +7,7 @@ import { clusterView, isReady, TestCluster, type TestNode } from "../../scripts/
 import { connect } from "../../src/client/mod.ts";
 import { Folder } from "../backup/loopback_cluster.ts";
 
-const PATIENCE_MS = 60_000;
+const WAIT_MS_MAX = 60_000;
 
 async function put(node: TestNode, key: string): Promise<number> {
   const response = await fetch(`http://${node.http}/key/${key}`, { method: "PUT", body: "v" });
@@ -25,14 +25,14 @@ Deno.test("a node with the wrong peer secret is rejected, both sides log it, and
       nodes: 3,
       nodeFlags: (name) => ["--secret-file", `${dir}/${name === "n4" ? "theirs" : "ours"}`],
     });
-    await cluster.ready(PATIENCE_MS);
+    await cluster.ready(WAIT_MS_MAX);
     const [requested] = cluster.nodes;
     const stranger = cluster.join("n4", requested);
     const says = (node: TestNode, message: RegExp) =>
       Deno.readTextFileSync(node.logFile).split("\n")
         .some((line) => message.test(line) && /secret/.test(line));
     let written = 0;
-    await until("both nodes have logged the rejection", PATIENCE_MS, async () => {
+    await until("both nodes have logged the rejection", WAIT_MS_MAX, async () => {
       assertEquals(await put(requested, `k${written++}`), 201);
       return says(requested, /refused/) && says(stranger, /secret/);
     });
@@ -60,7 +60,7 @@ Deno.test("the peer secret is rotated under load without a failed request", asyn
       ...["--second-secret-file", folder.file(`${name}.second`)],
     ],
   });
-  await cluster.ready(PATIENCE_MS);
+  await cluster.ready(WAIT_MS_MAX);
   const [n1, n2, n3] = cluster.nodes;
   const count = (node: TestNode, event: string) =>
     Deno.readTextFileSync(node.logFile).split(`"event":"${event}"`).length - 1;
@@ -68,7 +68,7 @@ Deno.test("the peer secret is rotated under load without a failed request", asyn
     Promise.all(nodes.map((node) => {
       const before = count(node, event);
       write(node.name, first, second);
-      return until(event, PATIENCE_MS, () => count(node, event) > before);
+      return until(event, WAIT_MS_MAX, () => count(node, event) > before);
     }));
   // Open links are not authenticated again, so a restart proves that new ones can be made.
   const restart = async (node: TestNode) => {
@@ -76,9 +76,9 @@ Deno.test("the peer secret is rotated under load without a failed request", asyn
     cluster.signal(node, "SIGTERM");
     await status;
     cluster.spawn(node);
-    await until("the node is ready", PATIENCE_MS, () => isReady(node.http));
+    await until("the node is ready", WAIT_MS_MAX, () => isReady(node.http));
   };
-  await using kv = await connect([n1.http, n2.http], { timeoutMs: PATIENCE_MS });
+  await using kv = await connect([n1.http, n2.http], { timeoutMs: WAIT_MS_MAX });
   let [written, isDone] = [0, false];
   const failures: unknown[] = [];
   const load = (async () => {
@@ -107,5 +107,5 @@ Deno.test("the peer secret is rotated under load without a failed request", asyn
   assert(written > 0);
   write("n4", "old", "");
   cluster.join("n4", n1);
-  await until("the old secret fails", PATIENCE_MS, () => count(n1, "peer.connection_rejected") > 0);
+  await until("the old secret fails", WAIT_MS_MAX, () => count(n1, "peer.connection_rejected") > 0);
 });

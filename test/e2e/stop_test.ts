@@ -12,7 +12,7 @@ Deno.test("on SIGTERM a leader completes in-flight requests, transfers leadershi
   const leader = await cluster.leader();
   const others = cluster.nodes.filter((node) => node !== leader);
   let stopping = false;
-  let answered = 0;
+  let responded = 0;
   const wrong: string[] = [];
   const client = async (id: number) => {
     while (!stopping) {
@@ -22,7 +22,7 @@ Deno.test("on SIGTERM a leader completes in-flight requests, transfers leadershi
           body: "x",
         });
         await response.body?.cancel();
-        if (response.ok || response.status === 503) answered++;
+        if (response.ok || response.status === 503) responded++;
         else wrong.push(`${response.status}`);
       } catch {
         return; // The connection failed because the node has stopped.
@@ -30,7 +30,7 @@ Deno.test("on SIGTERM a leader completes in-flight requests, transfers leadershi
     }
   };
   const clients = Array.from({ length: CLIENTS }, (_, id) => client(id));
-  await until("clients are receiving responses", 10_000, () => answered > CLIENTS);
+  await until("clients are receiving responses", 10_000, () => responded > CLIENTS);
   const startMs = performance.now();
   const child = leader.process!;
   child.kill("SIGTERM");

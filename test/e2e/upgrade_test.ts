@@ -9,7 +9,7 @@ import { until } from "../../scripts/support/wait.ts";
 import { clusterView, TestCluster, type TestNode } from "../../scripts/support/cluster.ts";
 import { checkOutAndBuild, earlierCommit } from "../support/earlier_version.ts";
 
-const PATIENCE_MS = 60_000;
+const WAIT_MS_MAX = 60_000;
 const PARTITIONS = 3;
 const COUNTERS = 6;
 const PAUSE_MS = 20;
@@ -73,7 +73,7 @@ interface Hashes {
 /** Waits until each partition's replicas report hashes at the same index, and compares them. */
 async function compareStates(nodes: readonly TestNode[]): Promise<void> {
   const compared = new Set<number>();
-  await until("all replicas report a hash at the same index", PATIENCE_MS, async () => {
+  await until("all replicas report a hash at the same index", WAIT_MS_MAX, async () => {
     const responses = await Promise.all(nodes.map(async ({ http }): Promise<Hashes> => {
       return await (await fetch(`http://${http}/cluster/hash`)).json();
     }));
@@ -106,12 +106,12 @@ Deno.test({
         checkout: dir,
         flags: ["--snapshot-log-bytes", String(SNAPSHOT_LOG_BYTES)],
       });
-      await cluster.ready(PATIENCE_MS);
+      await cluster.ready(WAIT_MS_MAX);
       await using kv = await connect(cluster.nodes.map(({ http }) => http));
       const values = await seed(kv);
       const { revision } = await putOnce(cluster.nodes[0]);
 
-      const look = async () => {
+      const read = async () => {
         for (const node of cluster.nodes) {
           assertEquals(await putOnce(node), { revision, replayed: true });
           await using own = await connect(node.http);
@@ -130,19 +130,19 @@ Deno.test({
           if (wipe) Deno.removeSync(node.dataDir, { recursive: true });
           node.checkout = checkout;
           cluster.spawn(node);
-          await cluster.ready(PATIENCE_MS);
+          await cluster.ready(WAIT_MS_MAX);
           if (wipe) await settled(cluster);
         } finally {
           stopped = true;
         }
         for (const counted of await counting) assert(counted > 0);
         for (let i = 0; i < COUNTERS; i++) await kv.delete(`counter-${i}`);
-        await look();
+        await read();
         await compareStates(cluster.nodes);
       };
 
       const [n1, n2, n3] = cluster.nodes;
-      await look();
+      await read();
       await replace(n1, undefined, true); // Recovers from leaders of the earlier version.
       await replace(n2, undefined);
       await replace(n3, dir, true); // The earlier version recovers from the new one.
@@ -184,7 +184,7 @@ class RedisLoad {
       const advanced = (node: TestNode) => this.committed.get(node)! >= (before.get(node) ?? 0) + 3;
       await until(
         "every node commits transactions",
-        PATIENCE_MS,
+        WAIT_MS_MAX,
         () => Promise.resolve(this.#isStopped || this.nodes.every(advanced)),
       );
     } finally {
@@ -241,7 +241,7 @@ Deno.test({
         checkout: dir,
         redis: true,
       });
-      await cluster.ready(PATIENCE_MS);
+      await cluster.ready(WAIT_MS_MAX);
       const { nodes } = cluster;
       await using kv = await connect(nodes.map(({ http }) => http));
       assertEquals(new Set(LEDGER.map((key) => kv.partitionOf(key))).size, PARTITIONS);
@@ -261,7 +261,7 @@ Deno.test({
           assertEquals((await node.process!.status).code, 0, `${node.name} stops gracefully`);
           node.checkout = checkout;
           cluster.spawn(node);
-          await cluster.ready(PATIENCE_MS);
+          await cluster.ready(WAIT_MS_MAX);
         });
 
       // Upgrade all nodes, roll all of them back, and upgrade them again.
@@ -278,7 +278,7 @@ Deno.test({
 });
 
 function raiseLevel(nodes: readonly TestNode[]): Promise<unknown> {
-  return until("every node is at the newest level", PATIENCE_MS, async () => {
+  return until("every node is at the newest level", WAIT_MS_MAX, async () => {
     const response = await fetch(`http://${nodes[0].http}/cluster/level`, {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -292,7 +292,7 @@ function raiseLevel(nodes: readonly TestNode[]): Promise<unknown> {
 
 /** Waits until every partition has three voters and no move is in progress. */
 function settled(cluster: TestCluster): Promise<unknown> {
-  return until("every partition has its replicas", PATIENCE_MS, async () => {
+  return until("every partition has its replicas", WAIT_MS_MAX, async () => {
     const views = await Promise.all(cluster.nodes.map(({ http }) => clusterView(http)));
     return views.every((view) =>
       view !== undefined && view.moves.length === 0 && view.members.length === 3 &&

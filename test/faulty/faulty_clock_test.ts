@@ -45,7 +45,7 @@ Deno.test("FaultyClock offsets and drifts wall time, and monotonic time never ju
   assertEquals(readJson(status), {
     generation: 1,
     pid: Deno.pid,
-    noSpaceAnswers: 0,
+    noSpaceErrors: 0,
     delayedSyncs: 0,
     failedSyncs: 0,
     wallErrorMs: 0,

@@ -201,7 +201,7 @@ Deno.test(
     const cause = assertThrows(() => file.writeSync(new Uint8Array(200), 900), DiskError);
     assertEquals(cause.code, "no-space");
     file.writeSync(new Uint8Array(500), 100);
-    assertEquals(machine.noSpaceAnswers, 1);
+    assertEquals(machine.noSpaceErrors, 1);
     machine.settings = {};
     file.writeSync(new Uint8Array(200), 900);
     file.close();

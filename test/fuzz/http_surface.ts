@@ -139,7 +139,7 @@ export function httpSurface(): Surface {
       const leaving = new AbortController();
       const given = requestOf(input, leaving.signal);
       if (given === undefined) return;
-      await answered(api, given.request, given.leaves, leaving);
+      await responded(api, given.request, given.leaves, leaving);
       const { status, text } = await api.put("/key/canary", `${taken}`);
       if (status !== 200 && status !== 201) {
         throw new Error(`the canary write failed with ${status}: ${text}`);
@@ -169,17 +169,17 @@ function requestOf(
   }
 }
 
-async function answered(
+async function responded(
   api: Api,
   request: Request,
   leaves: Leaving | undefined,
   leaving: AbortController,
 ): Promise<void> {
-  const answering = Promise.resolve(api.app.fetch(request));
+  const responsive = Promise.resolve(api.app.fetch(request));
   if (leaves?.way === "aborts" && leaves.chunks === 0) leaving.abort();
   // Advance the simulated clock far enough for a waiting request to time out.
   let response: Response | undefined;
-  answering.then((answer) => response = answer, () => {});
+  responsive.then((result) => response = result, () => {});
   for (let i = 0; i < 400 && response === undefined; i++) await api.scheduler.runFor(50);
   if (response === undefined) throw new Error("no response within the timeout");
   const { status, body } = response;

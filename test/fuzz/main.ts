@@ -55,9 +55,9 @@ async function fuzz(
         const random = new SeededRandom(`${seed}/${surface.name}/${turn.cases++}`);
         const finding = await runCase(surface, generateInput(surface, random));
         if (finding === undefined) continue;
-        const looks = `${surface.name} ${firstLine(finding.error).replace(/\d+/g, "#")}`;
-        if (known.has(looks)) continue;
-        known.add(looks);
+        const reads = `${surface.name} ${firstLine(finding.error).replace(/\d+/g, "#")}`;
+        if (known.has(reads)) continue;
+        known.add(reads);
         found++;
         await tell(surface, finding, out, `${seed}-${turn.cases - 1}`);
       }

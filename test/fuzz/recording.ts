@@ -25,9 +25,9 @@ export async function record(): Promise<Recording> {
       const list = frames.get(frame.type) ?? [];
       frames.set(frame.type, list);
       // Deduplicate by type, length and leading bytes.
-      const looks = `${frame.type} ${frame.payload.length} ${frame.payload.subarray(16, 40)}`;
-      if (list.length < KEPT_MAX && !seen.has(looks)) {
-        seen.add(looks);
+      const reads = `${frame.type} ${frame.payload.length} ${frame.payload.subarray(16, 40)}`;
+      if (list.length < KEPT_MAX && !seen.has(reads)) {
+        seen.add(reads);
         list.push(frame.payload.slice());
       }
     }
@@ -41,7 +41,7 @@ export async function record(): Promise<Recording> {
       await cluster.until(
         "n3 is ready",
         60_000,
-        () => joined.life?.running?.node.api.ready().ready ?? false,
+        () => joined.process?.running?.node.api.ready().ready ?? false,
       );
       await serve(cluster);
       await cluster.post(cluster.nodes[0], "/cluster/members", { action: "remove", node: "n3" });

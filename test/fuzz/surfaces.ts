@@ -72,7 +72,7 @@ export function surfacesOf(recording: Recording): Surface[] {
   const requests = payloads(FrameType.Request).map((payload) => readRequest(payload).body.slice());
   const responses = payloads(FrameType.Response).flatMap((payload) => {
     const { result } = readResponse(payload, false);
-    return result.kind === "answered" ? [result.body] : [];
+    return result.kind === "responded" ? [result.body] : [];
   });
   const datagrams = payloads(FrameType.Datagram);
   const envelopes = requests.filter((body) => body[0] === RequestKind.Write)

@@ -8,7 +8,7 @@ import { residentBytes, TestCluster } from "../../scripts/support/cluster.ts";
 const RSS_BYTES_MAX = 700 * 2 ** 20;
 /** Number of cases between health checks. */
 const CASES_PER_CHECK = 50;
-const ANSWER_MS_MAX = 20_000;
+const RESPONSE_MS_MAX = 20_000;
 export const READY_MS = 60_000;
 
 /** The node under test, started on first use. */
@@ -53,7 +53,7 @@ export class NodeUnderTest {
     const [{ http, process, logFile }] = cluster.nodes;
     const url = `http://${http}/key/canary`;
     const value = `${this.#cases}`;
-    const signal = AbortSignal.timeout(ANSWER_MS_MAX);
+    const signal = AbortSignal.timeout(RESPONSE_MS_MAX);
     const written = await fetch(url, { method: "PUT", body: value, signal });
     if (!written.ok) {
       throw new Error(`the canary write failed with ${written.status}: ${await written.text()}`);

@@ -13,9 +13,9 @@ for (const name of ["snapshot", "moment"]) {
     const page = (await api.get(`/keys?${name}=${snapshot}&limit=1&cursor=${cursor}`)).json;
     assertEquals([page.keys[0].value, page.snapshot], ["then", snapshot]);
     assertEquals((await api.get(`/key/b?limit=1&${name}=${snapshot}`)).json.value, "then");
-    assertEquals(api.node.moments.pinned.length, 1);
+    assertEquals(api.node.pinnedViews.pinned.length, 1);
     assertEquals((await api.call("DELETE", `/keys/moment?${name}=${snapshot}`)).status, 200);
-    assertEquals(api.node.moments.pinned.length, 0);
+    assertEquals(api.node.pinnedViews.pinned.length, 0);
   });
 }
 

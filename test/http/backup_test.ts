@@ -12,7 +12,7 @@ import {
   decodeEnd,
   decodeRecords,
 } from "../../src/backup/mod.ts";
-import { ANSWER_YIELDS_MS, PARTITION_COPIES_MAX } from "../../src/base/limits.ts";
+import { PARTITION_COPIES_MAX, RESPONSE_YIELDS_MS } from "../../src/base/limits.ts";
 import { encodeBase64Url } from "../../src/http/base64url.ts";
 import { BackupRoutes } from "../../src/http/backup/backup_routes.ts";
 import { stateHash, type StoreState, WHOLE_REVISION } from "../../src/store/mod.ts";
@@ -139,7 +139,7 @@ Deno.test("a stalled copy is evicted to make room for a new one", async () => {
   const open = async () => await api.app.fetch(rawRequest("GET", `${BASE}/copy`));
   const stalled = [];
   for (let i = 0; i < PARTITION_COPIES_MAX; i++) stalled.push(await open());
-  await api.scheduler.runFor(ANSWER_YIELDS_MS);
+  await api.scheduler.runFor(RESPONSE_YIELDS_MS);
   const next = await open();
   assertEquals(next.status, 200);
   await assertRejects(() => stalled[0].arrayBuffer(), Error, "other clients are waiting");

@@ -92,15 +92,15 @@ Deno.test("a stalled body gets 408 after the idle timeout", async () => {
     const api = new Api();
     const { stream, controller } = fedBody();
     const headers: HeadersInit = declared ? { "content-length": "100" } : {};
-    const answered = Promise.resolve(
+    const responded = Promise.resolve(
       api.app.fetch(rawRequest("PUT", "/key/a", { body: stream, headers })),
     );
     controller.enqueue(new Uint8Array(3));
     let settled = false;
-    answered.then(() => settled = true);
+    responded.then(() => settled = true);
     await api.scheduler.runFor(BODY_IDLE_MS - 1);
     assertEquals(settled, false);
-    const response = await readResponse(await api.scheduler.settle(answered, BODY_IDLE_MS));
+    const response = await readResponse(await api.scheduler.settle(responded, BODY_IDLE_MS));
     assertProblem(response, "body-timeout");
     assertEquals([response.status, response.json.outcome], [408, "none"]);
     assertEquals(response.headers.get("connection"), "close");
@@ -111,13 +111,13 @@ Deno.test("a stalled body gets 408 after the idle timeout", async () => {
 Deno.test("a slow body is accepted as long as it makes progress", async () => {
   const api = new Api();
   const { stream, controller } = fedBody();
-  const answered = Promise.resolve(api.app.fetch(rawRequest("PUT", "/key/a", { body: stream })));
+  const responded = Promise.resolve(api.app.fetch(rawRequest("PUT", "/key/a", { body: stream })));
   for (let i = 0; i < 20; i++) {
     controller.enqueue(new Uint8Array([65 + i]));
     await api.scheduler.runFor(BODY_IDLE_MS * 0.7);
   }
   controller.close();
-  const response = await readResponse(await api.scheduler.settle(answered));
+  const response = await readResponse(await api.scheduler.settle(responded));
   assertEquals(response.status, 201);
   assertEquals((await api.get("/key/a")).json.value, "ABCDEFGHIJKLMNOPQRST");
 });
@@ -126,10 +126,10 @@ Deno.test("an interrupted body gets 400 and is not logged as an error", async ()
   for (const headers of [{ "content-length": "100" }, {}] as HeadersInit[]) {
     const api = new Api();
     const { stream, controller } = fedBody();
-    const answered = api.app.fetch(rawRequest("PUT", "/key/a", { body: stream, headers }));
+    const responded = api.app.fetch(rawRequest("PUT", "/key/a", { body: stream, headers }));
     controller.enqueue(new Uint8Array(3));
     controller.error(new Error("connection reset"));
-    const response = await readResponse(await answered);
+    const response = await readResponse(await responded);
     assertProblem(response, "body-incomplete", "connection reset");
     assertEquals([response.status, response.json.outcome], [400, "none"]);
     assertEquals(api.logged, []);

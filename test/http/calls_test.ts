@@ -2,7 +2,7 @@
 // its batch.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { ANSWER_STALLED_MS_MAX } from "../../src/base/limits.ts";
+import { RESPONSE_STALLED_MS_MAX } from "../../src/base/limits.ts";
 import { StreamedResponse } from "../../src/node/response_budget.ts";
 import { failureOf } from "./fake_node.ts";
 import { Api, assertProblem } from "./harness.ts";
@@ -231,14 +231,14 @@ function open(api: Api) {
     headers: HEADERS,
     body,
   });
-  const answer = Promise.resolve(api.app.fetch(request)).then((response) =>
+  const response = Promise.resolve(api.app.fetch(request)).then((response) =>
     response.body!.pipeThrough(new TextDecoderStream()).getReader()
   );
   return {
     send: (text: string) => out.enqueue(new TextEncoder().encode(text)),
     end: () => out.close(),
     line: async () => {
-      const { done, value } = await (await answer).read();
+      const { done, value } = await (await response).read();
       return done ? undefined : JSON.parse(value);
     },
   };
@@ -335,7 +335,7 @@ Deno.test("a streaming request ends when its client stops reading", async () => 
   });
   const reader = (await api.app.fetch(request)).body!.getReader();
   await reader.read();
-  await api.scheduler.runFor(ANSWER_STALLED_MS_MAX + 2_000);
+  await api.scheduler.runFor(RESPONSE_STALLED_MS_MAX + 2_000);
   await assertRejects(async () => void await reader.read(), Error, "is not reading");
   assertEquals(api.node.stopListeners.size, 0);
 });

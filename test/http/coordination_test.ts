@@ -116,11 +116,11 @@ Deno.test("/lock/wait returns when no entry is ahead", async () => {
   await api.call("DELETE", "/key/%7Block%2Fn%7D%2F%2Frandom");
   assertEquals((await wait(places[0], 0)).json, { front: true });
   const last = post(api, "/lock/wait", { name: "n", token: places[2], wait: 5 });
-  let isAnswered = false;
-  last.then(() => isAnswered = true);
+  let hasResponse = false;
+  last.then(() => hasResponse = true);
   await post(api, "/lock/release", { name: "n", token: places[1] });
   await api.scheduler.runFor(10);
-  assertEquals(isAnswered, false, "the first entry is still ahead");
+  assertEquals(hasResponse, false, "the first entry is still ahead");
   assertProblem(await wait(places[1], 1), "no-lease");
   await post(api, "/lock/release", { name: "n", token: places[0] });
   assertEquals((await api.scheduler.settle(last)).json, { front: true });

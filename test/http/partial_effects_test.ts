@@ -48,7 +48,7 @@ Deno.test("a lock request that fails to leave the queue has an unknown outcome",
       ? Promise.resolve(failureOf("no-leader"))
       : write(command, ...rest);
   let response;
-  acquire({ name: "l", wait: 0.1 }).then((answer) => response = answer);
+  acquire({ name: "l", wait: 0.1 }).then((result) => response = result);
   await api.scheduler.runUntil("the wait ends", 5000, () => response !== undefined);
   assertEquals([response.status, response.json.outcome], [504, "unknown"]);
 });

@@ -19,11 +19,11 @@ Deno.test("a snapshot is pinned until its last page, which can be read again", a
   const api = await createApi();
   const { moment, cursor } = (await api.get("/keys?moment=new&limit=2")).json;
   await api.get(`/keys?moment=${moment}&countOnly`);
-  assertEquals(api.node.moments.pinned.length, 1);
+  assertEquals(api.node.pinnedViews.pinned.length, 1);
   await api.put("/key/far", "now");
   const target = `/keys?moment=${moment}&cursor=${cursor}`;
   const last = (await api.get(target)).json;
-  assertEquals([last.cursor, last.keys[0].value, api.node.moments.pinned.length], [
+  assertEquals([last.cursor, last.keys[0].value, api.node.pinnedViews.pinned.length], [
     null,
     "then",
     0,
@@ -44,7 +44,7 @@ Deno.test("counts, streams and failed scans leave no snapshot pinned", async () 
     Promise.resolve({ pages: [], failures: new Map([[partitions[0], failureOf("no-leader")]]) });
   assertProblem(await api.get("/keys?moment=new"), "no-leader");
   assertProblem(await api.get("/keys?moment=new&countOnly"), "no-leader");
-  assertEquals(node.moments.pinned.length, 0);
+  assertEquals(node.pinnedViews.pinned.length, 0);
 });
 
 Deno.test("a failed later page keeps the snapshot for the retry", async () => {
@@ -53,7 +53,7 @@ Deno.test("a failed later page keeps the snapshot for the retry", async () => {
   api.node.scanPages = (partitions) =>
     Promise.resolve({ pages: [], failures: new Map([[partitions[0], failureOf("no-leader")]]) });
   assertProblem(await api.get(`/keys?moment=${moment}&cursor=${cursor}`), "no-leader");
-  assertEquals(api.node.moments.pinned.length, 1);
+  assertEquals(api.node.pinnedViews.pinned.length, 1);
 });
 
 Deno.test("a release needs a well-formed name and can be repeated", async () => {
@@ -62,13 +62,13 @@ Deno.test("a release needs a well-formed name and can be repeated", async () => 
   for (const query of ["", "?moment=", "?moment=new", "?moment=a%20b", `?name=${moment}`]) {
     assertProblem(await api.call("DELETE", `/keys/moment${query}`), "invalid-parameter");
   }
-  assertEquals(api.node.moments.pinned.length, 1);
+  assertEquals(api.node.pinnedViews.pinned.length, 1);
   for (let i = 0; i < 2; i++) {
     assertEquals((await api.call("DELETE", `/keys/moment?moment=${moment}`)).json, {
       released: true,
     });
   }
-  assertEquals(api.node.moments.pinned.length, 0);
+  assertEquals(api.node.pinnedViews.pinned.length, 0);
 });
 
 Deno.test("a token cannot release the snapshot of another token", async () => {
@@ -96,8 +96,8 @@ Deno.test("a token cannot release the snapshot of another token", async () => {
   for (const name of [moment, id, `${id}_${bobsTag}`, `${moment}_${bobsTag}`]) {
     await call("bob", "DELETE", `/keys/moment?moment=${name}`);
     await call("bob", "GET", `/keys?moment=${name}`);
-    assertEquals(api.node.moments.pinned.length, 1, name);
+    assertEquals(api.node.pinnedViews.pinned.length, 1, name);
   }
   assertEquals((await call("ada", "DELETE", `/keys/moment?moment=${moment}`)).status, 200);
-  assertEquals(api.node.moments.pinned.length, 0);
+  assertEquals(api.node.pinnedViews.pinned.length, 0);
 });

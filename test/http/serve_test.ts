@@ -47,10 +47,10 @@ async function exchange(port: number, parts: readonly (string | Uint8Array)[]): 
       : part;
     for (let sent = 0; sent < bytes.length;) sent += await connection.write(bytes.subarray(sent));
   }
-  return await readAnswer(connection);
+  return await readRawResponse(connection);
 }
 
-async function readAnswer(connection: Deno.Conn): Promise<string> {
+async function readRawResponse(connection: Deno.Conn): Promise<string> {
   const chunk = new Uint8Array(64 * 1024);
   let text = "";
   for (;;) {
@@ -112,17 +112,17 @@ Deno.test("an endless body is rejected at the limit, and the node keeps serving"
     using connection = await Deno.connect({ hostname: "127.0.0.1", port });
     const head = "PUT /key/a HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n";
     await connection.write(new TextEncoder().encode(head));
-    const answered = readAnswer(connection);
+    const responded = readRawResponse(connection);
     const chunk = new TextEncoder().encode("4000\r\n" + "x".repeat(0x4000) + "\r\n");
     let sentBytes = 0;
     let done = false;
-    answered.finally(() => done = true);
+    responded.finally(() => done = true);
     try {
       while (!done && sentBytes < 64 * 1024 * 1024) sentBytes += await connection.write(chunk);
     } catch {
       // The server may close while we are still sending.
     }
-    const response = await answered;
+    const response = await responded;
     assert(/^HTTP\/1\.1 413 [^]*"code":"value-too-large"/.test(response), response);
     assertEquals(node.writes.length, 0);
     assertEquals((await (await fetch(`${url}/health/live`)).json()).live, true);

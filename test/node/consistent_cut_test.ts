@@ -3,16 +3,16 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { failure } from "../../src/node/errors.ts";
-import { CutCoordinator, type MomentDeps } from "../../src/node/routing/consistent_cut.ts";
+import { CutCoordinator, type CutCoordinatorDeps } from "../../src/node/routing/consistent_cut.ts";
 import type { CutProbe } from "../../src/node/service.ts";
 
 /** Creates partitions 1 and 2. `between` runs between the two rounds of each attempt. */
 function rig(between: (indexes: Map<number, number>, attempt: number) => void = () => {}) {
   const indexes = new Map([[1, 10], [2, 20]]);
-  const looks: CutProbe[] = [];
+  const probes: CutProbe[] = [];
   let nowMs = 0;
   let attempts = 0;
-  const deps: MomentDeps = {
+  const deps: CutCoordinatorDeps = {
     clock: {
       monotonicMs: () => nowMs,
       setTimer: (delayMs, callback) => {
@@ -26,32 +26,32 @@ function rig(between: (indexes: Map<number, number>, attempt: number) => void = 
     bootNonce: 1,
     service: { levelOf: () => Level.ConsistentCuts },
     router: {
-      read: (_kind, partition, look) => {
-        if (look.since !== undefined && looks.at(-1)!.since === undefined) {
+      read: (_kind, partition, read) => {
+        if (read.since !== undefined && probes.at(-1)!.since === undefined) {
           between(indexes, ++attempts);
         }
-        looks.push(look);
+        probes.push(read);
         const appliedIndex = indexes.get(partition)!;
-        const isStill = look.since === undefined || look.since === appliedIndex;
+        const isStill = read.since === undefined || read.since === appliedIndex;
         return Promise.resolve({ ok: true, appliedIndex, timeMs: 5, isStill });
       },
     },
   };
-  const find = async (changed: Partial<MomentDeps> = {}) => {
-    const moments = new CutCoordinator({ ...deps, ...changed });
-    const found = await moments.find([1, 2], false, { forward: "forward", timeoutMs: 2000 });
+  const find = async (changed: Partial<CutCoordinatorDeps> = {}) => {
+    const pinnedViews = new CutCoordinator({ ...deps, ...changed });
+    const found = await pinnedViews.find([1, 2], false, { forward: "forward", timeoutMs: 2000 });
     return found.ok ? [...found.partitions].map(([, { appliedIndex }]) => appliedIndex) : found;
   };
-  return { looks, find };
+  return { probes, find };
 }
 
 Deno.test("a cut is retried until no partition changes between the two rounds", async () => {
-  const { looks, find } = rig((indexes, attempt) => {
+  const { probes, find } = rig((indexes, attempt) => {
     if (attempt < 3) indexes.set(attempt, 30 + attempt);
   });
   assertEquals(await find(), [31, 32]);
-  assertEquals(new Set(looks.map(({ id }) => id)).size, 3, "each attempt has a unique ID");
-  const holds = looks.filter(({ since }) => since === undefined).map(({ holdMs }) => holdMs);
+  assertEquals(new Set(probes.map(({ id }) => id)).size, 3, "each attempt has a unique ID");
+  const holds = probes.filter(({ since }) => since === undefined).map(({ holdMs }) => holdMs);
   assertEquals(holds, [100, 100, 200, 200, 400, 400]);
 });
 
@@ -64,18 +64,18 @@ Deno.test("a cut fails and names the partitions that keep changing", async () =>
 });
 
 Deno.test("a cut fails immediately without a leader or below its feature level", async () => {
-  const { looks, find } = rig();
+  const { probes, find } = rig();
   const lost = failure("no-leader", "none", "no leader");
   assertEquals(await find({ router: { read: () => Promise.resolve(lost) } }), lost);
   const older = await find({ service: { levelOf: () => Level.LargeCollections } });
   assert(!Array.isArray(older));
-  assertEquals([older.code, looks.length], ["feature-level", 0]);
+  assertEquals([older.code, probes.length], ["feature-level", 0]);
 });
 
 Deno.test("each failed attempt at a snapshot releases the views that it took", async () => {
   const attempts = new Set<string>();
   const released: string[] = [];
-  const moments = new CutCoordinator({
+  const pinnedViews = new CutCoordinator({
     clock: { monotonicMs: () => 0, setTimer: (_, callback) => void queueMicrotask(callback) },
     random: { float: () => 0.5 },
     nodeId: "a",
@@ -88,6 +88,6 @@ Deno.test("each failed attempt at a snapshot releases the views that it took", a
       },
     },
   });
-  const found = await moments.find([1, 2], true, { forward: "forward", timeoutMs: 2000 });
+  const found = await pinnedViews.find([1, 2], true, { forward: "forward", timeoutMs: 2000 });
   assertEquals([...released, found.id], [...attempts]);
 });

@@ -27,7 +27,7 @@ const DECODERS = {
 };
 
 /** JSON values that are not response objects. */
-const NO_ANSWERS: readonly unknown[] = [null, 7, "ok", true, [], [{ ok: true }]];
+const MALFORMED_RESPONSES: readonly unknown[] = [null, 7, "ok", true, [], [{ ok: true }]];
 
 /** Response objects with missing or invalid fields. */
 const CROOKED: readonly unknown[] = [
@@ -47,7 +47,7 @@ const CROOKED: readonly unknown[] = [
 
 for (const [name, decode] of Object.entries(DECODERS)) {
   Deno.test(`${name}() throws only CodecError`, () => {
-    for (const response of NO_ANSWERS) {
+    for (const response of MALFORMED_RESPONSES) {
       assertThrows(() => decode(encodeJsonResponse(response)), CodecError);
     }
     for (const response of CROOKED) tryDecode<unknown>(decode, encodeJsonResponse(response));

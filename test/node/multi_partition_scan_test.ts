@@ -13,7 +13,7 @@ import {
   readMultiPageRequest,
 } from "../../src/node/page_codec.ts";
 import {
-  type JointDeps,
+  type MultiPartitionScanDeps,
   readHere,
   scanPages,
 } from "../../src/node/routing/multi_partition_scan.ts";
@@ -55,8 +55,8 @@ class Rig {
     return (partition) => {
       const { store, index, timeMs } = this.drivers[partition];
       const isLed = this.leaders[partition] === node;
-      const read = (_: number, settle: (outcome: string) => void) =>
-        settle(isLed ? "ready" : "not-leader");
+      const read = (_: number, done: (outcome: string) => void) =>
+        done(isLed ? "ready" : "not-leader");
       const replica = { serving: true, read };
       return {
         partition,
@@ -66,9 +66,9 @@ class Rig {
     };
   }
 
-  parts(): JointDeps {
+  parts(): MultiPartitionScanDeps {
     return {
-      clock: { monotonicMs: () => 0 } as JointDeps["clock"],
+      clock: { monotonicMs: () => 0 } as MultiPartitionScanDeps["clock"],
       hosted: this.#ledBy(0),
       values: NO_COLD_VALUES,
       staleReads: { within: () => undefined },
@@ -96,7 +96,7 @@ class Rig {
           const response = page === undefined
             ? encodePageResponse({ ok: false, code: "not-leader", outcome: "none", detail: "" })
             : encodeMultiPageResponse(page);
-          return { kind: "answered", body: response };
+          return { kind: "responded", body: response };
         },
       },
       router: {

@@ -3,7 +3,10 @@
 import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { READ_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
-import { type LookDeps, readAndValidate } from "../../src/node/routing/optimistic_read.ts";
+import {
+  type OptimisticReadDeps,
+  readAndValidate,
+} from "../../src/node/routing/optimistic_read.ts";
 import type { ManyReadQuery } from "../../src/store/types.ts";
 import { Driver } from "../store/support.ts";
 
@@ -13,12 +16,12 @@ const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
  * Creates partitions in which a key's first digit is its partition. `between` runs between each
  * read and its validation.
  */
-function rig(count: number, between: (drivers: Driver[], look: number) => void = () => {}) {
+function rig(count: number, between: (drivers: Driver[], read: number) => void = () => {}) {
   const drivers = Array.from({ length: count }, () => new Driver());
   const reads: { partition: number; query: ManyReadQuery }[] = [];
-  let looks = 0;
+  let checks = 0;
   let isBetween = false;
-  const deps: LookDeps = {
+  const deps: OptimisticReadDeps = {
     clock: { monotonicMs: () => 0 },
     service: {
       partitionOf: (key) => Number(key[0]),
@@ -35,7 +38,7 @@ function rig(count: number, between: (drivers: Driver[], look: number) => void =
         );
       },
       validateReadSet: (partition, seen) => {
-        if (isBetween) between(drivers, looks++);
+        if (isBetween) between(drivers, checks++);
         isBetween = false;
         return Promise.resolve({ ok: true, unchanged: drivers[partition].store.isUnchanged(seen) });
       },
@@ -57,8 +60,8 @@ Deno.test("records are returned in request order, with one read per partition", 
 });
 
 Deno.test("only the partitions that changed are read again", async () => {
-  const { drivers, reads, read } = rig(2, ([, second], look) => {
-    if (look === 0) second.put("1a", "new");
+  const { drivers, reads, read } = rig(2, ([, second], read) => {
+    if (read === 0) second.put("1a", "new");
   });
   drivers[0].put("0a", "v");
   drivers[1].put("1a", "old");
@@ -67,8 +70,8 @@ Deno.test("only the partitions that changed are read again", async () => {
 });
 
 Deno.test("a key that is created and deleted before validation counts as a change", async () => {
-  const { drivers, reads, read } = rig(2, ([first], look) => {
-    if (look > 0) return;
+  const { drivers, reads, read } = rig(2, ([first], read) => {
+    if (read > 0) return;
     first.put("0a", "for a moment");
     first.apply({ kind: "delete", key: "0a" });
   });
@@ -78,8 +81,8 @@ Deno.test("a key that is created and deleted before validation counts as a chang
 });
 
 Deno.test("a key that expires before validation counts as a change, even without an event", async () => {
-  const { drivers, read } = rig(2, ([first], look) => {
-    if (look === 0) first.advance(1000);
+  const { drivers, read } = rig(2, ([first], read) => {
+    if (read === 0) first.advance(1000);
   });
   drivers[0].put("0a", "short", { ttlMs: 500 });
   drivers[1].put("1a", "v");

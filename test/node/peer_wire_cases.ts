@@ -116,7 +116,7 @@ const PAGE_QUERY = {
   want: "keys",
   limit: 100,
   sizeBytesMax: 65_536,
-  moment: "cut",
+  snapshotId: "cut",
 };
 const ITEMS_POSITION = { list: 1, key: "field", place: 5 };
 const USAGE = { workSizeBytes: 10, answerSizeBytes: 20, documentsSizeBytes: 30 };
@@ -570,7 +570,7 @@ export const SAMPLES = {
   "check response": json({ ok: true, verdict: "holds", appliedIndex: 41 }),
 
   "items request": partitionRequest(
-    { key: "a", after: ITEMS_POSITION, itemsMax: 100, moment: "cut" },
+    { key: "a", after: ITEMS_POSITION, itemsMax: 100, snapshotId: "cut" },
     encodeItemsRequest,
     readItemsRequest,
   ),
@@ -596,7 +596,7 @@ export const SAMPLES = {
     {
       parts: [READ_AT],
       records: [RECORD],
-      places: [0],
+      positions: [0],
       count: 1,
       rest: [{ partitions: [PARTITION], after: "m" }],
     },

@@ -1,7 +1,7 @@
 // Tests of pinned views: they are immutable, limited in number, and expire.
 
 import { assertEquals } from "@std/assert";
-import { MOMENTS_PER_TOKEN_MAX, PINNED_VIEWS_MAX } from "../../src/base/limits.ts";
+import { PINNED_VIEWS_MAX, SNAPSHOTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
 import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
 import { formatCutName } from "../../src/node/cut_name.ts";
 import { Scheduler } from "../sim/clock.ts";
@@ -15,97 +15,103 @@ function rig() {
   const setTimer = (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, callback);
   const driver = new Driver();
   driver.put("k", "then");
-  return { scheduler, driver, moments: new PinnedViews({ setTimer }) };
+  return { scheduler, driver, pinnedViews: new PinnedViews({ setTimer }) };
 }
 
 Deno.test("a pinned view is unaffected by later writes, and belongs to one cut and partition", () => {
-  const { driver, moments } = rig();
-  moments.keep("a", 1, driver.store, AT);
-  assertEquals(moments.get("a", 1), undefined, "the view has not been validated");
-  moments.prove("a", 1);
+  const { driver, pinnedViews } = rig();
+  pinnedViews.keep("a", 1, driver.store, AT);
+  assertEquals(pinnedViews.get("a", 1), undefined, "the view has not been validated");
+  pinnedViews.prove("a", 1);
   driver.put("k", "now");
-  assertEquals(moments.get("a", 1)?.store.get("k")?.value, "then");
-  assertEquals([moments.get("a", 2), moments.get("b", 1)], [undefined, undefined]);
+  assertEquals(pinnedViews.get("a", 1)?.store.get("k")?.value, "then");
+  assertEquals([pinnedViews.get("a", 2), pinnedViews.get("b", 1)], [undefined, undefined]);
 });
 
 Deno.test("the limit counts cuts, not their partitions", () => {
-  const { driver, moments } = rig();
+  const { driver, pinnedViews } = rig();
   const kept = Array.from(
     { length: PINNED_VIEWS_MAX + 1 },
-    (_, i) => moments.keep(`m${i}`, 1, driver.store, AT),
+    (_, i) => pinnedViews.keep(`m${i}`, 1, driver.store, AT),
   );
   assertEquals(kept.indexOf(false), PINNED_VIEWS_MAX);
-  assertEquals(moments.keep("m0", 2, driver.store, AT), true);
-  moments.drop("m1", 1);
-  assertEquals(moments.keep("later", 1, driver.store, AT), true);
+  assertEquals(pinnedViews.keep("m0", 2, driver.store, AT), true);
+  pinnedViews.drop("m1", 1);
+  assertEquals(pinnedViews.keep("later", 1, driver.store, AT), true);
 });
 
 Deno.test("an idle view expires, and sooner if it was never read", async () => {
-  const { scheduler, driver, moments } = rig();
-  moments.keep("a", 1, driver.store, AT);
-  moments.keep("b", 1, driver.store, AT);
-  moments.prove("a", 1);
-  moments.prove("b", 1);
-  moments.get("a", 1);
+  const { scheduler, driver, pinnedViews } = rig();
+  pinnedViews.keep("a", 1, driver.store, AT);
+  pinnedViews.keep("b", 1, driver.store, AT);
+  pinnedViews.prove("a", 1);
+  pinnedViews.prove("b", 1);
+  pinnedViews.get("a", 1);
   await scheduler.runFor(60_000);
-  assertEquals([moments.get("a", 1) !== undefined, moments.get("b", 1)], [true, undefined]);
+  assertEquals([pinnedViews.get("a", 1) !== undefined, pinnedViews.get("b", 1)], [true, undefined]);
   await scheduler.runFor(400_000);
-  assertEquals(moments.get("a", 1), undefined);
+  assertEquals(pinnedViews.get("a", 1), undefined);
 });
 
 const ADA = "a".repeat(16);
 const BOB = "b".repeat(16);
 
 /** Keeps, proves and reads `count` snapshots of an owner, and returns the names that were admitted. */
-function keepMany(moments: PinnedViews, driver: Driver, id: string, count: number, owner?: string) {
+function keepMany(
+  pinnedViews: PinnedViews,
+  driver: Driver,
+  id: string,
+  count: number,
+  owner?: string,
+) {
   return Array.from({ length: count }, (_, i) => formatCutName(`${id}${i}`, owner)).filter(
     (name) => {
-      moments.keep(name, 1, driver.store, AT);
-      moments.prove(name, 1);
-      return moments.get(name, 1) !== undefined;
+      pinnedViews.keep(name, 1, driver.store, AT);
+      pinnedViews.prove(name, 1);
+      return pinnedViews.get(name, 1) !== undefined;
     },
   );
 }
 
 Deno.test("a new snapshot evicts the released snapshot that was read least recently", () => {
-  const { driver, moments } = rig();
-  const names = keepMany(moments, driver, "m", PINNED_VIEWS_MAX);
-  moments.release(names[1]);
-  moments.release(names[2]);
-  moments.get(names[1], 1);
-  assertEquals(keepMany(moments, driver, "new", 1).length, 1);
-  assertEquals(names.filter((name) => moments.get(name, 1) === undefined), [names[2]]);
-  assertEquals(keepMany(moments, driver, "more", 2).length, 1);
+  const { driver, pinnedViews } = rig();
+  const names = keepMany(pinnedViews, driver, "m", PINNED_VIEWS_MAX);
+  pinnedViews.release(names[1]);
+  pinnedViews.release(names[2]);
+  pinnedViews.get(names[1], 1);
+  assertEquals(keepMany(pinnedViews, driver, "new", 1).length, 1);
+  assertEquals(names.filter((name) => pinnedViews.get(name, 1) === undefined), [names[2]]);
+  assertEquals(keepMany(pinnedViews, driver, "more", 2).length, 1);
 });
 
 Deno.test("one token can neither use up a node's snapshots nor evict those of another token", () => {
-  const { driver, moments } = rig();
-  const adas = keepMany(moments, driver, "a", PINNED_VIEWS_MAX, ADA);
-  assertEquals(adas.length, MOMENTS_PER_TOKEN_MAX);
-  const bobs = keepMany(moments, driver, "b", MOMENTS_PER_TOKEN_MAX, BOB);
-  assertEquals(bobs.length, MOMENTS_PER_TOKEN_MAX);
-  for (const name of bobs) moments.release(name);
-  assertEquals(keepMany(moments, driver, "full", 1, ADA), []);
-  moments.release(adas[0]);
+  const { driver, pinnedViews } = rig();
+  const adas = keepMany(pinnedViews, driver, "a", PINNED_VIEWS_MAX, ADA);
+  assertEquals(adas.length, SNAPSHOTS_PER_TOKEN_MAX);
+  const bobs = keepMany(pinnedViews, driver, "b", SNAPSHOTS_PER_TOKEN_MAX, BOB);
+  assertEquals(bobs.length, SNAPSHOTS_PER_TOKEN_MAX);
+  for (const name of bobs) pinnedViews.release(name);
+  assertEquals(keepMany(pinnedViews, driver, "full", 1, ADA), []);
+  pinnedViews.release(adas[0]);
   for (let i = 0; i < 2 * PINNED_VIEWS_MAX; i++) {
-    moments.release(keepMany(moments, driver, `churn${i}-`, 1, ADA)[0]);
+    pinnedViews.release(keepMany(pinnedViews, driver, `churn${i}-`, 1, ADA)[0]);
   }
-  assertEquals(bobs.filter((name) => moments.get(name, 1) === undefined), []);
+  assertEquals(bobs.filter((name) => pinnedViews.get(name, 1) === undefined), []);
 });
 
 Deno.test("a view's value files count only against a disk that is short of space", async () => {
-  const { scheduler, moments } = rig();
+  const { scheduler, pinnedViews } = rig();
   const driver = new TieredDriver();
   driver.apply(put("k", "v".repeat(100)));
   driver.spill();
   // The view then names far more than the memory limit, in a file that the store no longer needs.
   driver.store.cold.liveBytes.set(99, 20 * 2 ** 30);
-  moments.keep("a", 1, driver.store, AT);
-  moments.prove("a", 1);
+  pinnedViews.keep("a", 1, driver.store, AT);
+  pinnedViews.prove("a", 1);
   driver.store.cold.liveBytes.delete(99);
   await scheduler.runFor(2000);
-  assertEquals(moments.get("a", 1)?.appliedIndex, 1);
+  assertEquals(pinnedViews.get("a", 1)?.appliedIndex, 1);
   Object.assign(driver.log, { isDiskShort: true });
   await scheduler.runFor(2000);
-  assertEquals(moments.get("a", 1), undefined);
+  assertEquals(pinnedViews.get("a", 1), undefined);
 });

@@ -3,7 +3,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { BytesReader } from "../../src/base/codec.ts";
-import { TOGETHER_HELD_MAX, TOGETHER_HOLD_MS } from "../../src/base/limits.ts";
+import { READ_MANY_HELD_MAX, READ_MANY_HOLD_MS } from "../../src/base/limits.ts";
 import { HeldReads, readAllPieces } from "../../src/node/routing/read_many.ts";
 import type { ReadManyResponse } from "../../src/node/service.ts";
 import {
@@ -75,7 +75,7 @@ Deno.test("a response in several pieces is unaffected by concurrent writes", asy
         pulls++;
         const reader = new BytesReader(body.subarray(1));
         return Promise.resolve({
-          kind: "answered",
+          kind: "responded",
           body: held.next(reader.integer(), reader.u32()),
         });
       },
@@ -104,11 +104,11 @@ Deno.test("a read restarts after a lost piece, and fails at its deadline", async
 
 Deno.test("unfetched responses are limited in number and expire", () => {
   const { ask, clock, held } = rig();
-  for (let i = 0; i < TOGETHER_HELD_MAX; i++) held.begin(ask());
+  for (let i = 0; i < READ_MANY_HELD_MAX; i++) held.begin(ask());
   const rejected = decodePiece(held.begin(ask()));
   assert(!rejected.ok);
   assertEquals([rejected.code, rejected.outcome], ["overloaded", "none"]);
-  clock.advance(TOGETHER_HOLD_MS);
+  clock.advance(READ_MANY_HOLD_MS);
   assertEquals(held.count, 0);
   const gone = decodePiece(held.next(1, 5));
   assertEquals(!gone.ok && gone.code, "unavailable");

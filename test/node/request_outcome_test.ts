@@ -9,8 +9,8 @@ import { MetaProposals } from "../../src/node/routing/meta_proposals.ts";
 const LOST = { kind: "unknown", reason: "the link broke" };
 const UNSENT = { kind: "not-sent", reason: "no link" };
 
-function answered(response) {
-  return { kind: "answered", body: encodeJsonResponse(response) };
+function responded(response) {
+  return { kind: "responded", body: encodeJsonResponse(response) };
 }
 
 /** Creates node parts whose requests to the leader end as `results` say; the last result repeats. */
@@ -38,10 +38,10 @@ Deno.test("a meta command stays unknown after a lost response, unless a retry su
     new MetaProposals(createParts(results)).propose({ kind: "setReplication", copies: 3 }, 500);
   const rejection = { ok: false, code: "conflict", detail: "a move is under way" };
   assertEquals((await propose(UNSENT)).outcome, "none");
-  assertEquals(await propose(answered(rejection)), rejection);
+  assertEquals(await propose(responded(rejection)), rejection);
   assertEquals((await propose(LOST, UNSENT)).outcome, "unknown");
-  assertEquals((await propose(LOST, answered(rejection))).outcome, "unknown");
-  assertEquals((await propose(LOST, answered({ ok: true, epoch: 2 }))).ok, true);
+  assertEquals((await propose(LOST, responded(rejection))).outcome, "unknown");
+  assertEquals((await propose(LOST, responded({ ok: true, epoch: 2 }))).ok, true);
 });
 
 Deno.test("a leadership transfer stays unknown after a lost response, unless a retry succeeds", async () => {
@@ -49,8 +49,8 @@ Deno.test("a leadership transfer stays unknown after a lost response, unless a r
   assertEquals((await transfer(UNSENT)).outcome, "none");
   assertEquals((await transfer(LOST, UNSENT)).outcome, "unknown");
   assertEquals(
-    (await transfer(LOST, answered(failure("conflict", "none", "")))).outcome,
+    (await transfer(LOST, responded(failure("conflict", "none", "")))).outcome,
     "unknown",
   );
-  assertEquals((await transfer(LOST, answered({ ok: true }))).ok, true);
+  assertEquals((await transfer(LOST, responded({ ok: true }))).ok, true);
 });

@@ -2,9 +2,9 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
-  ANSWER_STALLED_MS_MAX,
-  ANSWER_YIELDS_MS,
-  ANSWERS_WAITING_MAX,
+  RESPONSE_STALLED_MS_MAX,
+  RESPONSE_YIELDS_MS,
+  RESPONSES_WAITING_MAX,
 } from "../../src/base/limits.ts";
 import {
   type RequestClient,
@@ -36,7 +36,7 @@ function rig() {
     assert(response instanceof StreamedResponse, `${who.name} has to wait`);
     return response;
   };
-  return { scheduler, answers: responses, begin };
+  return { scheduler, responseBudget: responses, begin };
 }
 
 /** Yields chunks indefinitely. */
@@ -45,30 +45,32 @@ function* endless(): Generator<string, string> {
 }
 
 Deno.test("a client may use half of the budget, and a queued response starts when memory is freed", async () => {
-  const { answers, begin } = rig();
+  const { responseBudget, begin } = rig();
   const [a, b, c] = ["a", "b", "c"].map(client);
   const first = begin(a, 500);
-  const own = answers.begin(a, 1, 1000);
+  const own = responseBudget.begin(a, 1, 1000);
   begin(b, 300);
-  const larger = answers.begin(c, 300, 1000);
-  assertEquals(answers.sizeBytes, 800);
+  const larger = responseBudget.begin(c, 300, 1000);
+  assertEquals(responseBudget.sizeBytes, 800);
   begin(c, 200);
   first.shrink(400);
   assert(await own instanceof StreamedResponse);
   first.end();
   first.end();
   assert(await larger instanceof StreamedResponse);
-  assertEquals(answers.sizeBytes, 801);
+  assertEquals(responseBudget.sizeBytes, 801);
 });
 
 Deno.test("a reservation fails on timeout, on disconnect, and when the queue is full", async () => {
-  const { scheduler, answers, begin } = rig();
+  const { scheduler, responseBudget, begin } = rig();
   const a = client("a");
   begin(a, 500);
   const gone = client("a");
-  const waits = [answers.begin(a, 1, 1000), answers.begin(gone, 1, 5000)];
-  for (let i = waits.length; i < ANSWERS_WAITING_MAX; i++) waits.push(answers.begin(a, 1, 1000));
-  assertEquals(await answers.begin(a, 1, 1000), undefined);
+  const waits = [responseBudget.begin(a, 1, 1000), responseBudget.begin(gone, 1, 5000)];
+  for (let i = waits.length; i < RESPONSES_WAITING_MAX; i++) {
+    waits.push(responseBudget.begin(a, 1, 1000));
+  }
+  assertEquals(await responseBudget.begin(a, 1, 1000), undefined);
   await scheduler.runFor(1001);
   assertEquals(await waits[0], undefined);
   gone.leave();
@@ -76,26 +78,26 @@ Deno.test("a reservation fails on timeout, on disconnect, and when the queue is 
 });
 
 Deno.test("an unread response is aborted after a timeout, or earlier if another needs its memory", async () => {
-  const { scheduler, answers, begin } = rig();
+  const { scheduler, responseBudget, begin } = rig();
   const read = begin(client("a"), 400).stream(endless()).getReader();
   const unread = begin(client("b"), 400).stream(endless()).getReader();
   await unread.read();
-  await scheduler.runFor(ANSWER_YIELDS_MS - 10);
+  await scheduler.runFor(RESPONSE_YIELDS_MS - 10);
   await read.read();
-  const waiting = answers.begin(client("c"), 400, 2000);
-  assertEquals(answers.sizeBytes, 800);
+  const waiting = responseBudget.begin(client("c"), 400, 2000);
+  assertEquals(responseBudget.sizeBytes, 800);
   await scheduler.runFor(1500);
   assert(await waiting instanceof StreamedResponse);
   await assertRejects(() => unread.read(), Error, "is not reading");
-  await scheduler.runFor(ANSWER_STALLED_MS_MAX - 3000);
+  await scheduler.runFor(RESPONSE_STALLED_MS_MAX - 3000);
   await read.read();
-  await scheduler.runFor(ANSWER_STALLED_MS_MAX + 2000);
+  await scheduler.runFor(RESPONSE_STALLED_MS_MAX + 2000);
   await assertRejects(() => read.read(), Error, "is not reading");
-  assertEquals(answers.sizeBytes, 400);
+  assertEquals(responseBudget.sizeBytes, 400);
 });
 
 Deno.test("no more chunks are produced after the client disconnects", async () => {
-  const { answers, begin } = rig();
+  const { responseBudget, begin } = rig();
   let made = 0;
   const response = begin(client("a"), 10);
   const chunks = (function* () {
@@ -104,14 +106,14 @@ Deno.test("no more chunks are produced after the client disconnects", async () =
   const reader = response.stream(chunks).getReader();
   await reader.read();
   await reader.cancel();
-  assertEquals([made, answers.sizeBytes, response.signal.aborted], [1, 0, true]);
+  assertEquals([made, responseBudget.sizeBytes, response.signal.aborted], [1, 0, true]);
 });
 
 Deno.test("a single-chunk response is not streamed, and an error in the first chunk reaches the caller", async () => {
-  const { answers, begin } = rig();
+  const { responseBudget, begin } = rig();
   const one = { next: () => ({ done: true, value: "all" }) };
   assertEquals(await begin(client("a"), 10).body(one), "all");
   const broken = { next: () => Promise.reject(new RangeError("no")) };
   await assertRejects(() => begin(client("a"), 10).body(broken), RangeError);
-  assertEquals(answers.sizeBytes, 0);
+  assertEquals(responseBudget.sizeBytes, 0);
 });

@@ -61,12 +61,12 @@ function routed(route: () => Route, responses: (CallResult | "late")[]) {
   return { router, state };
 }
 
-const answered = (body: Uint8Array): CallResult => ({ kind: "answered", body });
+const responded = (body: Uint8Array): CallResult => ({ kind: "responded", body });
 const LOST: CallResult = { kind: "unknown", reason: "the link was lost" };
 const NOT_SENT: CallResult = { kind: "not-sent", reason: "the link is down" };
 
 Deno.test("a write that was never sent is retried", async () => {
-  const { router, state } = routed(() => REMOTE, [NOT_SENT, answered(encodeWriteResponse(DONE))]);
+  const { router, state } = routed(() => REMOTE, [NOT_SENT, responded(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
   assertEquals(state.sent, 2);
 });
@@ -85,20 +85,20 @@ Deno.test("a removed node does not forward requests", async () => {
 });
 
 Deno.test("a write that was rejected with not-leader is retried", async () => {
-  const rejection = answered(encodeWriteResponse(NOT_LEADER));
-  const { router } = routed(() => REMOTE, [rejection, answered(encodeWriteResponse(DONE))]);
+  const rejection = responded(encodeWriteResponse(NOT_LEADER));
+  const { router } = routed(() => REMOTE, [rejection, responded(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, false, OPTIONS), DONE);
 });
 
 Deno.test("a write without an idempotency key is not resent after a lost response", async () => {
-  const { router, state } = routed(() => REMOTE, [LOST, answered(encodeWriteResponse(DONE))]);
+  const { router, state } = routed(() => REMOTE, [LOST, responded(encodeWriteResponse(DONE))]);
   const response = await router.write(1, ENVELOPE, false, OPTIONS);
   assertEquals(!response.ok && [response.code, response.outcome], ["timeout", "unknown"]);
   assertEquals(state.sent, 1);
 });
 
 Deno.test("a write with an idempotency key is resent after a lost response", async () => {
-  const { router } = routed(() => REMOTE, [LOST, answered(encodeWriteResponse(DONE))]);
+  const { router } = routed(() => REMOTE, [LOST, responded(encodeWriteResponse(DONE))]);
   assertEquals(await router.write(1, ENVELOPE, true, OPTIONS), DONE);
 });
 
@@ -109,7 +109,7 @@ Deno.test("a later rejection does not override an unknown outcome", async () => 
     outcome: "none",
     detail: "full",
   });
-  const { router } = routed(() => REMOTE, [LOST, answered(full)]);
+  const { router } = routed(() => REMOTE, [LOST, responded(full)]);
   const response = await router.write(1, ENVELOPE, true, OPTIONS);
   assertEquals(!response.ok && [response.code, response.outcome], ["timeout", "unknown"]);
 });
@@ -120,7 +120,7 @@ const TABLE_FULL = {
 };
 
 Deno.test("a full idempotency table is reported as unknown after a lost attempt", async () => {
-  const full = answered(encodeWriteResponse(TABLE_FULL));
+  const full = responded(encodeWriteResponse(TABLE_FULL));
   const first = routed(() => REMOTE, [NOT_SENT, full]);
   assertEquals(await first.router.write(1, ENVELOPE, true, OPTIONS), TABLE_FULL);
   const retried = routed(() => REMOTE, [LOST, full]);
@@ -130,7 +130,7 @@ Deno.test("a full idempotency table is reported as unknown after a lost attempt"
 Deno.test("rejected members of a resent batch are reported as unknown", async () => {
   const members = [DONE, NOT_LEADER, TABLE_FULL];
   const body = encodeBatchResponse({ ok: true, count: 3, at: (index) => members[index] });
-  const { router } = routed(() => REMOTE, [LOST, answered(body)]);
+  const { router } = routed(() => REMOTE, [LOST, responded(body)]);
   const response = await router.writeMany(1, ENVELOPE, 3, true, OPTIONS);
   assertEquals(response.at(0), DONE);
   assertEquals([response.at(1).outcome, response.at(2).outcome], ["unknown", "unknown"]);
@@ -151,7 +151,7 @@ Deno.test("a read is retried after a lost response, and never has an unknown out
     timeMs: 0,
     record: undefined,
   });
-  const { router } = routed(() => REMOTE, [LOST, answered(read)]);
+  const { router } = routed(() => REMOTE, [LOST, responded(read)]);
   const response = await router.read(RECORD, 1, "k", OPTIONS);
   assertEquals(response.ok && response.appliedIndex, 3);
   const late = routed(() => REMOTE, ["late"]);

@@ -25,11 +25,11 @@ function rig() {
     appliedTerm: 1,
     appliedIndex: 0,
     core: { lastIndex: 0 },
-    read: (_, settle) => settle("ready"),
-    propose: (data, _, settle) =>
+    read: (_, done) => done("ready"),
+    propose: (data, _, done) =>
       scheduler.schedule(1, () => {
         const index = ++replica.appliedIndex;
-        settle({ kind: "applied", result: machine.apply(index, 1, data, true), index });
+        done({ kind: "applied", result: machine.apply(index, 1, data, true), index });
       }),
   };
   const views = new PinnedViews(clock);
@@ -50,10 +50,10 @@ function rig() {
     responses[name] = response;
     told.push(response.ok ? name : `${name} ${response.code}`);
   };
-  const send = (command, settle, waits = false) => {
+  const send = (command, done, waits = false) => {
     const envelope = encodeEnvelope({ timeMs: 0, command });
     if (waits) allowLockWait(envelope);
-    partition.write(envelope, 1e6, settle);
+    partition.write(envelope, 1e6, done);
   };
   const attempt = (node) => ({ node, boot: 1, number: 1 });
   const txn = (keys) => {

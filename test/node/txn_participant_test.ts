@@ -25,14 +25,14 @@ function rig() {
     queue: new TxnLockQueue(clock, driver.store),
     store: driver.store,
     gate: new TxnLockGate(replica, driver.store),
-    standstill: barrier,
+    barrier,
     refusal: () => undefined,
-    propose: (envelope, _, settle) => {
+    propose: (envelope, _, done) => {
       stampEnvelope(envelope, scheduler.nowMs);
       const result = driver.store.apply(++driver.index, envelope, driver.term);
-      settle({ kind: "applied", index: 1, result });
+      done({ kind: "applied", index: 1, result });
     },
-    answerOf: (applied) =>
+    toResponse: (applied) =>
       applied.result.kind === "busy"
         ? busy(applied.result.keys)
         : { ok: true, partition: 1, applied },
@@ -74,7 +74,7 @@ function rig() {
     });
     return reported;
   };
-  return { scheduler, standstill: barrier, driver, vote, voteOnAbsence, settle, told: reported };
+  return { scheduler, barrier, driver, vote, voteOnAbsence, settle, told: reported };
 }
 
 Deno.test("an older transaction waits until the younger lock holder is resolved", async () => {
@@ -117,8 +117,8 @@ Deno.test("a waiter gives up before recovery would start, and then releases its 
 });
 
 Deno.test("a prepare is rejected while the write barrier is up", () => {
-  const { standstill, vote, told } = rig();
-  standstill.isActive = true;
+  const { barrier, vote, told } = rig();
+  barrier.isActive = true;
   vote("old", 1000, "x");
   assertEquals(told, ["old: busy "]);
 });

@@ -18,11 +18,11 @@ function rig() {
   );
   const responses: boolean[] = [];
   const begin = (id: string) => barrier.begin(id, 100, (isStill) => responses.push(isStill));
-  return { scheduler, replica, transactions, standstill: barrier, answers: responses, begin };
+  return { scheduler, replica, transactions, barrier, responses, begin };
 }
 
 Deno.test("a partition is drained once all proposals are applied and no transaction is prepared", async () => {
-  const { scheduler, replica, transactions, answers, begin } = rig();
+  const { scheduler, replica, transactions, responses, begin } = rig();
   replica.core.lastIndex = 6;
   replica.pendingProposals = 1;
   transactions.preparedCount = 1;
@@ -32,41 +32,41 @@ Deno.test("a partition is drained once all proposals are applied and no transact
   await scheduler.runFor(10);
   replica.appliedIndex = 6;
   await scheduler.runFor(10);
-  assertEquals(answers, []);
+  assertEquals(responses, []);
   transactions.preparedCount = 0;
   await scheduler.runFor(10);
-  assertEquals(answers, [true]);
+  assertEquals(responses, [true]);
 });
 
 Deno.test("queued writes run in order when the barrier is lowered or times out", async () => {
-  const { scheduler, transactions, standstill, answers, begin } = rig();
+  const { scheduler, transactions, barrier, responses, begin } = rig();
   const written: number[] = [];
   begin("a");
-  standstill.enqueue(() => written.push(1));
-  standstill.enqueue(() => written.push(2));
-  standstill.end("b");
-  assertEquals([answers, written], [[true], []]);
-  standstill.end("a");
-  assertEquals([standstill.isActive, written], [false, [1, 2]]);
+  barrier.enqueue(() => written.push(1));
+  barrier.enqueue(() => written.push(2));
+  barrier.end("b");
+  assertEquals([responses, written], [[true], []]);
+  barrier.end("a");
+  assertEquals([barrier.isActive, written], [false, [1, 2]]);
   await scheduler.runFor(60);
   transactions.preparedCount = 1;
   begin("c");
-  standstill.enqueue(() => written.push(3));
+  barrier.enqueue(() => written.push(3));
   await scheduler.runFor(99);
   assertEquals(written, [1, 2]);
   await scheduler.runFor(5);
-  assertEquals([answers, standstill.isActive, written], [[true, false], false, [1, 2, 3]]);
+  assertEquals([responses, barrier.isActive, written], [[true, false], false, [1, 2, 3]]);
 });
 
 Deno.test("only one barrier is up at a time, with a cooldown between barriers", async () => {
-  const { scheduler, standstill, answers, begin } = rig();
+  const { scheduler, barrier, responses, begin } = rig();
   begin("a");
   begin("b");
-  assertEquals(answers, [true, false]);
-  standstill.end("a");
+  assertEquals(responses, [true, false]);
+  barrier.end("a");
   begin("c");
-  assertEquals(answers, [true, false, false]);
+  assertEquals(responses, [true, false, false]);
   await scheduler.runFor(60);
   begin("d");
-  assertEquals(answers, [true, false, false, true]);
+  assertEquals(responses, [true, false, false, true]);
 });

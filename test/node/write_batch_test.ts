@@ -16,7 +16,7 @@ function put(key, idempotency) {
 }
 
 /** Returns a successful response that is identified by `index`. */
-function answered(index) {
+function responded(index) {
   const applied = { result: { kind: "put", created: true, revision: index }, appliedIndex: index };
   return { ok: true, partition: 1, applied: { ...applied, replayed: false } };
 }
@@ -48,7 +48,7 @@ class Rig {
           levelOf: () => this.level,
           write: ({ key }) => {
             this.singles.push(key);
-            return Promise.resolve(answered(this.singles.length));
+            return Promise.resolve(responded(this.singles.length));
           },
         },
         router: {
@@ -57,7 +57,7 @@ class Rig {
             const change = new ChangeCursor(bytes);
             while (change.next()) own.push(decodeEnvelope(change.envelope).command.key);
             this.runs.push({ partition, keys: own, isRepeatable });
-            const done = { ok: true, count, at: (place) => answered(100 * partition + place) };
+            const done = { ok: true, count, at: (place) => responded(100 * partition + place) };
             const locked = own.filter((key) => this.locked.includes(key));
             if (failFastOnLock && locked.length > 0) return Promise.resolve(busy(locked));
             return Promise.resolve(this.outcome ?? done);
@@ -115,7 +115,7 @@ Deno.test("writes are sent individually below the feature level and while memory
 Deno.test("writes of a batch that were rejected with not-leader are retried individually", async () => {
   const rig = new Rig();
   const responses = [
-    answered(100),
+    responded(100),
     failure("not-leader", "none", ""),
     failure("timeout", "unknown", ""),
   ];
@@ -146,12 +146,12 @@ function proposed() {
     shares: true,
     deadlineMs: 0,
     store: { timeMs: 5 },
-    settle: (response) => reported.push(response),
+    done: (response) => reported.push(response),
   });
   return { proposal, told: reported };
 }
 
-const APPLIED = { at: (place) => answered(10 + place).applied };
+const APPLIED = { at: (place) => responded(10 + place).applied };
 
 Deno.test("a batch that spans two entries gets one response with a result per write", () => {
   const { proposal, told } = proposed();

@@ -32,7 +32,7 @@ interface Replica {
   /** The running replica, or null while it is crashed. */
   raw: RawNode | null;
   /** Incarnation number, incremented on each start. */
-  life: number;
+  incarnation: number;
   durableTerm: number;
   machine: Machine;
   appendWork: Message[];
@@ -100,7 +100,7 @@ export class RandomGroup {
         id,
         disk,
         raw: null,
-        life: 0,
+        incarnation: 0,
         durableTerm: disk.initialState().hardState.term,
         machine: { index: 0, term: 0, hash: 0, confState },
         appendWork: [],
@@ -227,7 +227,7 @@ export class RandomGroup {
       applied: replica.machine.index,
     });
     assertEquals(replica.raw.term, replica.durableTerm, "a replica starts with its durable term");
-    replica.life++;
+    replica.incarnation++;
   }
 
   #crash(replica: Replica): void {
@@ -398,8 +398,8 @@ export class RandomGroup {
     raw.proposeConfChange(change);
   }
 
-  #observe({ id, life, raw, disk }: Replica): void {
-    if (raw !== null) this.#checks.observe({ id, life, raw, disk });
+  #observe({ id, incarnation, raw, disk }: Replica): void {
+    if (raw !== null) this.#checks.observe({ id, incarnation, raw, disk });
   }
 
   #checkLogMatching(): void {

@@ -13,7 +13,7 @@ import {
 /** One run of a replica, from start to crash. */
 export interface Incarnation {
   readonly id: number;
-  readonly life: number;
+  readonly incarnation: number;
   readonly raw: RawNode;
   readonly disk: MemoryStorage;
 }
@@ -44,9 +44,9 @@ export class SafetyChecks {
 
   /** Checks a replica's current state. Call this whenever the replica may have changed. */
   observe(replica: Incarnation): void {
-    const { id, life, raw, disk } = replica;
+    const { id, incarnation, raw, disk } = replica;
     if (raw.role === Role.Leader) {
-      const leader = `replica ${id}, incarnation ${life}`;
+      const leader = `replica ${id}, incarnation ${incarnation}`;
       const known = this.#leaders.get(raw.term);
       if (known === undefined) {
         this.#leaders.set(raw.term, leader);

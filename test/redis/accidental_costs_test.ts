@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { crc32, zstdCompressSync } from "node:zlib";
 import { latin1FromBytes } from "../../src/base/bytes.ts";
-import { readValue } from "../../src/redis/structures/accessor.ts";
+import { readValue } from "../../src/redis/collections/accessor.ts";
 import { withBudget } from "../../src/redis_data/budget.ts";
 import { replies } from "./client.ts";
 import { TestRedisServer } from "./harness.ts";

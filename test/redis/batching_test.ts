@@ -131,15 +131,15 @@ Deno.test("a slightly lagging replica returns the leader's results without retry
   const { store, write, applied } = node;
   const keys = ["n", "list", "hash"];
   const partition = node.partitionOf("n");
-  const look = () => {
+  const read = () => {
     const state = applied.call(node, partition)!;
     return { ...state, records: new Map(keys.map((key) => [key, store.get(key)])) };
   };
-  let late = look();
+  let late = read();
   node.applied = () => ({ ...late, get: (key) => late.records.get(key) });
   node.write = async function (...call) {
     const result = await write.apply(node, call);
-    const now = look();
+    const now = read();
     setTimeout(() => late = now, 3);
     return result;
   };
@@ -160,7 +160,7 @@ Deno.test("a batch that exceeds its time limit is split", async () => {
   await Promise.all(Array.from({ length: 9 }, (_, i) => {
     const bytes = new Uint8Array([0x30 + i]);
     const operation = { kind: "append", key: "a", bytes, contentType: "text/plain" } as const;
-    return test.door.draft(caller, test.node.partitionOf("a"), {
+    return test.door.speculate(caller, test.node.partitionOf("a"), {
       keys: ["a"],
       execute: (dryRun) => {
         clock.nowMs += REDIS_TRY_MS_MAX / 3 + 1;
@@ -185,9 +185,9 @@ for (const [place, isLeader] of PLACES) {
       [["INCRBY", "locked", 2]],
       [["EVAL", "return redis.call('STRLEN', 'lock' .. 'ed')", 0]],
     ];
-    let answered = 0;
+    let responded = 0;
     const waiting = wanting.map((commands, i) =>
-      clients[i].pipeline(commands).finally(() => answered++)
+      clients[i].pipeline(commands).finally(() => responded++)
     );
     const others = [
       [["INCR", "free"]],
@@ -197,7 +197,7 @@ for (const [place, isLeader] of PLACES) {
     ];
     const replies = await Promise.all(others.map((one, i) => clients[i + 4].pipeline(one)));
     assertEquals([replies[0], replies[2], replies[3]], [[2], [2, "OK"], ["OK", 1]]);
-    assertEquals(answered, 0);
+    assertEquals(responded, 0);
     assertEquals(
       await clients[4].call("EXISTS", "after"),
       0,

@@ -163,14 +163,14 @@ Deno.test("an internal error in one command does not fail the rest of its batch"
   await using test = await TestRedisServer.openUnhurried();
   const client = await test.client();
   const [caller] = [...test.door.clients()];
-  const draft = (tryOut: () => string) =>
-    test.door.draft(caller, test.node.partitionOf("a"), { keys: ["a"], execute: tryOut });
+  const speculation = (tryOut: () => string) =>
+    test.door.speculate(caller, test.node.partitionOf("a"), { keys: ["a"], execute: tryOut });
   const outcomes = await Promise.all([
-    draft(() => "before"),
-    draft(() => {
+    speculation(() => "before"),
+    speculation(() => {
       throw new TypeError("unforeseen");
     }),
-    draft(() => "after"),
+    speculation(() => "after"),
     client.call("HSET", "a", "b", "c"),
   ]);
   assertEquals(outcomes, [

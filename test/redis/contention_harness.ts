@@ -74,7 +74,7 @@ export class Follower implements AsyncDisposable {
           return typeof value === "function" ? value.bind(node) : value;
         },
       }),
-      errands: {
+      forwarder: {
         ask: (_, request) => {
           follower.sentCount++;
           return follower.transport(async () => (
@@ -121,8 +121,8 @@ export class CrossPartitionTap {
 
   constructor({ node, door }: TestRedisServer) {
     const [read, commit] = [node.readSnapshot.bind(node), node.transactCrossPartition.bind(node)];
-    const draft = door.draft.bind(door);
-    door.draft = (...all) => (this.submittedCount++, draft(...all));
+    const speculation = door.speculate.bind(door);
+    door.speculate = (...all) => (this.submittedCount++, speculation(...all));
     node.readSnapshot = async (keys, options) => {
       this.reads.push(keys);
       return await this.beforeRead?.(keys) ?? await read(keys, options);

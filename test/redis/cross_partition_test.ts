@@ -51,8 +51,8 @@ Deno.test("a cross-partition transaction commits, or aborts if a watched key has
   await other.call("SET", "far", 5);
   assertEquals((await client.pipeline(transfer)).at(-1), null);
   assertEquals(await client.call("MGET", "a", "far"), ["7", "5"]);
-  const looks = [["MULTI"], ["GET", "a"], ["GET", "far"], ["EXEC"]];
-  assertEquals((await client.pipeline(looks)).at(-1), ["7", "5"]);
+  const reads = [["MULTI"], ["GET", "a"], ["GET", "far"], ["EXEC"]];
+  assertEquals((await client.pipeline(reads)).at(-1), ["7", "5"]);
   const mixed = [["MULTI"], ["HSET", "h", "f", 1], ["INCR", "far"], ["HLEN", "h"], ["EXEC"]];
   assertEquals((await client.pipeline(mixed)).at(-1), [1, 6, 1]);
 });

@@ -72,7 +72,7 @@ export class TestRedisServer implements AsyncDisposable {
       log,
       network: this.network,
       broadcast: { ask: () => Promise.resolve([]), listen: () => {} },
-      errands: { ask: () => Promise.resolve(failureOf("no-leader")), listen: () => {} },
+      forwarder: { ask: () => Promise.resolve(failureOf("no-leader")), listen: () => {} },
       access: OPEN_ACCESS,
       requestTimeoutMs: 1000,
       memoryBytes: () => 1,

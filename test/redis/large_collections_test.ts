@@ -329,7 +329,7 @@ Deno.test("a script renames and modifies a large collection atomically", async (
 async function openLeaderAndProxy(): Promise<{ here: TestRedisServer; far: TestRedisServer }> {
   let doAll: (request: Uint8Array) => Promise<Uint8Array>;
   const here = await opened(100, {
-    errands: {
+    forwarder: {
       ask: () => Promise.reject(new Error("the leader must not forward")),
       listen: (listener) => doAll = listener,
     },
@@ -345,7 +345,7 @@ async function openLeaderAndProxy(): Promise<{ here: TestRedisServer; far: TestR
   const far = await TestRedisServer.open({
     service,
     random: new SeededRandom(2),
-    errands: {
+    forwarder: {
       ask: async (_, request) => ({ ok: true, bytes: await doAll(request) }),
       listen: () => {},
     },

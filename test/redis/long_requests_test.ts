@@ -155,7 +155,7 @@ Deno.test("a long reader beside constant writers runs on a snapshot, and reserve
     ${LINGER} ${LINGER} ${LINGER} return redis.call('LLEN', 'far') - n`;
   assertEquals(await runner.call("EVAL", script, 2, "n", "far"), 0);
   assert(runs <= 3, `${runs} runs`);
-  assertEquals([reserved, test.node.moments.pinned], [[], []]);
+  assertEquals([reserved, test.node.pinnedViews.pinned], [[], []]);
 });
 
 Deno.test("a long script reserves after a conflict, and shares the keys that it only reads", async () => {

@@ -5,7 +5,7 @@ import { COMMAND_TABLE } from "../../src/redis/commands/table.ts";
 import { checkReplySizeInSlices, LongSlices } from "../../src/redis/execution/slices.ts";
 import { withStepBudget } from "../../src/redis_data/budget.ts";
 import { openLargeCollection } from "../../src/redis_data/codec.ts";
-import { MeteredDraft } from "../../src/redis_data/large_collections.ts";
+import { MeteredEditBuilder } from "../../src/redis_data/large_collections.ts";
 import { measureReply } from "../../src/redis_data/resp/reply_encoder.ts";
 import { Stream } from "../../src/redis_data/stream.ts";
 import { ConsumerGroup } from "../../src/redis_data/stream_group.ts";
@@ -15,10 +15,10 @@ const FAT = "x".repeat(1024 ** 2);
 const FAT_COUNT = 24;
 
 /** Runs a command on one collection. Returns its reply, its pauses and its largest step's bytes. */
-function run(structure, ...words) {
+function run(collection, ...words) {
   const context = { random: new SeededRandom(1) };
   const access = COMMAND_TABLE.named(words[0]).edit({ words, context });
-  const steps = access.run({ find: () => structure, changed() {} }, 0);
+  const steps = access.run({ find: () => collection, changed() {} }, 0);
   let stepBytes = 0;
   for (let pauses = 0;; pauses++) {
     const copied = { bytes: 0 };
@@ -29,9 +29,9 @@ function run(structure, ...words) {
 }
 
 function fat(kind, add) {
-  const structure = openLargeCollection(kind, new MeteredDraft());
-  for (let i = 0; i < FAT_COUNT; i++) add(structure, i);
-  return structure;
+  const collection = openLargeCollection(kind, new MeteredEditBuilder());
+  for (let i = 0; i < FAT_COUNT; i++) add(collection, i);
+  return collection;
 }
 
 const fatList = () => fat("list", (list) => list.splice(0, 0, FAT));

@@ -79,10 +79,10 @@ Deno.test("pipelined scripts fetch their undeclared keys in one batch", async ()
   const client = await test.client();
   const numbers = Array.from({ length: 20 }, (_, i) => i);
   await client.pipeline(numbers.map((i) => ["MSET", `a${i}`, `b${i}`, `b${i}`, `c${i}`]));
-  let looks = 0;
+  let reads = 0;
   const { readMany } = test.node;
   test.node.readMany = (...call) => {
-    looks++;
+    reads++;
     return readMany.apply(test.node, call);
   };
   const script = `return redis.call("get", redis.call("get", KEYS[1]))`;
@@ -90,7 +90,7 @@ Deno.test("pipelined scripts fetch their undeclared keys in one batch", async ()
     await client.pipeline(numbers.map((i) => ["EVAL", script, 1, `a${i}`])),
     numbers.map((i) => `c${i}`),
   );
-  assertEquals(looks, 2);
+  assertEquals(reads, 2);
 });
 
 Deno.test("a script that loops forever or exhausts memory is aborted without effect", async () => {

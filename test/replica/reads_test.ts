@@ -101,8 +101,8 @@ Deno.test("reads are served when the round-trip time exceeds the retry interval"
   for (let nowMs = 0; doneMs === 0 && nowMs < 5000; nowMs += 10) {
     const context = round(reads, nowMs);
     if (context !== 0) rounds.push({ context, atMs: nowMs });
-    const answered = rounds.filter(({ atMs }) => nowMs - atMs === roundTripMs);
-    for (const { context } of answered) reads.confirmed(context, 1, 1);
+    const responded = rounds.filter(({ atMs }) => nowMs - atMs === roundTripMs);
+    for (const { context } of responded) reads.confirmed(context, 1, 1);
     if (outcomes.length > 0) doneMs = nowMs;
   }
   assertEquals(doneMs, roundTripMs);

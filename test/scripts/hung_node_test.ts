@@ -64,7 +64,7 @@ Deno.test({
     const socket = Deno.listenDatagram({ transport: "unixpacket", path });
     const log = { log: (_, message) => assert(false, message), with: () => log };
     // The second iteration must cope with the socket file left by the first.
-    for (let life = 0; life < 2; life++) {
+    for (let process = 0; process < 2; process++) {
       const end = startWatchdog(path, folder, log);
       const [sign] = await socket.receive();
       assertEquals(new TextDecoder().decode(sign), "WATCHDOG_USEC=10000000\nWATCHDOG=1");

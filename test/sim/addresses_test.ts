@@ -13,7 +13,7 @@ function at(host: string) {
 async function assertFound(cluster: IdleCluster, what: string): Promise<void> {
   await cluster.until(what, LIMIT_MS, () =>
     cluster.nodes.every((node) => {
-      if (!(node.life?.running?.node.api.ready().ready ?? false)) return false;
+      if (!(node.process?.running?.node.api.ready().ready ?? false)) return false;
       return cluster.view(node).members.every(({ name, peer, reachable }) =>
         reachable && peer === cluster.nodes.find((other) => other.name === name)!.config.peer
       );
@@ -123,10 +123,10 @@ for (const isHome of [false, true]) {
         copy.reconfigure({ peer: original.config.peer });
       }
       copy.copyDisk(original);
-      const isReady = () => copy.life?.running?.node.api.ready().ready ?? false;
+      const isReady = () => copy.process?.running?.node.api.ready().ready ?? false;
       await cluster.until("the copy replaces the original", LIMIT_MS, isReady);
       assertEquals(
-        original.life !== undefined,
+        original.process !== undefined,
         true,
         "the original keeps running while it is isolated",
       );
@@ -138,7 +138,7 @@ for (const isHome of [false, true]) {
         cluster.failures.pop()!,
         /^n2: a newer process is running as this node/,
       );
-      assertEquals([original.life, cluster.failures.length], [undefined, 0]);
+      assertEquals([original.process, cluster.failures.length], [undefined, 0]);
       await cluster.until("the copy is ready", LIMIT_MS, isReady);
       const response = await cluster.fetch(copy, "/key/a", { method: "PUT", body: "1" });
       assertEquals(response.ok, true);
@@ -168,12 +168,12 @@ Deno.test("a copy of a data directory starts only after the original node has ex
       await cluster.until("the copy exits", 5000, () => cluster.failures.length > 0);
     });
     assertMatch(cluster.failures.pop()!, /another process at n2:1 is running as this node/);
-    assertEquals(copy.life, undefined);
-    assertEquals(original.life?.running?.node.api.ready().ready, true);
+    assertEquals(copy.process, undefined);
+    assertEquals(original.process?.running?.node.api.ready().ready, true);
     original.crash();
     copy.copyDisk(original);
     copy.start();
-    const isReady = () => copy.life?.running?.node.api.ready().ready ?? false;
+    const isReady = () => copy.process?.running?.node.api.ready().ready ?? false;
     await cluster.until("the copy replaces the original", LIMIT_MS, isReady);
     assertEquals(cluster.view(copy).members.length, 3);
   });

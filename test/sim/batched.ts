@@ -50,8 +50,8 @@ export function wrapInBatch(plan: PlannedCall, random: SeededRandom): Batched | 
   return {
     call: { method: "POST", path: "/batch", headers, body: text },
     attemptOf: (attempt) => {
-      if (attempt.kind !== "decided" || attempt.answer.status !== 200) return attempt;
-      return parseBatchResult(JSON.parse(attempt.answer.body).results[place]);
+      if (attempt.kind !== "decided" || attempt.response.status !== 200) return attempt;
+      return parseBatchResult(JSON.parse(attempt.response.body).results[place]);
     },
   };
 }
@@ -64,5 +64,5 @@ function parseBatchResult(result: Result): Attempt {
   if (partition !== undefined) headers.set("pontoon-partition", String(partition));
   if (applied !== undefined) headers.set("pontoon-applied", String(applied));
   const response: HttpResponse = { status, headers, body: JSON.stringify(problem ?? result) };
-  return { kind: "decided", answer: response };
+  return { kind: "decided", response };
 }

@@ -9,7 +9,7 @@
 import type { PartitionId } from "../../src/base/ids.ts";
 import { READABLE_LEVEL } from "../../src/base/levels.ts";
 import { bytesFromLatin1 } from "../../src/base/bytes.ts";
-import type { CallResponse as ClientAnswer } from "../../src/client/calls/retry_policy.ts";
+import type { CallResponse as ClientResponse } from "../../src/client/calls/retry_policy.ts";
 import { decodeError } from "../../src/client/calls/retry_policy.ts";
 import { AgeClock } from "../../src/client/cache/cache_state.ts";
 import { CacheRegistry } from "../../src/client/cache/registry.ts";
@@ -51,13 +51,13 @@ export class CacheWorkload {
   }
 
   start(): void {
-    const { copiers = 0 } = this.#host.options;
-    for (let i = 0; i < copiers; i++) {
+    const { cacheClients = 0 } = this.#host.options;
+    for (let i = 0; i < cacheClients; i++) {
       const random = this.#random.stream(`${i}`);
-      const copier = new CacheClient(this.#host, random, i % 2 === 1, () => this.#isStopped);
-      this.#begin(() => copier.live());
+      const client = new CacheClient(this.#host, random, i % 2 === 1, () => this.#isStopped);
+      this.#begin(() => client.live());
     }
-    if (copiers > 0) this.#begin(() => this.#runWriter());
+    if (cacheClients > 0) this.#begin(() => this.#runWriter());
   }
 
   /** Stops the readers and the writer. */
@@ -185,14 +185,14 @@ class CacheClient {
 
   /** Returns stubs for the SDK components that connect a cache to the cluster. */
   #parts(ages: AgeClock): CacheDeps | undefined {
-    const topology = this.#host.nodes.map(({ life }) => life?.running?.node.topology)
+    const topology = this.#host.nodes.map(({ process }) => process?.running?.node.topology)
       .find((one) => one?.isKnown);
     if (topology === undefined) return undefined;
     this.#partitionOf = (key) => topology.partitionOf(key);
     return {
       ages,
       hooks: {},
-      alarms: { sleep: (ms: number) => this.#http.pause(ms) },
+      deadlines: { sleep: (ms: number) => this.#http.pause(ms) },
       caller: {
         routing: {
           partitionOf: this.#partitionOf,
@@ -205,7 +205,7 @@ class CacheClient {
     } as unknown as CacheDeps;
   }
 
-  async #call(target: string): Promise<ClientAnswer> {
+  async #call(target: string): Promise<ClientResponse> {
     const lost = (reason: string) =>
       new PontoonError(reason, { code: "connection", outcome: "none", retryable: true });
     const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
@@ -216,10 +216,10 @@ class CacheClient {
       headers: { "pontoon-timeout-ms": this.#random.pick(["200", "1500"]) },
     });
     const { trace, scheduler } = this.#host;
-    const reported = attempt.kind === "decided" ? attempt.answer.body : attempt.reason;
+    const reported = attempt.kind === "decided" ? attempt.response.body : attempt.reason;
     trace.note(scheduler.nowMs, "copier", `${target} ${node.name} -> ${reported.slice(-200)}`);
     if (attempt.kind !== "decided") throw lost(attempt.reason);
-    const { status, headers, body } = attempt.answer;
+    const { status, headers, body } = attempt.response;
     const isPoll = target.startsWith("/watch");
     const text = isPoll && this.#random.chance(CUT_CHANCE)
       ? body.slice(0, this.#random.int(body.length))

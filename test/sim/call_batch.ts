@@ -42,8 +42,8 @@ export function wrapInCallBatch(
       body: text,
     },
     attemptOf: (attempt) => {
-      if (attempt.kind !== "decided" || attempt.answer.status !== 200) return attempt;
-      const responses = attempt.answer.body.trimEnd().split("\n")
+      if (attempt.kind !== "decided" || attempt.response.status !== 200) return attempt;
+      const responses = attempt.response.body.trimEnd().split("\n")
         .flatMap((line) => JSON.parse(line).answers);
       const mine = responses.find(([at]) => at === place);
       return mine === undefined
@@ -63,5 +63,5 @@ function parseCallResult(
   if (status === 504 || status === 500) return { kind: "unknown", reason: `calls: ${status}` };
   const headers = new Headers({ "pontoon-applied": String(applied) });
   const response: HttpResponse = { status, headers, body: JSON.stringify(document) };
-  return { kind: "decided", answer: response };
+  return { kind: "decided", response };
 }

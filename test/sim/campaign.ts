@@ -28,7 +28,7 @@ export interface CampaignState {
   /** Number of seeds in which a request or an entry read a value file. */
   coldSeeds?: number;
   /** Number of uses of each excuse and waiver. */
-  tally?: Tally;
+  stats?: Tally;
   readonly failures: { readonly seed: number; readonly invariant: string }[];
   /** Number of seeds that reached each probe, for `deno task sim:reach`. */
   reached?: Record<string, number>;
@@ -134,7 +134,7 @@ export async function runCampaign(
     state.operations += result.operations + result.unknown;
     state.unknown += result.unknown;
     if (result.undecided) state.undecided++;
-    addTally(state.tally ??= {}, result.tally ?? {});
+    addTally(state.stats ??= {}, result.stats ?? {});
     if (result.coldReads) state.coldSeeds = (state.coldSeeds ?? 0) + 1;
     for (const name of result.reached ?? []) {
       state.reached ??= {};
@@ -158,7 +158,7 @@ export async function runCampaign(
     if (state.failures.length - earlierFailures >= options.failuresMax) break;
   }
   save(state, options.out);
-  for (const line of formatTally(state.tally ?? {})) console.log(line);
+  for (const line of formatTally(state.stats ?? {})) console.log(line);
   if (options.stopped()) {
     const done = state.nextSeed - state.firstSeed;
     console.log(

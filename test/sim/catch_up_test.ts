@@ -26,7 +26,7 @@ function write(cluster: IdleCluster, node: SimNode, isOver: () => boolean): void
   let count = 0;
   const next = () => {
     if (isOver()) return;
-    const { incarnation, handler } = node.life!;
+    const { incarnation, handler } = node.process!;
     incarnation.run(() => {
       handler!(
         new Request(`http://localhost/key/k${count++ % KEYS}`, { method: "PUT", body: VALUE }),
@@ -84,10 +84,10 @@ function withLoadedCluster(
     let isOver = false;
     const next = (count: number) => {
       if (isOver) return;
-      const life = findLeader(cluster)?.life;
+      const process = findLeader(cluster)?.process;
       const init = { method: "PUT", body: random.bytes(5000) };
-      life?.incarnation.run(() => {
-        life.handler!(new Request(`http://localhost/key/k${count % KEYS}`, init));
+      process?.incarnation.run(() => {
+        process.handler!(new Request(`http://localhost/key/k${count % KEYS}`, init));
       });
       cluster.scheduler.schedule(20, () => next(count + 1));
     };

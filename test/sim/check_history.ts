@@ -49,10 +49,10 @@ export interface RunConditions {
 export function checkHistory(
   calls: readonly RecordedCall[],
   circumstances: RunConditions,
-  sights: ReaderObservations = NOTHING_SEEN,
+  observations: ReaderObservations = NOTHING_SEEN,
 ): CheckResult {
   try {
-    return checkHistories(calls, circumstances, sights);
+    return checkHistories(calls, circumstances, observations);
   } catch (error) {
     if (!(error instanceof HistoryError)) throw error;
     const failure = { invariant: "answers make sense", message: error.message };
@@ -63,11 +63,11 @@ export function checkHistory(
 function checkHistories(
   calls: readonly RecordedCall[],
   circumstances: RunConditions,
-  sights: ReaderObservations,
+  observations: ReaderObservations,
 ): CheckResult {
   const own = calls.filter(({ history }) => history === "kv")
     .map(({ operation }) => operation as KvOperation);
-  const single = [...own, ...collectReads(sights, calls)];
+  const single = [...own, ...collectReads(observations, calls)];
   const options = { stepsMax: CHECK_STEPS_MAX, allowEmpty: true };
   const verdict = checkApplied(single, kv(), options);
   if (verdict.verdict === "illegal") return illegal(single, verdict);
@@ -84,7 +84,7 @@ function checkHistories(
   if (message !== undefined) {
     return { failure: { invariant: "expiry in time", message }, undecided };
   }
-  return { failure: findReaderViolation(sights, calls), undecided };
+  return { failure: findReaderViolation(observations, calls), undecided };
 }
 
 function illegal(

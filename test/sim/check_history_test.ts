@@ -16,7 +16,7 @@ function calls(
     callMs,
     returnMs: output === null ? undefined : callMs + 10,
     ttlMs,
-    answeredBy: undefined,
+    respondedBy: undefined,
     operation: {
       process: i,
       call: 2 * i,

@@ -60,7 +60,7 @@ function keyOf({ operation }: RecordedCall): string {
 function collectPartitions(calls: readonly RecordedCall[]): Map<string, number> {
   const partitions = new Map<string, number>();
   for (const call of singleCalls(calls)) {
-    if (call.answeredBy !== undefined) partitions.set(keyOf(call), call.answeredBy);
+    if (call.respondedBy !== undefined) partitions.set(keyOf(call), call.respondedBy);
   }
   return partitions;
 }
@@ -107,19 +107,19 @@ export function collectReads(
 
 /** Returns the first violation that the linearizability check does not cover, if there is one. */
 export function findReaderViolation(
-  sights: ReaderObservations,
+  observations: ReaderObservations,
   calls: readonly RecordedCall[],
 ): ReaderViolation | undefined {
-  for (const page of sights.pages) {
+  for (const page of observations.pages) {
     const message = checkPage(page);
     if (message !== undefined) return { invariant: "a scan is in order", message };
   }
   const changes = collectChanges(calls);
-  for (const read of sights.stale) {
+  for (const read of observations.stale) {
     const violation = checkStaleRead(read, changes);
     if (violation !== undefined) return violation;
   }
-  return checkWatchers(sights, calls);
+  return checkWatchers(observations, calls);
 }
 
 // -------------------------------------------------------------------------------------------- scans
@@ -169,7 +169,7 @@ function collectChanges(calls: readonly RecordedCall[]): Map<string, KeyChanges>
     if (call.returnMs === undefined || revision === undefined) continue;
     if (status !== 200 && status !== 201) continue;
     const value = input.f === "delete" ? undefined : String(input.value);
-    changes.decided.push({ partition: call.answeredBy, revision, returnMs: call.returnMs, value });
+    changes.decided.push({ partition: call.respondedBy, revision, returnMs: call.returnMs, value });
   }
   for (const { decided } of byKey.values()) decided.sort((a, b) => a.revision - b.revision);
   return byKey;

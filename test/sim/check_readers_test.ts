@@ -18,7 +18,7 @@ function writes(...steps: readonly [revision: number, input: KvInput][]): Record
     callMs: 100 * i,
     returnMs: 100 * i + 10,
     ttlMs: undefined,
-    answeredBy: PARTITION,
+    respondedBy: PARTITION,
     operation: {
       process: i,
       call: 10 * i,
@@ -33,8 +33,8 @@ function writes(...steps: readonly [revision: number, input: KvInput][]): Record
 const put = (key: string, value: string): KvInput => ({ f: "put", key, value });
 const TWO_KEYS = writes([5, put("k0", "a")], [6, put("k1", "b")]);
 
-function seen(sights: Partial<ReaderObservations>): ReaderObservations {
-  return { pages: [], stale: [], watchers: [], ...sights };
+function seen(observations: Partial<ReaderObservations>): ReaderObservations {
+  return { pages: [], stale: [], watchers: [], ...observations };
 }
 
 const PAGE: SeenPage = {
@@ -113,7 +113,7 @@ Deno.test("findReaderFlaw() detects missing and duplicate watch events", () => {
   assertEquals(violationOf({ connection: 1, after, events: [first, second] }), undefined);
   assertStringIncludes(violationOf({ connection: 1, after, events: [second] }) ?? "", "gap");
   // Responses to `POST /calls` name no partition, so this key may belong to another one.
-  const unplaced = TWO_KEYS.map((call, i) => i === 0 ? { ...call, answeredBy: undefined } : call);
+  const unplaced = TWO_KEYS.map((call, i) => i === 0 ? { ...call, respondedBy: undefined } : call);
   const elsewhere = { connection: 1, after, events: [second] };
   const watcher = { prefix: "k", sessions: new Map([[PARTITION, [elsewhere]]]) };
   assertEquals(findReaderViolation(seen({ watchers: [watcher] }), unplaced), undefined);

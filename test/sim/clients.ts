@@ -41,7 +41,7 @@ export interface RecordedCall {
   readonly returnMs: number | undefined;
   readonly ttlMs: number | undefined;
   /** Partition named in the response. */
-  readonly answeredBy: number | undefined;
+  readonly respondedBy: number | undefined;
 }
 
 /** Highest applied index that a session has seen, by partition. */
@@ -56,7 +56,7 @@ interface OpenCall {
   returnMs: number | undefined;
   output: KvOutput | TxnOutput | null;
   applied: number | undefined;
-  answeredBy: number | undefined;
+  respondedBy: number | undefined;
   /** Whether the call definitely had no effect, which excludes it from the history. */
   dropped: boolean;
 }
@@ -68,7 +68,7 @@ export interface ClientHost {
   readonly nodes: readonly SimNode[];
   readonly options: SimOptions;
   /** Returns the next logical timestamp, which totally orders invocations and returns. */
-  nextMoment(): number;
+  nextEventIndex(): number;
   /** Reports a response that no client should ever receive. */
   onViolation(message: string): void;
 }
@@ -87,7 +87,7 @@ export class Clients {
   readonly #host: ClientHost;
   readonly #random: SeededRandom;
   readonly #batches: SeededRandom;
-  readonly #futile: SeededRandom;
+  readonly #failingTxns: SeededRandom;
   readonly #together: SeededRandom;
   readonly #workload: Workload;
   readonly #http: HttpClient;
@@ -107,7 +107,7 @@ export class Clients {
     this.#http = new HttpClient(host.scheduler, this.#random, host.options.hangUpChance);
     // Separate random streams keep these features from changing runs that do not use them.
     this.#batches = host.random.stream("batches");
-    this.#futile = host.random.stream("futile");
+    this.#failingTxns = host.random.stream("futile");
     this.#together = host.random.stream("together");
   }
 
@@ -172,7 +172,7 @@ export class Clients {
       callMs: call.callMs,
       returnMs: call.returnMs,
       ttlMs: call.plan.ttlMs,
-      answeredBy: call.answeredBy,
+      respondedBy: call.respondedBy,
       operation: {
         process: call.process,
         call: call.call,
@@ -192,8 +192,8 @@ export class Clients {
       if (this.#stopped || !this.#mayCall()) return;
       this.#busy++;
       const call = () => this.#call(client, this.#workload.draw(client.revisions, client.teller));
-      const isFutile = this.#futile.chance(options.futileChance ?? 0);
-      (isFutile ? this.#sendFailingTransaction().then(call) : call()).then((known) => {
+      const isFailingTxn = this.#failingTxns.chance(options.failingTxnChance ?? 0);
+      (isFailingTxn ? this.#sendFailingTransaction().then(call) : call()).then((known) => {
         this.#busy--;
         if (!known) client.process = this.#processes++;
         this.#next(client);
@@ -203,10 +203,13 @@ export class Clients {
 
   /** Sends a transaction that must fail, without retrying. */
   async #sendFailingTransaction(): Promise<void> {
-    const node = this.#futile.pick(this.#host.nodes.filter(({ retired }) => !retired));
-    const result = await this.#http.send(node, buildFailingTransaction(TXN_KEYS, this.#futile));
+    const node = this.#failingTxns.pick(this.#host.nodes.filter(({ retired }) => !retired));
+    const result = await this.#http.send(
+      node,
+      buildFailingTransaction(TXN_KEYS, this.#failingTxns),
+    );
     const violation = result.kind === "decided"
-      ? checkFailingTransaction(result.answer)
+      ? checkFailingTransaction(result.response)
       : undefined;
     if (violation !== undefined) this.#host.onViolation(violation);
   }
@@ -217,13 +220,13 @@ export class Clients {
     const call: OpenCall = {
       plan,
       process: client.process,
-      call: this.#host.nextMoment(),
+      call: this.#host.nextEventIndex(),
       callMs: scheduler.nowMs,
       return: undefined,
       returnMs: undefined,
       output: null,
       applied: undefined,
-      answeredBy: undefined,
+      respondedBy: undefined,
       dropped: false,
     };
     this.#calls.push(call);
@@ -251,11 +254,11 @@ export class Clients {
       const sending = await this.#http.send(node, travelling?.call ?? sent);
       const result = (travelling ?? inBatch)?.attemptOf(sending) ?? sending;
       const reported = result.kind === "decided"
-        ? `${result.answer.status} ${result.answer.body.slice(0, 80)}`
+        ? `${result.response.status} ${result.response.body.slice(0, 80)}`
         : `${result.kind} (${result.reason})`;
       trace.note(scheduler.nowMs, who, `#${call.call} ${node.name} -> ${reported}`);
       if (result.kind === "decided") {
-        this.#decide(client, call, result.answer);
+        this.#decide(client, call, result.response);
         return true;
       }
       if (result === TOO_LONG) mayTravel = false;
@@ -289,7 +292,7 @@ export class Clients {
   #decide(client: Client, call: OpenCall, response: HttpResponse): void {
     const output = parseOutput(call.plan, response);
     if (typeof output === "string") return this.#host.onViolation(output);
-    call.return = this.#host.nextMoment();
+    call.return = this.#host.nextEventIndex();
     call.returnMs = this.#host.scheduler.nowMs;
     call.output = output;
     const applied = response.headers.get("pontoon-applied");
@@ -297,8 +300,8 @@ export class Clients {
     else this.#host.onViolation(`${response.status} response has no Pontoon-Applied header`);
     const partition = response.headers.get("pontoon-partition");
     if (partition !== null) {
-      call.answeredBy = Number(partition);
-      advance(client.positions, call.answeredBy, call.applied ?? 0);
+      call.respondedBy = Number(partition);
+      advance(client.positions, call.respondedBy, call.applied ?? 0);
     }
     const { input } = call.plan;
     if (input.f === "txn") {

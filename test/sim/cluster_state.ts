@@ -11,8 +11,8 @@ export type RunningReplica = Exclude<HostedReplica, { kind: "damaged" }>;
 
 /** Returns whether any replica move is in progress or any damaged replica awaits replacement. */
 export function isMoving(nodes: readonly SimNode[]): boolean {
-  return nodes.some(({ life }) => {
-    const running = life?.running?.node;
+  return nodes.some(({ process }) => {
+    const running = process?.running?.node;
     if (running === undefined) return false;
     return running.topology.map.partitions.some(({ move }) => move !== undefined) ||
       (running.hosting?.unusable().length ?? 0) > 0;
@@ -45,14 +45,14 @@ export function hasBacklog(nodes: readonly SimNode[]): boolean {
 
 /** Returns the undamaged replicas of all running nodes. */
 export function replicasOf(nodes: readonly SimNode[]): RunningReplica[] {
-  return nodes.flatMap(({ life }) => [...life?.running?.node.hosting?.all() ?? []])
+  return nodes.flatMap(({ process }) => [...process?.running?.node.hosting?.all() ?? []])
     .filter((hosted): hosted is RunningReplica => hosted.kind !== "damaged");
 }
 
 /** Describes a partition with no move in progress whose leader's voters differ from the map. */
 export function findMapMismatch(nodes: readonly SimNode[]): string | undefined {
-  for (const { name, life } of nodes) {
-    const running = life?.running?.node;
+  for (const { name, process } of nodes) {
+    const running = process?.running?.node;
     for (const hosted of running?.hosting?.all() ?? []) {
       if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
       const entry = running!.topology.map.partitions[hosted.partition];
@@ -70,8 +70,8 @@ export function findMapMismatch(nodes: readonly SimNode[]): string | undefined {
 /** Returns a partition that has no leader among the running nodes, if there is one. */
 export function findLeaderless(nodes: readonly SimNode[]): PartitionId | undefined {
   const groups = new Map<PartitionId, boolean>();
-  for (const { life } of nodes) {
-    for (const hosted of life?.running?.node.hosting?.all() ?? []) {
+  for (const { process } of nodes) {
+    for (const hosted of process?.running?.node.hosting?.all() ?? []) {
       const leads = hosted.kind !== "damaged" && hosted.replica.isLeader;
       groups.set(hosted.partition, leads || (groups.get(hosted.partition) ?? false));
     }
@@ -109,7 +109,7 @@ export function dropReservations(nodes: readonly SimNode[], isDropped: () => boo
   for (const node of nodes) {
     for (const hosted of replicasOf([node])) {
       if (hosted.kind !== "data" || hosted.data.reservations.size === 0 || !isDropped()) continue;
-      node.life!.incarnation.run(() => hosted.data.reservations.reset());
+      node.process!.incarnation.run(() => hosted.data.reservations.reset());
     }
   }
 }
@@ -120,8 +120,8 @@ export function listStores(nodes: readonly SimNode[]): Store[] {
 }
 
 /** Formats the role, term, commit index and applied index of each replica on a node. */
-export function describeNode({ name, life }: SimNode): string {
-  const running = life?.running;
+export function describeNode({ name, process }: SimNode): string {
+  const running = process?.running;
   if (running === undefined) return `${name} is not running`;
   const replicas = [...running.node.hosting?.all() ?? []].map((hosted) => {
     const { partition, replicaId } = hosted;

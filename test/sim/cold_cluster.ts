@@ -62,11 +62,11 @@ export class ColdCluster {
   }
 
   hosted(node: SimNode, partition: number) {
-    return node.life?.running?.node.hosting.data(partition);
+    return node.process?.running?.node.hosting.data(partition);
   }
 
   get partitions(): readonly number[] {
-    return this.nodes[0].life!.running!.node.api.dataPartitions();
+    return this.nodes[0].process!.running!.node.api.dataPartitions();
   }
 
   leaderOf(partition: number): SimNode {
@@ -79,7 +79,7 @@ export class ColdCluster {
 
   total(counter: keyof ValueStats): number {
     return this.nodes.reduce(
-      (sum, node) => sum + Number(node.life ? valueStats(node)[counter] : 0),
+      (sum, node) => sum + Number(node.process ? valueStats(node)[counter] : 0),
       0,
     );
   }
@@ -89,7 +89,7 @@ export class ColdCluster {
     const command = { kind: "trimHistory", sizeBytes: 0, limit: 10_000 } as const;
     for (const partition of this.partitions) {
       const leader = this.leaderOf(partition);
-      const { clock, incarnation } = leader.life!;
+      const { clock, incarnation } = leader.process!;
       const { data } = this.hosted(leader, partition)!;
       const envelope = encodeEnvelope({ timeMs: 0, command });
       incarnation.run(() => data.write(envelope, clock.monotonicMs() + 1000, () => {}));

@@ -486,7 +486,7 @@ Deno.test("concurrent large reads share a memory budget, and their records own t
     for (const key of keys) await cold.run(() => cold.kv.set(key, large(key)));
     await cold.cool();
     const partition = cold.kv.partitionOf(keys[0]);
-    const { incarnation, running } = cold.leaderOf(partition).life!;
+    const { incarnation, running } = cold.leaderOf(partition).process!;
     const query = { keys, ranges: [], inPlace: true } as const;
     const responses: (ReadManyResponse | Failure)[] = [];
     const options = { forward: "never", timeoutMs: 20_000 } as const;

@@ -35,7 +35,7 @@ for (const { pauseMs, hasKey } of CASES) {
         const [large, counter] = [key("large", 1), key("counter", 2)];
         const text = "x".repeat(10_000);
         await apis[at].write(txn([put(large, text)]), undefined, OPTIONS);
-        const { incarnation } = cluster.nodes[at].life;
+        const { incarnation } = cluster.nodes[at].process;
         // The first transaction runs alone, and the others share the second prepare.
         afterVote(rig, Math.min(size, 2), () => {
           incarnation.pause();
@@ -63,10 +63,10 @@ Deno.test("a commit whose response was lost returns its results without an idemp
       .find(({ partition }) => partition === 2);
     const propose = replica.propose.bind(replica);
     let lost = 0;
-    replica.propose = (data, deadlineMs, settle, shares) =>
+    replica.propose = (data, deadlineMs, done, shares) =>
       propose(data, deadlineMs, (outcome) => {
         const isLost = outcome.result?.result.kind === "txn" && lost++ === 0;
-        settle(isLost ? { kind: "unknown", reason: "the leader changed" } : outcome);
+        done(isLost ? { kind: "unknown", reason: "the leader changed" } : outcome);
       }, shares);
     const command = txn([add(key("a", 1), 5), add(key("b", 2), 7)]);
     const response = await apis[0].transactCrossPartition(command, undefined, OPTIONS);
@@ -79,7 +79,7 @@ Deno.test("a pause that outlasts the idempotency record does not apply a transac
     const at = [0, 1, 2].find((node) => node !== leaderOf(1) && node !== leaderOf(2));
     const keys = [key("a", 1), key("b", 2)];
     const other = apis[leaderOf(1)];
-    const { incarnation } = cluster.nodes[at].life;
+    const { incarnation } = cluster.nodes[at].process;
     afterVote(rig, 1, async () => {
       incarnation.pause();
       await sleep(IDEMPOTENCY_RETENTION_MS + 10_000);

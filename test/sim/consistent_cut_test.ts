@@ -21,7 +21,7 @@ async function call(node: SimNode, method: string, path: string, document?: unkn
     headers: { "content-type": "application/json" },
     body: JSON.stringify(document),
   };
-  const handler = node.life?.handler;
+  const handler = node.process?.handler;
   if (handler === undefined) return undefined;
   const response = await handler(new Request(`http://${node.config.http}${path}`, init));
   return response.status === 200 ? await response.json() : undefined;
@@ -48,7 +48,7 @@ function valuesAt(cluster: IdleCluster, { partitions }: Cut): Map<string, number
 async function runConcurrently(cluster: IdleCluster, works: [SimNode, () => Promise<void>][]) {
   let open = works.length;
   for (const [node, work] of works) {
-    node.life!.incarnation.run(() => void work().finally(() => open--));
+    node.process!.incarnation.run(() => void work().finally(() => open--));
   }
   await cluster.until("all tasks have finished", 60_000, () => open === 0);
 }
@@ -82,7 +82,7 @@ Deno.test("consistent cuts preserve the account total and the order of writes", 
         }
       }
     };
-    const moments: Cut[] = [];
+    const pinnedViews: Cut[] = [];
     /** Account totals seen by paginated snapshot scans. */
     const sums: number[] = [];
     const list = async () => {
@@ -98,11 +98,11 @@ Deno.test("consistent cuts preserve the account total and the order of writes", 
       sums.push(sum);
     };
     const watch = async () => {
-      while (moments.length < 12) {
+      while (pinnedViews.length < 12) {
         const moment = await call(third, "GET", "/cluster/moment");
-        if (moment !== undefined) moments.push(moment);
+        if (moment !== undefined) pinnedViews.push(moment);
         await pause(cluster, 60);
-        if (moments.length % 4 === 0) await list();
+        if (pinnedViews.length % 4 === 0) await list();
       }
       isOver = true;
     };
@@ -116,7 +116,7 @@ Deno.test("consistent cuts preserve the account total and the order of writes", 
     assert(transfers > 50, `${transfers} transfers`);
     assert(longestMs < 100, `a write took ${longestMs} ms`);
     const seen = new Set<string>();
-    for (const moment of moments) {
+    for (const moment of pinnedViews) {
       const values = valuesAt(cluster, moment);
       const balances = ACCOUNTS.map((key) => values.get(key) ?? 0);
       assertEquals(balances.reduce((a, b) => a + b), ACCOUNTS.length * OPENING, `${balances}`);

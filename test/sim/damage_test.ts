@@ -162,7 +162,7 @@ Deno.test("a replica that restarts with an older log than it acknowledged is rep
         assert(response.ok, `k${i}: ${response.status}`);
       }
     };
-    const isReady = () => old.life?.running?.node.api.ready().ready ?? false;
+    const isReady = () => old.process?.running?.node.api.ready().ready ?? false;
     const replicaIds = () =>
       new Set(
         cluster.replicas([old]).map(({ partition, replica }) => `${partition}/${replica.id}`),

@@ -22,7 +22,7 @@ async function restarted(cluster: IdleCluster): Promise<SimNode> {
   await cluster.scheduler.runUntil(
     "the node is listening",
     5000,
-    () => node.life?.running !== undefined,
+    () => node.process?.running !== undefined,
   );
   return node;
 }
@@ -50,12 +50,12 @@ Deno.test("increments sent to a starting node are all counted", async () => {
       const node = await restarted(cluster);
       const { scheduler, network } = cluster;
       const user = new Incarnation(scheduler, "user");
-      const answered = Array(COUNTERS).fill(0);
+      const responded = Array(COUNTERS).fill(0);
       let open = 0;
       const count = async (i: number) => {
         const client = new TestClient(await network.forNode(user).dial(`${node.name}:90`, 1000));
         for (let round = 0; round < ROUNDS; round++) {
-          await client.call("INCR", `counter${i}`).then(() => answered[i]++, () => {});
+          await client.call("INCR", `counter${i}`).then(() => responded[i]++, () => {});
         }
         open--;
       };
@@ -66,9 +66,9 @@ Deno.test("increments sent to a starting node are all counted", async () => {
       await cluster.until("all clients have finished", 60_000, () => open === 0);
       for (let i = 0; i < COUNTERS; i++) {
         const found = await cluster.fetch(node, `/key/counter${i}?raw`);
-        assertEquals(Number(await found.text()), answered[i], `counter${i}, seed ${seed}`);
+        assertEquals(Number(await found.text()), responded[i], `counter${i}, seed ${seed}`);
       }
-      assert(answered.every((count) => count > 100), String(answered));
+      assert(responded.every((count) => count > 100), String(responded));
     });
   }
 });

@@ -20,7 +20,7 @@ for (const [partitions, nodeIndex] of [[1, 0], [1, 1], [3, 2]]) {
   Deno.test(`a script over expiring keys of ${partitions} partitions commits at node ${nodeIndex}`, async () => {
     await preloadInterpreter();
     await withIdleCluster({ nodes: 3, partitions, redis: true }, async (cluster) => {
-      const { api } = cluster.nodes[0].life!.running!.node;
+      const { api } = cluster.nodes[0].process!.running!.node;
       const isRaised = () =>
         api.dataPartitions().every((i) => api.levelOf(i) >= Level.Reservations);
       await cluster.until("the newest feature level", 30_000, isRaised);

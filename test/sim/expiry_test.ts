@@ -54,8 +54,8 @@ class Keys {
 
 function findLeader(cluster: IdleCluster): SimNode {
   const leader = cluster.nodes.find((node) =>
-    node.life!.running!.node.hosting!.get(PARTITION)?.kind === "data" &&
-    node.life!.running!.node.hosting!.data(PARTITION)!.replica.isLeader
+    node.process!.running!.node.hosting!.get(PARTITION)?.kind === "data" &&
+    node.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader
   );
   assert(leader !== undefined, "the partition has no leader");
   return leader;
@@ -70,7 +70,7 @@ async function transferLeadership(cluster: IdleCluster, to: SimNode): Promise<vo
   await cluster.until(
     `${to.name} leads`,
     5000,
-    () => to.life!.running!.node.hosting!.data(PARTITION)!.replica.isLeader,
+    () => to.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader,
   );
 }
 
@@ -79,7 +79,7 @@ Deno.test("a key expires at its deadline rather than at the next tick", async ()
     const { scheduler } = cluster;
     const keys = new Keys(cluster);
     const leader = findLeader(cluster);
-    const { store } = leader.life!.running!.node.hosting!.data(PARTITION)!.data;
+    const { store } = leader.process!.running!.node.hosting!.data(PARTITION)!.data;
     for (let ttlMs = 100; ttlMs < 150; ttlMs += 7) {
       const putMs = await keys.put(leader, "k", ttlMs);
       await scheduler.runUntil("the key has expired", 1000, () => store.get("k") === undefined);

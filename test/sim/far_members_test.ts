@@ -23,7 +23,7 @@ Deno.test("a high-latency member causes one warning per peer and is never suspec
     moveAway(AWAY_MS);
     const far = cluster.join("far");
     await cluster.until("the far node is ready", 60_000, () => {
-      return far.life?.running?.node.api.ready().ready ?? false;
+      return far.process?.running?.node.api.ready().ready ?? false;
     });
     moveAway(FARTHER_MS);
     // Let the links connect and the latency estimate, a minimum over recent seconds, catch up.

@@ -11,7 +11,7 @@ const SHORT_BYTES = 200 * MiB;
 const LONG_MS = 60_000;
 
 function elections({ nodes }: IdleCluster): number {
-  return nodes.reduce((sum, { life }) => sum + life!.running!.node.meters.electionsWon, 0);
+  return nodes.reduce((sum, { process }) => sum + process!.running!.node.meters.electionsWon, 0);
 }
 
 /** Asserts that no election takes place for `LONG_MS`. */
@@ -59,7 +59,7 @@ Deno.test("leadership moves from nodes with full disks to nodes with free space"
     await cluster.until(
       "n0 rejects writes",
       10_000,
-      () => n0.life!.running!.node.api.stats().diskLow,
+      () => n0.process!.running!.node.api.stats().diskLow,
     );
     await assertCalm(cluster, "all disks are full");
     assertEquals(await statuses(cluster, "PUT"), [503]);

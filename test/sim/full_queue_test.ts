@@ -21,7 +21,7 @@ function range<T>(count: number, make: (i: number) => T): T[] {
 
 async function connect(cluster: IdleCluster): Promise<RedisUser> {
   await preloadInterpreter();
-  const { api } = cluster.nodes[0].life!.running!.node;
+  const { api } = cluster.nodes[0].process!.running!.node;
   const isRaised = () =>
     api.dataPartitions().every((one) => api.levelOf(one) >= Level.Reservations);
   await cluster.until("the newest feature level", 30_000, isRaised);

@@ -22,13 +22,15 @@ function leaderOf(cluster: IdleCluster): SimNode {
 Deno.test("a lock passes to the next waiter in the commit that releases it", async () => {
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const { scheduler } = cluster;
-    const { life, config } = leaderOf(cluster);
+    const { process, config } = leaderOf(cluster);
     const send = (method: string, path: string, document: unknown) =>
       new Promise<{ token: number }>((resolve) =>
-        life!.incarnation.run(async () => {
+        process!.incarnation.run(async () => {
           const headers = { "content-type": "application/json" };
           const init = { method, headers, body: JSON.stringify(document) };
-          const response = await life!.handler!(new Request(`http://${config.http}${path}`, init));
+          const response = await process!.handler!(
+            new Request(`http://${config.http}${path}`, init),
+          );
           assert(response.ok, `${method} ${path}: ${response.status}`);
           resolve(await response.json());
         })

@@ -11,15 +11,15 @@ Deno.test("a malformed forwarded write is rejected without crashing any node", a
       cluster.replicas([node]).some(({ kind, replica }) => kind === "data" && replica.isLeader)
     )!;
     const peer = cluster.nodes.find((node) => node !== leader)!;
-    const { transport } = peer.life!.running!.node;
-    const to = leader.life!.running!.node.nodeId;
+    const { transport } = peer.process!.running!.node;
+    const to = leader.process!.running!.node.nodeId;
     for (const envelope of [new Uint8Array(), new Uint8Array(3), new Uint8Array(60).fill(255)]) {
       let kind = "";
       transport.request(to, encodeRequest(RequestKind.Write, 1, envelope), 1000).then((result) => {
         kind = result.kind;
       });
       await cluster.until("a response", 2000, () => kind !== "");
-      assertEquals(kind, "answered");
+      assertEquals(kind, "responded");
     }
     assertEquals((await cluster.fetch(peer, "/key/k", { method: "PUT", body: "v" })).status, 201);
   });

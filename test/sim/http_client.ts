@@ -21,7 +21,7 @@ interface AbandonedRequest {
 
 /** Result of one attempt. `none` means that it definitely had no effect. */
 export type Attempt =
-  | { readonly kind: "decided"; readonly answer: HttpResponse }
+  | { readonly kind: "decided"; readonly response: HttpResponse }
   | { readonly kind: "none"; readonly reason: string; readonly body?: string }
   | { readonly kind: "unknown"; readonly reason: string };
 
@@ -78,16 +78,16 @@ export class HttpClient {
       const lost = (reason: string) => settle({ kind: "unknown", reason });
       const timeout = scheduler.schedule(TIMEOUT_MS, () => lost("no answer"));
       scheduler.schedule(this.#delayMs(), () => {
-        const life = node.life;
-        const handler = life?.handler;
+        const process = node.process;
+        const handler = process?.handler;
         // Nothing is listening, so the request was not received.
-        if (life === undefined || handler === undefined) {
+        if (process === undefined || handler === undefined) {
           return settle({ kind: "none", reason: "refused" });
         }
-        life.incarnation.onDeath(() => {
+        process.incarnation.onDeath(() => {
           if (open) scheduler.schedule(this.#delayMs(), () => lost("connection lost"));
         });
-        life.incarnation.run(() => {
+        process.incarnation.run(() => {
           serve(handler, request, leaving).then((attempt) => {
             scheduler.schedule(this.#delayMs(), () => settle(attempt));
           });
@@ -98,7 +98,7 @@ export class HttpClient {
           if (!open) return;
           lost(moment < LEAVES_SHARE ? "hung up" : "stopped reading");
           if (moment >= LEAVES_SHARE) leaving.hasStopped = true;
-          else life.incarnation.run(() => leaving.connection.abort());
+          else process.incarnation.run(() => leaving.connection.abort());
         });
       });
     });
@@ -107,9 +107,9 @@ export class HttpClient {
   /** Opens a streaming response. Returns undefined if the node does not respond. Never rejects. */
   open(node: SimNode, call: HttpCall): Promise<EventStream | undefined> {
     const request = buildRequest(call);
-    const life = node.life;
-    const handler = life?.handler;
-    if (life === undefined || handler === undefined) return Promise.resolve(undefined);
+    const process = node.process;
+    const handler = process?.handler;
+    if (process === undefined || handler === undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       let isAwaited = true;
       const settle = (stream: EventStream | undefined) => {
@@ -120,10 +120,10 @@ export class HttpClient {
         resolve(stream);
       };
       const timeout = this.#scheduler.schedule(TIMEOUT_MS, () => settle(undefined));
-      life.incarnation.onDeath(() => settle(undefined));
-      life.incarnation.run(() => {
+      process.incarnation.onDeath(() => settle(undefined));
+      process.incarnation.run(() => {
         Promise.resolve(handler(request)).then((response) => {
-          settle(new EventStream(response, life.incarnation, () => this.#travel()));
+          settle(new EventStream(response, process.incarnation, () => this.#travel()));
         });
       });
     });
@@ -221,7 +221,7 @@ async function serve(
   // 503 and 429 mean not applied. 504 and 500 mean unknown.
   if (status === 503 || status === 429) return { kind: "none", reason: String(status), body };
   if (status === 504 || status === 500) return { kind: "unknown", reason: String(status) };
-  return { kind: "decided", answer: { status, headers, body } };
+  return { kind: "decided", response: { status, headers, body } };
 }
 
 /**

@@ -124,7 +124,7 @@ export class IdleCluster {
 
   /** Returns the cluster view of `node`. */
   view(node: SimNode): ClusterView {
-    const running = node.life?.running;
+    const running = node.process?.running;
     assert(running !== undefined, `${node.name} is not running`);
     return running.node.api.cluster();
   }
@@ -139,7 +139,7 @@ export class IdleCluster {
   /** Returns the number of data partitions that each running node leads, by node name. */
   leaderCounts(): Record<string, number> {
     return Object.fromEntries(
-      this.nodes.filter(({ life }) => life !== undefined).map((node) => [
+      this.nodes.filter(({ process }) => process !== undefined).map((node) => [
         node.name,
         this.replicas([node]).filter(({ kind, replica }) => kind === "data" && replica.isLeader)
           .length,
@@ -149,7 +149,7 @@ export class IdleCluster {
 
   /** Waits until no running node has seen an active or planned move for 2 s. */
   async waitForMoves(limitMs: number): Promise<void> {
-    const running = () => this.nodes.filter(({ life }) => life?.running !== undefined);
+    const running = () => this.nodes.filter(({ process }) => process?.running !== undefined);
     let since = this.scheduler.nowMs;
     await this.until("all moves have finished", limitMs, () => {
       const restless = running().some((node) => {
@@ -205,11 +205,11 @@ export class IdleCluster {
 
   /** Sends a request to `node` and advances simulated time until it responds. */
   async fetch(node: SimNode, path: string, init?: RequestInit): Promise<Response> {
-    const { life } = node;
-    assert(life?.handler !== undefined, `${node.name} is not serving HTTP`);
+    const { process } = node;
+    assert(process?.handler !== undefined, `${node.name} is not serving HTTP`);
     let response: Response | undefined;
-    life.incarnation.run(async () => {
-      response = await life.handler!(new Request(`http://${node.config.http}${path}`, init));
+    process.incarnation.run(async () => {
+      response = await process.handler!(new Request(`http://${node.config.http}${path}`, init));
     });
     await this.scheduler.runUntil(`a response to ${path}`, 5000, () => response !== undefined);
     return response!;
@@ -237,7 +237,7 @@ export class IdleCluster {
   /** Waits until all nodes are ready and every group is quiesced. */
   async settle(): Promise<void> {
     const ready = () =>
-      this.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
+      this.nodes.every(({ process }) => process?.running?.node.api.ready().ready ?? false);
     await this.until("all nodes are ready", SLEEP_MS_MAX, ready);
     await this.until("all groups are quiesced", SLEEP_MS_MAX, () => this.isQuiesced());
   }

@@ -83,8 +83,8 @@ export class Injector {
   #node(target: Target): SimNode {
     const { nodes } = this.#scene;
     if (typeof target === "number") return nodes[target];
-    const leads = ({ life }: SimNode) => {
-      const hosted = life?.running?.node.hosting?.get(target.leaderOf);
+    const leads = ({ process }: SimNode) => {
+      const hosted = process?.running?.node.hosting?.get(target.leaderOf);
       return hosted !== undefined && hosted.kind !== "damaged" && hosted.replica.isLeader;
     };
     return nodes.find(leads) ?? nodes[0];
@@ -126,7 +126,7 @@ export class Injector {
         return this.#undo(fault.durationMs, () => node.freeSpace());
       }
       case "snapshot":
-        for (const hosted of this.#node(fault.node).life?.running?.node.hosting?.all() ?? []) {
+        for (const hosted of this.#node(fault.node).process?.running?.node.hosting?.all() ?? []) {
           if (hosted.kind !== "damaged") hosted.replica.wantSnapshot();
         }
         return;
@@ -185,7 +185,7 @@ export class Injector {
         return node.stop(() => this.#after(fault.downMs, () => node.start()));
       }
       case "pause": {
-        const paused = this.#node(fault.node).life?.incarnation;
+        const paused = this.#node(fault.node).process?.incarnation;
         paused?.pause();
         return this.#after(fault.durationMs, () => paused?.resume());
       }
@@ -307,10 +307,10 @@ export class Injector {
 
   /** Asks every leader to transfer its leadership to `to`. */
   #transferAll(to: string): void {
-    for (const { life } of this.#scene.nodes) {
-      const node = life?.running?.node;
-      if (life === undefined || node === undefined) continue;
-      life.incarnation.run(() => {
+    for (const { process } of this.#scene.nodes) {
+      const node = process?.running?.node;
+      if (process === undefined || node === undefined) continue;
+      process.incarnation.run(() => {
         for (const { partition } of node.hosting?.all() ?? []) {
           node.api.transfers.transfer(partition, to, 1000);
         }
@@ -321,12 +321,12 @@ export class Injector {
   /** Returns a ready node that can execute an admin operation. */
   #findReadyNode(except?: SimNode): SimNode | undefined {
     return this.#scene.nodes.find((node) =>
-      node !== except && node.life?.running?.node.api.ready().ready
+      node !== except && node.process?.running?.node.api.ready().ready
     );
   }
 
   #move({ partition, leaving, arriving, againMs }: Fault & { kind: "move" }): void {
-    const map = this.#findReadyNode()?.life?.running?.node.topology.map;
+    const map = this.#findReadyNode()?.process?.running?.node.topology.map;
     if (map === undefined) return;
     const holders = map.partitions[partition]?.replicas.map(({ nodeId }) => nodeId) ?? [];
     const others = map.members.map(({ nodeId }) => nodeId).filter((id) => !holders.includes(id));
@@ -339,20 +339,20 @@ export class Injector {
 
   /** Requests a replica move once, ignoring the result. */
   #orderMove(partition: PartitionId, from: NodeId, to: NodeId): void {
-    const life = this.#findReadyNode()?.life;
-    life?.incarnation.run(() => {
-      life.running?.node.api.administration.moveReplica(partition, from, to, 2000);
+    const process = this.#findReadyNode()?.process;
+    process?.incarnation.run(() => {
+      process.running?.node.api.administration.moveReplica(partition, from, to, 2000);
     });
   }
 
   #drain(node: SimNode, durationMs: number): void {
     if (this.leaving.has(node) || this.#drained.has(node)) return;
-    const life = this.#findReadyNode()?.life;
-    if (life === undefined) return;
+    const process = this.#findReadyNode()?.process;
+    if (process === undefined) return;
     this.#drained.add(node);
-    life.incarnation.run(() => {
+    process.incarnation.run(() => {
       const change = { kind: "drain", node: node.name } as const;
-      life.running?.node.api.administration.changeMembers(change, 2000);
+      process.running?.node.api.administration.changeMembers(change, 2000);
     });
     this.#undo(durationMs, () => this.#reactivate(node));
   }
@@ -367,10 +367,12 @@ export class Injector {
   #replace(node: SimNode, downMs: number): void {
     const later = () => this.#undo(POLL_MS, () => this.#replace(node, downMs));
     const running = this.#scene.nodes.filter(({ hasStarted, retired }) => hasStarted && !retired);
-    const areReady = running.every(({ life }) => life?.running?.node.api.ready().ready ?? false);
+    const areReady = running.every(({ process }) =>
+      process?.running?.node.api.ready().ready ?? false
+    );
     if (this.#isReplacing || !areReady) return later();
     this.#isReplacing = true;
-    const life = node.life!;
+    const process = node.process!;
     let isOver = false;
     const end = (mayGo: boolean) => {
       if (isOver) return;
@@ -380,9 +382,9 @@ export class Injector {
       node.wipe();
       this.#after(downMs, () => node.start());
     };
-    life.incarnation.onDeath(() => end(false));
-    life.incarnation.run(() => {
-      life.running!.node.api.stoppable().then(({ stoppable }) => end(stoppable));
+    process.incarnation.onDeath(() => end(false));
+    process.incarnation.run(() => {
+      process.running!.node.api.stoppable().then(({ stoppable }) => end(stoppable));
     });
   }
 
@@ -396,21 +398,21 @@ export class Injector {
    * healed.
    */
   #order(change: MemberChange, except?: SimNode): void {
-    let answered = false;
+    let responded = false;
     const retry = () => {
-      if (answered) return;
-      answered = true;
+      if (responded) return;
+      responded = true;
       this.#after(ORDER_RETRY_MS, () => this.#order(change, except));
     };
-    const life = this.#findReadyNode(except)?.life;
-    if (life === undefined) return retry();
-    life.incarnation.run(() => {
-      life.running?.node.api.administration.changeMembers(change, 2000).then((result) => {
+    const process = this.#findReadyNode(except)?.process;
+    if (process === undefined) return retry();
+    process.incarnation.run(() => {
+      process.running?.node.api.administration.changeMembers(change, 2000).then((result) => {
         if (!result.ok && result.code !== "unknown-member") retry();
-        answered = true;
+        responded = true;
       });
     });
-    life.incarnation.onDeath(retry);
+    process.incarnation.onDeath(retry);
   }
 }
 

@@ -35,8 +35,8 @@ class Load {
     const dueMs = scheduler.nowMs;
     const url = `http://${node.config.http}/key/k${n % 97}`;
     const request = new Request(url, { method: "PUT", body: "x".repeat(200) });
-    node.life!.incarnation.run(async () => {
-      const { status } = await node.life!.handler!(request);
+    node.process!.incarnation.run(async () => {
+      const { status } = await node.process!.handler!(request);
       this.shots.push({ dueMs, latencyMs: scheduler.nowMs - dueMs, status });
     });
     scheduler.schedule(INTERVAL_MS, () => this.#shoot());

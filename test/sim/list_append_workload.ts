@@ -32,8 +32,8 @@ export class ListAppendWorkload {
   }
 
   start(): void {
-    const { spreaders = 0, listers = 0 } = this.#host.options;
-    for (let i = 0; i < spreaders; i++) this.#begin(() => this.#runClient());
+    const { listAppenders = 0, listers = 0 } = this.#host.options;
+    for (let i = 0; i < listAppenders; i++) this.#begin(() => this.#runClient());
     for (let i = 0; i < listers; i++) this.#begin(() => this.#list());
   }
 
@@ -44,7 +44,7 @@ export class ListAppendWorkload {
 
   /** Reads all lists once more after the faults have healed. */
   conclude(): void {
-    if ((this.#host.options.spreaders ?? 0) === 0) return;
+    if ((this.#host.options.listAppenders ?? 0) === 0) return;
     const steps = KEYS.map((key) => ["r", key, null] as const);
     this.#begin(() => this.#transact(steps, LAST_ATTEMPTS_MAX));
   }
@@ -58,11 +58,13 @@ export class ListAppendWorkload {
     const random = this.#random;
     while (!this.#isStopped) {
       await this.#http.pause(random.between(0, 2 * PAUSE_MS));
-      const isLook = random.chance(0.25);
-      const count = isLook ? 2 + random.int(KEYS.length - 1) : 1 + random.int(STEPS_MAX);
+      const isReadOnly = random.chance(0.25);
+      const count = isReadOnly ? 2 + random.int(KEYS.length - 1) : 1 + random.int(STEPS_MAX);
       const steps = Array.from({ length: count }, (): Step => {
         const key = random.pick(KEYS);
-        return isLook || random.chance(0.4) ? ["r", key, null] : ["append", key, ++this.#elements];
+        return isReadOnly || random.chance(0.4)
+          ? ["r", key, null]
+          : ["append", key, ++this.#elements];
       });
       await this.#transact(steps, ATTEMPTS_MAX);
     }
@@ -86,13 +88,13 @@ export class ListAppendWorkload {
       if (result.kind === "none" && result.body?.includes("too many snapshot scans")) {
         throw new Error(`finished snapshot scans were not released: ${result.body}`);
       }
-      if (result.kind !== "decided" || result.answer.status !== 200) {
+      if (result.kind !== "decided" || result.response.status !== 200) {
         this.#events.push({ type: "fail", process });
         continue;
       }
-      const { keys, moment } = JSON.parse(result.answer.body);
+      const { keys, moment } = JSON.parse(result.response.body);
       // Other nodes may miss the release under faults, but the node that served the scan cannot.
-      if (node.life?.running?.node.hosting?.moments.pinned.includes(moment)) {
+      if (node.process?.running?.node.hosting?.pinnedViews.pinned.includes(moment)) {
         throw new Error(`the finished snapshot scan ${moment} was not released on ${node.name}`);
       }
       const found = new Map<string, string>(
@@ -125,14 +127,14 @@ export class ListAppendWorkload {
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
       const result = await this.#http.send(node, { method: "POST", path: "/txn", headers, body });
-      const reported = result.kind === "decided" ? result.answer.body : result.reason;
+      const reported = result.kind === "decided" ? result.response.body : result.reason;
       trace.note(
         scheduler.nowMs,
         `s${process}`,
         `${node.name} -> ${result.kind} ${reported.slice(0, 200)}`,
       );
       if (result.kind === "decided") {
-        const { status, body: text } = result.answer;
+        const { status, body: text } = result.response;
         // A 409 means that the feature level is too low, or that an earlier attempt's result was
         // lost.
         if (status === 409) break;

@@ -18,7 +18,7 @@ async function dialRedis({ scheduler, network }, node) {
 }
 
 function readLoad(nodes) {
-  const replicas = nodes.flatMap(({ life }) => life.running.node.api.stats().partitions);
+  const replicas = nodes.flatMap(({ process }) => process.running.node.api.stats().partitions);
   return sumLoads(replicas.map(({ load }) => load));
 }
 
@@ -140,7 +140,7 @@ Deno.test("hot keys include every kind of write, and name the members that are m
       ]]),
     );
 
-    const { api } = cluster.nodes[0].life.running.node;
+    const { api } = cluster.nodes[0].process.running.node;
     cluster.nodes[2].crash();
     const responses = await Promise.all(Array.from({ length: 5 }, () => api.findHotKeys(100, 1)));
     assertEquals(responses[0].unknown, [cluster.nodes[2].name]);

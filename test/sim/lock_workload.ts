@@ -192,9 +192,9 @@ export class LockWorkload {
       const node = this.#random.pick(this.#host.nodes.filter(({ retired }) => !retired));
       const result = await this.#http.send(node, { method, path, headers, body });
       if (result.kind === "decided") {
-        const { status, body: text } = result.answer;
+        const { status, body: text } = result.response;
         trace.note(scheduler.nowMs, key, `${node.name} -> ${status} ${text.slice(0, 120)}`);
-        return result.answer;
+        return result.response;
       }
       await this.#http.pause(this.#random.between(0, 2 * RETRY_MS));
     }
@@ -274,8 +274,8 @@ export class LockWorkload {
       then: [{ op: "grant", key, ttl: ttlMs / 1000 }, ...keys.map(put)],
     });
     await this.#http.pause(this.#random.between(0, 2 * ttlMs));
-    const look = { then: keys.map((key) => ({ op: "get", key })) };
-    const { results } = await this.#ok("POST", "/txn", look);
+    const read = { then: keys.map((key) => ({ op: "get", key })) };
+    const { results } = await this.#ok("POST", "/txn", read);
     const there = results.map(({ revision }: Json) => revision > 0);
     const ageMs = scheduler.nowMs - sentMs;
     if (there[0] !== there[1]) throw new Error(`only one of a lease's two keys exists: ${there}`);

@@ -22,6 +22,7 @@ import { RunProcess } from "./run_process.ts";
 import { ShapeError, type SimSchedule } from "./schedule.ts";
 import { formatTally } from "./tally.ts";
 import { isThemeName } from "./themes.ts";
+import { withCurrentNames } from "./released_names.ts";
 
 const HELP = `Usage: deno task sim [options]
 
@@ -160,7 +161,7 @@ function readFlagFile<T>(flag: string, file: string, read: (file: string) => T):
 }
 
 function readSchedule(file: string): SimSchedule {
-  const schedule: SimSchedule = JSON.parse(Deno.readTextFileSync(file));
+  const schedule: SimSchedule = JSON.parse(withCurrentNames(Deno.readTextFileSync(file)));
   if (typeof schedule?.seed === "number" && Array.isArray(schedule.faults)) return schedule;
   throw new Error("the file is not a schedule");
 }
@@ -221,7 +222,7 @@ async function runOne(
       } simulated s, ${events} events, ${operations} operations ` +
       `decided, ${unknown} unknown, ${elections} elections, trace ${traceHash}`,
   );
-  for (const line of formatTally(result.tally ?? {})) console.log(line);
+  for (const line of formatTally(result.stats ?? {})) console.log(line);
   if (failure !== undefined) {
     await reportFailure(schedule, result, replay, options);
   } else if (flags.out !== undefined) {

@@ -13,7 +13,7 @@ Deno.test("a one-second pause of a node with many groups causes no election", as
     for (const { replica } of cluster.replicas()) if (replica.isLeader) replica.read(1e9, () => {});
     const terms = () => cluster.replicas().map(({ replica }) => replica.term);
     const before = terms();
-    const { incarnation } = cluster.nodes[1].life!;
+    const { incarnation } = cluster.nodes[1].process!;
     incarnation.pause();
     await cluster.run(1_000);
     incarnation.resume();

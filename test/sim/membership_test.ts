@@ -38,7 +38,7 @@ Deno.test("a joining node gets its share of replicas and leaders with a minimal 
       for (const { partition, beganEpoch } of cluster.view(cluster.nodes[0]).moves) {
         moved.add(`${partition} ${beganEpoch}`);
       }
-      const ready = node.life?.running?.node.api.ready().ready ?? false;
+      const ready = node.process?.running?.node.api.ready().ready ?? false;
       const done = ready && spread(cluster.replicaCounts(cluster.nodes[0])) <= 1;
       if (!done) {
         assertEquals(cluster.leaderCounts().n3 ?? 0, 0, "leaders must be balanced after replicas");
@@ -175,7 +175,7 @@ async function moveByHand(seed: number): Promise<void> {
     await cluster.until(
       "all nodes are ready",
       10_000,
-      () => cluster.nodes.every(({ life }) => life?.running?.node.api.ready().ready ?? false),
+      () => cluster.nodes.every(({ process }) => process?.running?.node.api.ready().ready ?? false),
     );
     assertEquals((await move({ from: holders[0], to: free })).status, 200);
     await rejected({ from: holders[1], to: free }, 409, /move/);
@@ -251,7 +251,7 @@ Deno.test("one lost node of three can be removed and replaced by a node with the
     lost.wipe();
     lost.start();
     await cluster.until("n2 is ready", 60_000, () => {
-      return lost.life?.running?.node.api.ready().ready ?? false;
+      return lost.process?.running?.node.api.ready().ready ?? false;
     });
     await assertFull(cluster, lost);
   });
@@ -266,7 +266,7 @@ Deno.test("a removed node learns of its removal and rejects requests immediately
       60_000,
       () => cluster.view(requested).members.length === 3,
     );
-    const reasonOf = () => removed.life?.running?.node.api.ready().reason;
+    const reasonOf = () => removed.process?.running?.node.api.ready().reason;
     await cluster.until(
       "the node knows of its removal",
       10_000,
@@ -300,7 +300,7 @@ Deno.test("a removed node restarted with its old data exits with instructions", 
     );
     removed.wipe();
     removed.start();
-    const isReady = () => removed.life?.running?.node.api.ready().ready ?? false;
+    const isReady = () => removed.process?.running?.node.api.ready().ready ?? false;
     await cluster.until("the node has rejoined", 60_000, isReady);
   });
 });

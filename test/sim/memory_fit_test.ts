@@ -18,7 +18,7 @@ Deno.test("a tiered node applies its memory limit while it replays its log", asy
     for (let from = 0; from < 12_000; from += 500) await partition.fill(range(from, from + 500));
     let peakBytes = 0;
     cluster.scheduler.afterEvent = () => {
-      const tiering = node.life?.running?.node.hosting.tiering;
+      const tiering = node.process?.running?.node.hosting.tiering;
       peakBytes = Math.max(peakBytes, tiering?.budget.usedBytes ?? 0);
     };
     // The budget alone would keep everything in memory.

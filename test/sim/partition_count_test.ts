@@ -61,7 +61,7 @@ async function play(partitions, transactions) {
   const seen = [];
   await withIdleCluster({ nodes: 1, partitions }, async (cluster) => {
     const [node] = cluster.nodes;
-    const { api } = node.life.running.node;
+    const { api } = node.process.running.node;
     assert(new Set(KEYS.map((key) => api.partitionOf(key))).size >= Math.min(partitions, 4));
     const send = async (path, init) => {
       const response = await cluster.fetch(node, path, init);
@@ -95,7 +95,7 @@ Deno.test("random transactions give the same results with 1 partition and with 8
 
 Deno.test("a cross-partition transaction may have as many keys as a single-partition one", async () => {
   await withIdleCluster({ nodes: 2, partitions: 2 }, async (cluster) => {
-    const { incarnation, running: { node: { api } } } = cluster.nodes[0].life;
+    const { incarnation, running: { node: { api } } } = cluster.nodes[0].process;
     const options = { forward: "forward", timeoutMs: 2000 };
     const call = async (request) => {
       let response;

@@ -1,16 +1,16 @@
 // Tests the snapshots of read-only transactions through the node's service, and concurrent cuts.
 
 import { assert, assertEquals } from "@std/assert";
-import { MOMENTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
+import { SNAPSHOTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
 import { repeat, sleep, withSdkCluster } from "./sdk_cluster.ts";
 
 const SHAPE = { nodes: 3, partitions: 4 };
 const OPTIONS = { forward: "forward", timeoutMs: 20_000 };
 const KEYS = Array.from({ length: 8 }, (_, i) => `k${i}`);
 
-const apiOf = ({ nodes }, i = 0) => nodes[i].life.running.node.api;
+const apiOf = ({ nodes }, i = 0) => nodes[i].process.running.node.api;
 const listPinned = ({ nodes }) =>
-  nodes.flatMap(({ life }) => life.running.node.hosting.moments.pinned);
+  nodes.flatMap(({ process }) => process.running.node.hosting.pinnedViews.pinned);
 const pin = (api, owner) => api.pinSnapshot(api.dataPartitions(), OPTIONS, owner);
 
 function setAll(kv, value) {
@@ -18,10 +18,10 @@ function setAll(kv, value) {
 }
 
 /** Returns the distinct values of all keys, or the error codes. */
-async function readAll(api, moment) {
+async function readAll(api, snapshotId) {
   const reads = await Promise.all(
     KEYS.map((key) =>
-      api.readMany(api.partitionOf(key), { keys: [key], ranges: [], moment }, OPTIONS)
+      api.readMany(api.partitionOf(key), { keys: [key], ranges: [], snapshotId }, OPTIONS)
     ),
   );
   return [...new Set(reads.map((read) => read.ok ? read.records[0].value : read.code))];
@@ -70,7 +70,7 @@ Deno.test("a request never joins a cut that began before it", () =>
 Deno.test("a token's abandoned snapshots delay only its own transactions, and only briefly", () =>
   withSdkCluster({ nodes: 1, partitions: 2 }, async ({ cluster }) => {
     const api = apiOf(cluster);
-    for (let i = 0; i < MOMENTS_PER_TOKEN_MAX; i++) assert((await pin(api, "crashed")).ok);
+    for (let i = 0; i < SNAPSHOTS_PER_TOKEN_MAX; i++) assert((await pin(api, "crashed")).ok);
     let isServed = false;
     const waiting = pin(api, "crashed").then(({ ok }) => isServed = ok);
     assert((await pin(api, "other")).ok);

@@ -32,7 +32,7 @@ Deno.test("a quiesced cluster keeps its leaders and sends only keepalives and go
     await cluster.until("all groups are quiesced again", 10_000, () => cluster.isQuiesced());
     const leaders = cluster.leaders();
     const bytes = () =>
-      cluster.nodes.flatMap(({ life }) => life!.running!.node.transport.status())
+      cluster.nodes.flatMap(({ process }) => process!.running!.node.transport.status())
         .reduce((sum, { writtenBytes }) => sum + writtenBytes, 0);
     const before = bytes();
     let awake = 0;
@@ -65,7 +65,7 @@ Deno.test("a paused leader of quiesced groups is replaced and rejoins as a follo
   await withIdleCluster(OPTIONS, async (cluster) => {
     const hung = busiest(cluster);
     const others = cluster.nodes.filter((node) => node !== hung);
-    const { incarnation } = hung.life!;
+    const { incarnation } = hung.process!;
     incarnation.pause();
     await cluster.until("new leaders", 2500, () => hasLeaders(cluster, others));
     incarnation.resume();
@@ -161,7 +161,7 @@ Deno.test("followers ignore a delayed Quiesce message from a crashed leader", as
         index,
         commit: index,
       });
-      node.life!.incarnation.run(() => replica.step(message, 0));
+      node.process!.incarnation.run(() => replica.step(message, 0));
       assertEquals(replica.asleep, false);
     }
     await cluster.until("new leaders", 2500, () => hasLeaders(cluster, others));
@@ -175,9 +175,9 @@ Deno.test("followers forget a wrongly suspected leader and rediscover it within 
     const leaders = cluster.leaders();
     const suspected = busiest(cluster);
     const led = cluster.replicas([suspected]).filter(({ replica }) => replica.isLeader);
-    const { nodeId } = suspected.life!.running!.node;
+    const { nodeId } = suspected.process!.running!.node;
     const [other] = cluster.nodes.filter((node) => node !== suspected);
-    const { incarnation, running } = other.life!;
+    const { incarnation, running } = other.process!;
     const { hosting, topology } = running!.node;
     incarnation.run(() => onPeerSuspected(hosting, topology, nodeId));
     await cluster.run(0.1);

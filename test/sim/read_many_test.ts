@@ -17,9 +17,9 @@ async function read(
   query: ManyReadQuery,
 ): Promise<ReadManyResponse | Failure> {
   let response: ReadManyResponse | Failure | undefined;
-  node.life!.incarnation.run(async () => {
+  node.process!.incarnation.run(async () => {
     const options = { forward: "forward", timeoutMs: 5000 } as const;
-    response = await node.life!.running!.node.api.readMany(1, query, options);
+    response = await node.process!.running!.node.api.readMany(1, query, options);
   });
   await cluster.until(`${node.name} has responded`, 6000, () => response !== undefined);
   return response!;

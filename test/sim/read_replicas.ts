@@ -119,7 +119,7 @@ export async function checkCutOff(host: CutOffHost): Promise<void> {
     let failure = "";
     for (let i = 0; i < ATTEMPTS_MAX; i++) {
       const attempt = await http.send(node, { method, path, headers: {}, body });
-      if (attempt.kind === "decided") return attempt.answer;
+      if (attempt.kind === "decided") return attempt.response;
       failure = attempt.reason;
       await http.pause(RETRY_MS);
     }

@@ -19,8 +19,8 @@ const LOCAL_MS = ONE_WAY_MS;
 const MiB = 1024 * 1024;
 const OPTIONS = { nodes: 3, partitions: 2 };
 
-const api = (node: SimNode) => node.life!.running!.node.api;
-const isReady = (node: SimNode) => node.life?.running?.node.api.ready().ready ?? false;
+const api = (node: SimNode) => node.process!.running!.node.api;
+const isReady = (node: SimNode) => node.process?.running?.node.api.ready().ready ?? false;
 
 /** Restores all links, with the read replicas far from every other node. */
 function connectSites({ network, nodes }: IdleCluster): void {
@@ -110,8 +110,8 @@ Deno.test("read replicas have every partition, and count toward nothing", async 
     // Two wrong clocks at the edge and one in the core would be a majority of five.
     for (const node of [...edges, cluster.nodes[1]]) node.jumpWall(3_600_000);
     await cluster.run(3000);
-    const { earliestMs } = core.life!.running!.node.transport.clusterClock.read();
-    assert(Math.abs(earliestMs - core.life!.clock.wallMs()) < 100);
+    const { earliestMs } = core.process!.running!.node.transport.clusterClock.read();
+    assert(Math.abs(earliestMs - core.process!.clock.wallMs()) < 100);
 
     for (const edge of edges) cutOff(cluster, edge);
     await cluster.run(5000);
@@ -166,11 +166,11 @@ Deno.test("cut-off read replicas serve stale reads, also after a restart, and ca
 Deno.test("a stalled, slow or full read replica delays no write", async () => {
   await withEdges({ logWindowBytes: 4096 }, async (cluster, [e0, e1]) => {
     const value = "v".repeat(50_000);
-    e0.life!.incarnation.pause();
+    e0.process!.incarnation.pause();
     e1.limitSpace(0);
     await writeInCore(cluster, 40, value);
     assertMatch(api(e1).ready(true).reason, /disk is full/);
-    e0.life!.incarnation.resume();
+    e0.process!.incarnation.resume();
     e0.slowSyncs(400, 3000);
     e1.freeSpace();
     await writeInCore(cluster, 40, value);

@@ -17,7 +17,7 @@ import { type IdleCluster, withIdleCluster } from "./idle_cluster.ts";
 async function prepare(cluster: IdleCluster) {
   await cluster.fetch(cluster.nodes[0], "/key/k", { method: "PUT", body: "v" });
   await cluster.settle();
-  const nodeOf = (host) => host.life.running.node;
+  const nodeOf = (host) => host.process.running.node;
   const replicaOf = (host) => nodeOf(host).hosting.data(1)?.replica;
   const leader = cluster.nodes.find((host) => replicaOf(host)?.isLeader)!;
   const follower = cluster.nodes.find((host) => replicaOf(host)?.isLeader === false)!;
@@ -37,7 +37,7 @@ async function prepare(cluster: IdleCluster) {
   };
   const finish = async (start) => {
     let result;
-    follower.life!.incarnation.run(async () => result = await start());
+    follower.process!.incarnation.run(async () => result = await start());
     await cluster.until("a response", 3000, () => result !== undefined);
     return result;
   };

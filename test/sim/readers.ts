@@ -63,7 +63,7 @@ export interface ReaderHost {
   readonly nodes: readonly SimNode[];
   readonly options: SimOptions;
   readonly sessions: readonly SessionPositions[];
-  nextMoment(): number;
+  nextEventIndex(): number;
   /** Reports a response that no client should ever receive. */
   onViolation(message: string): void;
 }
@@ -128,10 +128,10 @@ export class Readers {
     const node = this.#random.pick(nodes);
     const attempt = await this.#http.send(node, { method: "GET", path, headers });
     const reported = attempt.kind === "decided"
-      ? `${attempt.answer.status} ${attempt.answer.body.slice(0, 80)}`
+      ? `${attempt.response.status} ${attempt.response.body.slice(0, 80)}`
       : attempt.reason;
     trace.note(scheduler.nowMs, "reader", `${path} ${node.name} -> ${reported}`);
-    return attempt.kind === "decided" ? attempt.answer : undefined;
+    return attempt.kind === "decided" ? attempt.response : undefined;
   }
 
   // ------------------------------------------------------------------------------------------ scans
@@ -155,7 +155,7 @@ export class Readers {
     const query = new URLSearchParams({ prefix: PLAIN_PREFIX, limit: String(limit) });
     if (reverse) query.set("reverse", "true");
     if (cursor !== undefined) query.set("cursor", cursor);
-    const call = this.#host.nextMoment();
+    const call = this.#host.nextEventIndex();
     const response = await this.#ask(`/keys?${query}`);
     if (response === undefined) return false;
     if (response.status !== 200) {
@@ -165,8 +165,8 @@ export class Readers {
     const { keys, cursor: next, applied } = JSON.parse(response.body);
     const records: readonly SeenRecord[] = keys;
     const isLast = next === null;
-    const moment = this.#host.nextMoment();
-    this.pages.push({ call, return: moment, reverse, limit, behind, records, isLast, applied });
+    const eventIndex = this.#host.nextEventIndex();
+    this.pages.push({ call, return: eventIndex, reverse, limit, behind, records, isLast, applied });
     progress.behind = records.at(-1)?.key ?? behind;
     progress.cursor = next ?? undefined;
     return isLast;
@@ -181,7 +181,7 @@ export class Readers {
       const maxStalenessMs = this.#random.pick([undefined, 30, 100, 1000]);
       const known = this.#partitions.get(key);
       const minApplied = known === undefined ? undefined : positions.get(known);
-      const call = this.#host.nextMoment();
+      const call = this.#host.nextEventIndex();
       const callMs = scheduler.nowMs;
       const bound = maxStalenessMs === undefined ? "" : `&maxStaleness=${maxStalenessMs}`;
       const response = await this.#ask(
@@ -201,7 +201,7 @@ export class Readers {
       const age = headers.get("pontoon-staleness-ms");
       this.stale.push({
         call,
-        return: this.#host.nextMoment(),
+        return: this.#host.nextEventIndex(),
         callMs,
         key,
         partition,

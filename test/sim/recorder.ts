@@ -15,7 +15,7 @@ import type { SimNode } from "./sim_node.ts";
 export const MESSAGE_COLOURS = {
   vote: "#c2410c",
   append: "#1d4ed8",
-  answer: "#60a5fa",
+  response: "#60a5fa",
   heartbeat: "#cbd5e1",
   snapshot: "#7c3aed",
   request: "#15803d",
@@ -52,8 +52,8 @@ export class Recorder {
 
   /** Records new leaders. Must be called after each event. */
   recordLeaders(nodes: readonly SimNode[]): void {
-    for (const { name, life } of nodes) {
-      for (const hosted of life?.running?.node.hosting?.all() ?? []) {
+    for (const { name, process } of nodes) {
+      for (const hosted of process?.running?.node.hosting?.all() ?? []) {
         if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
         const key = `${name}/${hosted.partition}`;
         if (this.#led.get(key) === hosted.replica.term) continue;
@@ -121,7 +121,7 @@ function describeFrames(bytes: Uint8Array): { kind: MessageKind; label: string }
 const RANK: readonly MessageKind[] = [
   "heartbeat",
   "request",
-  "answer",
+  "response",
   "append",
   "snapshot",
   "vote",
@@ -140,7 +140,7 @@ function kindOf({ type, entries }: Message): MessageKind {
     case MessageType.Append:
       return entries.length > 0 ? "append" : "heartbeat";
     case MessageType.AppendResponse:
-      return "answer";
+      return "response";
     default:
       return "heartbeat";
   }

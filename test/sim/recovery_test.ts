@@ -13,7 +13,7 @@ Deno.test("salvage returns a survivor's full log, including entries not known to
       cluster.replicas([node]).some(({ partition, replica }) => partition === 1 && replica.isLeader)
     )!;
     const [survivor, other] = cluster.nodes.filter((node) => node !== leader);
-    const { api, hosting } = survivor.life!.running!.node;
+    const { api, hosting } = survivor.process!.running!.node;
     const rejected = await api.salvagePartition(1);
     assert(
       !rejected.ok && rejected.code === "conflict",
@@ -25,7 +25,7 @@ Deno.test("salvage returns a survivor's full log, including entries not known to
       );
     });
     // One follower's copy is enough to acknowledge this write, so salvage must include it.
-    const { incarnation, handler } = leader.life!;
+    const { incarnation, handler } = leader.process!;
     const request = new Request(`http://${leader.config.http}/key/late`, {
       method: "PUT",
       body: "late",

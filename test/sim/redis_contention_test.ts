@@ -35,13 +35,13 @@ async function produce(
   depth = 1,
 ): Promise<Push[]> {
   const { scheduler, network } = cluster;
-  const life = new Incarnation(scheduler, "producers");
+  const process = new Incarnation(scheduler, "producers");
   const endMs = scheduler.nowMs + durationMs;
   const pushes: Push[] = [];
   let running = nodes.length;
   nodes.forEach((node, producer) =>
-    life.run(async () => {
-      const client = new TestClient(await network.forNode(life).dial(`n${node}:90`, 1000));
+    process.run(async () => {
+      const client = new TestClient(await network.forNode(process).dial(`n${node}:90`, 1000));
       for (let round = 0; scheduler.nowMs < endMs; round++) {
         const ids = Array.from({ length: depth }, (_, i) => `${producer}:${round * depth + i}`);
         const replies = await client.pipeline(ids.flatMap((id) => build(id, producer)));

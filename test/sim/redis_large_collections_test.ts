@@ -7,7 +7,7 @@ import { RedisUser } from "./redis_user.ts";
 
 /** Returns a key for each partition, with the nodes that have a replica of it. */
 function keysByPartition(cluster: IdleCluster): { key: string; replicas: readonly string[] }[] {
-  const { api } = cluster.nodes[0].life!.running!.node;
+  const { api } = cluster.nodes[0].process!.running!.node;
   const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
   return api.cluster().routing.map(({ partition, replicas }) => ({
     key: keys.find((key) => api.partitionOf(key) === partition)!,

@@ -15,24 +15,24 @@ function shown(reply: ParsedReply): unknown {
 
 export class RedisUser {
   readonly #cluster: IdleCluster;
-  readonly #life: Incarnation;
+  readonly #process: Incarnation;
   #client!: TestClient;
 
   private constructor(cluster: IdleCluster, name: string) {
     this.#cluster = cluster;
-    this.#life = new Incarnation(cluster.scheduler, name);
+    this.#process = new Incarnation(cluster.scheduler, name);
   }
 
   static async connect(cluster: IdleCluster, node: SimNode): Promise<RedisUser> {
     const user = new RedisUser(cluster, `user of ${node.name}`);
-    const dial = () => cluster.network.forNode(user.#life).dial(`${node.name}:90`, 1000);
+    const dial = () => cluster.network.forNode(user.#process).dial(`${node.name}:90`, 1000);
     user.#client = await user.#await(async () => new TestClient(await dial()));
     return user;
   }
 
   async #await<T>(begin: () => Promise<T>): Promise<T> {
     let done: { value: T } | undefined;
-    this.#life.run(() => void begin().then((value) => done = { value }));
+    this.#process.run(() => void begin().then((value) => done = { value }));
     await this.#cluster.scheduler.runUntil("a Redis reply", 60_000, () => done !== undefined);
     return done!.value;
   }
@@ -61,7 +61,7 @@ export class RedisUser {
     let isOver = false;
     const send = () => {
       if (isOver) return;
-      this.#life.run(() => void this.#client.pipeline([request]));
+      this.#process.run(() => void this.#client.pipeline([request]));
       this.#cluster.scheduler.schedule(intervalMs, send);
     };
     send();

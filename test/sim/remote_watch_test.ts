@@ -10,7 +10,7 @@ Deno.test("a node forwards writes while its long polls are at their limit", asyn
   await withIdleCluster({ nodes: 3, partitions: 1 }, async (cluster) => {
     const leader = cluster.nodes.find(({ name }) => cluster.leaderCounts()[name] === 1)!;
     const other = cluster.nodes.find((node) => node !== leader)!;
-    const { hosting, nodeId } = leader.life!.running!.node;
+    const { hosting, nodeId } = leader.process!.running!.node;
     const body = encodeEventsRequest(1, {
       position: { revision: hosting.data(1)!.data.appliedIndex, subIndex: WHOLE_REVISION },
       filter: { kind: "key", key: "idle" },
@@ -18,12 +18,12 @@ Deno.test("a node forwards writes while its long polls are at their limit", asyn
     });
     const outcomes: Record<string, number> = {};
     const poll = async () => {
-      const result = await other.life!.running!.node.transport.request(nodeId, body, 5000, true);
-      const isServed = result.kind === "answered" && decodeEventsResponse(result.body).ok;
+      const result = await other.process!.running!.node.transport.request(nodeId, body, 5000, true);
+      const isServed = result.kind === "responded" && decodeEventsResponse(result.body).ok;
       const outcome = isServed ? "served" : "rejected";
       outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
     };
-    other.life!.incarnation.run(() => {
+    other.process!.incarnation.run(() => {
       for (let i = 0; i < INBOUND_REQUESTS_MAX + 3; i++) poll();
     });
     await cluster.run(500);
@@ -31,7 +31,7 @@ Deno.test("a node forwards writes while its long polls are at their limit", asyn
     assertEquals(outcomes, { rejected: 3 });
 
     await cluster.run(4000);
-    other.life!.incarnation.run(poll);
+    other.process!.incarnation.run(poll);
     await cluster.run(4500);
     assertEquals(outcomes, { rejected: 3, served: INBOUND_REQUESTS_MAX + 1 });
   });

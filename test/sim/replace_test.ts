@@ -9,17 +9,17 @@ const KEYS = 200;
 const LIMIT_MS = 60_000;
 
 function isReady(node: SimNode): boolean {
-  return node.life?.running?.node.api.ready().ready ?? false;
+  return node.process?.running?.node.api.ready().ready ?? false;
 }
 
 /** Returns the `/health/stoppable` response of `node`. */
 async function stoppable(cluster: IdleCluster, node: SimNode) {
   const response = await cluster.fetch(node, "/health/stoppable");
-  let answer: { stoppable: boolean; reason: string } | undefined;
-  response.json().then((json) => answer = json);
-  await cluster.until("the response body", 1000, () => answer !== undefined);
-  assertEquals(response.status, answer!.stoppable ? 200 : 503);
-  return answer!;
+  let result: { stoppable: boolean; reason: string } | undefined;
+  response.json().then((json) => result = json);
+  await cluster.until("the response body", 1000, () => result !== undefined);
+  assertEquals(response.status, result!.stoppable ? 200 : 503);
+  return result!;
 }
 
 async function fill(cluster: IdleCluster): Promise<void> {
@@ -76,7 +76,7 @@ Deno.test("a node stays ready while replicas move to and from it", async () => {
       let moved = false;
       await cluster.until("the replicas have moved", LIMIT_MS, () => {
         for (const node of cluster.nodes) {
-          const { ready, reason } = node.life!.running!.node.api.ready();
+          const { ready, reason } = node.process!.running!.node.api.ready();
           assert(ready, `${node.name}: ${reason}`);
         }
         moved ||= cluster.view(requested).moves.length > 0;

@@ -69,7 +69,7 @@ Deno.test("no write fails or is lost when nodes crash during replication factor 
         await cluster.run(50);
       }
     };
-    const isUp = (node: SimNode) => node.life?.running?.node.api.ready().ready ?? false;
+    const isUp = (node: SimNode) => node.process?.running?.node.api.ready().ready ?? false;
     let kills = 0;
     for (const copies of [5, 3]) {
       const { status } = await cluster.post(requested, "/cluster/replicas", { copies });
@@ -114,8 +114,8 @@ Deno.test("lowering the replication factor right after two nodes die drops their
     await cluster.post(first, "/cluster/replicas", { copies: 5 });
     await reach(first, 5);
     // The meta group's leader survives, so it accepts the change before it notices the failures.
-    const leader = cluster.nodes.find(({ life }) =>
-      life!.running!.node.hosting.meta()?.replica.isLeader
+    const leader = cluster.nodes.find(({ process }) =>
+      process!.running!.node.hosting.meta()?.replica.isLeader
     )!;
     const dead = cluster.nodes.filter((node) => node !== leader).slice(0, 2);
     const deadIds = dead.map((node) => cluster.view(node).nodeId);

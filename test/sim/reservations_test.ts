@@ -202,7 +202,7 @@ Deno.test("a reservation that waits for a lost partition does not block the othe
     const { data } = cluster.replicas([cluster.nodes[leaderOf(2)]]).find((one) =>
       one.partition === 2
     );
-    data.reserve = (_request, _deadlineMs, settle) => settle(NOT_LEADER);
+    data.reserve = (_request, _deadlineMs, done) => done(NOT_LEADER);
     const reserving = reserve(api, ...keys.map(exclusive));
     await sleep(50);
     const { ok, ms } = await timed(write(api, keys[0]));
@@ -319,7 +319,7 @@ for (const seed of [9, 12]) {
         await sleep(300);
         dropReservations(cluster.nodes, () => random.chance(0.5));
         await sleep(200);
-        cluster.nodes[victim].life.incarnation.pause();
+        cluster.nodes[victim].process.incarnation.pause();
         await sleep(2500);
         await load.stop();
         assertEquals(errors, []);

@@ -9,13 +9,13 @@ const KEYS = 24;
 
 function leaderOf(cluster: IdleCluster, partition: number): SimNode | undefined {
   return cluster.nodes.find((node) =>
-    node.life !== undefined &&
+    node.process !== undefined &&
     cluster.replicas([node]).some((one) => one.partition === partition && one.replica.isLeader)
   );
 }
 
 function partitionOf(cluster: IdleCluster, key: string): number {
-  return cluster.nodes[0].life!.running!.node.api.partitionOf(key);
+  return cluster.nodes[0].process!.running!.node.api.partitionOf(key);
 }
 
 function put(cluster: IdleCluster, node: SimNode, key: string, headers: HeadersInit = {}) {
@@ -75,15 +75,15 @@ Deno.test("a write forwarded to the previous leader reaches the new leader", asy
         .find((name) => partitionOf(cluster, name) === partition)!;
       const stranger = cluster.nodes.find((node) => !replicas.includes(cluster.view(node).nodeId))!;
       const before = leaderOf(cluster, partition)!;
-      const heir = cluster.nodes.find((node) =>
+      const transferee = cluster.nodes.find((node) =>
         node !== before && replicas.includes(cluster.view(node).nodeId)
       )!;
       const path = `/cluster/partitions/${partition}/transfer`;
-      await cluster.post(before, path, { to: heir.name });
+      await cluster.post(before, path, { to: transferee.name });
       await cluster.until(
         "the new leader is elected",
         2000,
-        () => leaderOf(cluster, partition) === heir,
+        () => leaderOf(cluster, partition) === transferee,
       );
       assertEquals((await put(cluster, stranger, key)).status, 201, `partition ${partition}`);
     }

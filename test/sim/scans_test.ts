@@ -24,7 +24,7 @@ async function keysOf(cluster: IdleCluster, node: SimNode, query: string): Promi
 
 /** Returns the kinds of the page requests that `node` sends while `body` runs. */
 async function asked(node: SimNode, body: () => Promise<void>): Promise<number[]> {
-  const { transport } = node.life!.running!.node;
+  const { transport } = node.process!.running!.node;
   const request = transport.request.bind(transport);
   const kinds: number[] = [];
   transport.request = (to, bytes, ...rest) => {

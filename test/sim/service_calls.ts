@@ -24,7 +24,7 @@ export const txn = (then, compares = []) => ({ kind: "txn", compares, then, else
 
 function createRig(cluster: IdleCluster) {
   const { scheduler, nodes } = cluster;
-  const apis = nodes.map(({ life }) => life.running.node.api);
+  const apis = nodes.map(({ process }) => process.running.node.api);
   return {
     cluster,
     apis,

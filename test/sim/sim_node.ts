@@ -44,7 +44,7 @@ export interface SimHost {
 }
 
 /** One incarnation of the node's process. */
-export interface Life {
+export interface SimProcess {
   readonly number: number;
   readonly incarnation: Incarnation;
   readonly clock: SimClock;
@@ -59,8 +59,8 @@ export class SimNode {
   readonly #host: SimHost;
   #disk: SimDisk;
   readonly #diskRandom: SeededRandom;
-  #life: Life | undefined;
-  #lives = 0;
+  #process: SimProcess | undefined;
+  #processCount = 0;
   #slowUntilMs = 0;
   #slowMs = 0;
   #failNextSync: "any" | "unused" | undefined;
@@ -111,7 +111,7 @@ export class SimNode {
   #diskOptions(): SimDiskOptions {
     return {
       schedule: (delayMs, callback) => {
-        this.#life?.incarnation.schedule(delayMs, callback);
+        this.#process?.incarnation.schedule(delayMs, callback);
       },
       syncDelayMs: () => this.#syncDelayMs(),
       readDelayMs: (path) => path.startsWith("values/") ? this.#readDelayMs() : 0,
@@ -133,12 +133,17 @@ export class SimNode {
 
   /** Whether the node has ever been started. */
   get hasStarted(): boolean {
-    return this.#lives > 0;
+    return this.#processCount > 0;
   }
 
   /** The running or paused incarnation, if any. */
-  get life(): Life | undefined {
-    return this.#life;
+  get process(): SimProcess | undefined {
+    return this.#process;
+  }
+
+  /** The released name of `process`. */
+  get life(): SimProcess | undefined {
+    return this.#process;
   }
 
   #readDelayMs(): number {
@@ -155,7 +160,7 @@ export class SimNode {
   // ------------------------------------------------------------------------------------- lifecycle
 
   start(): void {
-    if (this.#life !== undefined || this.retired) return;
+    if (this.#process !== undefined || this.retired) return;
     if (this.#misdirected !== undefined) {
       // If the durable mark does not cover the misdirected write, recovery cannot distinguish it
       // from a write that was never acknowledged. Replace such a disk instead of trusting it.
@@ -164,12 +169,12 @@ export class SimNode {
       this.#misdirected = undefined;
     }
     const { scheduler, network, random, trace } = this.#host;
-    const number = ++this.#lives;
+    const number = ++this.#processCount;
     const incarnation = new Incarnation(scheduler, this.name);
     const clock = new SimClock(incarnation, random.stream(`${this.name}/${number}/turns`));
     clock.wallOffsetMs = this.wallOffsetMs;
     clock.setRate(this.rate);
-    const life: Life = {
+    const process: SimProcess = {
       number,
       incarnation,
       clock,
@@ -177,11 +182,11 @@ export class SimNode {
       handler: undefined,
       stopping: false,
     };
-    this.#life = life;
+    this.#process = process;
     // An uncaught exception terminates the process, as in production.
     incarnation.onUncaught = (cause) => {
       if (cause instanceof ProcessEnded || incarnation.isDead) return;
-      this.#end(life, `uncaught ${cause instanceof Error ? cause.stack : cause}`, false);
+      this.#end(process, `uncaught ${cause instanceof Error ? cause.stack : cause}`, false);
     };
     trace.note(scheduler.nowMs, this.name, `start life ${number}`);
     this.#host.recorder?.mark("start", this.name, `life ${number}`);
@@ -203,12 +208,12 @@ export class SimNode {
       clients: network.forNode(incarnation),
       http: {
         listen: (address, handler) => {
-          life.handler = this.#host.tokens ? withDefaultToken(handler) : handler;
+          process.handler = this.#host.tokens ? withDefaultToken(handler) : handler;
           this.onListen?.();
           return Promise.resolve({
             address,
             shutdown: () => {
-              life.handler = undefined;
+              process.handler = undefined;
               return Promise.resolve();
             },
           });
@@ -221,18 +226,21 @@ export class SimNode {
         memoryBytes: () => this.residentBytes as number,
         fatal: (reason, cause) => {
           const text = `${reason}: ${cause instanceof Error ? cause.stack : cause}`;
-          this.#end(life, text, text.includes("injected"));
+          this.#end(process, text, text.includes("injected"));
           throw new ProcessEnded(reason);
         },
       },
     };
     incarnation.run(() => {
       const policy = this.#host.tokens ? simPolicy() : undefined;
-      runNode(this.config, platform, policy).then((running) => life.running = running, (cause) => {
-        if (incarnation.isDead) return;
-        const text = `cannot start: ${cause instanceof Error ? cause.stack : cause}`;
-        this.#end(life, text, text.includes("injected"));
-      });
+      runNode(this.config, platform, policy).then(
+        (running) => process.running = running,
+        (cause) => {
+          if (incarnation.isDead) return;
+          const text = `cannot start: ${cause instanceof Error ? cause.stack : cause}`;
+          this.#end(process, text, text.includes("injected"));
+        },
+      );
     });
   }
 
@@ -259,10 +267,10 @@ export class SimNode {
     };
   }
 
-  #end(life: Life, reason: string, expected: boolean): void {
-    if (life.incarnation.isDead) return;
+  #end(process: SimProcess, reason: string, expected: boolean): void {
+    if (process.incarnation.isDead) return;
     this.#host.trace.note(this.#host.scheduler.nowMs, this.name, `ended: ${reason.split("\n")[0]}`);
-    this.#kill(life, false);
+    this.#kill(process, false);
     this.#disk.crashProcess();
     if (expected && this.#powerGoesToo) this.powerCut(false);
     this.#powerGoesToo = false;
@@ -272,22 +280,22 @@ export class SimNode {
     this.#host.onEnd(this, reason, expected || hopeless);
   }
 
-  #kill(life: Life, silently: boolean): void {
-    life.incarnation.kill({ silently });
-    this.#host.recorder?.mark("end", this.name, `end of life ${life.number}`);
-    if (this.#life === life) this.#life = undefined;
+  #kill(process: SimProcess, silently: boolean): void {
+    process.incarnation.kill({ silently });
+    this.#host.recorder?.mark("end", this.name, `end of life ${process.number}`);
+    if (this.#process === process) this.#process = undefined;
   }
 
   /** Kills the process like SIGKILL. The page cache survives. */
   crash(): void {
-    if (this.#life === undefined) return;
-    this.#kill(this.#life, false);
+    if (this.#process === undefined) return;
+    this.#kill(this.#process, false);
     this.#disk.crashProcess();
   }
 
   /** Cuts the power. A random part of the unsynced data survives. */
   powerCut(silent: boolean): void {
-    if (this.#life !== undefined) this.#kill(this.#life, silent);
+    if (this.#process !== undefined) this.#kill(this.#process, silent);
     this.#disk.powerCut(this.#diskRandom);
   }
 
@@ -357,16 +365,16 @@ export class SimNode {
 
   /** Stops the node gracefully and calls `done` once the process has exited. */
   stop(done: () => void): void {
-    const life = this.#life;
-    if (life?.running === undefined || life.stopping) return done();
-    life.stopping = true;
-    life.running.stop().then(() => {
-      if (this.#life !== life) return;
+    const process = this.#process;
+    if (process?.running === undefined || process.stopping) return done();
+    process.stopping = true;
+    process.running.stop().then(() => {
+      if (this.#process !== process) return;
       this.crash();
       done();
     }, (cause) => {
-      if (life.incarnation.isDead) return;
-      this.#end(life, `cannot stop: ${cause}`, String(cause).includes("injected"));
+      if (process.incarnation.isDead) return;
+      this.#end(process, `cannot stop: ${cause}`, String(cause).includes("injected"));
     });
   }
 
@@ -397,12 +405,12 @@ export class SimNode {
 
   jumpWall(offsetMs: number): void {
     this.wallOffsetMs = offsetMs;
-    if (this.#life !== undefined) this.#life.clock.wallOffsetMs = offsetMs;
+    if (this.#process !== undefined) this.#process.clock.wallOffsetMs = offsetMs;
   }
 
   setRate(rate: number): void {
     this.rate = rate;
-    this.#life?.clock.setRate(rate);
+    this.#process?.clock.setRate(rate);
   }
 
   /** Cancels pending and ongoing faults, except a wall clock offset. */
@@ -414,6 +422,6 @@ export class SimNode {
     this.#disk.misdirectNextWrite = undefined;
     this.freeSpace();
     this.setRate(1);
-    this.#life?.incarnation.resume();
+    this.#process?.incarnation.resume();
   }
 }

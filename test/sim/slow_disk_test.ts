@@ -72,7 +72,10 @@ Deno.test("leadership does not move when all disks are slow", async () => {
     for (const node of cluster.nodes) node.slowSyncs(700, 40_000);
     await writeFor(cluster, 15_000);
     const elections = () =>
-      cluster.nodes.reduce((sum, { life }) => sum + life!.running!.node.meters.electionsWon, 0);
+      cluster.nodes.reduce(
+        (sum, { process }) => sum + process!.running!.node.meters.electionsWon,
+        0,
+      );
     const before = elections();
     await writeFor(cluster, 20_000);
     assertEquals(elections(), before);

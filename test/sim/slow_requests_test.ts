@@ -94,7 +94,7 @@ Deno.test("a slow forwarded request is logged by both nodes, with the breakdown 
     const byNode = new Map(lines.map(({ node, fields }) => [node, fields]));
     assertEquals(byNode.get(one.name).spent, { ledHere: false });
     const { operation, from, spent } = byNode.get(leader.name);
-    assertEquals([operation, from], ["peer write", one.life!.running!.node.nodeId]);
+    assertEquals([operation, from], ["peer write", one.process!.running!.node.nodeId]);
     assert(spent.replicationMs >= DELAY_MS, JSON.stringify(spent));
   });
 });
@@ -103,7 +103,7 @@ Deno.test("the log is limited to ten lines per second and reports the number sup
   await withLines(async (cluster, lines) => {
     const [leader, ...followers] = rolesIn(cluster);
     for (const { name } of followers) cluster.network.slow(leader.name, name, DELAY_MS);
-    const { slowRequests } = leader.life!.running!.node.api;
+    const { slowRequests } = leader.process!.running!.node.api;
     const request = { operation: "put", partition: 1, index: undefined, startedMs: 0 };
     for (let i = 0; i < 25; i++) slowRequests.record(request);
     assertEquals(lines.length, 10);

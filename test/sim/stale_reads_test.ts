@@ -46,7 +46,7 @@ async function put(cluster: IdleCluster, node: SimNode, value: string): Promise<
 }
 
 function isLeader(node: SimNode): boolean {
-  return node.life!.running!.node.hosting!.data(PARTITION)!.replica.isLeader;
+  return node.process!.running!.node.hosting!.data(PARTITION)!.replica.isLeader;
 }
 
 Deno.test("a partitioned replica serves unbounded stale reads but rejects bounded ones", async () => {
@@ -74,7 +74,7 @@ Deno.test("a partitioned replica serves unbounded stale reads but rejects bounde
 Deno.test("a deposed leader in a minority rejects bounded stale reads", async () => {
   await withIdleCluster({ nodes: 5, partitions: 1 }, async (cluster) => {
     const replicas = cluster.nodes.filter((node) =>
-      node.life!.running!.node.hosting!.data(PARTITION) !== undefined
+      node.process!.running!.node.hosting!.data(PARTITION) !== undefined
     );
     const leader = replicas.find(isLeader)!;
     const others = cluster.nodes.filter((node) => node !== leader).map(({ name }) => name);

@@ -18,11 +18,11 @@ export function range(from: number, to: number, step = 1): number[] {
 }
 
 export function hostedOn(node: SimNode) {
-  return node.life?.running?.node.hosting.data(PARTITION);
+  return node.process?.running?.node.hosting.data(PARTITION);
 }
 
 export function valueStats(node: SimNode) {
-  return node.life!.running!.node.hosting.tiering.valueStore.stats();
+  return node.process!.running!.node.hosting.tiering.valueStore.stats();
 }
 
 export function pathsOn(node: SimNode, prefix: string): string[] {
@@ -59,7 +59,7 @@ export class TieredPartition {
   /** Runs `action` in the node's process, and advances time until its result has settled. */
   async on<T>(node: SimNode, action: () => T | Promise<T>): Promise<T> {
     let outcome: PromiseSettledResult<T> | undefined;
-    node.life!.incarnation.run(async () => [outcome] = await Promise.allSettled([action()]));
+    node.process!.incarnation.run(async () => [outcome] = await Promise.allSettled([action()]));
     await this.cluster.scheduler.runUntil("a result", WAIT_MS, () => outcome !== undefined);
     const settled = outcome!;
     if (settled.status === "rejected") fail(`${node.name}: ${settled.reason}`);
@@ -68,7 +68,7 @@ export class TieredPartition {
 
   /** Proposes a command on `node`, and resolves with whether it was acknowledged. */
   submit(node: SimNode, command: Command): Promise<boolean> {
-    const deadlineMs = node.life!.clock.monotonicMs() + WAIT_MS / 2;
+    const deadlineMs = node.process!.clock.monotonicMs() + WAIT_MS / 2;
     return new Promise((resolve) => {
       const envelope = encodeEnvelope({ timeMs: 0, command });
       hostedOn(node)!.data.write(envelope, deadlineMs, ({ ok }) => resolve(ok));
@@ -77,7 +77,7 @@ export class TieredPartition {
 
   /** Works like `submit`, but skips the checks that precede a proposal. */
   propose(node: SimNode, command: Command): Promise<boolean> {
-    const deadlineMs = node.life!.clock.monotonicMs() + WAIT_MS / 2;
+    const deadlineMs = node.process!.clock.monotonicMs() + WAIT_MS / 2;
     return new Promise((resolve) => {
       const envelope = encodeEnvelope({ timeMs: 0, command });
       const settle = ({ kind }) => resolve(kind === "applied");
@@ -143,7 +143,7 @@ export class TieredPartition {
     const hashes = new Set<string>();
     for (const node of nodes) await this.catchUp(node);
     for (const node of nodes) {
-      const { api, hosting } = node.life!.running!.node;
+      const { api, hosting } = node.process!.running!.node;
       const wanted = { partition: PARTITION, applied: 0 };
       const options = { forward: "never", timeoutMs: WAIT_MS } as const;
       const response = await this.on(node, () => api.stateHashes(wanted, options));

@@ -23,7 +23,7 @@ function withPartition(
 }
 
 function tieringOn(node: SimNode) {
-  return node.life!.running!.node.hosting.tiering;
+  return node.process!.running!.node.hosting.tiering;
 }
 
 /** Sends a request for a key that the model ignores, and returns the status and the error code. */
@@ -199,7 +199,7 @@ Deno.test("all replicas are marked as tiered once any member has tiering on, and
     { nodes: 3, partitions: 4, budgetBytesOf: {} },
     async ({ cluster }, nodes) => {
       const marks = () =>
-        nodes.flatMap(({ life }) => [...life?.running?.node.hosting.stores() ?? []])
+        nodes.flatMap(({ process }) => [...process?.running?.node.hosting.stores() ?? []])
           .map(([, store]) => store.isTiered);
       await cluster.run(3000);
       assertEquals(marks(), Array(12).fill(false));

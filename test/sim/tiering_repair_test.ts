@@ -40,7 +40,7 @@ function withColdKeys(
 
 /** Reads a key from a node's own replica, and resolves with its value or the error's code. */
 function readOn(partition: TieredPartition, node: SimNode, number: number): Promise<unknown> {
-  const { valueStore } = node.life!.running!.node.hosting.tiering;
+  const { valueStore } = node.process!.running!.node.hosting.tiering;
   const read = () => hostedOn(node)!.machine.store.get(keyAt(number))?.value;
   return partition.on(node, () => Promise.resolve(valueStore.read(read)).catch(({ code }) => code));
 }
@@ -71,7 +71,7 @@ Deno.test("a peer supplies only the revision that was requested", async () => {
     const old = store.cold!.locate(keyAt(7))!;
     const clone = store.freeze();
     await partition.fill([7]);
-    const scope = slow.life!.running!.node.hosting.tiering.valueStore.createScope();
+    const scope = slow.process!.running!.node.hosting.tiering.valueStore.createScope();
     const fetch = () => scope.fetch(tier.values, [old], "request").catch(({ code }) => code);
     assertEquals(await partition.on(slow, fetch), "damaged");
     scope.release();
@@ -205,13 +205,13 @@ Deno.test("a sole replica refuses a write that needs a damaged value, and contin
     flipValue(node, 7);
     const { data, replica } = hostedOn(node)!;
     const { lastIndex } = replica.core;
-    const deadlineMs = node.life!.clock.monotonicMs() + 5000;
+    const deadlineMs = node.process!.clock.monotonicMs() + 5000;
     const envelopes = [partition.touch(7), getAll([6, 7])]
       .map((command) => encodeEnvelope({ timeMs: 0, command }));
     const changes = encodeChanges([{ timeMs: 0, command: partition.touch(7) }]);
     const writes = [
-      ...envelopes.map((one) => (settle) => data.write(one, deadlineMs, settle)),
-      (settle) => data.writeMany(changes, 1, deadlineMs, settle),
+      ...envelopes.map((one) => (done) => data.write(one, deadlineMs, done)),
+      (done) => data.writeMany(changes, 1, deadlineMs, done),
     ];
     for (const write of writes) {
       const { code, outcome } = await partition.on(node, () => new Promise(write));
@@ -246,7 +246,7 @@ Deno.test("a sole replica recovers although the values that its log has read are
 Deno.test("a damaged value fails only its own write of a batch, and health shows it", async () => {
   await withColdKeys({ nodes: 1 }, async (partition, [node]) => {
     flipValue(node, 7);
-    const { api } = node.life!.running!.node;
+    const { api } = node.process!.running!.node;
     const changes = [6, 7, 8].map((number) => ({ command: partition.touch(number) }));
     const options = { forward: "forward", timeoutMs: 5000 } as const;
     const results = await partition.on(node, () => api.writeBatch(changes, options));

@@ -176,7 +176,7 @@ Deno.test("apply waits for slow reads without a blocking read or an election", a
       const writes = [];
       for (const number of range(0, 40)) {
         writes.push(partition.submit(leader, partition.touch(number)));
-        await new Promise<void>((resolve) => leader.life!.clock.setTimer(10, resolve));
+        await new Promise<void>((resolve) => leader.process!.clock.setTimer(10, resolve));
       }
       return Promise.all(writes);
     });
@@ -191,7 +191,7 @@ Deno.test("apply fetches a value that was evicted while its entry waited", async
   await withPartition({ nodes: 1 }, async (partition, [node]) => {
     await partition.fill(KEYS);
     const { machine: { store }, tier } = hostedOn(node)!;
-    const { budget } = node.life!.running!.node.hosting.tiering;
+    const { budget } = node.process!.running!.node.hosting.tiering;
     budget.usedBytes -= 2 ** 30;
     await partition.fill([1]);
     assertEquals(store.cold!.locate(keyAt(1)), undefined);
@@ -404,7 +404,7 @@ Deno.test("salvage applies uncommitted entries to cold data, and releases its cl
     );
     for (const node of [leader, other]) node.crash();
     await cluster.until("no leader", 5000, () => replica.leader === 0);
-    const { api } = survivor.life!.running!.node;
+    const { api } = survivor.process!.running!.node;
     const left = await partition.on(survivor, () => api.salvagePartition(PARTITION));
     assert(left.ok);
     assertEquals(valueStats(survivor).blockingReads, 0);

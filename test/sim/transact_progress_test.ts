@@ -94,7 +94,9 @@ for (const prefix of ["account/", "{bank}"]) {
         }
       }
       await sleep(100);
-      const pinned = cluster.nodes.flatMap(({ life }) => life.running.node.hosting.moments.pinned);
+      const pinned = cluster.nodes.flatMap(({ process }) =>
+        process.running.node.hosting.pinnedViews.pinned
+      );
       assertEquals([counts, pinned], [{ pins: 40, reservations: 0 }, []]);
     }));
 }
@@ -114,12 +116,12 @@ Deno.test("a rerun fetches its few keys at once, and needs no snapshot", () =>
 Deno.test("a run whose snapshot is lost starts again", () =>
   withSdkCluster({ nodes: 1, partitions: 2 }, async ({ cluster, connect }) => {
     const kv = await connect();
-    const { moments } = cluster.nodes[0].life.running.node.hosting;
+    const { pinnedViews } = cluster.nodes[0].process.running.node.hosting;
     let runs = 0;
     await kv.transact(async (tx) => {
       await tx.list("p/");
       await kv.set(`p/${++runs}`, 1);
-      if (runs === 2) moments.release(moments.pinned[0]);
+      if (runs === 2) pinnedViews.release(pinnedViews.pinned[0]);
       await tx.get("x");
     });
     assertEquals(runs, 3);

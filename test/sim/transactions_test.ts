@@ -7,7 +7,7 @@ import type { SimNode } from "./sim_node.ts";
 
 /** Returns `count` keys, each in a different partition. */
 function spreadKeys(cluster: IdleCluster, count: number): string[] {
-  const { api } = cluster.nodes[0].life!.running!.node;
+  const { api } = cluster.nodes[0].process!.running!.node;
   const keys = new Map<number, string>();
   for (let i = 0; keys.size < count; i++) {
     const partition = api.partitionOf(`k${i}`);
@@ -17,7 +17,7 @@ function spreadKeys(cluster: IdleCluster, count: number): string[] {
 }
 
 function leaderOf(cluster: IdleCluster, key: string): SimNode {
-  const partition = cluster.nodes[0].life!.running!.node.api.partitionOf(key);
+  const partition = cluster.nodes[0].process!.running!.node.api.partitionOf(key);
   return cluster.nodes.find((node) =>
     cluster.replicas([node]).some((one) => one.partition === partition && one.replica.isLeader)
   )!;
@@ -25,8 +25,8 @@ function leaderOf(cluster: IdleCluster, key: string): SimNode {
 
 /** Yields the transaction state of every running data replica. */
 function* keptBy(cluster: IdleCluster) {
-  for (const { life } of cluster.nodes) {
-    for (const hosted of life?.running?.node.hosting.all() ?? []) {
+  for (const { process } of cluster.nodes) {
+    for (const hosted of process?.running?.node.hosting.all() ?? []) {
       if (hosted.kind === "data") yield hosted.data.store.transactions;
     }
   }
@@ -78,13 +78,13 @@ Deno.test("conflicting cross-partition transactions are serialized and most of t
     for (let i = 0; i < 30; i++) {
       const node = cluster.nodes[i % 3];
       const then = keys.map((key) => ({ op: "increment", key }));
-      node.life!.incarnation.run(async () => {
+      node.process!.incarnation.run(async () => {
         const init = {
           method: "POST",
           headers: { "content-type": "application/json" },
           body: JSON.stringify({ then: i % 2 === 0 ? then : then.toReversed() }),
         };
-        const response = await node.life!.handler!(
+        const response = await node.process!.handler!(
           new Request(`http://${node.config.http}/txn`, init),
         );
         statuses.push(response.status);
@@ -105,11 +105,11 @@ Deno.test("participants resolve a transaction within two seconds of a coordinato
     for (let killAfterMs = 1; killAfterMs <= 10; killAfterMs += 1.5) {
       const keys = candidates.filter((key) => leaderOf(cluster, key) !== coordinator).slice(0, 3);
       await cluster.post(other, "/txn", puts(keys, "old"));
-      const life = coordinator.life!;
-      life.incarnation.run(() => {
+      const process = coordinator.process!;
+      process.incarnation.run(() => {
         const body = JSON.stringify(puts(keys, "new"));
         const headers = { "content-type": "application/json" };
-        void life.handler!(new Request("http://n0:80/txn", { method: "POST", headers, body }));
+        void process.handler!(new Request("http://n0:80/txn", { method: "POST", headers, body }));
       });
       await cluster.run(killAfterMs);
       coordinator.crash();

@@ -54,7 +54,7 @@ const BYSTANDER_PAUSE_MS = 20;
 
 /** Returns a key with the given prefix that belongs to the partition. */
 export function findKey(cluster: IdleCluster, prefix: string, partition: number): string {
-  const { api } = cluster.nodes[0].life!.running!.node;
+  const { api } = cluster.nodes[0].process!.running!.node;
   for (let i = 0;; i++) if (api.partitionOf(prefix + i) === partition) return prefix + i;
 }
 
@@ -77,7 +77,7 @@ async function runClients(
   const { scheduler } = cluster;
   const random = new SeededRandom(seed);
   const http = new HttpClient(scheduler, random);
-  const { api } = cluster.nodes[0].life!.running!.node;
+  const { api } = cluster.nodes[0].process!.running!.node;
   const keys = api.dataPartitions().map((partition, i) => findKey(cluster, `h/${i}-`, partition));
   const balance = mode === "scarce" ? 3 : 100_000;
   for (const key of keys) {
@@ -90,7 +90,7 @@ async function runClients(
   /** Sends a request to the leader of `key`, as the SDK does. Returns undefined on an error. */
   const send = async (key: string, path: string, document?: unknown, writes = false) => {
     const partition = api.partitionOf(key);
-    const node = cluster.nodes.find((one) => one.life!.running!.node.api.leads(partition));
+    const node = cluster.nodes.find((one) => one.process!.running!.node.api.leads(partition));
     const body = document === undefined ? undefined : JSON.stringify(document);
     const headers: Record<string, string> = body === undefined
       ? {}
@@ -98,7 +98,7 @@ async function runClients(
     if (writes) headers["idempotency-key"] = `call-${++calls}`;
     const method = body === undefined ? "GET" : "POST";
     const sent = await http.send(node ?? cluster.nodes[0], { method, path, headers, body });
-    if (sent.kind === "decided") return JSON.parse(sent.answer.body);
+    if (sent.kind === "decided") return JSON.parse(sent.response.body);
     result.errors.push(`${method} ${path}: ${sent.kind}`);
   };
   const get = (key: string) => send(key, `/key/${encodeURIComponent(key)}`);
@@ -140,20 +140,20 @@ async function runClients(
       ? [newKey(), hasOneHotKey ? keys[0] : newKey()]
       : [keys[first], keys[second]];
     const document = await describeTransfer(pair[0], pair[1]);
-    const answer = document && await send(pair[0], "/txn", document, true);
-    if (answer === undefined) return;
-    if (scheduler.nowMs <= untilMs) result[answer.succeeded ? "commits" : "refusals"]++;
-    if (!answer.succeeded) return;
+    const response = document && await send(pair[0], "/txn", document, true);
+    if (response === undefined) return;
+    if (scheduler.nowMs <= untilMs) result[response.succeeded ? "commits" : "refusals"]++;
+    if (!response.succeeded) return;
     for (const [i, key] of pair.entries()) {
-      const write = `${key} at revision ${answer.results[i].revision}`;
+      const write = `${key} at revision ${response.results[i].revision}`;
       if (revisions.has(write)) result.errors.push(`two transfers wrote ${write}`);
       revisions.add(write);
     }
   };
   const audit = async () => {
-    const answer = await send(keys[0], "/txn", { then: keys.map((key) => ({ op: "get", key })) });
-    if (answer === undefined || hasOneHotKey) return;
-    const values: number[] = answer.results.map((one: { record: { value: string } }) =>
+    const response = await send(keys[0], "/txn", { then: keys.map((key) => ({ op: "get", key })) });
+    if (response === undefined || hasOneHotKey) return;
+    const values: number[] = response.results.map((one: { record: { value: string } }) =>
       Number(one.record.value)
     );
     const isWhole = values.reduce((a, b) => a + b) === PARTITIONS * balance;

@@ -91,7 +91,7 @@ Deno.test("false comparisons abort no batch, are replayed, and run their else br
 
 Deno.test("a comparison that becomes true after its preview commits once, in every partition", () =>
   withGathered(async ({ leader, pair, send, sleep }) => {
-    const { api, hosting } = leader.life.running.node;
+    const { api, hosting } = leader.process.running.node;
     for (const partition of api.dataPartitions()) {
       hosting.data(partition).data.store.holds = () => false;
     }

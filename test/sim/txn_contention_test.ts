@@ -39,7 +39,7 @@ for (const [level, delayMs] of CASES) {
       const http = new HttpClient(scheduler, new SeededRandom(1));
       // Each narrow client runs at the node that leads both of its keys, and has them to itself.
       const narrow = [0, 0, 1, 1].map((at, i) => {
-        const { api } = nodes[at].life.running.node;
+        const { api } = nodes[at].process.running.node;
         const led = api.dataPartitions().filter((partition) => api.leads(partition)).slice(0, 2);
         return { node: nodes[at], keys: led.map((one) => findKey(cluster, `k${i}-`, one)) };
       });

@@ -15,7 +15,7 @@ const HOUR_MS = 3_600_000;
 
 /** Returns the protocol versions of the links that `node` dialled, sorted by peer name. */
 function versionsOf(cluster: IdleCluster, node: SimNode): (number | null)[] {
-  const { transport } = node.life!.running!.node;
+  const { transport } = node.process!.running!.node;
   const names = new Map(cluster.view(node).members.map(({ nodeId, name }) => [nodeId, name]));
   return transport.status()
     .toSorted((a, b) => names.get(a.nodeId)! < names.get(b.nodeId)! ? -1 : 1)
@@ -26,7 +26,7 @@ async function isReady(cluster: IdleCluster, node: SimNode): Promise<void> {
   await cluster.until(
     `${node.name} is ready`,
     30_000,
-    () => node.life?.running?.node.api.ready().ready ?? false,
+    () => node.process?.running?.node.api.ready().ready ?? false,
   );
 }
 
@@ -76,7 +76,7 @@ async function allAt(cluster: IdleCluster, level: number): Promise<void> {
     10_000,
     () =>
       cluster.nodes.every((node) => {
-        const hosted = [...node.life?.running?.node.hosting?.all() ?? []];
+        const hosted = [...node.process?.running?.node.hosting?.all() ?? []];
         return hosted.length > 0 &&
           hosted.every((one) => one.kind !== "data" || one.machine.store.level === level);
       }),
@@ -153,7 +153,7 @@ Deno.test("raising the feature level reaches quiesced groups and locks out older
     // A new node that runs the old version cannot establish a link, so it never joins.
     const stranger = cluster.join("n3");
     await cluster.run(5000);
-    assertEquals(stranger.life?.running?.node.api.cluster().members, []);
+    assertEquals(stranger.process?.running?.node.api.cluster().members, []);
     assertEquals(cluster.view(n0).members.length, 3);
   });
 });

@@ -27,7 +27,7 @@ class Scene {
   }
 
   get live(): SimNode[] {
-    return this.cluster.nodes.filter(({ life }) => life !== undefined);
+    return this.cluster.nodes.filter(({ process }) => process !== undefined);
   }
 
   get nowMs(): number {
@@ -35,7 +35,7 @@ class Scene {
   }
 
   dataOf(node: SimNode) {
-    return node.life?.running?.node.hosting.data(1)?.data;
+    return node.process?.running?.node.hosting.data(1)?.data;
   }
 
   get leader(): SimNode {
@@ -48,7 +48,7 @@ class Scene {
   }
 
   async recover(): Promise<void> {
-    const isReady = ({ life }) => life.running?.node.api.ready().ready;
+    const isReady = ({ process }) => process.running?.node.api.ready().ready;
     await this.cluster.until("a leader", 30_000, () => this.live.every(isReady) && !!this.leader);
     await this.cluster.run(300);
   }
@@ -212,7 +212,7 @@ Deno.test("one wrong clock ends no TTL early in random sequences of faults", asy
     await withScene(drawOffsetMs(), async (scene) => {
       const { nodes } = scene.cluster;
       for (let step = 0; step < 12; step++) {
-        const down = nodes.find(({ life }) => life === undefined);
+        const down = nodes.find(({ process }) => process === undefined);
         const kind = random.pick(["idle", "lead", "lead", "node", "node", "all", "jump"]);
         if (kind === "idle") await scene.cluster.run(random.int(5000));
         else if (kind === "lead") await scene.lead(random.pick(scene.live));

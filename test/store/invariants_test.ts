@@ -22,9 +22,9 @@ Deno.test("session-retention: an acknowledged result is dropped when the acknowl
   const driver = new Driver();
   driver.apply(put("a", "1"), 0, inSession(1, 1));
   driver.apply(put("a", "2"), 0, inSession(1, 2));
-  assertEquals(driver.store.freeze().dedupe.outcomeCount, 2);
+  assertEquals(driver.store.freeze().idempotencyTable.outcomeCount, 2);
   driver.apply(put("a", "3"), 0, inSession(1, 3, 2));
-  assertEquals(driver.store.freeze().dedupe.outcomeCount, 1);
+  assertEquals(driver.store.freeze().idempotencyTable.outcomeCount, 1);
 });
 
 Deno.test("session-retention: an acknowledged sequence number is stale and is never executed", () => {
@@ -70,22 +70,22 @@ Deno.test("session-retention: a session expires five minutes after its last use"
   assertEquals(driver.apply(put("a"), 599_998, inSession(1, 1)).replayed, true);
   const later = 599_998 + IDEMPOTENCY_RETENTION_MS;
   driver.advance(later - 1);
-  assertEquals(driver.store.freeze().dedupe.sessionCount, 1);
+  assertEquals(driver.store.freeze().idempotencyTable.sessionCount, 1);
   driver.advance(later);
-  assertEquals(driver.store.freeze().dedupe.sessionCount, 0);
-  assertEquals(driver.store.freeze().dedupe.outcomeCount, 0);
+  assertEquals(driver.store.freeze().idempotencyTable.sessionCount, 0);
+  assertEquals(driver.store.freeze().idempotencyTable.outcomeCount, 0);
 });
 
 const anyResult: CommandResult = { kind: "put", created: true, revision: 1 };
 
 function admits(
-  dedupe: IdempotencyTable,
+  idempotencyTable: IdempotencyTable,
   idempotency: Idempotency,
   timeMs: number,
   level?: number,
 ): string {
-  const { kind } = dedupe.begin(idempotency, timeMs, level);
-  if (kind === "new") dedupe.cacheResult(idempotency, 1, anyResult, timeMs);
+  const { kind } = idempotencyTable.begin(idempotency, timeMs, level);
+  if (kind === "new") idempotencyTable.cacheResult(idempotency, 1, anyResult, timeMs);
   return kind;
 }
 
@@ -93,72 +93,78 @@ const few = { sessions: 20, sharedSessions: 400, outcomes: 200, sizeBytes: 100_0
 const level = Level.IdempotencyQuotas;
 
 Deno.test("session-retention: a full table rejects writes until results expire, and evicts none", () => {
-  const dedupe = new IdempotencyTable(few);
-  for (let i = 0; i < few.outcomes; i++) admits(dedupe, bareKey(`k${i}`), 0);
-  assertEquals(dedupe.outcomeCount, few.outcomes);
-  assertEquals(admits(dedupe, bareKey("one too many"), 0), "idempotency-table-full");
-  assertEquals(admits(dedupe, inSession(1, 1), 0), "idempotency-table-full");
-  assertEquals(admits(dedupe, bareKey("k0"), 299_999), "replay");
-  assertEquals(admits(dedupe, bareKey("one too many"), 300_000), "new");
-  assertEquals(dedupe.outcomeCount < few.outcomes, true);
-  assertEquals(admits(dedupe, bareKey("k199", 2), 300_000), "new"); // The key has expired, but has not been purged yet.
+  const idempotencyTable = new IdempotencyTable(few);
+  for (let i = 0; i < few.outcomes; i++) admits(idempotencyTable, bareKey(`k${i}`), 0);
+  assertEquals(idempotencyTable.outcomeCount, few.outcomes);
+  assertEquals(admits(idempotencyTable, bareKey("one too many"), 0), "idempotency-table-full");
+  assertEquals(admits(idempotencyTable, inSession(1, 1), 0), "idempotency-table-full");
+  assertEquals(admits(idempotencyTable, bareKey("k0"), 299_999), "replay");
+  assertEquals(admits(idempotencyTable, bareKey("one too many"), 300_000), "new");
+  assertEquals(idempotencyTable.outcomeCount < few.outcomes, true);
+  assertEquals(admits(idempotencyTable, bareKey("k199", 2), 300_000), "new"); // The key has expired, but has not been purged yet.
 });
 
 Deno.test("session-retention: the table is bounded in bytes", () => {
-  const dedupe = new IdempotencyTable(few);
+  const idempotencyTable = new IdempotencyTable(few);
   const results = Array.from({ length: 128 }, () => ({ kind: "get" as const, revision: 0 }));
   const large: CommandResult = { kind: "txn", succeeded: true, revision: 1, results };
   let count = 0;
-  while (dedupe.begin(bareKey(`k${count}`), 0).kind === "new") {
-    dedupe.cacheResult(bareKey(`k${count++}`), 1, large, 0);
+  while (idempotencyTable.begin(bareKey(`k${count}`), 0).kind === "new") {
+    idempotencyTable.cacheResult(bareKey(`k${count++}`), 1, large, 0);
   }
-  assert(dedupe.sizeBytes >= few.sizeBytes && count < few.outcomes);
-  assert(dedupe.sizeBytes < few.sizeBytes + 8192);
+  assert(idempotencyTable.sizeBytes >= few.sizeBytes && count < few.outcomes);
+  assert(idempotencyTable.sizeBytes < few.sizeBytes + 8192);
 });
 
 Deno.test("session-retention: below level OutcomeShares, sessions are limited until idle ones expire", () => {
-  const dedupe = new IdempotencyTable(few);
-  for (let i = 0; i < few.sessions; i++) admits(dedupe, inSession(i, 1), i);
+  const idempotencyTable = new IdempotencyTable(few);
+  for (let i = 0; i < few.sessions; i++) admits(idempotencyTable, inSession(i, 1), i);
   const next = inSession(few.sessions, 1);
-  assertEquals(admits(dedupe, next, few.sessions), "idempotency-table-full");
-  assertEquals(dedupe.sessionCount, few.sessions);
-  assertEquals(admits(dedupe, next, IDEMPOTENCY_RETENTION_MS), "new");
+  assertEquals(admits(idempotencyTable, next, few.sessions), "idempotency-table-full");
+  assertEquals(idempotencyTable.sessionCount, few.sessions);
+  assertEquals(admits(idempotencyTable, next, IDEMPOTENCY_RETENTION_MS), "new");
 });
 
 Deno.test("session-retention: sessions and sessionless keys have separate quotas", () => {
-  const dedupe = new IdempotencyTable(few);
+  const idempotencyTable = new IdempotencyTable(few);
   const count = 2 * few.sessions;
-  for (let i = 0; i < count; i++) admits(dedupe, inSession(i, 1), i, level);
-  assertEquals(dedupe.sessionCount, count);
-  for (let i = 0; i < few.outcomes; i++) admits(dedupe, bareKey(`k${i}`), 100, level);
-  const rejected = dedupe.begin(bareKey("one too many"), 40_100, level);
+  for (let i = 0; i < count; i++) admits(idempotencyTable, inSession(i, 1), i, level);
+  assertEquals(idempotencyTable.sessionCount, count);
+  for (let i = 0; i < few.outcomes; i++) admits(idempotencyTable, bareKey(`k${i}`), 100, level);
+  const rejected = idempotencyTable.begin(bareKey("one too many"), 40_100, level);
   assertEquals(rejected, { kind: "idempotency-table-full", of: "keys", waitMs: 260_000 });
-  assertEquals(admits(dedupe, inSession(count, 1), 40_100, level), "new");
+  assertEquals(admits(idempotencyTable, inSession(count, 1), 40_100, level), "new");
 });
 
 Deno.test("session-retention: one session uses at most half of the quota", () => {
-  const dedupe = new IdempotencyTable(few);
+  const idempotencyTable = new IdempotencyTable(few);
   let count = 0;
-  while (admits(dedupe, inSession(1, count + 1), 0, level) === "new") count++;
+  while (admits(idempotencyTable, inSession(1, count + 1), 0, level) === "new") count++;
   assertEquals(count, few.outcomes / 2);
-  const rejected = dedupe.begin(inSession(1, count + 1), 0, level);
+  const rejected = idempotencyTable.begin(inSession(1, count + 1), 0, level);
   assertEquals(rejected, { kind: "idempotency-table-full", of: "session" });
-  assertEquals(admits(dedupe, inSession(2, 1), 0, level), "new");
-  assertEquals(admits(dedupe, inSession(1, count + 2, 1), 0, level), "new");
+  assertEquals(admits(idempotencyTable, inSession(2, 1), 0, level), "new");
+  assertEquals(admits(idempotencyTable, inSession(1, count + 2, 1), 0, level), "new");
 });
 
 Deno.test("session-retention: idle sessions without results are evicted first", () => {
-  const dedupe = new IdempotencyTable(few);
+  const idempotencyTable = new IdempotencyTable(few);
   for (let i = 0; i < few.sharedSessions; i++) {
-    admits(dedupe, inSession(i, 1, i === 0 ? 0 : 1), 0, level);
+    admits(idempotencyTable, inSession(i, 1, i === 0 ? 0 : 1), 0, level);
   }
-  assertEquals([dedupe.outcomeCount, dedupe.purgeCount], [1, few.sharedSessions]);
+  assertEquals([idempotencyTable.outcomeCount, idempotencyTable.purgeCount], [
+    1,
+    few.sharedSessions,
+  ]);
   const next = inSession(few.sharedSessions, 1);
   const early = IDEMPOTENCY_SPENT_MS_MIN - 1;
-  assertEquals(admits(dedupe, next, early, level), "idempotency-table-full");
-  assertEquals(admits(dedupe, next, IDEMPOTENCY_SPENT_MS_MIN, level), "new");
-  assertEquals(dedupe.sessionCount, dedupe.purgeCount);
-  assertEquals(admits(dedupe, inSession(0, 1), IDEMPOTENCY_SPENT_MS_MIN, level), "replay");
+  assertEquals(admits(idempotencyTable, next, early, level), "idempotency-table-full");
+  assertEquals(admits(idempotencyTable, next, IDEMPOTENCY_SPENT_MS_MIN, level), "new");
+  assertEquals(idempotencyTable.sessionCount, idempotencyTable.purgeCount);
+  assertEquals(
+    admits(idempotencyTable, inSession(0, 1), IDEMPOTENCY_SPENT_MS_MIN, level),
+    "replay",
+  );
 });
 
 Deno.test("session-retention: a table loaded from a snapshot behaves like the original", () => {
@@ -182,25 +188,32 @@ Deno.test("session-retention: a table loaded from a snapshot behaves like the or
 });
 
 Deno.test("session-retention: an idle session expires even before it is purged", () => {
-  const dedupe = new IdempotencyTable();
-  admits(dedupe, inSession(1, 1), 0);
-  admits(dedupe, inSession(1, 3, 2), 0);
-  assertEquals(admits(dedupe, inSession(1, 1), IDEMPOTENCY_RETENTION_MS - 1), "idempotency-stale");
+  const idempotencyTable = new IdempotencyTable();
+  admits(idempotencyTable, inSession(1, 1), 0);
+  admits(idempotencyTable, inSession(1, 3, 2), 0);
+  assertEquals(
+    admits(idempotencyTable, inSession(1, 1), IDEMPOTENCY_RETENTION_MS - 1),
+    "idempotency-stale",
+  );
   const later = 2 * IDEMPOTENCY_RETENTION_MS - 1;
-  assertEquals(admits(dedupe, inSession(1, 3), later), "new");
-  assertEquals(admits(dedupe, inSession(1, 1), later), "new");
-  dedupe.purge(later);
-  assertEquals([dedupe.sessionCount, dedupe.outcomeCount, dedupe.purgeCount], [1, 2, 1]);
+  assertEquals(admits(idempotencyTable, inSession(1, 3), later), "new");
+  assertEquals(admits(idempotencyTable, inSession(1, 1), later), "new");
+  idempotencyTable.purge(later);
+  assertEquals([
+    idempotencyTable.sessionCount,
+    idempotencyTable.outcomeCount,
+    idempotencyTable.purgeCount,
+  ], [1, 2, 1]);
 });
 
 Deno.test("session-retention: expired results are purged in bounded steps", () => {
-  const dedupe = new IdempotencyTable();
-  for (let i = 0; i < 1000; i++) admits(dedupe, bareKey(`k${i}`), 0);
-  dedupe.purge(IDEMPOTENCY_RETENTION_MS);
-  const first = dedupe.outcomeCount;
+  const idempotencyTable = new IdempotencyTable();
+  for (let i = 0; i < 1000; i++) admits(idempotencyTable, bareKey(`k${i}`), 0);
+  idempotencyTable.purge(IDEMPOTENCY_RETENTION_MS);
+  const first = idempotencyTable.outcomeCount;
   assert(first > 0 && first < 1000, `${first} are left`);
-  for (let i = 0; i < 1000; i++) dedupe.purge(IDEMPOTENCY_RETENTION_MS);
-  assertEquals([dedupe.outcomeCount, dedupe.sizeBytes], [0, 0]);
+  for (let i = 0; i < 1000; i++) idempotencyTable.purge(IDEMPOTENCY_RETENTION_MS);
+  assertEquals([idempotencyTable.outcomeCount, idempotencyTable.sizeBytes], [0, 0]);
 });
 
 Deno.test("request-fingerprint: an identical request replays the first result without executing", () => {

@@ -189,8 +189,8 @@ export class Model {
     const { compares, then, else: otherwise } = command;
     const succeeded = compares.every((compare) => this.#compare(compare));
     if (isExtended(command)) {
-      const moment = { timeMs: this.timeMs, revision: this.#index, leases: this.leases };
-      const { result, changes } = runNaively(this.records, command, succeeded, moment);
+      const generation = { timeMs: this.timeMs, revision: this.#index, leases: this.leases };
+      const { result, changes } = runNaively(this.records, command, succeeded, generation);
       for (const { kind, key, record } of changes) {
         const { value, contentType, createRevision, expiresAtMs } = record ?? {};
         const event = kind === "put"

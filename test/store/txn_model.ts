@@ -20,7 +20,7 @@ export interface ModelChange {
   readonly record?: RecordView;
 }
 
-interface Moment {
+interface ApplyContext {
   readonly timeMs: number;
   readonly revision: number;
   readonly leases: LeaseModel;
@@ -69,10 +69,10 @@ export function runNaively(
   records: Map<string, RecordView>,
   { then, else: otherwise, onFailure }: TxnCommand,
   succeeded: boolean,
-  moment: Moment,
+  generation: ApplyContext,
 ): { result: CommandResult; changes: ModelChange[] } {
-  const leases = moment.leases.copy();
-  const state = { records: new Map(records), changes: [] as ModelChange[], ...moment, leases };
+  const leases = generation.leases.copy();
+  const state = { records: new Map(records), changes: [] as ModelChange[], ...generation, leases };
   const results: TxnOperationResult[] = [];
   try {
     for (const [i, operation] of (succeeded ? then : otherwise).entries()) {
@@ -89,14 +89,14 @@ export function runNaively(
   records.clear();
   for (const [key, record] of state.records) records.set(key, record);
   for (const part of ["leases", "keys"] as const) {
-    moment.leases[part].clear();
-    for (const [id, one] of leases[part]) moment.leases[part].set(id as never, one as never);
+    generation.leases[part].clear();
+    for (const [id, one] of leases[part]) generation.leases[part].set(id as never, one as never);
   }
-  const result = { kind: "txn", succeeded, revision: moment.revision, results } as const;
+  const result = { kind: "txn", succeeded, revision: generation.revision, results } as const;
   return { result, changes: state.changes };
 }
 
-interface State extends Moment {
+interface State extends ApplyContext {
   readonly records: Map<string, RecordView>;
   readonly changes: ModelChange[];
 }

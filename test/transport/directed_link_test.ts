@@ -139,7 +139,7 @@ Deno.test("loopback TCP carries messages, requests and large datagrams, and dete
     b.sendRaft("a", 1, mark(6));
     await until(() => arrived.includes("b raft 5") && arrived.includes("a raft 6"));
     const reply = await a.request("b", new Uint8Array([1, 2, 3]), 5000);
-    assertEquals(reply, { kind: "answered", body: new Uint8Array([2, 4, 6]) });
+    assertEquals(reply, { kind: "responded", body: new Uint8Array([2, 4, 6]) });
     assert(a.sendDatagram("b", new Uint8Array(900_000)));
     await until(() => arrived.includes("b datagram 900000"));
     assert(relay.forwardBytes > 900_000);

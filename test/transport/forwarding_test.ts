@@ -58,7 +58,7 @@ Deno.test("a request returns the handler's response, or unknown if the handler f
       : Promise.reject(new Error("the disk is on fire"));
   };
   assertEquals(await bench.scheduler.settle(a.transport.request("b", body(1), 1000)), {
-    kind: "answered",
+    kind: "responded",
     body: body(5),
   });
   const failed = await bench.scheduler.settle(a.transport.request("b", body(2), 1000));
@@ -80,7 +80,7 @@ Deno.test("a request withdrawn from the queue is not sent and never runs", async
   assertEquals((await bench.scheduler.settle(short)).kind, "not-sent");
   assertEquals(b.ran, []);
   writes.release();
-  assertEquals(await bench.scheduler.settle(long), { kind: "answered", body: body(2) });
+  assertEquals(await bench.scheduler.settle(long), { kind: "responded", body: body(2) });
   await bench.scheduler.runFor(500);
   assertEquals(b.ran, [2]);
   assertEquals(b.log.of("link from peer closed"), []);
@@ -138,7 +138,7 @@ Deno.test("a request that arrives twice runs once", async () => {
   doubling = true;
   const asking = [1, 2, 3].map((byte) => a.transport.request("b", body(byte), 1000));
   for (const response of asking) {
-    assertEquals((await bench.scheduler.settle(response)).kind, "answered");
+    assertEquals((await bench.scheduler.settle(response)).kind, "responded");
   }
   await bench.scheduler.runFor(50);
   assertEquals(b.ran, [1, 2, 3]);
@@ -183,7 +183,7 @@ Deno.test("a response is buffered until the link to the requester is up", async 
   await bench.scheduler.runFor(300);
   assertEquals(b.ran, [1]);
   bench.network.healAll();
-  assertEquals(await bench.scheduler.settle(requested, 1500), { kind: "answered", body: body(1) });
+  assertEquals(await bench.scheduler.settle(requested, 1500), { kind: "responded", body: body(1) });
 });
 
 Deno.test("a repeatable request fails immediately when its response link is lost", async () => {
@@ -210,7 +210,7 @@ Deno.test("a request delayed by a blackhole is unknown and is dropped if it arri
   assertEquals((await bench.scheduler.settle(late)).kind, "unknown");
   await bench.scheduler.runFor(300);
   bench.network.healAll();
-  assertEquals(await bench.scheduler.settle(inTime), { kind: "answered", body: body(2) });
+  assertEquals(await bench.scheduler.settle(inTime), { kind: "responded", body: body(2) });
   await bench.scheduler.runFor(100);
   assertEquals(b.ran, [2], "an expired request must not start");
 });
@@ -241,7 +241,7 @@ Deno.test("a response for an earlier incarnation of the requester is discarded",
   await bench.scheduler.runFor(10);
   assertEquals(b.ran, [1, 2]);
   for (const response of responses) response();
-  assertEquals(await bench.scheduler.settle(fresh), { kind: "answered", body: body(102) });
+  assertEquals(await bench.scheduler.settle(fresh), { kind: "responded", body: body(102) });
 });
 
 Deno.test("under random faults a request runs at most once, and never if reported as not sent", async () => {
@@ -279,7 +279,7 @@ Deno.test("under random faults a request runs at most once, and never if reporte
       const ran = runs.get(id) ?? 0;
       assert(ran <= 1, `seed ${seed}: request ${id} ran ${ran} times`);
       seen[result.kind] += 1;
-      if (result.kind === "answered") {
+      if (result.kind === "responded") {
         assertEquals(ran, 1, `seed ${seed}: request ${id} got a response`);
       } else if (result.kind === "not-sent") {
         assertEquals(ran, 0, `seed ${seed}: request ${id} ran but was reported as not sent`);

@@ -22,7 +22,7 @@ Deno.test("all kinds of traffic cross a broken link through a third node", async
   a.sendMark("b", 5);
   a.transport.sendDatagram("b", new Uint8Array([1]));
   const result = await bench.scheduler.settle(a.transport.request("b", large, 1000));
-  assert(result.kind === "answered" && result.body.length === large.length);
+  assert(result.kind === "responded" && result.body.length === large.length);
   const reply = a.transport.callAddress(b.address, new Uint8Array([1]), 1000);
   assertEquals([...await bench.scheduler.settle(reply)], [2]);
   assertEquals([b.marksFrom("a"), b.datagrams.length, b.ran, c.ran], [[5], 1, [7], []]);
@@ -51,7 +51,7 @@ Deno.test("a link returns to the direct path under load without losing or reorde
     }
     const kinds = (await bench.scheduler.settle(Promise.all(results))).map(({ kind }) => kind);
     assertEquals([pathOf(a, "b"), pathOf(b, "a")], ["direct", "direct"]);
-    assertEquals(new Set(kinds), new Set(["answered"]), `seed ${seed}`);
+    assertEquals(new Set(kinds), new Set(["responded"]), `seed ${seed}`);
     assertEquals(b.marksFrom("a"), [...kinds.keys()], `seed ${seed}`);
   }
 });

@@ -27,7 +27,7 @@ Deno.test("Transport carries all kinds of frames between all nodes, in order", a
     a.transport.sendDatagram("b", body(1, 2));
     a.transport.sendDatagram("b", new Uint8Array(300_000).fill(7));
     const reply = await bench.scheduler.settle(a.transport.request("b", body(9, 8), 1000));
-    assertEquals(reply, { kind: "answered", body: body(9, 8) });
+    assertEquals(reply, { kind: "responded", body: body(9, 8) });
     await bench.scheduler.runFor(20);
     const expected = Array.from({ length: 200 }, (_, i) => i + 1);
     for (const from of nodes) {

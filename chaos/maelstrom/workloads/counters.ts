@@ -93,7 +93,7 @@ class CounterRun implements WorkloadRun {
         }]
       );
     return {
-      flaws: violations,
+      violations,
       holds: `every node counts ${expected}`,
       ...(isComplete ? {} : { undecided: "there were no final reads" }),
       figures: [],

@@ -30,7 +30,7 @@ export const echo: WorkloadDefinition = {
           const message = `${node} received ${sent} but returned ${canonicalJson(outcome.output)}`;
           return [{ message, calls: [call.call] }];
         });
-        return { flaws: violations, holds: "every response echoes its request", figures: [] };
+        return { violations, holds: "every response echoes its request", figures: [] };
       },
     };
   },

@@ -54,8 +54,8 @@ function pollOf(offsets: Offsets): Rpc {
 }
 
 async function send(session: Session, rpc: Rpc): Promise<Outcome> {
-  const { node, answer } = await session.message(rpc.body, TIMEOUT_MS);
-  return classifyResponse(rpc, node, answer);
+  const { node, response } = await session.message(rpc.body, TIMEOUT_MS);
+  return classifyResponse(rpc, node, response);
 }
 
 /** Returns the last offset of each non-empty log in a poll response. */
@@ -210,7 +210,7 @@ class KafkaRun implements WorkloadRun {
       `${number(this.#known.size)} messages in ${number(this.#logs.begun)} logs, none lost, ` +
       "duplicated or out of order";
     return {
-      flaws: violations,
+      violations,
       holds,
       ...(isComplete ? {} : { undecided: "there were no final reads" }),
       figures: [],

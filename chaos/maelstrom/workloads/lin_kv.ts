@@ -72,7 +72,7 @@ class LinKvRun implements WorkloadRun {
   }
 
   after(): readonly Call[] {
-    return this.#keys.places.map(({ number }) => this.#read(number));
+    return this.#keys.slots.map(({ number }) => this.#read(number));
   }
 }
 

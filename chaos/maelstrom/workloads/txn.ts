@@ -26,7 +26,7 @@ import { canonicalJson } from "../json.ts";
 import { DEFAULTS, type MaelstromOptions } from "../options.ts";
 
 const CHECK_TIMEOUT_MS = 20_000;
-const FLAWS_MAX = 10;
+const VIOLATIONS_MAX = 10;
 
 type Step = readonly [f: string, key: number, value: Json];
 
@@ -81,7 +81,7 @@ class TxnRun implements WorkloadRun {
   }
 
   after(): readonly Call[] {
-    return this.#keys.places.map(({ number }) => this.#call([["r", number, null]]));
+    return this.#keys.slots.map(({ number }) => this.#call([["r", number, null]]));
   }
 
   conclude({ calls }: { readonly calls: readonly RecordedCall[] }): Conclusion {
@@ -108,7 +108,7 @@ class TxnRun implements WorkloadRun {
     }
     const count = calls.filter(({ outcome }) => outcome?.type === "ok").length;
     return {
-      flaws: violations.slice(0, FLAWS_MAX),
+      violations: violations.slice(0, VIOLATIONS_MAX),
       holds: `${number(count)} transactions are ${consistency.join(" and ")}`,
       ...(undecided.length > 0 ? { undecided: undecided[0]! } : {}),
       figures: [],

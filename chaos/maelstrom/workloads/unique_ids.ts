@@ -37,7 +37,7 @@ export const uniqueIds: WorkloadDefinition = {
         }
       }
       const holds = `${first.size.toLocaleString("en")} ids, each unique`;
-      return { flaws: violations, holds, figures: [] };
+      return { violations, holds, figures: [] };
     },
   }),
 };

@@ -24,9 +24,9 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "assigning session sequence numbers per batch instead of per write",
     recipe: sdk("lost"),
     file: "src/client/calls/sender.ts",
-    target: "const place = ticket && session.place(ticket);",
-    replacement: `const again = ticket?.map(({ partition }) => partition) ?? [];
-      const place = ticket && session.place(session.tryOpen(...again) ?? ticket);`,
+    target: "const sequencing = ticket && session.place(ticket);",
+    replacement:
+      "const again = ticket?.map(({ partition }) => partition) ?? [];\n      const sequencing = ticket && session.place(session.tryOpen(...again) ?? ticket);",
   },
   {
     name: "retry-by-the-newest-map",

@@ -33,9 +33,9 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     breaks: FRESH,
     recipe: "deno test -A test/http/watch_poll_test.ts",
     file: "src/http/watch/watch_route.ts",
-    target: "places.push({ ...start, until: start.appliedIndex });",
+    target: "ranges.push({ ...start, until: start.appliedIndex });",
     replacement:
-      "places.push({ ...start, until: Math.max(start.position.revision, start.appliedIndex - 1) });",
+      "ranges.push({ ...start, until: Math.max(start.position.revision, start.appliedIndex - 1) });",
   },
   {
     name: "age-by-the-monotonic-clock",
@@ -61,8 +61,8 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     breaks: FRESH,
     recipe: "deno test -A --filter lacks test/client/cache_test.ts",
     file: "src/http/watch/watch_poll.ts",
-    target: "positions.filter((_, i) => places[i]!.until !== undefined)",
-    replacement: "positions.filter((_, i) => places[i] !== undefined)",
+    target: "positions.filter((_, i) => ranges[i]!.until !== undefined)",
+    replacement: "positions.filter((_, i) => ranges[i] !== undefined)",
   },
   {
     name: "copy-lacks-what-its-client-wrote",
@@ -104,8 +104,8 @@ export const CLIENT_CACHE_MUTANTS: readonly Mutant[] = [
     breaks: "a read sees every write committed before it started",
     recipe: "deno test -A --filter individually test/node/multi_partition_scan_test.ts",
     file: "src/node/routing/multi_partition_scan.ts",
-    target: 'if (outcome === "ready") ready.push(one);',
-    replacement: 'if (outcome !== "stopping") ready.push(one);',
+    target: 'if (outcome === "ready") ready.push(replica);',
+    replacement: 'if (outcome !== "stopping") ready.push(replica);',
   },
   {
     name: "joint-page-ends-at-a-locked-key-for-good",

@@ -21,7 +21,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     seenIn: "copy-on-write trees that modify nodes shared with a clone",
     recipe: longValues("array"),
     file: "src/store/collections/collection_table.ts",
-    target: "    this.#moment = nextGeneration();\n    return copy;",
+    target: "    this.#generation = nextGeneration();\n    return copy;",
     replacement: "    return copy;",
   },
   {

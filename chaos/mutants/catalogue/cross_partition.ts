@@ -4,19 +4,19 @@ import type { Mutant } from "../types.ts";
 
 const VOTES = "deno test -A test/store/participant_test.ts";
 const BINDING = "deno test -A test/store/binding_votes_test.ts";
-const BALLOT = "deno test -A test/node/txn_participant_test.ts";
+const PARTICIPANT = "deno test -A test/node/txn_participant_test.ts";
 const COORDINATOR = "deno test -A test/node/txn_coordinator_test.ts";
-const LOOKS = "deno test -A test/node/optimistic_read_test.ts";
-const MOMENTS = "deno test -A test/node/consistent_cut_test.ts";
+const OPTIMISTIC_READ = "deno test -A test/node/optimistic_read_test.ts";
+const CONSISTENT_CUT = "deno test -A test/node/consistent_cut_test.ts";
 const KEPT = "deno test -A test/node/pinned_views_test.ts";
 const PARTITION = "deno test -A test/node/data_partition_test.ts";
-const STANDSTILL = "deno test -A test/node/write_barrier_test.ts";
+const WRITE_BARRIER = "deno test -A test/node/write_barrier_test.ts";
 
 export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "one-look-at-several-partitions",
     breaks: "a multi-partition read is a consistent cut",
-    recipe: LOOKS,
+    recipe: OPTIMISTIC_READ,
     file: "src/node/routing/optimistic_read.ts",
     target: "if (views.length < 2 || isStale) return buildResponse(views, keys.length);",
     replacement: "if (views.length > 0 || isStale) return buildResponse(views, keys.length);",
@@ -24,7 +24,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "key-came-and-went-unseen",
     breaks: "a multi-partition read is a consistent cut",
-    recipe: LOOKS,
+    recipe: OPTIMISTIC_READ,
     file: "src/store/reads.ts",
     target: "if (revision === 0) missing.add(key);",
     replacement: "if (revision < 0) missing.add(key);",
@@ -33,7 +33,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     name: "second-look-blind-to-time",
     breaks: "a multi-partition read is a consistent cut",
     seenIn: "validation that checks the history but not expiry",
-    recipe: LOOKS,
+    recipe: OPTIMISTIC_READ,
     file: "src/store/reads.ts",
     target: "if ((findLive(state, key)?.revision ?? 0) !== revision) return false;",
     replacement: "if ((state.records.get(key)?.revision ?? 0) !== revision) return false;",
@@ -59,9 +59,10 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "a transaction reported as failing its comparison never commits later",
     recipe: VOTES,
     file: "src/store/txn/participant.ts",
-    target: "state.dedupe.cacheResult(idempotency, index, result, steadyMs, state.level);",
+    target:
+      "state.idempotencyTable.cacheResult(idempotency, index, result, steadyMs, state.level);",
     replacement:
-      "if (index < 0) state.dedupe.cacheResult(idempotency, index, result, steadyMs, state.level);",
+      "if (index < 0) state.idempotencyTable.cacheResult(idempotency, index, result, steadyMs, state.level);",
   },
   {
     name: "locked-key-read",
@@ -139,7 +140,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "history-compared-in-old-prepare",
     breaks: "transactions are atomic",
-    recipe: BALLOT,
+    recipe: PARTICIPANT,
     file: "src/node/hosting/txn_participant.ts",
     target: "if (unprotected.length === 0) return",
     replacement: "if (unprotected.length >= 0) return",
@@ -173,9 +174,10 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     recipe: COORDINATOR,
     file: "src/node/routing/txn_recovery.ts",
-    target: 'return fates.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;',
+    target:
+      'return statuses.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;',
     replacement:
-      'return fates.every((outcome) => outcome?.kind === "prepared") ? "commit" : "abort";',
+      'return statuses.every((outcome) => outcome?.kind === "prepared") ? "commit" : "abort";',
   },
   {
     name: "commit-forgotten-early",
@@ -200,9 +202,9 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     recipe: PARTITION,
     file: "src/node/hosting/data_partition.ts",
     target:
-      "    if (isPrepare(envelope)) return this.#participant.prepare(envelope, deadlineMs, settle);\n",
+      "    if (isPrepare(envelope)) return this.#participant.prepare(envelope, deadlineMs, done);\n",
     replacement:
-      '    if (isPrepare(envelope)) return this.#participant.prepare(envelope, deadlineMs, settle);\n    if (isResolutionEntry(envelope) && this.#store.transactions.preparedCount === 0) {\n      const { appliedIndex } = this.#replica;\n      return settle(this.#toResponse({ result: { kind: "settled" }, appliedIndex, replayed: false }));\n    }\n',
+      '    if (isPrepare(envelope)) return this.#participant.prepare(envelope, deadlineMs, done);\n    if (isResolutionEntry(envelope) && this.#store.transactions.preparedCount === 0) {\n      const { appliedIndex } = this.#replica;\n      return done(this.#toResponse({ result: { kind: "settled" }, appliedIndex, replayed: false }));\n    }\n',
   },
   {
     name: "new-leader-blind-to-locks",
@@ -239,7 +241,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "younger-one-waits-for-the-older",
     breaks: "transactions neither deadlock nor starve",
-    recipe: BALLOT,
+    recipe: PARTICIPANT,
     file: "src/node/hosting/txn_participant.ts",
     target: "(this.#holders.get(key) ?? -Infinity) >= txnStartMs",
     replacement: "(this.#holders.get(key) ?? -Infinity) <= txnStartMs",
@@ -255,7 +257,7 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
   {
     name: "moment-of-one-look",
     breaks: "a restored backup is a consistent cut",
-    recipe: MOMENTS,
+    recipe: CONSISTENT_CUT,
     file: "src/node/routing/consistent_cut.ts",
     target: "!second[i].isStill",
     replacement: "second[i] === undefined",
@@ -265,13 +267,13 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "an export is a consistent cut",
     recipe: KEPT,
     file: "src/node/hosting/pinned_views.ts",
-    target: "!kept?.isProven",
-    replacement: "kept === undefined",
+    target: "!entry?.isProven",
+    replacement: "entry === undefined",
   },
   {
     name: "moment-amid-a-transaction",
     breaks: "a restored backup is a consistent cut",
-    recipe: STANDSTILL,
+    recipe: WRITE_BARRIER,
     file: "src/node/hosting/write_barrier.ts",
     target: "store.transactions.preparedCount === 0",
     replacement: "store.transactions.preparedCount >= 0",

@@ -8,20 +8,17 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     seenIn: "Deno KV's file backend: a failed sum leaves the preceding sets applied",
     file: "src/store/commands/run_txn.ts",
-    target: 'return nothing({ kind: "txn-failed", operation: i, error: one.error });',
-    replacement: `return {
-          result: { kind: "txn-failed", operation: i, error: one.error },
-          changes: overlay.changes,
-          usage: work.usage,
-        };`,
+    target: 'return nothing({ kind: "txn-failed", operation: i, error: operationResult.error });',
+    replacement:
+      'return {\n          result: { kind: "txn-failed", operation: i, error: operationResult.error },\n          changes: overlay.changes,\n          usage: work.usage,\n        };',
   },
   {
     name: "replayed-value-called-absent",
     breaks: "a replayed response matches the original",
     seenIn: "idempotency tables that store no values and return null instead",
     file: "src/store/commands/cached_result.ts",
-    target: "const held = keyStateWithoutRecord(record.revision);",
-    replacement: "const held = keyStateWithoutRecord(0);",
+    target: "const keyState = keyStateWithoutRecord(record.revision);",
+    replacement: "const keyState = keyStateWithoutRecord(0);",
   },
   {
     name: "expiry-by-local-clock",
@@ -83,9 +80,9 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "a watch delivers every change exactly once",
     seenIn: "a watch that resumes from the present instead of from its cursor",
     file: "src/http/watch/watch_route.ts",
-    target: "return kept.ok ? start : kept;",
+    target: "return response.ok ? start : response;",
     replacement:
-      "return kept.ok ? { ...start, position: { revision: appliedIndex, subIndex: WHOLE_REVISION } } : kept;",
+      "return response.ok ? { ...start, position: { revision: appliedIndex, subIndex: WHOLE_REVISION } } : response;",
   },
   {
     name: "watch-gap-within-a-batch",

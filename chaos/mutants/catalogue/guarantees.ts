@@ -12,15 +12,9 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     seenIn: "a relative time that is resolved by a node that has just restarted",
     theme,
     file: "src/redis/execution/batch_commit.ts",
-    target: "    const { replies, writers, operations, compares, done } = tried;\n",
-    replacement: `        const { replies, writers, compares, done } = tried;
-        const { timeMs } = keyspace.applied(this.#partition) ?? basis;
-        const operations = tried.operations.map((one) =>
-          "expiry" in one && one.expiry?.kind === "after"
-            ? { ...one, expiry: { kind: "at", timeMs: timeMs + one.expiry.ttlMs } as const }
-            : one
-        );
-`,
+    target: "    const { replies, writers, operations, compares, done } = executed;\n",
+    replacement:
+      '        const { replies, writers, compares, done } = executed;\n        const { timeMs } = keyspace.applied(this.#partition) ?? readSet;\n        const operations = executed.operations.map((one) =>\n          "expiry" in one && one.expiry?.kind === "after"\n            ? { ...one, expiry: { kind: "at", timeMs: timeMs + one.expiry.ttlMs } as const }\n            : one\n        );\n',
   },
   {
     name: "last-attempt-decides-the-outcome",
@@ -47,9 +41,8 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     theme,
     file: "src/node/routing/votes.ts",
     target: '    case "vetoed":\n',
-    replacement: `    case "vetoed":
-      if (result.veto.kind === "txn-failed") return { kind: "final", answer: response };
-`,
+    replacement:
+      '    case "vetoed":\n      if (result.veto.kind === "txn-failed") return { kind: "final", response };\n',
   },
   {
     name: "finished-scan-keeps-its-snapshot",
@@ -74,7 +67,7 @@ export const GUARANTEE_MUTANTS: readonly Mutant[] = [
     theme,
     file: "src/client/batch_order.ts",
     target: "if (isRead) openReads.set(key, call);",
-    replacement: "if (isRead && place < 0) openReads.set(key, call);",
+    replacement: "if (isRead && position < 0) openReads.set(key, call);",
   },
   {
     name: "cursor-escapes-its-range",

@@ -39,8 +39,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     seenIn: "a lease's key list that only lease operations update",
     recipe: LEASES,
     file: "src/store/mutations.ts",
-    target: "state.leases.detach(heap.pageOf(place).key(heap.offsetOf(place)));",
-    replacement: "heap.pageOf(place).key(heap.offsetOf(place));",
+    target: "state.leases.detach(heap.pageOf(address).key(heap.offsetOf(address)));",
+    replacement: "heap.pageOf(address).key(heap.offsetOf(address));",
   },
   {
     name: "clearing-takes-later-writes",
@@ -48,7 +48,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     seenIn: "deleting whatever a paginated scan finds",
     recipe: CLEARINGS,
     file: "src/store/range_deletions.ts",
-    target: "if (record.revision < id && isLiveAt(record, timeMs)) doomed.push(last);",
-    replacement: "if (id > 0 && isLiveAt(record, timeMs)) doomed.push(last);",
+    target: "if (record.revision < id && isLiveAt(record, timeMs)) victims.push(last);",
+    replacement: "if (id > 0 && isLiveAt(record, timeMs)) victims.push(last);",
   },
 ];

@@ -34,8 +34,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     seenIn: "skipping work when no client is waiting for the result",
     file: "src/store/apply.ts",
     target: "      const applied = applyOne(state, decodeEnvelope(change.envelope));",
-    replacement: `      if (!wanted && change.envelope[2] !== 0) change.envelope[2] = 0;
-      const applied = applyOne(state, decodeEnvelope(change.envelope));`,
+    replacement:
+      "      if (!needsResult && change.envelope[2] !== 0) change.envelope[2] = 0;\n      const applied = applyOne(state, decodeEnvelope(change.envelope));",
   },
   {
     name: "key-twice-in-an-entry",
@@ -50,7 +50,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     breaks: "linearizable",
     seenIn: "results delivered to the wrong waiters",
     file: "src/replica/proposals.ts",
-    target: "      place += count;\n",
+    target: "      position += count;\n",
     replacement: "",
   },
 ];

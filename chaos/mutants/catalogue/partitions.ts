@@ -9,9 +9,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     seenIn: "reads at a primary that was replaced, as Jepsen found in MongoDB 2.6",
     file: "src/node/peer_handlers.ts",
     target: "    if (!hosted.replica.isLeader && !hasView) return this.notLeader(partition);",
-    replacement: `    if (!hosted.replica.isLeader && !hasView && typeof query === "string") {
-      return kind.encodeAnswer(hosted.data.readLocal(query) as Answer, this.parts.heldReads);
-    }`,
+    replacement:
+      '    if (!hosted.replica.isLeader && !hasView && typeof query === "string") {\n      return kind.encodeResponse(hosted.data.readLocal(query) as Result, this.parts.heldReads);\n    }',
   },
   {
     name: "replica-deleted-before-joint-left",
@@ -88,25 +87,8 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
       "Cassandra before transactional metadata: gossip lets nodes disagree about who owns what",
     file: "src/node/cluster/replica_reconciler.ts",
     target: '    if (step === null || step.kind === "wait") return;\n',
-    replacement: `    const { voters } = replica.configuration.confState;
-    const { nodeId: own, memberWatch } = this.#deps as unknown as {
-      nodeId: string;
-      memberWatch: { isReachable(nodeId: string): boolean };
-    };
-    const silent = voters.find((replicaId) => {
-      const nodeId = this.#deps.topology.nodeOf(replica.group, replicaId);
-      return nodeId !== undefined && nodeId !== own && !memberWatch.isReachable(nodeId);
-    });
-    if (silent !== undefined && voters.length > 2) {
-      return this.#change(replica, nowMs, {
-        kind: "v2",
-        transition: ConfChangeTransition.Auto,
-        changes: [{ type: ConfChangeType.Remove, replicaId: silent }],
-        context: encodeEpoch(map.epoch),
-      });
-    }
-    if (step === null || step.kind === "wait") return;
-`,
+    replacement:
+      '    const { voters } = replica.configuration.confState;\n    const { nodeId: own, liveness } = this.#deps as unknown as {\n      nodeId: string;\n      liveness: { isReachable(nodeId: string): boolean };\n    };\n    const silent = voters.find((replicaId) => {\n      const nodeId = this.#deps.topology.nodeOf(replica.group, replicaId);\n      return nodeId !== undefined && nodeId !== own && !liveness.isReachable(nodeId);\n    });\n    if (silent !== undefined && voters.length > 2) {\n      return this.#change(replica, nowMs, {\n        kind: "v2",\n        transition: ConfChangeTransition.Auto,\n        changes: [{ type: ConfChangeType.Remove, replicaId: silent }],\n        context: encodeEpoch(map.epoch),\n      });\n    }\n    if (step === null || step.kind === "wait") return;\n',
   },
   {
     name: "message-for-another-replica-taken",

@@ -12,8 +12,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     file: "src/node/hosting/linearizable_reader.ts",
     target: "    const onOutcome = (outcome: ReadOutcome) => {",
     replacement:
-      `    if (this.#replica.isLeader && this.#replica.serving) return settle(response());
-    const onOutcome = (outcome: ReadOutcome) => {`,
+      "    if (this.#replica.isLeader && this.#replica.serving) return done(response());\n    const onOutcome = (outcome: ReadOutcome) => {",
   },
   {
     name: "read-index-without-quorum",
@@ -47,8 +46,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     breaks: BREAKS,
     seenIn: "Raft dissertation §6.4, step 4",
     file: "src/replica/reads.ts",
-    target: 'if (index <= appliedIndex) settleAll(reads, "ready");',
-    replacement: 'if (index <= appliedIndex + 4) settleAll(reads, "ready");',
+    target: 'if (index <= appliedIndex) finishAll(reads, "ready");',
+    replacement: 'if (index <= appliedIndex + 4) finishAll(reads, "ready");',
   },
   {
     name: "read-joins-a-round-already-sent",
@@ -56,8 +55,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     seenIn: "Raft dissertation §6.4: a heartbeat round covers only reads that preceded it",
     theme: "slow-handover",
     file: "src/replica/reads.ts",
-    target: "else this.#queue.push({ deadlineMs, settle });",
-    replacement: "else (this.#rounds.at(-1)?.reads ?? this.#queue).push({ deadlineMs, settle });",
+    target: "else this.#queue.push({ deadlineMs, done });",
+    replacement: "else (this.#rounds.at(-1)?.reads ?? this.#queue).push({ deadlineMs, done });",
   },
   {
     name: "read-vote-of-any-term",
@@ -90,16 +89,9 @@ export const READ_MUTANTS: readonly Mutant[] = [
     breaks: BREAKS,
     seenIn: "Raft dissertation §6.4.1: leases need bounded clocks",
     file: "src/replica/replica.ts",
-    target: `  read(deadlineMs: number, settle: (outcome: ReadOutcome) => void): void {
-    if (this.#stopped)`,
-    replacement: `  #leaseEndMs = 0;
-  read(deadlineMs: number, reader: (outcome: ReadOutcome) => void): void {
-    const { clock } = this.#options;
-    if (this.isLeader && clock.wallMs() < this.#leaseEndMs) return reader("ready");
-    const settle = (outcome: ReadOutcome) => {
-      if (outcome === "ready") this.#leaseEndMs = clock.wallMs() + 1000;
-      reader(outcome);
-    };
-    if (this.#stopped)`,
+    target:
+      "  read(deadlineMs: number, done: (outcome: ReadOutcome) => void): void {\n    if (this.#stopped)",
+    replacement:
+      '  #leaseEndMs = 0;\n  read(deadlineMs: number, reader: (outcome: ReadOutcome) => void): void {\n    const { clock } = this.#options;\n    if (this.isLeader && clock.wallMs() < this.#leaseEndMs) return reader("ready");\n    const done = (outcome: ReadOutcome) => {\n      if (outcome === "ready") this.#leaseEndMs = clock.wallMs() + 1000;\n      reader(outcome);\n    };\n    if (this.#stopped)',
   },
 ];

@@ -21,8 +21,8 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     seenIn: "Raft dissertation §6.4: reads that bypass the log",
     recipe: together("deposed"),
     file: "src/redis/execution/batch_commit.ts",
-    target: "const result = basis.isConfirmed\n",
-    replacement: "const result = basis.timeMs >= 0\n",
+    target: "const result = readSet.isConfirmed\n",
+    replacement: "const result = readSet.timeMs >= 0\n",
   },
   {
     name: "members-that-left-are-found",
@@ -38,9 +38,9 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     breaks: "a command sees the key's current value",
     seenIn: "caches that are keyed without a version",
     recipe: "deno test -A --filter another test/redis/collections_test.ts",
-    file: "src/redis/structures/decoded_cache.ts",
-    target: "kept.revision === revision && kept.kind === kind",
-    replacement: "kept.kind === kind",
+    file: "src/redis/collections/decoded_cache.ts",
+    target: "entry.revision === revision && entry.kind === kind",
+    replacement: "entry.kind === kind",
   },
   {
     name: "absent-taken-for-untouched",

@@ -77,9 +77,9 @@ export const REDIS_CONTENTION_MUTANTS: readonly Mutant[] = [
     breaks: "a command is executed at most once",
     recipe: lanes("later"),
     file: "src/redis/execution/batch_commit.ts",
-    target: "        if (hooks.isClosed()) return ABANDONED;\n        const tried",
+    target: "        if (hooks.isClosed()) return ABANDONED;\n        const executed",
     replacement:
-      "        if (hooks.isClosed() && group.length < 0) return ABANDONED;\n        const tried",
+      "        if (hooks.isClosed() && group.length < 0) return ABANDONED;\n        const executed",
   },
   {
     name: "lane-returns-commands-of-an-unknown-commit",

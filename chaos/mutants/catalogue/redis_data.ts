@@ -30,7 +30,7 @@ export const REDIS_DATA_MUTANTS: readonly Mutant[] = [
     breaks: "a request pays for a stored value once",
     seenIn: "commands that each expand the value that they share",
     recipe: costs("decompress"),
-    file: "src/redis/structures/accessor.ts",
+    file: "src/redis/collections/accessor.ts",
     target: "if (value.zstd === lastRead.zstd) spend(",
     replacement: 'if (value.zstd === "") spend(',
   },

@@ -95,8 +95,8 @@ export const REDIS_PROGRESS_MUTANTS: readonly Mutant[] = [
     breaks: "a script over keys that keep expiring commits",
     recipe: killedBy("test/sim/expiring_keys_test.ts")("3"),
     file: "src/redis/execution/long_request.ts",
-    target: "this.#missedCommit !== undefined || basis.hasExpiryBy(",
-    replacement: "this.#missedCommit !== undefined && basis.hasExpiryBy(",
+    target: "this.#missedCommit !== undefined || readSet.hasExpiryBy(",
+    replacement: "this.#missedCommit !== undefined && readSet.hasExpiryBy(",
   },
   {
     name: "token-takes-all-long-requests",

@@ -12,8 +12,8 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     // The simulator cannot show this bug: the watch history pins pages for longer than a run lasts.
     recipe: "deno test -A test/store/records_test.ts",
     file: "src/store/records/record_heap.ts",
-    target: "if (moment > page.begun) return true;",
-    replacement: "if (moment > page.begun && page.used === 0) return true;",
+    target: "if (generation > page.begun) return true;",
+    replacement: "if (generation > page.begun && page.used === 0) return true;",
   },
   {
     name: "order-changed-under-a-clone",
@@ -39,24 +39,26 @@ export const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     seenIn: "log-structured stores that relocate a record that was concurrently replaced",
     recipe: "deno test -A test/store/records_test.ts",
     file: "src/store/records/compactor.ts",
-    target: "this.#places.get(slot) === place",
-    replacement: "this.#places.get(slot) !== 0",
+    target: "this.#addresses.get(slot) === address",
+    replacement: "this.#addresses.get(slot) !== 0",
   },
   {
     name: "dedupe-table-missing-from-snapshot",
     breaks: "a snapshot equals the replay of the log",
     seenIn: "Raft dissertation §6.3",
     file: "src/store/state.ts",
-    target: "      dedupe: this.dedupe.clone(),",
-    replacement: "      dedupe: new IdempotencyTable(),",
+    target: "      idempotencyTable: this.idempotencyTable.clone(),",
+    replacement: "      idempotencyTable: new IdempotencyTable(),",
   },
   {
     name: "dedupe-table-lost-in-load",
     breaks: "a snapshot equals the replay of the log",
     seenIn: "Raft dissertation §6.3",
     file: "src/store/state.ts",
-    target: "    this.dedupe = state.dedupe;\n    this.history = state.history;\n",
-    replacement: "    this.dedupe = new IdempotencyTable();\n    this.history = state.history;\n",
+    target:
+      "    this.idempotencyTable = state.idempotencyTable;\n    this.history = state.history;\n",
+    replacement:
+      "    this.idempotencyTable = new IdempotencyTable();\n    this.history = state.history;\n",
   },
   {
     name: "snapshot-installed-over-newer-state",

@@ -163,8 +163,8 @@ export const TRANSACT_MUTANTS: readonly Mutant[] = [
     breaks: "a transaction's reads see one state",
     recipe: progress("audit"),
     file: "src/http/txn/pinned_read.ts",
-    target: "moment, sizeBytesMax }",
-    replacement: "moment: moment ? undefined : moment, sizeBytesMax }",
+    target: "snapshotId, sizeBytesMax }",
+    replacement: "snapshotId: snapshotId ? undefined : snapshotId, sizeBytesMax }",
   },
   {
     name: "rerun-does-not-prefetch",

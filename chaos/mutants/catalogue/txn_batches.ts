@@ -52,8 +52,8 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     name: "batch-prepared-despite-objection",
     breaks: "transactions are atomic",
     file: "src/store/txn/participant.ts",
-    target: 'verdicts.some((one) => one !== "accepted")',
-    replacement: 'verdicts.every((one) => one !== "accepted")',
+    target: 'verdicts.some((verdict) => verdict !== "accepted")',
+    replacement: 'verdicts.every((verdict) => verdict !== "accepted")',
   },
   {
     ...BATCHES,
@@ -101,8 +101,9 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     ...VOTES,
     name: "false-member-forgotten",
     breaks: "a transaction reported as failing its comparison never commits later",
-    target: "      if (idempotency !== undefined) {\n        state.dedupe.cacheResult(",
-    replacement: '      if (idempotency?.kind === "session") {\n        state.dedupe.cacheResult(',
+    target: "      if (idempotency !== undefined) {\n        state.idempotencyTable.cacheResult(",
+    replacement:
+      '      if (idempotency?.kind === "session") {\n        state.idempotencyTable.cacheResult(',
   },
   {
     ...BATCHES,
@@ -138,7 +139,7 @@ export const TXN_BATCH_MUTANTS: readonly Mutant[] = [
     name: "waiting-transaction-overtaken",
     breaks: "transactions neither deadlock nor starve",
     file: "src/node/routing/txn_combiner.ts",
-    target: " && !this.#wanted.blocksAny(accesses);",
+    target: " && !this.#requested.blocksAny(accesses);",
     replacement: ";",
   },
   {

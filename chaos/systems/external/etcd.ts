@@ -26,7 +26,7 @@ async function status({ http }: NodeLocation, layout: Layout): Promise<readonly 
   });
   const { leader, raftTerm }: { leader?: string; raftTerm?: string } = await response.json();
   const id = leader === undefined ? undefined : BigInt(leader).toString(16);
-  const name = layout.places.find(({ peer }) => memberId(peer) === id)?.name;
+  const name = layout.locations.find(({ peer }) => memberId(peer) === id)?.name;
   return [{ partition: "1", term: Number(raftTerm ?? 0), leader: name }];
 }
 
@@ -47,7 +47,7 @@ export const etcd: ExternalSystem = {
   links: { dialler: { header: "x-server-from", valueOf: memberId } },
   nodes: () => ({
     store: "etcd",
-    command: ({ name, http, peer, peerListen, dataDir }, { places }) => ({
+    command: ({ name, http, peer, peerListen, dataDir }, { locations }) => ({
       program: "etcd",
       args: [
         ...["--name", name, "--data-dir", dataDir, "--initial-cluster-token", CLUSTER_TOKEN],
@@ -55,7 +55,7 @@ export const etcd: ExternalSystem = {
         ...["--listen-peer-urls", `http://${peerListen}`],
         ...["--initial-advertise-peer-urls", `http://${peer}`],
         "--initial-cluster",
-        places.map((place) => `${place.name}=http://${place.peer}`).join(","),
+        locations.map((place) => `${place.name}=http://${place.peer}`).join(","),
         ...["--logger", "zap", "--log-level", "warn", "--log-outputs", "stderr"],
       ],
     }),

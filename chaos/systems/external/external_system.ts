@@ -61,11 +61,11 @@ export function externalKind(
 ): { readonly kind: SystemKind; readonly layout: Layout } {
   const { layout, fronts } = withGateways(plain);
   const own = nodes(plain);
-  const plainly = (place: NodeLocation) => plain.places.find((one) => one.name === place.name)!;
+  const plainly = (place: NodeLocation) => plain.locations.find((one) => one.name === place.name)!;
   const { target } = own;
   const gateways = target === undefined
     ? fronts
-    : fronts.map(({ listen }, i) => ({ listen, target: target(plain.places[i]!) }));
+    : fronts.map(({ listen }, i) => ({ listen, target: target(plain.locations[i]!) }));
   const reaping = new ReaperClient();
   return {
     kind: {
@@ -86,7 +86,7 @@ export function externalKind(
     // Readiness probes go to the node's gateway.
     layout: {
       ...layout,
-      places: layout.places.map((place) => ({ ...place, http: place.clientHttp })),
+      locations: layout.locations.map((place) => ({ ...place, http: place.clientHttp })),
     },
   };
 }

@@ -51,8 +51,8 @@ export function postgres(isSync: boolean): ExternalSystem {
     obstacle,
     suffers: ["clocks"],
     links: { peersByHttp: true },
-    nodes: ({ places, dialAddress }) => {
-      const othersOf = ({ name }: NodeLocation) => places.filter((other) => other.name !== name);
+    nodes: ({ locations, dialAddress }) => {
+      const othersOf = ({ name }: NodeLocation) => locations.filter((other) => other.name !== name);
       return {
         store: "postgres",
         // A client tries its local server first.
@@ -66,10 +66,10 @@ export function postgres(isSync: boolean): ExternalSystem {
             peers: Object.fromEntries(
               othersOf(place).map((other) => [other.name, dialAddress(name, other.name)]),
             ),
-            isFirst: place === places[0],
+            isFirst: place === locations[0],
             dataDir,
             programs: programs()!,
-            copies: isSync ? Math.floor(places.length / 2) : 0,
+            copies: isSync ? Math.floor(locations.length / 2) : 0,
           };
           return denoCommand(PERMISSIONS, AGENT, [JSON.stringify(options)]);
         },

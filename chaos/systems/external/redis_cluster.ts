@@ -40,15 +40,15 @@ function idOf({ shard, isMaster }: Server): string {
 }
 
 /** Returns two servers per node: all masters, followed by all replicas. */
-function serversOf({ places }: Layout): Server[] {
-  const ports = takePorts(4 * places.length);
+function serversOf({ locations }: Layout): Server[] {
+  const ports = takePorts(4 * locations.length);
   return [true, false].flatMap((isMaster) =>
-    places.map(({ name, http }, i) => ({
+    locations.map(({ name, http }, i) => ({
       node: name,
       host: split(http).host,
       port: ports.shift()!,
       busPort: ports.shift()!,
-      shard: isMaster ? i : (i + 1) % places.length,
+      shard: isMaster ? i : (i + 1) % locations.length,
       isMaster,
     }))
   );

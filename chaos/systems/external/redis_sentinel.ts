@@ -25,22 +25,22 @@ const FORMED_TIMEOUT_MS = 40_000;
  * Writes a node's configuration on its first start only, because Redis and Sentinel update the
  * files.
  */
-function writeConfigurations(place: NodeLocation, { places }: Layout): void {
+function writeConfigurations(place: NodeLocation, { locations }: Layout): void {
   const { dataDir } = place;
   if (existsSync(`${dataDir}/server.conf`)) return;
   mkdirSync(dataDir, { recursive: true });
   const { host, port } = split(place.http);
-  const master = split(places[0]!.http);
+  const master = split(locations[0]!.http);
   const lines = (...all: string[]) => `${all.join("\n")}\n`;
   writeFileSync(
     `${dataDir}/server.conf`,
     lines(
       ...[`port ${port}`, `bind ${host}`, "protected-mode no", `dir ${dataDir}`],
       ...["appendonly yes", "repl-diskless-sync-delay 0", `replica-announce-ip ${host}`],
-      ...place === places[0] ? [] : [`replicaof ${master.host} ${master.port}`],
+      ...place === locations[0] ? [] : [`replicaof ${master.host} ${master.port}`],
     ),
   );
-  const majority = Math.floor(places.length / 2) + 1;
+  const majority = Math.floor(locations.length / 2) + 1;
   writeFileSync(
     `${dataDir}/sentinel.conf`,
     lines(
@@ -50,7 +50,7 @@ function writeConfigurations(place: NodeLocation, { places }: Layout): void {
       `sentinel down-after-milliseconds ${MASTER} 700`,
       `sentinel failover-timeout ${MASTER} 3000`,
       // List the replicas explicitly, because Sentinel discovers them only every ten seconds.
-      ...places.slice(1).map(({ http }) => split(http)).map((replica) =>
+      ...locations.slice(1).map(({ http }) => split(http)).map((replica) =>
         `sentinel known-replica ${MASTER} ${replica.host} ${replica.port}`
       ),
     ),
@@ -65,11 +65,11 @@ async function masterAt({ peerListen }: NodeLocation): Promise<ReadonlyMap<strin
 
 async function status(
   place: NodeLocation,
-  { places }: Layout,
+  { locations }: Layout,
 ): Promise<readonly PartitionStatus[]> {
   const master = await masterAt(place);
   const address = `${master.get("ip")}:${master.get("port")}`;
-  const leader = places.find(({ http }) => http === address)?.name;
+  const leader = locations.find(({ http }) => http === address)?.name;
   return [{ partition: "1", term: Number(master.get("config-epoch") ?? 0), leader }];
 }
 
@@ -79,13 +79,13 @@ export function redisSentinel(isSync: boolean): ExternalSystem {
     features: ["kv", "sums", "ttl", "queues"],
     suffers: ["clocks", "space"],
     obstacle: redisUnavailableReason,
-    nodes: ({ places }) => ({
+    nodes: ({ locations }) => ({
       store: "redis-sentinel",
       target: ({ peerListen }) =>
         JSON.stringify({
           servers: [peerListen],
           name: MASTER,
-          copies: isSync ? majorityReplicas(places.length) : 0,
+          copies: isSync ? majorityReplicas(locations.length) : 0,
         }),
       command: (place, layout) => {
         writeConfigurations(place, layout);
@@ -97,7 +97,7 @@ export function redisSentinel(isSync: boolean): ExternalSystem {
       examine: (place) =>
         until(`${place.name} has discovered the other nodes`, FORMED_TIMEOUT_MS, async () => {
           const master = await masterAt(place).catch(() => undefined);
-          return Number(master?.get("num-other-sentinels")) >= places.length - 1 &&
+          return Number(master?.get("num-other-sentinels")) >= locations.length - 1 &&
             await isLinked(place.http);
         }).then(() => {}),
       clock: ({ http }) => readClock(http),

@@ -65,7 +65,7 @@ export function modulePorts(system: string): readonly string[] {
 
 function describeNode(place: NodeLocation, layout: Layout): NodeInfo {
   const { name, http, dataDir, ports = {} } = place;
-  const peers = layout.places.filter((other) => other !== place).map((other) => ({
+  const peers = layout.locations.filter((other) => other !== place).map((other) => ({
     name: other.name,
     address: layout.dialAddress(name, other.name),
     addresses: Object.fromEntries(
@@ -80,7 +80,7 @@ export function moduleKind(
   system: string,
   plain: Layout,
 ): { readonly kind: SystemKind; readonly layout: Layout } {
-  const nodes = plain.places.map((place) => describeNode(place, plain));
+  const nodes = plain.locations.map((place) => describeNode(place, plain));
   for (const { dataDir } of nodes) Deno.mkdirSync(dataDir, { recursive: true });
   const commands = queryModule(system, (out) => ({ do: "commands", out, nodes })) as unknown[];
   if (!commands.every((words) => Array.isArray(words) && words.length > 0)) {
@@ -114,7 +114,7 @@ export function moduleKind(
     // Readiness and leader queries go to the node's gateway.
     layout: {
       ...layout,
-      places: layout.places.map((place) => ({ ...place, http: place.clientHttp })),
+      locations: layout.locations.map((place) => ({ ...place, http: place.clientHttp })),
     },
   };
 }

@@ -27,7 +27,7 @@ export interface ProgramOptions {
 export const COMMAND_PREFIX = "cmd:";
 const USUAL_LEADER_PATH = "/leader";
 const ASK_TIMEOUT_MS = 1000;
-const ANSWER_CHARACTERS_MAX = 200;
+const RESPONSE_CHARACTERS_MAX = 200;
 
 /** Placeholders and the functions that expand them. */
 const PLACEHOLDERS = {
@@ -57,7 +57,7 @@ function peersOf(
   layout: Layout,
   port?: string,
 ): [name: string, address: string][] {
-  return layout.places.filter((other) => other.name !== name)
+  return layout.locations.filter((other) => other.name !== name)
     .map((other) => [other.name, layout.dialAddress(name, other.name, port)]);
 }
 
@@ -141,7 +141,7 @@ export function program(options: ProgramOptions): SystemKind {
     features: CAPABILITIES.program.features,
     abilities: ["processes"],
     ...(options.ready === undefined
-      ? { readyPath: "/", anyAnswer: true }
+      ? { readyPath: "/", anyResponse: true }
       : { readyPath: options.ready }),
     command: (place, layout) => {
       Deno.mkdirSync(place.dataDir, { recursive: true });
@@ -261,14 +261,14 @@ export function parseLeaderResponse(
   throw new ContractError(
     `${place.name}, leader endpoint`,
     'the name, number or address of a node, true or false, alone or as "leader" of a JSON object',
-    text.slice(0, ANSWER_CHARACTERS_MAX),
+    text.slice(0, RESPONSE_CHARACTERS_MAX),
   );
 }
 
 function nodeNamed(text: string, layout: Layout): string | undefined {
   const address = text.replace(/^https?:\/\//, "").replace(/\/.*$/, "");
   const port = portOf(address);
-  return layout.places.find(({ name, http, clientHttp, peer, peerListen }) =>
+  return layout.locations.find(({ name, http, clientHttp, peer, peerListen }) =>
     name === text || name.slice(1) === text ||
     [http, clientHttp, peer, peerListen].some((own) => own === address || portOf(own) === port) ||
     layout.links.some((link) => link.to === name && portOf(link.listen) === port)

@@ -13,7 +13,7 @@ const PAUSE_TIMEOUT_MS = 5000;
 /** Polling interval for the exit of a daemon whose root process has exited. */
 const POLL_MS = 200;
 /** Interval between scans for descendants, which become untraceable once they detach. */
-const LOOK_MS = 500;
+const SCAN_INTERVAL_MS = 500;
 
 /** Maximum length of the log line that is quoted as the exit reason. */
 const REASON_CHARACTERS_MAX = 300;
@@ -22,7 +22,7 @@ export class ProgramProcess implements NodeControl {
   readonly #log: BoundedLog;
   readonly #mark: string;
   readonly #tree: ProcessTree;
-  #looking: ReturnType<typeof setInterval> | undefined;
+  #scanTimer: ReturnType<typeof setInterval> | undefined;
   readonly #onOwnEnd: (code: number) => void;
   readonly #onStart: (pid: number) => void;
   #requested = false;
@@ -85,7 +85,7 @@ export class ProgramProcess implements NodeControl {
       this.#tree.add(child.pid);
       this.#onStart(child.pid);
     }
-    this.#looking ??= setInterval(() => this.#tree.scan(), LOOK_MS);
+    this.#scanTimer ??= setInterval(() => this.#tree.scan(), SCAN_INTERVAL_MS);
     this.#ended = new Promise((resolve) => {
       const settle = (code: number) => {
         if (this.#child !== child) return;
@@ -155,7 +155,7 @@ export class ProgramProcess implements NodeControl {
 
   /** Stops scanning and closes the log. Called once, after the final exit. */
   close(): void {
-    clearInterval(this.#looking);
+    clearInterval(this.#scanTimer);
     this.#log.close();
   }
 }

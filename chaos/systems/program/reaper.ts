@@ -6,10 +6,10 @@ import { TextLineStream } from "@std/streams";
 import { ProcessTree } from "./process_tree.ts";
 
 /** Interval between scans. Descendants must be found before their parents exit. */
-const LOOK_MS = 500;
+const SCAN_INTERVAL_MS = 500;
 
 const tree = new ProcessTree(Deno.args[0]!);
-setInterval(() => tree.scan(), LOOK_MS);
+setInterval(() => tree.scan(), SCAN_INTERVAL_MS);
 const lines = Deno.stdin.readable.pipeThrough(new TextDecoderStream())
   .pipeThrough(new TextLineStream());
 for await (const line of lines) tree.add(Number(line));

@@ -48,7 +48,7 @@ export const SCAN_LIMIT_MAX = 10_000;
  * Maximum size of the keys and values in the JSON response of a scan. At the limit, the response
  * ends early with a cursor.
  */
-export const SCAN_ANSWER_SIZE_BYTES_MAX = 16 * MiB;
+export const SCAN_RESPONSE_SIZE_BYTES_MAX = 16 * MiB;
 /**
  * Maximum size of one watcher's send queue. At the limit, backpressure pauses reading the history
  * for that watcher.
@@ -68,7 +68,7 @@ export const WATCHES_MAX = 20_000;
  * Chunk size of a large response. One chunk takes less than 1 ms of the event loop for raw bytes,
  * and a few ms for JSON.
  */
-export const ANSWER_CHUNK_SIZE_BYTES = 128 * KiB;
+export const RESPONSE_CHUNK_SIZE_BYTES = 128 * KiB;
 /** Size of a partition's changes at which one incremental backup response ends. */
 export const CHANGES_SIZE_BYTES_MAX = 1 * MiB;
 /**
@@ -113,7 +113,7 @@ export const DUMP_STEPS_AT_ONCE = 8;
 /** Maximum number of remembered attempts. The oldest is evicted first. */
 export const OLD_BACKUP_ATTEMPTS_MAX = 4096;
 /** Length of buffered results, in characters, above which they are flushed immediately. */
-export const CALLS_ANSWER_LENGTH_MAX = 256 * 1024;
+export const CALLS_RESPONSE_LENGTH_MAX = 256 * 1024;
 /** Maximum calls started per event loop turn. Their results are often built in one turn too. */
 export const CALLS_PER_TURN_MAX = 256;
 /**
@@ -181,9 +181,13 @@ export const KV_CONNECT_RESPONSES_PER_TURN = 16;
 
 /** Maximum time for which one request samples hot keys. It is well below a request's timeout. */
 export const HOT_SAMPLING_MS_MAX = 30_000;
-/** Maximum number of concurrent samplings of hot keys on a node. Each adds work to every request. */
+/**
+ * Maximum number of concurrent samplings of hot keys on a node. Each adds work to every request.
+ */
 export const HOT_SAMPLINGS_MAX = 4;
 /** Maximum number of hot keys in a response. */
 export const HOT_KEYS_MAX = 100;
-/** Number of keys that a sampling tracks. It finds every key with over 0.2% of a node's accesses. */
+/**
+ * Number of keys that a sampling tracks. It finds every key with over 0.2% of a node's accesses.
+ */
 export const HOT_SUMMARY_KEYS_MAX = 1024;

@@ -16,12 +16,12 @@ export const READ_MANY_PIECE_BYTES = 1 * MiB;
  * Maximum number of multi-get responses that a node holds for peers to fetch in chunks. Beyond it,
  * the read fails with 503 `overloaded`.
  */
-export const TOGETHER_HELD_MAX = 16;
+export const READ_MANY_HELD_MAX = 16;
 /**
  * Time for which a node holds a multi-get response after it sent a chunk. The response is then
  * discarded.
  */
-export const TOGETHER_HOLD_MS = 5_000;
+export const READ_MANY_HOLD_MS = 5_000;
 /** Size at which a batch of broadcast messages is sent to the other nodes without further delay. */
 export const BROADCAST_SIZE_BYTES_MAX = 256 * KiB;
 /**
@@ -128,7 +128,7 @@ export const PINNED_VIEWS_MAX = 16;
  * Maximum number of pinned views per bearer token, so that one token cannot use up the node's
  * limit. A new view evicts a released view of that token, or is rejected with 503.
  */
-export const MOMENTS_PER_TOKEN_MAX = 8;
+export const SNAPSHOTS_PER_TOKEN_MAX = 8;
 /**
  * Maximum size of the overwritten data that all pinned views on a node retain. Beyond it, the
  * largest view is dropped.
@@ -138,21 +138,21 @@ export const PINNED_VIEWS_RETAINED_BYTES_MAX = 256 * MiB;
  * Maximum memory for large responses in flight on a node. One client may use half of it. At the
  * limit, further large responses wait.
  */
-export const ANSWERS_SIZE_BYTES_MAX = 256 * MiB;
+export const RESPONSES_SIZE_BYTES_MAX = 256 * MiB;
 /** Maximum fraction of the node's memory limit that large responses in flight may use. */
-export const ANSWERS_MEMORY_SHARE = 0.25;
+export const RESPONSES_MEMORY_SHARE = 0.25;
 /**
  * Maximum number of large responses that wait for memory. Beyond it, the request fails with 503
  * `overloaded`.
  */
-export const ANSWERS_WAITING_MAX = 1_000;
+export const RESPONSES_WAITING_MAX = 1_000;
 /** Time after which a response is aborted if its client reads nothing. */
-export const ANSWER_STALLED_MS_MAX = 30_000;
+export const RESPONSE_STALLED_MS_MAX = 30_000;
 /**
  * Time after which a response is aborted if its client reads nothing and another response needs its
  * memory.
  */
-export const ANSWER_YIELDS_MS = 5_000;
+export const RESPONSE_YIELDS_MS = 5_000;
 /** Free disk space below which writes are rejected with 503 `disk-full`. */
 export const DISK_FREE_BYTES_MIN = 256 * MiB;
 /**
@@ -185,7 +185,9 @@ export const MEMORY_COMPACTION_STEP_BYTES = 1024 * KiB;
 export const SNAPSHOT_TRANSFERS_MAX = 2;
 /** Number of hashing steps per turn of the event loop, which take about 1 ms. */
 export const STATE_HASH_STEPS_AT_ONCE = 8;
-/** Bytes of hot records that one eviction step examines, which takes about 1 ms if they are small. */
+/**
+ * Bytes of hot records that one eviction step examines, which takes about 1 ms if they are small.
+ */
 export const EVICTION_STEP_BYTES = 64 * KiB;
 /**
  * Maximum time for which apply waits for eviction once the node serves requests. A full disk must
@@ -209,7 +211,9 @@ export const TXN_LEFT_OVER_MAX = 1_000;
 export const LOCK_QUEUE_WAITERS_MAX = 1000;
 /** Size of the waiting requests of each kind at which a lock queue is full. */
 export const LOCK_QUEUE_SIZE_BYTES_MAX = 8 * MiB;
-/** Time after which a reservation ends unless it is renewed. A dead holder delays writers so long. */
+/**
+ * Time after which a reservation ends unless it is renewed. A dead holder delays writers so long.
+ */
 export const RESERVATION_LEASE_MS = 1_000;
 /** Time after its grant at which a reservation ends. It exceeds the run time of any request. */
 export const RESERVATION_MS_MAX = 30_000;
@@ -240,7 +244,7 @@ export const OPTIMISTIC_READ_CHANGES_MAX = 3;
  */
 export const STALENESS_AWAITED_MAX = 32;
 /** Maximum number of recoveries started per partition in one pass. */
-export const TXN_FINISHED_TOGETHER_MAX = 100;
+export const TXN_RECOVERIES_MAX = 100;
 /** Maximum number of data partitions, fixed at bootstrap. Each partition is a Raft group. */
 export const PARTITIONS_MAX = 1024;
 /** Maximum number of members. It bounds the map, gossip and the meta group's learners. */

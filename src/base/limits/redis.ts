@@ -57,7 +57,7 @@ export const REDIS_PIPELINE_MAX = 1_000;
  * Size of the unsent replies to one Redis client at which backpressure pauses its commands.
  * Building them takes about 1 ms. A single reply may be larger.
  */
-export const REDIS_ANSWERS_SIZE_BYTES_MAX = 1 * MiB;
+export const REDIS_READ_RESULTS_SIZE_BYTES_MAX = 1 * MiB;
 /**
  * Maximum size of one Redis reply, and of the stored bytes that a request may copy to build it.
  * Beyond it, the command gets an error.
@@ -152,9 +152,9 @@ export const REDIS_LANE_RETURNS_MAX = 3;
  */
 export const REDIS_ITEMS_READ_MAX = 100_000;
 /**
- * Maximum number of new entries that one `XREADGROUP` delivers; one `XAUTOCLAIM` claims half as many.
- * Each entry takes two edits of the pending lists. At the limit, the command returns fewer entries
- * than `COUNT`, and the next call continues.
+ * Maximum number of new entries that one `XREADGROUP` delivers; one `XAUTOCLAIM` claims half as
+ * many. Each entry takes two edits of the pending lists. At the limit, the command returns fewer
+ * entries than `COUNT`, and the next call continues.
  */
 export const REDIS_DELIVERIES_MAX = 50_000;
 /**
@@ -190,10 +190,9 @@ export const REDIS_CONVERTED_SIZE_BYTES_MAX = TXN_SIZE_BYTES_MAX - 16 * KiB;
 export const REDIS_KEPT_SIZE_BYTES_MAX = 4 * MiB;
 /**
  * Maximum time for the speculative execution of one batch of Redis commands. The remaining commands
- * go into the next batch (invariant: bounded-speculation), and a command that takes longer by itself
- * becomes a long request. A lower limit would be wasteful: each
- * batch costs every replica an entry and an fsync, and a script takes a few ms on a node that has
- * just started.
+ * go into the next batch (invariant: bounded-speculation), and a command that takes longer by
+ * itself becomes a long request. A lower limit would be wasteful: each batch costs every replica an
+ * entry and an fsync, and a script takes a few ms on a node that has just started.
  */
 export const REDIS_TRY_MS_MAX = 20;
 /**

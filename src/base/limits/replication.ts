@@ -190,7 +190,7 @@ export const RECEIVE_BUFFER_BYTES = 256 * KiB;
  */
 export const GROUP_READ_ROUNDS_MAX = 3;
 /**
- * Maximum number of a group's ReadIndex rounds including retries. It allows for a round trip of over
- * one second.
+ * Maximum number of a group's ReadIndex rounds including retries. It allows for a round trip of
+ * over one second.
  */
 export const GROUP_READ_ROUNDS_KEPT_MAX = 16;

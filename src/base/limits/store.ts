@@ -104,7 +104,7 @@ export const TXN_READ_SIZE_BYTES_MAX = 32 * MiB;
  * Maximum size of the records in the response of one extended transaction, which must fit in one
  * peer frame. Beyond it, the transaction fails with `txn-too-large`.
  */
-export const TXN_ANSWER_SIZE_BYTES_MAX = 12 * MiB;
+export const TXN_RESPONSE_SIZE_BYTES_MAX = 12 * MiB;
 /**
  * Maximum work that one transaction may spend on rendering large collections as JSON, in bytes of
  * their items. Beyond it, a read returns `"long":true` and a comparison fails with `long-value`.
@@ -311,8 +311,8 @@ export const COLLECTION_SPARE_PAGES_MAX = 1024;
 /** Size at which a chunk of items ends. This value is part of the snapshot and backup formats. */
 export const EDIT_PIECE_SIZE_BYTES = 32 * KiB;
 /**
- * Number of edits and inserted items that a replica applies in one step, in 10 to 20 ms. The edits of
- * an entry with more are precomputed, in steps of a quarter of this number.
+ * Number of edits and inserted items that a replica applies in one step, in 10 to 20 ms. The edits
+ * of an entry with more are precomputed, in steps of a quarter of this number.
  */
 export const EDIT_CHANGES_AT_ONCE_MAX = 16_384;
 /** Size of the pages that precomputed edits may copy. Further edits are applied in one step. */

@@ -17,7 +17,9 @@ export const BACKUP_FOLLOWER_PAUSES_MAX = 100;
 export const BACKUP_CONTINUATIONS_MAX = 2;
 /** Size of one read from a backup file. */
 export const BACKUP_READ_SIZE_BYTES = 1024 * KiB;
-/** Greatest age of the writes that a restorable time of a repository may lack. Beyond it is a gap. */
+/**
+ * Greatest age of the writes that a restorable time of a repository may lack. Beyond it is a gap.
+ */
 export const CUT_LAG_MS_MAX = 2000;
 /** Size at which an object of a repository ends. An upload holds a few copies of it in memory. */
 export const REPOSITORY_OBJECT_SIZE_BYTES = 1 * MiB;
@@ -78,11 +80,17 @@ export const FOLLOW_BATCH_COUNT_MAX = 8000;
 export const FOLLOW_BATCH_SIZE_BYTES_MAX = 4 * MiB;
 /** Number of the target's keys that are looked up in the source to recognize an earlier copy. */
 export const FOLLOW_SAMPLE_SIZE = 1000;
-/** Maximum number of keys in which an earlier version's copy may differ. Beyond it, follow stops. */
+/**
+ * Maximum number of keys in which an earlier version's copy may differ. Beyond it, follow stops.
+ */
 export const FOLLOW_DIFFERENCES_MAX = 1_000_000;
-/** Maximum number of edited collections that the cutover compares. Beyond it, it compares all keys. */
+/**
+ * Maximum number of edited collections that the cutover compares. Beyond it, it compares all keys.
+ */
 export const FOLLOW_EDITED_MAX = 10_000;
-/** Maximum difference between a key's deadlines in both clusters. Beyond it, the key is rewritten. */
+/**
+ * Maximum difference between a key's deadlines in both clusters. Beyond it, the key is rewritten.
+ */
 export const FOLLOW_TTL_TOLERANCE_MS = 5000;
 /** Size at which a request with edits ends, so that it takes a few ms to apply. */
 export const FOLLOW_EDITS_SIZE_BYTES = 128 * KiB;

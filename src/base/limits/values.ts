@@ -65,14 +65,14 @@ export const VALUE_REPAIR_TIMEOUT_MS = 2000;
 /** Maximum number of repair requests that a node serves concurrently. Further peers must retry. */
 export const VALUE_REPAIRS_SERVED_MAX = 32;
 /**
- * Time for which apply waits for an unavailable peer that may have a damaged value. Then the replica
- * also requests a snapshot, and uses whichever arrives first.
+ * Time for which apply waits for an unavailable peer that may have a damaged value. Then the
+ * replica also requests a snapshot, and uses whichever arrives first.
  */
-export const VALUE_REPAIR_PATIENCE_MS = 5000;
+export const VALUE_REPAIR_WAIT_MS_MAX = 5000;
 /** Maximum space beyond the disk reserve that must be free before writes are accepted again. */
 export const DISK_RESERVE_MARGIN_BYTES_MAX = 64 * MiB;
 /**
- * Maximum size of the value files that only a node's pinned views, or only its backups, retain while
- * it has reached its disk reserve. Beyond it, the largest is released.
+ * Maximum size of the value files that only a node's pinned views, or only its backups, retain
+ * while it has reached its disk reserve. Beyond it, the largest is released.
  */
 export const PINNED_FILE_BYTES_MAX = 64 * MiB;

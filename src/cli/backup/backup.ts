@@ -58,7 +58,9 @@ export interface CutTimes {
   readonly cutMs: number;
   /** Number of the file's segment. */
   readonly segment: number;
-  /** Whether the times of that segment include `cutMs`, as they do unless the clock was set back. */
+  /**
+   * Whether the times of that segment include `cutMs`, as they do unless the clock was set back.
+   */
   readonly isInSegment: boolean;
 }
 
@@ -149,8 +151,12 @@ function begin(writer: BackupWriter, map: SourceMap): void {
 function report(context: Context, path: string, { state, sizeBytes }: BackupWriter): void {
   const { trailer } = state;
   if (trailer === undefined) return;
-  const changes = [...state.partitions.values()].reduce((sum, one) => sum + one.changes, 0);
-  // The trailer covers the dumps only. Report what a restore yields, which takes a scan of the file.
+  const changes = [...state.partitions.values()].reduce(
+    (sum, partitionState) => sum + partitionState.changes,
+    0,
+  );
+  // The trailer covers the dumps only. Report what a restore yields, which takes a scan of the
+  // file.
   const content = changes === 0 && trailer.content.expiring.count === 0
     ? trailer.content
     : computeContent(openTargetState(path, { kind: "end" }, false));
@@ -191,7 +197,7 @@ export class BackupRun {
   #hasNewChanges = true;
   /** Whether the last poll left changes unread, so that the next one must not wait. */
   #isBehind = false;
-  #nextMomentMs = 0;
+  #nextCutMs = 0;
   /** The last recorded cut, the size of the file after it, and when it was last confirmed. */
   #lastCut:
     | { readonly cut: CutRecord; readonly sizeBytes: number; confirmedMs: number }
@@ -390,7 +396,7 @@ export class BackupRun {
       try {
         await this.#readAll();
         const isWanted = this.#hasNewChanges || this.#options.destination !== undefined;
-        const isDue = isWanted && performance.now() >= this.#nextMomentMs;
+        const isDue = isWanted && performance.now() >= this.#nextCutMs;
         if (isDue && !signal.aborted && this.#listPending().length === 0) await this.#recordCut();
         if (isStalled) this.#note("the recording has caught up");
         isStalled = false;
@@ -442,7 +448,7 @@ export class BackupRun {
     const dumps = [...this.#writer.state.partitions.values()];
     const { destination } = this.#options;
     const [requestedMs, startedMs] = [Date.now(), performance.now()];
-    const moment = await this.#findCut();
+    const cut = await this.#findCut();
     const last = this.#lastCut;
     const report = ({ wallMs }: CutRecord, cutMs: number) => {
       const segments = this.#writer.state.segments();
@@ -450,17 +456,17 @@ export class BackupRun {
       const isInSegment = fromMs <= cutMs && cutMs <= toMs;
       destination?.onCut({ requestedMs, wallMs, cutMs, segment: segments.length, isInSegment });
     };
-    if (destination !== undefined && moment !== undefined) {
-      this.#nextMomentMs = startedMs + CUT_INTERVAL_MS;
+    if (destination !== undefined && cut !== undefined) {
+      this.#nextCutMs = startedMs + CUT_INTERVAL_MS;
       // Another cluster can have taken over during a pause, and its cuts would look valid.
-      if (moment.wallMs > (last?.confirmedMs ?? 0) + CUT_LAG_MS_MAX) await this.#source.identify();
+      if (cut.wallMs > (last?.confirmedMs ?? 0) + CUT_LAG_MS_MAX) await this.#source.identify();
       this.#checkCluster();
-      if (last?.sizeBytes === this.#writer.sizeBytes && isSameCut(last.cut, moment)) {
-        last.confirmedMs = moment.wallMs;
-        return report(moment, last.cut.wallMs);
+      if (last?.sizeBytes === this.#writer.sizeBytes && isSameCut(last.cut, cut)) {
+        last.confirmedMs = cut.wallMs;
+        return report(cut, last.cut.wallMs);
       }
     }
-    this.#upTo = new Map(moment?.partitions.map(({ partition, applied }) => [partition, applied]));
+    this.#upTo = new Map(cut?.partitions.map(({ partition, applied }) => [partition, applied]));
     this.#hasNewChanges = false;
     try {
       await this.#readAll(this.#upTo);
@@ -468,18 +474,18 @@ export class BackupRun {
       this.#hasNewChanges = true;
       throw error;
     }
-    if (destination === undefined) this.#nextMomentMs = performance.now() + CUT_INTERVAL_MS;
+    if (destination === undefined) this.#nextCutMs = performance.now() + CUT_INTERVAL_MS;
     if (dumps.some(({ gone }) => gone !== undefined)) return;
     this.#gapCounts.clear();
-    if (moment === undefined) return;
-    this.#writer.append(BlockType.Moment, 0, 0, encodeMetadata(moment));
-    this.#lastCut = { cut: moment, sizeBytes: this.#writer.sizeBytes, confirmedMs: moment.wallMs };
-    report(moment, moment.wallMs);
+    if (cut === undefined) return;
+    this.#writer.append(BlockType.Cut, 0, 0, encodeMetadata(cut));
+    this.#lastCut = { cut, sizeBytes: this.#writer.sizeBytes, confirmedMs: cut.wallMs };
+    report(cut, cut.wallMs);
   }
 
   async #findCut(): Promise<CutRecord | undefined> {
     try {
-      return { ...await this.#source.moment(), wallMs: Date.now() };
+      return { ...await this.#source.takeCut(), wallMs: Date.now() };
     } catch (error) {
       if (!(error instanceof Exit) || isTransient(error) || this.#options.destination) throw error;
       if (!this.#hasWarned) {
@@ -563,11 +569,11 @@ export class BackupRun {
   #endChanges(state: PartitionState, reason: string): void {
     const { begin: { partition }, run } = state;
     // Polls without changes leave no trace, although the file is complete up to the last of them.
-    for (const one of this.#writer.state.partitions.values()) {
-      const { changesTo: to, changesTimeMs: timeMs, changesWallMs, gone } = one;
-      const wallMs = this.#caughtUpMs.get(one) ?? 0;
+    for (const partitionState of this.#writer.state.partitions.values()) {
+      const { changesTo: to, changesTimeMs: timeMs, changesWallMs, gone } = partitionState;
+      const wallMs = this.#caughtUpMs.get(partitionState) ?? 0;
       if (gone !== undefined || wallMs <= changesWallMs) continue;
-      this.#appendChanges(one, { from: to, to, timeMs, wallMs, events: [] }, wallMs);
+      this.#appendChanges(partitionState, { from: to, to, timeMs, wallMs, events: [] }, wallMs);
     }
     this.#writer.append(BlockType.ChangesGone, partition, run, encodeMetadata({ reason }));
     this.#gapCounts.set(partition, (this.#gapCounts.get(partition) ?? 0) + 1);
@@ -598,7 +604,8 @@ async function drain(
 }
 
 function isSameCut(a: CutRecord, b: CutRecord): boolean {
-  const list = (cut: CutRecord) => cut.partitions.map((one) => `${one.partition}:${one.applied}`);
+  const list = (cut: CutRecord) =>
+    cut.partitions.map((entry) => `${entry.partition}:${entry.applied}`);
   return list(a).join() === list(b).join();
 }
 

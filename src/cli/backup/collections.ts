@@ -32,8 +32,8 @@ export interface LongValue {
 }
 
 /** Yields the large collections that are live at the restore point. */
-export function* replayCollections(wanted: TargetState): Generator<LongValue> {
-  if (!wanted.state.hasLong) return;
+export function* replayCollections(targetState: TargetState): Generator<LongValue> {
+  if (!targetState.state.hasLong) return;
   const values = new CollectionTable();
   const found = new Map<string, Omit<LongValue, "lists">>();
   const note = (
@@ -45,7 +45,11 @@ export function* replayCollections(wanted: TargetState): Generator<LongValue> {
     else found.delete(key);
   };
   for (
-    const { type, payload, moment } of readCurrentBlocks(wanted, BlockType.Items, BlockType.Records)
+    const { type, payload, restorePoint } of readCurrentBlocks(
+      targetState,
+      BlockType.Items,
+      BlockType.Records,
+    )
   ) {
     if (type === BlockType.Items) {
       for (const { key, number, edits } of decodePieces(payload)) {
@@ -56,13 +60,13 @@ export function* replayCollections(wanted: TargetState): Generator<LongValue> {
       for (const record of decodeRecords(payload)) {
         if (!isCollectionMarker(record.value)) continue;
         if (values.get(record.key) === undefined) values.begin(record.key);
-        note(record, moment.timeMs);
+        note(record, restorePoint.timeMs);
       }
     }
   }
-  for (const { payload, moment } of readCurrentBlocks(wanted, BlockType.Changes)) {
+  for (const { payload, restorePoint } of readCurrentBlocks(targetState, BlockType.Changes)) {
     for (const event of decodeChanges(payload).events) {
-      if (!isAtOrBefore(event, moment)) continue;
+      if (!isAtOrBefore(event, restorePoint)) continue;
       const { key, value } = event;
       if (isCollectionMarker(value)) {
         const change = decodeListsChange(value);
@@ -71,7 +75,7 @@ export function* replayCollections(wanted: TargetState): Generator<LongValue> {
           if (change.isNew) values.begin(key);
           values.edit(key, change.edits);
         }
-        note(event, moment.timeMs);
+        note(event, restorePoint.timeMs);
       } else {
         values.delete(key);
         found.delete(key);

@@ -61,12 +61,12 @@ export function* readBlocks(
  * unfinished file may have a torn tail, or may still be growing.
  */
 export function* readCurrentBlocks(
-  { path, state, moments, endBytes: validBytes }: TargetState,
+  { path, state, restorePoints, endBytes: validBytes }: TargetState,
   ...types: readonly number[]
 ) {
   for (const { block, endBytes } of readBlocks(path)) {
     if (types.includes(block.type) && state.isCurrent(block)) {
-      yield { ...block, moment: moments.get(block.partition)! };
+      yield { ...block, restorePoint: restorePoints.get(block.partition)! };
     }
     if (endBytes >= validBytes) return;
   }

@@ -20,7 +20,7 @@ export async function withBackup(
   name: string,
   options: DownloadOptions,
   checksAll: boolean,
-  use: (wanted: TargetState, origin?: Download) => Promise<void>,
+  use: (targetState: TargetState, origin?: Download) => Promise<void>,
 ): Promise<void> {
   const { io, interrupted } = context;
   const { at, unfinished = false, keyFile, from } = options;

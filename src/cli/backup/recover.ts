@@ -131,7 +131,9 @@ async function findSurvivors(context: Context, lost: readonly string[]): Promise
 /** Reports whether a reachable member leads the partition. */
 function hasLeader(survivors: readonly Survivor[], partition: number): boolean {
   return survivors.some(({ view }) =>
-    view.partitions.some((one) => one.partition === partition && one.leaderNodeId === view.nodeId)
+    view.partitions.some((candidate) =>
+      candidate.partition === partition && candidate.leaderNodeId === view.nodeId
+    )
   );
 }
 
@@ -147,7 +149,7 @@ function selectBestReplica(
   let best: Survivor | undefined;
   let end: LogEnd = { term: -1, index: -1 };
   for (const survivor of survivors) {
-    const replica = survivor.view.partitions.find((one) => one.partition === partition);
+    const replica = survivor.view.partitions.find((candidate) => candidate.partition === partition);
     if (replica?.last === undefined || !["ok", "no-leader"].includes(replica.health)) continue;
     const { term, index } = replica.last;
     if (term < end.term || term === end.term && index <= end.index) continue;

@@ -62,9 +62,9 @@ export function restore(context: Context, name: string, options: RestoreOptions)
   if (options.resume && (name === PIPE || isRepository(name))) {
     throw usage("--resume needs a file: repeat the restore with --merge");
   }
-  return withBackup(context, name, options, false, (wanted, origin) => {
+  return withBackup(context, name, options, false, (targetState, origin) => {
     if (origin === undefined) {
-      return restoreFile(context, wanted, options, name === PIPE ? "--merge" : undefined);
+      return restoreFile(context, targetState, options, name === PIPE ? "--merge" : undefined);
     }
     // The repository may have a later point by the time that the restore is repeated.
     const { at, manifest } = origin;
@@ -72,7 +72,7 @@ export function restore(context: Context, name: string, options: RestoreOptions)
       ? ` --at ${formatTime(manifest.restorable.at(-1)!.toMs)}`
       : "";
     const flags = `--merge --from ${manifest.generation}${time}`;
-    return restoreFile(context, wanted, { ...options, at }, flags);
+    return restoreFile(context, targetState, { ...options, at }, flags);
   });
 }
 
@@ -208,28 +208,28 @@ function report(context: Context, content: Content, isExact: boolean): void {
 class RestoreRun {
   readonly #context: Context;
   readonly #kv: Kv;
-  readonly #wanted: TargetState;
+  readonly #targetState: TargetState;
   readonly #stateFile: string;
   readonly #progress: Progress;
   #state: RestoreState;
-  readonly #filler: BulkWriter;
+  readonly #writer: BulkWriter;
   /** The batch in flight. The next batch is accumulated concurrently. */
   #inFlight: Promise<void> | undefined;
 
   constructor(
     context: Context,
     kv: Kv,
-    wanted: TargetState,
+    targetState: TargetState,
     stateFile: string,
     start: RestoreState,
   ) {
     this.#context = context;
     this.#kv = kv;
-    this.#filler = new BulkWriter(kv, context);
-    this.#wanted = wanted;
+    this.#writer = new BulkWriter(kv, context);
+    this.#targetState = targetState;
     this.#stateFile = stateFile;
     this.#state = start;
-    this.#progress = new Progress(context.io.err, "restored", wanted.endBytes);
+    this.#progress = new Progress(context.io.err, "restored", targetState.endBytes);
   }
 
   async run(): Promise<void> {
@@ -240,11 +240,11 @@ class RestoreRun {
         this.#state = { ...this.#state, phase: "changes", endBytes: 0, sequence: 0 };
       }
       if (this.#state.phase === "changes") {
-        if (this.#wanted.hasChanges) await this.#pass("changes");
+        if (this.#targetState.hasChanges) await this.#pass("changes");
         this.#state = { ...this.#state, phase: "long values" };
         writeState(this.#stateFile, this.#state);
       }
-      for (const value of replayCollections(this.#wanted)) await this.#putLong(value);
+      for (const value of replayCollections(this.#targetState)) await this.#putLong(value);
       this.#progress.finish();
     } catch (error) {
       this.#progress.clear();
@@ -254,39 +254,41 @@ class RestoreRun {
 
   /** Runs one phase, from the checkpoint to the end of the file. */
   async #pass(phase: Phase): Promise<void> {
-    const { state, moments, path, endBytes: fileBytes } = this.#wanted;
+    const { state, restorePoints, path, endBytes: fileBytes } = this.#targetState;
     const { endBytes: start, sequence } = this.#state;
     for (const { block, endBytes } of readBlocks(path, start, sequence)) {
       if (state.isCurrent(block)) {
-        const moment = moments.get(block.partition)!;
+        const restorePoint = restorePoints.get(block.partition)!;
         if (phase === "records" && block.type === BlockType.Records) {
-          for (const record of decodeRecords(block.payload)) this.#addRecord(record, moment);
+          for (const record of decodeRecords(block.payload)) this.#addRecord(record, restorePoint);
         } else if (phase === "changes" && block.type === BlockType.Changes) {
-          for (const event of decodeChanges(block.payload).events) this.#addChange(event, moment);
+          for (const event of decodeChanges(block.payload).events) {
+            this.#addChange(event, restorePoint);
+          }
         }
       }
       const isLast = endBytes >= fileBytes;
-      if (this.#filler.isFull || isLast) await this.#flush(endBytes, block.sequence + 1);
+      if (this.#writer.isFull || isLast) await this.#flush(endBytes, block.sequence + 1);
       if (isLast) break;
     }
     await this.#inFlight;
   }
 
-  #addRecord(record: RecordView, moment: PartitionRestorePoint): void {
-    if (isLive(record, moment.timeMs)) this.#put(record, moment);
+  #addRecord(record: RecordView, restorePoint: PartitionRestorePoint): void {
+    if (isLive(record, restorePoint.timeMs)) this.#put(record, restorePoint);
   }
 
-  #addChange(event: WatchEvent, moment: PartitionRestorePoint): void {
-    if (!isAtOrBefore(event, moment)) return;
+  #addChange(event: WatchEvent, restorePoint: PartitionRestorePoint): void {
+    if (!isAtOrBefore(event, restorePoint)) return;
     const { key, value = "", contentType = "", expiresAtMs } = event;
-    if (isLivePut(event, moment.timeMs)) {
-      return this.#put({ key, value, contentType, expiresAtMs }, moment);
+    if (isLivePut(event, restorePoint.timeMs)) {
+      return this.#put({ key, value, contentType, expiresAtMs }, restorePoint);
     }
     this.#delete(key);
   }
 
   #delete(key: string): void {
-    this.#filler.add({ op: "delete", key: bytesFromLatin1(key) }, key.length);
+    this.#writer.add({ op: "delete", key: bytesFromLatin1(key) }, key.length);
   }
 
   /** Writes a large collection page by page, replacing any partial copy from an earlier run. */
@@ -298,7 +300,7 @@ class RestoreRun {
       await writer.add({ ...page, key, contentType, part: ++part, ttlMs }, false);
     }
     this.#state = { ...this.#state, count: this.#state.count + 1 };
-    this.#progress.update(this.#state.count, this.#wanted.endBytes);
+    this.#progress.update(this.#state.count, this.#targetState.endBytes);
   }
 
   #put(
@@ -308,7 +310,7 @@ class RestoreRun {
     // Large collections are written in the last phase, in their final state.
     if (isCollectionMarker(value)) return this.#delete(key);
     const bytes = bytesFromLatin1(plainValue(value));
-    this.#filler.add({
+    this.#writer.add({
       op: "put",
       key: bytesFromLatin1(key),
       // Send UTF-8 as a string, because base64 is a third larger.
@@ -328,10 +330,10 @@ class RestoreRun {
 
   /** Sends the accumulated batch and advances the checkpoint to `endBytes`. */
   async #set(endBytes: number, sequence: number): Promise<void> {
-    const before = this.#filler.made;
-    await this.#filler.flush();
+    const before = this.#writer.made;
+    await this.#writer.flush();
     this.#context.interrupted.throwIfAborted();
-    const count = this.#state.count + this.#filler.made - before;
+    const count = this.#state.count + this.#writer.made - before;
     this.#state = { ...this.#state, endBytes, sequence, count };
     writeState(this.#stateFile, this.#state);
     this.#progress.update(count, endBytes);

@@ -63,17 +63,17 @@ export interface PartitionRestorePoint {
 
 /** Computes each partition's restore point during a scan of the file. */
 export class RestorePointFinder {
-  readonly #moment: RestorePoint;
+  readonly #restorePoint: RestorePoint;
   readonly partitions = new Map<number, PartitionRestorePoint>();
   #common: CutRecord | undefined;
 
-  constructor(moment: RestorePoint) {
-    this.#moment = moment;
+  constructor(restorePoint: RestorePoint) {
+    this.#restorePoint = restorePoint;
   }
 
   /** Processes a block. Call it after `state` has accepted the block. */
   take({ type, partition, payload }: Block, state: BackupState): void {
-    if (type === BlockType.Moment) return this.#takeCommon(decodeCut(payload));
+    if (type === BlockType.Cut) return this.#takeCommon(decodeCut(payload));
     const own = state.partitions.get(partition);
     if (own === undefined) return;
     if (type === BlockType.Begin) {
@@ -86,17 +86,22 @@ export class RestorePointFinder {
     const found = this.partitions.get(partition);
     if (type !== BlockType.Changes || found === undefined) return;
     const { to, timeMs, wallMs } = decodeChanges(payload);
-    const moment = this.#moment;
-    const limit = moment.kind === "index" ? moment.indexes.get(partition) ?? Infinity : Infinity;
-    if (moment.kind === "copy" || moment.kind === "time" && wallMs > moment.wallMs) return;
+    const restorePoint = this.#restorePoint;
+    const limit = restorePoint.kind === "index"
+      ? restorePoint.indexes.get(partition) ?? Infinity
+      : Infinity;
+    if (
+      restorePoint.kind === "copy" || restorePoint.kind === "time" && wallMs > restorePoint.wallMs
+    ) return;
     // A block can end inside a transaction, which must not be partly restored.
     found.upTo = { revision: Math.min(lastWholeRevision(to), limit), subIndex: WHOLE_REVISION };
     if (to.revision <= limit) found.timeMs = Math.max(found.timeMs, timeMs);
   }
 
   #takeCommon(common: CutRecord): void {
-    const { kind } = this.#moment;
-    const isWanted = kind === "end" || kind === "time" && common.wallMs <= this.#moment.wallMs;
+    const { kind } = this.#restorePoint;
+    const isWanted = kind === "end" ||
+      kind === "time" && common.wallMs <= this.#restorePoint.wallMs;
     if (isWanted) this.#common = common;
   }
 
@@ -107,10 +112,10 @@ export class RestorePointFinder {
    * @param isRecopied whether the file continues with a new dump after the gap that `state` has
    */
   finish(state: BackupState, isRecopied: boolean): CutRecord | undefined {
-    const moment = this.#moment;
-    if (moment.kind === "index") checkIndexes(moment.indexes, state);
+    const restorePoint = this.#restorePoint;
+    if (restorePoint.kind === "index") checkIndexes(restorePoint.indexes, state);
     // Earlier releases went on recording the other partitions, possibly long after the last cut.
-    const isCutStale = moment.kind === "end" && state.gaps().length > 0 && !isRecopied;
+    const isCutStale = restorePoint.kind === "end" && state.gaps().length > 0 && !isRecopied;
     if (this.#common === undefined || isCutStale) return undefined;
     for (const { partition, applied, timeMs } of this.#common.partitions) {
       const upTo = { revision: applied, subIndex: WHOLE_REVISION };
@@ -149,10 +154,10 @@ export function formatIntervals(intervals: readonly Pick<Segment, "fromMs" | "to
 }
 
 /** Returns the segment that holds the restore point. Throws `Exit` if no segment covers a time. */
-export function findSegment(state: BackupState, moment: RestorePoint): Segment {
+export function findSegment(state: BackupState, restorePoint: RestorePoint): Segment {
   const segments = state.segments();
-  if (moment.kind !== "time") return segments.at(-1)!;
-  const { wallMs } = moment;
+  if (restorePoint.kind !== "time") return segments.at(-1)!;
+  const { wallMs } = restorePoint;
   const found = segments.findLast(({ fromMs, toMs }) => fromMs <= wallMs && wallMs <= toMs);
   if (found !== undefined) return found;
   throw new Exit(
@@ -168,7 +173,7 @@ export interface TargetState {
   readonly whole: BackupState;
   /** State of the file up to the end of the segment that holds the restore point. */
   readonly state: BackupState;
-  readonly moments: ReadonlyMap<number, PartitionRestorePoint>;
+  readonly restorePoints: ReadonlyMap<number, PartitionRestorePoint>;
   /** Length of the valid prefix that `state` describes. */
   readonly endBytes: number;
   /** Whether any restore point is later than its partition's dump. */

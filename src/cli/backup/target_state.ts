@@ -34,11 +34,11 @@ import type { BackupState } from "./state.ts";
  */
 export function openTargetState(
   path: string,
-  moment: RestorePoint,
+  restorePoint: RestorePoint,
   mayBeUnfinished: boolean,
 ): TargetState {
   const scan = (blocksMax: number) => {
-    const finder = new RestorePointFinder(moment);
+    const finder = new RestorePointFinder(restorePoint);
     const found = scanBackup(path, ({ block }, state) => finder.take(block, state), blocksMax);
     return { ...found, finder };
   };
@@ -51,14 +51,23 @@ export function openTargetState(
   if (!isFinished && (whole.segments().length === 0 || !mayBeUnfinished)) {
     throw new Exit(EXIT.error, `${path}: ${damage ?? "it was never finished"}${advise(whole)}`);
   }
-  const { blocks } = findSegment(whole, moment);
+  const { blocks } = findSegment(whole, restorePoint);
   const { state, endBytes, finder } = blocks === Infinity ? all : scan(blocks);
   const cutMs = finder.finish(state, state !== whole)?.wallMs;
   const isCommon = cutMs !== undefined || state.partitions.size === 1;
   const hasChanges = [...finder.partitions].some(([partition, { upTo }]) =>
     upTo.revision > state.partitions.get(partition)!.begin.applied
   );
-  return { path, whole, state, moments: finder.partitions, endBytes, hasChanges, isCommon, cutMs };
+  return {
+    path,
+    whole,
+    state,
+    restorePoints: finder.partitions,
+    endBytes,
+    hasChanges,
+    isCommon,
+    cutMs,
+  };
 }
 
 /** Says what can be done with an unfinished file. */
@@ -77,13 +86,15 @@ interface LastChange {
 }
 
 /** Computes the content hash at the restore point. Memory use grows with the changed keys. */
-export function computeContent(wanted: TargetState): Content {
-  const { state } = wanted;
+export function computeContent(targetState: TargetState): Content {
+  const { state } = targetState;
   const changed = new Map<string, LastChange | undefined>();
-  if (wanted.hasChanges) {
-    for (const { payload, moment } of readCurrentBlocks(wanted, BlockType.Changes)) {
+  if (targetState.hasChanges) {
+    for (const { payload, restorePoint } of readCurrentBlocks(targetState, BlockType.Changes)) {
       for (const event of decodeChanges(payload).events) {
-        if (isAtOrBefore(event, moment)) changed.set(event.key, toLastChange(event, moment));
+        if (isAtOrBefore(event, restorePoint)) {
+          changed.set(event.key, toLastChange(event, restorePoint));
+        }
       }
     }
   }
@@ -91,14 +102,14 @@ export function computeContent(wanted: TargetState): Content {
   // The scan has already computed the hash for this case.
   if (changed.size === 0 && copied.expiring.count === 0 && !state.hasLong) return copied;
   const sum = new ContentSum();
-  for (const { payload, moment } of readCurrentBlocks(wanted, BlockType.Records)) {
+  for (const { payload, restorePoint } of readCurrentBlocks(targetState, BlockType.Records)) {
     for (const record of decodeRecords(payload)) {
       if (isCollectionMarker(record.value) || changed.has(record.key)) continue;
-      if (isLive(record, moment.timeMs)) sum.add(record);
+      if (isLive(record, restorePoint.timeMs)) sum.add(record);
     }
   }
   for (const last of changed.values()) if (last !== undefined) sum.addHash(last.hash, last.expires);
-  for (const value of replayCollections(wanted)) {
+  for (const value of replayCollections(targetState)) {
     sum.addHash(hashCollection(value), value.ttlMs !== undefined);
   }
   return sum.content();

@@ -22,36 +22,42 @@ export interface VerifyOptions extends DownloadOptions {
 }
 
 export function verify(context: Context, name: string, options: VerifyOptions): Promise<void> {
-  return withBackup(context, name, options, options.at.kind === "end", async (wanted, origin) => {
-    const { problems = [], at = options.at } = origin ?? {};
-    for (const problem of problems) context.note(`kv: ${problem}`);
-    await verifyFile(context, wanted, { ...options, at }, origin);
-    if (problems.length === 0) return;
-    throw new Exit(
-      EXIT.error,
-      `The newest generation is intact, but ${
-        formatCount(problems.length)
-      } of the others failed the check`,
-    );
-  });
+  return withBackup(
+    context,
+    name,
+    options,
+    options.at.kind === "end",
+    async (targetState, origin) => {
+      const { problems = [], at = options.at } = origin ?? {};
+      for (const problem of problems) context.note(`kv: ${problem}`);
+      await verifyFile(context, targetState, { ...options, at }, origin);
+      if (problems.length === 0) return;
+      throw new Exit(
+        EXIT.error,
+        `The newest generation is intact, but ${
+          formatCount(problems.length)
+        } of the others failed the check`,
+      );
+    },
+  );
 }
 
 async function verifyFile(
   context: Context,
-  wanted: TargetState,
+  targetState: TargetState,
   options: VerifyOptions,
   origin: Download | undefined,
 ): Promise<void> {
-  const { path } = wanted;
-  const content = computeContent(wanted);
-  print(context, wanted, content, origin);
-  requireUndamaged(context, wanted.state);
-  const gaps = wanted.state.gaps().map(({ begin }) => begin.partition);
+  const { path } = targetState;
+  const content = computeContent(targetState);
+  print(context, targetState, content, origin);
+  requireUndamaged(context, targetState.state);
+  const gaps = targetState.state.gaps().map(({ begin }) => begin.partition);
   if (gaps.length > 0 && options.at.kind === "end" && !options.unfinished) {
     throw new Exit(
       EXIT.error,
       `${path} lacks the last changes of partition ${gaps.join(", ")}. It can be restored, but ` +
-        `it covers ${formatRestorable(wanted.whole)}`,
+        `it covers ${formatRestorable(targetState.whole)}`,
     );
   }
   if (!options.cluster) return;
@@ -74,11 +80,11 @@ async function verifyFile(
 
 function print(
   context: Context,
-  wanted: TargetState,
+  targetState: TargetState,
   content: Content,
   origin: Download | undefined,
 ): void {
-  const { path, whole, state, moments, cutMs } = wanted;
+  const { path, whole, state, restorePoints, cutMs } = targetState;
   const { header, trailer } = whole;
   const restorable = origin?.isWhole
     ? origin.manifest.restorable.map(({ fromMs, toMs }) => ({ fromMs, toMs }))
@@ -99,7 +105,7 @@ function print(
         records,
         changes,
         changesTo: lastWholeRevision(changesTo),
-        at: moments.get(begin.partition)?.upTo.revision,
+        at: restorePoints.get(begin.partition)?.upTo.revision,
         stateHash: end?.stateHash,
         content: end?.content,
         gone,

@@ -203,7 +203,9 @@ interface StopDocument {
   readonly reason: string;
 }
 
-/** Asks the members about a zone. An approval settles it, because what is unknown counts against. */
+/**
+ * Asks the members about a zone. An approval settles it, because what is unknown counts against.
+ */
 async function checkZoneStop(context: Context, zone: string): Promise<void> {
   const responses = await queryAllNodes<StopDocument>(
     context,
@@ -396,7 +398,7 @@ async function listPartitions(context: Context): Promise<void> {
       // Prefer the leader's view, which is the most current.
       const views_ = views.filter(({ nodeId }) => nodeId === leader);
       const seen = [...views_, ...views].flatMap(({ partitions }) => partitions)
-        .find((one) => one.partition === partition);
+        .find((entry) => entry.partition === partition);
       const lags = seen?.replicas.map(({ role, lag = 0 }) => role === "read-replica" ? 0 : lag) ??
         [];
       const loads = views.flatMap(({ partitions }) =>
@@ -484,7 +486,7 @@ async function status(context: Context): Promise<void> {
         leads: data?.filter(({ leaderNodeId }) => leaderNodeId === body?.nodeId).length,
         replicas: data?.length,
         committed: data?.reduce((sum, { commitIndex }) => sum + commitIndex, 0),
-        behind: data?.reduce((sum, one) => sum + one.commitIndex - one.appliedIndex, 0),
+        behind: data?.reduce((sum, replica) => sum + replica.commitIndex - replica.appliedIndex, 0),
         ...(usesTiering
           ? {
             tiering: body && (body.tiering?.state ?? "off"),

@@ -91,10 +91,10 @@ export async function importDenoKv(
   const progress = new Progress(context.io.err, "imported", total);
   const nowMs = Date.now();
   let expired = 0;
-  const filler = new BulkWriter(kv, context);
+  const writer = new BulkWriter(kv, context);
   const flush = async () => {
-    await filler.flush();
-    progress.update(filler.made + filler.skipped);
+    await writer.flush();
+    progress.update(writer.made + writer.skipped);
   };
   for (const { k, v, v_encoding, expiration_ms } of rows) {
     const ttlMs = expiration_ms < 0 ? undefined : expiration_ms - nowMs;
@@ -113,13 +113,13 @@ export async function importDenoKv(
     key.set(prefix);
     key.set(k, prefix.length);
     const ifRevision = isIfAbsent ? 0 : undefined;
-    filler.add({ op: "put", key, value: v, contentType, ttlMs, ifRevision }, key.length + v.length);
-    if (filler.isFull) await flush();
+    writer.add({ op: "put", key, value: v, contentType, ttlMs, ifRevision }, key.length + v.length);
+    if (writer.isFull) await flush();
   }
   await flush();
   progress.finish();
   if (expired > 0) context.note(`${expired} expired entries were skipped`);
-  const { skipped } = filler;
+  const { skipped } = writer;
   if (skipped > 0) context.note(`${skipped} keys already existed and were skipped`);
   context.note(`Open the database with Deno.openKv("http://NODE/kv/${name}")`);
 }

@@ -85,8 +85,8 @@ async function compare(
     const target = Math.max(...replicas.map(({ applied }) => applied));
     const equal = replicas.filter(({ applied }) => applied === target);
     // A mismatch at any index is a divergence, not only at the highest.
-    const wrong = replicas.find((one) =>
-      replicas.some((other) => other.applied === one.applied && other.hash !== one.hash)
+    const wrong = replicas.find((replica) =>
+      replicas.some((other) => other.applied === replica.applied && other.hash !== replica.hash)
     );
     if (wrong !== undefined) {
       const hashes = replicas.filter(({ applied }) => applied === wrong.applied);
@@ -99,7 +99,7 @@ async function compare(
       if (replica.applied === target) return replica;
       const path = `/cluster/hash?partition=${partition}&applied=${target}`;
       const { body } = await queryNode<HashDocument>(asking, replica.endpoint, path);
-      const found = body?.partitions.find((one) => one.partition === partition);
+      const found = body?.partitions.find((entry) => entry.partition === partition);
       return found === undefined ? replica : { ...replica, ...found };
     }));
   }

@@ -132,7 +132,7 @@ export async function importKeys(
   } catch (error) {
     // Import the lines that precede an invalid line. After a failed write, another flush would
     // move the checkpoint past that write.
-    if (!isFlushing && !run.filler.isEmpty) await flush();
+    if (!isFlushing && !run.writer.isEmpty) await flush();
     progress.clear();
     if (resumable && run.count > 0) context.note("kv: import incomplete; continue with --resume");
     throw error;
@@ -208,7 +208,7 @@ interface PendingPart {
 
 /** Converts the lines of one run into batched writes. */
 class Import {
-  readonly filler: BulkWriter;
+  readonly writer: BulkWriter;
   /** Whether the last line written or skipped is a part of a collection that has more parts. */
   expectsPart = false;
   readonly #context: Context;
@@ -221,9 +221,9 @@ class Import {
   #leftover: string | undefined;
   /** Key of the collection that this run is creating with `--if-absent`. */
   #creating: string | undefined;
-  /** Number of keys that `filler` does not count: those of earlier runs and large collections. */
+  /** Number of keys that `writer` does not count: those of earlier runs and large collections. */
   #otherCount: number;
-  /** Pending part, which must be written after the operations in `filler`. */
+  /** Pending part, which must be written after the operations in `writer`. */
   #part: PendingPart | undefined;
   #skippedParts = 0;
   /** Number of keys since the last end line or the start of the input. */
@@ -239,7 +239,7 @@ class Import {
 
   constructor(context: Context, kv: Kv, options: ImportOptions, state: ImportState | undefined) {
     this.#context = context;
-    this.filler = new BulkWriter(kv, context);
+    this.writer = new BulkWriter(kv, context);
     this.#parts = new CollectionWriter(kv, context);
     this.#kv = kv;
     this.#options = options;
@@ -252,7 +252,7 @@ class Import {
   }
 
   get count(): number {
-    return this.#otherCount + this.filler.made + this.filler.skipped;
+    return this.#otherCount + this.writer.made + this.writer.skipped;
   }
 
   /** Key of the collection that a resumed import must replace in spite of `--if-absent`. */
@@ -281,14 +281,14 @@ class Import {
       if (Number.isSafeInteger(revision)) {
         this.#revision = Math.max(this.#revision, Number(revision));
       }
-      const place = parsePart(document);
-      if (place !== undefined) {
-        this.#part = { part: this.#parseItems(document, place), number };
+      const part = parsePart(document);
+      if (part !== undefined) {
+        this.#part = { part: this.#parseItems(document, part), number };
         this.#ended = false;
-        if (!place.more) this.#countOfExport++;
+        if (!part.more) this.#countOfExport++;
         return true;
       }
-      this.filler.add(this.#parseOperation(document, number), text.length, number);
+      this.writer.add(this.#parseOperation(document, number), text.length, number);
     } catch (cause) {
       if (!(cause instanceof TypeError)) throw cause;
       const mayBeObject = number === 1 && cause.message.startsWith("unknown field");
@@ -297,7 +297,7 @@ class Import {
     }
     this.#ended = false;
     this.#countOfExport++;
-    return this.filler.isFull;
+    return this.writer.isFull;
   }
 
   /** Handles the end line of an export, which another export may follow. */
@@ -314,11 +314,11 @@ class Import {
     return true;
   }
 
-  #parseItems(document: OperationJson, place: Pick<ItemsPart, "part" | "more">): ItemsPart {
+  #parseItems(document: OperationJson, part: Pick<ItemsPart, "part" | "more">): ItemsPart {
     assertKnown(document, PART_FIELDS);
     const { value, contentType } = parseValue(document, "text");
     return {
-      ...place,
+      ...part,
       key: parseKey(document),
       items: value,
       contentType,
@@ -362,7 +362,7 @@ class Import {
       await this.#parts.end();
       this.#creating = undefined;
     }
-    await this.filler.flush();
+    await this.writer.flush();
     if (next !== undefined) await this.#addPart(next, checkpoint);
     this.expectsPart = next?.part.more ?? false;
   }
@@ -400,7 +400,7 @@ class Import {
   /** Prints warnings after the last line. Throws `Exit` if a collection may be incomplete. */
   report(): void {
     const context = this.#context;
-    const skipped = this.#skippedParts + this.filler.skipped;
+    const skipped = this.#skippedParts + this.writer.skipped;
     if (skipped > 0) {
       context.note(`${skipped} keys already existed and were skipped`);
     }

@@ -114,7 +114,7 @@ class RedisImport {
   readonly #ifAbsent: boolean;
   /** The MATCH arguments of SCAN. */
   readonly #match: readonly string[];
-  readonly #filler: BulkWriter;
+  readonly #writer: BulkWriter;
   #flushedMs = performance.now();
   /** Number of large collections written in parts. */
   #longCount = 0;
@@ -129,11 +129,11 @@ class RedisImport {
     this.#kv = kv;
     this.#ifAbsent = ifAbsent;
     this.#match = match === undefined ? [] : ["MATCH", latin1FromBytes(utf8Bytes(match))];
-    this.#filler = new BulkWriter(kv, context);
+    this.#writer = new BulkWriter(kv, context);
   }
 
   get count(): number {
-    return this.#longCount + this.#filler.made;
+    return this.#longCount + this.#writer.made;
   }
 
   #recordLoss(reason: string, key: string): void {
@@ -182,12 +182,12 @@ class RedisImport {
       if (!isFit) report(UNFIT_NAME, key);
       return isFit;
     });
-    for await (const one of reader.read(fit, report)) {
-      const operation = this.#toPut(prefix, one);
-      if (one.caveat !== undefined) this.#warnings.add(one.caveat, operation.key);
-      if (one.structure !== undefined) await this.#putLong(operation, one.structure);
-      else this.#filler.add(operation, one.key.length + one.value.length);
-      if (this.#filler.isFull) await this.flush();
+    for await (const record of reader.read(fit, report)) {
+      const operation = this.#toPut(prefix, record);
+      if (record.caveat !== undefined) this.#warnings.add(record.caveat, operation.key);
+      if (record.collection !== undefined) await this.#putLong(operation, record.collection);
+      else this.#writer.add(operation, record.key.length + record.value.length);
+      if (this.#writer.isFull) await this.flush();
     }
   }
 
@@ -198,11 +198,11 @@ class RedisImport {
     const isTooLarge = (operation: BatchOperation, { code }: PontoonError) => {
       return code === "value-too-large" && rejected.push(operation as PutOperation) > 0;
     };
-    await this.#filler.flush(isTooLarge);
+    await this.#writer.flush(isTooLarge);
     // An oversized value can get its whole request rejected, so retry each value individually.
     for (const operation of rejected.splice(0)) {
-      this.#filler.add(operation, 0);
-      await this.#filler.flush(isTooLarge);
+      this.#writer.add(operation, 0);
+      await this.#writer.flush(isTooLarge);
     }
     for (const operation of rejected) await this.#putLong(operation, decodeCollection(operation));
   }
@@ -212,21 +212,21 @@ class RedisImport {
    */
   async #putLong(
     { key, contentType, ttlMs }: PutOperation,
-    structure: InlineCollection | undefined,
+    collection: InlineCollection | undefined,
   ): Promise<void> {
     const kind = kindOf(contentType);
     const name = latin1FromBytes(key);
-    if (structure === undefined || kind === undefined) {
+    if (collection === undefined || kind === undefined) {
       return this.#recordLoss(LOSSES.size, name);
     }
     const writer = new CollectionWriter(this.#kv, this.#context);
     let part = 0;
     let outcome: PartOutcome = "written";
     try {
-      for (const { document, next } of encodePages(kind, structure)) {
+      for (const { document, next } of encodePages(kind, collection)) {
         const items = bytesFromLatin1(document);
-        const one = { key, items, contentType, ttlMs, part: ++part, more: next !== undefined };
-        outcome = await writer.add(one, this.#ifAbsent);
+        const piece = { key, items, contentType, ttlMs, part: ++part, more: next !== undefined };
+        outcome = await writer.add(piece, this.#ifAbsent);
         if (outcome !== "written" && outcome !== "equal") break;
       }
       if (outcome === "written") this.#longCount++;
@@ -258,7 +258,7 @@ class RedisImport {
 
   /** Prints warnings after the copy. Throws `Exit` if anything was left out. */
   report(): void {
-    const present = this.#longPresent + this.#filler.skipped;
+    const present = this.#longPresent + this.#writer.skipped;
     if (present > 0) this.#context.note(`${present} keys already existed and were skipped`);
     const problems = [...this.gaps, ...this.#losses.lines()];
     for (const line of [...this.#notes, ...this.#warnings.lines(), ...problems]) {

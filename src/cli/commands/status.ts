@@ -13,7 +13,10 @@ import { discoverEndpoints, queryAllNodes } from "../endpoints.ts";
 import { EXIT, Exit } from "../exit.ts";
 import { durationText } from "../format.ts";
 
-/** Timeout per node. A node waits up to three seconds for the other members, and one response suffices. */
+/**
+ * Timeout per node. A node waits up to three seconds for the other members, and one response
+ * suffices.
+ */
 const STATUS_TIMEOUT_MS = 5000;
 
 type StatusView = ToleranceView & { readonly idleMembers?: readonly string[] };

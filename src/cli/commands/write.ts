@@ -252,15 +252,15 @@ async function txn(context: Context, [file]: string[]): Promise<void> {
   } else {
     const branch = succeeded ? "then" : "else";
     context.print(`${branch} branch ran at revision ${revision}`);
-    const rows = results.map((one) => ({ operation: one.op, result: txnText(one) }));
+    const rows = results.map((result) => ({ operation: result.op, result: txnText(result) }));
     if (rows.length > 0) { for (const line of tableLines(rows)) context.print(line); }
   }
   if (!succeeded) throw new Exit(EXIT.conflict);
 }
 
 function txnDocument(result: TxnOperationResult): unknown {
-  const shown = <Held extends { readonly entry?: Entry | null }>(held: Held) =>
-    held.entry ? { ...held, entry: entryDocument(held.entry) } : held;
+  const shown = <Held extends { readonly entry?: Entry | null }>(item: Held) =>
+    item.entry ? { ...item, entry: entryDocument(item.entry) } : item;
   if (result.op === "get") return shown(result);
   return "previous" in result && result.previous
     ? { ...result, previous: shown(result.previous) }

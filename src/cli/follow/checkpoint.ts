@@ -37,11 +37,15 @@ export interface Checkpoint {
   completeMs?: number;
   /** Fingerprints of the writes that may have been sent since `audited` (`write_intents.ts`). */
   intents?: string[];
-  /** Large collections written since the first copy. Beyond `FOLLOW_EDITED_MAX` it is incomplete. */
+  /**
+   * Large collections written since the first copy. Beyond `FOLLOW_EDITED_MAX` it is incomplete.
+   */
   edited?: string[];
 }
 
-/** The checkpoint of versions that followed a watch cursor and knew the clusters only by address. */
+/**
+ * The checkpoint of versions that followed a watch cursor and knew the clusters only by address.
+ */
 export interface CursorCheckpoint {
   readonly version?: undefined;
   readonly from: string;

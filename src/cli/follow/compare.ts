@@ -27,8 +27,8 @@ export async function isSameCollection(clients: Clients, key: Key): Promise<bool
     return hash.digest("hex");
   };
   try {
-    const [wanted, found] = await Promise.all([hashItems(source), hashItems(target)]);
-    return wanted === found;
+    const [expected, found] = await Promise.all([hashItems(source), hashItems(target)]);
+    return expected === found;
   } catch (error) {
     // A list has changed between two pages.
     if (error instanceof PontoonError && error.code === "condition-failed") return false;
@@ -82,18 +82,18 @@ async function* findDifferences(clients: Clients): AsyncGenerator<string, void> 
   }
   const [source, target] = [list(clients.source), list(clients.target)];
   const next = async (from: typeof source) => (await from.next()).value || undefined;
-  let [wanted, found] = [await next(source), await next(target)];
-  while (wanted !== undefined || found !== undefined) {
-    if (found === undefined || wanted !== undefined && wanted.name < found.name) {
+  let [expected, found] = [await next(source), await next(target)];
+  while (expected !== undefined || found !== undefined) {
+    if (found === undefined || expected !== undefined && expected.name < found.name) {
       // The copy of a leased key expires, because renewals are not changes.
-      if (wanted!.entry.ttlMs === undefined) yield wanted!.name;
-      wanted = await next(source);
-    } else if (wanted === undefined || found.name < wanted.name) {
+      if (expected!.entry.ttlMs === undefined) yield expected!.name;
+      expected = await next(source);
+    } else if (expected === undefined || found.name < expected.name) {
       if ((found.entry.ttlMs ?? Infinity) > FOLLOW_TTL_TOLERANCE_MS) yield found.name;
       found = await next(target);
     } else {
-      if (!await isSameEntry(clients, wanted.entry, found.entry)) yield found.name;
-      [wanted, found] = [await next(source), await next(target)];
+      if (!await isSameEntry(clients, expected.entry, found.entry)) yield found.name;
+      [expected, found] = [await next(source), await next(target)];
     }
   }
 }

@@ -58,7 +58,10 @@ export async function* readDump(
 export class SlotChecksums {
   /** Sums of the keys without a TTL, followed by those of the keys with one. */
   readonly #sums = new Array<Hash128 | undefined>(2 * SLOT_COUNT);
-  /** The deadlines of each slot's keys with a TTL, in key order. They cannot be hashed, being inexact. */
+  /**
+   * The deadlines of each slot's keys with a TTL, in key order. They cannot be hashed, being
+   * inexact.
+   */
   readonly #deadlinesMs = new Array<number[] | undefined>(SLOT_COUNT);
   /** The last key of each slot, for messages. */
   readonly examples = new Map<number, string>();

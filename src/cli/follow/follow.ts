@@ -317,7 +317,9 @@ class Migration implements AsyncDisposable {
     throw new Exit(EXIT.error, `The new cluster still differs from the old one in ${where}`);
   }
 
-  /** Applies the remaining changes. Throws `Exit` unless the source is idle and equals the target. */
+  /**
+   * Applies the remaining changes. Throws `Exit` unless the source is idle and equals the target.
+   */
   async finish(): Promise<void> {
     try {
       await this.#finish();

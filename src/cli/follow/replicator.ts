@@ -336,11 +336,11 @@ export class Replicator {
   /** Compares a group with the target, and returns what must be rewritten. */
   async #compare(group: readonly Partition[], differences: Difference[]): Promise<Repair[]> {
     const { target, writer } = this.#deps;
-    const [wanted, found] = [new SlotChecksums(), new SlotChecksums()];
+    const [expected, found] = [new SlotChecksums(), new SlotChecksums()];
     for (const partition of group) {
       const index = { applied: 0 };
       for await (const records of this.#dumpSource(partition, index)) {
-        for (const record of records) wanted.add(record);
+        for (const record of records) expected.add(record);
         partition.progress.hasTtls ||= records.some(({ deadlineMs }) => deadlineMs !== undefined);
       }
       await this.#advance(partition, index.applied);
@@ -361,14 +361,14 @@ export class Replicator {
         const slots = new Set<number>();
         let isEqual = true;
         for (const slot of slotsIn(partition.slots)) {
-          const difference = wanted.compare(found, slot);
+          const difference = expected.compare(found, slot);
           if (difference === undefined) {
             if (!damagedSince.has(slot)) writer.damaged.delete(slot);
             continue;
           }
           if (difference === "lasting") {
             isEqual = false;
-            const key = wanted.examples.get(slot) ?? found.examples.get(slot)!;
+            const key = expected.examples.get(slot) ?? found.examples.get(slot)!;
             if (!writer.damaged.has(slot)) differences.push({ slot, key });
           }
           slots.add(slot);

@@ -417,7 +417,7 @@ export class TargetWriter {
 function* renderEdits({ contentType, edits }: CollectionWrite): Generator<string | Uint8Array> {
   const table = new CollectionTable();
   table.begin("");
-  for (const one of edits) table.edit("", one);
+  for (const edit of edits) table.edit("", edit);
   for (const { items } of renderPages(contentType, table.get("")!)) yield items;
 }
 
@@ -425,14 +425,16 @@ function* renderEdits({ contentType, edits }: CollectionWrite): Generator<string
 function* packEdits(edits: readonly Uint8Array[]): Generator<Uint8Array<ArrayBuffer>> {
   let parts: Uint8Array[] = [];
   let sizeBytes = 0;
-  for (const one of edits) {
-    if (sizeBytes > 0 && (sizeBytes + one.length > FOLLOW_EDITS_SIZE_BYTES || insertsByKey(one))) {
+  for (const edit of edits) {
+    if (
+      sizeBytes > 0 && (sizeBytes + edit.length > FOLLOW_EDITS_SIZE_BYTES || insertsByKey(edit))
+    ) {
       yield concatBytes(parts);
       parts = [];
       sizeBytes = 0;
     }
-    parts.push(one);
-    sizeBytes += one.length;
+    parts.push(edit);
+    sizeBytes += edit.length;
   }
   yield concatBytes(parts);
 }

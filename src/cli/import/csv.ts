@@ -51,7 +51,9 @@ function findLayout(text: string, options: DocumentOptions): Layout {
     const layouts = DELIMITERS.flatMap((delimiter): Layout[] => {
       const cells = splitLine(line, { delimiter, trim: true });
       const names = cells.map((cell) => hasHeader ? normalize(cell) : "");
-      const [key, value] = columns.map((one) => hasHeader ? names.indexOf(one) : Number(one) - 1);
+      const [key, value] = columns.map((column) =>
+        hasHeader ? names.indexOf(column) : Number(column) - 1
+      );
       if (Math.min(key, value) < 0 || Math.max(key, value) >= cells.length) return [];
       const isPadded = hasHeader && line.includes(`${delimiter} `);
       const [start, linesBefore] = hasHeader ? [found.index + whole.length, i + 1] : [0, 0];

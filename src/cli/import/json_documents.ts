@@ -68,7 +68,9 @@ function rejectLines(text: string): void {
 
 function detectFormat(root: unknown): ImportFormat {
   if (Array.isArray(root)) {
-    if (root.every((one) => isObject(one) && ("flags" in one || "Flags" in one))) return "consul";
+    if (root.every((entry) => isObject(entry) && ("flags" in entry || "Flags" in entry))) {
+      return "consul";
+    }
     throw new TypeError(
       "The input is an array, but not from consul kv export: for one object per line, convert " +
         "it with jq -c '.[]' FILE",
@@ -104,7 +106,9 @@ function* readFields(text: string): Generator<readonly [name: string, start: num
   }
 }
 
-/** Imports each field as a key. A string becomes text, and any other value keeps its JSON source. */
+/**
+ * Imports each field as a key. A string becomes text, and any other value keeps its JSON source.
+ */
 function parseObject(root: unknown, text: string): ParsedDocument {
   if (!isObject(root)) throw new TypeError("The input is not a JSON object");
   // The parsed object is reused as the index of each name's last occurrence, which wins.
@@ -162,7 +166,9 @@ function readEntry(entry: unknown, known: RegExp, where: string): Members {
   if (!isObject(entry)) throw new TypeError(`${where} is not an object`);
   const unknown = Object.keys(entry).find((name) => !known.test(name));
   if (unknown !== undefined) throw new TypeError(`${where}: unknown field "${unknown}"`);
-  return Object.fromEntries(Object.entries(entry).map(([name, one]) => [name.toLowerCase(), one]));
+  return Object.fromEntries(
+    Object.entries(entry).map(([name, value]) => [name.toLowerCase(), value]),
+  );
 }
 
 const ETCD_FIELD = /^(key|value|create_revision|mod_revision|version|lease)$/;

@@ -157,7 +157,9 @@ export class RedisConnection implements Disposable {
     }
   }
 
-  /** Sends commands and returns their replies, including errors. Throws `Exit` if the link fails. */
+  /**
+   * Sends commands and returns their replies, including errors. Throws `Exit` if the link fails.
+   */
   async pipeline(commands: readonly (readonly string[])[]): Promise<ParsedReply[]> {
     const bytes = bytesFromLatin1(
       commands.map((words) =>

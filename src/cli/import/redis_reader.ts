@@ -41,7 +41,7 @@ export interface RedisValue {
   readonly contentType: string;
   readonly ttlMs: number | undefined;
   /** The parsed collection, set instead of `value` if it is too large for one document. */
-  readonly structure?: InlineCollection;
+  readonly collection?: InlineCollection;
   /** The way in which the copy cannot be used like the original, worded to follow "N keys". */
   readonly caveat?: string;
 }
@@ -107,7 +107,7 @@ export class RedisReader {
           }
           const value = type === "string"
             ? asString(reply as string)
-            : asStructure(type, reply as string[]);
+            : asCollection(type, reply as string[]);
           yield { key, ttlMs, ...value, caveat: findCaveat(type, reply) };
         }
       }
@@ -121,7 +121,7 @@ export class RedisReader {
     const types = await this.#server.pipeline(keys.map((key) => ["TYPE", key]));
     const typed = keys.flatMap((key, i): TypedKey[] => {
       const type = types[i];
-      if (type === "string" || Object.hasOwn(STRUCTURES, String(type))) {
+      if (type === "string" || Object.hasOwn(COLLECTION_READERS, String(type))) {
         return [{ key, type: type as TypedKey["type"] }];
       }
       if (type instanceof ServerError) report(describeError(type), key);
@@ -133,22 +133,22 @@ export class RedisReader {
     );
     const groups: TypedKey[][] = [];
     let groupBytes = Infinity;
-    for (const [i, one] of typed.entries()) {
+    for (const [i, typedKey] of typed.entries()) {
       const sizeBytes = sizes[i] instanceof ServerError
         ? IMPORT_UNKNOWN_SIZE_BYTES
         : Number(sizes[i]);
-      const sizeBytesMax = one.type === "string"
+      const sizeBytesMax = typedKey.type === "string"
         ? VALUE_SIZE_BYTES_MAX_HARD
         : IMPORT_MEMORY_BYTES_MAX;
       if (sizeBytes > sizeBytesMax && !(sizes[i] instanceof ServerError)) {
-        report(LOSSES.size, one.key);
+        report(LOSSES.size, typedKey.key);
         continue;
       }
       if ((groupBytes += sizeBytes) > IMPORT_PIPELINE_SIZE_BYTES) {
         groups.push([]);
         groupBytes = sizeBytes;
       }
-      groups.at(-1)!.push(one);
+      groups.at(-1)!.push(typedKey);
     }
     return groups;
   }
@@ -160,14 +160,15 @@ export class RedisReader {
     changed: string[],
   ): Promise<KeyRead[]> {
     const commands = group.map(({ key, type }) => {
-      const read = type === "string" ? ["GET", key] : STRUCTURES[type].request(key);
+      const read = type === "string" ? ["GET", key] : COLLECTION_READERS[type].request(key);
       const reads = [["TYPE", key], ["PTTL", key], read, ["PTTL", key]];
       return this.isAtomic ? [["MULTI"], ...reads, ["EXEC"]] : reads;
     });
     const all = await this.#server.pipeline(commands.flat());
     // At `maxmemory`, Redis 7.0 serves reads but queues no command.
     if (
-      this.isAtomic && all.some((one) => one instanceof ServerError && /\bOOM /.test(one.message))
+      this.isAtomic &&
+      all.some((reply) => reply instanceof ServerError && /\bOOM /.test(reply.message))
     ) {
       this.isAtomic = false;
       return await this.#readValues(group, report, changed);
@@ -177,7 +178,7 @@ export class RedisReader {
       const executed = this.isAtomic ? own.at(-1) : undefined;
       const replies: ParsedReply[] = Array.isArray(executed) ? executed : own;
       const [typeNow, ttlBefore, reply, ttl] = replies;
-      const error = replies.find((one) => one instanceof ServerError);
+      const error = replies.find((reply) => reply instanceof ServerError);
       if (typeNow === "none" || ttl === -2) return [];
       if (error !== undefined && !error.message.startsWith("WRONGTYPE")) {
         report(describeError(error), key);
@@ -248,25 +249,25 @@ function describeError({ message }: ServerError): string {
 }
 
 /** For each collection type, the command that reads all of it and the parser of the reply. */
-const STRUCTURES: Readonly<
-  Record<Kind, { request(key: string): string[]; structure(reply: string[]): InlineCollection }>
+const COLLECTION_READERS: Readonly<
+  Record<Kind, { request(key: string): string[]; collection(reply: string[]): InlineCollection }>
 > = {
   hash: {
     request: (key) => ["HGETALL", key],
-    structure: (texts) => new Map(toPairs(texts)),
+    collection: (texts) => new Map(toPairs(texts)),
   },
-  list: { request: (key) => ["LRANGE", key, "0", "-1"], structure: (texts) => texts },
-  set: { request: (key) => ["SMEMBERS", key], structure: (texts) => new Set(texts) },
+  list: { request: (key) => ["LRANGE", key, "0", "-1"], collection: (texts) => texts },
+  set: { request: (key) => ["SMEMBERS", key], collection: (texts) => new Set(texts) },
   zset: {
     request: (key) => ["ZRANGE", key, "0", "-1", "WITHSCORES"],
-    structure: (texts) =>
+    collection: (texts) =>
       new SortedSet(
         toPairs(texts).map(([member, score]) => ({ member, score: parseScore(score) })),
       ),
   },
   stream: {
     request: (key) => ["XINFO", "STREAM", key, "FULL", "COUNT", "0"],
-    structure: parseXinfoStream,
+    collection: parseXinfoStream,
   },
 };
 
@@ -286,19 +287,19 @@ function asString(text: string): Pick<RedisValue, "value" | "contentType"> {
   return { value, contentType };
 }
 
-function asStructure(
+function asCollection(
   kind: Kind,
   reply: string[],
-): Pick<RedisValue, "value" | "contentType" | "structure"> {
-  const structure = STRUCTURES[kind].structure(reply);
+): Pick<RedisValue, "value" | "contentType" | "collection"> {
+  const collection = COLLECTION_READERS[kind].collection(reply);
   const contentType = CONTENT_TYPES[kind];
-  const texts = structure instanceof Stream
-    ? structure.entries.slice().values().flatMap(({ values }) => values)
+  const texts = collection instanceof Stream
+    ? collection.entries.slice().values().flatMap(({ values }) => values)
     : reply.values();
   const length = texts.reduce((sum, text) => sum + text.length, 0);
   const lengthMax = DOCUMENT_SIZE_FACTOR * REDIS_DOCUMENT_SIZE_BYTES_MAX;
-  const document = length > lengthMax ? undefined : encodeCollection(structure);
+  const document = length > lengthMax ? undefined : encodeCollection(collection);
   return document === undefined || document.length > lengthMax
-    ? { value: new Uint8Array(), contentType, structure }
+    ? { value: new Uint8Array(), contentType, collection }
     : { value: bytesFromLatin1(document), contentType };
 }

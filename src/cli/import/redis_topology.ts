@@ -1,6 +1,6 @@
-// Discovers where a Redis deployment keeps its keys: the shards of a cluster, and the databases of a
-// server. ACLs often deny `INFO`, so each question has a fallback. A part that cannot be discovered
-// is reported, never assumed to be empty.
+// Discovers where a Redis deployment keeps its keys: the shards of a cluster, and the databases of
+// a server. ACLs often deny `INFO`, so each question has a fallback. A part that cannot be
+// discovered is reported, never assumed to be empty.
 
 import { DATABASES } from "../../redis_data/databases.ts";
 import { ServerError } from "../../redis_data/resp/reply_parser.ts";
@@ -29,8 +29,9 @@ type SlotRange = [
 ];
 
 /**
- * Returns the ways to reach a shard. A cluster announces IP addresses by default, while certificates
- * usually have host names: the shard's own, or the one by which the user has named the cluster.
+ * Returns the ways to reach a shard. A cluster announces IP addresses by default, while
+ * certificates usually have host names: the shard's own, or the one by which the user has named the
+ * cluster.
  */
 function listAddresses(
   seed: RedisAddress,

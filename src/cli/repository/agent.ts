@@ -37,7 +37,9 @@ const UPLOAD_INTERVAL_MS = 8000;
 /** Time that the last uploads may take after a signal. */
 const SHUTDOWN_MS_MAX = 20_000;
 const CHECK_INTERVAL_MS = 100;
-/** Pauses before a failed generation is replaced. They are longer while another one is recording. */
+/**
+ * Pauses before a failed generation is replaced. They are longer while another one is recording.
+ */
 const PAUSE_MS_MIN = 500;
 const PAUSE_MS_MAX = 15_000;
 const PAUSE_MS_MAX_COVERED = 300_000;
@@ -94,7 +96,10 @@ class Agent {
     this.#repository = repository;
     this.#options = options;
     this.#baseEveryMs = options.baseEvery ?? BASE_EVERY_MS_DEFAULT;
-    context.interrupted.addEventListener("abort", () => this.#active.forEach((one) => one.stop()));
+    context.interrupted.addEventListener(
+      "abort",
+      () => this.#active.forEach((recording) => recording.stop()),
+    );
   }
 
   async runOnce(): Promise<void> {
@@ -265,8 +270,8 @@ class Agent {
     if (keep === undefined) return;
     const { clusterId } = this.#current!.published!.manifest;
     const isInUse = (generation: string) =>
-      [this.#current!, ...this.#active].some((one) =>
-        one.published?.manifest.generation === generation
+      [this.#current!, ...this.#active].some((recording) =>
+        recording.published?.manifest.generation === generation
       );
     for await (const manifest of deleteExpired(this.#repository, clusterId, keep, isInUse)) {
       this.#context.note(

@@ -66,7 +66,10 @@ function select(url: string, catalog: Catalog, { at, from }: DownloadOptions): G
   }
   const chosen = candidates.at(-1)!;
   const { generation } = chosen.manifest;
-  if (at.kind !== "time" && catalog.unreadable.some((one) => one.generation > generation)) {
+  if (
+    at.kind !== "time" &&
+    catalog.unreadable.some((unreadable) => unreadable.generation > generation)
+  ) {
     throw new Exit(
       EXIT.error,
       `The newest generation cannot be read. To use an older one, pass --from ${generation}`,
@@ -153,7 +156,7 @@ export async function download(
   } else if (at.kind === "end" && isWhole) {
     at = { kind: "time", wallMs: manifest.restorable.at(-1)!.cutMs };
   }
-  const others = catalog.generations.filter((one) => one !== generation);
+  const others = catalog.generations.filter((other) => other !== generation);
   const problems = !checksAll ? [] : [
     ...catalog.unreadable.map(({ problem }) => problem),
     ...await checkObjects(context, repository, others),

@@ -42,7 +42,9 @@ export async function readSelection(
   return { generations, unreadable };
 }
 
-/** Merges the overlapping intervals of each cluster's generations, and sorts them by their start. */
+/**
+ * Merges the overlapping intervals of each cluster's generations, and sorts them by their start.
+ */
 export function mergeIntervals(generations: readonly Generation[]): Span[] {
   const all = generations.flatMap(({ manifest: { clusterId, restorable } }) =>
     restorable.map(({ fromMs, toMs }) => ({ clusterId, fromMs, toMs }))
@@ -76,7 +78,7 @@ export async function listBackups(
   const { generations, unreadable } = await readSelection(context, repository, from);
   const restorable = mergeIntervals(generations);
   const lastMs = generations.reduce(
-    (most, one) => Math.max(most, findLastRestorableMs(one.manifest)),
+    (most, generation) => Math.max(most, findLastRestorableMs(generation.manifest)),
     0,
   );
   const ageMs = lastMs === 0 ? undefined : Date.now() - lastMs;

@@ -1,4 +1,5 @@
-// The manifest of a generation, and the names in a repository. Property names are part of the format.
+// The manifest of a generation, and the names in a repository. Property names are part of the
+// format.
 
 import { createHash } from "node:crypto";
 import { bytesFromHex, hexFromBytes, NO_BYTES, utf8Bytes } from "../../base/bytes.ts";
@@ -64,8 +65,8 @@ export function formatObjectNumber(number: number): string {
 }
 
 /** Returns a checksum that binds content to its place, so that it also detects a swap. */
-function computeChecksum(place: string, content: Uint8Array | string): string {
-  return createHash("sha256").update(`${place}\n`).update(content).digest("hex").slice(0, 32);
+function computeChecksum(name: string, content: Uint8Array | string): string {
+  return createHash("sha256").update(`${name}\n`).update(content).digest("hex").slice(0, 32);
 }
 
 /** Returns the name of a data object within its generation's folder. */
@@ -98,7 +99,9 @@ function isManifest(value: Manifest | undefined, id: GenerationId): boolean {
   return value?.clusterId === id.clusterId && value.generation === id.generation &&
     areCounts(value.updatedMs, value.objects, value.sizeBytes, value.damagedKeys) &&
     Array.isArray(value.restorable) &&
-    value.restorable.every((one) => areCounts(one?.fromMs, one?.toMs, one?.cutMs));
+    value.restorable.every((interval) =>
+      areCounts(interval?.fromMs, interval?.toMs, interval?.cutMs)
+    );
 }
 
 /** Decodes the manifest that is stored in the folder of `id`. Throws `CodecError`. */

@@ -1,9 +1,9 @@
 // A backup repository: generations of immutable, checksummed objects in an object store.
 //
 // A generation is one backup file, split at block boundaries. Its manifest is the only object that
-// changes, always by compare-and-swap. It is created first, counts only objects that are stored, and
-// is deleted last. A delayed request or a second process therefore cannot make a manifest promise
-// data that is gone.
+// changes, always by compare-and-swap. It is created first, counts only objects that are stored,
+// and is deleted last. A delayed request or a second process therefore cannot make a manifest
+// promise data that is gone.
 
 import { fileURLToPath } from "node:url";
 import { CodecError } from "../../base/codec.ts";
@@ -124,7 +124,10 @@ export class Repository implements Disposable {
     return `${this.url}/${formatFolder(id)}${name}`;
   }
 
-  /** Retries with jittered exponential backoff. By default, it retries transient failures for a time. */
+  /**
+   * Retries with jittered exponential backoff. By default, it retries transient failures for a
+   * time.
+   */
   async #retry<T>(
     attempt: (store: ObjectStore) => Promise<T>,
     mayRetry: RetryPolicy = ({ kind }, elapsedMs) =>
@@ -171,10 +174,12 @@ export class Repository implements Disposable {
       for (const [, generation] of folders) ids.push({ clusterId, generation });
     }
     ids.sort((a, b) => a.generation < b.generation ? -1 : 1);
-    const found = (await mapInGroups(ids, (id) => this.readManifest(id))).filter((one) => !!one);
+    const found = (await mapInGroups(ids, (id) => this.readManifest(id))).filter((listed) =>
+      !!listed
+    );
     return {
-      generations: found.filter((one) => "manifest" in one),
-      unreadable: found.filter((one) => "problem" in one),
+      generations: found.filter((listed) => "manifest" in listed),
+      unreadable: found.filter((listed) => "problem" in listed),
     };
   }
 
@@ -246,7 +251,9 @@ export class Repository implements Disposable {
     }
   }
 
-  /** Yields the verified content of each object. Throws `ObjectError`, or `Exit` for a wrong key. */
+  /**
+   * Yields the verified content of each object. Throws `ObjectError`, or `Exit` for a wrong key.
+   */
   async *readObjects(generation: Generation): AsyncGenerator<Bytes, void> {
     await this.checkKey(generation);
     const { manifest } = generation;

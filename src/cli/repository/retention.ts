@@ -25,7 +25,7 @@ export function selectExpired(
 ): Generation[] {
   const manifests = generations.map(({ manifest }) => manifest);
   // Neither a generation that lacks keys, nor one from a wrong clock, replaces the last good one.
-  const newest = [manifests, manifests.filter((one) => !isPostdated(one, nowMs))]
+  const newest = [manifests, manifests.filter((manifest) => !isPostdated(manifest, nowMs))]
     .flatMap((all) => [all, all.filter(({ damagedKeys }) => damagedKeys === 0)]).map(findNewest);
   return generations.filter(({ manifest }) => {
     const { state, updatedMs } = manifest;

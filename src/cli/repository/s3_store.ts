@@ -1,5 +1,5 @@
-// An object store in an S3 bucket: GetObject, conditional PutObject, ListObjectsV2 and DeleteObject.
-// The endpoint, region and credentials come only from the environment.
+// An object store in an S3 bucket: GetObject, conditional PutObject, ListObjectsV2 and
+// DeleteObject. The endpoint, region and credentials come only from the environment.
 
 import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";
@@ -50,7 +50,7 @@ interface S3Response extends Version {
 /** Percent-encodes text as Signature Version 4 does, so that the signed and sent URLs agree. */
 function encode(text: string): string {
   return encodeURIComponent(text)
-    .replace(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`);
+    .replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
 /** Returns the text of each element with this name. S3 gives its text elements no attributes. */
@@ -86,7 +86,9 @@ export class S3Store implements ObjectStore {
   readonly #signing;
   readonly #client: Deno.HttpClient | undefined;
   readonly #signal: AbortSignal;
-  /** Whether the server evaluates the conditions of a write. Otherwise a read precedes the write. */
+  /**
+   * Whether the server evaluates the conditions of a write. Otherwise a read precedes the write.
+   */
   #hasConditions = true;
 
   /** Throws `Exit` if the URL or a variable is invalid. */

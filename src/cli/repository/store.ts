@@ -18,7 +18,9 @@ export interface Page {
   readonly next?: string | undefined;
 }
 
-/** Names are relative to the repository, with "/" as the separator. All methods throw `StoreError`. */
+/**
+ * Names are relative to the repository, with "/" as the separator. All methods throw `StoreError`.
+ */
 export interface ObjectStore extends Disposable {
   /** Returns an object, or undefined if it does not exist. */
   read(name: string): Promise<Version | undefined>;

@@ -44,7 +44,7 @@ const REFRESH_WAIT_MS_MAX = 1000;
 
 export interface CacheDeps {
   readonly ages: AgeClock;
-  readonly alarms: DeadlineTimer;
+  readonly deadlines: DeadlineTimer;
   readonly caller: CallExecutor;
   readonly hooks: Hooks;
 }
@@ -142,17 +142,17 @@ export class PrefixCache implements KvCache {
     const latin1 = latin1OfKey(key);
     if (this.#isOver || !latin1.startsWith(this.#prefix)) return undefined;
     if (!this.#isFresh(this.#deps.caller.routing.partitionOf(latin1), options)) return undefined;
-    const held = this.#contents.held.get(latin1);
-    if (held === undefined) {
+    const cached = this.#contents.held.get(latin1);
+    if (cached === undefined) {
       return this.#keepsReads ? undefined : { key, value: null, revision: 0 };
     }
-    return entryAt<T>(held, this.#deps.ages, options, key);
+    return entryAt<T>(cached, this.#deps.ages, options, key);
   }
 
   /** Returns whether a list with this selector's prefix may include keys of this cache. */
   overlaps({ prefix = "" }: ListSelector): boolean {
-    const wanted = latin1OfBound(prefix);
-    return wanted.startsWith(this.#prefix) || this.#prefix.startsWith(wanted);
+    const bound = latin1OfBound(prefix);
+    return bound.startsWith(this.#prefix) || this.#prefix.startsWith(bound);
   }
 
   /**
@@ -283,7 +283,7 @@ export class PrefixCache implements KvCache {
 
   async #poll(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      await this.#deps.alarms.sleep(this.#waitMs, signal).catch(() => {});
+      await this.#deps.deadlines.sleep(this.#waitMs, signal).catch(() => {});
       if (!signal.aborted) await this.#refresh(signal);
     }
   }
@@ -298,7 +298,7 @@ export class PrefixCache implements KvCache {
     if (nowMs - this.#refreshStartedMs <= this.#waitMs) return undefined;
     this.#refreshStartedMs = nowMs;
     const refresh = this.#refresh().then(() => void (this.#refreshEndedMs = performance.now()));
-    return Promise.race([refresh, this.#deps.alarms.sleep(REFRESH_WAIT_MS_MAX)]);
+    return Promise.race([refresh, this.#deps.deadlines.sleep(REFRESH_WAIT_MS_MAX)]);
   }
 
   async #refresh(signal?: AbortSignal): Promise<void> {

@@ -38,7 +38,7 @@ export class CacheRegistry {
     key: Key,
     options: ReadOptions,
     ask: () => Promise<CallResponse>,
-    entryOf: (answer: CallResponse) => EntryMaybe<T>,
+    entryOf: (response: CallResponse) => EntryMaybe<T>,
   ): Promise<EntryMaybe<T>> {
     checkOptions(options, OPTIONS.read);
     for (const copy of this.all) {

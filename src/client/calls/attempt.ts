@@ -62,12 +62,12 @@ export class HttpResponse implements CallResponse {
  */
 export async function attempt(
   fetcher: typeof fetch,
-  alarms: DeadlineTimer,
+  deadlines: DeadlineTimer,
   url: string,
   { method, headers, body, deadlineMs, signal }: AttemptInit,
 ): Promise<CallResponse> {
   const controller = new AbortController();
-  const alarm = alarms.set(deadlineMs, () => controller.abort(new AttemptTimeout()));
+  const deadline = deadlines.set(deadlineMs, () => controller.abort(new AttemptTimeout()));
   const abort = () => controller.abort(signal?.reason);
   if (signal?.aborted) abort();
   const forget = signal && !signal.aborted ? onAbort(signal, abort) : undefined;
@@ -78,7 +78,7 @@ export async function attempt(
     // Runtimes differ in what an aborted `fetch` throws, so throw the signal's reason instead.
     throw controller.signal.aborted ? controller.signal.reason : error;
   } finally {
-    alarms.cancel(alarm);
+    deadlines.cancel(deadline);
     forget?.();
   }
 }

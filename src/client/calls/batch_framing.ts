@@ -7,9 +7,9 @@ export interface BatchReceiver {
   /**
    * Delivers some of the batch's responses. `line` is the NDJSON line that they were parsed from.
    */
-  answered(answers: readonly (readonly unknown[])[], line: string): void;
+  onResponse(responses: readonly (readonly unknown[])[], line: string): void;
   /** Reports that the batch as a whole got a status other than 200. */
-  refused(answer: CallResponse): void;
+  refused(response: CallResponse): void;
   /** Reports that no more responses will arrive. */
   lost(error: unknown): void;
 }

@@ -123,7 +123,7 @@ export class BatchTransport {
       const lines = new LineReader((text) => {
         const { answers } = JSON.parse(text);
         left -= answers.length;
-        receiver.answered(answers, text);
+        receiver.onResponse(answers, text);
       });
       // Process responses as they arrive, so that a slow call does not block the others.
       const reader = response.body!.getReader();

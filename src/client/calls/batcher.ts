@@ -89,7 +89,7 @@ class PendingCall {
   readonly attempt: Attempt;
   /** The call, encoded for `POST /calls`. */
   readonly text: string;
-  readonly #resolve: (answer: Settled) => void;
+  readonly #resolve: (response: Settled) => void;
   readonly #reject: (reason: unknown) => void;
   readonly #forget: (() => void) | undefined;
   /** Batch in which the call was sent, or undefined while it is queued. */
@@ -99,7 +99,7 @@ class PendingCall {
   constructor(
     attempt: Attempt,
     text: string,
-    resolve: (answer: Settled) => void,
+    resolve: (response: Settled) => void,
     reject: (reason: unknown) => void,
   ) {
     this.attempt = attempt;
@@ -110,7 +110,7 @@ class PendingCall {
     this.#forget = signal && onAbort(signal, () => this.fail(signal.reason));
   }
 
-  answer(response: Settled): void {
+  respond(response: Settled): void {
     this.#resolve(response);
     this.#end(false);
   }
@@ -131,8 +131,8 @@ class PendingCall {
 }
 
 interface BatcherDeps {
-  readonly alarms: DeadlineTimer;
-  readonly carrier: BatchTransport;
+  readonly deadlines: DeadlineTimer;
+  readonly batchTransport: BatchTransport;
   /** Sends an attempt as a separate HTTP request. */
   alone(attempt: Attempt): Promise<CallResponse>;
 }
@@ -163,12 +163,12 @@ class CallBatch implements BatchReceiver {
     this.#lane = lane;
     this.#deps = deps;
     this.#open = calls.length;
-    for (const one of calls) one.line = this;
-    this.#blockingTimer = deps.alarms.set(this.#sentMs + timeoutMs, () => this.#unblockNext());
-    this.#carried = deps.carrier.send(lane.url, text, calls.length, this);
+    for (const call of calls) call.line = this;
+    this.#blockingTimer = deps.deadlines.set(this.#sentMs + timeoutMs, () => this.#unblockNext());
+    this.#carried = deps.batchTransport.send(lane.url, text, calls.length, this);
   }
 
-  answered(responses: readonly (readonly unknown[])[], text: string): void {
+  onResponse(responses: readonly (readonly unknown[])[], text: string): void {
     const { calls } = this;
     if (calls.length === 0) return;
     const { node } = calls[0].attempt;
@@ -178,16 +178,16 @@ class CallBatch implements BatchReceiver {
     let bestStatus = Infinity;
     for (let i = 0; i < responses.length; i++) {
       const parts = responses[i] as ResponseTuple;
-      const [place, status] = parts;
+      const [position, status] = parts;
       bestStatus = Math.min(bestStatus, status);
-      const one = calls[place];
-      if (one === undefined || one.isOver) continue;
+      const batched = calls[position];
+      if (batched === undefined || batched.isOver) continue;
       // Status 0 means that the call was executed but its response does not fit in a batch, so the
       // call is resent separately.
-      const { call } = one.attempt;
+      const { call } = batched.attempt;
       if (status === 0 && isWrite(call.request)) call.outcome.recordEffect();
-      one.answer(
-        status === 0 ? this.#deps.alone(one.attempt) : new BatchedResponse(text, i, parts),
+      batched.respond(
+        status === 0 ? this.#deps.alone(batched.attempt) : new BatchedResponse(text, i, parts),
       );
     }
     node.recordResponse(bestStatus, this.#sentMs, this.#lane.isForWaits);
@@ -197,11 +197,11 @@ class CallBatch implements BatchReceiver {
   refused(response: CallResponse): void {
     const { calls } = this;
     calls[0]?.attempt.node.recordResponse(response.status, this.#sentMs, this.#lane.isForWaits);
-    for (const one of calls) if (!one.isOver) one.answer(response);
+    for (const call of calls) if (!call.isOver) call.respond(response);
   }
 
   lost(error: unknown): void {
-    for (const one of this.calls) one.fail(error);
+    for (const call of this.calls) call.fail(error);
   }
 
   /** Records that one of the calls has finished. `isLate` is true if it timed out. */
@@ -216,7 +216,7 @@ class CallBatch implements BatchReceiver {
 
   #unblockNext(): void {
     if (this.#blockingTimer === undefined) return;
-    this.#deps.alarms.cancel(this.#blockingTimer);
+    this.#deps.deadlines.cancel(this.#blockingTimer);
     this.#blockingTimer = undefined;
     this.#lane.unblock();
   }
@@ -230,7 +230,7 @@ class NodeBatchQueue {
   readonly isForWaits: boolean;
   #waiting: PendingCall[] = [];
   readonly #underWay = new Set<CallBatch>();
-  #unanswered = 0;
+  #outstanding = 0;
   /** Moving average of the time until a batch's first response. */
   #usualMs = 0;
   #isLeaving = false;
@@ -240,7 +240,7 @@ class NodeBatchQueue {
    * Timer for the earliest deadline. A timer per call would cost more than the rest of the
    * batching.
    */
-  #alarm: Deadline | undefined;
+  #deadline: Deadline | undefined;
 
   constructor(deps: BatcherDeps, url: string, head: string, isForWaits: boolean) {
     this.#deps = deps;
@@ -252,12 +252,14 @@ class NodeBatchQueue {
   add(waiting: PendingCall): void {
     this.#waiting.push(waiting);
     const { deadlineMs } = waiting.attempt;
-    if (this.#alarm === undefined || deadlineMs < this.#alarm.atMs) this.#expireAt(deadlineMs);
+    if (this.#deadline === undefined || deadlineMs < this.#deadline.atMs) {
+      this.#expireAt(deadlineMs);
+    }
     this.#sendNext();
   }
 
   close(reason: PontoonError): void {
-    for (const one of this.#open()) one.fail(reason);
+    for (const call of this.#open()) call.fail(reason);
   }
 
   #open(): PendingCall[] {
@@ -265,29 +267,31 @@ class NodeBatchQueue {
   }
 
   #expireAt(atMs: number): void {
-    this.#cancelAlarm();
-    this.#alarm = this.#deps.alarms.set(atMs, () => {
-      this.#alarm = undefined;
+    this.#cancelDeadline();
+    this.#deadline = this.#deps.deadlines.set(atMs, () => {
+      this.#deadline = undefined;
       let nextMs = Infinity;
-      for (const one of this.#open()) {
-        if (one.isOver) continue;
-        const { deadlineMs } = one.attempt;
+      for (const call of this.#open()) {
+        if (call.isOver) continue;
+        const { deadlineMs } = call.attempt;
         if (deadlineMs > atMs) nextMs = Math.min(nextMs, deadlineMs);
-        else one.fail(new AttemptTimeout());
+        else call.fail(new AttemptTimeout());
       }
       if (nextMs < Infinity) this.#expireAt(nextMs);
     });
   }
 
-  #cancelAlarm(): void {
-    if (this.#alarm !== undefined) this.#deps.alarms.cancel(this.#alarm);
-    this.#alarm = undefined;
+  #cancelDeadline(): void {
+    if (this.#deadline !== undefined) this.#deps.deadlines.cancel(this.#deadline);
+    this.#deadline = undefined;
   }
 
   /** Schedules the next batch if calls are queued and the in-flight limit allows it. */
   #sendNext(): void {
-    const unansweredMax = this.isForWaits ? WAITS_MAX : PENDING_BATCHES_MAX;
-    if (this.#isLeaving || this.#waiting.length === 0 || this.#unanswered >= unansweredMax) return;
+    const outstandingMax = this.isForWaits ? WAITS_MAX : PENDING_BATCHES_MAX;
+    if (this.#isLeaving || this.#waiting.length === 0 || this.#outstanding >= outstandingMax) {
+      return;
+    }
     this.#isLeaving = true;
     this.#flush();
   }
@@ -304,14 +308,14 @@ class NodeBatchQueue {
     const calls: PendingCall[] = [];
     let length = 0;
     let taken = 0;
-    for (const one of this.#waiting) {
+    for (const call of this.#waiting) {
       // Skip calls that timed out or were aborted while queued.
-      if (!one.isOver) {
-        length += one.text.length;
+      if (!call.isOver) {
+        length += call.text.length;
         if (calls.length === BATCH_CALLS_MAX || length > BATCH_LENGTH_MAX && calls.length > 0) {
           break;
         }
-        calls.push(one);
+        calls.push(call);
       }
       taken++;
     }
@@ -321,7 +325,7 @@ class NodeBatchQueue {
   }
 
   #send(calls: readonly PendingCall[]): void {
-    this.#unanswered++;
+    this.#outstanding++;
     // Bound the wait, so that a partition without a quorum does not block the others.
     const timeoutMs = this.isForWaits ? Infinity : Math.max(BLOCKING_MS_MIN, 2 * this.#usualMs);
     const text = `${this.#head}${calls.map(({ text }) => text).join()}]}`;
@@ -335,7 +339,7 @@ class NodeBatchQueue {
 
   /** Records that a batch no longer blocks the next one. */
   unblock(): void {
-    this.#unanswered--;
+    this.#outstanding--;
     this.#sendNext();
   }
 
@@ -346,7 +350,7 @@ class NodeBatchQueue {
 
   /** Cancels the deadline timer when idle, so that it does not keep the process alive. */
   #rest(): void {
-    if (this.#underWay.size === 0 && this.#waiting.length === 0) this.#cancelAlarm();
+    if (this.#underWay.size === 0 && this.#waiting.length === 0) this.#cancelDeadline();
   }
 }
 
@@ -377,7 +381,7 @@ export class CallBatcher {
   /** Fails all pending calls and closes the streams. */
   close(reason: PontoonError): Promise<void> {
     for (const lane of [...this.#lanes.values()].flat()) lane?.close(reason);
-    return this.#deps.carrier.close();
+    return this.#deps.batchTransport.close();
   }
 
   /**

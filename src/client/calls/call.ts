@@ -42,10 +42,12 @@ export interface CallRequest {
    * timeout, and the call does not count as in flight.
    */
   readonly waitMs?: number;
-  /** Whether the request skips the limit of calls in flight, because those may be waiting for it. */
+  /**
+   * Whether the request skips the limit of calls in flight, because those may be waiting for it.
+   */
   readonly isUrgent?: boolean;
   /** Custom response classifier, for routes where the status and error code are not enough. */
-  readonly judge?: (answer: CallResponse) => RetryDecision;
+  readonly judge?: (response: CallResponse) => RetryDecision;
 }
 
 /** State of a call in progress. */
@@ -62,7 +64,7 @@ export interface Call {
    */
   readonly isQuick: boolean;
   /** Whether this call is sent in a batch. */
-  readonly travels: boolean;
+  readonly isBatched: boolean;
   /** Whether the call holds an in-flight permit across all of its attempts. */
   readonly isCounted: boolean;
   /**
@@ -122,17 +124,17 @@ const PLAIN = /^[ !#-[\]-~]*$/;
 export function encodeCall(
   { method, target, headers, body }: CallRequest,
   timeoutMs: number,
-  place: readonly [sequence: number, acknowledged: number] | undefined,
+  sequencing: readonly [sequence: number, acknowledged: number] | undefined,
   minApplied: number | undefined,
 ): string {
   // Neither the method nor the target contains a character that JSON escapes.
   const start = `["${method}","${target}",${timeoutMs}`;
-  if (place === undefined && headers === undefined && body === undefined) {
+  if (sequencing === undefined && headers === undefined && body === undefined) {
     return minApplied === undefined
       ? `${start}]`
       : `${start},0,0,null,{"pontoon-min-applied":"${minApplied}"}]`;
   }
-  const [sequence, acknowledged] = place ?? [0, 0];
+  const [sequence, acknowledged] = sequencing ?? [0, 0];
   const text = body === undefined
     ? "null"
     : typeof body !== "string"

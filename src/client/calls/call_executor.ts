@@ -39,7 +39,7 @@ import {
 } from "./retry_policy.ts";
 
 export interface CallExecutorDeps extends SenderDeps {
-  readonly keeper: MapRefresher;
+  readonly mapRefresher: MapRefresher;
   readonly pool: NodePool;
   readonly routing: Routing;
   readonly timeoutMs: number;
@@ -115,7 +115,7 @@ export class CallExecutor {
 
   /** Resolves after `durationMs`, or as soon as `signal` aborts. */
   sleep(durationMs: number, signal?: AbortSignal): Promise<void> {
-    return this.#deps.alarms.sleep(durationMs, signal).catch(() => {});
+    return this.#deps.deadlines.sleep(durationMs, signal).catch(() => {});
   }
 
   /** Returns a definitive response: 2xx, 404 for a missing key, or 412. Throws `PontoonError`. */
@@ -130,7 +130,7 @@ export class CallExecutor {
   execute<T>(
     make: () => CallRequest,
     options: CallOptions,
-    read: (answer: CallResponse) => T,
+    read: (response: CallResponse) => T,
   ): Promise<T> {
     return this.#closed ? Promise.reject(closedError()) : this.#run(make, options, read);
   }
@@ -143,7 +143,9 @@ export class CallExecutor {
     return this.runRounds((callEach) => callEach(requests, options));
   }
 
-  /** Runs several rounds of calls as one operation: `close` waits for all of them and rejects none. */
+  /**
+   * Runs several rounds of calls as one operation: `close` waits for all of them and rejects none.
+   */
   async runRounds<T>(rounds: (callEach: CallExecutor["callEach"]) => Promise<T>): Promise<T> {
     if (this.#closed) throw closedError();
     this.#inFlight++;
@@ -164,12 +166,12 @@ export class CallExecutor {
     let next = 0;
     const work = async () => {
       while (next < requests.length) {
-        const place = next++;
-        const request = requests[place];
+        const position = next++;
+        const request = requests[position];
         const isCounted = !(this.#deps.routing.takesCalls && isBatchable(request));
         const timeoutMs = Math.max(1, deadlineMs - performance.now());
         try {
-          results[place] = await this.#run(
+          results[position] = await this.#run(
             () => request,
             { signal, timeoutMs },
             identity,
@@ -177,7 +179,7 @@ export class CallExecutor {
           );
         } catch (error) {
           if (!(error instanceof PontoonError)) throw error;
-          results[place] = error;
+          results[position] = error;
         }
       }
     };
@@ -190,7 +192,7 @@ export class CallExecutor {
   async #run<T>(
     make: () => CallRequest,
     options: CallOptions,
-    read: (answer: CallResponse) => T,
+    read: (response: CallResponse) => T,
     isCounted?: boolean,
   ): Promise<T> {
     const startedMs = performance.now();
@@ -230,7 +232,7 @@ export class CallExecutor {
 
   /** Builds a request after fetching the first map, which `connect` was not allowed to do. */
   async #makeWithMap(make: () => CallRequest, options: CallOptions): Promise<CallRequest> {
-    await this.#deps.keeper.load(this.computeDeadline(options), options.signal);
+    await this.#deps.mapRefresher.load(this.computeDeadline(options), options.signal);
     const request = make();
     const { key } = request;
     return key === undefined ? request : { ...request, partition: this.routing.partitionOf(key) };
@@ -249,10 +251,10 @@ export class CallExecutor {
     startedMs: number,
     isCounted = request.waitMs === undefined,
   ): Call {
-    const { keeper, routing } = this.#deps;
+    const { mapRefresher, routing } = this.#deps;
     const deadlineMs = this.computeDeadline(options, startedMs);
     const isQuick = routing.takesCalls;
-    keeper.touch(startedMs);
+    mapRefresher.touch(startedMs);
     if (isCounted) this.#inFlight++;
     return {
       request,
@@ -260,7 +262,7 @@ export class CallExecutor {
       deadlineMs,
       signal: options.signal,
       isQuick,
-      travels: isQuick && isBatchable(request),
+      isBatched: isQuick && isBatchable(request),
       isCounted,
       nowMs: startedMs,
       tried: NO_NODES,
@@ -295,7 +297,7 @@ export class CallExecutor {
   #enter(call: Call): boolean {
     const { limiter, session } = this.#deps;
     if (call.isCounted) {
-      call.place ??= limiter.tryEnter(call.nowMs, call.travels);
+      call.place ??= limiter.tryEnter(call.nowMs, call.isBatched);
       if (call.place === undefined) return false;
     }
     if (call.request.kind !== "session") return true;
@@ -307,7 +309,7 @@ export class CallExecutor {
     const { limiter, session } = this.#deps;
     const { deadlineMs, signal } = call;
     if (call.isCounted && call.place === undefined) {
-      call.place = await limiter.wait(deadlineMs, signal, call.travels);
+      call.place = await limiter.wait(deadlineMs, signal, call.isBatched);
       call.nowMs = performance.now();
       if (call.place === undefined) throw abortOrDeadlineError(call);
     }
@@ -319,7 +321,7 @@ export class CallExecutor {
   }
 
   #choose({ request, tried, nowMs }: Call): Target {
-    const { pool, routing, keeper } = this.#deps;
+    const { pool, routing, mapRefresher } = this.#deps;
     const { partition, kind } = request;
     const reader = kind === "stale" ? pool.findNearReader(nowMs, tried) : undefined;
     if (partition === undefined) {
@@ -340,7 +342,7 @@ export class CallExecutor {
     if (leader !== undefined && pool.isUsable(leader, nowMs)) {
       return { node: leader, forward: request.forward === true, hedged: NOT_HEDGED };
     }
-    if (leader === undefined) keeper.hint();
+    if (leader === undefined) mapRefresher.hint();
     // A replica knows the leader better than this client does, and may be able to reach it when
     // this client cannot.
     return { node: pool.nearest(replicas, nowMs, tried), forward: true, hedged: NOT_HEDGED };
@@ -359,7 +361,7 @@ export class CallExecutor {
    * replica does better. Sets `target.node` to the node that responded.
    */
   async #sendHedged(call: Call, target: Target): Promise<CallResponse> {
-    const { alarms, hedgeAfterMs } = this.#deps;
+    const { deadlines, hedgeAfterMs } = this.#deps;
     const nodes = [target.node, ...target.hedged];
     let rejection: CallResponse | undefined;
     const askOne = async (node: PooledNode, signal: AbortSignal) => {
@@ -376,7 +378,7 @@ export class CallExecutor {
       throw new Error("rejected");
     };
     try {
-      return await hedge(nodes, hedgeAfterMs!, alarms, askOne, call.signal);
+      return await hedge(nodes, hedgeAfterMs!, deadlines, askOne, call.signal);
     } catch (error) {
       if (rejection === undefined || call.signal?.aborted) throw error;
       return rejection;
@@ -430,7 +432,7 @@ export class CallExecutor {
     node: PooledNode,
     verdict: Exclude<RetryDecision, { kind: "decided" }>,
   ): number {
-    const { routing, pool, keeper } = this.#deps;
+    const { routing, pool, mapRefresher } = this.#deps;
     const { partition } = call.request;
     const { error } = verdict;
     call.lastError = error;
@@ -448,7 +450,7 @@ export class CallExecutor {
         if (partition !== undefined) {
           routing.setLeader(partition, pool.at(pool.resolveUrl(verdict.leader)));
         }
-        keeper.hint(verdict.epoch);
+        mapRefresher.hint(verdict.epoch);
         return ++call.hops <= HOPS_MAX ? -1 : 0;
       case "retry":
         if (verdict.where === "faulty" && ++call.faults > CALL_FAULTS_MAX) {
@@ -466,12 +468,13 @@ export class CallExecutor {
   }
 
   /**
-   * Returns whether a response may be that of a second copy of the request. A reverse proxy may resend
-   * a PUT or a DELETE to another node when the first one fails, and nginx does so by default.
+   * Returns whether a response may be that of a second copy of the request. A reverse proxy may
+   * resend a PUT or a DELETE to another node when the first one fails, and nginx does so by
+   * default.
    */
-  #mayBeResent({ request, travels }: Call, node: PooledNode): boolean {
+  #mayBeResent({ request, isBatched }: Call, node: PooledNode): boolean {
     return this.#deps.mayResend() ||
-      !travels && request.method !== "POST" && !this.#deps.pool.isMember(node.url);
+      !isBatched && request.method !== "POST" && !this.#deps.pool.isMember(node.url);
   }
 
   #markNodeFailed(call: Call, node: PooledNode): void {
@@ -483,13 +486,13 @@ export class CallExecutor {
 
   /** Steers the next attempt away from `node`. */
   #avoidNode(call: Call, node: PooledNode): void {
-    const { routing, keeper } = this.#deps;
+    const { routing, mapRefresher } = this.#deps;
     const { partition } = call.request;
     call.tried = new Set([...call.tried, node]);
     if (partition !== undefined && routing.leaderOf(partition) === node) {
       routing.setLeader(partition, undefined);
     }
-    keeper.hint();
+    mapRefresher.hint();
   }
 
   /**

@@ -138,13 +138,13 @@ export class CallStream {
   #read(text: string): void {
     const { line: number, answers } = JSON.parse(text);
     if (!this.wasAccepted) this.#probe?.start(this.#aliveMs);
-    else if (number === PING_LINE) this.#probe?.answered(this.#aliveMs);
+    else if (number === PING_LINE) this.#probe?.onResponse(this.#aliveMs);
     this.wasAccepted = true;
     const line = this.#lines.get(number);
     if (line === undefined) return;
     line.left -= answers.length;
     if (line.left === 0) this.#forget(number);
-    line.receiver.answered(answers, text);
+    line.receiver.onResponse(answers, text);
   }
 
   /**

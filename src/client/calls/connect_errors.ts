@@ -32,9 +32,10 @@ export function wasNeverSent(error: unknown): boolean {
 /**
  * Wraps the runtime's `fetch` so that it sends a write at most once.
  *
- * When a kept-alive connection breaks, Deno silently resends the request and reports only the result
- * of the resend: a refused connection or a rejection would hide that the first copy was applied.
- * Deno streams a Blob body and cannot resend it, so a failed connection then proves that nothing was sent.
+ * When a kept-alive connection breaks, Deno silently resends the request and reports only the
+ * result of the resend: a refused connection or a rejection would hide that the first copy was
+ * applied. Deno streams a Blob body and cannot resend it, so a failed connection then proves that
+ * nothing was sent.
  */
 export function withoutResends(fetcher: typeof fetch): typeof fetch {
   if (!("Deno" in globalThis)) return fetcher;
@@ -67,10 +68,10 @@ export interface Transport {
 /**
  * Chooses a client's `fetch` and determines whether it may resend, unless `fetchMayResend` is set.
  *
- * Browsers resend a request when a kept-alive connection breaks, and this cannot be disabled. So does
- * Deno's `fetch` behind a custom one, whose bodies `withoutResends` must not change. That case is
- * recognized by `Response.url`, which only the runtime's `fetch` sets. The response with the cluster
- * map precedes every write.
+ * Browsers resend a request when a kept-alive connection breaks, and this cannot be disabled. So
+ * does Deno's `fetch` behind a custom one, whose bodies `withoutResends` must not change. That case
+ * is recognized by `Response.url`, which only the runtime's `fetch` sets. The response with the
+ * cluster map precedes every write.
  */
 export function createTransport({ fetch: custom, fetchMayResend }: ConnectOptions): Transport {
   let isResending = "document" in globalThis || "importScripts" in globalThis;

@@ -32,28 +32,28 @@ export class DeadlineTimer {
   readonly #isScoped = isRequestScoped();
 
   set(atMs: number, ring: () => void): Deadline {
-    const alarm = new Deadline(atMs, ring);
-    if (this.#isScoped) this.#scheduleAlone(alarm);
+    const deadline = new Deadline(atMs, ring);
+    if (this.#isScoped) this.#scheduleAlone(deadline);
     else {
-      this.#pending.add(alarm);
+      this.#pending.add(deadline);
       if (atMs < this.#timerAtMs) this.#schedule(atMs);
     }
-    return alarm;
+    return deadline;
   }
 
   /** Polls a deadline's flag, because the request that cancels it may not own its timer. */
-  #scheduleAlone(alarm: Deadline): void {
+  #scheduleAlone(deadline: Deadline): void {
     setTimeout(() => {
-      if (alarm.isCancelled) return;
-      if (alarm.atMs > performance.now()) this.#scheduleAlone(alarm);
-      else alarm.ring();
-    }, Math.min(Math.max(1, Math.ceil(alarm.atMs - performance.now())), STEP_MS_MAX));
+      if (deadline.isCancelled) return;
+      if (deadline.atMs > performance.now()) this.#scheduleAlone(deadline);
+      else deadline.ring();
+    }, Math.min(Math.max(1, Math.ceil(deadline.atMs - performance.now())), STEP_MS_MAX));
   }
 
-  cancel(alarm: Deadline): void {
+  cancel(deadline: Deadline): void {
     // Leave the timer running, as another call usually follows. It stops at its next step if idle.
-    this.#pending.remove(alarm);
-    alarm.isCancelled = true;
+    this.#pending.remove(deadline);
+    deadline.isCancelled = true;
   }
 
   /**
@@ -62,12 +62,12 @@ export class DeadlineTimer {
   sleep(durationMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason);
-      const alarm = this.set(performance.now() + durationMs, () => {
+      const deadline = this.set(performance.now() + durationMs, () => {
         forget?.();
         resolve();
       });
       const forget = signal && onAbort(signal, () => {
-        this.cancel(alarm);
+        this.cancel(deadline);
         reject(signal.reason);
       });
     });
@@ -92,10 +92,10 @@ export class DeadlineTimer {
     this.#timerAtMs = Infinity;
     const nowMs = performance.now();
     let nextMs = Infinity;
-    for (const alarm of this.#pending.all()) {
-      if (alarm.atMs > nowMs) nextMs = Math.min(nextMs, alarm.atMs);
-      // An earlier callback in this loop may have cancelled the alarm.
-      else if (this.#pending.remove(alarm)) alarm.ring();
+    for (const deadline of this.#pending.all()) {
+      if (deadline.atMs > nowMs) nextMs = Math.min(nextMs, deadline.atMs);
+      // An earlier callback in this loop may have cancelled the deadline.
+      else if (this.#pending.remove(deadline)) deadline.ring();
     }
     if (nextMs < this.#timerAtMs) this.#schedule(nextMs);
   }

@@ -23,7 +23,9 @@ function isFetchIntercepted(): boolean {
   return DISPATCHERS.some((name) => /Proxy|Mock/.test(globals[name]?.constructor.name ?? ""));
 }
 
-/** Returns a variable's value in either case, "" if it is unset, or undefined if it is unreadable. */
+/**
+ * Returns a variable's value in either case, "" if it is unset, or undefined if it is unreadable.
+ */
 function readVariable(name: string): string | undefined {
   const { process: host, Deno: deno } = globalThis as Globals;
   for (const variable of [name.toLowerCase(), name]) {
@@ -37,7 +39,9 @@ function readVariable(name: string): string | undefined {
   return "";
 }
 
-/** Returns whether `NO_PROXY` lists the host. Only forms that all runtimes accept are recognized. */
+/**
+ * Returns whether `NO_PROXY` lists the host. Only forms that all runtimes accept are recognized.
+ */
 function isExempt(hostname: string): boolean {
   return (readVariable("NO_PROXY") ?? "").split(",").some((part) => {
     const entry = part.trim().toLowerCase();

@@ -8,20 +8,20 @@ import { onAbort } from "./on_abort.ts";
  * Returns the first successful result of `ask(candidate, signal)` and aborts the other requests.
  * Aborting `signal` aborts all of them. Rejects with the last error if every candidate fails.
  */
-export function hedge<Candidate, Answer>(
+export function hedge<Candidate, Result>(
   candidates: readonly Candidate[],
   staggerMs: number,
-  alarms: DeadlineTimer,
-  ask: (candidate: Candidate, signal: AbortSignal) => Promise<Answer>,
+  deadlines: DeadlineTimer,
+  ask: (candidate: Candidate, signal: AbortSignal) => Promise<Result>,
   signal?: AbortSignal,
-): Promise<Answer> {
+): Promise<Result> {
   return new Promise((resolve, reject) => {
     const controllers: AbortController[] = [];
     let next = 0;
     let failed = 0;
-    let alarm: ReturnType<DeadlineTimer["set"]> | undefined;
+    let deadline: ReturnType<DeadlineTimer["set"]> | undefined;
     const end = () => {
-      if (alarm !== undefined) alarms.cancel(alarm);
+      if (deadline !== undefined) deadlines.cancel(deadline);
       next = candidates.length;
       forget?.();
     };
@@ -31,8 +31,8 @@ export function hedge<Candidate, Answer>(
       reject(signal?.reason);
     };
     const start = () => {
-      if (alarm !== undefined) alarms.cancel(alarm);
-      alarm = undefined;
+      if (deadline !== undefined) deadlines.cancel(deadline);
+      deadline = undefined;
       if (next === candidates.length) return;
       const controller = new AbortController();
       controllers.push(controller);
@@ -46,7 +46,7 @@ export function hedge<Candidate, Answer>(
           reject(error);
         } else start();
       });
-      if (next < candidates.length) alarm = alarms.set(performance.now() + staggerMs, start);
+      if (next < candidates.length) deadline = deadlines.set(performance.now() + staggerMs, start);
     };
     if (signal?.aborted) return reject(signal.reason);
     const forget = signal && onAbort(signal, abort);

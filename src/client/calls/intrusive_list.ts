@@ -23,28 +23,28 @@ export class IntrusiveList<T extends ListNode> {
     return after === this.#end ? undefined : after as T;
   }
 
-  add(one: T): void {
+  add(item: T): void {
     const end = this.#end;
     const before = end.before!;
-    one.before = before;
-    one.after = end;
-    before.after = end.before = one;
+    item.before = before;
+    item.after = end;
+    before.after = end.before = item;
   }
 
   /** Removes the node, and returns whether it was linked. */
-  remove(one: T): boolean {
-    const { before, after } = one;
+  remove(item: T): boolean {
+    const { before, after } = item;
     if (before === undefined || after === undefined) return false;
     before.after = after;
     after.before = before;
-    one.before = one.after = undefined;
+    item.before = item.after = undefined;
     return true;
   }
 
   /** Returns the current nodes as a new array. */
   all(): T[] {
     const all: T[] = [];
-    for (let one = this.#end.after; one !== this.#end; one = one!.after) all.push(one as T);
+    for (let item = this.#end.after; item !== this.#end; item = item!.after) all.push(item as T);
     return all;
   }
 }

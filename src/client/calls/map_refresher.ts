@@ -23,7 +23,7 @@ const REFRESH_AFTER_MS = 5_000;
 const MEASURE_AFTER_MS = 30_000;
 
 interface MapRefresherDeps {
-  readonly alarms: DeadlineTimer;
+  readonly deadlines: DeadlineTimer;
   readonly fetch: typeof fetch;
   readonly hooks: Hooks;
   readonly pool: NodePool;
@@ -35,8 +35,8 @@ export class MapRefresher {
   #inFlight: Promise<void> | undefined;
   readonly #probes = new Map<PooledNode, Promise<void>>();
   /**
-   * Aborts the probes. Undefined where requests cannot share I/O (see `request_scope.ts`): refreshes
-   * and probes are then neither joined nor awaited.
+   * Aborts the probes. Undefined where requests cannot share I/O (see `request_scope.ts`):
+   * refreshes and probes are then neither joined nor awaited.
    */
   readonly #stop = isRequestScoped() ? undefined : new AbortController();
   #requestedMs = -Infinity;
@@ -64,7 +64,7 @@ export class MapRefresher {
         if (cause instanceof PontoonError && !cause.retryable) throw cause;
         // A cluster that starts together with its client may not have a map yet.
         if (performance.now() + 100 < deadlineMs) {
-          await this.#deps.alarms.sleep(100);
+          await this.#deps.deadlines.sleep(100);
           continue;
         }
         const urls = this.#deps.pool.candidates(Infinity).map(({ url }) => url);
@@ -106,7 +106,7 @@ export class MapRefresher {
     const document = await hedge(
       nodes,
       STAGGER_MS,
-      this.#deps.alarms,
+      this.#deps.deadlines,
       (node, stop) => this.#fetchMap(node, stop),
       signal,
     );
@@ -133,13 +133,18 @@ export class MapRefresher {
   async #fetchMap(node: PooledNode, signal?: AbortSignal): Promise<ClusterDocument> {
     const startedMs = performance.now();
     try {
-      const response = await attempt(this.#deps.fetch, this.#deps.alarms, `${node.url}/cluster`, {
-        method: "GET",
-        headers: {},
-        body: undefined,
-        deadlineMs: startedMs + REQUEST_TIMEOUT_MS,
-        signal,
-      });
+      const response = await attempt(
+        this.#deps.fetch,
+        this.#deps.deadlines,
+        `${node.url}/cluster`,
+        {
+          method: "GET",
+          headers: {},
+          body: undefined,
+          deadlineMs: startedMs + REQUEST_TIMEOUT_MS,
+          signal,
+        },
+      );
       if (response.status !== 200) throw decodeError(response, false);
       const document = response.document as ClusterDocument;
       if (!Array.isArray(document.members) || !Array.isArray(document.routing)) {
@@ -154,7 +159,7 @@ export class MapRefresher {
       }
       this.#deps.pool.noteCluster(node, document.clusterId);
       const nowMs = performance.now();
-      node.answered(nowMs - startedMs, nowMs);
+      node.onResponse(nowMs - startedMs, nowMs);
       return document;
     } catch (error) {
       if (!signal?.aborted) {

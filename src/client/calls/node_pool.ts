@@ -25,7 +25,7 @@ export class PooledNode {
   clusterId: string | undefined;
   #failures = 0;
   #downUntilMs = 0;
-  #answeredMs = -Infinity;
+  #respondedMs = -Infinity;
 
   constructor(url: string) {
     this.url = url;
@@ -36,8 +36,8 @@ export class PooledNode {
   }
 
   /** Returns whether the node has responded to any request since the given time. */
-  hasRespondedSince(momentMs: number): boolean {
-    return this.#answeredMs > momentMs;
+  hasRespondedSince(sinceMs: number): boolean {
+    return this.#respondedMs > sinceMs;
   }
 
   get downUntilMs(): number {
@@ -51,17 +51,17 @@ export class PooledNode {
   recordResponse(status: number, sentMs: number, isWait: boolean): void {
     if (status >= 500 && status !== 504) return;
     const nowMs = performance.now();
-    this.answered(nowMs - sentMs, nowMs, isWait);
+    this.onResponse(nowMs - sentMs, nowMs, isWait);
   }
 
   /**
    * Marks the node as healthy and records its latency, unless the request was a long poll
    * (`isWait`).
    */
-  answered(durationMs: number, nowMs: number, isWait = false): void {
+  onResponse(durationMs: number, nowMs: number, isWait = false): void {
     this.#failures = 0;
     this.#downUntilMs = 0;
-    this.#answeredMs = nowMs;
+    this.#respondedMs = nowMs;
     if (isWait) return;
     const weight = durationMs < this.latencyMs ? QUICKER_WEIGHT : SLOWER_WEIGHT;
     this.latencyMs = this.latencyMs === 0
@@ -99,7 +99,9 @@ export class NodePool {
   readonly #seeds: readonly PooledNode[];
   /** The members without the read replicas. */
   #members: readonly PooledNode[] = [];
-  /** The read replicas. They may be far away or unreachable, so no request tries them unmeasured. */
+  /**
+   * The read replicas. They may be far away or unreachable, so no request tries them unmeasured.
+   */
   #readers: readonly PooledNode[] = [];
   #clusterId = "";
   /**
@@ -175,7 +177,9 @@ export class NodePool {
     return this.#members.filter(({ clusterId }) => clusterId !== this.#clusterId);
   }
 
-  /** Returns the read replicas to probe: those that have not responded to a probe since `sinceMs`. */
+  /**
+   * Returns the read replicas to probe: those that have not responded to a probe since `sinceMs`.
+   */
   listUnmeasuredReaders(sinceMs: number): readonly PooledNode[] {
     return this.#readers.filter((node) =>
       node.clusterId !== this.#clusterId || !node.hasRespondedSince(sinceMs)
@@ -247,9 +251,9 @@ export class NodePool {
 
   /** Chooses a node for a request that cannot be retried. Prefers one that has responded before. */
   mostReliable(nowMs: number, tried: ReadonlySet<PooledNode>): PooledNode {
-    const answering = this.candidates(nowMs).filter((node) =>
+    const responsive = this.candidates(nowMs).filter((node) =>
       node.latencyMs > 0 && this.isUsable(node, nowMs) && !tried.has(node)
     );
-    return answering[0] ?? this.nearest([], nowMs, tried);
+    return responsive[0] ?? this.nearest([], nowMs, tried);
   }
 }

@@ -1,6 +1,6 @@
 // Shares one `abort` listener among all calls that use a signal. Node prints a leak warning for
-// more than ten listeners. The listener is removed with the last call, because on some Deno versions
-// a timeout signal that has a listener keeps the process alive.
+// more than ten listeners. The listener is removed with the last call, because on some Deno
+// versions a timeout signal that has a listener keeps the process alive.
 
 const waiting = new WeakMap<AbortSignal, Set<() => void>>();
 

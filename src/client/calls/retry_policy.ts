@@ -54,8 +54,8 @@ const ELSEWHERE_CODES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Returns whether the error is a gateway's report that it has no working node: 502 to 504, or one of
- * Cloudflare's statuses from 520 to 530. Pontoon's own errors always have an `outcome`.
+ * Returns whether the error is a gateway's report that it has no working node: 502 to 504, or one
+ * of Cloudflare's statuses from 520 to 530. Pontoon's own errors always have an `outcome`.
  */
 function isGatewayError({ status, problem }: PontoonError): boolean {
   return problem?.outcome === undefined &&
@@ -135,7 +135,9 @@ export function classifyResponse(response: CallResponse, write: boolean): RetryD
 
 /** Statuses of a request that is invalid in itself, regardless of the cluster's state. */
 const INVALID_REQUEST_STATUSES: ReadonlySet<number> = new Set([400, 405, 413, 414, 415]);
-/** Rejections that the idempotency table caches, so that every copy of the write gets the same one. */
+/**
+ * Rejections that the idempotency table caches, so that every copy of the write gets the same one.
+ */
 const CACHED_CODES: ReadonlySet<string> = new Set(["not-a-number", "out-of-range"]);
 
 /** Returns whether a rejection also rules out that an earlier copy of the request was applied. */

@@ -87,8 +87,8 @@ export class Routing {
 
   /** Records a partition's leader, or forgets it if `leader` is undefined. */
   setLeader(partition: number, leader: PooledNode | undefined): void {
-    const place = this.#routes.get(partition);
-    if (place !== undefined) place.leader = leader;
+    const route = this.#routes.get(partition);
+    if (route !== undefined) route.leader = leader;
   }
 
   /**
@@ -127,16 +127,16 @@ export class Routing {
     // Every read replica has all partitions, so the first partition lists them all.
     const readers = (document.routing[0].readers ?? []).flatMap((nodeId) => nodeOf(nodeId) ?? []);
     this.#pool.setMembers(core, document.clusterId, readers);
-    const places = new Map<number, PartitionRoute>();
+    const routes = new Map<number, PartitionRoute>();
     const partitionOfSlot = new Uint16Array(SLOT_COUNT);
     for (const { partition, slots, replicas, leader } of document.routing) {
       for (const [start, end] of slots) partitionOfSlot.fill(partition, start, end);
-      places.set(partition, {
+      routes.set(partition, {
         replicas: replicas.map(nodeOf).filter((node) => node !== undefined),
         leader: nodeOf(leader) ?? this.leaderOf(partition),
       });
     }
-    this.#routes = places;
+    this.#routes = routes;
     this.#partitionOfSlot = partitionOfSlot;
     return true;
   }

@@ -32,16 +32,18 @@ type Open = IntrusiveList<OpenWrite>;
 
 export class Session {
   #id: string | undefined;
-  readonly #alarms: DeadlineTimer;
+  readonly #deadlines: DeadlineTimer;
   readonly #open = new Map<number, Open>();
   #lastSequence = 0;
   /** Callbacks that wait for a partition's window to advance. */
   readonly #waiting = new Map<number, Set<() => void>>();
 
-  /** @param id Unique session ID of 32 lowercase hex digits. By default it is chosen on first use. */
-  constructor(id: string | undefined, alarms: DeadlineTimer) {
+  /**
+   * @param id Unique session ID of 32 lowercase hex digits. By default it is chosen on first use.
+   */
+  constructor(id: string | undefined, deadlines: DeadlineTimer) {
     this.#id = id;
-    this.#alarms = alarms;
+    this.#deadlines = deadlines;
   }
 
   /** Assigns the next sequence number. Returns undefined if the window of any partition is full. */
@@ -64,10 +66,10 @@ export class Session {
     return new Promise((resolve) => {
       const end = () => {
         for (const partition of partitions) this.#waiting.get(partition)?.delete(end);
-        this.#alarms.cancel(alarm);
+        this.#deadlines.cancel(deadline);
         resolve();
       };
-      const alarm = this.#alarms.set(deadlineMs, end);
+      const deadline = this.#deadlines.set(deadlineMs, end);
       for (const partition of partitions) {
         const waiting = this.#waiting.get(partition) ?? new Set();
         this.#waiting.set(partition, waiting.add(end));

@@ -22,7 +22,7 @@ export class StreamProbe {
   hasPassed = false;
 
   /**
-   * @param ping Sends a ping, whose response must be reported to `answered`.
+   * @param ping Sends a ping, whose response must be reported to `onResponse`.
    * @param fetchMs Returns the latency of a separate request to the same node.
    */
   constructor(ping: () => void, fetchMs: () => number) {
@@ -46,7 +46,7 @@ export class StreamProbe {
     if (this.#isSlow(durationMs)) this.start(nowMs);
   }
 
-  answered(nowMs: number): void {
+  onResponse(nowMs: number): void {
     if (this.#isSlow(nowMs - this.#sentMs)) {
       this.#prompt = 0;
       this.#slow++;

@@ -31,7 +31,7 @@ export interface RenewalTarget {
 }
 
 export class KeepAlive {
-  readonly #kept: RenewalTarget;
+  readonly #target: RenewalTarget;
   readonly #what: string;
   readonly #ttlMs: number;
   readonly #lost = new AbortController();
@@ -42,12 +42,12 @@ export class KeepAlive {
   #hasEnded = false;
 
   /**
-   * @param sentMs Time at which the request that created `kept` was first sent
+   * @param sentMs Time at which the request that created `target` was first sent
    * (`performance.now()`).
    */
-  constructor(what: string, kept: RenewalTarget, ttlMs: number, sentMs: number) {
+  constructor(what: string, target: RenewalTarget, ttlMs: number, sentMs: number) {
     this.#what = what;
-    this.#kept = kept;
+    this.#target = target;
     this.#ttlMs = ttlMs;
     this.#renewed(sentMs);
   }
@@ -82,7 +82,7 @@ export class KeepAlive {
   async #renew(): Promise<void> {
     const sentMs = performance.now();
     try {
-      const isThere = await this.#kept.renew({
+      const isThere = await this.#target.renew({
         timeoutMs: this.#timeoutMs,
         signal: this.signal,
       });
@@ -126,7 +126,7 @@ export class KeepAlive {
   async #leave(): Promise<void> {
     this.#stop();
     try {
-      await this.#kept.end({ timeoutMs: this.#timeoutMs });
+      await this.#target.end({ timeoutMs: this.#timeoutMs });
       this.#hasEnded = true;
     } catch {
       // The TTL will remove the resource.

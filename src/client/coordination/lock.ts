@@ -103,12 +103,12 @@ export async function acquire(
   try {
     for (;;) {
       const callOptions = { ...options, timeoutMs: callTimeoutMs };
-      const place = await enqueue(kv, prefix, value, callOptions);
-      const ask = (given: AbortSignal) => waitForTurn(caller, kind, name, place.token, given);
+      const waiter = await enqueue(kv, prefix, value, callOptions);
+      const ask = (given: AbortSignal) => waitForTurn(caller, kind, name, waiter.token, given);
       try {
-        if (await waitUntilHead(place, ask, limit)) return new Lease(name, place);
+        if (await waitUntilHead(waiter, ask, limit)) return new Lease(name, waiter);
       } catch (error) {
-        await leaveQueue(place, outcome);
+        await leaveQueue(waiter, outcome);
         throw outcome.report(error);
       }
     }
@@ -123,16 +123,16 @@ export async function tryLock(
   name: string,
   options: LockOptions,
 ): Promise<Lease | undefined> {
-  const place = await enqueue(kv, coordinationPrefix("lock", name), null, options);
+  const waiter = await enqueue(kv, coordinationPrefix("lock", name), null, options);
   const { signal, timeoutMs } = options;
   try {
-    if (await isHead(place, { signal, timeoutMs })) return new Lease(name, place);
+    if (await isHead(waiter, { signal, timeoutMs })) return new Lease(name, waiter);
   } catch (error) {
     const outcome = new CallOutcome();
-    await leaveQueue(place, outcome);
+    await leaveQueue(waiter, outcome);
     throw outcome.report(error);
   }
-  await place.heartbeat.leave();
+  await waiter.heartbeat.leave();
   return undefined;
 }
 

@@ -64,16 +64,16 @@ export async function rateLimit(
   const prefix = coordinationPrefix("rate", name);
   if (window === "fixed") {
     const key = `${prefix}fixed`;
-    const look: TxnOperation = { op: "get", ...encodeKeyFields(latin1OfKey(key)) };
-    const then = [...hit(key, cost, windowMs, limit), look];
+    const read: TxnOperation = { op: "get", ...encodeKeyFields(latin1OfKey(key)) };
+    const then = [...hit(key, cost, windowMs, limit), read];
     const { results } = await kv.txn({ then, onFailure: "continue" }, options);
     const count = parseCount(results[0]);
     if (count !== undefined) return { allowed: true, remaining: limit - count, retryAfterMs: 0 };
-    const held = results[2]?.op === "get" ? results[2].entry : undefined;
-    const retryAfterMs = held?.ttlMs ?? windowMs;
+    const entry = results[2]?.op === "get" ? results[2].entry : undefined;
+    const retryAfterMs = entry?.ttlMs ?? windowMs;
     return {
       allowed: false,
-      remaining: Math.max(0, limit - Number(held?.value ?? limit)),
+      remaining: Math.max(0, limit - Number(entry?.value ?? limit)),
       retryAfterMs,
     };
   }

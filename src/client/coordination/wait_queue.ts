@@ -68,8 +68,8 @@ async function createTtlWaiter(
 
 async function removeWaiter(kv: Kv, prefix: string, suffix: string): Promise<void> {
   const line = await listWaiters(kv, prefix, {}, true);
-  const place = line.find(({ key }) => String(key).endsWith(suffix));
-  if (place !== undefined) await kv.delete(place.key);
+  const waiter = line.find(({ key }) => String(key).endsWith(suffix));
+  if (waiter !== undefined) await kv.delete(waiter.key);
 }
 
 function keyRenewalTarget(kv: Kv, key: string, ttlMs: number): RenewalTarget {
@@ -111,7 +111,8 @@ export async function enqueue(
   const { signal, timeoutMs } = options;
   const suffix = `/${randomId()}`;
   const sentMs = performance.now();
-  const beat = (kept: RenewalTarget) => new KeepAlive("The wait queue entry", kept, ttlMs, sentMs);
+  const beat = (target: RenewalTarget) =>
+    new KeepAlive("The wait queue entry", target, ttlMs, sentMs);
   try {
     const put: TxnOperation = {
       op: "putStamped",
@@ -143,10 +144,10 @@ export async function enqueue(
 }
 
 /** Returns whether the waiter is at the head of its queue. */
-export async function isHead(place: Waiter, options: CallOptions): Promise<boolean> {
-  if (place.isFirst) return true;
-  const [first] = await listWaiters(place.kv, place.prefix, options, true);
-  return first?.key === place.key;
+export async function isHead(waiter: Waiter, options: CallOptions): Promise<boolean> {
+  if (waiter.isFirst) return true;
+  const [first] = await listWaiters(waiter.kv, waiter.prefix, options, true);
+  return first?.key === waiter.key;
 }
 
 /**
@@ -154,11 +155,11 @@ export async function isHead(place: Waiter, options: CallOptions): Promise<boole
  * first, for example because its long poll was disconnected. Rejects when `signal` aborts.
  */
 export async function waitUntilHead(
-  place: Waiter,
+  waiter: Waiter,
   ask: (signal: AbortSignal) => Promise<WaitResult>,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { heartbeat, isFirst } = place;
+  const { heartbeat, isFirst } = waiter;
   // The entry may have expired before the response that created it arrived.
   heartbeat.signal.throwIfAborted();
   const given = AbortSignal.any([signal, heartbeat.signal]);
@@ -166,7 +167,7 @@ export async function waitUntilHead(
     try {
       const response = await ask(given);
       isNext = response === "front" ||
-        response === "unable" && await isHead(place, { signal: given });
+        response === "unable" && await isHead(waiter, { signal: given });
       if (response === "unable" && !isNext) await pause();
     } catch (error) {
       if (error instanceof PontoonError && error.code === "no-lease") heartbeat.lose(GONE);

@@ -51,7 +51,7 @@ export async function* readItemPages<T>(
   const latin1 = latin1OfKey(key);
   checkOptions(options, OPTIONS.items);
   const { pageSize = 10_000, after } = options;
-  const moment = selectSnapshot(options);
+  const snapshotId = selectSnapshot(options);
   for (let next: string | null = after ?? ""; next !== null;) {
     const response = await caller.call({
       method: "GET",
@@ -59,7 +59,7 @@ export async function* readItemPages<T>(
       target: withQuery(keyTarget(latin1), [
         ["limit", String(pageSize)],
         ["after", next],
-        ["moment", moment],
+        ["moment", snapshotId],
       ]),
       partition: caller.routing.partitionOf(latin1),
       key: latin1,

@@ -1,7 +1,7 @@
 // `JSON.stringify` that throws instead of losing content. By default, it rejects only a value that
-// would be stored as `{}` as a whole, such as a Map or a Promise. With `strict`, it rejects any loss
-// at any depth, such as NaN. An object with `toJSON`, such as a date, defines its own JSON form.
-// Members that are undefined or methods are omitted as usual.
+// would be stored as `{}` as a whole, such as a Map or a Promise. With `strict`, it rejects any
+// loss at any depth, such as NaN. An object with `toJSON`, such as a date, defines its own JSON
+// form. Members that are undefined or methods are omitted as usual.
 
 import { typeTag } from "./bytes.ts";
 
@@ -24,9 +24,9 @@ export function encodeJson(value: unknown, strict?: boolean): string {
   }
   const loss = strict === true ? findLoss(value) : json === "{}" ? findTotalLoss(value) : undefined;
   if (loss === undefined) return json;
-  const place = loss.path.length === 0 ? "" : ` at "${loss.path.reverse().join(".")}"`;
+  const path = loss.path.length === 0 ? "" : ` at "${loss.path.reverse().join(".")}"`;
   throw new TypeError(
-    `Cannot store ${loss.what}${place}: JSON would lose its content. Convert it to an array, a plain object or a string`,
+    `Cannot store ${loss.what}${path}: JSON would lose its content. Convert it to an array, a plain object or a string`,
   );
 }
 

@@ -13,7 +13,7 @@ const SESSION_MS = 30 * 60_000;
 
 createServer(async (request, response) => {
   const url = new URL(request.url, "http://localhost");
-  const answer = (status, text, headers = {}) =>
+  const respond = (status, text, headers = {}) =>
     response.writeHead(status, headers).end(`${text}\n`);
   try {
     const client = request.socket.remoteAddress;
@@ -22,19 +22,19 @@ createServer(async (request, response) => {
       windowMs: 10_000,
     });
     if (!allowed) {
-      return answer(429, "too many requests", { "retry-after": Math.ceil(retryAfterMs / 1000) });
+      return respond(429, "too many requests", { "retry-after": Math.ceil(retryAfterMs / 1000) });
     }
     if (url.pathname === "/login") {
       const id = randomUUID();
       await kv.set(`session/${id}`, { user: url.searchParams.get("user") }, { ttlMs: SESSION_MS });
-      return answer(200, "welcome", { "set-cookie": `session=${id}; HttpOnly; SameSite=Lax` });
+      return respond(200, "welcome", { "set-cookie": `session=${id}; HttpOnly; SameSite=Lax` });
     }
     const id = /\bsession=([\w-]+)/.exec(request.headers.cookie ?? "")?.[1];
     const session = id === undefined ? null : (await kv.get(`session/${id}`)).value;
-    if (session === null) return answer(401, "log in first");
+    if (session === null) return respond(401, "log in first");
     await kv.touch(`session/${id}`, SESSION_MS);
-    return answer(200, `hello ${session.user}`);
+    return respond(200, `hello ${session.user}`);
   } catch (error) {
-    return answer(503, `try again: ${error.code ?? error}`);
+    return respond(503, `try again: ${error.code ?? error}`);
   }
 }).listen(Number(port), "127.0.0.1", () => console.log(`http://127.0.0.1:${port}`));

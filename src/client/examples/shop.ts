@@ -47,15 +47,17 @@ export async function audit(kv: Kv): Promise<{ till: number; left: number }> {
     ...CUSTOMERS.map((who) => `cash/${who}`),
   ];
   const { results } = await kv.txn({ then: [...keys, "till"].map((key) => ({ op: "get", key })) });
-  const numbers = results.map((one) => one.op === "get" ? Number(one.entry?.value ?? 0) : 0);
+  const numbers = results.map((result) =>
+    result.op === "get" ? Number(result.entry?.value ?? 0) : 0
+  );
   const stock = numbers.slice(0, fruits.length);
   const till = numbers.at(-1)!;
-  const cash = numbers.slice(fruits.length, -1).reduce((sum, one) => sum + one, 0);
+  const cash = numbers.slice(fruits.length, -1).reduce((sum, amount) => sum + amount, 0);
   const sold = fruits.reduce((sum, fruit, i) => sum + (STOCK - stock[i]) * PRICES[fruit], 0);
   if (cash + till !== CUSTOMERS.length * CASH || sold !== till || Math.min(...numbers) < 0) {
     throw new Error(`the books do not add up: ${sold} was sold, ${till} is in the till`);
   }
-  return { till, left: stock.reduce((sum, one) => sum + one, 0) };
+  return { till, left: stock.reduce((sum, amount) => sum + amount, 0) };
 }
 
 if (import.meta.main) {

@@ -1,6 +1,6 @@
 // Queue of a client's conflicting transactions, in arrival order. A transaction waits for every
-// earlier one that writes a key that it reads. They would otherwise all run at once, and all but one
-// in vain. The queue is advisory, because the commit still validates the reads.
+// earlier one that writes a key that it reads. They would otherwise all run at once, and all but
+// one in vain. The queue is advisory, because the commit still validates the reads.
 
 import { containsKey } from "../../base/key_ranges.ts";
 import type { DeadlineTimer } from "../calls/deadline_timer.ts";
@@ -17,8 +17,8 @@ export interface Turn {
 }
 
 /**
- * Time that a turn lasts beyond the expected duration of a run. A callback that hangs, or that waits
- * for a transaction behind it, delays the others only this long.
+ * Time that a turn lasts beyond the expected duration of a run. A callback that hangs, or that
+ * waits for a transaction behind it, delays the others only this long.
  */
 const TURN_MARGIN_MS = 1000;
 
@@ -51,9 +51,9 @@ export class ConflictQueue {
       },
     };
     const done = turn.ready.then(async () => {
-      const alarm = this.#timer.set(performance.now() + 2 * runMs + TURN_MARGIN_MS, turn.leave);
+      const deadline = this.#timer.set(performance.now() + 2 * runMs + TURN_MARGIN_MS, turn.leave);
       await left;
-      this.#timer.cancel(alarm);
+      this.#timer.cancel(deadline);
     });
     for (const key of writes) {
       const all = Promise.all([this.#writers.get(key), done]).then(() => {

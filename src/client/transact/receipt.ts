@@ -45,7 +45,8 @@ export async function readReceipt<T>(
 
 /**
  * Reads the partitions that the earlier commit wrote, so that the client's stale and cached reads
- * include its writes. Only a read of a written key waits until the commit has reached its partition.
+ * include its writes. Only a read of a written key waits until the commit has reached its
+ * partition.
  */
 async function observeWrites(
   caller: CallExecutor,
@@ -78,8 +79,10 @@ export function writeReceipt(
   const name = latin1OfKey(key);
   if (tx.writes.get(name)) throw new TypeError(`Cannot write ${key}: it is the idempotency key`);
   checkWrappedValue(result);
-  const written = new Map(tx.writes.keys.map((one) => [routing.partitionOf(one), one]));
+  const written = new Map(
+    tx.writes.keys.map((writtenKey) => [routing.partitionOf(writtenKey), writtenKey]),
+  );
   written.delete(routing.partitionOf(name));
-  const keys = Array.from(written.values(), (one) => base64UrlOfLatin1(one));
+  const keys = Array.from(written.values(), (writtenKey) => base64UrlOfLatin1(writtenKey));
   tx.set(key, { result, keys } satisfies Receipt<unknown>, { ttlMs, contentType: RECEIPT_TYPE });
 }

@@ -47,8 +47,8 @@ export class RunClaim {
 
   /** Pins the planned snapshot, if that has not been tried yet. */
   async pin(): Promise<void> {
-    const wanted = this.#pin;
-    if (wanted === undefined) return;
+    const pin = this.#pin;
+    if (pin === undefined) return;
     this.#pin = undefined;
     const { signal, timeoutMs } = this.#remaining();
     try {
@@ -57,10 +57,10 @@ export class RunClaim {
         route: "/keys/moment",
         target: withQuery("/keys/moment", [[
           "partition",
-          wanted === "all" ? undefined : `${wanted}`,
+          pin === "all" ? undefined : `${pin}`,
         ]]),
         // Requests that arrive at the same node share a snapshot.
-        partition: wanted === "all" ? this.#caller.routing.partitions[0] : wanted,
+        partition: pin === "all" ? this.#caller.routing.partitions[0] : pin,
         forward: true,
         kind: "read",
         waitMs: 0,

@@ -134,7 +134,9 @@ export class SnapshotReader {
       const keys = new Set<string>();
       const done = this.#inTurn(() => {
         this.#next = undefined;
-        return this.#readKeys([...keys].filter((one) => this.reads.get(one) === undefined));
+        return this.#readKeys(
+          [...keys].filter((candidate) => this.reads.get(candidate) === undefined),
+        );
       });
       this.#next = { keys, done };
     }
@@ -250,14 +252,18 @@ export class SnapshotReader {
     const isLazy = this.reads.keyCount > EAGER_VALIDATION_KEYS;
     if (!isLazy || routing.level < Level.RangeComparisons) return undefined;
     const partitions = keys.map((key) => routing.partitionOf(key));
-    const since = Object.fromEntries(partitions.map((one) => [one, this.#indexes.get(one) ?? 0]));
+    const since = Object.fromEntries(
+      partitions.map((partition) => [partition, this.#indexes.get(partition) ?? 0]),
+    );
     return await this.#fetch({ since }, keys);
   }
 
   /** Reads keys at a time at which the read set is current, which becomes the run's snapshot. */
   async #validateAndFetch(keys: readonly string[]): Promise<KeyRead[]> {
     const caller = this.#caller;
-    const indexes = new Map(caller.routing.partitions.map((one) => [one, caller.appliedAt(one)]));
+    const indexes = new Map(
+      caller.routing.partitions.map((partition) => [partition, caller.appliedAt(partition)]),
+    );
     const found = await this.#fetch({ if: this.reads.compares() }, keys);
     if (found === undefined) throw new StaleRead();
     this.#indexes = indexes;
@@ -269,6 +275,6 @@ export class SnapshotReader {
     const then = keys.map((key) => ({ op: "get", ...encodeKeyFields(key) }) as const);
     const result = await this.#claim.read({ ...condition, then });
     if (!result.succeeded) return undefined;
-    return result.results.map((one) => one.op === "get" && one.entry || ABSENT);
+    return result.results.map((result) => result.op === "get" && result.entry || ABSENT);
   }
 }

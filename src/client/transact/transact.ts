@@ -66,10 +66,10 @@ export async function transact<T>(
   const bounded = <Result>(work: Promise<Result>) =>
     new Promise<Result>((resolve, reject) => {
       const stop = () => reject(stopped());
-      const alarm = timer.set(deadlineMs, stop);
+      const deadline = timer.set(deadlineMs, stop);
       const forget = signal && onAbort(signal, stop);
       work.then(resolve, reject).finally(() => {
-        timer.cancel(alarm);
+        timer.cancel(deadline);
         forget?.();
       });
     });

@@ -60,7 +60,9 @@ export function nextKey(key: string): string {
 function checkExpiry(
   { ttlMs, lease, keepTtl }: TransactIncrementOptions & { keepTtl?: boolean },
 ): void {
-  if ([ttlMs, lease, keepTtl || undefined].filter((one) => one !== undefined).length < 2) return;
+  if ([ttlMs, lease, keepTtl || undefined].filter((option) => option !== undefined).length < 2) {
+    return;
+  }
   throw new TypeError("Cannot use more than one of ttlMs, lease and keepTtl");
 }
 
@@ -216,18 +218,18 @@ export class BufferedTransaction implements Transaction {
     });
   }
 
-  guard(held: { readonly guard: Compare }): void {
+  guard(holder: { readonly guard: Compare }): void {
     this.#checkWritable();
-    if (typeof held?.guard !== "object") {
+    if (typeof holder?.guard !== "object") {
       throw new TypeError(
         "Cannot use this guard: pass the result of kv.lock, kv.elect or kv.lease",
       );
     }
-    if (this.guards.includes(held.guard)) return;
+    if (this.guards.includes(holder.guard)) return;
     if (this.guards.length >= TRANSACT_GUARDS_MAX) {
       throw new RangeError(`A transaction can have at most ${TRANSACT_GUARDS_MAX} guards`);
     }
-    this.guards.push(held.guard);
+    this.guards.push(holder.guard);
   }
 
   enqueue<T>(queue: MessageSink<T>, value: T): string {

@@ -51,7 +51,9 @@ export interface MessageSink<T> {
  * callback did not await writes before the commit is sent, the transaction commits nothing.
  */
 export interface Transaction {
-  /** Returns the key's value, or undefined if it does not exist. Concurrent gets share a request. */
+  /**
+   * Returns the key's value, or undefined if it does not exist. Concurrent gets share a request.
+   */
   get<T = unknown>(key: Key, options?: JsonOptions): Promise<T | undefined>;
   /**
    * Returns the key's entry, as `kv.get` does. The transaction's own writes change its value,
@@ -79,7 +81,7 @@ export interface Transaction {
    */
   increment(key: Key, by?: number | bigint, options?: TransactIncrementOptions): void;
   /** Makes the commit throw `GuardError` unless the lock, leadership or lease is still held. */
-  guard(held: { readonly guard: Compare }): void;
+  guard(holder: { readonly guard: Compare }): void;
   /** Sends a message at the commit, and returns its ID. */
   enqueue<T>(queue: MessageSink<T>, value: T): string;
 }

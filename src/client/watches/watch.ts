@@ -24,9 +24,9 @@ const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 2000;
 
 export interface WatchDeps {
-  readonly alarms: DeadlineTimer;
+  readonly deadlines: DeadlineTimer;
   readonly hooks: Hooks;
-  readonly keeper: MapRefresher;
+  readonly mapRefresher: MapRefresher;
   readonly pool: NodePool;
   readonly routing: Routing;
   readonly streams: WatchStreams;
@@ -108,7 +108,7 @@ export class ResumingWatch<T> implements KvWatch<T> {
   }
 
   async *#run(): AsyncGenerator<WatchEvent<T>, void, void> {
-    const { alarms, hooks, pool, routing, keeper } = this.#deps;
+    const { deadlines, hooks, pool, routing, mapRefresher } = this.#deps;
     const { signal } = this.#stop;
     const tried = new Set<PooledNode>();
     let failures = 0;
@@ -133,12 +133,12 @@ export class ResumingWatch<T> implements KvWatch<T> {
           if (!(error instanceof StreamEnd)) node.failed(performance.now());
           hooks.log?.("info", "reconnecting watch", { url: node.url, error: String(error) });
           tried.add(node);
-          keeper.hint();
+          mapRefresher.hint();
           const ceilingMs = Math.min(
             BACKOFF_MS_MAX,
             BACKOFF_MS_MIN * 2 ** Math.min(failures++, 10),
           );
-          await alarms.sleep(ceilingMs * (0.5 + Math.random() / 2), signal).catch(() => {});
+          await deadlines.sleep(ceilingMs * (0.5 + Math.random() / 2), signal).catch(() => {});
         }
       }
     } finally {
@@ -161,8 +161,8 @@ export class ResumingWatch<T> implements KvWatch<T> {
           end = decodeStreamEnd(event);
           break;
         }
-        const one = decodeWatchEvent<T>(event, this.#json);
-        if (one !== undefined) given.push(one);
+        const decoded = decodeWatchEvent<T>(event, this.#json);
+        if (decoded !== undefined) given.push(decoded);
       }
       if (given.length > 0) yield given;
       if (end !== undefined) throw end;

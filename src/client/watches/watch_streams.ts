@@ -29,16 +29,16 @@ interface WatchRequest {
 }
 
 export class WatchStreams {
-  readonly #alarms: DeadlineTimer;
+  readonly #deadlines: DeadlineTimer;
   readonly #fetch: typeof fetch;
   readonly #streams = new Map<PooledNode, Stream>();
   /** Time until which each watch gets a separate stream, for nodes that cannot multiplex. */
   readonly #aloneUntilMs = new Map<PooledNode, number>();
   #names = 0;
 
-  constructor(fetcher: typeof fetch, alarms: DeadlineTimer) {
+  constructor(fetcher: typeof fetch, deadlines: DeadlineTimer) {
     this.#fetch = fetcher;
-    this.#alarms = alarms;
+    this.#deadlines = deadlines;
   }
 
   /**
@@ -51,15 +51,15 @@ export class WatchStreams {
     after: string | undefined,
     signal: AbortSignal,
   ): AsyncGenerator<ServerEvent[], never, void> {
-    let place = after;
+    let position = after;
     for (;;) {
-      const inbox = await this.#open(node, { query, after: place }, signal);
+      const inbox = await this.#open(node, { query, after: position }, signal);
       const leave = () => inbox.leave();
       signal.addEventListener("abort", leave, { once: true });
       try {
         if (signal.aborted) throw signal.reason;
         for (let events = await inbox.take(); events !== undefined; events = await inbox.take()) {
-          place = events.findLast(({ id }) => id !== undefined)?.id ?? place;
+          position = events.findLast(({ id }) => id !== undefined)?.id ?? position;
           yield events;
         }
       } finally {
@@ -76,7 +76,7 @@ export class WatchStreams {
       if (shared === undefined) {
         const isAlone = isRequestScoped() ||
           performance.now() < (this.#aloneUntilMs.get(node) ?? 0);
-        const stream = new Stream(node, this.#fetch, this.#alarms, () => {
+        const stream = new Stream(node, this.#fetch, this.#deadlines, () => {
           if (this.#streams.get(node) === stream) this.#streams.delete(node);
         });
         if (!isAlone) this.#streams.set(node, stream);
@@ -167,7 +167,7 @@ class Inbox {
 class Stream {
   readonly #node: PooledNode;
   readonly #fetch: typeof fetch;
-  readonly #alarms: DeadlineTimer;
+  readonly #deadlines: DeadlineTimer;
   readonly #onEnd: () => void;
   readonly #connection = new AbortController();
   readonly #inboxes = new Map<string, Inbox>();
@@ -181,10 +181,15 @@ class Stream {
   #proceed = () => {};
   #isOver = false;
 
-  constructor(node: PooledNode, fetcher: typeof fetch, alarms: DeadlineTimer, onEnd: () => void) {
+  constructor(
+    node: PooledNode,
+    fetcher: typeof fetch,
+    deadlines: DeadlineTimer,
+    onEnd: () => void,
+  ) {
     this.#node = node;
     this.#fetch = fetcher;
-    this.#alarms = alarms;
+    this.#deadlines = deadlines;
     this.#onEnd = onEnd;
     this.#id = new Promise((resolve) => this.#named = resolve);
   }
@@ -204,7 +209,7 @@ class Stream {
     const query = name === undefined ? options.query : `${options.query}&name=${name}`;
     const abort = () => this.#connection.abort(signal.reason);
     signal.addEventListener("abort", abort, { once: true });
-    const alarm = this.#armSilenceTimer();
+    const deadline = this.#armSilenceTimer();
     try {
       if (signal.aborted) abort();
       const response = await this.#fetch(`${this.#node.url}/watch?${query}`, {
@@ -224,7 +229,7 @@ class Stream {
       if (!(error instanceof PontoonError) && !signal.aborted) this.#failure = error;
       throw error;
     } finally {
-      this.#alarms.cancel(alarm);
+      this.#deadlines.cancel(deadline);
       signal.removeEventListener("abort", abort);
       if (this.#inboxes.size === 0) this.#finish();
     }
@@ -310,7 +315,7 @@ class Stream {
   }
 
   #armSilenceTimer(): Deadline {
-    return this.#alarms.set(
+    return this.#deadlines.set(
       performance.now() + SILENCE_MS_MAX,
       () => this.#connection.abort(new Error(`${this.#node.url} stopped responding`)),
     );
@@ -326,8 +331,8 @@ class Stream {
         while (this.#inboxes.size === 1 && ![...this.#inboxes.values()][0].isEmpty) {
           await new Promise<void>((resolve) => this.#proceed = resolve);
         }
-        const alarm = this.#armSilenceTimer();
-        const { done, value } = await reader.read().finally(() => this.#alarms.cancel(alarm));
+        const deadline = this.#armSilenceTimer();
+        const { done, value } = await reader.read().finally(() => this.#deadlines.cancel(deadline));
         if (done) {
           end = new StreamEnd(`${this.#node.url} closed the stream`);
           break;

@@ -149,7 +149,7 @@ export function Confirm(props: { verb: AdminAction; onBack: () => void; onDone: 
 
 /** A row with one button per action. */
 export function ActionList(
-  props: { title: Child; verbs: readonly AdminAction[]; onPick: (verb: AdminAction) => void },
+  props: { title: Child; verbs: readonly AdminAction[]; onPick: (action: AdminAction) => void },
 ) {
   if (props.verbs.length === 0) return null;
   return (

@@ -29,7 +29,7 @@ const COLOURS_SLOT = "pontoon-colours";
 
 function storedColours(): Colours {
   const stored = localStorage.getItem(COLOURS_SLOT);
-  return COLOURS.find((one) => one === stored) ?? "auto";
+  return COLOURS.find((colour) => colour === stored) ?? "auto";
 }
 
 function applyColours(colours: Colours): void {

@@ -11,13 +11,13 @@ const RETRY_MS = 1_500;
 /** How long a changed row stays highlighted. */
 export const FRESH_MS = 1_500;
 
-interface KeysAnswer {
+interface KeysResponse {
   readonly keys: readonly KeyRecord[];
   readonly cursor: string | null;
   readonly watchCursor: string;
 }
 
-interface CountAnswer {
+interface CountResponse {
   readonly count: number;
   /** Applied index at which each partition was counted. */
   readonly applied: Readonly<Record<string, number>>;
@@ -59,7 +59,7 @@ export class KeyList {
   /** Number of keys with the prefix, or undefined until the count arrives. */
   count: number | undefined;
   beyond: Beyond | undefined;
-  #counted: CountAnswer["applied"] = {};
+  #counted: CountResponse["applied"] = {};
   /** Changes received before the count. */
   #uncounted: KeyChange[] = [];
   /** Cursors of the preceding pages. The first page's cursor is undefined. */
@@ -124,7 +124,7 @@ export class KeyList {
       ...(cursor === undefined ? {} : { cursor }),
     });
     try {
-      const response = await callJson<KeysAnswer>(`/keys?${query}`, { signal: run.signal });
+      const response = await callJson<KeysResponse>(`/keys?${query}`, { signal: run.signal });
       const seenMs = Date.now();
       this.keys = response.keys.map((record) => ({ ...record, seenMs }));
       this.#cursor = cursor;
@@ -148,7 +148,7 @@ export class KeyList {
     this.#uncounted = [];
     const query = new URLSearchParams({ prefix: this.prefix, countOnly: "true" });
     try {
-      const { count, applied } = await callJson<CountAnswer>(`/keys?${query}`, { signal });
+      const { count, applied } = await callJson<CountResponse>(`/keys?${query}`, { signal });
       if (signal.aborted) return;
       this.count = count;
       this.#counted = applied;
@@ -196,7 +196,7 @@ export class KeyList {
     const { kind, record } = change;
     const nowMs = Date.now();
     this.#recount(change);
-    const at = this.keys.findIndex((one) => sameKey(one, record));
+    const at = this.keys.findIndex((listed) => sameKey(listed, record));
     if (kind !== "put") {
       if (at >= 0) this.keys = this.keys.toSpliced(at, 1);
     } else {
@@ -213,8 +213,8 @@ export class KeyList {
   /** Inserts a key in order. Returns false if it belongs on another page. */
   #insert(listed: ListedKey): boolean {
     const order = latin1OfMembers(listed);
-    const at = this.keys.findIndex((one) =>
-      this.isLastFirst ? latin1OfMembers(one) < order : latin1OfMembers(one) > order
+    const at = this.keys.findIndex((listed) =>
+      this.isLastFirst ? latin1OfMembers(listed) < order : latin1OfMembers(listed) > order
     );
     // A key beyond either end belongs on the neighbouring page, if there is one.
     if (at === 0 && this.#before.length > 0 || at < 0 && this.#next !== null) return false;

@@ -75,7 +75,7 @@ function editable({ form, text }: Shown): string {
   return form === "json" ? prettyJson(text) : text;
 }
 
-interface Draft {
+interface Form {
   readonly key: string;
   readonly text: string;
   readonly contentType: string;
@@ -94,11 +94,11 @@ interface Props {
   readonly onGone: () => void;
 }
 
-const NEW: Draft = { key: "", text: "", contentType: TYPES[0], ttl: "", revision: 0 };
+const NEW: Form = { key: "", text: "", contentType: TYPES[0], ttl: "", revision: 0 };
 
 export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
   const [shown, setShown] = useState<Shown | undefined>(undefined);
-  const [draft, setDraft] = useState<Draft | undefined>(name === undefined ? NEW : undefined);
+  const [form, setForm] = useState<Form | undefined>(name === undefined ? NEW : undefined);
   const [failure, setFailure] = useState("");
   /** Current revision reported by a failed conditional write. 0 means that the key was deleted. */
   const [conflict, setConflict] = useState<number | undefined>(undefined);
@@ -143,7 +143,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
     setBusy(false);
   };
   const save = (onTop: number) => {
-    const { key, text, contentType, ttl } = draft!;
+    const { key, text, contentType, ttl } = form!;
     const target = name ?? { key };
     return write(
       () =>
@@ -157,7 +157,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
         }),
       () => {
         if (name === undefined) return onCreated(target);
-        setDraft(undefined);
+        setForm(undefined);
         load();
       },
     );
@@ -177,7 +177,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
     : Math.max(0, shown.record.ttlMs - (Date.now() - shown.seenMs));
   const edit = () => {
     setConflict(undefined);
-    setDraft({
+    setForm({
       key: "",
       text: editable(shown!),
       contentType: shown!.record.contentType,
@@ -185,7 +185,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
       revision: shown!.record.revision,
     });
   };
-  const set = (part: Partial<Draft>) => setDraft({ ...draft!, ...part });
+  const set = (part: Partial<Form>) => setForm({ ...form!, ...part });
   return (
     <div class="viewer">
       <header>
@@ -195,7 +195,7 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
               class="key"
               placeholder="Key"
               aria-label="Key"
-              value={draft?.key ?? ""}
+              value={form?.key ?? ""}
               spellcheck={false}
               onInput={(event: Event) => set({ key: (event.target as HTMLInputElement).value })}
             />
@@ -223,13 +223,13 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
       )}
       {conflict === undefined ? null : (
         <Conflict
-          mine={draft?.revision ?? shown?.record.revision ?? 0}
+          mine={form?.revision ?? shown?.record.revision ?? 0}
           theirs={conflict}
-          isEdit={draft !== undefined}
+          isEdit={form !== undefined}
           busy={busy}
           onTheirs={() => {
             setConflict(undefined);
-            if (name !== undefined) setDraft(undefined);
+            if (name !== undefined) setForm(undefined);
             load();
           }}
           onMine={() => {
@@ -239,13 +239,13 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
         />
       )}
       {failure === "" ? null : <p class="failure" role="alert">{failure}</p>}
-      {draft === undefined
+      {form === undefined
         ? <Value shown={shown} />
-        : <Editor draft={draft} isNew={name === undefined} set={set} />}
-      {draft !== undefined
+        : <Editor form={form} isNew={name === undefined} set={set} />}
+      {form !== undefined
         ? (
           <div class="actions">
-            {shown !== undefined && shown.record.revision !== draft.revision &&
+            {shown !== undefined && shown.record.revision !== form.revision &&
                 conflict === undefined
               ? (
                 <span class="notice inline">
@@ -255,17 +255,17 @@ export function KeyViewer({ name, lastChange, onCreated, onGone }: Props) {
               : null}
             <button
               type="button"
-              onClick={() => name === undefined ? onGone() : setDraft(undefined)}
+              onClick={() => name === undefined ? onGone() : setForm(undefined)}
             >
               Cancel
             </button>
             <button
               type="button"
               class="primary"
-              disabled={busy || (name === undefined && draft.key === "")}
-              onClick={() => save(draft.revision)}
+              disabled={busy || (name === undefined && form.key === "")}
+              onClick={() => save(form.revision)}
             >
-              {draft.revision === 0 ? "Create" : `Save on top of revision ${draft.revision}`}
+              {form.revision === 0 ? "Create" : `Save on top of revision ${form.revision}`}
             </button>
           </div>
         )
@@ -353,13 +353,13 @@ function Value({ shown }: { shown: Shown | undefined }) {
 }
 
 function Editor(
-  { draft, isNew, set }: { draft: Draft; isNew: boolean; set: (part: Partial<Draft>) => void },
+  { form, isNew, set }: { form: Form; isNew: boolean; set: (part: Partial<Form>) => void },
 ) {
   return (
     <div class="editor">
       <textarea
         aria-label="Value"
-        value={draft.text}
+        value={form.text}
         spellcheck={false}
         autofocus={!isNew}
         onInput={(event: Event) => set({ text: (event.target as HTMLTextAreaElement).value })}
@@ -370,21 +370,21 @@ function Editor(
           {isNew
             ? (
               <select
-                value={draft.contentType}
+                value={form.contentType}
                 onChange={(event: Event) =>
                   set({ contentType: (event.target as HTMLSelectElement).value })}
               >
                 {TYPES.map((type) => <option key={type} value={type}>{type}</option>)}
               </select>
             )
-            : <span>{draft.contentType}</span>}
+            : <span>{form.contentType}</span>}
         </label>
         <label>
           TTL in seconds
           <input
             inputmode="decimal"
             placeholder="none"
-            value={draft.ttl}
+            value={form.ttl}
             onInput={(event: Event) =>
               set({ ttl: (event.target as HTMLInputElement).value.trim() })}
           />

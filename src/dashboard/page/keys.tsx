@@ -36,7 +36,7 @@ export function Keys() {
   const typing = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
   if (list.current === null) {
     const again = () => redraw((count: number) => count + 1);
-    list.current = new KeyList(again, (one) => change.current = one);
+    list.current = new KeyList(again, (next) => change.current = next);
   }
   const keys = list.current;
   const go = (part: Partial<KeysLocation>) => setPlace((now) => ({ ...now, ...part }));

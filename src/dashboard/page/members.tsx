@@ -52,24 +52,24 @@ const COLUMNS: readonly Column<MemberRow>[] = [
   { name: "Leads", text: ({ leads }) => String(leads) },
   { name: "Replicas", text: ({ replicas }) => String(replicas) },
   { name: "Lag", text: (one) => orDash(one.lag, short) },
-  { name: "Requests/s", text: (one) => orDash(one.requestsPerSecond, short) },
+  { name: "Requests/s", text: (member) => orDash(member.requestsPerSecond, short) },
   {
     name: "Memory",
-    text: (one) => orDash(one.memoryBytes, bytes),
+    text: (member) => orDash(member.memoryBytes, bytes),
     isBad: ({ memoryFull }) => memoryFull === true,
   },
   {
     name: "Disk free",
-    text: (one) => orDash(one.diskFreeBytes, bytes),
+    text: (member) => orDash(member.diskFreeBytes, bytes),
     isBad: ({ diskLow }) => diskLow === true,
   },
-  { name: "Log", text: (one) => orDash(one.logBytes, bytes) },
+  { name: "Log", text: (member) => orDash(member.logBytes, bytes) },
   {
     name: "Clock",
     text: clockText,
     isBad: ({ clockErrorMs }) => Math.abs(clockErrorMs ?? 0) >= CLOCK_ERROR_BAD_MS,
   },
-  { name: "Up", text: (one) => orDash(one.uptimeMs, duration) },
+  { name: "Up", text: (member) => orDash(member.uptimeMs, duration) },
 ];
 
 /**
@@ -89,7 +89,7 @@ function inOrder(view: DashboardView): readonly MemberRow[] {
   return members.toSorted((a, b) => rank(a) - rank(b) || load(b) - load(a));
 }
 
-function place({ zone, host, version }: MemberRow): string {
+function describeLocation({ zone, host, version }: MemberRow): string {
   return [zone, host, version].filter((part) => part !== undefined).join(" · ");
 }
 
@@ -110,7 +110,7 @@ export function Members({ view }: { view: DashboardView }) {
         </button>
         {member.isSelf ? <span class="tag">this node</span> : null}
         {member.role === undefined ? null : <span class="tag">read replica</span>}
-        <small>{place(member)}</small>
+        <small>{describeLocation(member)}</small>
       </div>
     ),
     state: stateOf(member, view),

@@ -34,17 +34,17 @@ export function Timeline({ view }: { view: DashboardView }) {
     >
       <div class="card">
         <ol class="timeline">
-          {shown.map((one) => {
-            const { tone, text } = describeEvent(one);
+          {shown.map((event) => {
+            const { tone, text } = describeEvent(event);
             return (
               <li
-                key={`${one.atMs} ${one.kind} ${one.member} ${one.partitions.join()}`}
+                key={`${event.atMs} ${event.kind} ${event.member} ${event.partitions.join()}`}
                 class={tone}
               >
-                <time datetime={new Date(one.atMs).toISOString()}>{clockTime(one.atMs)}</time>
+                <time datetime={new Date(event.atMs).toISOString()}>{clockTime(event.atMs)}</time>
                 <i />
                 <span>{text}</span>
-                <small>{duration(Math.max(0, view.atMs - one.atMs))} ago</small>
+                <small>{duration(Math.max(0, view.atMs - event.atMs))} ago</small>
               </li>
             );
           })}

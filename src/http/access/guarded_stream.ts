@@ -5,8 +5,9 @@ import type { Scope } from "../../auth/mod.ts";
 
 /**
  * Returns `response` with a body that ends when `scope` is revoked, and calls `onEnd` once when the
- * body has ended, failed or been cancelled. An event stream is closed, so that its client reconnects
- * and is authorized again. Any other body is aborted, so that a part is not mistaken for the whole.
+ * body has ended, failed or been cancelled. An event stream is closed, so that its client
+ * reconnects and is authorized again. Any other body is aborted, so that a part is not mistaken for
+ * the whole.
  */
 export function guardStream(response: Response, scope: Scope, onEnd: () => void): Response {
   const isEventStream = response.headers.get("content-type") === "text/event-stream";

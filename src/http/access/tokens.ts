@@ -143,7 +143,8 @@ function parseEntry(token: unknown, i: number): Entry {
       name: name.normalize(),
       owner: owner?.normalize(),
       roles: new Set(roles),
-      // A prefix also covers the locks, elections, queues and rate limits whose names start with it.
+      // A prefix also covers the locks, elections, queues and rate limits whose names start with
+      // it.
       prefixes: prefixes && [...prefixes, ...prefixes.flatMap(namedObjectPrefixes)]
         .map((prefix) => latin1FromBytes(utf8Bytes(prefix))),
       requestsPerSecond: requestsPerSecond as number | undefined,

@@ -20,12 +20,12 @@ import {
 import { BytesWriter } from "../../base/codec.ts";
 import type { PartitionId } from "../../base/ids.ts";
 import {
-  ANSWER_STALLED_MS_MAX,
-  ANSWER_YIELDS_MS,
   CHANGES_SIZE_BYTES_MAX,
   PARTITION_COPIES_MAX,
   PARTITION_COPIES_OUTLIVED_BYTES_MAX,
   PINNED_FILE_BYTES_MAX,
+  RESPONSE_STALLED_MS_MAX,
+  RESPONSE_YIELDS_MS,
 } from "../../base/limits.ts";
 import type { RequestClient } from "../../node/response_budget.ts";
 import type { FetchSteps, NodeService, RequestOptions } from "../../node/service.ts";
@@ -99,29 +99,29 @@ export class BackupRoutes {
     const partition = this.#partitionOf(path);
     if (typeof partition !== "number") return partition;
     const reportsDamage = Number(request.headers.get(BLOCK_TYPES_HEADER)) >= BlockType.Damaged;
-    const wish = { ...parseCopyQuery(parameters), reportsDamage };
+    const copyQuery = { ...parseCopyQuery(parameters), reportsDamage };
     const name = parameters.get("copy");
-    if (name === undefined && wish.after !== undefined) {
+    if (name === undefined && copyQuery.after !== undefined) {
       throw new RequestError("invalid-parameter", "after64 requires the copy parameter");
     }
-    const mayBeOld = name === undefined && wish.want === "records" &&
+    const mayBeOld = name === undefined && copyQuery.want === "records" &&
       !request.headers.has(BLOCK_TYPES_HEADER);
     const verdict = mayBeOld ? this.#oldTools.begin(client.name, partition) : undefined;
     if (verdict === "refuse") return problem("conflict", UPGRADE_ADVICE);
-    const kept = name === undefined
+    const dump = name === undefined
       ? await this.#begin(service, partition, options, parseFlag(parameters, "leaderless"))
-      : this.#kept(name, partition);
-    if (kept instanceof Response) return kept;
+      : this.#findDump(name, partition);
+    if (dump instanceof Response) return dump;
     return this.#streamDump(
-      kept,
-      wish,
-      kept.source.state.records.longCount > 0 ? verdict : undefined,
+      dump,
+      copyQuery,
+      dump.source.state.records.longCount > 0 ? verdict : undefined,
     );
   }
 
-  #kept(name: string, partition: PartitionId): RetainedDump | Response {
-    const kept = this.#copies.get(name);
-    if (kept?.source.partition === partition) return kept;
+  #findDump(name: string, partition: PartitionId): RetainedDump | Response {
+    const dump = this.#copies.get(name);
+    if (dump?.source.partition === partition) return dump;
     return problem(
       "history-gone",
       "Cannot resume the copy: it is no longer available. Start a new copy",
@@ -156,7 +156,7 @@ export class BackupRoutes {
     const { nodeId, appliedIndex, state, fetchSteps } = frozen;
     // The name is unique across restarts, so a stale name cannot resume a different dump.
     const copy = `${Math.floor(clock.wallMs()).toString(36)}-${appliedIndex}-${++this.#count}`;
-    const kept: RetainedDump = {
+    const dump: RetainedDump = {
       source: { partition, nodeId, copy, applied: appliedIndex, state },
       fetchSteps,
       stream: undefined,
@@ -164,18 +164,18 @@ export class BackupRoutes {
       isTaken: false,
       isNew: true,
     };
-    this.#copies.set(copy, kept);
+    this.#copies.set(copy, dump);
     this.#startSweep();
-    return kept;
+    return dump;
   }
 
   /**
    * Reports whether another dump may start. At the limit, evicts the least recently read dump that
-   * has no stream or whose stream has stalled for `ANSWER_YIELDS_MS`.
+   * has no stream or whose stream has stalled for `RESPONSE_YIELDS_MS`.
    */
   #hasRoom(): boolean {
     if (this.#copies.size < PARTITION_COPIES_MAX) return true;
-    const latestMs = this.#options.clock.monotonicMs() - ANSWER_YIELDS_MS;
+    const latestMs = this.#options.clock.monotonicMs() - RESPONSE_YIELDS_MS;
     const [oldest] = [...this.#copies.values()]
       .filter(({ stream, isNew }) => !isNew && (stream === undefined || stream.takenMs <= latestMs))
       .sort((a, b) => sinceMs(a) - sinceMs(b));
@@ -194,7 +194,9 @@ export class BackupRoutes {
     source.state.records.release();
   }
 
-  /** Bounds the memory that only dumps retain, and their value files if the disk needs the space. */
+  /**
+   * Bounds the memory that only dumps retain, and their value files if the disk needs the space.
+   */
   #boundMemory(): void {
     this.#bound(
       "outlivedBytes",
@@ -221,11 +223,11 @@ export class BackupRoutes {
     }
   }
 
-  #streamDump(kept: RetainedDump, options: CopyQuery, probe: Probe | undefined): Response {
+  #streamDump(dump: RetainedDump, options: CopyQuery, probe: Probe | undefined): Response {
     const { clock, log } = this.#options;
-    const { source, fetchSteps } = kept;
+    const { source, fetchSteps } = dump;
     // A client that resumes has lost its previous connection, even if this node has not noticed.
-    kept.stream?.abort("the copy was resumed by another request");
+    dump.stream?.abort("the copy was resumed by another request");
     const blocks = dumpBlocks(source, { ...options, probes: probe !== undefined });
     const stream: DumpStream = new DumpStream(
       clock,
@@ -234,15 +236,15 @@ export class BackupRoutes {
       fetchSteps,
       this.#isBusy,
       (isWhole) => {
-        if (kept.stream !== stream) return;
-        kept.stream = undefined;
-        kept.isTaken = isWhole;
-        kept.idleSinceMs = clock.monotonicMs();
+        if (dump.stream !== stream) return;
+        dump.stream = undefined;
+        dump.isTaken = isWhole;
+        dump.idleSinceMs = clock.monotonicMs();
       },
       probe,
     );
-    kept.stream = stream;
-    kept.isNew = false;
+    dump.stream = stream;
+    dump.isNew = false;
     return blocksResponse(stream.stream, source.partition, source.applied);
   }
 
@@ -266,14 +268,14 @@ export class BackupRoutes {
     this.#forgetStop = service.onStopping(() => this.#drop("this node is stopping"));
     const sweep = () => {
       const nowMs = clock.monotonicMs();
-      for (const kept of [...this.#copies.values()]) {
-        const idleMs = nowMs - sinceMs(kept);
+      for (const dump of [...this.#copies.values()]) {
+        const idleMs = nowMs - sinceMs(dump);
         // Abort a stalled stream but keep the dump, so that the client can resume.
-        if (kept.stream !== undefined) {
-          if (idleMs < ANSWER_STALLED_MS_MAX) continue;
-          kept.stream.abort("the client stopped reading the copy");
-        } else if (idleMs >= (kept.isTaken ? COPY_TAKEN_MS_MAX : COPY_IDLE_MS_MAX)) {
-          this.#release(kept, "");
+        if (dump.stream !== undefined) {
+          if (idleMs < RESPONSE_STALLED_MS_MAX) continue;
+          dump.stream.abort("the client stopped reading the copy");
+        } else if (idleMs >= (dump.isTaken ? COPY_TAKEN_MS_MAX : COPY_IDLE_MS_MAX)) {
+          this.#release(dump, "");
         }
       }
       this.#boundMemory();
@@ -284,7 +286,7 @@ export class BackupRoutes {
   }
 
   #drop(reason: string): void {
-    for (const kept of [...this.#copies.values()]) this.#release(kept, reason);
+    for (const dump of [...this.#copies.values()]) this.#release(dump, reason);
     this.#stopSweep();
   }
 
@@ -295,7 +297,8 @@ export class BackupRoutes {
     this.#forgetStop = undefined;
   }
 
-  // ------------------------------------------------------------------------------------------ changes
+  // ------------------------------------------------------------------------------------------
+  // changes
 
   /** Handles `GET …/changes`. Rejects with `RequestError`. */
   async changes(request: Request, service: NodeService): Promise<Response> {
@@ -334,7 +337,7 @@ export class BackupRoutes {
   // cut
 
   /** Handles `GET /cluster/moment`. Rejects with `RequestError`. */
-  async moment(request: Request, service: NodeService): Promise<Response> {
+  async cut(request: Request, service: NodeService): Promise<Response> {
     parseQuery(splitUrl(request.url).query, []);
     const found = await service.takeConsistentCut(this.#requestOptions(request));
     if (!found.ok) return failureResponse(found, "", false);
@@ -346,7 +349,8 @@ export class BackupRoutes {
     return Response.json({ partitions }, { headers: { "cache-control": "no-store" } });
   }
 
-  // ---------------------------------------------------------------------------------------- requests
+  // ----------------------------------------------------------------------------------------
+  // requests
 
   #requestOptions(request: Request): RequestOptions {
     const headers = new RequestHeaders(request.headers);

@@ -97,7 +97,7 @@ export const backupDescriptions = {
       504: problemResponse("The outcome is unknown."),
     },
   },
-  moment: {
+  cut: {
     description:
       "Finds a consistent cut: one log index per partition, such that no cross-partition transaction " +
       "is partly applied and every write acknowledged before the request is included. Writes are " +

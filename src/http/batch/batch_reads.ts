@@ -92,19 +92,19 @@ export class BatchReads {
     keys: readonly Key[],
     sizeBytesMax: number,
   ): Promise<readonly (ReadResponse | Failure)[] | undefined> {
-    const places = new Map<PartitionId, number[]>();
-    for (const [place, key] of keys.entries()) {
+    const positions = new Map<PartitionId, number[]>();
+    for (const [position, key] of keys.entries()) {
       const partition = this.#service.partitionOf(key);
-      const others = places.get(partition);
-      if (others === undefined) places.set(partition, [place]);
-      else others.push(place);
+      const others = positions.get(partition);
+      if (others === undefined) positions.set(partition, [position]);
+      else others.push(position);
     }
-    const share = Math.floor(sizeBytesMax / places.size);
+    const share = Math.floor(sizeBytesMax / positions.size);
     const responses = new Array<ReadResponse | Failure>(keys.length);
     let fits = true;
-    await Promise.all([...places].map(async ([partition, own]) => {
+    await Promise.all([...positions].map(async ([partition, own]) => {
       const query = {
-        keys: own.map((place) => keys[place]),
+        keys: own.map((position) => keys[position]),
         ranges: [],
         sizeBytesMax: share,
         inPlace: true,
@@ -114,11 +114,11 @@ export class BatchReads {
       if (found.ok) {
         if (found.release !== undefined) this.#releases.push(found.release);
         const { appliedIndex, timeMs, records } = found;
-        own.forEach((place, i) =>
-          responses[place] = { ok: true, partition, appliedIndex, timeMs, record: records[i] }
+        own.forEach((position, i) =>
+          responses[position] = { ok: true, partition, appliedIndex, timeMs, record: records[i] }
         );
       } else if (SPLIT_CODES.has(found.code)) fits = false;
-      else for (const place of own) responses[place] = found;
+      else for (const position of own) responses[position] = found;
     }));
     if (!fits || this.#isOver) this.#release();
     return fits ? responses : undefined;

@@ -46,7 +46,7 @@ export async function handleCalls(
     const exchange = new Exchange({ host, gate: gate!, request, client });
     if (contentLength === null) return exchange.open();
     const body = await host.bodies.read(request, contentLength, CALLS_LINE_SIZE_BYTES_MAX);
-    return await exchange.answer(new TextDecoder().decode(body));
+    return await exchange.respond(new TextDecoder().decode(body));
   } catch (error) {
     const rejection = error instanceof RequestError ? gate!.countMalformed() : undefined;
     if (rejection === undefined) throw error;
@@ -95,7 +95,7 @@ class Exchange {
    * Executes a single batch. The response is streamed unless all results are flushed together.
    * Rejects with `RequestError`.
    */
-  answer(line: string): Promise<Response> {
+  respond(line: string): Promise<Response> {
     this.#isLast = true;
     return new Promise((resolve, reject) => {
       this.#begin(line, new TimeSlices(this.#deps.host.clock), (text, isLast) => {
@@ -115,7 +115,7 @@ class Exchange {
   }
 
   #stream(): ReadableStream<Uint8Array> {
-    this.#out = this.#deps.host.answers.open(this.#deps.client);
+    this.#out = this.#deps.host.responseBudget.open(this.#deps.client);
     this.#out.signal.addEventListener("abort", () => {
       this.#isOver = true;
       this.#stop();

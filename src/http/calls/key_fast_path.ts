@@ -55,7 +55,7 @@ export interface KeyCall {
   /** Operation label for the request metrics. */
   readonly operation: Operation;
   /** The call's result. Rejects only on an internal error. */
-  readonly answer: Promise<CallResult | DeferredResult>;
+  readonly response: Promise<CallResult | DeferredResult>;
 }
 
 /**
@@ -86,10 +86,10 @@ export function beginKeyCall(
     ? quickFingerprint(digest, putIdentity(command), command.value)
     : quickFingerprint(digest, deleteIdentity(command), NO_BYTES);
   const idempotency: Idempotency = { kind: "session", sessionId, ...place, fingerprint };
-  const response = service.write(command, idempotency, options).then((one) =>
-    toWriteResult(one, key)
+  const response = service.write(command, idempotency, options).then((written) =>
+    toWriteResult(written, key)
   );
-  return { key, operation: kind, answer: response };
+  return { key, operation: kind, response };
 }
 
 function beginGet(
@@ -106,7 +106,7 @@ function beginGet(
   const response = bounds === undefined
     ? service.read(key, options)
     : service.readStale(key, bounds, options);
-  return { key, operation: "get", answer: response.then(toReadResult) };
+  return { key, operation: "get", response: response.then(toReadResult) };
 }
 
 function parseDelete(service: NodeService, { path, query, headers }: Call): DeleteCommand {

@@ -15,7 +15,7 @@ const LineSchema = z.object({
   }),
 }).openapi("CallsLine");
 
-const AnswersSchema = z.object({
+const ResponsesSchema = z.object({
   line: z.int(),
   answers: z.array(z.array(z.unknown())).openapi({
     description:
@@ -29,7 +29,7 @@ export const callsDescription: RouteDescription = {
   responses: {
     200: {
       description: "Lines of results, until every call has one.",
-      content: { "application/x-ndjson": { schema: AnswersSchema } },
+      content: { "application/x-ndjson": { schema: ResponsesSchema } },
     },
     400: problemResponse("The batch is malformed. Nothing was applied."),
     413: problemResponse("The batch is too large."),

@@ -113,7 +113,7 @@ export function lockRoutes(
           : failureResponse(response, route, options.forward === "redirect"),
     };
   };
-  const held = (name: string, token: number, ttlMs: number) => {
+  const granted = (name: string, token: number, ttlMs: number) => {
     const guard = { prefix: waiterPrefix(coordinationPrefix(kind, name), token), exists: true };
     return Response.json({ name, token, ttlMs, guard });
   };
@@ -138,19 +138,19 @@ export function lockRoutes(
       const prefix = toQueuePrefix(kind, name);
       const ttlMs = Math.round(ttl * 1000);
       const stored = parseStoredValue({ json: value }, prefix, service.valueSizeBytesMax);
-      const place = { ...stored, ttlMs, waitMs: Math.round(wait * 1000) };
-      const acquired = await lines.acquire(prefix, place, idempotency(), options);
+      const acquisition = { ...stored, ttlMs, waitMs: Math.round(wait * 1000) };
+      const acquired = await lines.acquire(prefix, acquisition, idempotency(), options);
       if ("ok" in acquired) return refused(acquired);
       switch (acquired.kind) {
         case "held":
-          return held(name, acquired.token, acquired.ttlMs);
+          return granted(name, acquired.token, acquired.ttlMs);
         case "lost":
           return problem(
             "no-lease",
             "The queue entry expired or was removed while the request was waiting",
           );
         case "refused":
-          return refused(acquired.answer);
+          return refused(acquired.response);
         case "locked": {
           const members = acquired.holder && holderMembers(acquired.holder);
           return problem("locked", "Another client holds the lock", { members });
@@ -181,7 +181,7 @@ export function lockRoutes(
       if (result?.kind !== "txn") return refused(response);
       const [lease] = result.results;
       return lease?.kind === "lease"
-        ? held(name, token, lease.ttlMs)
+        ? granted(name, token, lease.ttlMs)
         : problem("no-lease", "Cannot renew the lock: its key was deleted");
     },
   );

@@ -12,7 +12,7 @@ import type { Scope } from "../../auth/mod.ts";
 import { prefixEnd } from "../../base/bytes.ts";
 import type { Revision } from "../../base/ids.ts";
 import { waiterPrefix } from "../../base/lock_keys.ts";
-import { SCAN_ANSWER_SIZE_BYTES_MAX, SCAN_LIMIT_MAX } from "../../base/limits.ts";
+import { SCAN_LIMIT_MAX, SCAN_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import { failure } from "../../node/errors.ts";
 import { RequestOutcome } from "../../node/request_outcome.ts";
 import type {
@@ -57,7 +57,7 @@ export type Acquired =
   /** The queue entry expired or was deleted during the wait. */
   | { readonly kind: "lost" }
   /** The write that creates the queue entry was rejected when it was applied. */
-  | { readonly kind: "refused"; readonly answer: WriteResponse }
+  | { readonly kind: "refused"; readonly response: WriteResponse }
   | Failure;
 
 export interface Holder {
@@ -107,14 +107,14 @@ export class LockService {
     this.#clock = clock;
   }
 
-  /** Joins the queue under `prefix` and waits up to `place.waitMs` for the lock. */
+  /** Joins the queue under `prefix` and waits up to `acquisition.waitMs` for the lock. */
   async acquire(
     prefix: Key,
-    place: AcquireRequest,
+    acquisition: AcquireRequest,
     idempotency: Idempotency | undefined,
     options: RequestOptions,
   ): Promise<Acquired> {
-    const { value, contentType, ttlMs, waitMs } = place;
+    const { value, contentType, ttlMs, waitMs } = acquisition;
     const sentMs = this.#clock.monotonicMs();
     const expiry = { kind: "lease", lease: 0 } as const;
     const then: TxnOperation[] = [
@@ -129,7 +129,7 @@ export class LockService {
     );
     if (!response.ok) return response;
     const { result } = response.applied;
-    if (result.kind !== "txn") return { kind: "refused", answer: response };
+    if (result.kind !== "txn") return { kind: "refused", response };
     const token = result.revision;
     // The queue was empty, so this entry is the head. A replayed result needs a check, because the
     // entry may have expired since the first attempt.
@@ -138,7 +138,7 @@ export class LockService {
     }
     if (!result.succeeded) return await this.#lockedBy(prefix, options);
     const takenMs = response.applied.replayed ? undefined : sentMs;
-    return await this.#waitForHead({ prefix, token, options }, place, takenMs);
+    return await this.#waitForHead({ prefix, token, options }, acquisition, takenMs);
   }
 
   async #lockedBy(prefix: Key, options: RequestOptions): Promise<Acquired> {
@@ -242,10 +242,10 @@ export class LockService {
         const leftMs = untilMs - this.#clock.monotonicMs();
         // A partitioned replica sees no changes, so the final check is a linearizable read.
         const bounds = leftMs > 0 ? { minApplied: applied } : undefined;
-        const look = await this.#findPredecessor(standing, bounds);
-        if ("ok" in look || look.kind !== "behind" || leftMs <= 0) return look;
+        const predecessor = await this.#findPredecessor(standing, bounds);
+        if ("ok" in predecessor || predecessor.kind !== "behind" || leftMs <= 0) return predecessor;
         if (end !== undefined) return end;
-        await this.#waitForChange(look, leftMs, (resolve) => wake = resolve);
+        await this.#waitForChange(predecessor, leftMs, (resolve) => wake = resolve);
       }
     } finally {
       forget();
@@ -259,8 +259,8 @@ export class LockService {
     bounds: StaleBounds | undefined,
   ): Promise<QueuePosition | Failure> {
     const own = waiterPrefix(prefix, token);
-    const place = { start: own, end: prefixEnd(own), reverse: false, limit: 1 };
-    const mine = await this.#page(prefix, place, bounds, options);
+    const range = { start: own, end: prefixEnd(own), reverse: false, limit: 1 };
+    const mine = await this.#page(prefix, range, bounds, options);
     if (!mine.ok) return mine;
     if (mine.records.length === 0) return { kind: "lost" };
     // On clusters without leases, clients create entries with random names, which sort before all
@@ -306,7 +306,7 @@ export class LockService {
     bounds: StaleBounds | undefined,
     options: RequestOptions,
   ): Promise<PageResponse | Failure> {
-    const query = { ...range, want: "keys", sizeBytesMax: SCAN_ANSWER_SIZE_BYTES_MAX } as const;
+    const query = { ...range, want: "keys", sizeBytesMax: SCAN_RESPONSE_SIZE_BYTES_MAX } as const;
     return this.#service.scanPage(this.#service.partitionOf(prefix), query, bounds, options);
   }
 

@@ -45,7 +45,7 @@ interface Verdict {
 }
 
 function toRateLimitResult(
-  [counted, , look]: readonly TxnOperationResult[],
+  [counted, , read]: readonly TxnOperationResult[],
   limit: number,
   windowMs: number,
   timeMs: number,
@@ -54,7 +54,7 @@ function toRateLimitResult(
     return { allowed: true, remaining: limit - Number(counted.value), retryAfterMs: 0 };
   }
   // If a replayed result omits the counter, assume that the limit is used up for a full window.
-  const record = look.kind === "get" && !look.omitted ? look.record : undefined;
+  const record = read.kind === "get" && !read.omitted ? read.record : undefined;
   const count = record === undefined ? limit : Number(plainValue(expectInlineValue(record.value)));
   return {
     allowed: false,

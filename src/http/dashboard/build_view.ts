@@ -82,16 +82,16 @@ export function composeView(parts: ViewInputs): DashboardView {
       .filter(({ partition }) => partition !== META_PARTITION)
       .map((move) => moveRow(move, fresh, nameOf)),
     ...(cluster.plan === undefined ? {} : { plan: cluster.plan }),
-    happenings: parts.happenings.map((one): EventRow => ({
-      atMs: one.atMs,
-      kind: one.kind,
-      member: nameOf(one.nodeId),
-      count: one.count,
-      partitions: one.partitions,
-      term: one.term,
-      durationMs: one.durationMs,
-      to: one.to?.map(nameOf),
-      from: one.from?.map(nameOf),
+    happenings: parts.happenings.map((event): EventRow => ({
+      atMs: event.atMs,
+      kind: event.kind,
+      member: nameOf(event.nodeId),
+      count: event.count,
+      partitions: event.partitions,
+      term: event.term,
+      durationMs: event.durationMs,
+      to: event.to?.map(nameOf),
+      from: event.from?.map(nameOf),
     })),
   };
 }
@@ -160,7 +160,8 @@ function clockErrors({ figures }: ViewInputs): Map<string, number> {
   return new Map([...offsets].map(([name, offset]) => [name, Math.round(offset - median)]));
 }
 
-// ------------------------------------------------------------------------------------------ partitions
+// ------------------------------------------------------------------------------------------
+// partitions
 
 function partitionRows(
   cluster: ClusterView,
@@ -265,7 +266,8 @@ function partitionRow(
   };
 }
 
-// ---------------------------------------------------------------------------------------------- moves
+// ----------------------------------------------------------------------------------------------
+// moves
 
 function moveRow(
   move: MoveView,
@@ -275,7 +277,7 @@ function moveRow(
   const { partition } = move;
   const reports = [...fresh.values()].map(({ report }) => report);
   const send = reports.flatMap(({ sends }) => sends)
-    .find((one) => one.partition === partition && move.adding.includes(one.to));
+    .find((entry) => entry.partition === partition && move.adding.includes(entry.to));
   const leading = reports.flatMap(({ replicas }) => replicas)
     .find((replica) => replica.partition === partition && replica.role === "leader");
   const lags = move.adding.map((nodeId) => leading?.behind?.[nodeId] ?? 0);

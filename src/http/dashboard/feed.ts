@@ -5,7 +5,7 @@
 // No view is built while no stream is open.
 
 import { utf8Bytes } from "../../base/bytes.ts";
-import { ANSWER_STALLED_MS_MAX, DASHBOARD_STREAMS_MAX } from "../../base/limits.ts";
+import { DASHBOARD_STREAMS_MAX, RESPONSE_STALLED_MS_MAX } from "../../base/limits.ts";
 import type { DashboardFrame, DashboardView } from "../../dashboard/view.ts";
 import type { NodeService } from "../../node/service.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
@@ -163,7 +163,7 @@ export class DashboardFeed {
     const { controller } = stream;
     stream.skipped = (controller.desiredSize ?? 0) <= 0;
     if (stream.skipped) {
-      if (this.#clock.monotonicMs() - stream.takenMs > ANSWER_STALLED_MS_MAX) {
+      if (this.#clock.monotonicMs() - stream.takenMs > RESPONSE_STALLED_MS_MAX) {
         controller.error(new Error("the client stopped reading the stream"));
         this.#drop(stream);
       }

@@ -82,18 +82,18 @@ export function checkJson(value: Uint8Array): void {
 }
 
 /**
- * Scans `bytes` in time slices. `look` runs after each step and may throw to reject the input
+ * Scans `bytes` in time slices. `inspect` runs after each step and may throw to reject the input
  * early.
  */
 async function scanned(
   bytes: Uint8Array,
   steps: TimeSlices,
-  look: (scan: JsonScan) => void = () => {},
+  inspect: (scan: JsonScan) => void = () => {},
 ): Promise<JsonScan> {
   const scan = new JsonScan(bytes, JSON_DEPTH_MAX);
   for (let isDone = false; !isDone;) {
     isDone = step(scan, JSON_SCAN_BYTES);
-    look(scan);
+    inspect(scan);
     if (steps.isOver) await steps.rest();
   }
   return scan;

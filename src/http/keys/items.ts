@@ -26,8 +26,8 @@ export function parsePageQuery(
 ): ItemsPageQuery | undefined {
   const limit = parameters.get("limit");
   const after = parameters.get("after") ?? "";
-  const moment = parseSnapshotParameter(parameters);
-  if (limit === undefined && after === "" && moment === undefined) return undefined;
+  const snapshotId = parseSnapshotParameter(parameters);
+  if (limit === undefined && after === "" && snapshotId === undefined) return undefined;
   const itemsMax = limit === undefined
     ? ITEMS_PAGE_MAX
     : /^\d{1,5}$/.test(limit)
@@ -36,13 +36,13 @@ export function parsePageQuery(
   if (itemsMax < 1 || itemsMax > ITEMS_PAGE_MAX) {
     throw new RequestError("invalid-parameter", `limit=${limit}: must be 1 to ${ITEMS_PAGE_MAX}`);
   }
-  if (after === "") return { itemsMax, moment };
+  if (after === "") return { itemsMax, snapshotId };
   const found = CURSOR.exec(decodeBase64Url(after) ?? "");
   if (found === null) {
     throw new RequestError("invalid-cursor", "after must be the `next` cursor of a page");
   }
   const [list, revision, place] = found.slice(1, 4).map(Number);
-  return { itemsMax, moment, revision, after: { list, place, key: found[4] } };
+  return { itemsMax, snapshotId, revision, after: { list, place, key: found[4] } };
 }
 
 /**
@@ -64,7 +64,9 @@ export function encodeItemsCursor({ next, record }: ItemsResponse): string | nul
   return encodeBase64Url(`${list}:${record.revision}:${place}:${key}`);
 }
 
-/** Returns how many JSON values a page may have. Only a stream's entries have more than three each. */
+/**
+ * Returns how many JSON values a page may have. Only a stream's entries have more than three each.
+ */
 export function pageValuesMax(contentType: string | null): number {
   return /stream/i.test(contentType ?? "") ? JSON_VALUES_MAX : 3 * ITEMS_PAGE_MAX + 1;
 }

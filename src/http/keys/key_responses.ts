@@ -47,13 +47,13 @@ export function readTag(revision: number, form: ReadForm, mark: string): string 
  * and `next` is the cursor of the next page in a paginated read.
  */
 export function renderRead(
-  answer: ReadResponse,
+  result: ReadResponse,
   verdict: "send" | "unmodified" | "failed",
   form: ReadForm,
   tag: string,
   next?: string | null,
 ): Response {
-  const { record, partition } = answer;
+  const { record, partition } = result;
   const value = record?.value ?? "";
   let response: Response;
   if (verdict === "failed") response = conditionFailed(record?.revision ?? 0);
@@ -77,7 +77,7 @@ export function renderRead(
         headers.append("content-security-policy", RAW_POLICY);
       }
     } else {
-      const text = recordJson(record, answer.timeMs);
+      const text = recordJson(record, result.timeMs);
       const page = next === undefined
         ? text
         : `${text.slice(0, -1)},"next":${JSON.stringify(next)}}`;
@@ -95,8 +95,8 @@ export function renderRead(
 }
 
 /** Renders the result of a put, delete, touch or increment of `key`. */
-export function renderWrite(answer: WriteResponse, key: string): Response {
-  const { applied, partition } = answer;
+export function renderWrite(result: WriteResponse, key: string): Response {
+  const { applied, partition } = result;
   const document = writeDocument(applied, key);
   let response: Response;
   if ("code" in document) response = rejectionResponse(document);

@@ -6,10 +6,10 @@
 
 import { NO_BYTES } from "../../base/bytes.ts";
 import {
-  ANSWER_CHUNK_SIZE_BYTES,
   ITEMS_BODY_SIZE_BYTES_MAX,
   JSON_WHOLE_BYTES_MAX,
   POST_BODY_SIZE_BYTES_MAX,
+  RESPONSE_CHUNK_SIZE_BYTES,
 } from "../../base/limits.ts";
 import type { StreamedResponse } from "../../node/response_budget.ts";
 import { failure } from "../../node/errors.ts";
@@ -79,7 +79,8 @@ export class KeyRoutes {
     this.#options = options;
   }
 
-  // ---------------------------------------------------------------------------------------- reading
+  // ----------------------------------------------------------------------------------------
+  // reading
 
   async get(request: Request, { path, query, client }: RouteContext): Promise<Response> {
     let room: StreamedResponse | undefined;
@@ -89,7 +90,7 @@ export class KeyRoutes {
       const bounds = parseConsistency(parameters, headers.minApplied);
       const raw = parseFlag(parameters, "raw") || prefersBytes(headers.accept);
       const form = !raw ? "json" : acceptsZstd(headers.acceptEncoding) ? "zstd" : "bytes";
-      const { service, answers } = this.#options;
+      const { service, responseBudget } = this.#options;
       const isConditional = headers.ifMatch !== null || headers.ifNoneMatch !== null;
       // Reject malformed conditions before reading.
       if (isConditional) readCondition(headers, 0, "", clusterIdSuffix(service));
@@ -107,22 +108,22 @@ export class KeyRoutes {
           : bounds === undefined
           ? service.read(key, options)
           : service.readStale(key, bounds, options);
-      let answer = await read();
-      const length = lengthOf(answer);
-      if (length > ANSWER_CHUNK_SIZE_BYTES) {
-        const started = answers.begin(client, length, options.timeoutMs);
+      let result = await read();
+      const length = lengthOf(result);
+      if (length > RESPONSE_CHUNK_SIZE_BYTES) {
+        const started = responseBudget.begin(client, length, options.timeoutMs);
         if (started instanceof Promise) {
           // Drop the value while waiting for response memory, and read it again afterwards.
-          answer = RESPONSE_MEMORY_FULL;
+          result = RESPONSE_MEMORY_FULL;
           room = await started;
-          if (room !== undefined) answer = await read();
+          if (room !== undefined) result = await read();
         } else room = started;
       }
-      if (!answer.ok) {
+      if (!result.ok) {
         room?.end();
-        return failureResponse(answer, pathAndQuery, options.forward === "redirect");
+        return failureResponse(result, pathAndQuery, options.forward === "redirect");
       }
-      const { record, stale } = answer;
+      const { record, stale } = result;
       const revision = record?.revision ?? 0;
       const coded = form === "zstd" && typeof record?.value === "string" ? "bytes" : form;
       const mark = request.method === "HEAD" ? "" : suffixForNewCursors(service);
@@ -132,12 +133,12 @@ export class KeyRoutes {
         : isConditional
         ? readCondition(headers, revision, tag, clusterIdSuffix(service))
         : "send";
-      const response = renderRead(answer, verdict, form, tag, page && encodeItemsCursor(answer));
+      const response = renderRead(result, verdict, form, tag, page && encodeItemsCursor(result));
       // Only a linearizable read has a position in the partition's order (invariant:
       // applied-index-order).
       if (stale === undefined) {
-        response.headers.append("pontoon-applied", String(answer.appliedIndex));
-      } else response.headers.append("pontoon-applied-at", String(answer.appliedIndex));
+        response.headers.append("pontoon-applied", String(result.appliedIndex));
+      } else response.headers.append("pontoon-applied-at", String(result.appliedIndex));
       if (bounds !== undefined) {
         appendStaleness(response.headers, stale);
       }
@@ -148,7 +149,8 @@ export class KeyRoutes {
     }
   }
 
-  // ---------------------------------------------------------------------------------------- writing
+  // ----------------------------------------------------------------------------------------
+  // writing
 
   put(request: Request, path: string, query: string): Promise<Response> | Response {
     try {
@@ -159,10 +161,10 @@ export class KeyRoutes {
       const condition = writeCondition(headers, true, clusterIdSuffix(this.#options.service));
       const ttlMs = parseTtlMs(parameters.get("ttl"));
       const options = parseRequestOptions(headers, this.#options.requestTimeoutMs);
-      const wishes = { key, pathAndQuery, headers, condition, ttlMs, options };
+      const putRequest = { key, pathAndQuery, headers, condition, ttlMs, options };
       const { service, bodies } = this.#options;
       return new Promise((resolve) => {
-        const put = new Put(this.#options, wishes, resolve);
+        const put = new Put(this.#options, putRequest, resolve);
         bodies.receive(request, headers.contentLength, service.valueSizeBytesMax, put);
       });
     } catch (error) {
@@ -314,10 +316,10 @@ class Put implements BodyReceiver {
   readonly #options: PutRequest;
   readonly #response: (response: Response) => void;
 
-  constructor(routes: RouteDeps, options: PutRequest, answer: (response: Response) => void) {
+  constructor(routes: RouteDeps, options: PutRequest, response: (response: Response) => void) {
     this.#routes = routes;
     this.#options = options;
-    this.#response = answer;
+    this.#response = response;
   }
 
   onBody(value: Uint8Array<ArrayBuffer>): void {
@@ -355,13 +357,13 @@ class Put implements BodyReceiver {
     this.#response(errorResponse(error, "PUT", this.#routes.log));
   }
 
-  #onOutcome(answer: WriteResponse | Failure): void {
+  #onOutcome(result: WriteResponse | Failure): void {
     const { key, pathAndQuery, options } = this.#options;
     let response: Response;
     try {
-      response = answer.ok
-        ? renderWrite(answer, key)
-        : failureResponse(answer, pathAndQuery, options.forward === "redirect");
+      response = result.ok
+        ? renderWrite(result, key)
+        : failureResponse(result, pathAndQuery, options.forward === "redirect");
     } catch (error) {
       return this.onBodyFailure(error);
     }

@@ -180,10 +180,10 @@ function operationSection(method: string, path: string, operation: Operation): s
   if (requestBody !== undefined) {
     parts.push("<h3>Body</h3>", `<p>${describeContent(requestBody)}</p>`);
   }
-  const answers = Object.entries(responses);
+  const results = Object.entries(responses);
   parts.push(
     "<h3>Responses</h3>",
-    table(answers.map(([status, response]) => row(code(status), describeContent(response)))),
+    table(results.map(([status, response]) => row(code(status), describeContent(response)))),
     "</section>",
   );
   return parts.join("");
@@ -193,8 +193,8 @@ function operationSection(method: string, path: string, operation: Operation): s
 const FIRST_PATHS = ["/key", "/keys", "/watch", "/txn", "/batch"];
 
 function sectionRank(path: string): number {
-  const place = FIRST_PATHS.indexOf(`/${path.split("/")[1]}`);
-  return place < 0 ? FIRST_PATHS.length : place;
+  const rank = FIRST_PATHS.indexOf(`/${path.split("/")[1]}`);
+  return rank < 0 ? FIRST_PATHS.length : rank;
 }
 
 /** Renders an OpenAPI document as an HTML page. */

@@ -38,7 +38,7 @@ const SnapshotFields = {
   }),
   moment: z.string().optional().openapi({ description: "Alias of `snapshot`." }),
 };
-const MomentParameter = z.string().optional().openapi({
+const SnapshotAliasParameter = z.string().optional().openapi({
   description: "Alias of `snapshot`. Sending both is an error.",
 });
 
@@ -79,7 +79,7 @@ const scan: RouteDescription = {
       snapshot: z.string().optional().openapi({
         description: "`new`, or the `snapshot` of the previous page.",
       }),
-      moment: MomentParameter,
+      moment: SnapshotAliasParameter,
     }),
     headers: z.object(RoutingHeaders),
   },
@@ -173,7 +173,7 @@ const release: RouteDescription = {
       snapshot: z.string().optional().openapi({
         description: "The `snapshot` of a page. Required unless `moment` is given.",
       }),
-      moment: MomentParameter,
+      moment: SnapshotAliasParameter,
     }),
   },
   responses: {

@@ -35,12 +35,12 @@ export class ScanMerge {
   /** Sources ordered by their next key. Invariant: each has at least one record left. */
   readonly #sources: Heap<Source>;
   /** Ranges whose next page must be fetched before the merge can continue. */
-  #wanted: RemainingRange[];
+  #remaining: RemainingRange[];
   readonly #applied = new Map<PartitionId, LogIndex>();
 
   constructor(partitions: readonly PartitionId[], reverse: boolean, fetch: FetchPages) {
     this.#fetch = fetch;
-    this.#wanted = [{ partitions }];
+    this.#remaining = [{ partitions }];
     const keyOf = ({ page, index }: Source) => page.records[index].key;
     this.#sources = new Heap((a, b) => reverse ? keyOf(a) > keyOf(b) : keyOf(a) < keyOf(b));
   }
@@ -52,18 +52,18 @@ export class ScanMerge {
 
   /** Whether all records have been taken. */
   get done(): boolean {
-    return this.#sources.first === undefined && this.#wanted.length === 0;
+    return this.#sources.first === undefined && this.#remaining.length === 0;
   }
 
   /** Fetches the pages that the merge needs. Resolves to the first failure, if any. */
   async fill(): Promise<Failure | undefined> {
-    while (this.#wanted.length > 0) {
-      const wanted = this.#wanted;
-      const responses = await Promise.all(wanted.map((rest) => this.#fetch(rest)));
+    while (this.#remaining.length > 0) {
+      const remaining = this.#remaining;
+      const responses = await Promise.all(remaining.map((rest) => this.#fetch(rest)));
       for (const failure of responses.flatMap(({ failures }) => [...failures.values()])) {
         return failure;
       }
-      this.#wanted = [];
+      this.#remaining = [];
       for (const { pages } of responses) for (const page of pages) this.#accept(page);
     }
     return undefined;
@@ -75,7 +75,7 @@ export class ScanMerge {
     }
     if (page.records.length > 0) this.#sources.push({ page, index: 0 });
     // A page can be empty if all records that it examined have expired.
-    else this.#wanted.push(...page.rest);
+    else this.#remaining.push(...page.rest);
   }
 
   /**
@@ -85,17 +85,17 @@ export class ScanMerge {
   take(limit: number, sizeBytesMax: number): Scanned[] {
     const taken: Scanned[] = [];
     let sizeBytes = 0;
-    while (taken.length < limit && sizeBytes < sizeBytesMax && this.#wanted.length === 0) {
+    while (taken.length < limit && sizeBytes < sizeBytesMax && this.#remaining.length === 0) {
       const source = this.#sources.first;
       if (source === undefined) break;
-      const { records, places, parts, rest } = source.page;
+      const { records, positions, parts, rest } = source.page;
       const record = records[source.index];
-      taken.push({ record, timeMs: parts[places[source.index]].timeMs });
+      taken.push({ record, timeMs: parts[positions[source.index]].timeMs });
       sizeBytes += record.key.length + contentLength(record);
       if (++source.index < records.length) this.#sources.siftDownFirst();
       else {
         this.#sources.shift();
-        this.#wanted.push(...rest);
+        this.#remaining.push(...rest);
       }
     }
     return taken;

@@ -13,7 +13,9 @@ import { RequestError } from "../problem.ts";
 import { parseFlag } from "../request_key.ts";
 import { type Consistency, parseConsistency } from "../staleness.ts";
 
-/** Names of the parameter that selects a snapshot. `moment` is an alias that older clients send. */
+/**
+ * Names of the parameter that selects a snapshot. `snapshotId` is an alias that older clients send.
+ */
 export const SNAPSHOT_PARAMETERS = ["snapshot", "moment"];
 export const SNAPSHOT_NAME = /^[\w-]{1,128}$/;
 export const SCAN_PARAMETERS = [
@@ -44,7 +46,7 @@ export interface ScanRequest {
   /** Maximum number of records, or `Infinity`. */
   readonly limit: number;
   /** ID of the snapshot to read, or `new` to create one. */
-  readonly moment: string | undefined;
+  readonly snapshotId: string | undefined;
   readonly consistency: Consistency;
   /** Indexes carried by the cursor. Empty on the first page. */
   readonly firstApplied: FirstApplied;
@@ -52,7 +54,7 @@ export interface ScanRequest {
   readonly parametersHash: string;
 }
 
-/** Parses the `snapshot` parameter or its alias `moment`. Throws `RequestError`. */
+/** Parses the `snapshot` parameter or its alias `snapshotId`. Throws `RequestError`. */
 export function parseSnapshotParameter(
   parameters: ReadonlyMap<string, string>,
 ): string | undefined {
@@ -60,8 +62,8 @@ export function parseSnapshotParameter(
     throw new RequestError("invalid-parameter", "Cannot use both snapshot and its alias moment");
   }
   const name = parameters.has("moment") ? "moment" : "snapshot";
-  const moment = parameters.get(name);
-  if (moment === undefined || SNAPSHOT_NAME.test(moment)) return moment;
+  const snapshotId = parameters.get(name);
+  if (snapshotId === undefined || SNAPSHOT_NAME.test(snapshotId)) return snapshotId;
   throw new RequestError("invalid-parameter", `${name} must be "new" or the ${name} of a response`);
 }
 
@@ -94,8 +96,8 @@ export function parseScanRequest(
       "countOnly counts the entire range and cannot be combined with keysOnly, limit, cursor or NDJSON",
     );
   }
-  const moment = parseSnapshotParameter(parameters);
-  if (moment !== undefined && parameters.has("consistency")) {
+  const snapshotId = parseSnapshotParameter(parameters);
+  if (snapshotId !== undefined && parameters.has("consistency")) {
     throw new RequestError(
       "invalid-parameter",
       "A snapshot is read from the leaders and cannot be combined with consistency",
@@ -110,7 +112,7 @@ export function parseScanRequest(
     reverse,
     want: countOnly ? "count" : keysOnly ? "keys" : "records",
     limit: limit ?? (lines || countOnly ? Infinity : SCAN_JSON_LIMIT_DEFAULT),
-    moment,
+    snapshotId,
     consistency: parseConsistency(parameters),
     firstApplied: resumed?.firstApplied ?? new Map(),
     parametersHash,

@@ -17,11 +17,14 @@ export async function handlePin(
   { service, requestTimeoutMs }: RouteDeps,
   { path, query, client }: Pick<RouteContext, "path" | "query" | "client">,
 ): Promise<Response> {
-  const wanted = parseQuery(query, ["partition"]).get("partition");
+  const partitionText = parseQuery(query, ["partition"]).get("partition");
   const partitions = service.dataPartitions()
-    .filter((partition) => wanted === undefined || wanted === String(partition));
-  if (wanted !== undefined && partitions.length === 0) {
-    throw new RequestError("invalid-parameter", `partition=${wanted}: must be a data partition`);
+    .filter((partition) => partitionText === undefined || partitionText === String(partition));
+  if (partitionText !== undefined && partitions.length === 0) {
+    throw new RequestError(
+      "invalid-parameter",
+      `partition=${partitionText}: must be a data partition`,
+    );
   }
   const timeoutMs = parseTimeoutMs(new RequestHeaders(request.headers).timeoutMs, requestTimeoutMs);
   const found = await service.pinSnapshot(partitions, { forward: "forward", timeoutMs, client });
@@ -35,13 +38,13 @@ export function handleRelease(
   { service, digest }: RouteDeps,
   { query, principal }: Pick<RouteContext, "query" | "principal">,
 ): Response {
-  const moment = parseSnapshotParameter(parseQuery(query, SNAPSHOT_PARAMETERS));
-  if (moment === undefined || moment === "new") {
+  const snapshotId = parseSnapshotParameter(parseQuery(query, SNAPSHOT_PARAMETERS));
+  if (snapshotId === undefined || snapshotId === "new") {
     throw new RequestError("invalid-parameter", "Cannot release: give the `snapshot` of a scan");
   }
-  if (parseCutOwner(moment) !== ownerTag(principal?.name, digest)) {
+  if (parseCutOwner(snapshotId) !== ownerTag(principal?.name, digest)) {
     return problem("forbidden", "Cannot release a snapshot that another token created");
   }
-  service.releaseCut(moment);
+  service.releaseCut(snapshotId);
   return new Response('{"released":true}', JSON_INIT);
 }

@@ -11,7 +11,7 @@ import type { Key, RecordView, TxnCommand } from "../../store/types.ts";
 export async function readPinned(
   service: NodeService,
   command: TxnCommand,
-  moment: string,
+  snapshotId: string,
   options: RequestOptions,
 ): Promise<CrossPartitionTxnResponse | Failure> {
   const keys = listTxnKeys(command);
@@ -19,7 +19,7 @@ export async function readPinned(
   const sizeBytesMax = Math.floor(READ_SIZE_BYTES_MAX / parts.length);
   const reads = await Promise.all(
     parts.map(([partition, keys]) =>
-      service.readMany(partition, { keys, ranges: [], moment, sizeBytesMax }, options)
+      service.readMany(partition, { keys, ranges: [], snapshotId, sizeBytesMax }, options)
     ),
   );
   const records = new Map<Key, RecordView | undefined>();

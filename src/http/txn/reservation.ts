@@ -1,6 +1,6 @@
 // The fields `reserve`, `reservation` and `release` of `POST /txn`. A client gets a reservation as
-// an opaque name. Only its requests renew the lease, so a client that stalls or crashes delays other
-// writers for at most one lease.
+// an opaque name. Only its requests renew the lease, so a client that stalls or crashes delays
+// other writers for at most one lease.
 
 import { TXN_RANGE_COMPARES_MAX } from "../../base/limits.ts";
 import type { RequestOptions, ReservationRef } from "../../node/api_types.ts";
@@ -31,7 +31,7 @@ export function checkReservationFields(document: TxnDocument): void {
     throw new RequestError("invalid-body", '"release" requires "reservation"');
   }
   if (reserve === undefined) return;
-  const rangeCount = reserve.filter((one) => "end" in one || "end64" in one).length;
+  const rangeCount = reserve.filter((target) => "end" in target || "end64" in target).length;
   if (rangeCount > TXN_RANGE_COMPARES_MAX) {
     throw new RequestError(
       "invalid-body",

@@ -6,7 +6,7 @@
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { PartitionId } from "../../base/ids.ts";
-import { ANSWER_STALLED_MS_MAX, WATCH_QUEUE_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { RESPONSE_STALLED_MS_MAX, WATCH_QUEUE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Failure, NodeService, PendingEvents } from "../../node/service.ts";
 import type { Log } from "../../platform/ports.ts";
 import type { WatchEvent, WatchFilter } from "../../store/types.ts";
@@ -125,12 +125,12 @@ export class WatchSession {
   /** Detects a stalled client and sends progress events. Call it about once per second. */
   tick(): void {
     const nowMs = this.#host.nowMs();
-    if (this.#queue !== "" && nowMs - this.#queuedSinceMs > ANSWER_STALLED_MS_MAX) {
+    if (this.#queue !== "" && nowMs - this.#queuedSinceMs > RESPONSE_STALLED_MS_MAX) {
       // If the client does not read the final event either, abort the stream.
       if (this.#ending) return this.abandon();
       return this.cut(
         "watch-too-slow",
-        `The client has not read any events for ${ANSWER_STALLED_MS_MAX} ms`,
+        `The client has not read any events for ${RESPONSE_STALLED_MS_MAX} ms`,
       );
     }
     if (this.#queue === "" && nowMs - this.#lastSentMs >= PROGRESS_INTERVAL_MS) this.#progress();
@@ -151,7 +151,8 @@ export class WatchSession {
     this.#fail(problemDocument(code, detail));
   }
 
-  // ---------------------------------------------------------------------------------------- reading
+  // ----------------------------------------------------------------------------------------
+  // reading
 
   async #follow(index: number): Promise<void> {
     while (!this.#ending) {
@@ -190,7 +191,8 @@ export class WatchSession {
     if (nowMs - sinceMs > SOURCELESS_MS_MAX) this.#fail(failureProblem(failure));
   }
 
-  // ---------------------------------------------------------------------------------------- sending
+  // ----------------------------------------------------------------------------------------
+  // sending
 
   /**
    * Sends the current positions, so that an idle watcher's cursor stays within the retained
@@ -269,7 +271,8 @@ export class WatchSession {
     this.#end();
   }
 
-  // ----------------------------------------------------------------------------------------- ending
+  // -----------------------------------------------------------------------------------------
+  // ending
 
   /** Cancels all history reads and wakes the readers. Queued events can still be sent. */
   #release(): void {

@@ -16,7 +16,7 @@ import type { NodeDeps } from "../routing/node_deps.ts";
 
 export interface MembershipDeps extends NodeDeps {
   readonly details: MemberDetails;
-  readonly keeper: NodeMetadataStore;
+  readonly metadata: NodeMetadataStore;
   readonly metaProposals: MetaProposals;
   readonly planner: Rebalancer;
   /** Signal that aborts when the node stops. */
@@ -39,8 +39,8 @@ const RELAY_TIMEOUT_MS = 1500;
 const SETTLED_MS = HANDSHAKE_TIMEOUT_MS + RELAY_TIMEOUT_MS;
 /** Timeout for each of the two steps of `findDuplicateProcess`. */
 const OTHER_LIFE_MS = 1000;
-const LOOK_INTERVAL_MS = 1000;
-const LOOK_INTERVAL_MS_MAX = 5000;
+const CHECK_INTERVAL_MS = 1000;
+const CHECK_INTERVAL_MS_MAX = 5000;
 
 /**
  * Returns the address of another process that has this node's ID, which means that it runs on a
@@ -53,18 +53,18 @@ export async function findDuplicateProcess(
   seeds: readonly Address[],
 ): Promise<Address | undefined> {
   const { clock } = deps;
-  const { nodeId, clusterId, bootNonce } = deps.keeper.record;
-  const places = new Map<Address, LogIndex>();
+  const { nodeId, clusterId, bootNonce } = deps.metadata.record;
+  const addresses = new Map<Address, LogIndex>();
   const asking = seeds.map(async (seed) => {
     const response = await sendControlRequest(deps.transport, seed, { ask: "map" });
     if (!response?.ok || response.clusterId !== clusterId || response.map === undefined) return;
     const { members, epoch } = decodeMap(utf8Bytes(response.map));
     const peer = members.find((member) => member.nodeId === nodeId)?.peer;
-    if (peer !== undefined) places.set(peer, Math.max(epoch, places.get(peer) ?? 0));
+    if (peer !== undefined) addresses.set(peer, Math.max(epoch, addresses.get(peer) ?? 0));
   });
   // A map that cannot be decoded is skipped.
   await Promise.race([Promise.allSettled(asking), pause(clock, OTHER_LIFE_MS)]);
-  const newest = [...places].toSorted(([, a], [, b]) => b - a)[0]?.[0];
+  const newest = [...addresses].toSorted(([, a], [, b]) => b - a)[0]?.[0];
   if (newest === undefined) return undefined;
   const identity = await Promise.race([
     sendControlRequest(deps.transport, newest, { ask: "identity" }).then((response) =>
@@ -87,7 +87,7 @@ export async function findDuplicateProcess(
  */
 export async function announce(deps: MembershipDeps, seeds: readonly Address[]): Promise<void> {
   const { clock, details, topology } = deps;
-  const { nodeId } = deps.keeper.record;
+  const { nodeId } = deps.metadata.record;
   let announcements = 0;
   announceByCalls(deps, seeds, () => announcements > 0);
   let lastRejection = "";
@@ -128,7 +128,7 @@ async function announceByCalls(
   isAnnounced: () => boolean,
 ): Promise<void> {
   const { clock, details, topology } = deps;
-  const { nodeId } = deps.keeper.record;
+  const { nodeId } = deps.metadata.record;
   for (let i = 0;; i++) {
     await pause(clock, ANNOUNCE_INTERVAL_MS);
     if (isAnnounced() || deps.stopping.aborted) return;
@@ -145,9 +145,9 @@ async function announceByCalls(
 }
 
 /** Returns whether the meta group's leader is known and connected in both directions. */
-export function hearsMetaLeader({ keeper, leaders, transport }: MembershipDeps): boolean {
+export function hearsMetaLeader({ metadata, leaders, transport }: MembershipDeps): boolean {
   const leader = leaders.metaLeader();
-  if (leader === keeper.record.nodeId) return true;
+  if (leader === metadata.record.nodeId) return true;
   return leader !== undefined && transport.isUp(leader) && transport.isInboundUp(leader);
 }
 
@@ -179,23 +179,23 @@ export async function rediscoverPeers(
   seeds: readonly Address[],
 ): Promise<void> {
   const { clock, topology } = deps;
-  const answeredBy = new Map<Address, NodeId>();
-  let pauseMs = LOOK_INTERVAL_MS;
+  const respondedBy = new Map<Address, NodeId>();
+  let pauseMs = CHECK_INTERVAL_MS;
   while (!deps.stopping.aborted) {
     await pause(clock, pauseMs);
-    const { nodeId: own, clusterId } = deps.keeper.record;
+    const { nodeId: own, clusterId } = deps.metadata.record;
     const isWhole = topology.map.members.every(({ nodeId }) =>
       nodeId === own || deps.transport.isUp(nodeId)
     );
-    pauseMs = isWhole ? LOOK_INTERVAL_MS : Math.min(LOOK_INTERVAL_MS_MAX, pauseMs * 1.5);
+    pauseMs = isWhole ? CHECK_INTERVAL_MS : Math.min(CHECK_INTERVAL_MS_MAX, pauseMs * 1.5);
     if (isWhole) continue;
     await Promise.all(seeds.map(async (seed) => {
-      const last = answeredBy.get(seed);
+      const last = respondedBy.get(seed);
       if (last !== undefined && deps.transport.isUp(last)) return;
       const identity = (await sendControlRequest(deps.transport, seed, { ask: "identity" }))
         ?.identity;
       if (identity === undefined || identity.clusterId !== clusterId) return;
-      answeredBy.set(seed, identity.nodeId);
+      respondedBy.set(seed, identity.nodeId);
       deps.transport.seenAt(identity.nodeId, seed);
     }));
   }

@@ -137,7 +137,8 @@ export class Administration {
     return await this.#propose(command, timeoutMs);
   }
 
-  // ------------------------------------------------------------------------------------- leadership
+  // -------------------------------------------------------------------------------------
+  // leadership
 
   /**
    * Sets the zone in which a data partition's leader should run whenever it has a voter there.
@@ -163,8 +164,8 @@ export class Administration {
         }`,
       );
     }
-    const wanted = zone === undefined ? {} : { zone };
-    return await this.#propose({ kind: "preferZone", partition, ...wanted }, timeoutMs);
+    const preference = zone === undefined ? {} : { zone };
+    return await this.#propose({ kind: "preferZone", partition, ...preference }, timeoutMs);
   }
 
   /** Fixes the leader placement, or lets it follow the workload. */

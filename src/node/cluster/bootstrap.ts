@@ -61,7 +61,7 @@ interface BootstrapDeps {
   readonly config: NodeConfig;
   readonly platform: Platform;
   readonly details: MemberDetails;
-  readonly keeper: NodeMetadataStore;
+  readonly metadata: NodeMetadataStore;
   readonly transport: Transport;
   /** Signal that aborts when the node stops. */
   readonly stopping: AbortSignal;
@@ -138,18 +138,18 @@ export async function bootstrap(
   const waiting = new Waiting(deps);
   let pauseMs = POLL_INTERVAL_MS;
   while (!deps.stopping.aborted) {
-    const { record } = deps.keeper;
+    const { record } = deps.metadata;
     if (record.genesis !== undefined) {
       if (record.genesisComplete) return decodeGenesis(utf8Bytes(record.genesis));
       if (await distributeGenesis(deps, waiting, record.genesis)) {
-        await deps.keeper.save({ ...deps.keeper.record, genesisComplete: true });
+        await deps.metadata.save({ ...deps.metadata.record, genesisComplete: true });
         continue;
       }
     } else {
       const identities = await fetchIdentities(deps, waiting, others.map(({ peer }) => peer));
       const existing = identities.find((identity) => identity?.genesis !== undefined);
       if (existing?.genesis !== undefined) {
-        const rejection = await adoptGenesis(deps.keeper, existing.genesis);
+        const rejection = await adoptGenesis(deps.metadata, existing.genesis);
         if (rejection === undefined) continue;
         onForeign(rejection, others.map(({ peer }) => peer));
         return undefined;
@@ -217,7 +217,7 @@ async function writeGenesis(
   identities: readonly InitialNodeIdentity[],
 ): Promise<void> {
   const { config, platform: { random, log } } = deps;
-  const own = { nodeId: deps.keeper.record.nodeId, ...deps.details };
+  const own = { nodeId: deps.metadata.record.nodeId, ...deps.details };
   const members = [own, ...identities.map(({ nodeId, details }) => ({ nodeId, ...details }))];
   const genesis = encodeGenesis({
     level: Math.min(levelKnownBy(config), ...identities.map(({ level }) => level)),
@@ -226,7 +226,7 @@ async function writeGenesis(
     partitionCount: config.partitions,
     members,
   });
-  const rejection = await adoptGenesis(deps.keeper, new TextDecoder().decode(genesis));
+  const rejection = await adoptGenesis(deps.metadata, new TextDecoder().decode(genesis));
   if (rejection !== undefined) throw new Error(`Cannot create the cluster: ${rejection}`);
   log.log("info", "genesis written", {
     event: "bootstrap.genesis_written",
@@ -239,10 +239,10 @@ async function writeGenesis(
  * Returns the reason for a rejection, or undefined on success. Idempotent.
  */
 export async function adoptGenesis(
-  keeper: NodeMetadataStore,
+  metadata: NodeMetadataStore,
   text: string,
 ): Promise<string | undefined> {
-  const { record } = keeper;
+  const { record } = metadata;
   if (record.genesis === text) return undefined;
   if (record.clusterId !== "") return `this node belongs to cluster ${record.clusterId}`;
   let genesis: Genesis;
@@ -254,7 +254,7 @@ export async function adoptGenesis(
   if (!genesis.members.some(({ nodeId }) => nodeId === record.nodeId)) {
     return `cluster ${genesis.clusterId} was created without this data directory`;
   }
-  await keeper.save({ ...record, clusterId: genesis.clusterId, genesis: text });
+  await metadata.save({ ...record, clusterId: genesis.clusterId, genesis: text });
   return undefined;
 }
 
@@ -268,7 +268,7 @@ async function distributeGenesis(
   text: string,
 ): Promise<boolean> {
   const genesis = decodeGenesis(utf8Bytes(text));
-  const own = deps.keeper.record.nodeId;
+  const own = deps.metadata.record.nodeId;
   const holds = await Promise.all(
     genesis.members.filter(({ nodeId }) => nodeId !== own).map(async (member) => {
       const question = { ask: "genesis", genesis: text } as const;

@@ -23,10 +23,10 @@ const LOST_REMEDY =
   "backup (deno task kv restore); never put old copies of data directories back";
 
 interface ClusterHealthDeps extends NodeDeps {
-  readonly memberWatch: Liveness;
+  readonly liveness: Liveness;
   readonly survey: LeaderDiscovery;
   readonly linkCosts: LinkCosts;
-  readonly memoryNews: MemoryPressureTracker;
+  readonly memoryUpdates: MemoryPressureTracker;
   /** Time after which an unreachable node is considered dead and its replicas are replaced. */
   readonly deadAfterMs: number;
 }
@@ -62,15 +62,15 @@ export class ClusterHealth {
   }
 
   #watchMembers(nowMs: number): void {
-    const { topology, nodeId: own, memberWatch } = this.#deps;
+    const { topology, nodeId: own, liveness } = this.#deps;
     for (const { nodeId } of topology.map.members) {
-      if (nodeId === own || memberWatch.isReachable(nodeId)) this.#downSinceMs.delete(nodeId);
+      if (nodeId === own || liveness.isReachable(nodeId)) this.#downSinceMs.delete(nodeId);
       else if (!this.#downSinceMs.has(nodeId)) this.#downSinceMs.set(nodeId, nowMs);
     }
   }
 
   status(): ClusterStatus {
-    const { clock, hosting, topology, memberWatch, memoryNews, survey, deadAfterMs } = this.#deps;
+    const { clock, hosting, topology, liveness, memoryUpdates, survey, deadAfterMs } = this.#deps;
     // A node has no peer connections until its replicas are loaded, so every member would seem
     // down.
     if (!hosting.isLoaded) return ALL_HEALTHY;
@@ -83,10 +83,10 @@ export class ClusterHealth {
     return {
       down: new Set(this.#downSinceMs.keys()),
       dead: new Set(dead),
-      full: new Set(members.filter((nodeId) => memberWatch.isFull(nodeId))),
+      full: new Set(members.filter((nodeId) => liveness.isFull(nodeId))),
       slow: new Set(members.filter((nodeId) => survey.isSlow(nodeId))),
       linkCosts: this.#deps.linkCosts.lasting(),
-      memoryFull: new Set(members.filter((nodeId) => memoryNews.isFull(nodeId))),
+      memoryFull: new Set(members.filter((nodeId) => memoryUpdates.isFull(nodeId))),
       damaged: this.#damaged,
     };
   }

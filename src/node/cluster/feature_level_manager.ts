@@ -14,10 +14,10 @@ import type { Failure, LevelView } from "../api_types.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
 /** Interval between checks of the members' levels. */
-const LOOK_INTERVAL_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 const PROPOSAL_TIMEOUT_MS = 5000;
 
-interface LevelKeeperDeps extends NodeDeps {
+interface FeatureLevelManagerDeps extends NodeDeps {
   /** The highest level that this node supports. */
   readonly newest: number;
   /** Delay between the last upgrade and the automatic raise. Infinity disables it. */
@@ -32,13 +32,13 @@ interface Known {
 }
 
 export class FeatureLevelManager {
-  readonly #deps: LevelKeeperDeps;
+  readonly #deps: FeatureLevelManagerDeps;
   /** The level that each member was last seen to support. Unreachable members keep their entry. */
   readonly #known = new Map<NodeId, Known>();
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
   #proposing = false;
 
-  constructor(deps: LevelKeeperDeps) {
+  constructor(deps: FeatureLevelManagerDeps) {
     this.#deps = deps;
   }
 
@@ -49,8 +49,8 @@ export class FeatureLevelManager {
   tick(): void {
     const { clock, raiseAfterMs, topology } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (nowMs < this.#nextLookMs || topology.map.level >= this.#deps.newest) return;
-    this.#nextLookMs = nowMs + LOOK_INTERVAL_MS;
+    if (nowMs < this.#nextCheckMs || topology.map.level >= this.#deps.newest) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     this.#recordLevels(nowMs);
     const level = this.#common();
     if (level === undefined || level <= topology.map.level || this.#proposing) return;

@@ -24,7 +24,7 @@ interface HandoverDeps extends NodeDeps {
   readonly wal: Pick<Wal, "diskSlow">;
   readonly survey: LeaderDiscovery;
   readonly linkCosts: LinkCosts;
-  readonly memberWatch: Liveness;
+  readonly liveness: Liveness;
 }
 
 /** A node's impairments as a leader, the most serious first. Lower values are better. */
@@ -59,28 +59,29 @@ export class LeaderHandover {
     );
     if (better.size === 0) return;
     const hasStarted = transferLeaderships(hosting, (partition, replicaId) => {
-      const heir = topology.nodeOf(partition, replicaId);
-      return heir !== undefined && better.has(heir) && this.#canWin(heir, partition);
+      const transferee = topology.nodeOf(partition, replicaId);
+      return transferee !== undefined && better.has(transferee) &&
+        this.#canWin(transferee, partition);
     });
     if (hasStarted) this.#nextMs = nowMs + RETRY_MS;
   }
 
   /** Ranks a member. `planLeaders` must not undo a transfer to a better rank. */
   #rank(nodeId: NodeId): Rank {
-    const { linkCosts, memberWatch, survey, topology } = this.#deps;
+    const { linkCosts, liveness, survey, topology } = this.#deps;
     // An older version does not announce its links, so they count as no better than this node's.
     const { unusable, relayed } = linkCosts.of(nodeId) ?? linkCosts.of(this.#deps.nodeId)!;
     const isUnwanted = survey.isSlow(nodeId) || topology.member(nodeId)?.state !== "active";
-    return [survey.isStalled(nodeId), memberWatch.isFull(nodeId), unusable, isUnwanted, relayed]
+    return [survey.isStalled(nodeId), liveness.isFull(nodeId), unusable, isUnwanted, relayed]
       .map(Number);
   }
 
-  /** Returns whether a majority of the partition's voters can give `heir` their votes. */
-  #canWin(heir: NodeId, partition: PartitionId): boolean {
+  /** Returns whether a majority of the partition's voters can give `transferee` their votes. */
+  #canWin(transferee: NodeId, partition: PartitionId): boolean {
     const { linkCosts, survey, topology } = this.#deps;
     const { replicas } = topology.map.partitions[partition];
     const voting = replicas.filter(({ nodeId }) =>
-      linkCosts.reaches(heir, nodeId) && !survey.isStalled(nodeId)
+      linkCosts.reaches(transferee, nodeId) && !survey.isStalled(nodeId)
     );
     return 2 * voting.length > replicas.length;
   }

@@ -10,7 +10,7 @@ import type { ReplicaManager } from "../hosting/replica_manager.ts";
 /** Maximum time that a stopping node waits for its leadership transfers. */
 const HANDOVER_MS_MAX = 1000;
 /** Interval between checks of the remaining leaderships while no leader changes. */
-const LOOK_INTERVAL_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 
 /**
  * Starts a leadership transfer for every group that this node leads. The target is the live voter
@@ -24,9 +24,12 @@ export function transferLeaderships(
   for (const hosted of hosting.all()) {
     if (hosted.kind === "damaged" || !hosted.replica.isLeader) continue;
     const { partition } = hosted;
-    const heir = bestTransferee(hosted.replica.core, (replicaId) => mayLead(partition, replicaId));
-    if (heir === undefined) continue;
-    hosted.replica.transferLeadership(heir);
+    const transferee = bestTransferee(
+      hosted.replica.core,
+      (replicaId) => mayLead(partition, replicaId),
+    );
+    if (transferee === undefined) continue;
+    hosted.replica.transferLeadership(transferee);
     led = true;
   }
   return led;
@@ -46,7 +49,7 @@ export async function handOver(
   const isBusy = () => hasStarted && leadsForOthers(hosting) || isCoordinating();
   const deadlineMs = clock.monotonicMs() + HANDOVER_MS_MAX;
   while (clock.monotonicMs() < deadlineMs && isBusy()) {
-    await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + LOOK_INTERVAL_MS));
+    await leaders.nextChange(Math.min(deadlineMs, clock.monotonicMs() + CHECK_INTERVAL_MS));
   }
 }
 

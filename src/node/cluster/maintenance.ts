@@ -28,8 +28,8 @@ const SNAPSHOT_COST_BYTES = 1024 * 1024;
  */
 const EARLY_SNAPSHOTS_SHARE = 1 / 8;
 /**
- * Log between two checkpoints of a partition, as a fraction of the checkpoint's size. A higher value
- * writes fewer checkpoints, but a restart has more to replay.
+ * Log between two checkpoints of a partition, as a fraction of the checkpoint's size. A higher
+ * value writes fewer checkpoints, but a restart has more to replay.
  */
 const LOG_PER_CHECKPOINT_SHARE = 3 / 4;
 /** Interval between attempts to transfer leadership while the disk is full. */
@@ -37,7 +37,7 @@ const DISK_HANDOVER_INTERVAL_MS = 2000;
 
 interface HousekeepingDeps extends NodeDeps {
   readonly wal: Wal;
-  readonly memberWatch: Liveness;
+  readonly liveness: Liveness;
   readonly health: ClusterHealth;
 }
 
@@ -124,8 +124,8 @@ export class Maintenance {
 
   /**
    * Triggers checkpoints while a restart would replay too much, starting with those that save the
-   * most replay per byte written. This staggers the partitions, so the log to replay stays near half
-   * of the log between two rounds of checkpoints.
+   * most replay per byte written. This staggers the partitions, so the log to replay stays near
+   * half of the log between two rounds of checkpoints.
    */
   #limitReplay(): void {
     if (this.#deps.wal.sizeBytes < LOG_SIZE_BYTES_MAX / 2) return;
@@ -167,12 +167,12 @@ export class Maintenance {
     const nowMs = this.#deps.clock.monotonicMs();
     if (nowMs < this.#nextHandoverMs) return;
     this.#nextHandoverMs = nowMs + DISK_HANDOVER_INTERVAL_MS;
-    const { topology, hosting, memberWatch } = this.#deps;
+    const { topology, hosting, liveness } = this.#deps;
     // A node that is also full would transfer it straight back, and every transfer pauses the
     // group's writes.
     transferLeaderships(hosting, (partition, replicaId) => {
       const nodeId = topology.nodeOf(partition, replicaId);
-      return nodeId !== undefined && !memberWatch.isFull(nodeId);
+      return nodeId !== undefined && !liveness.isFull(nodeId);
     });
   }
 }

@@ -46,8 +46,8 @@ function isRejected(result: MetaResult | Failure): result is Exclude<MetaResult,
 }
 
 /**
- * Calls `join` if the seed's map is at a level that has read replicas. An older seed would ignore the
- * role, and admit the node as a voter.
+ * Calls `join` if the seed's map is at a level that has read replicas. An older seed would ignore
+ * the role, and admit the node as a voter.
  */
 async function joinAsReadReplica(
   mapResponse: ControlResponse | undefined,
@@ -86,7 +86,7 @@ export class Membership {
   }
 
   async #response(question: ControlRequest): Promise<ControlResponse> {
-    const { nodeId, clusterId, genesis, bootNonce } = this.#deps.keeper.record;
+    const { nodeId, clusterId, genesis, bootNonce } = this.#deps.metadata.record;
     switch (question.ask) {
       case "identity":
         return {
@@ -94,7 +94,7 @@ export class Membership {
           identity: { nodeId, details: this.#deps.details, clusterId, genesis, bootNonce },
         };
       case "genesis": {
-        const reason = await adoptGenesis(this.#deps.keeper, question.genesis);
+        const reason = await adoptGenesis(this.#deps.metadata, question.genesis);
         return reason === undefined ? { ok: true } : { ok: false, reason };
       }
       case "map":
@@ -112,7 +112,7 @@ export class Membership {
 
   #mapResponse(): ControlResponse {
     const { topology } = this.#deps;
-    const { clusterId } = this.#deps.keeper.record;
+    const { clusterId } = this.#deps.metadata.record;
     if (topology.epoch === 0) {
       return { ok: false, reason: "this node does not have the cluster map yet" };
     }
@@ -121,7 +121,7 @@ export class Membership {
 
   async #admit(question: JoinQuestion): Promise<ControlResponse> {
     const { nodeId, details } = question;
-    if (this.#deps.keeper.record.clusterId === "") {
+    if (this.#deps.metadata.record.clusterId === "") {
       return { ok: false, reason: "the seed node does not belong to a cluster" };
     }
     const command: MetaCommand = { kind: "addMember", nodeId, details };
@@ -142,7 +142,7 @@ export class Membership {
    */
   async #retireLost(question: JoinQuestion): Promise<string | undefined> {
     const { nodeId, details } = question;
-    const { keeper, leaders, log, metaProposals, planner, topology, transport } = this.#deps;
+    const { metadata, leaders, log, metaProposals, planner, topology, transport } = this.#deps;
     const old = topology.map.members.find((member) =>
       member.nodeId !== nodeId && member.name === details.name
     );
@@ -151,7 +151,7 @@ export class Membership {
     if (old.peer !== details.peer && !planner.isLost(old.nodeId)) {
       const leader = leaders.metaLeader();
       const peer = leader === undefined ? undefined : topology.member(leader)?.peer;
-      if (peer !== undefined && leader !== keeper.record.nodeId && !question.passedOn) {
+      if (peer !== undefined && leader !== metadata.record.nodeId && !question.passedOn) {
         await sendControlRequest(transport, peer, { ...question, passedOn: true });
       }
       return `the name ${old.name} belongs to a member at ${old.peer} until that member is declared dead`;
@@ -166,7 +166,7 @@ export class Membership {
   }
 
   async #adopt(clusterId: string, map: string): Promise<ControlResponse> {
-    const record = this.#deps.keeper.record;
+    const record = this.#deps.metadata.record;
     if (record.clusterId !== "" && record.clusterId !== clusterId) {
       return { ok: false, reason: `this node belongs to cluster ${record.clusterId}` };
     }
@@ -174,7 +174,7 @@ export class Membership {
     if (decoded.clusterId !== clusterId) {
       return { ok: false, reason: "the map belongs to a different cluster" };
     }
-    if (record.clusterId === "") await this.#deps.keeper.save({ ...record, clusterId });
+    if (record.clusterId === "") await this.#deps.metadata.save({ ...record, clusterId });
     this.#deps.topology.offer(decoded);
     return { ok: true };
   }
@@ -184,13 +184,14 @@ export class Membership {
     return findDuplicateProcess(this.#deps, seeds);
   }
 
-  // ---------------------------------------------------------------------------------------- joining
+  // ----------------------------------------------------------------------------------------
+  // joining
 
   /** Sends join requests to the seeds in turn until one of them admits this node. */
   async join(seeds: readonly Address[]): Promise<void> {
     let lastReason = "";
     for (let i = 0; !this.#deps.stopping.aborted; i++) {
-      const { nodeId, clusterId } = this.#deps.keeper.record;
+      const { nodeId, clusterId } = this.#deps.metadata.record;
       if (clusterId !== "") return;
       const seed = seeds[i % seeds.length];
       let why: ControlFailure | undefined;
@@ -228,10 +229,10 @@ export class Membership {
    * through Raft.
    */
   async newerMapExists(epoch: LogIndex, from: NodeId): Promise<void> {
-    const { topology, keeper } = this.#deps;
+    const { topology, metadata } = this.#deps;
     const address = topology.member(from)?.peer;
     if (this.#fetching || this.#followsMap() || epoch <= topology.epoch) return;
-    if (address === undefined || keeper.record.clusterId === "") return;
+    if (address === undefined || metadata.record.clusterId === "") return;
     this.#fetching = true;
     await this.#fetchMap(address);
     this.#fetching = false;
@@ -239,7 +240,7 @@ export class Membership {
 
   async #fetchMap(address: Address): Promise<void> {
     const response = await sendControlRequest(this.#deps.transport, address, { ask: "map" });
-    const ours = response?.clusterId === this.#deps.keeper.record.clusterId;
+    const ours = response?.clusterId === this.#deps.metadata.record.clusterId;
     if (response?.ok && ours && response.map !== undefined) {
       this.#deps.topology.offer(decodeMap(utf8Bytes(response.map)));
     }
@@ -255,9 +256,9 @@ export class Membership {
     for (let i = 0; !this.#deps.stopping.aborted; i++) {
       leaderless = hearsMetaLeader(this.#deps) ? 0 : leaderless + 1;
       const follows = this.#followsMap() && leaderless < ISOLATED_CHECKS;
-      if (!follows && this.#deps.keeper.record.clusterId !== "") {
+      if (!follows && this.#deps.metadata.record.clusterId !== "") {
         const { topology } = this.#deps;
-        const own = this.#deps.keeper.record.nodeId;
+        const own = this.#deps.metadata.record.nodeId;
         const known = topology.map.members.filter((member) => member.nodeId !== own)
           .map((member) => member.peer);
         // The seeds are included because every member's address may have changed.
@@ -273,9 +274,9 @@ export class Membership {
    * keeps omitting it. Otherwise it never resolves. Call at startup.
    */
   async wasRemoved(): Promise<void> {
-    const { clock, keeper, stopping, topology } = this.#deps;
-    const isOut = () => topology.isKnown && topology.member(keeper.record.nodeId) === undefined;
-    for (let looks = 0; looks < REMOVED_CHECKS; looks = isOut() ? looks + 1 : 0) {
+    const { clock, metadata, stopping, topology } = this.#deps;
+    const isOut = () => topology.isKnown && topology.member(metadata.record.nodeId) === undefined;
+    for (let checks = 0; checks < REMOVED_CHECKS; checks = isOut() ? checks + 1 : 0) {
       await pause(clock, MAP_FETCH_INTERVAL_MS);
       // The node is a member. If it is removed later, it keeps running and reports that to clients.
       if (stopping.aborted || topology.isKnown && !isOut() && hearsMetaLeader(this.#deps)) {

@@ -13,7 +13,10 @@ import { encodeMemoryRequest } from "../peer_codec.ts";
 import type { MemoryGuard } from "../hosting/memory_guard.ts";
 import type { NodeDeps } from "../routing/node_deps.ts";
 
-/** A member's memory pressure. Below `Level.HistoryTrimAndReplicaCount`, only `None` and `Full` are sent. */
+/**
+ * A member's memory pressure. Below `Level.HistoryTrimAndReplicaCount`, only `None` and `Full` are
+ * sent.
+ */
 export const enum MemoryPressure {
   None = 0,
   Full = 1,

@@ -59,15 +59,15 @@ export class NodeMetadataStore {
   ): Promise<NodeMetadataStore> {
     const bytes = nodeRecords.get(NODE_RECORD_KIND);
     const known = bytes === undefined ? undefined : decode(bytes);
-    const keeper = new NodeMetadataStore(wal, {
+    const metadata = new NodeMetadataStore(wal, {
       clusterId: "",
       ...known,
       nodeId: wal.nodeId,
       boots: (known?.boots ?? 0) + 1,
       bootNonce: Math.max((known?.bootNonce ?? 0) + 1, Math.floor(wallMs) + losses * LOSS_LEAP_MS),
     });
-    await keeper.save(keeper.#record);
-    return keeper;
+    await metadata.save(metadata.#record);
+    return metadata;
   }
 
   get record(): NodeMetadata {

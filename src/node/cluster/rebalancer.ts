@@ -149,7 +149,7 @@ export class Rebalancer {
     }
     const { steps, blocked } = plan;
     for (const { partition, reason } of blocked) {
-      const isKnown = this.#lastPlan?.blocked.some((one) => one.partition === partition);
+      const isKnown = this.#lastPlan?.blocked.some((blocked) => blocked.partition === partition);
       const fields = { event: "move.blocked", partition, reason } as const;
       if (!isKnown) log.log("warn", "a required move is blocked", fields);
     }

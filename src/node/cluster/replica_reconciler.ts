@@ -55,7 +55,7 @@ export class ReplicaReconciler {
   readonly #recording = new Set<PartitionId>();
   /** The last two samples of the commit index of each group that is still being reconciled. */
   readonly #commits = new Map<PartitionId, CommitSample>();
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
   /** The reason why each blocked move is waiting. */
   readonly #waitReasons = new Map<PartitionId, string>();
 
@@ -74,8 +74,8 @@ export class ReplicaReconciler {
   /** Runs a reconciliation pass when one is due. Call on every tick. */
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    if (nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + GROUP_INTERVAL_MS;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + GROUP_INTERVAL_MS;
     for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "damaged" && hosted.replica.isLeader) {
         this.#reconcile(hosted.replica as Replica, nowMs);

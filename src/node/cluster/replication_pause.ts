@@ -1,6 +1,6 @@
-// Backpressure on a read replica. A full voter makes its leaders reject writes, which a read replica
-// must never do (invariant: read-replicas-never-count). It stops following its data partitions
-// instead, and catches up from the log or a snapshot once it has room.
+// Backpressure on a read replica. A full voter makes its leaders reject writes, which a read
+// replica must never do (invariant: read-replicas-never-count). It stops following its data
+// partitions instead, and catches up from the log or a snapshot once it has room.
 //
 // A paused replica would never see the deletions that make room. One partition at a time therefore
 // keeps following, as long as its leader has less data than the local replica.

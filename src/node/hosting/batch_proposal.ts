@@ -12,7 +12,7 @@ import type { BatchResponse, Failure, WriteResponse } from "../api_types.ts";
 /** A run of consecutive writes that completed together. */
 interface Ended {
   readonly end: number;
-  readonly answerAt: (place: number) => WriteResponse | Failure;
+  readonly responseAt: (position: number) => WriteResponse | Failure;
 }
 
 export interface ChangesDeps {
@@ -24,7 +24,7 @@ export interface ChangesDeps {
   readonly deadlineMs: number;
   readonly store: Store;
   /** Called once, with a failure if all writes failed. */
-  settle(answer: BatchResponse | Failure): void;
+  done(response: BatchResponse | Failure): void;
 }
 
 export class BatchProposal implements Changes<Applied | undefined>, BatchResponse {
@@ -62,13 +62,13 @@ export class BatchProposal implements Changes<Applied | undefined>, BatchRespons
     first: number,
     count: number,
     results: SharedResults<Applied | undefined>,
-    place: number,
+    position: number,
     _index: LogIndex,
   ): void {
     const { partition } = this.#deps;
     const { timeMs } = this.#deps.store;
     this.#end(first, count, (at) => {
-      const applied = results.at(place + at - first);
+      const applied = results.at(position + at - first);
       if (applied?.result.kind === "busy") return busy(applied.result.keys);
       if (applied !== undefined) return { ok: true, partition, applied, timeMs };
       return failure("internal", "unknown", "the entry was applied without a result");
@@ -90,17 +90,17 @@ export class BatchProposal implements Changes<Applied | undefined>, BatchRespons
     return this.#failedCount === this.count ? this.#failure! : this;
   }
 
-  #end(first: number, count: number, responseAt: Ended["answerAt"]): void {
+  #end(first: number, count: number, responseAt: Ended["responseAt"]): void {
     const end = first + count;
-    const behind = this.#ended.findIndex((one) => one.end > end);
-    this.#ended.splice(behind < 0 ? this.#ended.length : behind, 0, { end, answerAt: responseAt });
+    const behind = this.#ended.findIndex((part) => part.end > end);
+    this.#ended.splice(behind < 0 ? this.#ended.length : behind, 0, { end, responseAt });
     this.#left -= count;
-    if (this.#left === 0) this.#deps.settle(this.#response);
+    if (this.#left === 0) this.#deps.done(this.#response);
   }
 
-  at(place: number): WriteResponse | Failure {
+  at(position: number): WriteResponse | Failure {
     let part = 0;
-    while (place >= this.#ended[part].end) part++;
-    return this.#ended[part].answerAt(place);
+    while (position >= this.#ended[part].end) part++;
+    return this.#ended[part].responseAt(position);
   }
 }

@@ -76,7 +76,9 @@ function expires({ ttlMs, expiry }: Extract<TxnOperation, { kind: "put" }>): boo
 /** Returns whether a transaction deletes a key that exists, as a move to another key does. */
 function isMove({ then, else: otherwise }: TxnCommand, store: DrainedStore): boolean {
   return !otherwise.some(storesValue) &&
-    then.some((one) => one.kind === "delete" && store.metadata(one.key) !== undefined);
+    then.some((operation) =>
+      operation.kind === "delete" && store.metadata(operation.key) !== undefined
+    );
 }
 
 /**

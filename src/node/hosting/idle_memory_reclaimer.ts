@@ -6,7 +6,7 @@ import type { PartitionId } from "../../base/ids.ts";
 import { IDLE_COMPACTION_STEP_BYTES, MEMORY_UNUSED_BYTES_MIN } from "../../base/limits.ts";
 import type { Clock, Process } from "../../platform/ports.ts";
 
-const LOOK_INTERVAL_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /**
  * Time for which all groups must have been quiesced. By then V8 has collected the workload's
  * garbage.
@@ -25,7 +25,7 @@ interface MemoryRestDeps {
 
 export class IdleMemoryReclaimer {
   readonly #deps: MemoryRestDeps;
-  #lookedMs = -Infinity;
+  #checkedMs = -Infinity;
   #restsSinceMs: number | undefined;
   /**
    * The runtime's own memory, estimated as the smallest resident size seen beyond objects and
@@ -44,8 +44,8 @@ export class IdleMemoryReclaimer {
   tick(): void {
     const { clock, process, hosting } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (process.trimMemory === undefined || nowMs - this.#lookedMs < LOOK_INTERVAL_MS) return;
-    this.#lookedMs = nowMs;
+    if (process.trimMemory === undefined || nowMs - this.#checkedMs < CHECK_INTERVAL_MS) return;
+    this.#checkedMs = nowMs;
     const otherBytes = (process.memoryBytes?.() ?? 0) - (process.allocatedBytes?.() ?? 0);
     // Memory that survives a trim is in use, so it becomes the new baseline and is not trimmed
     // again.

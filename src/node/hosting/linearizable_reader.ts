@@ -46,20 +46,20 @@ export class LinearizableReader {
    * that is false. It also waits for cold values. Any later applied state can serve the read, so it
    * needs no second ReadIndex.
    */
-  serve<Answer extends { readonly ok: true }>(
+  serve<Result extends { readonly ok: true }>(
     deadlineMs: number,
-    response: () => Answer | Failure,
-    settle: (answer: Answer | Failure) => void,
+    response: () => Result | Failure,
+    done: (response: Result | Failure) => void,
     vote?: ReadVote,
     waitsFor: readonly Key[] | false = NO_KEYS,
   ): void {
     const onOutcome = (outcome: ReadOutcome) => {
-      if (outcome !== "ready") return settle(readFailure(outcome));
+      if (outcome !== "ready") return done(readFailure(outcome));
       if (!this.#store.hasColdValues) {
         const first = response();
-        if (!waitsFor || !isLockConflict(first)) return settle(first);
+        if (!waitsFor || !isLockConflict(first)) return done(first);
       }
-      this.#readWhenAvailable(deadlineMs, response, settle, waitsFor);
+      this.#readWhenAvailable(deadlineMs, response, done, waitsFor);
     };
     if (vote === undefined) this.#replica.read(deadlineMs, onOutcome);
     else this.#replica.readWithVote(vote, deadlineMs, onOutcome);
@@ -70,18 +70,18 @@ export class LinearizableReader {
    * keeps its values while it waits for a lock. Otherwise a busy key would be locked again after
    * every fetch.
    */
-  #readWhenAvailable<Answer extends { readonly ok: true }>(
+  #readWhenAvailable<Result extends { readonly ok: true }>(
     deadlineMs: number,
-    response: () => Answer | Failure,
-    settle: (answer: Answer | Failure) => void,
+    response: () => Result | Failure,
+    done: (response: Result | Failure) => void,
     waitsFor: readonly Key[] | false,
   ): void {
     const confirmedIndex = this.#partition.appliedIndex;
     const read = () => this.#hasApplied(confirmedIndex) ? response() : NOT_LEADER;
     const scope = this.#values.createScope();
-    const finish = (answer: Answer | Failure): undefined => {
+    const finish = (response: Result | Failure): undefined => {
       scope.release();
-      settle(answer);
+      done(response);
     };
     /** Returns the lock conflict that prevents the read, unless it finishes or starts a fetch. */
     const attempt = (): Failure | undefined => {
@@ -89,7 +89,7 @@ export class LinearizableReader {
       if (found instanceof Promise) return void found.then(conclude);
       return isLockConflict(found) ? found : finish(found);
     };
-    const conclude = (found: Answer | Failure): void => {
+    const conclude = (found: Result | Failure): void => {
       if (!waitsFor || !isLockConflict(found)) return finish(found);
       if (!this.#replica.isLeader) return finish(NOT_LEADER);
       this.#queue.waitForLocks(found, {

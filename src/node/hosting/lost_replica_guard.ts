@@ -55,18 +55,18 @@ export class LostReplicaGuard {
    * assigns no replica of a partition to this node, or the one that is present, every later replica
    * of that partition is new.
    *
-   * @param wanted the replicas that the map assigns to this node
+   * @param assigned the replicas that the map assigns to this node
    * @param present the replicas on this node
    */
   learnFrom(
     map: ClusterMap,
-    wanted: ReadonlyMap<PartitionId, ReplicaId>,
+    assigned: ReadonlyMap<PartitionId, ReplicaId>,
     present: ReadonlyMap<PartitionId, { readonly replicaId: ReplicaId }>,
   ): void {
     if (this.#isKnown || this.#newestEpoch === undefined || map.epoch < this.#newestEpoch) return;
     this.#isKnown = true;
     for (const { partition } of map.partitions) {
-      const replicaId = wanted.get(partition);
+      const replicaId = assigned.get(partition);
       if (replicaId === undefined || replicaId === present.get(partition)?.replicaId) {
         this.#accounted.add(partition);
       }
@@ -78,7 +78,7 @@ export class LostReplicaGuard {
    *
    * @param partitions the partitions that the map assigns to this node
    */
-  settles(partitions: Iterable<PartitionId>): boolean {
+  callbacks(partitions: Iterable<PartitionId>): boolean {
     if (this.#isSettled || !this.#isKnown) return false;
     for (const partition of partitions) if (!this.isNew(partition)) return false;
     this.#isSettled = true;

@@ -31,9 +31,9 @@ import type { Tiering } from "./tiering/tiering.ts";
 import { classifyWrite, type DrainedStore } from "./draining.ts";
 
 /** Interval between measurements, unless a large volume of writes triggers one earlier. */
-const LOOK_INTERVAL_TICKS = 5;
+const CHECK_INTERVAL_TICKS = 5;
 /** Fraction of the limit that may be written before another measurement is forced. */
-const LOOK_SHARE = 1 / 64;
+const CHECK_SHARE = 1 / 64;
 /**
  * Bounds of the interval between forced garbage collections, each of which pauses the node for
  * several milliseconds. The interval doubles after each collection, and returns to the minimum when
@@ -157,7 +157,7 @@ export class MemoryGuard {
 
   /** Measures memory and compacts records when that is due. Call once per tick. */
   tick(): void {
-    const isDue = ++this.#ticks % LOOK_INTERVAL_TICKS === 0;
+    const isDue = ++this.#ticks % CHECK_INTERVAL_TICKS === 0;
     // A follower's writes bypass `checkAdmission`, so measure on every tick while memory is short.
     if (isDue || this.#fill >= MEMORY_SHORT_SHARE) this.measure();
     if (!isDue || this.#fill < MEMORY_SHORT_SHARE) return;
@@ -171,7 +171,7 @@ export class MemoryGuard {
    */
   checkAdmission(partition: PartitionId, envelope: Uint8Array): Failure | undefined {
     this.#offeredBytes += envelope.length;
-    if (this.#offeredBytes > this.#maxBytes * LOOK_SHARE) this.measure();
+    if (this.#offeredBytes > this.#maxBytes * CHECK_SHARE) this.measure();
     const cause = this.#findCause(partition);
     if (cause === undefined) return undefined;
     if (this.#admits(partition, envelope)) {
@@ -195,9 +195,9 @@ export class MemoryGuard {
       : undefined;
   }
 
-  #findStore(wanted: PartitionId): GuardedStore | undefined {
+  #findStore(partitionId: PartitionId): GuardedStore | undefined {
     for (const [partition, store] of this.#deps.hosting.stores()) {
-      if (partition === wanted) return store;
+      if (partition === partitionId) return store;
     }
     return undefined;
   }
@@ -216,10 +216,10 @@ export class MemoryGuard {
     if (effect === "shrinks" && !store.copiesColdValue?.(command)) return true;
     let usedBytes = 0;
     let totalBytes = 0;
-    for (const [one, { dataBytes, coldBytes }] of this.#deps.hosting.stores()) {
+    for (const [partition, { dataBytes, coldBytes }] of this.#deps.hosting.stores()) {
       const hotBytes = dataBytes - coldBytes;
       totalBytes += hotBytes;
-      usedBytes += hotBytes - (this.#reserveStartBytes.get(one) ?? hotBytes);
+      usedBytes += hotBytes - (this.#reserveStartBytes.get(partition) ?? hotBytes);
     }
     const reserveBytes = Math.min(this.#maxBytes * MEMORY_RESERVE_SHARE, MEMORY_RESERVE_BYTES_MAX);
     // A restart begins a new reserve, so the data's total size has a bound too.

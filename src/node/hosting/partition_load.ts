@@ -56,7 +56,9 @@ export class PartitionLoad {
     for (const record of records) this.#readBytes += recordSizeBytes(record);
   }
 
-  /** Counts a write that has no operation of its own in the log, because a later one replaced it. */
+  /**
+   * Counts a write that has no operation of its own in the log, because a later one replaced it.
+   */
   countMergedWrite(key: Key): void {
     this.#writes++;
     this.sampler?.add(key, true);

@@ -12,10 +12,10 @@
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import {
-  MOMENTS_PER_TOKEN_MAX,
   PINNED_FILE_BYTES_MAX,
   PINNED_VIEWS_MAX,
   PINNED_VIEWS_RETAINED_BYTES_MAX,
+  SNAPSHOTS_PER_TOKEN_MAX,
 } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import { Store, type StoreState } from "../../store/mod.ts";
@@ -72,53 +72,57 @@ export class PinnedViews {
     return [...this.#snapshots.values()].filter(({ isPinned }) => isPinned).map(({ name }) => name);
   }
 
-  /** Takes a view of `source`. Returns false if the node or the owner has too many pinned snapshots. */
+  /**
+   * Takes a view of `source`. Returns false if the node or the owner has too many pinned snapshots.
+   */
   keep(
-    moment: string,
+    snapshotId: string,
     partition: PartitionId,
     source: Store,
     { appliedIndex, timeMs }: Omit<PinnedView, "store">,
   ): boolean {
-    this.drop(moment, partition); // A repeated request replaces the view.
-    const snapshot = this.#snapshots.get(moment) ?? this.#admit(moment);
+    this.drop(snapshotId, partition); // A repeated request replaces the view.
+    const snapshot = this.#snapshots.get(snapshotId) ?? this.#admit(snapshotId);
     if (snapshot === undefined) return false;
     const state = source.freeze();
     const store = new Store(state);
     store.documentSizeBytesMax = source.documentSizeBytesMax;
     // A transaction may read a partition for the first time at any point.
     const keptMs = snapshot.holders === undefined ? UNREAD_MS_MAX : IDLE_MS_MAX;
-    const timer = this.#clock.setTimer(keptMs, () => this.drop(moment, partition));
+    const timer = this.#clock.setTimer(keptMs, () => this.drop(snapshotId, partition));
     snapshot.views.set(partition, { store, appliedIndex, timeMs, state, timer, isProven: false });
     if (!this.#isWatched) this.#watchMemory();
     return true;
   }
 
-  /** Makes a view readable. A leader whose response was lost has an unproven view of another index. */
-  prove(moment: string, partition: PartitionId): void {
-    const view = this.#snapshots.get(moment)?.views.get(partition);
+  /**
+   * Makes a view readable. A leader whose response was lost has an unproven view of another index.
+   */
+  prove(snapshotId: string, partition: PartitionId): void {
+    const view = this.#snapshots.get(snapshotId)?.views.get(partition);
     if (view !== undefined) view.isProven = true;
   }
 
   /** Returns a view and restarts its idle timer, or returns undefined if the view is gone. */
-  get(moment: string, partition: PartitionId): PinnedView | undefined {
-    const snapshot = this.#snapshots.get(moment);
-    const kept = snapshot?.views.get(partition);
-    if (!kept?.isProven) return undefined;
+  get(snapshotId: string, partition: PartitionId): PinnedView | undefined {
+    const snapshot = this.#snapshots.get(snapshotId);
+    const entry = snapshot?.views.get(partition);
+    if (!entry?.isProven) return undefined;
     snapshot!.lastRead = ++this.#reads;
     snapshot!.idleMs = 0;
     if (snapshot!.holders !== undefined) snapshot!.isPinned = true;
-    kept.timer.cancel();
-    kept.timer = this.#clock.setTimer(IDLE_MS_MAX, () => this.drop(moment, partition));
-    return kept;
+    entry.timer.cancel();
+    entry.timer = this.#clock.setTimer(IDLE_MS_MAX, () => this.drop(snapshotId, partition));
+    return entry;
   }
 
   /**
    * Unpins the snapshot of a scan, so that a new snapshot may evict it, or gives up one holder's
    * share of a snapshot. Ignores an unknown name.
    */
-  release(moment: string): void {
-    const isForAll = moment.endsWith(ALL_HOLDERS);
-    const snapshot = this.#snapshots.get(isForAll ? moment.slice(0, -1) : moment);
+  release(snapshotId: string): void {
+    const isForAll = snapshotId.endsWith(ALL_HOLDERS);
+    const snapshot = this.#snapshots.get(isForAll ? snapshotId.slice(0, -1) : snapshotId);
     if (snapshot === undefined) return;
     if (snapshot.holders === undefined) snapshot.isPinned = false;
     else if (--snapshot.holders === 0 || isForAll) this.#dropAll(snapshot);
@@ -129,24 +133,26 @@ export class PinnedViews {
   }
 
   /** Frees a view immediately. */
-  drop(moment: string, partition: PartitionId): void {
-    const views = this.#snapshots.get(moment)?.views;
+  drop(snapshotId: string, partition: PartitionId): void {
+    const views = this.#snapshots.get(snapshotId)?.views;
     const view = views?.get(partition);
     if (views === undefined || view === undefined) return;
     view.timer.cancel();
     view.state.records.release();
     views.delete(partition);
-    if (views.size === 0) this.#snapshots.delete(moment);
+    if (views.size === 0) this.#snapshots.delete(snapshotId);
   }
 
-  /** Adds a pinned snapshot. An owner at its own limit can evict only its own released snapshots. */
+  /**
+   * Adds a pinned snapshot. An owner at its own limit can evict only its own released snapshots.
+   */
   #admit(name: string): Snapshot | undefined {
     const owner = parseCutOwner(name);
     const holders = parseCutHolders(name);
     const all = [...this.#snapshots.values()]
       .filter((other) => (other.holders === undefined) === (holders === undefined));
     const own = all.filter((snapshot) => snapshot.owner === owner);
-    const isOwnerFull = owner !== undefined && own.length >= MOMENTS_PER_TOKEN_MAX;
+    const isOwnerFull = owner !== undefined && own.length >= SNAPSHOTS_PER_TOKEN_MAX;
     if (isOwnerFull || all.length >= PINNED_VIEWS_MAX) {
       const victim = findEvictable(own) ?? (isOwnerFull ? undefined : findEvictable(all));
       if (victim === undefined) return undefined;

@@ -27,7 +27,7 @@ interface ProposerDeps {
   readonly replica: Replica<Applied>;
   readonly store: Store;
   readonly time: PartitionTime;
-  readonly standstill: Pick<WriteBarrier, "isActive">;
+  readonly barrier: Pick<WriteBarrier, "isActive">;
 }
 
 export class Proposer {
@@ -44,14 +44,14 @@ export class Proposer {
 
   /** `levelAllowed` returns the feature level that all members support. */
   constructor(
-    { clock, replica, store, time, standstill }: ProposerDeps,
+    { clock, replica, store, time, barrier }: ProposerDeps,
     levelAllowed: () => number,
   ) {
     this.#clock = clock;
     this.#replica = replica;
     this.#store = store;
     this.#time = time;
-    this.#barrier = standstill;
+    this.#barrier = barrier;
     this.#levelAllowed = levelAllowed;
   }
 
@@ -121,35 +121,35 @@ export class Proposer {
   propose(
     envelope: Uint8Array,
     deadlineMs: number,
-    settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
+    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
   ): void {
     this.updateLag();
-    this.#proposeAsIs(envelope, deadlineMs, settle);
+    this.#proposeAsIs(envelope, deadlineMs, done);
   }
 
   /** Works like `propose`, but never puts a `clockLag` entry first. */
   #proposeAsIs(
     envelope: Uint8Array,
     deadlineMs: number,
-    settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
+    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
   ): void {
-    if (this.#isLagUnknown) return settle({ kind: "none", reason: "not-leader" });
+    if (this.#isLagUnknown) return done({ kind: "none", reason: "not-leader" });
     stampEnvelope(envelope, this.#time.stampMs());
     const shares = this.#logLevel >= Level.BatchedEntries && isBatchable(envelope);
     const isAlone = !shares || this.#store.touchesLargeValue(envelope);
-    this.#replica.propose(envelope, deadlineMs, settle, !isAlone);
+    this.#replica.propose(envelope, deadlineMs, done, !isAlone);
   }
 
   /**
-   * Proposes an internal command, unless the write barrier is up. `settle` runs once, with the
+   * Proposes an internal command, unless the write barrier is up. `done` runs once, with the
    * result if the command was applied and otherwise with undefined.
    */
-  proposeOwn(command: Command, settle: (result: CommandResult | undefined) => void): void {
-    if (this.#barrier.isActive) return settle(undefined);
+  proposeOwn(command: Command, done: (result: CommandResult | undefined) => void): void {
+    if (this.#barrier.isActive) return done(undefined);
     const deadlineMs = this.#clock.monotonicMs() + OWN_TIMEOUT_MS;
     const data = encodeEnvelope({ timeMs: 0, command });
     this.propose(data, deadlineMs, (outcome) => {
-      settle(outcome.kind === "applied" ? outcome.result?.result : undefined);
+      done(outcome.kind === "applied" ? outcome.result?.result : undefined);
     });
   }
 }

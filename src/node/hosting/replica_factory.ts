@@ -61,7 +61,7 @@ interface ReplicaOpenerDeps {
   readonly refusal: Admission;
   readonly isMemoryShort: () => boolean;
   readonly observer: ReplicaObserver;
-  readonly moments: PinnedViews;
+  readonly pinnedViews: PinnedViews;
   readonly load: NodeLoad;
   /** The replicas on this node. */
   readonly groups: ReadonlyMap<PartitionId, HostedReplica>;
@@ -73,14 +73,14 @@ export class ReplicaFactory {
   /** The highest feature level that this node supports. No entry of a higher level may reach it. */
   readonly #levelKnown: number;
   readonly #proposalRounds: ProposalBatcher;
-  readonly #notices: CommitUpdateFlusher;
+  readonly #commitFlusher: CommitUpdateFlusher;
 
   constructor(deps: ReplicaOpenerDeps) {
     this.#deps = deps;
     this.#levelKnown = levelKnownBy(deps.config);
     const { clock } = deps.platform;
     this.#proposalRounds = new ProposalBatcher(clock);
-    this.#notices = new CommitUpdateFlusher(clock, () => this.#proposalRounds.hasQueued);
+    this.#commitFlusher = new CommitUpdateFlusher(clock, () => this.#proposalRounds.hasQueued);
   }
 
   /** Opens a replica. `genesis` is the genesis record if this is an initial node. */
@@ -125,7 +125,7 @@ export class ReplicaFactory {
       this.#deps.transport.clusterClock,
       levelAllowed,
       refusal,
-      this.#deps.moments,
+      this.#deps.pinnedViews,
       this.#deps.tiering.valueStore,
       tier.verifier,
       this.#reservationMemory,
@@ -206,7 +206,7 @@ export class ReplicaFactory {
       join: () => scheduler.join(group),
       afterFlush: (work: () => void) => scheduler.afterFlush(work),
       proposalRounds: this.#proposalRounds,
-      notices: this.#notices,
+      commitFlusher: this.#commitFlusher,
       awaitingSnapshot,
       maySleep: () => this.#maySleep(group),
       isReadReplica: (id: ReplicaId) => topology.isReadReplica(topology.nodeOf(group, id)),
@@ -214,7 +214,7 @@ export class ReplicaFactory {
         topology.map.partitions[group].learners
           .filter(({ nodeId }) => topology.isReadReplica(nodeId) && !transport.isUsable(nodeId))
           .map(({ replicaId }) => replicaId),
-      patience: timeoutMultiplier(topology.map),
+      timeoutMultiplier: timeoutMultiplier(topology.map),
       snapshotLogBytes: config.snapshotLogBytes,
       windowBytes: () => this.#windowBytes(),
       dataBytes: () => estimateDataBytes(this.#deps.groups.get(group)),
@@ -234,8 +234,8 @@ export class ReplicaFactory {
 
   /**
    * Returns whether a group may quiesce: it has no pending move or background work, and all its
-   * members are connected in both directions. Only the links of a read replica to its leader matter,
-   * and only to the read replica.
+   * members are connected in both directions. Only the links of a read replica to its leader
+   * matter, and only to the read replica.
    */
   #maySleep(partition: PartitionId): boolean {
     const { groups, topology, nodeId, transport } = this.#deps;

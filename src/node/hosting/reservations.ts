@@ -1,14 +1,14 @@
 // Advisory reservations of keys and ranges on a partition's leader, with leases and a FIFO queue. A
-// request that keeps conflicting reserves what it uses, and other writes of those keys wait until it
-// has committed. Reads never wait.
+// request that keeps conflicting reserves what it uses, and other writes of those keys wait until
+// it has committed. Reads never wait.
 //
 // The queue is not replicated and decides nothing, because the holder's commit still compares every
 // revision. Losing a reservation costs only a retry (invariant: reservations-are-advisory).
 //
 // The queue has three kinds of entries, in the order of their arrival (invariant:
 // reservation-order):
-// - A reservation is granted when no earlier entry conflicts with it. It blocks writes from then on,
-//   and its holder is told once the earlier writes and write locks of its keys have drained.
+// - A reservation is granted when no earlier entry conflicts with it. It blocks writes from then
+//   on, and its holder is told once the earlier writes and write locks of its keys have drained.
 // - A write waits while a granted reservation covers a key that it writes.
 // - A turn waits in place of a two-phase commit, whose prepares may hold locks elsewhere and are
 //   therefore rejected. A granted turn holds back only later reservations. If it also blocked
@@ -167,16 +167,16 @@ export class Reservations {
     this.#add({ kind: "write", owner: "", ...fields, waiter: this.#withMargin(write) });
   }
 
-  /** Acquires, renews or releases a reservation or a turn. `settle` runs once. */
+  /** Acquires, renews or releases a reservation or a turn. `done` runs once. */
   handle(
     request: ReservationRequest,
     deadlineMs: number,
-    settle: (response: ReservationResponse | Failure) => void,
+    done: (response: ReservationResponse | Failure) => void,
   ): void {
     const { action, id, owner, accesses } = request;
     const { clock, memory } = this.#deps;
     const respond = (isHeld: boolean): void =>
-      settle({ ok: true, isHeld, appliedIndex: this.#deps.appliedIndex() });
+      done({ ok: true, isHeld, appliedIndex: this.#deps.appliedIndex() });
     const known = this.#byId.get(id);
     if (known !== undefined && known.owner !== owner) return respond(false);
     const leaseEndMs = clock.monotonicMs() + RESERVATION_LEASE_MS;
@@ -190,7 +190,7 @@ export class Reservations {
     if (action === "renew" || action === "release") return respond(false);
     const sizeBytes = estimateAccessesSize(accesses);
     if (action === "reserve") {
-      if (this.#isFullFor(owner) || !memory.admits(owner, sizeBytes)) return settle(TOO_MANY);
+      if (this.#isFullFor(owner) || !memory.admits(owner, sizeBytes)) return done(TOO_MANY);
       memory.add(owner, sizeBytes);
     }
     this.#add({
@@ -202,7 +202,7 @@ export class Reservations {
       used: toRanges(accesses),
       sizeBytes,
       leaseEndMs,
-      waiter: this.#withMargin({ deadlineMs, proceed: () => respond(true), reject: settle }),
+      waiter: this.#withMargin({ deadlineMs, proceed: () => respond(true), reject: done }),
     });
   }
 
@@ -256,7 +256,9 @@ export class Reservations {
     });
   }
 
-  /** Serves the entry unless it must wait. Returns whether it is a write, and has left the queue. */
+  /**
+   * Serves the entry unless it must wait. Returns whether it is a write, and has left the queue.
+   */
   #advance(entry: Entry): boolean {
     entry.blocker = this.#findBlocker(entry);
     if (entry.blocker !== undefined) return false;
@@ -273,14 +275,18 @@ export class Reservations {
    * which end at once. Choosing the latest blocker wakes one waiter of a hot key at a time.
    */
   #findBlocker(entry: Entry): Entry | undefined {
-    if (entry.kind === "write") return this.#granted.values().find((one) => conflicts(one, entry));
+    if (entry.kind === "write") {
+      return this.#granted.values().find((granted) => conflicts(granted, entry));
+    }
     for (let i = this.#entries.lastIndexOf(entry) - 1; i >= 0; i--) {
       if (conflicts(this.#entries[i], entry)) return this.#entries[i];
     }
     return undefined;
   }
 
-  /** Tells the holder about its grant once nothing that was admitted earlier can change its keys. */
+  /**
+   * Tells the holder about its grant once nothing that was admitted earlier can change its keys.
+   */
   #drain(entry: Entry, isApplied?: () => boolean): void {
     if (!this.#granted.has(entry)) return;
     const { clock, hasWriters, markLog } = this.#deps;
@@ -320,7 +326,9 @@ export class Reservations {
     entry.waiter?.reject(rejection);
   }
 
-  /** Drops all entries and rejects their waiters. Call when leadership changes or the replica stops. */
+  /**
+   * Drops all entries and rejects their waiters. Call when leadership changes or the replica stops.
+   */
   reset(rejection: Failure = DROPPED): void {
     for (const entry of [...this.#entries]) this.#forget(entry, rejection);
   }

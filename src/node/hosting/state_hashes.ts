@@ -28,26 +28,26 @@ type OneHash = HashesResponse["partitions"][number];
 const POLL_MS = 10;
 
 /**
- * Returns the hashes of all local replicas, or of the `wanted` replica once it has reached the
+ * Returns the hashes of all local replicas, or of the `query` replica once it has reached the
  * given index.
  */
 export async function stateHashes(
   sources: HashSources,
-  wanted: HashQuery | undefined,
+  query: HashQuery | undefined,
   options: RequestOptions,
 ): Promise<HashesResponse | Failure> {
   const { nodeId, clock, hosting } = sources;
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
-  const chosen = wanted === undefined ? [...hosting.all()] : [hosting.get(wanted.partition)];
+  const chosen = query === undefined ? [...hosting.all()] : [hosting.get(query.partition)];
   const partitions: OneHash[] = [];
   for (const hosted of chosen) {
     if (hosted === undefined || hosted.kind === "damaged") {
-      if (wanted === undefined) continue; // a damaged replica has no state to compare
+      if (query === undefined) continue; // a damaged replica has no state to compare
       return failure("conflict", "none", "this node has no healthy replica of the partition");
     }
     let hash: OneHash | undefined;
     try {
-      hash = await computeHash(hosted, wanted?.applied ?? 0, clock, deadlineMs);
+      hash = await computeHash(hosted, query?.applied ?? 0, clock, deadlineMs);
     } catch (error) {
       if (error instanceof ValueReadError) return failure("unavailable", "none", error.message);
       throw error;

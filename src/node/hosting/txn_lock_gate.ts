@@ -78,7 +78,7 @@ export class TxnLockGate {
     const ranges = [...this.#pendingRanges];
     if ("key" in command) {
       const write = { start: command.key, isRange: false, writes: true };
-      if (coming.has(command.key) || ranges.some((one) => writesInto(write, one))) {
+      if (coming.has(command.key) || ranges.some((range) => writesInto(write, range))) {
         yield command.key;
       }
     } else if (command.kind === "txn") {

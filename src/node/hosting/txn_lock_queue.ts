@@ -101,7 +101,9 @@ export class TxnLockQueue {
     return this.#plain.all.size > 0 && this.#plain.claims.blocksAny(touchedBy(txn));
   }
 
-  /** Returns whether a waiting read or write claims a key in a way that conflicts with `accesses`. */
+  /**
+   * Returns whether a waiting read or write claims a key in a way that conflicts with `accesses`.
+   */
   hasPlainWaiter(accesses: readonly Touched[]): boolean {
     return this.#plain.all.size > 0 && this.#plain.claims.blocksAny(accesses);
   }
@@ -164,7 +166,7 @@ export class TxnLockQueue {
     }
     const holders = recent.filter((holder) =>
       countItems(holder.txn) <= Math.max(SCANNED_ITEMS_MAX, accesses.length)
-        ? touchedBy(holder.txn).some((one) => claims.blocks(one))
+        ? touchedBy(holder.txn).some((access) => claims.blocks(access))
         : this.#indexHolder(holder).blocksAny(accesses)
     );
     for (const { ticket = 0 } of holders) this.#tickets.observe(ticket);

@@ -1,5 +1,5 @@
-// Participant side of two-phase commit (`routing/txn_coordinator.ts`). Runs on a partition's leader and
-// proposes `prepare` entries.
+// Participant side of two-phase commit (`routing/txn_coordinator.ts`). Runs on a partition's leader
+// and proposes `prepare` entries.
 //
 // A prepare with a ticket waits for its locks in the lock queue (`txn_lock_queue.ts`). Below
 // feature level `BatchedTransactions` there are no tickets, and wait-die prevents deadlock
@@ -33,24 +33,24 @@ import type { TxnLockGate } from "./txn_lock_gate.ts";
 import { PREPARE_WAIT_MS_MAX, type TxnLockQueue } from "./txn_lock_queue.ts";
 import type { WriteBarrier } from "./write_barrier.ts";
 
-export interface BallotDeps {
+export interface TxnParticipantDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly store: Pick<Store, "transactions" | "holds">;
   readonly gate: TxnLockGate;
   readonly queue: TxnLockQueue;
-  readonly standstill: Pick<WriteBarrier, "isActive">;
+  readonly barrier: Pick<WriteBarrier, "isActive">;
   /** Returns why an entry cannot be proposed now, if there is a reason. Does not check locks. */
   refusal(envelope: Uint8Array): Failure | undefined;
   propose(
     envelope: Uint8Array,
     deadlineMs: number,
-    settle: (outcome: ProposalOutcome<Applied | undefined>) => void,
+    done: (outcome: ProposalOutcome<Applied | undefined>) => void,
   ): void;
-  answerOf(applied: Applied): WriteResponse | Failure;
+  toResponse(applied: Applied): WriteResponse | Failure;
 }
 
 /** Interval at which a waiting prepare rechecks its locks. */
-const LOOK_INTERVAL_MS = 1;
+const CHECK_INTERVAL_MS = 1;
 
 /**
  * Rejection of a prepare during a consistent cut. Queuing it would block the cut: its other
@@ -69,33 +69,33 @@ interface Vote {
   readonly txnStartMs: number;
   readonly deadlineMs: number;
   readonly waitsUntilMs: number;
-  readonly settle: (answer: WriteResponse | Failure) => void;
+  readonly done: (response: WriteResponse | Failure) => void;
 }
 
 export class TxnParticipant {
-  readonly #deps: BallotDeps;
+  readonly #deps: TxnParticipantDeps;
   /** For each key, the start time of the last transaction that locked it. */
   #holders = new Map<Key, number>();
   /** For each key, the start time of the oldest transaction that waits for it. */
   #waiting = new Map<Key, number>();
 
-  constructor(deps: BallotDeps) {
+  constructor(deps: TxnParticipantDeps) {
     this.#deps = deps;
   }
 
   /**
    * Handles an encoded `prepare`, whose time field holds the transaction's age, and takes ownership
-   * of the bytes. `settle` receives the vote.
+   * of the bytes. `done` receives the vote.
    */
   prepare(
     envelope: Uint8Array,
     deadlineMs: number,
-    settle: (answer: WriteResponse | Failure) => void,
+    done: (response: WriteResponse | Failure) => void,
   ): void {
     const { command, timeMs: ageMs } = decodeEnvelope(envelope);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
     if (command.ticket !== undefined) {
-      const enqueue = () => this.#enqueue(envelope, command, deadlineMs, settle);
+      const enqueue = () => this.#enqueue(envelope, command, deadlineMs, done);
       if (countItems(command.txn) <= TXN_COMPARES_MAX) return enqueue();
       // Decoding so many keys and claiming them each take a turn of the event loop.
       return void this.#deps.clock.setTimer(0, enqueue);
@@ -108,7 +108,7 @@ export class TxnParticipant {
       txnStartMs: nowMs - ageMs,
       deadlineMs,
       waitsUntilMs: Math.min(deadlineMs, nowMs + PREPARE_WAIT_MS_MAX),
-      settle,
+      done,
     });
   }
 
@@ -116,34 +116,34 @@ export class TxnParticipant {
     envelope: Uint8Array,
     command: PrepareCommand,
     deadlineMs: number,
-    settle: Vote["settle"],
+    done: Vote["done"],
   ): void {
     const { gate, queue } = this.#deps;
     const rejection = this.#checkAdmission(envelope);
-    if (rejection !== undefined) return settle(rejection);
+    if (rejection !== undefined) return done(rejection);
     let hasWaited = false;
     const attempt = (): Failure | undefined => {
       const locked = gate.checkLocks([command]);
       if (locked !== undefined) return locked;
       const rejection = hasWaited ? this.#checkAdmission(envelope) : undefined;
-      if (rejection === undefined) this.#propose(envelope, command, deadlineMs, settle);
-      else settle(rejection);
+      if (rejection === undefined) this.#propose(envelope, command, deadlineMs, done);
+      else done(rejection);
     };
     const accesses = touchedBy(command.txn);
     const sizeBytes = envelope.length;
-    queue.submitPrepare(command, { accesses, sizeBytes, deadlineMs, attempt, reject: settle });
+    queue.submitPrepare(command, { accesses, sizeBytes, deadlineMs, attempt, reject: done });
     hasWaited = true;
   }
 
   #checkAdmission(envelope: Uint8Array): Failure | undefined {
-    return this.#deps.standstill.isActive ? HELD_UP : this.#deps.refusal(envelope);
+    return this.#deps.barrier.isActive ? HELD_UP : this.#deps.refusal(envelope);
   }
 
   #propose(
     entry: Uint8Array,
     command: PrepareCommand,
     deadlineMs: number,
-    settle: Vote["settle"],
+    done: Vote["done"],
   ): void {
     const leaveGate = this.#deps.gate.enter(command);
     const leaveQueue = this.#deps.queue.enter(command);
@@ -151,29 +151,29 @@ export class TxnParticipant {
       leaveGate(outcome.kind !== "unknown");
       leaveQueue();
       if (outcome.kind !== "applied" || outcome.result === undefined) {
-        return settle(proposalFailure(outcome));
+        return done(proposalFailure(outcome));
       }
-      settle(this.#deps.answerOf(outcome.result));
+      done(this.#deps.toResponse(outcome.result));
     });
   }
 
   /** Proposes a prepare without a ticket, or applies wait-die. */
   #ask(vote: Vote): void {
-    const { envelope, command, keys, txnStartMs, deadlineMs, settle } = vote;
+    const { envelope, command, keys, txnStartMs, deadlineMs, done } = vote;
     const { gate, queue } = this.#deps;
     const rejection = this.#checkAdmission(envelope);
-    if (rejection !== undefined) return settle(rejection);
+    if (rejection !== undefined) return done(rejection);
     const awaited = keys.filter((key) => (this.#waiting.get(key) ?? Infinity) < txnStartMs);
     const locked = awaited.length > 0 ? busy(awaited) : gate.checkLocks([command]);
     if (locked !== undefined) return this.#waitOrDie(vote, locked);
-    if (queue.isReserved(command)) return settle(busy(keys));
+    if (queue.isReserved(command)) return done(busy(keys));
     const entry = this.#entryFor(vote);
     if ("ok" in entry) return this.#waitOrDie(vote, entry);
     this.#forgetHolders();
     for (const key of keys) this.#holders.set(key, txnStartMs);
     this.#propose(entry, command, deadlineMs, (response) => {
       if (!response.ok && response.code === "busy") this.#waitOrDie(vote, response);
-      else settle(response);
+      else done(response);
     });
   }
 
@@ -201,17 +201,17 @@ export class TxnParticipant {
    */
   #waitOrDie(vote: Vote, locked: Failure): void {
     const { clock } = this.#deps;
-    const { txnStartMs, settle, waitsUntilMs } = vote;
+    const { txnStartMs, done, waitsUntilMs } = vote;
     const { keys = [] } = locked;
     const isEldest = keys.every((key) =>
       (this.#holders.get(key) ?? -Infinity) >= txnStartMs &&
       (this.#waiting.get(key) ?? Infinity) >= txnStartMs
     );
     if (keys.length === 0 || !isEldest || clock.monotonicMs() >= waitsUntilMs) {
-      return settle(locked);
+      return done(locked);
     }
     for (const key of keys) this.#waiting.set(key, txnStartMs);
-    clock.setTimer(LOOK_INTERVAL_MS, () => {
+    clock.setTimer(CHECK_INTERVAL_MS, () => {
       for (const key of keys) if (this.#waiting.get(key) === txnStartMs) this.#waiting.delete(key);
       this.#ask(vote);
     });

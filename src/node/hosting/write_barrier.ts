@@ -1,10 +1,11 @@
-// Write barrier for the consistent-cut protocol (`routing/consistent_cut.ts`; invariant: consistent-cut).
+// Write barrier for the consistent-cut protocol (`routing/consistent_cut.ts`; invariant:
+// consistent-cut).
 //
 // While the barrier is up, the leader queues new writes in order, rejects prepares and skips its
 // internal proposals. Commits and aborts of prepared transactions still pass, so the partition
 // drains. A timer always lowers the barrier, even if the cut's coordinator fails, and a cooldown
-// keeps repeated cuts from starving writes. Cuts that meet the barrier or its cooldown wait, and all
-// share the next barrier.
+// keeps repeated cuts from starving writes. Cuts that meet the barrier or its cooldown wait, and
+// all share the next barrier.
 
 import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../base/limits.ts";
 import type { CutProbe } from "../api_types.ts";
@@ -12,7 +13,7 @@ import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Applied, Store } from "../../store/mod.ts";
 
-interface StandstillDeps {
+interface WriteBarrierDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly replica: Pick<Replica<Applied>, "appliedIndex" | "core" | "pendingProposals">;
   readonly store: Pick<Store, "transactions">;
@@ -25,14 +26,14 @@ interface WaitingCut {
 }
 
 /** Interval between checks of whether the partition has drained. */
-const LOOK_INTERVAL_MS = 1;
+const CHECK_INTERVAL_MS = 1;
 /** Minimum cooldown between two barriers. */
 const COOLDOWN_MS_MIN = 50;
 /** Minimum cooldown as a multiple of the previous barrier's duration. */
 const COOLDOWN_FACTOR = 3;
 
 export class WriteBarrier {
-  readonly #deps: StandstillDeps;
+  readonly #deps: WriteBarrierDeps;
   /** The cut attempts that hold the barrier, with the timers that end their holds. */
   readonly #holders = new Map<string, TimerHandle>();
   #waiting: (() => void)[] = [];
@@ -41,7 +42,7 @@ export class WriteBarrier {
   #startedMs = 0;
   #nextMs = -Infinity;
 
-  constructor(deps: StandstillDeps) {
+  constructor(deps: WriteBarrierDeps) {
     this.#deps = deps;
   }
 
@@ -50,27 +51,27 @@ export class WriteBarrier {
   }
 
   /**
-   * Raises the barrier for at most `durationMs`. `settle` runs once: with true in the synchronous
+   * Raises the barrier for at most `durationMs`. `done` runs once: with true in the synchronous
    * step in which the partition is found drained, or with false if the barrier is lowered first or
    * cannot be raised within `waitMs`.
    */
   begin(
     id: string,
     durationMs: number,
-    settle: (isStill: boolean) => void,
+    done: (isStill: boolean) => void,
     { waitMs = 0, joins = false }: Pick<CutProbe, "waitMs" | "joins"> = {},
   ): void {
     const { clock } = this.#deps;
     const isFree = this.#waitingCuts.size === 0 && clock.monotonicMs() >= this.#nextMs;
-    if (this.isActive ? joins : isFree) return this.#raise(id, durationMs, settle);
-    if (waitMs <= 0 || this.#waitingCuts.size >= CUTS_WAITING_MAX) return settle(false);
+    if (this.isActive ? joins : isFree) return this.#raise(id, durationMs, done);
+    if (waitMs <= 0 || this.#waitingCuts.size >= CUTS_WAITING_MAX) return done(false);
     const leave = () => {
       timer.cancel();
       this.#waitingCuts.delete(cut);
     };
     const cut: WaitingCut = {
-      start: () => (leave(), this.#raise(id, durationMs, settle)),
-      giveUp: () => (leave(), settle(false)),
+      start: () => (leave(), this.#raise(id, durationMs, done)),
+      giveUp: () => (leave(), done(false)),
     };
     const timer = clock.setTimer(waitMs, cut.giveUp);
     this.#waitingCuts.add(cut);
@@ -87,7 +88,7 @@ export class WriteBarrier {
     });
   }
 
-  #raise(id: string, durationMs: number, settle: (isStill: boolean) => void): void {
+  #raise(id: string, durationMs: number, done: (isStill: boolean) => void): void {
     const { clock } = this.#deps;
     this.#cooldown?.cancel();
     const nowMs = clock.monotonicMs();
@@ -96,12 +97,12 @@ export class WriteBarrier {
     const timer = clock.setTimer(Math.min(durationMs, leftMs), () => this.end(id));
     this.#holders.get(id)?.cancel();
     this.#holders.set(id, timer);
-    const look = () => {
-      if (this.#holders.get(id) !== timer) return settle(false);
-      if (this.#isDrained) return settle(true);
-      clock.setTimer(LOOK_INTERVAL_MS, look);
+    const check = () => {
+      if (this.#holders.get(id) !== timer) return done(false);
+      if (this.#isDrained) return done(true);
+      clock.setTimer(CHECK_INTERVAL_MS, check);
     };
-    look();
+    check();
   }
 
   /**
@@ -123,7 +124,7 @@ export class WriteBarrier {
    * the queued writes.
    */
   end(id?: string): void {
-    if (id === undefined) return [...this.#holders.keys()].forEach((one) => this.end(one));
+    if (id === undefined) return [...this.#holders.keys()].forEach((cutId) => this.end(cutId));
     this.#holders.get(id)?.cancel();
     if (!this.#holders.delete(id) || this.isActive) return;
     const nowMs = this.#deps.clock.monotonicMs();

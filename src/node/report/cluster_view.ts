@@ -33,19 +33,19 @@ import { describeTiering } from "./tiering_stats.ts";
 interface ViewDeps extends NodeDeps {
   readonly config: NodeConfig;
   readonly platform: Platform;
-  readonly keeper: NodeMetadataStore;
+  readonly metadata: NodeMetadataStore;
   readonly levels: FeatureLevelManager;
-  readonly memberWatch: Liveness;
-  readonly groupSteps: ReplicaReconciler;
+  readonly liveness: Liveness;
+  readonly reconciler: ReplicaReconciler;
   readonly planner: Rebalancer;
 }
 
 export function clusterView(deps: ViewDeps): ClusterView {
-  const { keeper, topology, transport, hosting, memberWatch } = deps;
-  const { clusterId, nodeId } = keeper.record;
+  const { metadata, topology, transport, hosting, liveness } = deps;
+  const { clusterId, nodeId } = metadata.record;
   const nowMs = deps.platform.clock.monotonicMs();
   const partitions: PartitionView[] = [];
-  const held = replicaCounts(topology);
+  const counts = replicaCounts(topology);
   for (const hosted of hosting.all()) partitions.push(partitionView(hosted, topology));
   return {
     clusterId,
@@ -57,14 +57,14 @@ export function clusterView(deps: ViewDeps): ClusterView {
     copies: topology.map.replication,
     leaderPlacement: describePlacement(topology.map),
     members: topology.map.members.map((member) => {
-      const updates = memberWatch.gossipState(member.nodeId);
+      const updates = liveness.gossipState(member.nodeId);
       return {
         nodeId: member.nodeId,
         name: member.name,
         http: member.http,
         peer: member.peer,
-        state: memberState(member, held.get(member.nodeId) ?? 0),
-        replicas: held.get(member.nodeId) ?? 0,
+        state: memberState(member, counts.get(member.nodeId) ?? 0),
+        replicas: counts.get(member.nodeId) ?? 0,
         weight: member.weight,
         ...(member.role === undefined ? {} : { role: member.role }),
         ...(member.zone === undefined ? {} : { zone: member.zone }),
@@ -138,7 +138,7 @@ function moveView(entry: PartitionEntry, move: Move, deps: ViewDeps): MoveView {
       const matchIndex = progress.find(({ id }) => id === replicaId)?.match ?? 0;
       return { nodeId, matchIndex, lag: Math.max(0, lastIndex - matchIndex) };
     }),
-    waitingFor: deps.groupSteps.waitingFor(partition),
+    waitingFor: deps.reconciler.waitingFor(partition),
   };
 }
 
@@ -161,7 +161,9 @@ function partitionView(hosted: HostedReplica, topology: Topology): PartitionView
   }
   const { replica } = hosted;
   const { confState } = replica.configuration;
-  const progress = new Map(replica.core.status().progress.map((one) => [one.id, one]));
+  const progress = new Map(
+    replica.core.status().progress.map((follower) => [follower.id, follower]),
+  );
   const view = (replicaId: number, role: ReplicaView["role"]): ReplicaView => {
     const match = progress.get(replicaId)?.match;
     const nodeId = topology.nodeOf(partition, replicaId) ?? "";

@@ -1,5 +1,5 @@
-// Tests the disk with one small durable write. An idle node syncs nothing, so it would otherwise not
-// know that its disk has stalled, and would be counted on when another node is stopped.
+// Tests the disk with one small durable write. An idle node syncs nothing, so it would otherwise
+// not know that its disk has stalled, and would be counted on when another node is stopped.
 
 import type { Clock } from "../../platform/ports.ts";
 import type { Wal } from "../../wal/mod.ts";
@@ -11,7 +11,7 @@ export const DISK_PROBE_MS = 2_000;
 interface DiskProbeDeps {
   readonly clock: Clock;
   readonly wal: Pick<Wal, "diskLow" | "diskStalled">;
-  readonly keeper: NodeMetadataStore;
+  readonly metadata: NodeMetadataStore;
   readonly stopping: AbortSignal;
 }
 
@@ -26,12 +26,12 @@ export class DiskProbe {
 
   /** Resolves within `DISK_PROBE_MS` with whether the disk has stalled. */
   isStalled(): Promise<boolean> {
-    const { clock, keeper, stopping, wal } = this.#deps;
+    const { clock, metadata, stopping, wal } = this.#deps;
     // A write to a full disk would wait for space, and take it from more important writes.
     if (wal.diskStalled || wal.diskLow || stopping.aborted) return Promise.resolve(wal.diskStalled);
     return this.#result ??= new Promise((resolve) => {
       const timer = clock.setTimer(DISK_PROBE_MS, () => resolve(true));
-      keeper.save(keeper.record).then(() => {
+      metadata.save(metadata.record).then(() => {
         timer.cancel();
         this.#result = undefined;
         resolve(false);

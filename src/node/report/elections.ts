@@ -18,17 +18,17 @@ interface Electorate {
 export class Elections {
   readonly #clock: Clock;
   readonly #nodeId: NodeId;
-  readonly #journal: EventLog;
+  readonly #eventLog: EventLog;
   readonly #meters: NodeMetrics;
   /** The last term that each local replica won. */
   readonly #wonTerms = new Map<PartitionId, Term>();
   /** The monotonic time at which each leaderless replica lost its leader. */
   readonly #leaderlessSinceMs = new Map<PartitionId, number>();
 
-  constructor(clock: Clock, nodeId: NodeId, journal: EventLog, meters: NodeMetrics) {
+  constructor(clock: Clock, nodeId: NodeId, eventLog: EventLog, meters: NodeMetrics) {
     this.#clock = clock;
     this.#nodeId = nodeId;
-    this.#journal = journal;
+    this.#eventLog = eventLog;
     this.#meters = meters;
   }
 
@@ -48,7 +48,7 @@ export class Elections {
     if (!isLeader || this.#wonTerms.get(partition) === term) return;
     this.#wonTerms.set(partition, term);
     this.#meters.electionsWon++;
-    this.#journal.note("elected", this.#nodeId, { partition, term });
+    this.#eventLog.note("elected", this.#nodeId, { partition, term });
   }
 
   /**

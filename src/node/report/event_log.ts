@@ -77,7 +77,7 @@ interface Kept {
 
 export class EventLog {
   readonly #clock: Clock;
-  #kept: Kept[] = [];
+  #entries: Kept[] = [];
   #nextId = 1;
   #changes = 0;
 
@@ -94,7 +94,7 @@ export class EventLog {
     const nowMs = this.#clock.monotonicMs();
     const { partition, ...more } = details;
     const change = ++this.#changes;
-    const last = this.#kept.findLast(({ happening }) =>
+    const last = this.#entries.findLast(({ happening }) =>
       happening.kind === kind && happening.nodeId === nodeId
     );
     const isInRow = last !== undefined && ROWS.has(kind) &&
@@ -114,7 +114,7 @@ export class EventLog {
       };
       return;
     }
-    this.#kept.push({
+    this.#entries.push({
       beganMs: nowMs,
       lastMs: nowMs,
       happening: {
@@ -128,12 +128,12 @@ export class EventLog {
         ...more,
       },
     });
-    if (this.#kept.length > CLUSTER_EVENTS_KEPT_MAX) this.#kept.shift();
+    if (this.#entries.length > CLUSTER_EVENTS_KEPT_MAX) this.#entries.shift();
   }
 
   /** Returns the entries added or updated after `change`, oldest first. */
   since(change: number): ClusterEvent[] {
-    return this.#kept.map(({ happening }) => happening)
+    return this.#entries.map(({ happening }) => happening)
       .filter((event) => event.change > change);
   }
 

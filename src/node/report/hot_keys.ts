@@ -183,7 +183,7 @@ export class HotKeys {
     else if ((transport.versionOf(to) ?? 0) >= Level.Reservations) {
       const body = encodeHotKeysRequest(durationMs);
       const result = await transport.request(to, body, durationMs + RESPONSE_TIMEOUT_MS);
-      if (result.kind === "answered") {
+      if (result.kind === "responded") {
         sample = tryDecode(decodeJsonResponse<KeySample>, result.body);
       }
     }

@@ -6,21 +6,21 @@ import type { ClusterMap, Member, PartitionEntry } from "../../partition/mod.ts"
 import type { EventLog } from "./event_log.ts";
 
 /**
- * Records the differences between two maps in `journal`. The first map that a node sees produces no
- * events.
+ * Records the differences between two maps in `eventLog`. The first map that a node sees produces
+ * no events.
  */
-export function recordMapEvents(journal: EventLog, before: ClusterMap, after: ClusterMap): void {
+export function recordMapEvents(eventLog: EventLog, before: ClusterMap, after: ClusterMap): void {
   if (before.members.length === 0) return;
-  noteMembers(journal, before.members, after.members);
+  noteMembers(eventLog, before.members, after.members);
   for (const entry of after.partitions) {
     const old = before.partitions[entry.partition];
     // Entries are immutable, so an identical object is unchanged.
-    if (old !== undefined && old !== entry) noteMove(journal, old, entry);
+    if (old !== undefined && old !== entry) noteMove(eventLog, old, entry);
   }
 }
 
 function noteMembers(
-  journal: EventLog,
+  eventLog: EventLog,
   before: readonly Member[],
   after: readonly Member[],
 ): void {
@@ -28,13 +28,13 @@ function noteMembers(
   for (const { nodeId, state } of after) {
     const was = old.get(nodeId);
     old.delete(nodeId);
-    if (was === undefined) journal.note("joined", nodeId);
-    else if (was.state !== state) journal.note(state, nodeId);
+    if (was === undefined) eventLog.note("joined", nodeId);
+    else if (was.state !== state) eventLog.note(state, nodeId);
   }
-  for (const nodeId of old.keys()) journal.note("left", nodeId);
+  for (const nodeId of old.keys()) eventLog.note("left", nodeId);
 }
 
-function noteMove(journal: EventLog, before: PartitionEntry, after: PartitionEntry): void {
+function noteMove(eventLog: EventLog, before: PartitionEntry, after: PartitionEntry): void {
   const { partition } = after;
   // The meta group's moves follow from membership changes, which are already recorded.
   if (partition === META_PARTITION) return;
@@ -53,6 +53,6 @@ function noteMove(journal: EventLog, before: PartitionEntry, after: PartitionEnt
   ): void {
     const to = adding.map(({ nodeId }) => nodeId);
     const from = removing.map(({ nodeId }) => nodeId);
-    journal.note(kind, to[0] ?? from[0] ?? "", { partition, to, from });
+    eventLog.note(kind, to[0] ?? from[0] ?? "", { partition, to, from });
   }
 }

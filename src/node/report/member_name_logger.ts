@@ -14,7 +14,7 @@ const MEMBERS = ["peer", "member"] as const;
 export function namedLog(log: Log, nameOf: (nodeId: NodeId) => string | undefined): Log {
   return {
     log(level, message, fields) {
-      const field = MEMBERS.find((one) => typeof fields[one] === "string");
+      const field = MEMBERS.find((name) => typeof fields[name] === "string");
       const nodeId = field && fields[field] as NodeId;
       const name = nodeId && nameOf(nodeId);
       log.log(level, message, name ? { ...fields, [field!]: name, nodeId } : fields);

@@ -120,12 +120,12 @@ interface ReportDeps {
   readonly config: NodeConfig;
   readonly platform: Platform;
   readonly wal: Wal;
-  readonly keeper: NodeMetadataStore;
+  readonly metadata: NodeMetadataStore;
   readonly meters: NodeMetrics;
   readonly topology: Topology;
   readonly hosting: ReplicaManager;
   readonly memory: MemoryGuard;
-  readonly memberWatch: Liveness;
+  readonly liveness: Liveness;
   readonly linkCosts: LinkCosts;
   readonly router: Router;
   readonly elections: Elections;
@@ -144,7 +144,7 @@ export function nodeReport(
   const memoryBytes = platform.process.memoryBytes?.();
   return {
     version: PONTOON_VERSION,
-    boots: deps.keeper.record.boots,
+    boots: deps.metadata.record.boots,
     uptimeMs: platform.clock.monotonicMs() - deps.startedMs,
     ...(memoryBytes === undefined ? {} : { memoryBytes }),
     memoryFill: memory.state.fill,
@@ -159,7 +159,7 @@ export function nodeReport(
     brokenLinks: deps.linkCosts.listOwn(),
     requestsInFlight: deps.router.inFlight,
     ...(redis === undefined ? {} : { redis }),
-    requestsPerSecond: deps.memberWatch.requestsPerSecond,
+    requestsPerSecond: deps.liveness.requestsPerSecond,
     deadAfterMs: config.deadAfterMs,
     work: workCounts(deps.meters),
     replicas: Array.from(

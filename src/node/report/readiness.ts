@@ -85,15 +85,15 @@ export function healthWarnings(
 
 interface HoldingsDeps {
   readonly clock: Clock;
-  readonly keeper: NodeMetadataStore;
+  readonly metadata: NodeMetadataStore;
   readonly topology: Topology;
   readonly hosting: ReplicaManager;
   readonly transport: Pick<Transport, "isUsable">;
-  readonly looks: LeaderIndexProbe;
+  readonly indexProbe: LeaderIndexProbe;
 }
 
 /** Maximum number of concurrent probes of leaders' applied indexes. */
-const LOOKS_MAX = 32;
+const PROBES_MAX = 32;
 /** A replica has caught up if it reaches its leader's probed index within this time. */
 const CATCH_UP_MS_MAX = 5_000;
 
@@ -111,7 +111,7 @@ export class CatchUpTracker {
   readonly #deps: HoldingsDeps;
   /** Followers that have caught up with their leaders since startup. */
   readonly #current = new Set<Replica>();
-  readonly #looks = new Map<Replica, Probe>();
+  readonly #probes = new Map<Replica, Probe>();
   #isWhole = false;
   #planned: { readonly map: ClusterMap; readonly count: number } | undefined;
 
@@ -129,15 +129,15 @@ export class CatchUpTracker {
     if (this.blocker() !== undefined) return false;
     this.#isWhole = true;
     this.#current.clear();
-    const { keeper } = this.#deps;
-    if (!keeper.record.wasWhole) keeper.save({ ...keeper.record, wasWhole: true });
+    const { metadata } = this.#deps;
+    if (!metadata.record.wasWhole) metadata.save({ ...metadata.record, wasWhole: true });
     return true;
   }
 
   /** Whether the node can serve stale reads of all data partitions without any other node. */
   get hasEveryPartition(): boolean {
-    const { hosting, keeper, topology } = this.#deps;
-    return topology.member(keeper.record.nodeId) !== undefined &&
+    const { hosting, metadata, topology } = this.#deps;
+    return topology.member(metadata.record.nodeId) !== undefined &&
       topology.index.dataPartitions.every((partition) => {
         const replica = hosting.data(partition)?.replica;
         return replica !== undefined && replica.serving && replica.admitted;
@@ -146,7 +146,7 @@ export class CatchUpTracker {
 
   /** Returns why the node is not ready, or undefined if it is. */
   blocker(): string | undefined {
-    const { hosting, keeper: { record }, topology } = this.#deps;
+    const { hosting, metadata: { record }, topology } = this.#deps;
     if (!hosting.isLoaded) {
       return record.clusterId === "" ? "not in a cluster yet" : "loading its data";
     }
@@ -175,7 +175,7 @@ export class CatchUpTracker {
    */
   #counts(partition: PartitionId): boolean {
     if (partition === META_PARTITION) return true;
-    const { keeper: { record }, topology } = this.#deps;
+    const { metadata: { record }, topology } = this.#deps;
     if (topology.isReadReplica(record.nodeId)) return true;
     const entry = topology.map.partitions[partition];
     const isHere = ({ nodeId }: ReplicaRef) => nodeId === record.nodeId;
@@ -190,8 +190,8 @@ export class CatchUpTracker {
     }
     const { replica } = hosted;
     if (replica.leader === NONE && !this.#isWhole) return "no leader";
-    const { keeper, topology } = this.#deps;
-    const awaitsPromotion = !topology.isReadReplica(keeper.record.nodeId) &&
+    const { metadata, topology } = this.#deps;
+    const awaitsPromotion = !topology.isReadReplica(metadata.record.nodeId) &&
       replica.configuration.confState.learners.includes(replica.id);
     const isLearning = hosted.kind === "data" && (!replica.admitted || awaitsPromotion);
     const isCurrent = this.#isWhole || replica.appliedIndex === replica.core.committed &&
@@ -205,26 +205,28 @@ export class CatchUpTracker {
    */
   #probeLeaders(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const replica of this.#looks.keys()) if (replica.ended) this.#looks.delete(replica);
+    for (const replica of this.#probes.keys()) if (replica.ended) this.#probes.delete(replica);
     for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "data" || this.#current.has(hosted.replica)) continue;
       const { partition, replica } = hosted;
-      const look = this.#looks.get(replica);
-      if (look === undefined) {
-        if (replica.leader !== NONE && this.#looks.size < LOOKS_MAX) this.#look(partition, replica);
-      } else if (look.index !== undefined && hosted.data.appliedIndex >= look.index) {
-        this.#looks.delete(replica);
-        if (nowMs - look.atMs <= CATCH_UP_MS_MAX) this.#current.add(replica);
+      const probe = this.#probes.get(replica);
+      if (probe === undefined) {
+        if (replica.leader !== NONE && this.#probes.size < PROBES_MAX) {
+          this.#startProbe(partition, replica);
+        }
+      } else if (probe.index !== undefined && hosted.data.appliedIndex >= probe.index) {
+        this.#probes.delete(replica);
+        if (nowMs - probe.atMs <= CATCH_UP_MS_MAX) this.#current.add(replica);
       }
     }
   }
 
-  async #look(partition: PartitionId, replica: Replica): Promise<void> {
-    const { clock, looks } = this.#deps;
-    const look: Probe = { atMs: clock.monotonicMs() };
-    this.#looks.set(replica, look);
-    look.index = await looks.fetchAppliedIndex(partition);
-    if (look.index === undefined) this.#looks.delete(replica);
+  async #startProbe(partition: PartitionId, replica: Replica): Promise<void> {
+    const { clock, indexProbe } = this.#deps;
+    const probe: Probe = { atMs: clock.monotonicMs() };
+    this.#probes.set(replica, probe);
+    probe.index = await indexProbe.fetchAppliedIndex(partition);
+    if (probe.index === undefined) this.#probes.delete(replica);
   }
 
   /**
@@ -232,7 +234,7 @@ export class CatchUpTracker {
    * node.
    */
   #copiesToCome(): number {
-    const { keeper: { record }, topology: { map } } = this.#deps;
+    const { metadata: { record }, topology: { map } } = this.#deps;
     if (this.#planned?.map !== map) {
       // Member liveness is ignored, because a replica that cannot be created now is still missing.
       const count = planMoves(map, ALL_HEALTHY).steps.filter((step) =>

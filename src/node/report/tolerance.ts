@@ -1,9 +1,9 @@
 // Fault tolerance: decides from the members' reports which sets of nodes can stop, or lose their
-// disks, while every group stays writable. The safe-to-stop check, the status view, the dashboard and
-// the metrics all rest on `findQuorum`, so they cannot disagree.
+// disks, while every group stays writable. The safe-to-stop check, the status view, the dashboard
+// and the metrics all rest on `findQuorum`, so they cannot disagree.
 //
-// A replica does not count if it is unhealthy or lagging, if its disk is stalled, or if its node did
-// not respond.
+// A replica does not count if it is unhealthy or lagging, if its disk is stalled, or if its node
+// did not respond.
 
 import { META_PARTITION, type NodeId } from "../../base/ids.ts";
 import type {
@@ -120,9 +120,9 @@ export class Tolerance {
   }
 
   /**
-   * Returns the nodes of one working majority with the relays between them, or undefined if there is
-   * none. Its voters must all reach each other, because only the voter with the longest log can win
-   * an election.
+   * Returns the nodes of one working majority with the relays between them, or undefined if there
+   * is none. Its voters must all reach each other, because only the voter with the longest log can
+   * win an election.
    */
   #findQuorum(set: VoterSet, stopped: ReadonlySet<NodeId>): NodeId[] | undefined {
     const candidates = set.whole.filter((nodeId) => !stopped.has(nodeId));

@@ -30,13 +30,13 @@ export function isBroadcast(request: Uint8Array): boolean {
  */
 export type BroadcastListener = (message: Uint8Array) => unknown;
 
-type Asker = (replies: readonly unknown[]) => void;
+type RepliesCallback = (replies: readonly unknown[]) => void;
 
 export class Broadcast {
   readonly #deps: NodeDeps;
   #listener: BroadcastListener = () => null;
   /** The messages of this turn of the event loop, and the callbacks for their replies. */
-  #waiting: { readonly bytes: BytesWriter; readonly askers: Asker[] } | undefined;
+  #waiting: { readonly bytes: BytesWriter; readonly callbacks: RepliesCallback[] } | undefined;
   /** Unacknowledged bytes by peer. */
   readonly #inFlight = new Map<NodeId, number>();
 
@@ -57,21 +57,21 @@ export class Broadcast {
     return new Promise((resolve) => this.#add(message, resolve));
   }
 
-  #add(message: Uint8Array, asker: Asker): void {
-    if (this.#deps.topology.map.members.length < 2) return asker([]);
+  #add(message: Uint8Array, callback: RepliesCallback): void {
+    if (this.#deps.topology.map.members.length < 2) return callback([]);
     if (this.#waiting === undefined) {
-      this.#waiting = { bytes: new BytesWriter(message.length + 64).u8(MESSAGES), askers: [] };
+      this.#waiting = { bytes: new BytesWriter(message.length + 64).u8(MESSAGES), callbacks: [] };
       this.#deps.clock.defer(() => this.#flush());
     }
-    const { bytes, askers } = this.#waiting;
+    const { bytes, callbacks } = this.#waiting;
     bytes.u32(message.length).raw(message);
-    askers.push(asker);
+    callbacks.push(callback);
     if (bytes.length >= BROADCAST_SIZE_BYTES_MAX) this.#flush();
   }
 
   #flush(): void {
     if (this.#waiting === undefined) return;
-    const { bytes, askers } = this.#waiting;
+    const { bytes, callbacks } = this.#waiting;
     this.#waiting = undefined;
     const request = bytes.take();
     const { nodeId, topology, transport } = this.#deps;
@@ -85,16 +85,19 @@ export class Broadcast {
         if (!topology.isReadReplica(other)) responses.push(response);
       }
     }
-    this.#gather(askers, responses);
+    this.#gather(callbacks, responses);
   }
 
   /** Collects the nodes' replies, and passes each sender the replies to its message. */
-  #gather(askers: readonly Asker[], responses: readonly Promise<readonly unknown[]>[]): void {
-    const replies = askers.map((): unknown[] => []);
+  #gather(
+    callbacks: readonly RepliesCallback[],
+    responses: readonly Promise<readonly unknown[]>[],
+  ): void {
+    const replies = callbacks.map((): unknown[] => []);
     let open = responses.length;
     const end = () => {
       timer.cancel();
-      askers.forEach((asker, i) => asker(replies[i]));
+      callbacks.forEach((callback, i) => callback(replies[i]));
     };
     const timer = this.#deps.clock.setTimer(ASK_MS, () => {
       open = 0;
@@ -118,7 +121,7 @@ export class Broadcast {
     this.#inFlight.set(to, before + body.length);
     const result = await this.#deps.transport.request(to, body, BUDGET_MS);
     this.#inFlight.set(to, (this.#inFlight.get(to) ?? 0) - body.length);
-    if (result.kind !== "answered") return [];
+    if (result.kind !== "responded") return [];
     const response = tryDecode(decodeJsonResponse, result.body) as
       | { replies?: unknown }
       | undefined;

@@ -39,7 +39,7 @@ import type { KvService } from "../kv_service.ts";
 import { CUT_PROBE } from "./read_kinds.ts";
 import type { Router } from "./router.ts";
 
-export interface MomentDeps {
+export interface CutCoordinatorDeps {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer">;
   readonly random: Pick<Random, "float">;
   readonly nodeId: NodeId;
@@ -62,10 +62,10 @@ const PAUSE_MS = 100;
 const QUEUE_TIME_SHARE = 0.75;
 
 export class CutCoordinator {
-  readonly #deps: MomentDeps;
+  readonly #deps: CutCoordinatorDeps;
   #last = 0;
 
-  constructor(deps: MomentDeps) {
+  constructor(deps: CutCoordinatorDeps) {
     this.#deps = deps;
   }
 
@@ -102,16 +102,16 @@ export class CutCoordinator {
   /** Makes one attempt. Fails with `busy` if a retry may succeed. */
   async #try(
     partitions: readonly PartitionId[],
-    look: CutProbe,
+    probe: CutProbe,
     deadlineMs: number,
   ): Promise<ConsistentCut | Failure> {
-    const all = await this.#raiseBarriers(partitions, look, deadlineMs);
+    const all = await this.#raiseBarriers(partitions, probe, deadlineMs);
     const first = all.filter((view) => view.ok);
     const failed = all.find((view) => !view.ok);
     // Round 2 runs even if the attempt has failed, because it lowers the barriers.
     const secondRound = Promise.all(all.flatMap((view, i) => {
       if (!view.ok) return [];
-      return this.#probe(partitions[i], { ...look, since: view.appliedIndex }, deadlineMs);
+      return this.#probe(partitions[i], { ...probe, since: view.appliedIndex }, deadlineMs);
     }));
     if (failed !== undefined) return failed;
     const responses = await secondRound;
@@ -121,8 +121,8 @@ export class CutCoordinator {
     const restless = partitions.slice(0, first.length)
       .filter((_, i) => !first[i].isStill || !second[i].isStill);
     if (restless.length === 0) {
-      const views = new Map(partitions.map((one, i) => [one, first[i]]));
-      return { ok: true, id: look.id, partitions: views };
+      const views = new Map(partitions.map((partition, i) => [partition, first[i]]));
+      return { ok: true, id: probe.id, partitions: views };
     }
     const detail =
       "no consistent cut was found: writes or transactions were continuously in progress " +
@@ -133,25 +133,25 @@ export class CutCoordinator {
   /** Runs round 1. Returns only the first partition's response if that already ends the attempt. */
   async #raiseBarriers(
     partitions: readonly PartitionId[],
-    look: CutProbe,
+    probe: CutProbe,
     deadlineMs: number,
   ): Promise<(CutProbeResult | Failure)[]> {
     const probeAll = (some: readonly PartitionId[]) =>
-      Promise.all(some.map((partition) => this.#probe(partition, look, deadlineMs)));
-    if (look.waitMs === undefined || partitions.length === 0) return await probeAll(partitions);
+      Promise.all(some.map((partition) => this.#probe(partition, probe, deadlineMs)));
+    if (probe.waitMs === undefined || partitions.length === 0) return await probeAll(partitions);
     // The rest of the protocol needs time too.
     const waitMs = (deadlineMs - this.#deps.clock.monotonicMs()) * QUEUE_TIME_SHARE;
-    const head = await this.#probe(partitions[0], { ...look, waitMs, joins: false }, deadlineMs);
+    const head = await this.#probe(partitions[0], { ...probe, waitMs, joins: false }, deadlineMs);
     return head.ok && head.isStill ? [head, ...await probeAll(partitions.slice(1))] : [head];
   }
 
   #probe(
     partition: PartitionId,
-    look: CutProbe,
+    probe: CutProbe,
     deadlineMs: number,
   ): Promise<CutProbeResult | Failure> {
     const { clock, router } = this.#deps;
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
-    return router.read(CUT_PROBE, partition, look, { forward: "forward", timeoutMs });
+    return router.read(CUT_PROBE, partition, probe, { forward: "forward", timeoutMs });
   }
 }

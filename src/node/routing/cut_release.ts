@@ -12,11 +12,11 @@ const VERSION_WITHOUT_RELEASE = Level.MultiPartitionScans;
 
 export function broadcastRelease(
   { hosting, topology, transport }: Pick<NodeDeps, "hosting" | "topology" | "transport">,
-  moment: string,
+  snapshotId: string,
 ): void {
-  hosting.moments.release(moment);
+  hosting.pinnedViews.release(snapshotId);
   for (const { nodeId } of topology.map.members) {
     if ((transport.versionOf(nodeId) ?? 0) <= VERSION_WITHOUT_RELEASE) continue;
-    transport.request(nodeId, encodeReleaseRequest(moment), RELEASE_TIMEOUT_MS);
+    transport.request(nodeId, encodeReleaseRequest(snapshotId), RELEASE_TIMEOUT_MS);
   }
 }

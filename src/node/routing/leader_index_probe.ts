@@ -3,24 +3,27 @@
 
 import type { LogIndex, NodeId, PartitionId } from "../../base/ids.ts";
 import { INDEX_ONLY_QUERY } from "../../store/mod.ts";
-import { groupByLeader, type JointDeps, requestPage } from "./multi_partition_scan.ts";
+import { groupByLeader, type MultiPartitionScanDeps, requestPage } from "./multi_partition_scan.ts";
 import { PAGE } from "./read_kinds.ts";
 
 /** Options of a probe. The caller retries one that fails. */
 const OPTIONS = { forward: "forward", timeoutMs: 1_000 } as const;
 
-type LookDeps = Pick<JointDeps, "clock" | "leaders" | "router" | "transport">;
+type LeaderIndexProbeDeps = Pick<
+  MultiPartitionScanDeps,
+  "clock" | "leaders" | "router" | "transport"
+>;
 
 interface Awaited {
   readonly partition: PartitionId;
-  readonly settle: (index: LogIndex | undefined) => void;
+  readonly done: (index: LogIndex | undefined) => void;
 }
 
 export class LeaderIndexProbe {
-  readonly #deps: LookDeps;
+  readonly #deps: LeaderIndexProbeDeps;
   #awaited: Awaited[] = [];
 
-  constructor(deps: LookDeps) {
+  constructor(deps: LeaderIndexProbeDeps) {
     this.#deps = deps;
   }
 
@@ -29,8 +32,8 @@ export class LeaderIndexProbe {
    * cannot be reached.
    */
   fetchAppliedIndex(partition: PartitionId): Promise<LogIndex | undefined> {
-    return new Promise((settle) => {
-      if (this.#awaited.push({ partition, settle }) === 1) {
+    return new Promise((done) => {
+      if (this.#awaited.push({ partition, done }) === 1) {
         this.#deps.clock.defer(() => this.#ask());
       }
     });
@@ -39,14 +42,14 @@ export class LeaderIndexProbe {
   #ask(): void {
     const awaited = Map.groupBy(this.#awaited, ({ partition }) => partition);
     this.#awaited = [];
-    const settle = (partition: PartitionId, index: LogIndex | undefined) => {
-      for (const one of awaited.get(partition)!) one.settle(index);
+    const done = (partition: PartitionId, index: LogIndex | undefined) => {
+      for (const waiter of awaited.get(partition)!) waiter.done(index);
     };
     const askAlone = async (partition: PartitionId) => {
       const response = await this.#deps.router.read(PAGE, partition, INDEX_ONLY_QUERY, OPTIONS);
-      settle(partition, response.ok ? response.appliedIndex : undefined);
+      done(partition, response.ok ? response.appliedIndex : undefined);
     };
-    const askTogether = async (nodeId: NodeId, group: readonly PartitionId[]) => {
+    const queryLeader = async (nodeId: NodeId, group: readonly PartitionId[]) => {
       const page = await requestPage(
         this.#deps,
         nodeId,
@@ -59,14 +62,14 @@ export class LeaderIndexProbe {
         const index = found.get(partition);
         // The leader may have changed, so let the router find it.
         if (index === undefined) askAlone(partition);
-        else settle(partition, index);
+        else done(partition, index);
       }
     };
     const alone = new Set(awaited.keys());
     for (const [nodeId, group] of groupByLeader(this.#deps, awaited.keys())) {
       if (nodeId === undefined) continue;
       for (const partition of group) alone.delete(partition);
-      askTogether(nodeId, group);
+      queryLeader(nodeId, group);
     }
     for (const partition of alone) askAlone(partition);
   }

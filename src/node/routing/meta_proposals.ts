@@ -83,11 +83,11 @@ export class MetaProposals {
       );
     }
     const deadlineMs = this.#deps.clock.monotonicMs() + timeoutMs;
-    return new Promise((settle) => {
+    return new Promise((done) => {
       meta.replica.propose(command, deadlineMs, (outcome) => {
-        if (outcome.kind === "applied" && outcome.result !== undefined) settle(outcome.result);
-        else if (outcome.kind === "none") settle(failure("not-leader", "none", outcome.reason));
-        else {settle(
+        if (outcome.kind === "applied" && outcome.result !== undefined) done(outcome.result);
+        else if (outcome.kind === "none") done(failure("not-leader", "none", outcome.reason));
+        else {done(
             failure("timeout", "unknown", "the meta group did not commit the command in time"),
           );}
       });
@@ -97,7 +97,7 @@ export class MetaProposals {
 
 function decodeMetaResult(result: CallResult): MetaResult | Failure {
   switch (result.kind) {
-    case "answered":
+    case "responded":
       return tryDecode(decodeJsonResponse<MetaResult | Failure>, result.body) ?? unreadable();
     case "not-sent":
       return failure("no-leader", "none", result.reason);

@@ -30,7 +30,7 @@ import type { Topology } from "../topology.ts";
 /** Returns the local replica of a partition, if there is one. */
 type FindHosted = (partition: PartitionId) => HostedData | undefined;
 
-export interface JointDeps {
+export interface MultiPartitionScanDeps {
   readonly clock: Clock;
   readonly hosted: FindHosted;
   readonly values: ValueReader;
@@ -43,7 +43,7 @@ export interface JointDeps {
 
 /** Implements `KvService.scanPages`. */
 export async function scanPages(
-  deps: JointDeps,
+  deps: MultiPartitionScanDeps,
   partitions: readonly PartitionId[],
   queryFor: (partitionCount: number) => PageQuery,
   boundsOf: ((partition: PartitionId) => StaleBounds) | undefined,
@@ -90,7 +90,9 @@ export async function scanPages(
     if (response.ok) pages.push(toMultiPartitionPage(response));
     else failures.set(partition, response);
   }));
-  const gone = [...failures.keys()].filter((one) => failures.get(one)!.code === "history-gone");
+  const gone = [...failures.keys()].filter((partition) =>
+    failures.get(partition)!.code === "history-gone"
+  );
   if (gone.length > 0) {
     // A pinned view stays on the node that led when the cut was taken, which may no longer be the
     // leader.
@@ -111,7 +113,7 @@ export async function scanPages(
  * partition, unknown leaders and nodes that do not support the request.
  */
 export function groupByLeader(
-  { leaders, transport }: Pick<JointDeps, "leaders" | "transport">,
+  { leaders, transport }: Pick<MultiPartitionScanDeps, "leaders" | "transport">,
   partitions: Iterable<PartitionId>,
 ): Map<NodeId | undefined, PartitionId[]> {
   const groups = new Map<NodeId | undefined, PartitionId[]>();
@@ -133,7 +135,7 @@ export function groupByLeader(
 
 /** Requests a page of those `partitions` that the node leads. Returns undefined if that fails. */
 export async function requestPage(
-  { transport }: Pick<JointDeps, "transport">,
+  { transport }: Pick<MultiPartitionScanDeps, "transport">,
   nodeId: NodeId,
   partitions: readonly PartitionId[],
   query: PageQuery,
@@ -141,7 +143,7 @@ export async function requestPage(
 ): Promise<MultiPartitionPage | undefined> {
   const body = encodeMultiPageRequest(partitions, query);
   const result = await transport.request(nodeId, body, forwardBudgetMs(timeoutMs), true);
-  return result.kind === "answered" ? tryDecode(decodeMultiPageResponse, result.body) : undefined;
+  return result.kind === "responded" ? tryDecode(decodeMultiPageResponse, result.body) : undefined;
 }
 
 /**
@@ -151,17 +153,17 @@ export async function requestPage(
  * cut, the local pinned views are read instead.
  */
 export function readHere(
-  deps: Pick<JointDeps, "hosted" | "values">,
+  deps: Pick<MultiPartitionScanDeps, "hosted" | "values">,
   partitions: readonly PartitionId[],
   query: PageQuery,
   deadlineMs: number,
 ): Promise<MultiPartitionPage | undefined> {
   const { hosted } = deps;
-  const { moment } = query;
-  if (moment !== undefined) {
+  const { snapshotId } = query;
+  if (snapshotId !== undefined) {
     const findKept = () =>
       partitions.flatMap((partition) => {
-        const state = hosted(partition)?.data.kept(moment);
+        const state = hosted(partition)?.data.pinnedView(snapshotId);
         return state === undefined ? [] : [{ partition, ...state }];
       });
     return Promise.resolve(
@@ -182,11 +184,11 @@ export function readHere(
       resolve(readPage(deps, read, deadlineMs, query.limit > 0));
     };
     for (const partition of partitions) {
-      const one = hosted(partition);
-      if (one === undefined) settled();
+      const replica = hosted(partition);
+      if (replica === undefined) settled();
       else {
-        one.replica.read(deadlineMs, (outcome) => {
-          if (outcome === "ready") ready.push(one);
+        replica.replica.read(deadlineMs, (outcome) => {
+          if (outcome === "ready") ready.push(replica);
           settled();
         });
       }
@@ -199,7 +201,7 @@ export function readHere(
  * individually and the one at fault reports it. `isLoad` is false for a probe of the applied index.
  */
 function readPage(
-  { hosted, values }: Pick<JointDeps, "hosted" | "values">,
+  { hosted, values }: Pick<MultiPartitionScanDeps, "hosted" | "values">,
   read: () => MultiPartitionPage | undefined,
   deadlineMs: number,
   isLoad = true,
@@ -207,7 +209,7 @@ function readPage(
   const finish = (page: MultiPartitionPage | Failure | undefined) => {
     if (page === undefined || !("parts" in page)) return undefined;
     if (isLoad) {
-      const recordsByPart = Object.groupBy(page.records, (_, i) => page.places[i]);
+      const recordsByPart = Object.groupBy(page.records, (_, i) => page.positions[i]);
       for (const [i, { partition }] of page.parts.entries()) {
         hosted(partition)?.data.load.countPage(recordsByPart[i] ?? []);
       }
@@ -256,7 +258,7 @@ function mergePage(
           timeMs,
         })),
         rest: left.map(({ stores, after }) => ({
-          partitions: stores.map((place) => read[place].partition),
+          partitions: stores.map((position) => read[position].partition),
           after,
         })),
       };
@@ -273,7 +275,7 @@ export function toMultiPartitionPage(
   return {
     parts: [{ partition, appliedIndex, timeMs }],
     records,
-    places: records.map(() => 0),
+    positions: records.map(() => 0),
     count,
     rest: resume === undefined ? [] : [{ partitions: [partition], after: resume }],
   };

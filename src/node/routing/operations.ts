@@ -15,16 +15,16 @@ import type { BatchResponse, Failure, WriteResponse } from "../api_types.ts";
 import type { ReadKind } from "./read_kinds.ts";
 
 /** A request that can run locally or be forwarded. */
-export interface Operation<Answer> {
+export interface Operation<Result> {
   readonly partition: PartitionId;
-  /** Runs the operation on the local leader. `settle` runs once. */
+  /** Runs the operation on the local leader. `done` runs once. */
   local(
     partition: DataPartition,
     deadlineMs: number,
-    settle: (answer: Answer | Failure) => void,
+    done: (response: Result | Failure) => void,
   ): void;
   encode(): Uint8Array;
-  decode(bytes: Uint8Array): Answer | Failure;
+  decode(bytes: Uint8Array): Result | Failure;
   /** Whether it is safe to resend after an attempt whose outcome is unknown. */
   readonly repeatable: boolean;
   /**
@@ -40,12 +40,13 @@ export interface Operation<Answer> {
    * Passes the rejections inside a successful response through `outcome`. Called only after an
    * attempt of unknown outcome.
    */
-  report?(answer: Answer, outcome: RequestOutcome): Answer | Failure;
+  report?(response: Result, outcome: RequestOutcome): Result | Failure;
 }
 
 /**
- * Returns what to report for a write. A full idempotency table rejects one attempt without recording
- * the rejection, so an earlier attempt of unknown outcome can still be applied afterwards.
+ * Returns what to report for a write. A full idempotency table rejects one attempt without
+ * recording the rejection, so an earlier attempt of unknown outcome can still be applied
+ * afterwards.
  */
 function reportWrite(
   response: WriteResponse | Failure,
@@ -75,12 +76,12 @@ export class WriteOperation implements Operation<WriteResponse> {
   local(
     data: DataPartition,
     deadlineMs: number,
-    settle: (answer: WriteResponse | Failure) => void,
+    done: (response: WriteResponse | Failure) => void,
   ): void {
     // A proposal takes ownership of its bytes, so a second attempt needs a copy.
     const envelope = this.#isGiven ? this.envelope.slice() : this.envelope;
     this.#isGiven = true;
-    data.write(envelope, deadlineMs, settle);
+    data.write(envelope, deadlineMs, done);
   }
 
   encode(): Uint8Array {
@@ -112,9 +113,9 @@ export class ChangesOperation implements Operation<BatchResponse> {
   local(
     data: DataPartition,
     deadlineMs: number,
-    settle: (answer: BatchResponse | Failure) => void,
+    done: (response: BatchResponse | Failure) => void,
   ): void {
-    data.writeMany(this.encoded, this.count, deadlineMs, settle);
+    data.writeMany(this.encoded, this.count, deadlineMs, done);
   }
 
   encode(): Uint8Array {
@@ -135,13 +136,13 @@ export class ChangesOperation implements Operation<BatchResponse> {
   }
 }
 
-export class ReadOperation<Query, Answer> implements Operation<Answer> {
+export class ReadOperation<Query, Result> implements Operation<Result> {
   readonly changes = false;
   readonly repeatable = true;
   readonly takesVote = true;
 
   constructor(
-    readonly kind: ReadKind<Query, Answer>,
+    readonly kind: ReadKind<Query, Result>,
     readonly partition: PartitionId,
     readonly query: Query,
   ) {}
@@ -149,16 +150,16 @@ export class ReadOperation<Query, Answer> implements Operation<Answer> {
   local(
     data: DataPartition,
     deadlineMs: number,
-    settle: (answer: Answer | Failure) => void,
+    done: (response: Result | Failure) => void,
   ): void {
-    this.kind.run(data, this.query, deadlineMs, settle);
+    this.kind.run(data, this.query, deadlineMs, done);
   }
 
   encode(): Uint8Array {
     return this.kind.encode(this.partition, this.query);
   }
 
-  decode(bytes: Uint8Array): Answer | Failure {
+  decode(bytes: Uint8Array): Result | Failure {
     return this.kind.decode(bytes, this.query);
   }
 }

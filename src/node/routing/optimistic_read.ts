@@ -24,7 +24,7 @@ import type {
 } from "../api_types.ts";
 import type { KvService } from "../kv_service.ts";
 
-export interface LookDeps {
+export interface OptimisticReadDeps {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly service: Pick<KvService, "partitionOf" | "levelOf" | "readMany" | "validateReadSet">;
 }
@@ -33,29 +33,32 @@ export interface LookDeps {
 interface PartitionReadSet {
   readonly partition: PartitionId;
   /** For each key, its positions in the request. */
-  readonly places: Map<Key, number[]>;
+  readonly positions: Map<Key, number[]>;
   seen: ReadManyResponse | undefined;
 }
 
-function groupByPartition({ service }: LookDeps, keys: readonly Key[]): PartitionReadSet[] {
+function groupByPartition(
+  { service }: OptimisticReadDeps,
+  keys: readonly Key[],
+): PartitionReadSet[] {
   const views = new Map<PartitionId, PartitionReadSet>();
-  for (const [place, key] of keys.entries()) {
+  for (const [position, key] of keys.entries()) {
     const partition = service.partitionOf(key);
     let view = views.get(partition);
     if (view === undefined) {
-      view = { partition, places: new Map(), seen: undefined };
+      view = { partition, positions: new Map(), seen: undefined };
       views.set(partition, view);
     }
-    const places = view.places.get(key);
-    if (places === undefined) view.places.set(key, [place]);
-    else places.push(place);
+    const positions = view.positions.get(key);
+    if (positions === undefined) view.positions.set(key, [position]);
+    else positions.push(position);
   }
   return [...views.values()].sort((a, b) => a.partition - b.partition);
 }
 
 /** Reads the keys atomically. Returns undefined if validation kept failing. Never rejects. */
 export async function readAndValidate(
-  deps: LookDeps,
+  deps: OptimisticReadDeps,
   keys: readonly Key[],
   options: RequestOptions,
 ): Promise<AtomicReadResponse | Failure | undefined> {
@@ -94,12 +97,12 @@ export async function readAndValidate(
 
 /** Reads the partitions that have not been read yet or have changed since. */
 async function readPhase(
-  { service }: LookDeps,
+  { service }: OptimisticReadDeps,
   views: readonly PartitionReadSet[],
   rest: () => RequestOptions,
 ): Promise<Failure | undefined> {
   const read = async (view: PartitionReadSet, sizeBytesMax: number) => {
-    const query = { keys: [...view.places.keys()], ranges: [], sizeBytesMax };
+    const query = { keys: [...view.positions.keys()], ranges: [], sizeBytesMax };
     // A single-partition read sends no size limit, because its leader may run a version that does
     // not support one.
     const bound = views.length === 1 ? { keys: query.keys, ranges: [] } : query;
@@ -130,18 +133,21 @@ function sizeOf(views: readonly PartitionReadSet[]): number {
   return sizeBytes;
 }
 
-function seenBy({ places, seen }: PartitionReadSet) {
+function seenBy({ positions, seen }: PartitionReadSet) {
   const { appliedIndex, records } = seen!;
-  const keys = [...places.keys()].map((key, i) => ({ key, revision: records[i]?.revision ?? 0 }));
+  const keys = [...positions.keys()].map((key, i) => ({
+    key,
+    revision: records[i]?.revision ?? 0,
+  }));
   return { appliedIndex, keys };
 }
 
 function buildResponse(views: readonly PartitionReadSet[], count: number): AtomicReadResponse {
   const records = new Array<RecordView | undefined>(count);
-  for (const { places, seen } of views) {
+  for (const { positions, seen } of views) {
     let at = 0;
-    for (const own of places.values()) {
-      for (const place of own) records[place] = seen!.records[at];
+    for (const own of positions.values()) {
+      for (const position of own) records[position] = seen!.records[at];
       at++;
     }
   }

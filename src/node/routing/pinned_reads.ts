@@ -17,22 +17,22 @@ interface PinnedReadDeps extends Pick<NodeDeps, "hosting" | "topology" | "transp
 }
 
 /** Works like `Router.read`, and also finds a pinned view after a leader change. */
-export function readMaybePinned<Query extends { moment?: string }, Answer extends { ok: true }>(
+export function readMaybePinned<Query extends { snapshotId?: string }, Result extends { ok: true }>(
   { hosting, platform: { clock }, router, topology, transport }: PinnedReadDeps,
-  kind: ReadKind<Query, Answer>,
+  kind: ReadKind<Query, Result>,
   partition: PartitionId,
   query: Query,
   options: RequestOptions,
-): Promise<Answer | Failure> {
+): Promise<Result | Failure> {
   const fromLeader = router.read(kind, partition, query, options);
-  if (query.moment === undefined) return fromLeader;
-  const { moment } = query;
+  if (query.snapshotId === undefined) return fromLeader;
+  const { snapshotId } = query;
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
   return fromLeader.then((gone) => {
     if (gone.ok || gone.code !== "history-gone") return gone;
     const data = hosting.data(partition)?.data;
-    if (data?.kept(moment) !== undefined) {
-      return new Promise((settle) => kind.run(data, query, deadlineMs, settle));
+    if (data?.pinnedView(snapshotId) !== undefined) {
+      return new Promise((done) => kind.run(data, query, deadlineMs, done));
     }
     const budgetMs = forwardBudgetMs(Math.max(1, deadlineMs - clock.monotonicMs()));
     const asked = listCoreMembers(topology.map)
@@ -44,7 +44,7 @@ export function readMaybePinned<Query extends { moment?: string }, Answer extend
           budgetMs,
           true,
         );
-        const found = result.kind === "answered"
+        const found = result.kind === "responded"
           ? tryDecode((bytes) => kind.decode(bytes, query), result.body)
           : undefined;
         // Only the node that has the view can find it too large.

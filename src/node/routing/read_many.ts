@@ -3,7 +3,7 @@
 // the read starts again.
 
 import type { NodeId } from "../../base/ids.ts";
-import { TOGETHER_HELD_MAX, TOGETHER_HOLD_MS } from "../../base/limits.ts";
+import { READ_MANY_HELD_MAX, READ_MANY_HOLD_MS } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../platform/ports.ts";
 import type { Transport } from "../../transport/mod.ts";
 import { failure } from "../errors.ts";
@@ -29,7 +29,7 @@ interface HeldRead {
 export class HeldReads {
   readonly #clock: Clock;
   readonly #nodeId: NodeId;
-  readonly #held = new Map<number, HeldRead>();
+  readonly #reads = new Map<number, HeldRead>();
   #last = 0;
 
   constructor(clock: Clock, nodeId: NodeId) {
@@ -38,7 +38,7 @@ export class HeldReads {
   }
 
   get count(): number {
-    return this.#held.size;
+    return this.#reads.size;
   }
 
   /** Returns the first piece of a response, and holds the rest. */
@@ -52,7 +52,7 @@ export class HeldReads {
       release();
       return whole;
     }
-    if (this.#held.size >= TOGETHER_HELD_MAX) {
+    if (this.#reads.size >= READ_MANY_HELD_MAX) {
       release();
       return encodePiece(
         { ...failure("overloaded", "none", "the leader has too many large responses in flight") },
@@ -60,34 +60,34 @@ export class HeldReads {
       );
     }
     const read = ++this.#last;
-    this.#held.set(read, { items, release, timer: this.#expiry(read) });
+    this.#reads.set(read, { items, release, timer: this.#expiry(read) });
     const rest = { nodeId: this.#nodeId, read };
     return encodePiece({ ...header, ...counts, rest }, items.slice(0, length));
   }
 
   /** Returns the piece that follows the first `received` items. */
   next(read: number, received: number): Uint8Array {
-    const held = this.#held.get(read);
-    if (held === undefined) {
+    const pending = this.#reads.get(read);
+    if (pending === undefined) {
       return encodePiece({
         ...failure("unavailable", "none", "the rest of the response has expired"),
       }, []);
     }
-    held.timer.cancel();
-    const end = received + pieceLength(held.items, received);
-    const piece = encodePiece({ ok: true }, held.items.slice(received, end));
-    if (end >= held.items.length) this.#forget(read);
-    else held.timer = this.#expiry(read);
+    pending.timer.cancel();
+    const end = received + pieceLength(pending.items, received);
+    const piece = encodePiece({ ok: true }, pending.items.slice(received, end));
+    if (end >= pending.items.length) this.#forget(read);
+    else pending.timer = this.#expiry(read);
     return piece;
   }
 
   #forget(read: number): void {
-    this.#held.get(read)?.release();
-    this.#held.delete(read);
+    this.#reads.get(read)?.release();
+    this.#reads.delete(read);
   }
 
   #expiry(read: number): TimerHandle {
-    return this.#clock.setTimer(TOGETHER_HOLD_MS, () => this.#forget(read));
+    return this.#clock.setTimer(READ_MANY_HOLD_MS, () => this.#forget(read));
   }
 }
 
@@ -131,7 +131,7 @@ async function fetchRemainingPieces(
     if (budgetMs <= 0) return undefined;
     const body = encodeNextRequest(rest.read, items.length);
     const result = await transport.request(rest.nodeId, body, budgetMs, true);
-    const piece = result.kind === "answered"
+    const piece = result.kind === "responded"
       ? tryDecode((bytes) => decodePiece(bytes, inPlace), result.body)
       : undefined;
     if (piece === undefined || !piece.ok || piece.items.length === 0) return undefined;

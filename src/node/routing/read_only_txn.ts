@@ -12,7 +12,7 @@
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
-import { OPTIMISTIC_READ_CHANGES_MAX, TXN_ANSWER_SIZE_BYTES_MAX } from "../../base/limits.ts";
+import { OPTIMISTIC_READ_CHANGES_MAX, TXN_RESPONSE_SIZE_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { listTxnKeys } from "../../store/commands/operations.ts";
 import type { Key, TxnCommand, TxnCompare, TxnOperation } from "../../store/types.ts";
@@ -195,7 +195,7 @@ class Validation {
     const { service } = this.#deps;
     const keys: Key[] = listTxnKeys({ kind: "txn", compares: [], then: gets, else: [] });
     if (this.#only === undefined) return await service.readSnapshot(keys, this.#remaining());
-    const query = { keys, ranges: [], sizeBytesMax: TXN_ANSWER_SIZE_BYTES_MAX };
+    const query = { keys, ranges: [], sizeBytesMax: TXN_RESPONSE_SIZE_BYTES_MAX };
     const read = await service.readMany(this.#only, query, this.#remaining());
     return read.ok ? { ...read, applied: new Map([[this.#only, read.appliedIndex]]) } : read;
   }

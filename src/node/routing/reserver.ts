@@ -1,6 +1,7 @@
-// Holder's side of reservations (`hosting/reservations.ts`). It acquires them in the ascending order
-// of their partitions, and all keys of one partition at once, so holders cannot deadlock (invariant:
-// reservation-order). It keeps no state afterwards, so any node can renew or release a reservation.
+// Holder's side of reservations (`hosting/reservations.ts`). It acquires them in the ascending
+// order of their partitions, and all keys of one partition at once, so holders cannot deadlock
+// (invariant: reservation-order). It keeps no state afterwards, so any node can renew or release a
+// reservation.
 
 import type { PartitionId } from "../../base/ids.ts";
 import { Level } from "../../base/levels.ts";
@@ -207,15 +208,17 @@ export class Reserver {
         parts.get(partition)!.push(access);
       }
     }
-    return this.#findSupported([...parts.keys()]).map((one) => [one, parts.get(one)!]);
+    return this.#findSupported([...parts.keys()]).map((
+      partition,
+    ) => [partition, parts.get(partition)!]);
   }
 
   /** Returns, in ascending order, those partitions that exist and whose leaders all can reserve. */
   #findSupported(partitions: readonly PartitionId[]): PartitionId[] {
     const { service } = this.#deps;
-    const wanted = new Set(partitions);
+    const requested = new Set(partitions);
     return service.dataPartitions().filter((partition) =>
-      wanted.has(partition) && service.levelOf(partition) >= Level.Reservations
+      requested.has(partition) && service.levelOf(partition) >= Level.Reservations
     );
   }
 
@@ -238,13 +241,15 @@ export class Reserver {
     if (!isReservationId(id)) return [];
     const request = { action, id, owner, accesses: [] };
     const deadlineMs = this.#deps.clock.monotonicMs() + timeoutMs;
-    return this.#findSupported(partitions).map((one) => this.#send(one, request, deadlineMs));
+    return this.#findSupported(partitions).map((partition) =>
+      this.#send(partition, request, deadlineMs)
+    );
   }
 
   /**
-   * Sends a write, with the ID of the reservation in `options` if it has one. A holder must not wait
-   * for another holder, so a write that meets one gives up its reservation and is sent again. After
-   * an attempt of unknown outcome, that rejection is reported as unknown too, so a write that
+   * Sends a write, with the ID of the reservation in `options` if it has one. A holder must not
+   * wait for another holder, so a write that meets one gives up its reservation and is sent again.
+   * After an attempt of unknown outcome, that rejection is reported as unknown too, so a write that
    * `isRepeatable` is then also sent again.
    */
   async commit<Response extends WriteResponse | CrossPartitionTxnResponse>(

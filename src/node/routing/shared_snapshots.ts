@@ -20,7 +20,7 @@ interface SharedSnapshotsDeps {
 interface Waiter {
   readonly options: RequestOptions;
   readonly deadlineMs: number;
-  settle(response: ConsistentCut | Failure): void;
+  done(response: ConsistentCut | Failure): void;
 }
 
 /** Pause before the next cut while all snapshots are in use. */
@@ -39,12 +39,12 @@ export class SharedSnapshots {
 
   /** Implements `KvService.pinSnapshot`. `owner` is a tag (`cut_name.ts`). Never rejects. */
   pin(
-    wanted: readonly PartitionId[],
+    requested: readonly PartitionId[],
     options: RequestOptions,
     owner: string | undefined,
   ): Promise<ConsistentCut | Failure> {
     const { clock, service } = this.#deps;
-    const partitions = [...new Set(wanted)].sort((a, b) => a - b);
+    const partitions = [...new Set(requested)].sort((a, b) => a - b);
     const level = Math.min(...partitions.map((partition) => service.levelOf(partition)));
     if (level < Level.Reservations) {
       return Promise.resolve(featureLevelError(Level.Reservations, level));
@@ -61,13 +61,13 @@ export class SharedSnapshots {
       const waiter: Waiter = {
         options,
         deadlineMs: clock.monotonicMs() + options.timeoutMs,
-        settle(response) {
+        done(response) {
           timer.cancel();
           group.delete(waiter);
           resolve(response);
         },
       };
-      const timer = clock.setTimer(options.timeoutMs, () => waiter.settle(TIMED_OUT));
+      const timer = clock.setTimer(options.timeoutMs, () => waiter.done(TIMED_OUT));
       group.add(waiter);
       if (running === undefined) void this.#serve(name, group, partitions, owner);
     });
@@ -95,7 +95,7 @@ export class SharedSnapshots {
       for (const waiter of holders) {
         const isGone = !group.has(waiter) || waiter.options.client?.hasGone;
         if (isGone && found.ok) service.releaseCut(found.id);
-        waiter.settle(isGone ? TIMED_OUT : found);
+        waiter.done(isGone ? TIMED_OUT : found);
       }
     }
     this.#groups.delete(name);

@@ -14,13 +14,13 @@ interface Tracked {
 
 export class StaleReads {
   readonly #clock: Clock;
-  readonly #looks: LeaderIndexProbe;
+  readonly #indexProbe: LeaderIndexProbe;
   /** Staleness trackers of the partitions that were read with a staleness bound. */
   readonly #tracked = new Map<PartitionId, Tracked>();
 
-  constructor(clock: Clock, looks: LeaderIndexProbe) {
+  constructor(clock: Clock, indexProbe: LeaderIndexProbe) {
     this.#clock = clock;
-    this.#looks = looks;
+    this.#indexProbe = indexProbe;
   }
 
   /** Returns the replica's current staleness, or undefined if it does not satisfy `bounds`. */
@@ -48,7 +48,7 @@ export class StaleReads {
     const freshness = new StalenessTracker({
       clock: this.#clock,
       replica: data,
-      confirm: () => this.#looks.fetchAppliedIndex(partition),
+      confirm: () => this.#indexProbe.fetchAppliedIndex(partition),
     });
     this.#tracked.set(partition, { replicaId: replica.id, freshness });
     return freshness;

@@ -166,7 +166,9 @@ export class TxnAttempts {
   ): Promise<Failure | undefined> {
     const { clock, reserver } = this.#deps;
     retries.endTurn();
-    const accesses = calls.flatMap(({ command }) => touchedBy(command)).filter((one) => one.writes);
+    const accesses = calls.flatMap(({ command }) => touchedBy(command)).filter((access) =>
+      access.writes
+    );
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
     const turn = await reserver.acquire("turn", { accesses }, { forward: "forward", timeoutMs });
     if (!turn.ok) return turn;
@@ -217,7 +219,7 @@ export class TxnAttempts {
   ): Promise<Vote> {
     const { clock, refusal, router } = this.#deps;
     const rejection = refusal(partition);
-    if (rejection !== undefined) return { kind: "refused", answer: rejection };
+    if (rejection !== undefined) return { kind: "refused", response: rejection };
     if (!(envelope instanceof Uint8Array)) return envelope;
     const timeoutMs = Math.max(1, deadlineMs - clock.monotonicMs());
     const response = await router.prepare(partition, envelope, { forward: "forward", timeoutMs });
@@ -262,7 +264,7 @@ export class TxnAttempts {
   ): () => Promise<void> {
     let aborting: Promise<void> | undefined;
     const abort = () => aborting ??= this.abort(attempt, participants, votes);
-    for (const vote of votes) vote.then((one) => isNo(one) ? abort() : undefined);
+    for (const vote of votes) vote.then((cast) => isNo(cast) ? abort() : undefined);
     return abort;
   }
 
@@ -300,7 +302,9 @@ export class TxnAttempts {
     };
     const settling = Promise.all(participants.map(settleAt)).then((responses) => {
       // A fenced part is still prepared, and needs the others' commit records to commit.
-      const isResolved = responses.every((one) => one.ok && one.applied.result.kind !== "prepared");
+      const isResolved = responses.every((response) =>
+        response.ok && response.applied.result.kind !== "prepared"
+      );
       if (isResolved) this.#forgetLater(attempt, participants);
       return responses;
     });
@@ -315,7 +319,7 @@ export class TxnAttempts {
     // A leader that has restarted since the commit has its results only in the idempotency table.
     const detail = responses === undefined || responses.some(({ ok }) => !ok)
       ? "the transaction is committed, but not all partitions applied it in time"
-      : responses.some((one) => one.ok && one.applied.result.kind === "prepared")
+      : responses.some((response) => response.ok && response.applied.result.kind === "prepared")
       ? "a partition of the transaction was abandoned during its commit"
       : "the transaction is committed, but its results were lost";
     return failure("timeout", "unknown", detail);

@@ -7,12 +7,13 @@
 //
 // - `false`: a comparison is false. That is the member's result.
 // - `deferred`: the member depends on an earlier one, and goes to the front of the queue.
-// - `failed`: an operation fails. The member stays, marked as refused, and gets its failure when the
-//   batch commits (invariant: refused-members).
+// - `failed`: an operation fails. The member stays, marked as refused, and gets its failure when
+//   the batch commits (invariant: refused-members).
 // - `alone`: the member needs the full protocol, and runs as a single transaction. So do the
 //   members of a partition that rejects the batch, which thus never causes an error for the others.
 //
-// A repeated attempt never gains members or loses marks, so each turn ends (invariant: batch-order).
+// A repeated attempt never gains members or loses marks, so each turn ends
+// (invariant: batch-order).
 //
 // Pooled members are mostly unrelated, so they should not pay for each other's objections. Their
 // comparisons are previewed, and a member that is likely to be false gets its verdict in a separate
@@ -34,7 +35,7 @@ import { type Combinable, TxnCombiner } from "./txn_combiner.ts";
 import { allot, NO_USAGE, type Part, txnFor } from "./txn_parts.ts";
 import { mergeResults, toTxnRejection, type Vote } from "./votes.ts";
 
-type Answer = CrossPartitionTxnResponse | Failure;
+type Result = CrossPartitionTxnResponse | Failure;
 
 export interface BatchDeps {
   readonly clock: Clock;
@@ -42,7 +43,7 @@ export interface BatchDeps {
   readonly limits: TxnLimits;
   readonly colocation?: Pick<TxnColocation, "findPool" | "isUncontended" | "findFalsePart">;
   /** Runs the call as a single transaction, until its deadline. */
-  runAlone(call: Call, onVoted?: () => void): Promise<Answer>;
+  runAlone(call: Call, onVoted?: () => void): Promise<Result>;
 }
 
 /**
@@ -64,7 +65,7 @@ const IN_FLIGHT = failure("timeout", "unknown", "the transaction's batch did not
 
 interface Member extends Combinable {
   readonly call: Call;
-  readonly resolve: (answer: Answer | Promise<Answer>) => void;
+  readonly resolve: (response: Result | Promise<Result>) => void;
   isDone: boolean;
   pool: number | undefined;
   /** Whether it belongs to an attempt that may commit. */
@@ -106,7 +107,7 @@ export class TxnBatches {
   }
 
   /** Runs a call of the size that `measureMember` returned, in a batch if it has company. */
-  run(call: Call, sizeBytes: number): Promise<Answer> {
+  run(call: Call, sizeBytes: number): Promise<Result> {
     const { clock, attempts, colocation, runAlone } = this.#deps;
     const { command, txnStartMs, deadlineMs } = call;
     return new Promise((resolve) => {
@@ -252,9 +253,9 @@ export class TxnBatches {
 
   async #runAlone(member: Member, onVoted?: () => void): Promise<void> {
     if (member.isDone) return;
-    const answer = this.#deps.runAlone(member.call, onVoted);
-    finish(member, answer);
-    await answer;
+    const response = this.#deps.runAlone(member.call, onVoted);
+    finish(member, response);
+    await response;
   }
 
   /** Sends each share as a prepare, and returns the votes in the same order. */
@@ -300,7 +301,7 @@ export class TxnBatches {
     const isNo = ({ kind }: Vote) => kind !== "yes" && kind !== "unknown";
     const abort = attempts.abortOn(isNo, attempt, participants, pending);
     for (const vote of pending) {
-      vote.then((one) => isNo(one) && members.forEach((member) => member.isInFlight = false));
+      vote.then((cast) => isNo(cast) && members.forEach((member) => member.isInFlight = false));
     }
     const votes = await Promise.all(pending);
     retries.onVoted?.();
@@ -342,10 +343,10 @@ export class TxnBatches {
 }
 
 /** Gives the member its response, unless it already has one. */
-function finish(member: Member, answer: Answer | Promise<Answer>): void {
+function finish(member: Member, response: Result | Promise<Result>): void {
   member.isDone = true;
   member.timer?.cancel();
-  member.resolve(answer);
+  member.resolve(response);
 }
 
 function estimateSize({ compares, then, else: otherwise }: TxnCommand): number {
@@ -366,8 +367,8 @@ function groupByPartition(parts: readonly MemberWithPart[]): Share[] {
 function toFalseComparison({ call }: Member, vote: Vote): CrossPartitionTxnResponse {
   assert(vote.kind === "objected", "only an objection has verdicts");
   const result = { kind: "txn", succeeded: false, revision: 0, results: [] } as const;
-  const { answer } = vote;
-  return toTxnRejection(call.parts, { ...answer, applied: { ...answer.applied, result } });
+  const { response } = vote;
+  return toTxnRejection(call.parts, { ...response, applied: { ...response.applied, result } });
 }
 
 /** Gives each member of a committed batch its own results and revisions, and nothing else. */
@@ -376,8 +377,8 @@ function distributeResults(shares: readonly Share[], responses: readonly WriteRe
     const { result } = responses[i].applied;
     assert(result.kind === "txn", "a committed batch must apply successfully");
     let at = 0;
-    return parts.map(({ member, part }, place) => {
-      const revision = result.revision - (parts.length - 1 - place);
+    return parts.map(({ member, part }, position) => {
+      const revision = result.revision - (parts.length - 1 - position);
       const results = result.results.slice(at, at += part.then.length);
       const own = { ...result, revision, results };
       const applied = { result: own, appliedIndex: revision, replayed: false };

@@ -36,7 +36,9 @@ export class TxnColocation {
     if (isColocatable) this.#deps.meters.colocatableTransactions++;
   }
 
-  /** Returns the node that leads all the partitions, if there is one and the level allows its use. */
+  /**
+   * Returns the node that leads all the partitions, if there is one and the level allows its use.
+   */
   findLeader(parts: readonly Part[]): NodeId | undefined {
     const { leaders, topology } = this.#deps;
     if (topology.map.level < Level.Reservations || parts.length === 0) return undefined;

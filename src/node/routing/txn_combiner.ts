@@ -50,8 +50,8 @@ export interface Combinable {
 export interface CombinerDeps<Item> {
   readonly clock: Pick<Clock, "monotonicMs" | "setTimer" | "defer">;
   /**
-   * Runs one turn, and returns the items that need another. It calls `onVoted` once the turn has its
-   * votes, and never rejects.
+   * Runs one turn, and returns the items that need another. It calls `onVoted` once the turn has
+   * its votes, and never rejects.
    */
   run(batch: readonly Item[], onVoted: () => void): Promise<readonly Item[]>;
   /** Returns whether a pooled item is unlikely to delay the other items of its batch. */
@@ -70,7 +70,7 @@ export class TxnCombiner<Item extends Combinable> {
   readonly #running = new Claims();
   #waiting: Item[] = [];
   #waitingBytes = 0;
-  #wanted = new Claims();
+  #requested = new Claims();
   /** The last pooled turn, while the pool waits for it. */
   #awaited: Turn | undefined;
   /** The next start of pooled items. It is set while any wait for nothing else. */
@@ -83,7 +83,7 @@ export class TxnCombiner<Item extends Combinable> {
   /** Starts or queues the item, or refuses it if the queue is full. */
   add(item: Item): "started" | "queued" | "refused" {
     const { accesses, sizeBytes } = item;
-    const isFree = !this.#running.blocksAny(accesses) && !this.#wanted.blocksAny(accesses);
+    const isFree = !this.#running.blocksAny(accesses) && !this.#requested.blocksAny(accesses);
     if (isFree && (item.pool === undefined || this.#turns.size + this.#waiting.length === 0)) {
       this.#start([item], this.#findPool([item]) !== undefined);
       return "started";
@@ -96,7 +96,10 @@ export class TxnCombiner<Item extends Combinable> {
     return "queued";
   }
 
-  /** Starts the pooled items after the last batch, or else with the rest of the requests that are read. */
+  /**
+   * Starts the pooled items after the last batch, or else with the rest of the requests that are
+   * read.
+   */
   #schedulePool(): void {
     const { clock } = this.#deps;
     this.#poolTimer ??= this.#awaited === undefined
@@ -112,7 +115,7 @@ export class TxnCombiner<Item extends Combinable> {
   #enqueue(item: Item): void {
     this.#waiting.push(item);
     this.#waitingBytes += item.sizeBytes;
-    this.#wanted.add(item.accesses);
+    this.#requested.add(item.accesses);
   }
 
   async #start(batch: readonly Item[], isPooled: boolean): Promise<void> {
@@ -132,7 +135,7 @@ export class TxnCombiner<Item extends Combinable> {
     if (this.#turns.delete(turn)) this.#running.remove(turn.accesses);
     const wasAwaited = this.#awaited === turn;
     if (wasAwaited) this.#awaited = undefined;
-    if (deferred.length > 0 || wasAwaited || this.#wanted.blocksAny(turn.accesses)) {
+    if (deferred.length > 0 || wasAwaited || this.#requested.blocksAny(turn.accesses)) {
       this.#dispatch(deferred);
     }
   }
@@ -150,7 +153,7 @@ export class TxnCombiner<Item extends Combinable> {
     const started = new Set([...unpooled, ...pooled].flat());
     this.#waiting = [];
     this.#waitingBytes = 0;
-    this.#wanted = new Claims();
+    this.#requested = new Claims();
     for (const item of waiting) if (!started.has(item)) this.#enqueue(item);
     if (mustWait && pools.size > 0) this.#schedulePool();
     else {

@@ -19,7 +19,7 @@ export interface Part {
   readonly compares: TxnCompare[];
   readonly then: TxnOperation[];
   /** The index of each operation in the whole transaction. */
-  readonly places: number[];
+  readonly positions: number[];
 }
 
 /**
@@ -32,7 +32,7 @@ export function splitIntoParts(
 ): Part[] {
   const parts = new Map<PartitionId, Part>();
   const partOf = (partition: PartitionId): Part => {
-    const part = parts.get(partition) ?? { partition, compares: [], then: [], places: [] };
+    const part = parts.get(partition) ?? { partition, compares: [], then: [], positions: [] };
     parts.set(partition, part);
     return part;
   };
@@ -41,11 +41,11 @@ export function splitIntoParts(
     const partitions = isEverywhere ? service.dataPartitions() : [service.partitionOf(compare.key)];
     for (const partition of partitions) partOf(partition).compares.push(compare);
   }
-  for (const [place, operation] of command.then.entries()) {
+  for (const [position, operation] of command.then.entries()) {
     assert("key" in operation, "an operation of a cross-partition transaction must have a key");
     const part = partOf(service.partitionOf(operation.key));
     part.then.push(operation);
-    part.places.push(place);
+    part.positions.push(position);
   }
   return [...parts.values()].sort((a, b) => a.partition - b.partition);
 }

@@ -23,7 +23,7 @@
 // committed, and otherwise aborts once all surviving parts are fenced (invariant: abandon-fences).
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
-import { TXN_FINISHED_TOGETHER_MAX } from "../../base/limits.ts";
+import { TXN_RECOVERIES_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import { countItems } from "../../store/commands/operations.ts";
 import { encodeEnvelope } from "../../store/mod.ts";
@@ -54,7 +54,7 @@ const LARGE_LOCKED_MS_MAX = 4_000;
  * Age at which a remembered commit is cleaned up. A healthy coordinator does that after one second.
  */
 const REMEMBERED_MS_MAX = 60_000;
-const LOOK_INTERVAL_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 /** Timeout of a status query or decision sent to a participant. */
 const REQUEST_TIMEOUT_MS = 2_000;
 /** Timeout of a query to an abandoned participant, which is asked in case it has returned. */
@@ -72,7 +72,7 @@ interface Unfinished {
 
 export class TxnRecovery {
   readonly #deps: FinisherDeps;
-  #lookAtMs = 0;
+  #nextCheckMs = 0;
   /** Recoveries in progress, keyed by partition and attempt. */
   readonly #inFlight = new Set<string>();
 
@@ -83,14 +83,14 @@ export class TxnRecovery {
   /** Starts the recoveries that are due. Call on every tick. */
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
-    if (nowMs < this.#lookAtMs) return;
-    this.#lookAtMs = nowMs + LOOK_INTERVAL_MS;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     for (const hosted of this.#deps.hosting.all()) {
       if (hosted.kind !== "data" || !hosted.replica.isLeader) continue;
       const { partition, data: { store: { transactions }, estimatedTimeMs } } = hosted;
       if (transactions.preparedCount + transactions.committedCount === 0) continue;
       const isOld = (timeMs: number, ageMs: number) => estimatedTimeMs - timeMs >= ageMs;
-      let left = TXN_FINISHED_TOGETHER_MAX;
+      let left = TXN_RECOVERIES_MAX;
       for (const { envelope: { timeMs, command }, veto, lost } of transactions.prepared()) {
         // After a veto the transaction aborts, even if all other partitions have voted yes.
         const decided = veto === undefined ? undefined : "abort";
@@ -133,7 +133,7 @@ export class TxnRecovery {
     if (decision === undefined) return;
     const commits = decision !== "abort";
     const settled = await Promise.all(
-      participants.map((one) => this.#resolve(one, attempt, decision)),
+      participants.map((participant) => this.#resolve(participant, attempt, decision)),
     );
     this.#deps.meters.transactionsFinished++;
     if (decided !== "committed") return;
@@ -141,7 +141,9 @@ export class TxnRecovery {
     // told `never` and abort (invariant: forget-after-resolve).
     if (!commits || settled.includes(undefined)) return;
     await Promise.all(
-      participants.map((one) => this.#send(one, { kind: "forget", attempts: [attempt] })),
+      participants.map((participant) =>
+        this.#send(participant, { kind: "forget", attempts: [attempt] })
+      ),
     );
   }
 
@@ -167,18 +169,20 @@ export class TxnRecovery {
     others: readonly PartitionId[],
     lost: readonly PartitionId[] | undefined,
   ): Promise<Decision | undefined> {
-    const fates = await Promise.all(others.map((one) => {
-      const timeoutMs = lost?.includes(one) ? LOST_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
-      return this.#send(one, { kind: "ask", attempt, lost }, timeoutMs);
+    const statuses = await Promise.all(others.map((participant) => {
+      const timeoutMs = lost?.includes(participant) ? LOST_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
+      return this.#send(participant, { kind: "ask", attempt, lost }, timeoutMs);
     }));
-    if (fates.some((outcome) => outcome?.kind === "committed")) return "committed";
-    if (fates.some((outcome) => outcome?.kind === "never")) return "abort";
+    if (statuses.some((outcome) => outcome?.kind === "committed")) return "committed";
+    if (statuses.some((outcome) => outcome?.kind === "never")) return "abort";
     if (lost !== undefined) {
       // The query has fenced every part that responded, so none of them can be the first to commit.
-      const areFenced = others.every((one, i) => fates[i] !== undefined || lost.includes(one));
+      const areFenced = others.every((participant, i) =>
+        statuses[i] !== undefined || lost.includes(participant)
+      );
       return areFenced ? "abort" : undefined;
     }
-    return fates.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;
+    return statuses.every((outcome) => outcome?.kind === "prepared") ? "commit" : undefined;
   }
 
   /**

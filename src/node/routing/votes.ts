@@ -19,17 +19,17 @@ import { NO_USAGE, type Part } from "./txn_parts.ts";
 export type Vote =
   | { readonly kind: "yes"; readonly usage: TxnUsage }
   /** An earlier attempt of the request committed, and this partition has applied it. */
-  | { readonly kind: "done"; readonly answer: WriteResponse }
+  | { readonly kind: "done"; readonly response: WriteResponse }
   /** The result of the request whatever the other votes are, such as a false comparison. */
-  | { readonly kind: "final"; readonly answer: WriteResponse }
+  | { readonly kind: "final"; readonly response: WriteResponse }
   /** The part cannot commit for a reason that counts only if no comparison is false. */
-  | { readonly kind: "refused"; readonly answer: WriteResponse | Failure }
+  | { readonly kind: "refused"; readonly response: WriteResponse | Failure }
   | VetoVote
   /** A batch is not prepared, because of the members that are not `accepted`. */
   | {
     readonly kind: "objected";
     readonly verdicts: readonly MemberVerdict[];
-    readonly answer: WriteResponse;
+    readonly response: WriteResponse;
   }
   /** The part is not prepared, but another attempt may succeed. */
   | { readonly kind: "busy"; readonly failure: Failure }
@@ -39,7 +39,7 @@ export type Vote =
 export interface VetoVote {
   readonly kind: "veto";
   readonly veto: Veto;
-  readonly answer: WriteResponse;
+  readonly response: WriteResponse;
   /**
    * The bytes that the part needs, if it holds locks. Absent if the partition has recorded the veto
    * as the outcome of the request instead.
@@ -48,7 +48,7 @@ export interface VetoVote {
 }
 
 export function refused(code: Failure["code"], detail: string): Vote {
-  return { kind: "refused", answer: failure(code, "none", detail) };
+  return { kind: "refused", response: failure(code, "none", detail) };
 }
 
 const UNPREPARED: Record<Extract<CommandResult, { kind: "unprepared" }>["reason"], Vote> = {
@@ -68,28 +68,26 @@ export function parseVote(response: WriteResponse | Failure): Vote {
     if (response.outcome === "unknown") return { kind: "unknown", failure: response };
     // Keys are locked, or the leader has changed.
     const isTransient = response.code === "busy" || response.code === "unavailable";
-    return isTransient
-      ? { kind: "busy", failure: response }
-      : { kind: "refused", answer: response };
+    return isTransient ? { kind: "busy", failure: response } : { kind: "refused", response };
   }
   const { result, replayed } = response.applied;
-  if (isVeto(result)) return { kind: "veto", veto: result, answer: response };
+  if (isVeto(result)) return { kind: "veto", veto: result, response };
   switch (result.kind) {
     case "prepared":
       return { kind: "yes", usage: result.usage ?? NO_USAGE };
     case "vetoed":
-      return { kind: "veto", veto: result.veto, answer: response, usage: result.usage };
+      return { kind: "veto", veto: result.veto, response, usage: result.usage };
     case "objected":
-      return { kind: "objected", verdicts: result.verdicts, answer: response };
+      return { kind: "objected", verdicts: result.verdicts, response };
     case "unprepared":
       return UNPREPARED[result.reason];
     case "txn":
-      return { kind: replayed && result.succeeded ? "done" : "final", answer: response };
+      return { kind: replayed && result.succeeded ? "done" : "final", response };
     case "long-value":
     case "idempotency-table-full":
-      return { kind: "refused", answer: response };
+      return { kind: "refused", response };
     default:
-      return { kind: "final", answer: response };
+      return { kind: "final", response };
   }
 }
 
@@ -105,7 +103,9 @@ export function pickVeto(parts: readonly Part[], votes: readonly Vote[]): VetoVo
   const ranked = votes.flatMap((vote, i) => {
     if (vote.kind !== "veto") return [];
     const { veto } = vote;
-    const place = veto.kind === "txn-failed" ? parts[i].places[veto.operation] : Number.MAX_VALUE;
+    const place = veto.kind === "txn-failed"
+      ? parts[i].positions[veto.operation]
+      : Number.MAX_VALUE;
     return [{ vote, pending: Number(holdsLocks(vote)), place }];
   });
   return ranked.sort((a, b) => a.pending - b.pending || a.place - b.place)[0]?.vote;
@@ -116,10 +116,10 @@ export function toTxnRejection(
   parts: readonly Part[],
   { partition, applied, timeMs = 0 }: WriteResponse,
 ): CrossPartitionTxnResponse {
-  const { places } = parts.find((part) => part.partition === partition)!;
+  const { positions } = parts.find((part) => part.partition === partition)!;
   const { appliedIndex, replayed } = applied;
   let result = applied.result.kind === "vetoed" ? applied.result.veto : applied.result;
-  if (result.kind === "txn-failed") result = { ...result, operation: places[result.operation] };
+  if (result.kind === "txn-failed") result = { ...result, operation: positions[result.operation] };
   else if (result.kind === "txn") result = { ...result, revision: 0 };
   return { ok: true, result, replayed, applied: new Map([[partition, appliedIndex]]), timeMs };
 }
@@ -131,14 +131,14 @@ export function mergeResults(
 ): CrossPartitionTxnResponse {
   const results: TxnOperationResult[] = [];
   const applied = new Map<PartitionId, LogIndex>();
-  for (const [i, { partition, places }] of parts.entries()) {
+  for (const [i, { partition, positions }] of parts.entries()) {
     const { result, appliedIndex } = responses[i].applied;
     assert(result.kind === "txn" && result.succeeded, "a committed part must apply successfully");
-    for (const [at, place] of places.entries()) results[place] = result.results[at];
+    for (const [at, position] of positions.entries()) results[position] = result.results[at];
     applied.set(partition, appliedIndex);
   }
   const result = { kind: "txn", succeeded: true, revision: 0, results } as const;
-  const replayed = responses.some((one) => one.applied.replayed);
+  const replayed = responses.some((response) => response.applied.replayed);
   const timeMs = Math.min(...responses.map(({ timeMs = 0 }) => timeMs));
   return { ok: true, result, replayed, applied, timeMs };
 }

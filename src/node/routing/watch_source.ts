@@ -43,23 +43,23 @@ export class LocalEvents implements PendingEvents {
   readonly #query: EventQuery;
   readonly #clock: Pick<Clock, "defer">;
   #waiter: Waiter | undefined;
-  #settle: (answer: EventsResponse | Failure) => void = () => {};
+  #done: (response: EventsResponse | Failure) => void = () => {};
 
   constructor(hosted: HostedData, query: EventQuery, clock: Pick<Clock, "defer">) {
     this.#clock = clock;
     this.#hosted = hosted;
     this.#query = query;
-    this.result = new Promise((settle) => {
-      this.#settle = settle;
+    this.result = new Promise((done) => {
+      this.#done = done;
       this.#read(query.position, true);
     });
   }
 
   #read(position: WatchPosition, mayWait: boolean): void {
     const { data } = this.#hosted;
-    if (!data.replica.serving) return this.#settle(NO_REPLICA);
+    if (!data.replica.serving) return this.#done(NO_REPLICA);
     const batch = data.hub.read({ ...this.#query, position });
-    if (batch === undefined) this.#settle(GONE);
+    if (batch === undefined) this.#done(GONE);
     else if (mayWait && batch.complete && batch.events.length === 0) this.#wait();
     else if (batch.isCostly) this.#clock.defer(() => this.#response(batch));
     else this.#response(batch);
@@ -84,7 +84,7 @@ export class LocalEvents implements PendingEvents {
 
   #response({ events, position }: EventBatch): void {
     const { replica, estimatedTimeMs } = this.#hosted.data;
-    this.#settle({
+    this.#done({
       ok: true,
       partition: replica.group,
       timeMs: estimatedTimeMs,
@@ -139,7 +139,7 @@ class RemoteEvents implements PendingEvents {
       const filter = knowsDocuments ? query.filter : { ...query.filter, documents: undefined };
       const body = encodeEventsRequest(partition, { ...query, filter, waitMs });
       const result = await transport.request(node, body, waitMs + REMOTE_GRACE_MS, true);
-      if (result.kind === "answered") {
+      if (result.kind === "responded") {
         const response = tryDecode(decodeEventsResponse, result.body);
         if (response?.ok || response?.code === "history-gone") return response;
       }

@@ -34,7 +34,7 @@ interface Group {
    * are never mixed (invariant: forward-at-most-once).
    */
   readonly isRepeatable: boolean;
-  readonly places: number[];
+  readonly positions: number[];
 }
 
 /** Implements `KvService.writeBatch`. Returns the results in request order, and never rejects. */
@@ -56,14 +56,14 @@ export async function writeBatch(
 
 function groupByPartition({ service }: WriteEachDeps, changes: readonly Change[]): Iterable<Group> {
   const groups = new Map<number, Group>();
-  for (let place = 0; place < changes.length; place++) {
-    const { command, idempotency } = changes[place];
+  for (let position = 0; position < changes.length; position++) {
+    const { command, idempotency } = changes[position];
     const partition = service.partitionOf(command.key);
     const isRepeatable = idempotency !== undefined;
     const id = isRepeatable ? -1 - partition : partition;
     const group = groups.get(id);
-    if (group === undefined) groups.set(id, { partition, isRepeatable, places: [place] });
-    else group.places.push(place);
+    if (group === undefined) groups.set(id, { partition, isRepeatable, positions: [position] });
+    else group.positions.push(position);
   }
   return groups.values();
 }
@@ -76,21 +76,21 @@ async function writeGroup(
   responses: (WriteResponse | Failure)[],
   overtakes: boolean,
 ): Promise<void> {
-  const { partition, places } = group;
+  const { partition, positions } = group;
   const rejection = deps.refusal(partition);
   if (rejection !== undefined) {
-    for (const place of places) responses[place] = rejection;
+    for (const position of positions) responses[position] = rejection;
     return;
   }
   const deadlineMs = deps.clock.monotonicMs() + options.timeoutMs;
-  const writeAlone = async (place: number, timeoutMs: number) => {
-    const { command, idempotency } = changes[place];
-    responses[place] = await deps.service.write(command, idempotency, { ...options, timeoutMs });
+  const writeAlone = async (position: number, timeoutMs: number) => {
+    const { command, idempotency } = changes[position];
+    responses[position] = await deps.service.write(command, idempotency, { ...options, timeoutMs });
   };
   // Below this level, a remote leader may run a version that does not support batches.
-  const mayGoTogether = deps.service.levelOf(partition) >= Level.ClusterIdSuffixes;
-  const response = mayGoTogether && places.length > 1
-    ? await writeTogether(
+  const mayShareEntry = deps.service.levelOf(partition) >= Level.ClusterIdSuffixes;
+  const response = mayShareEntry && positions.length > 1
+    ? await writeInOneEntry(
       deps,
       changes,
       group,
@@ -98,7 +98,7 @@ async function writeGroup(
     )
     : undefined;
   if (response === undefined) {
-    await Promise.all(places.map((place) => writeAlone(place, options.timeoutMs)));
+    await Promise.all(positions.map((position) => writeAlone(position, options.timeoutMs)));
     return;
   }
   if (overtakes && !response.ok && response.code === "busy" && response.keys !== undefined) {
@@ -106,27 +106,27 @@ async function writeGroup(
     const rest = { ...options, timeoutMs };
     const { keys } = response;
     // Writes to the same key stay in order.
-    const byKey = Map.groupBy(places, (place) => {
-      const { key } = changes[place].command;
+    const byKey = Map.groupBy(positions, (position) => {
+      const { key } = changes[position].command;
       return keys.includes(key) ? key : undefined;
     });
     await Promise.all(Array.from(byKey, ([key, own]) => {
       const isFree = key === undefined && byKey.size > 1;
-      return writeGroup(deps, changes, { ...group, places: own }, rest, responses, isFree);
+      return writeGroup(deps, changes, { ...group, positions: own }, rest, responses, isFree);
     }));
     return;
   }
   const rejected: number[] = [];
-  for (const [i, place] of places.entries()) {
-    const own = responses[place] = response.ok ? response.at(i) : response;
+  for (const [i, position] of positions.entries()) {
+    const own = responses[position] = response.ok ? response.at(i) : response;
     const isRejected = response.ok && !own.ok && (own.code === "not-leader" || own.code === "busy");
-    if (isRejected) rejected.push(place);
+    if (isRejected) rejected.push(position);
   }
   // Some writes were rejected, for example because the leader changed mid-batch. They had no
   // effect, so retry them individually.
   const leftMs = deadlineMs - deps.clock.monotonicMs();
   if (options.forward === "forward" && leftMs > 0) {
-    await Promise.all(rejected.map((place) => writeAlone(place, leftMs)));
+    await Promise.all(rejected.map((position) => writeAlone(position, leftMs)));
   }
 }
 
@@ -134,23 +134,29 @@ async function writeGroup(
  * Sends a batch. Returns undefined if one write may be blocking the others, which must then be sent
  * individually.
  */
-async function writeTogether(
+async function writeInOneEntry(
   { router, pack }: WriteEachDeps,
   changes: readonly Change[],
-  { partition, isRepeatable, places }: Group,
+  { partition, isRepeatable, positions }: Group,
   options: RequestOptions,
 ): Promise<BatchResponse | Failure | undefined> {
   let encoded: Uint8Array;
   try {
-    encoded = encodeChanges(places.map((place) => {
-      const { command, idempotency } = changes[place];
+    encoded = encodeChanges(positions.map((position) => {
+      const { command, idempotency } = changes[position];
       return { timeMs: 0, command: pack(command), idempotency };
     }));
   } catch (cause) {
     if (cause instanceof CodecError) return undefined;
     throw cause;
   }
-  const response = await router.writeMany(partition, encoded, places.length, isRepeatable, options);
+  const response = await router.writeMany(
+    partition,
+    encoded,
+    positions.length,
+    isRepeatable,
+    options,
+  );
   // Deletes can still succeed while memory is full, and a damaged value fails only its own key.
   const isShared = !response.ok &&
     (response.code === "memory-full" || response.code === "value-damaged");

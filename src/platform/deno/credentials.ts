@@ -72,8 +72,8 @@ export function logCertificateFlaws(material: TlsMaterial, hosts: AdvertisedHost
 }
 
 /**
- * Loads a certificate, a key and optionally a CA. Throws if they are malformed. A reload is rejected
- * if it has a flaw that the current files do not have.
+ * Loads a certificate, a key and optionally a CA. Throws if they are malformed. A reload is
+ * rejected if it has a flaw that the current files do not have.
  */
 export function loadTls(
   files: readonly string[],
@@ -85,8 +85,8 @@ export function loadTls(
   const parse = (texts: readonly string[], previous: TlsMaterial | undefined) => {
     const material = validateTls(texts);
     const known = listFatal(previous ?? material).map(({ event }) => event);
-    const flaw = listFatal(material).find(({ event }) => !known.includes(event));
-    if (flaw !== undefined) throw new Error(`Cannot use the new files: the ${flaw.message}`);
+    const defect = listFatal(material).find(({ event }) => !known.includes(event));
+    if (defect !== undefined) throw new Error(`Cannot use the new files: the ${defect.message}`);
     return material;
   };
   const tls = watchFiles(files, parse, (_, reason) => {

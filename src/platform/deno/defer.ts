@@ -17,7 +17,7 @@ const BUSY_MS_MAX = 16;
 let activeCount = 0;
 let busySinceMs = 0;
 /** Callbacks that wait for the pause, in order. It is undefined unless a pause is due. */
-let held: Deferred[] | undefined;
+let pending: Deferred[] | undefined;
 
 class Deferred implements TimerHandle {
   #callback: (() => void) | undefined;
@@ -50,13 +50,13 @@ class Deferred implements TimerHandle {
 
 export function defer(callback: () => void): TimerHandle {
   const deferred = new Deferred(callback);
-  if (held === undefined) {
+  if (pending === undefined) {
     const nowMs = performance.now();
     if (activeCount === 0) busySinceMs = nowMs;
-    else if (nowMs - busySinceMs > BUSY_MS_MAX) held = [];
+    else if (nowMs - busySinceMs > BUSY_MS_MAX) pending = [];
   }
-  if (held === undefined) deferred.schedule();
-  else held.push(deferred);
+  if (pending === undefined) deferred.schedule();
+  else pending.push(deferred);
   return deferred;
 }
 
@@ -65,12 +65,12 @@ function finishAfterMicrotasks(): void {
 }
 
 function finish(): void {
-  if (--activeCount === 0 && held !== undefined) setTimeout(resume, 0);
+  if (--activeCount === 0 && pending !== undefined) setTimeout(resume, 0);
 }
 
 function resume(): void {
-  const waiting = held!;
-  held = undefined;
+  const waiting = pending!;
+  pending = undefined;
   busySinceMs = performance.now();
   for (const deferred of waiting) deferred.schedule();
 }

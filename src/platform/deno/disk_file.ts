@@ -206,9 +206,9 @@ export class ReadOnlyFile extends OpenFile implements DiskFile {
       let done = 0;
       while (done < into.length) {
         const count = await new Promise<number>((resolve, reject) => {
-          const settle = (cause: Error | null, bytes: number) =>
+          const finish = (cause: Error | null, bytes: number) =>
             cause === null ? resolve(bytes) : reject(cause);
-          fs.read(this.#descriptor, into, done, into.length - done, offset + done, settle);
+          fs.read(this.#descriptor, into, done, into.length - done, offset + done, finish);
         });
         if (count === 0) break;
         done += count;

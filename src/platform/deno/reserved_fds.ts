@@ -66,9 +66,9 @@ export class ReservedFds implements DescriptorBudget {
     if (!this.isHeld && !this.#closed) this.#take();
     if (!this.isHeld) return false;
     if (this.#credit === 0) {
-      const wanted = CLIENT_HEADROOM + CLIENTS_PER_PROBE - 1;
-      let free = this.#countFree(wanted);
-      if (free < wanted && this.#reclaim()) free = this.#countFree(wanted);
+      const targetCount = CLIENT_HEADROOM + CLIENTS_PER_PROBE - 1;
+      let free = this.#countFree(targetCount);
+      if (free < targetCount && this.#reclaim()) free = this.#countFree(targetCount);
       this.#credit = Math.max(0, free - CLIENT_HEADROOM + 1);
     }
     if (this.#credit === 0) return false;
@@ -135,16 +135,16 @@ export class ReservedFds implements DescriptorBudget {
   /** Releases the reserve until it can be reacquired. Returns false if it was already released. */
   release(): boolean {
     this.#reclaim();
-    const held = this.#files;
+    const files = this.#files;
     this.#files = [];
     this.#credit = 0;
-    for (const file of held) file.close();
+    for (const file of files) file.close();
     if (this.#timer === undefined && !this.#closed) {
       const timer = setTimeout(() => this.#take(), RETRY_MS);
       Deno.unrefTimer(timer);
       this.#timer = timer;
     }
-    return held.length > 0;
+    return files.length > 0;
   }
 
   close(): void {

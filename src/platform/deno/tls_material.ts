@@ -51,7 +51,7 @@ function checkAuthorities(ca: string): void {
 }
 
 function parseCertificates(pem: string): X509Certificate[] {
-  return (pem.match(PEM_CERTIFICATE) ?? []).map((one) => new X509Certificate(one));
+  return (pem.match(PEM_CERTIFICATE) ?? []).map((block) => new X509Certificate(block));
 }
 
 function isCurrent({ validFrom, validTo }: X509Certificate, nowMs: number): boolean {
@@ -85,12 +85,12 @@ function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): bool
 export function isTrusted(cert: string, ca: string, nowMs: number): boolean {
   const [leaf, ...others] = parseCertificates(cert);
   const authorities = parseCertificates(ca);
-  const intermediates = others.filter((one) => one.ca && isCurrent(one, nowMs));
+  const intermediates = others.filter((issuer) => issuer.ca && isCurrent(issuer, nowMs));
   // Iterating over a set also visits the members that are added meanwhile.
   const reached = new Set([leaf]);
   for (const certificate of reached) {
     if (authorities.some((authority) => isIssuedBy(certificate, authority))) return true;
-    for (const one of intermediates) if (isIssuedBy(certificate, one)) reached.add(one);
+    for (const issuer of intermediates) if (isIssuedBy(certificate, issuer)) reached.add(issuer);
   }
   return false;
 }
@@ -132,11 +132,11 @@ export function findUncoveredHosts(cert: string, hosts: readonly string[]): stri
 
 /** Returns whether a subject alternative name, such as `DNS:*.example`, matches `host`. */
 function matchesAltName(name: string, host: string): boolean {
-  const wanted = host.replace(/^\[|\]$/g, "").toLowerCase();
+  const hostname = host.replace(/^\[|\]$/g, "").toLowerCase();
   const [, kind, value] = /^([^:]+):(.*)$/.exec(name.toLowerCase()) ?? [];
-  if (kind !== "dns") return kind === "ip address" && canonicalIp(value) === canonicalIp(wanted);
-  return value === wanted ||
-    value.startsWith("*.") && wanted.slice(wanted.indexOf(".")) === value.slice(1);
+  if (kind !== "dns") return kind === "ip address" && canonicalIp(value) === canonicalIp(hostname);
+  return value === hostname ||
+    value.startsWith("*.") && hostname.slice(hostname.indexOf(".")) === value.slice(1);
 }
 
 /** Normalizes an IPv6 address with the URL parser. Other addresses are returned unchanged. */
@@ -151,17 +151,17 @@ function canonicalIp(address: string): string {
  * wait for its address indefinitely.
  */
 export function oneAtATime(step: () => Promise<void>): () => Promise<void> {
-  let wanted = false;
+  let isRequested = false;
   let running: Promise<void> | undefined;
   const run = async () => {
-    while (wanted) {
-      wanted = false;
+    while (isRequested) {
+      isRequested = false;
       await step();
     }
     running = undefined;
   };
   return () => {
-    wanted = true;
+    isRequested = true;
     return running ??= run();
   };
 }

@@ -49,8 +49,8 @@ export class WaitingClient {
   }
 
   /**
-   * Removes the client from its queues. Call it exactly once; a pending `waitForWakeup` may then never
-   * resolve. Set `leavesSomething` if elements may remain, so that the next client is woken.
+   * Removes the client from its queues. Call it exactly once; a pending `waitForWakeup` may then
+   * never resolve. Set `leavesSomething` if elements may remain, so that the next client is woken.
    */
   leave({ leavesSomething }: { readonly leavesSomething: boolean }): void {
     for (const line of this.#waitQueues) line.leave(this);
@@ -85,20 +85,20 @@ class WaitQueue {
     this.#onEmpty = onEmpty;
   }
 
-  enter(place: WaitingClient): void {
+  enter(waiter: WaitingClient): void {
     const isFirst = this.#queues.size === 0;
-    const places = this.#queues.get(place.queue);
-    if (places !== undefined) return void places.add(place);
-    this.#queues.set(place.queue, new Set([place]));
+    const waiters = this.#queues.get(waiter.queue);
+    if (waiters !== undefined) return void waiters.add(waiter);
+    this.#queues.set(waiter.queue, new Set([waiter]));
     if (isFirst) this.#follower = this.#follow();
     // Data may have arrived since the client's attempt, when its queue did not exist to be woken.
-    else place.wake();
+    else waiter.wake();
   }
 
-  leave(place: WaitingClient): void {
-    const places = this.#queues.get(place.queue);
-    if (!places?.delete(place) || places.size > 0) return;
-    this.#queues.delete(place.queue);
+  leave(waiter: WaitingClient): void {
+    const waiters = this.#queues.get(waiter.queue);
+    if (!waiters?.delete(waiter) || waiters.size > 0) return;
+    this.#queues.delete(waiter.queue);
     if (this.#queues.size > 0) return;
     this.#onEmpty();
     this.#follower?.end();
@@ -108,10 +108,10 @@ class WaitQueue {
    * Wakes the first idle client of a queue. If all are retrying, the first one retries once more.
    */
   wakeFirst(queue: WaitingClient["queue"]): void {
-    const places = this.#queues.get(queue);
-    if (places === undefined) return;
-    const [first] = places;
-    const free = places.values().find(({ isIdle: isFree }) => isFree);
+    const waiters = this.#queues.get(queue);
+    if (waiters === undefined) return;
+    const [first] = waiters;
+    const free = waiters.values().find(({ isIdle: isFree }) => isFree);
     (free ?? first).wake();
   }
 
@@ -121,8 +121,8 @@ class WaitQueue {
 
   /** Wakes all clients that must learn that the key no longer exists. */
   #wakeOnDeletion(): void {
-    for (const places of this.#queues.values()) {
-      for (const place of places) if (place.needsKeys) place.wake();
+    for (const waiters of this.#queues.values()) {
+      for (const waiter of waiters) if (waiter.needsKeys) waiter.wake();
     }
   }
 

@@ -31,7 +31,7 @@ export async function executeBlocking(
   const found = await attempt(call, blockingCall);
   if (found !== undefined) return found;
   if (blockingCall.keys.length > REDIS_BLOCKING_KEYS_MAX) return TOO_MANY_KEYS;
-  const place = context.blockedClients.enter(blockingCall);
+  const waiter = context.blockedClients.enter(blockingCall);
   const over = Promise.withResolvers<Reply>();
   const { timeoutMs } = blockingCall;
   const timer = timeoutMs === Infinity
@@ -46,7 +46,7 @@ export async function executeBlocking(
   const end = over.promise.then((reply): { reply: Reply } => ({ reply }));
   try {
     for (;;) {
-      const ended = await Promise.race([place.waitForWakeup(), end]);
+      const ended = await Promise.race([waiter.waitForWakeup(), end]);
       if (ended !== undefined) return ended.reply;
       const found = await attempt(call, blockingCall);
       const isOfOtherType = found instanceof ErrorReply && found.text === WRONG_TYPE;
@@ -56,7 +56,7 @@ export async function executeBlocking(
       if (found !== undefined) return found;
     }
   } finally {
-    place.leave({ leavesSomething });
+    waiter.leave({ leavesSomething });
     timer?.cancel();
     client.endWait = undefined;
   }
@@ -73,15 +73,15 @@ async function attempt(
   const { context, client } = call;
   for (const keys of byPartition(call, blockingCall.keys)) {
     const edit = blockingCall.edit(keys);
-    const errand: ForwardableCommand = { call, noteWords: (words) => call.words = words };
-    const drafted = await context.draft(client, routeKeys(call, edit.keys)!, {
+    const forwardable: ForwardableCommand = { call, noteWords: (words) => call.words = words };
+    const result = await context.speculate(client, routeKeys(call, edit.keys)!, {
       ...fromCollectionAccess(edit),
-      errand,
+      forwardable,
       // The leader would try all keys of the command, not only this run.
       offload: { isAllowed: () => keys.length === blockingCall.keys.length && !client.isLeaving },
     });
-    if (!drafted.ok) return context.failureToReply(client, drafted, keys[0]);
-    const { reply } = drafted;
+    if (!result.ok) return context.failureToReply(client, result, keys[0]);
+    const { reply } = result;
     const isNothing = reply instanceof EncodedReply && reply.isNothing;
     if (!isNothing && reply !== null && reply !== NULL_ARRAY) return reply;
   }

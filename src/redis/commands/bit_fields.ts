@@ -58,7 +58,7 @@ function parseOperations(words: readonly string[]): Operation[] {
     const left = words.length - at;
     if (kind === "OVERFLOW" && left >= 1) {
       const name = words[at++].toUpperCase();
-      const mode = OVERFLOW_MODES.find((one) => one === name);
+      const mode = OVERFLOW_MODES.find((candidate) => candidate === name);
       if (mode === undefined) throw new CommandError("ERR Invalid OVERFLOW type specified");
       overflow = mode;
     } else if (kind === "GET" && left >= 2 || (kind === "SET" || kind === "INCRBY") && left >= 3) {
@@ -152,18 +152,18 @@ function bitField(call: Call): CollectionAccess {
   const key = words[1];
   const operations = parseOperations(words);
   // As in Redis, the string grows even for an operation that fails with an overflow.
-  const length = operations.filter(isWrite).reduce((max, one) => {
-    return Math.max(max, byteRange(one)[1]);
+  const length = operations.filter(isWrite).reduce((max, operation) => {
+    return Math.max(max, byteRange(operation)[1]);
   }, 0);
   return {
     keys: [key],
-    run: (structures) => {
-      const text = structures.openString(key);
+    run: (collections) => {
+      const text = collections.openString(key);
       checkLength(call, length === 0 ? 0 : Math.max(text.length, length));
       const bits = new Bits(text);
       bits.grow(length);
       const replies = operations.map((operation) => apply(bits, operation));
-      if (bits.isChanged) structures.changed(key);
+      if (bits.isChanged) collections.changed(key);
       return replies;
     },
   };

@@ -35,8 +35,8 @@ export function checkLength({ context }: Call, length: number): void {
 }
 
 function setBit(call: Call): CollectionAccess {
-  const [, key, place, value] = call.words;
-  const offset = parseBitOffset(place);
+  const [, key, offsetText, value] = call.words;
+  const offset = parseBitOffset(offsetText);
   if (value !== "0" && value !== "1") {
     throw new CommandError("ERR bit is not an integer or out of range");
   }
@@ -44,23 +44,25 @@ function setBit(call: Call): CollectionAccess {
   const mask = 1 << (7 - offset % 8);
   return {
     keys: [key],
-    run: (structures) => {
-      const bits = structures.openString(key);
+    run: (collections) => {
+      const bits = collections.openString(key);
       checkLength(call, Math.max(bits.length, at + 1));
       const before = bits.byteAt(at);
       // A write that changes nothing must not abort a transaction that watches the key.
-      if (bits.setByte(at, value === "1" ? before | mask : before & ~mask)) structures.changed(key);
+      if (bits.setByte(at, value === "1" ? before | mask : before & ~mask)) {
+        collections.changed(key);
+      }
       return before & mask ? 1 : 0;
     },
   };
 }
 
-function getBit({ words: [, key, place] }: Call): CollectionAccess {
-  const offset = parseBitOffset(place);
+function getBit({ words: [, key, offsetText] }: Call): CollectionAccess {
+  const offset = parseBitOffset(offsetText);
   return {
     keys: [key],
-    run: (structures) =>
-      structures.openString(key).byteAt(Math.floor(offset / 8)) >> (7 - offset % 8) & 1,
+    run: (collections) =>
+      collections.openString(key).byteAt(Math.floor(offset / 8)) >> (7 - offset % 8) & 1,
   };
 }
 
@@ -109,8 +111,8 @@ function findBit(text: string, bit: number, from: number, to: number): number {
   return from < to ? from : -1;
 }
 
-function bitPosition({ words: [, key, wanted, start, end, ...rest] }: Call): OperationPlan {
-  const bit = tryParseInt64(wanted);
+function bitPosition({ words: [, key, bitText, start, end, ...rest] }: Call): OperationPlan {
+  const bit = tryParseInt64(bitText);
   if (bit === undefined) throw new CommandError(NOT_INTEGER);
   if (bit !== 0n && bit !== 1n) throw new CommandError("ERR The bit argument must be 1 or 0.");
   if (rest.length > 1) throw syntaxError();

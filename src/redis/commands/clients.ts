@@ -32,7 +32,7 @@ function formatFlags(client: Client): string {
     endWait !== undefined && "b",
     tracked !== undefined && "t",
     tracked?.isRedirectBroken && "R",
-    tracked?.wish.prefixes !== undefined && "B",
+    tracked?.options.prefixes !== undefined && "B",
   ];
   return flags.filter(Boolean).join("") || "N";
 }
@@ -128,7 +128,7 @@ function list(call: Call): Reply {
       throw syntaxError();
   }
   const nowMs = context.clock.monotonicMs();
-  return new VerbatimReply(clients.map((one) => `${describe(one, nowMs)}\n`).join(""));
+  return new VerbatimReply(clients.map((other) => `${describe(other, nowMs)}\n`).join(""));
 }
 
 function matchesFilter(client: Client, filter: string, value: string): boolean {
@@ -153,10 +153,10 @@ function matchesFilter(client: Client, filter: string, value: string): boolean {
 
 function kill(call: Call): Reply {
   const { client, words } = call;
-  const cut = (one: Client) => {
+  const cut = (other: Client) => {
     // The calling client receives its reply before it is disconnected.
-    if (one === client) client.isLeaving = true;
-    else one.line.close();
+    if (other === client) client.isLeaving = true;
+    else other.line.close();
   };
   if (words.length === 2) {
     const found = visibleClients(call).find(({ remote }) => remote === words[1]);
@@ -172,12 +172,12 @@ function kill(call: Call): Reply {
     else if (/^(?:yes|no)$/i.test(words[i + 1])) skipsMe = words[i + 1].toLowerCase() === "yes";
     else throw syntaxError();
   }
-  const doomed = visibleClients(call).filter((one) =>
-    filters.every(([filter, value]) => matchesFilter(one, filter, value)) &&
-    !(skipsMe && one === client)
+  const victims = visibleClients(call).filter((other) =>
+    filters.every(([filter, value]) => matchesFilter(other, filter, value)) &&
+    !(skipsMe && other === client)
   );
-  for (const one of doomed) cut(one);
-  return doomed.length;
+  for (const other of victims) cut(other);
+  return victims.length;
 }
 
 function unblock(call: Call): Reply {
@@ -186,8 +186,8 @@ function unblock(call: Call): Reply {
   if (rest.length > 0 || !asError && how.toUpperCase() !== "TIMEOUT") {
     throw new CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   }
-  const wanted = parseInteger(id);
-  const found = visibleClients(call).find((client) => client.id === wanted);
+  const clientId = parseInteger(id);
+  const found = visibleClients(call).find((client) => client.id === clientId);
   if (found?.endWait === undefined) return 0;
   found.endWait(
     asError ? new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK") : NULL_ARRAY,
@@ -239,7 +239,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "5.0.0",
     summary: "Returns the connection's ID.",
-    answer: ({ client }) => client.id,
+    respond: ({ client }) => client.id,
   },
   {
     ...BASE,
@@ -247,7 +247,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "2.6.9",
     summary: "Returns the connection's name.",
-    answer: ({ client }) => client.name === "" ? null : client.name,
+    respond: ({ client }) => client.name === "" ? null : client.name,
   },
   {
     ...BASE,
@@ -255,7 +255,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 3,
     since: "2.6.9",
     summary: "Sets the connection's name.",
-    answer: ({ client, words }) => {
+    respond: ({ client, words }) => {
       client.name = checkedName(words[1]);
       return OK;
     },
@@ -266,7 +266,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 4,
     since: "7.2.0",
     summary: "Sets the name or version of the client library.",
-    answer: setInfo,
+    respond: setInfo,
   },
   {
     ...BASE,
@@ -274,7 +274,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns information about this connection.",
-    answer: ({ client, context, database }) =>
+    respond: ({ client, context, database }) =>
       new VerbatimReply(`${describe(client, context.clock.monotonicMs(), database)}\n`),
   },
   {
@@ -283,7 +283,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: -2,
     flags: ["admin", ...BASE.flags],
     summary: "Lists the connections to this node.",
-    answer: list,
+    respond: list,
   },
   {
     ...BASE,
@@ -317,7 +317,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     arity: 3,
     since: "7.0.0",
     summary: "Has no effect; accepted for compatibility.",
-    answer: ({ words }) => {
+    respond: ({ words }) => {
       if (!/^(?:on|off)$/i.test(words[1])) throw syntaxError();
       return OK;
     },

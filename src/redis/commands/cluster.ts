@@ -17,8 +17,8 @@ import { reportMode } from "./connection.ts";
 const BUS_PORT_DISTANCE = 10_000;
 
 async function masters({ context }: Call): Promise<Master[]> {
-  await context.directory.refresh();
-  return context.directory.masters();
+  await context.topology.refresh();
+  return context.topology.masters();
 }
 
 async function slots(call: Call): Promise<Reply> {
@@ -50,8 +50,8 @@ async function nodes(call: Call): Promise<Reply> {
     const flags = master.nodeId === nodeId ? "myself,master" : "master";
     const ranges = slots.map(([first, last]) => first === last ? `${first}` : `${first}-${last}`);
     const link = isReachable ? "connected" : "disconnected";
-    const place = `${host}:${port}@${port + BUS_PORT_DISTANCE}`;
-    return [id, place, flags, "-", 0, 0, epoch, link, ...ranges].join(" ");
+    const address = `${host}:${port}@${port + BUS_PORT_DISTANCE}`;
+    return [id, address, flags, "-", 0, 0, epoch, link, ...ranges].join(" ");
   });
   return new VerbatimReply(lines.map((line) => `${line}\n`).join(""));
 }
@@ -128,7 +128,9 @@ function getKeys(call: Call): Promise<Reply> {
   return keysIn(call, slotIn(call.words[1]), count);
 }
 
-/** Restricts a command by which clients detect a cluster to the connections that are told of one. */
+/**
+ * Restricts a command by which clients detect a cluster to the connections that are told of one.
+ */
 function inClusterMode(describe: (call: Call) => Promise<Reply>): (call: Call) => Promise<Reply> {
   return async (call) => {
     if (reportMode(call) === "cluster") return await describe(call);
@@ -178,14 +180,14 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     name: "cluster|myid",
     arity: 2,
     summary: "Returns this node's ID.",
-    answer: ({ context }) => toClusterNodeId(context.service.cluster().nodeId),
+    respond: ({ context }) => toClusterNodeId(context.service.cluster().nodeId),
   },
   {
     ...BASE,
     name: "cluster|keyslot",
     arity: 3,
     summary: "Returns the hash slot of a key.",
-    answer: ({ words }) => hashSlot(words[1]),
+    respond: ({ words }) => hashSlot(words[1]),
   },
   {
     ...BASE,
@@ -209,7 +211,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["fast", ...BASE.flags],
     summary: "Lets a read replica serve this connection's reads, which may then be stale.",
-    answer: ({ client, context }) => {
+    respond: ({ client, context }) => {
       client.isReadOnly = context.service.isReadReplica;
       return OK;
     },
@@ -220,7 +222,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["fast", ...BASE.flags],
     summary: "Makes this connection's reads linearizable again.",
-    answer: ({ client }) => {
+    respond: ({ client }) => {
       client.isReadOnly = false;
       return OK;
     },
@@ -231,6 +233,6 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["fast"],
     summary: "Has no effect: slots are never partly migrated.",
-    answer: () => OK,
+    respond: () => OK,
   },
 ];

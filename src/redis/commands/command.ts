@@ -63,7 +63,7 @@ export type Handler =
 
 export type StaticHandler =
   /** Replies immediately from the state of the node and the connection. */
-  | { readonly answer: (call: Call) => Reply }
+  | { readonly respond: (call: Call) => Reply }
   /**
    * Returns store operations, which are batched with those of neighbouring commands in a pipeline.
    */
@@ -73,7 +73,7 @@ export type StaticHandler =
   /** Returns a read or a modification of collections. */
   | { readonly edit: (call: Call) => CollectionAccess }
   /** Returns a speculative command that executes other commands atomically. */
-  | { readonly draft: (call: Call) => SpeculativeCommand | Promise<SpeculativeCommand> }
+  | { readonly speculate: (call: Call) => SpeculativeCommand | Promise<SpeculativeCommand> }
   /**
    * Runs a multi-step command alone, after all earlier requests have their replies and before any
    * later one starts.

@@ -44,18 +44,18 @@ interface HelloOptions {
 }
 
 function parseHelloOptions(options: readonly string[]): HelloOptions {
-  let wishes: HelloOptions = {};
+  let parsed: HelloOptions = {};
   for (let i = 0; i < options.length;) {
     const option = options[i].toUpperCase();
     if (option === "AUTH" && i + 2 < options.length) {
-      wishes = { ...wishes, user: options[i + 1], password: options[i + 2] };
+      parsed = { ...parsed, user: options[i + 1], password: options[i + 2] };
       i += 3;
     } else if (option === "SETNAME" && i + 1 < options.length) {
-      wishes = { ...wishes, name: options[i + 1] };
+      parsed = { ...parsed, name: options[i + 1] };
       i += 2;
     } else throw new CommandError(`ERR Syntax error in HELLO option '${options[i]}'`);
   }
-  return wishes;
+  return parsed;
 }
 
 /**
@@ -140,7 +140,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: -1,
     flags: ["fast"],
     summary: "Returns PONG, or the given message.",
-    answer: ({ client, words }) => {
+    respond: ({ client, words }) => {
       if (words.length > 2) throw wrongArguments("ping");
       // A subscribed RESP2 client expects the reply in the shape of a Pub/Sub message.
       if (client.resp === 2 && client.subscriptionCount > 0) return ["pong", words[1] ?? ""];
@@ -153,7 +153,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: 2,
     flags: ["fast"],
     summary: "Returns the given message.",
-    answer: ({ words }) => words[1],
+    respond: ({ words }) => words[1],
   },
   {
     ...BASE,
@@ -203,7 +203,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: 2,
     flags: ["loading", "stale", "fast"],
     summary: "Selects a database, from 0 to 15.",
-    answer: select,
+    respond: select,
     after: ({ client, words }) => client.database = parseDatabase(words[1]) ?? client.database,
   },
 ];

@@ -11,7 +11,7 @@ import type {
   ResolvedCommand,
 } from "./command.ts";
 import { belongsToDatabase, prefixOfDatabase } from "../../redis_data/databases.ts";
-import type { CollectionAccessor } from "../structures/accessor.ts";
+import type { CollectionAccessor } from "../collections/accessor.ts";
 import { extractKeys } from "./command_info.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 
@@ -56,19 +56,21 @@ function withKeyPrefix(command: Command, database: number): Command {
   const there = (key: Key): Key => prefix + key;
   const back = (key: Key): Key => key.slice(prefix.length);
 
-  const operation = (one: TxnOperation): TxnOperation => {
-    if (!("key" in one)) return one;
-    const key = there(one.key);
-    return one.kind === "move" ? { ...one, key, from: there(one.from) } : { ...one, key };
+  const operation = (original: TxnOperation): TxnOperation => {
+    if (!("key" in original)) return original;
+    const key = there(original.key);
+    return original.kind === "move"
+      ? { ...original, key, from: there(original.from) }
+      : { ...original, key };
   };
-  const work = (one: OperationPlan): OperationPlan => ({
-    ...one,
-    operations: one.operations.map(operation),
+  const work = (plan: OperationPlan): OperationPlan => ({
+    ...plan,
+    operations: plan.operations.map(operation),
   });
   const edit = ({ keys, isBulk, run }: CollectionAccess): CollectionAccess => ({
     isBulk,
     keys: keys.map(there),
-    run: (structures, timeMs) => run(prefixAccessor(structures, there), timeMs),
+    run: (collections, timeMs) => run(prefixAccessor(collections, there), timeMs),
   });
 
   const { keys: _places, blockingCall, ...facts } = command;
@@ -93,18 +95,18 @@ function withKeyPrefix(command: Command, database: number): Command {
         const { keys, decide } = command.revise(call);
         return {
           keys: keys.map(there),
-          decide: (held, timeMs, listsOf) =>
-            work(decide(held, timeMs, (key) => listsOf(there(key)))),
+          decide: (records, timeMs, listsOf) =>
+            work(decide(records, timeMs, (key) => listsOf(there(key)))),
         };
       },
     };
   }
-  if ("draft" in command) {
+  if ("speculate" in command) {
     return {
       ...shared,
-      draft: async (call) => {
-        const draft = await command.draft(call);
-        return { ...draft, keys: draft.keys.map(there) };
+      speculate: async (call) => {
+        const speculation = await command.speculate(call);
+        return { ...speculation, keys: speculation.keys.map(there) };
       },
     };
   }
@@ -113,18 +115,18 @@ function withKeyPrefix(command: Command, database: number): Command {
 
 /** Wraps a collection accessor so that it maps the client's key names to store keys. */
 function prefixAccessor(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   there: (key: Key) => Key,
 ): CollectionAccessor {
   return {
-    need: (keys) => structures.need(Array.from(keys, there)),
-    heldBy: (key) => structures.heldBy(there(key)),
-    text: (key) => structures.text(there(key)),
-    sizeBytes: (key) => structures.sizeBytes(there(key)),
-    find: (key, kind) => structures.find(there(key), kind),
-    open: (key, kind) => structures.open(there(key), kind),
-    openString: (key) => structures.openString(there(key)),
-    changed: (key) => structures.changed(there(key)),
-    replace: (key, kind, structure) => structures.replace(there(key), kind, structure),
+    need: (keys) => collections.need(Array.from(keys, there)),
+    heldBy: (key) => collections.heldBy(there(key)),
+    text: (key) => collections.text(there(key)),
+    sizeBytes: (key) => collections.sizeBytes(there(key)),
+    find: (key, kind) => collections.find(there(key), kind),
+    open: (key, kind) => collections.open(there(key), kind),
+    openString: (key) => collections.openString(there(key)),
+    changed: (key) => collections.changed(there(key)),
+    replace: (key, kind, collection) => collections.replace(there(key), kind, collection),
   };
 }

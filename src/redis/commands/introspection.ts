@@ -206,7 +206,9 @@ function buildDocs(table: CommandTable, name: string): [Reply, Reply][] {
     ["group", command.group],
   ];
   if (container) {
-    const own = listSubcommands(table, name).flatMap((one) => buildDocs(table, one.name));
+    const own = listSubcommands(table, name).flatMap((subcommand) =>
+      buildDocs(table, subcommand.name)
+    );
     fields.push(["subcommands", new MapReply(own)]);
   }
   return [[name, new MapReply(fields)]];
@@ -250,8 +252,8 @@ function getKeys({ context: { commands }, words }: Call): Reply {
   if (command === undefined || name.includes("|")) {
     throw new CommandError("ERR Invalid command specified");
   }
-  const { arity, keys: places, group } = command;
-  if (group === "pubsub" || places === undefined && command.keysOf === undefined) {
+  const { arity, keys: keySpec, group } = command;
+  if (group === "pubsub" || keySpec === undefined && command.keysOf === undefined) {
     throw new CommandError("ERR The command has no key arguments");
   }
   if (arity < 0 ? request.length < -arity : request.length !== arity) {
@@ -272,7 +274,7 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     name: "command",
     arity: -1,
     summary: "Returns details about all commands.",
-    answer: ({ context: { commands } }) =>
+    respond: ({ context: { commands } }) =>
       namesIn(commands).map((name) => describeByName(commands, name)),
   },
   {
@@ -280,14 +282,14 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     name: "command|count",
     arity: 2,
     summary: "Returns the number of commands.",
-    answer: ({ context: { commands } }) => namesIn(commands).length,
+    respond: ({ context: { commands } }) => namesIn(commands).length,
   },
   {
     ...BASE,
     name: "command|info",
     arity: -2,
     summary: "Returns details about the given commands.",
-    answer: ({ context: { commands }, words }) =>
+    respond: ({ context: { commands }, words }) =>
       (words.length > 1 ? words.slice(1) : namesIn(commands)).map((name) =>
         describeByName(commands, name)
       ),
@@ -298,14 +300,14 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     arity: -2,
     since: "7.0.0",
     summary: "Returns documentation for commands.",
-    answer: docs,
+    respond: docs,
   },
   {
     ...BASE,
     name: "command|getkeys",
     arity: -4,
     summary: "Extracts the keys from a request.",
-    answer: getKeys,
+    respond: getKeys,
   },
   {
     ...BASE,
@@ -313,6 +315,6 @@ export const INTROSPECTION_COMMANDS: readonly Command[] = [
     arity: -2,
     since: "7.0.0",
     summary: "Returns the names of commands.",
-    answer: list,
+    respond: list,
   },
 ];

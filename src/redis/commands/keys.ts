@@ -31,7 +31,7 @@ function remove({ words }: Call): OperationPlan {
 /** Counts the keys that exist. A key that is named twice counts twice. */
 function count({ words }: Call): OperationPlan {
   const keys = words.slice(1);
-  const plan = readMany(keys, (records) => records.filter((one) => one !== undefined).length);
+  const plan = readMany(keys, (records) => records.filter((record) => record !== undefined).length);
   return { ...plan, operations: keys.map(getMetadata) };
 }
 

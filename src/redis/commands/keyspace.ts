@@ -91,28 +91,28 @@ interface ScanOptions {
 }
 
 function parseScanOptions(options: readonly string[]): ScanOptions {
-  let wish: ScanOptions = { pattern: "*", type: undefined, count: COUNT_DEFAULT };
+  let parsed: ScanOptions = { pattern: "*", type: undefined, count: COUNT_DEFAULT };
   for (let i = 0; i < options.length; i += 2) {
     const value = options[i + 1];
     if (value === undefined) throw syntaxError();
     switch (options[i].toUpperCase()) {
       case "MATCH":
-        wish = { ...wish, pattern: value };
+        parsed = { ...parsed, pattern: value };
         break;
       case "TYPE":
-        wish = { ...wish, type: value.toLowerCase() };
+        parsed = { ...parsed, type: value.toLowerCase() };
         break;
       case "COUNT": {
         const count = parseInteger(value);
         if (count < 1) throw syntaxError();
-        wish = { ...wish, count: Math.min(count, REDIS_SCAN_COUNT_MAX) };
+        parsed = { ...parsed, count: Math.min(count, REDIS_SCAN_COUNT_MAX) };
         break;
       }
       default:
         throw syntaxError();
     }
   }
-  return wish;
+  return parsed;
 }
 
 /** Returns the names of those records that a call of SCAN or KEYS would list. */
@@ -269,23 +269,25 @@ async function randomIn(
   partition: PartitionId,
   range: KeyRange,
 ): Promise<Key | undefined> {
-  const one: PageQuery = { ...queryKeys(range), limit: 1 };
+  const firstKey: PageQuery = { ...queryKeys(range), limit: 1 };
   const random = () => call.context.random.float();
-  const first = (await page(call, partition, one)).records[0]?.key;
-  const last = (await page(call, partition, { ...one, reverse: true })).records[0]?.key;
+  const first = (await page(call, partition, firstKey)).records[0]?.key;
+  const last = (await page(call, partition, { ...firstKey, reverse: true })).records[0]?.key;
   if (first === undefined || last === undefined || first === last) return first;
-  const place = between(first, last, random);
-  const query = random() < 0.5 ? { ...one, start: place } : { ...one, end: place, reverse: true };
+  const pivot = between(first, last, random);
+  const query = random() < 0.5
+    ? { ...firstKey, start: pivot }
+    : { ...firstKey, end: pivot, reverse: true };
   return (await page(call, partition, query)).records[0]?.key ?? (query.reverse ? first : last);
 }
 
 export async function randomkey(call: Call): Promise<Key | null> {
   checkWholeDatabase(call);
   const ranges = visibleRanges(call);
-  const places = call.context.partitionsFor(call.client)
+  const partitions = call.context.partitionsFor(call.client)
     .flatMap((partition) => ranges.map((range) => ({ partition, range })));
-  while (places.length > 0) {
-    const [{ partition, range }] = places.splice(call.context.random.int(places.length), 1);
+  while (partitions.length > 0) {
+    const [{ partition, range }] = partitions.splice(call.context.random.int(partitions.length), 1);
     const key = await randomIn(call, partition, range);
     if (key !== undefined) return key.slice(prefixOfDatabase(call.database).length);
   }
@@ -313,7 +315,7 @@ async function flush(call: Call): Promise<Reply> {
       )
     ),
   );
-  const failure = failures.find((one) => one !== undefined);
+  const failure = failures.find((candidate) => candidate !== undefined);
   return failure === undefined ? OK : failureReply(outcome.report(failure));
 }
 

@@ -6,7 +6,7 @@ import type { RecordView } from "../../store/types.ts";
 import type { RedisContext } from "../context.ts";
 import { syntaxError } from "../errors.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
-import { decodeRecord } from "../structures/accessor.ts";
+import { decodeRecord } from "../collections/accessor.ts";
 import { kindOf } from "../../redis_data/codec.ts";
 import { readString } from "../values.ts";
 import { parseIntegerAtLeast, tryParseInt64 } from "./arguments.ts";
@@ -49,7 +49,7 @@ export const OBJECT_COMMANDS: readonly Command[] = [
         if (options.length !== 2 || options[0].toLowerCase() !== "samples") throw syntaxError();
         parseIntegerAtLeast(options[1], 0, "value is out of range, must be positive");
       }
-      return { keys: [key], run: (structures) => structures.sizeBytes(key) ?? null };
+      return { keys: [key], run: (collections) => collections.sizeBytes(key) ?? null };
     },
   },
   {

@@ -12,7 +12,7 @@ import type {
   TxnOperation,
   TxnOperationResult,
 } from "../../store/types.ts";
-import type { CollectionAccessor } from "../structures/accessor.ts";
+import type { CollectionAccessor } from "../collections/accessor.ts";
 
 /** Store operations, with a function that builds the reply from their results. */
 export interface OperationPlan {
@@ -55,12 +55,12 @@ export interface ReadModifyWrite {
   /** Keys to read. */
   readonly keys: readonly Key[];
   /**
-   * Computes the writes and the reply. `held` has the records of `keys`, in order, and `listsOf`
+   * Computes the writes and the reply. `records` has the records of `keys`, in order, and `listsOf`
    * returns the items of a large collection. May be called several times, and may throw {@linkcode
    * CommandError}.
    */
   decide(
-    held: readonly (SourceRecord | undefined)[],
+    records: readonly (SourceRecord | undefined)[],
     timeMs: PartitionTimeMs,
     listsOf: (key: Key) => Lists,
   ): OperationPlan;
@@ -76,5 +76,5 @@ export interface CollectionAccess {
    * Executes the command. May be called several times. May throw `CommandError`, but only
    * before changing anything. A bulk command returns the steps that compute its reply.
    */
-  run(structures: CollectionAccessor, timeMs: PartitionTimeMs): MaybeSteps<Reply>;
+  run(collections: CollectionAccessor, timeMs: PartitionTimeMs): MaybeSteps<Reply>;
 }

@@ -31,15 +31,15 @@ function countFor(client: Client, how: SubscriptionKind): number {
 
 function subscribing(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async ({ client, context, words: [name, ...names] }) => {
-    if (!names.every((one) => maySubscribe(client.principal, one, how === "pattern"))) {
+    if (!names.every((name) => maySubscribe(client.principal, name, how === "pattern"))) {
       throw new CommandError(NO_PERMISSION);
     }
     const slices = new TimeSlices(context.clock);
-    for (const one of names) {
+    for (const channel of names) {
       if (slices.isOver) await slices.rest();
-      context.channels.subscribe(client, how, one);
+      context.channels.subscribe(client, how, channel);
       if (context.notifications.ready !== undefined) await context.notifications.ready;
-      client.line.push(new PushReply([name, one, countFor(client, how)]));
+      client.line.push(new PushReply([name, channel, countFor(client, how)]));
     }
     return NOTHING;
   };
@@ -49,10 +49,10 @@ function unsubscribing(how: SubscriptionKind): (call: Call) => Promise<Reply> {
   return async ({ client, context, words: [name, ...given] }) => {
     const slices = new TimeSlices(context.clock);
     const names = given.length > 0 ? given : [...client.listening[how]];
-    for (const one of names) {
+    for (const channel of names) {
       if (slices.isOver) await slices.rest();
-      context.channels.unsubscribe(client, how, one);
-      client.line.push(new PushReply([name, one, countFor(client, how)]));
+      context.channels.unsubscribe(client, how, channel);
+      client.line.push(new PushReply([name, channel, countFor(client, how)]));
     }
     if (names.length === 0) client.line.push(new PushReply([name, null, countFor(client, how)]));
     return NOTHING;
@@ -65,11 +65,11 @@ function unsubscribing(how: SubscriptionKind): (call: Call) => Promise<Reply> {
  */
 function publishing(
   isShard: boolean,
-): Pick<Command, "after" | "alone"> & { answer(call: Call): Reply } {
+): Pick<Command, "after" | "alone"> & { respond(call: Call): Reply } {
   const publish = ({ context, words }: Call) =>
     context.channels.publish(isShard, words[1], words[2]);
   return {
-    answer: ({ client, context, words }) => {
+    respond: ({ client, context, words }) => {
       checkPublisher(client, words[1]);
       return context.channels.listeners(isShard, words[1]);
     },

@@ -4,13 +4,13 @@ import { assert } from "../../base/assert.ts";
 import type { Key, PartitionTimeMs, RecordView, TxnOperationResult } from "../../store/types.ts";
 import type { Reply } from "../../redis_data/resp/reply.ts";
 import { getMetadata } from "../execution/keyspace_results.ts";
-import type { DecodedCache } from "../structures/decoded_cache.ts";
+import type { DecodedCache } from "../collections/decoded_cache.ts";
 import {
   type CollectionAccessor,
   sizeBytesIn,
   textIn,
   valueTypeOf,
-} from "../structures/accessor.ts";
+} from "../collections/accessor.ts";
 import type { CollectionAccess, OperationPlan } from "./plans.ts";
 import { CommandError } from "../../redis_data/command_error.ts";
 import { finish } from "../../redis_data/steps.ts";
@@ -32,17 +32,17 @@ export function recordOf(result: TxnOperationResult): RecordView | undefined {
 
 export function readOne(
   key: Key,
-  answer: (record: RecordView | undefined, timeMs: PartitionTimeMs) => Reply,
+  toReply: (record: RecordView | undefined, timeMs: PartitionTimeMs) => Reply,
 ): OperationPlan {
   return {
     operations: [{ kind: "get", key }],
-    reply: ([result], timeMs) => answer(recordOf(result), timeMs),
+    reply: ([result], timeMs) => toReply(recordOf(result), timeMs),
   };
 }
 
 /** Like `readOne`, for a command that ignores the record's value. */
-export function readMetadata(key: Key, answer: Parameters<typeof readOne>[1]): OperationPlan {
-  return { ...readOne(key, answer), operations: [getMetadata(key)] };
+export function readMetadata(key: Key, toReply: Parameters<typeof readOne>[1]): OperationPlan {
+  return { ...readOne(key, toReply), operations: [getMetadata(key)] };
 }
 
 /** Builds a divisible read of keys that may span partitions. It is atomic in each partition. */
@@ -61,7 +61,7 @@ export function readMany(
  * Converts a read-only collection command to plain reads, so that it can be batched with other
  * reads.
  */
-export function asPlainReads(edit: CollectionAccess, kept: DecodedCache): OperationPlan {
+export function asPlainReads(edit: CollectionAccess, cache: DecodedCache): OperationPlan {
   const { keys, run } = edit;
   const unchangeable = (): never =>
     assert(false, "a read-only command must not modify a collection") as never;
@@ -70,7 +70,7 @@ export function asPlainReads(edit: CollectionAccess, kept: DecodedCache): Operat
     operations: keys.map((key) => ({ kind: "get", key })),
     reply: (results, timeMs) => {
       const records = new Map(keys.map((key, i) => [key, recordOf(results[i])]));
-      const structures: CollectionAccessor = {
+      const collections: CollectionAccessor = {
         need: (all) =>
           assert(
             [...all].every((key) => records.has(key)),
@@ -79,13 +79,13 @@ export function asPlainReads(edit: CollectionAccess, kept: DecodedCache): Operat
         heldBy: (key) => valueTypeOf(records.get(key)),
         text: (key) => textIn(records.get(key)),
         sizeBytes: (key) => sizeBytesIn(records.get(key)),
-        find: (key, kind) => kept.read(records.get(key), kind),
+        find: (key, kind) => cache.read(records.get(key), kind),
         openString: (key) => new PatchedString(readString(records.get(key)) ?? ""),
         open: unchangeable,
         changed: unchangeable,
         replace: unchangeable,
       };
-      return finish(run(structures, timeMs));
+      return finish(run(collections, timeMs));
     },
   };
 }

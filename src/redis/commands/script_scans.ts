@@ -1,5 +1,5 @@
-// SCAN, KEYS, DBSIZE and RANDOMKEY inside a script. The script is suspended while the partitions are
-// read, so it is always a long request.
+// SCAN, KEYS, DBSIZE and RANDOMKEY inside a script. The script is suspended while the partitions
+// are read, so it is always a long request.
 //
 // The listing is not part of the script's read set. Like a SCAN outside a script, it includes every
 // key that exists throughout, and may or may not include keys that others create or delete
@@ -16,7 +16,9 @@ import type { SpeculativeTxn } from "../execution/speculative_txn.ts";
 import type { Call, Command } from "./command.ts";
 import { dbsize, listKeys, listMatching, randomkey, scan } from "./keyspace.ts";
 
-/** Number of keys among which RANDOMKEY chooses after it has met one that the script has deleted. */
+/**
+ * Number of keys among which RANDOMKEY chooses after it has met one that the script has deleted.
+ */
 const RANDOM_PAGE_KEYS = 1000;
 
 type Listing = (call: Call, dryRun: SpeculativeTxn) => Promise<Reply>;
@@ -32,7 +34,9 @@ export function listsKeys({ name }: Command): boolean {
   return LISTINGS.has(name);
 }
 
-/** Executes a command that `listsKeys` for a script. Rejects with `SpeculationError`, or throws it. */
+/**
+ * Executes a command that `listsKeys` for a script. Rejects with `SpeculationError`, or throws it.
+ */
 export function listKeysInScript(call: Call, dryRun: SpeculativeTxn): Promise<Reply> {
   // A first attempt ends here: it cannot wait, and `rest` throws.
   if (!dryRun.slices.mayYield) void dryRun.slices.rest();

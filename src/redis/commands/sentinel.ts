@@ -27,7 +27,7 @@ export function connectable(
   { host, port }: Endpoint,
 ): Endpoint {
   if (host !== "0.0.0.0" && host !== "::") return { host, port };
-  const member = context.service.cluster().members.find((one) => one.nodeId === nodeId);
+  const member = context.service.cluster().members.find((candidate) => candidate.nodeId === nodeId);
   return { host: member === undefined ? host : parseAddress(member.http).host, port };
 }
 
@@ -63,7 +63,7 @@ function describe(fields: Readonly<Record<string, string | number>>): Reply {
 }
 
 function describeMaster(call: Call, name: string): Reply {
-  call.context.directory.noteMasterName(name, call.client.principal?.name);
+  call.context.topology.noteMasterName(name, call.client.principal?.name);
   const { host, port } = ownEndpoint(call);
   const { nodeId, epoch } = call.context.service.cluster();
   const { memberCount, quorum, isUp } = checkHealth(call.context);
@@ -82,7 +82,7 @@ function describeMaster(call: Call, name: string): Reply {
 }
 
 function masterAddress(call: Call): Reply {
-  call.context.directory.noteMasterName(call.words[1], call.client.principal?.name);
+  call.context.topology.noteMasterName(call.words[1], call.client.principal?.name);
   if (!checkHealth(call.context).isUp) return NULL_ARRAY;
   const { host, port } = ownEndpoint(call);
   return [host, String(port)];
@@ -93,9 +93,9 @@ function masterAddress(call: Call): Reply {
  * SENTINEL.
  */
 async function otherSentinels({ context }: Call): Promise<Reply> {
-  await context.directory.refresh();
+  await context.topology.refresh();
   const { nodeId } = context.service.cluster();
-  return context.directory.masters().filter((node) => node.nodeId !== nodeId).map((node) => {
+  return context.topology.masters().filter((node) => node.nodeId !== nodeId).map((node) => {
     const { host, port } = connectable(context, node.nodeId, node);
     const flags = node.isReachable ? "sentinel" : "s_down,sentinel,disconnected";
     return describe({ name: node.id, ip: host, port, runid: node.id, flags });
@@ -118,7 +118,7 @@ const REPLICAS = {
   ...BASE,
   arity: 3,
   summary: "Returns an empty list: every node is a master.",
-  answer: () => [],
+  respond: () => [],
 } as const;
 
 export const SENTINEL_COMMANDS: readonly Command[] = [
@@ -127,21 +127,21 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     name: "sentinel|get-master-addr-by-name",
     arity: 3,
     summary: "Returns this node's address, or nil if it cannot reach a majority of the nodes.",
-    answer: masterAddress,
+    respond: masterAddress,
   },
   {
     ...BASE,
     name: "sentinel|masters",
     arity: 2,
     summary: `Describes this node as the master named ${DEFAULT_MASTER_NAME}.`,
-    answer: (call) => [describeMaster(call, DEFAULT_MASTER_NAME)],
+    respond: (call) => [describeMaster(call, DEFAULT_MASTER_NAME)],
   },
   {
     ...BASE,
     name: "sentinel|master",
     arity: 3,
     summary: "Describes this node as the master with the given name.",
-    answer: (call) => describeMaster(call, call.words[1]),
+    respond: (call) => describeMaster(call, call.words[1]),
   },
   {
     ...BASE,
@@ -157,7 +157,7 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     name: "sentinel|ckquorum",
     arity: 3,
     summary: "Checks that this node reaches a majority of the nodes.",
-    answer: checkQuorum,
+    respond: checkQuorum,
   },
   {
     ...BASE,
@@ -165,6 +165,6 @@ export const SENTINEL_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns this node's ID.",
-    answer: ({ context }) => toClusterNodeId(context.service.cluster().nodeId),
+    respond: ({ context }) => toClusterNodeId(context.service.cluster().nodeId),
   },
 ];

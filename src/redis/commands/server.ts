@@ -26,17 +26,17 @@ function humanSize(bytes: number): string {
   return unit === 0 ? `${bytes}B` : `${bytes.toFixed(2)}${units[unit]}`;
 }
 
-function memoryFields({ memoryBytes, service, tally }: RedisContext): Fields {
+function memoryFields({ memoryBytes, service, stats }: RedisContext): Fields {
   const used = memoryBytes() ?? 0;
   const most = Math.floor(service.stats().memory.maxBytes ?? 0);
-  tally.peakBytes = Math.max(tally.peakBytes, used);
+  stats.peakBytes = Math.max(stats.peakBytes, used);
   return {
     used_memory: used,
     used_memory_human: humanSize(used),
     used_memory_rss: used,
     used_memory_rss_human: humanSize(used),
-    used_memory_peak: tally.peakBytes,
-    used_memory_peak_human: humanSize(tally.peakBytes),
+    used_memory_peak: stats.peakBytes,
+    used_memory_peak_human: humanSize(stats.peakBytes),
     maxmemory: most,
     maxmemory_human: humanSize(most),
     maxmemory_policy: "noeviction",
@@ -60,9 +60,9 @@ function countExpiredKeys({ service }: RedisContext): number {
   return service.stats().partitions.reduce((sum, { expiredKeys }) => sum + expiredKeys, 0);
 }
 
-function commandFields({ tally }: RedisContext): Fields {
+function commandFields({ stats }: RedisContext): Fields {
   return Object.fromEntries(
-    Array.from(tally.commands, ([name, { calls, durationUs, rejectedCalls, failedCalls }]) => [
+    Array.from(stats.commands, ([name, { calls, durationUs, rejectedCalls, failedCalls }]) => [
       `cmdstat_${name}`,
       `calls=${calls},usec=${durationUs},usec_per_call=${(durationUs / (calls || 1)).toFixed(2)},` +
       `rejected_calls=${rejectedCalls},failed_calls=${failedCalls}`,
@@ -71,9 +71,9 @@ function commandFields({ tally }: RedisContext): Fields {
 }
 
 function statsFields(context: RedisContext): Fields {
-  const { channels, clock, tally, tracking } = context;
-  const { connections, commands, readBytes, writtenBytes, hits, misses } = tally.counts;
-  const perSecond = tally.perSecond(clock.monotonicMs());
+  const { channels, clock, stats, tracking } = context;
+  const { connections, commands, readBytes, writtenBytes, hits, misses } = stats.counts;
+  const perSecond = stats.perSecond(clock.monotonicMs());
   return {
     total_connections_received: connections,
     total_commands_processed: commands,
@@ -82,7 +82,7 @@ function statsFields(context: RedisContext): Fields {
     total_net_output_bytes: writtenBytes,
     instantaneous_input_kbps: (perSecond.readBytes / 1024).toFixed(2),
     instantaneous_output_kbps: (perSecond.writtenBytes / 1024).toFixed(2),
-    expired_keys: Math.max(0, countExpiredKeys(context) - tally.expiredBefore),
+    expired_keys: Math.max(0, countExpiredKeys(context) - stats.expiredBefore),
     evicted_keys: 0,
     keyspace_hits: hits,
     keyspace_misses: misses,
@@ -141,13 +141,13 @@ const SECTIONS: Readonly<Record<string, (context: RedisContext, call: Call) => F
 
 function info(call: Call): Reply {
   const { context, words } = call;
-  const wanted = new Set(words.slice(1).map((name) => name.toLowerCase()));
-  const all = wanted.has("all") || wanted.has("everything");
-  const defaults = wanted.size === 0 || wanted.has("default");
+  const sections = new Set(words.slice(1).map((name) => name.toLowerCase()));
+  const all = sections.has("all") || sections.has("everything");
+  const defaults = sections.size === 0 || sections.has("default");
   const parts: string[] = [];
   for (const [name, fieldsOf] of Object.entries(SECTIONS)) {
     const isDefault = name !== "Commandstats";
-    if (!all && !(defaults && isDefault) && !wanted.has(name.toLowerCase())) continue;
+    if (!all && !(defaults && isDefault) && !sections.has(name.toLowerCase())) continue;
     const lines = Object.entries(fieldsOf(context, call)).map(([field, value]) =>
       `${field}:${value}\r\n`
     );
@@ -249,7 +249,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     name: "info",
     arity: -1,
     summary: "Returns information and statistics about this node.",
-    answer: info,
+    respond: info,
     alone: async (call) => {
       await call.context.keyCounts.count();
       return info(call);
@@ -262,7 +262,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["noscript", ...BASE.flags],
     since: "2.0.0",
     summary: "Returns the settings that match patterns.",
-    answer: configGet,
+    respond: configGet,
   },
   {
     ...BASE,
@@ -271,7 +271,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["admin", "noscript", ...BASE.flags],
     since: "2.0.0",
     summary: "Sets notification flags, encoding thresholds or the slow log; the rest is immutable.",
-    answer: configSet,
+    respond: configSet,
   },
   {
     ...BASE,
@@ -280,8 +280,8 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["admin", "noscript", ...BASE.flags],
     since: "2.0.0",
     summary: "Resets the statistics.",
-    answer: ({ context }) => {
-      context.tally.reset(context.clock.monotonicMs(), countExpiredKeys(context));
+    respond: ({ context }) => {
+      context.stats.reset(context.clock.monotonicMs(), countExpiredKeys(context));
       return OK;
     },
   },
@@ -292,7 +292,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["fast", ...BASE.flags],
     since: "2.6.0",
     summary: "Returns the node's time in seconds and microseconds.",
-    answer: time,
+    respond: time,
   },
   {
     ...BASE,
@@ -301,7 +301,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["noscript", "fast", ...BASE.flags],
     since: "2.8.12",
     summary: "Returns master: every node accepts writes.",
-    answer: () => ["master", 0, []],
+    respond: () => ["master", 0, []],
   },
   {
     ...BASE,
@@ -311,7 +311,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     flags: ["noscript"],
     since: "3.0.0",
     summary: "Returns the number of followers that store a write before it is acknowledged.",
-    answer: wait,
+    respond: wait,
   },
   {
     ...BASE,
@@ -319,7 +319,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["admin", "noscript", "no_multi"],
     summary: "Has no effect: acknowledged writes are already on disk.",
-    answer: () => OK,
+    respond: () => OK,
   },
   {
     ...BASE,
@@ -327,7 +327,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: -1,
     flags: ["admin", "noscript"],
     summary: "Has no effect: acknowledged writes are already on disk.",
-    answer: ({ words: [, how = "schedule", ...rest] }) => {
+    respond: ({ words: [, how = "schedule", ...rest] }) => {
       if (how.toLowerCase() !== "schedule" || rest.length > 0) throw syntaxError();
       return new Status("Background saving started");
     },
@@ -338,7 +338,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["admin", "noscript"],
     summary: "Has no effect: the log is compacted automatically.",
-    answer: () => new Status("Background append only file rewriting started"),
+    respond: () => new Status("Background append only file rewriting started"),
   },
   {
     ...BASE,
@@ -346,7 +346,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["fast", ...BASE.flags],
     summary: "Returns the current Unix time: acknowledged writes are always on disk.",
-    answer: ({ context }) => Math.floor(context.clock.wallMs() / 1000),
+    respond: ({ context }) => Math.floor(context.clock.wallMs() / 1000),
   },
   {
     ...BASE,
@@ -354,7 +354,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: -1,
     flags: ["admin", "noscript", "no_multi", ...BASE.flags],
     summary: "Always fails: stop a node with a signal.",
-    answer: () => {
+    respond: () => {
       throw new CommandError(
         "ERR Cannot shut down the node from a client: send a signal to its process",
       );
@@ -366,7 +366,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
     arity: -2,
     flags: ["admin", "noscript", ...BASE.flags],
     summary: "Always fails: DEBUG is not supported.",
-    answer: () => {
+    respond: () => {
       throw new CommandError(
         'ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run ' +
           "it from a local connection, otherwise you need to set this option in the configuration file, " +

@@ -1,5 +1,5 @@
-// SLOWLOG and LATENCY LATEST. They have the flag `admin`, as in Redis. Every token may read the slow
-// log all the same, because `../slow_log.ts` filters its entries.
+// SLOWLOG and LATENCY LATEST. They have the flag `admin`, as in Redis. Every token may read the
+// slow log all the same, because `../slow_log.ts` filters its entries.
 
 import { CommandError } from "../../redis_data/command_error.ts";
 import { OK, type Reply } from "../../redis_data/resp/reply.ts";
@@ -31,14 +31,14 @@ export const SLOWLOG_COMMANDS: readonly Command[] = [
     name: "slowlog|get",
     arity: -2,
     summary: "Returns this node's latest slow commands that the token may see.",
-    answer: listEntries,
+    respond: listEntries,
   },
   {
     ...BASE,
     name: "slowlog|len",
     arity: 2,
     summary: "Returns the number of entries in the slow log that the token may see.",
-    answer: ({ client, context }) => context.slowLog.list(client.principal).length,
+    respond: ({ client, context }) => context.slowLog.list(client.principal).length,
   },
   {
     ...BASE,
@@ -46,7 +46,7 @@ export const SLOWLOG_COMMANDS: readonly Command[] = [
     arity: 2,
     roles: () => ["admin"],
     summary: "Deletes the entries of the slow log that the token may see.",
-    answer: ({ client, context }) => {
+    respond: ({ client, context }) => {
       context.slowLog.reset(client.principal);
       return OK;
     },
@@ -57,6 +57,6 @@ export const SLOWLOG_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "2.8.13",
     summary: "Returns no events, like Redis while its latency monitor is off.",
-    answer: () => [],
+    respond: () => [],
   },
 ];

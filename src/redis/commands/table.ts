@@ -24,7 +24,7 @@ import { SENTINEL_COMMANDS } from "./sentinel.ts";
 import { SERVER_COMMANDS } from "./server.ts";
 import { SLOWLOG_COMMANDS } from "./slowlog.ts";
 import { STRING_COMMANDS } from "./strings.ts";
-import { STRUCTURE_COMMANDS } from "./structures/mod.ts";
+import { COLLECTION_COMMANDS } from "./collections/mod.ts";
 import { TRACKING_COMMANDS } from "./tracking.ts";
 import { TRANSACTION_COMMANDS } from "./transactions.ts";
 import { REDIS_KEYS_SIZE_BYTES_MAX, REDIS_WORDS_MAX, TXN_COMPARES_MAX } from "../../base/limits.ts";
@@ -50,7 +50,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...NUMBER_COMMANDS,
     ...EXPIRY_COMMANDS,
     ...KEY_COMMANDS,
-    ...STRUCTURE_COMMANDS,
+    ...COLLECTION_COMMANDS,
     ...OBJECT_COMMANDS,
     ...KEYSPACE_COMMANDS,
     ...TRANSACTION_COMMANDS,
@@ -104,7 +104,9 @@ function find(request: readonly string[]): ResolvedCommand {
   return { command: command.variant?.(words) ?? command, words: named };
 }
 
-/** Bounds the work before a command runs: parsing its arguments, and routing and checking its keys. */
+/**
+ * Bounds the work before a command runs: parsing its arguments, and routing and checking its keys.
+ */
 function checkRequestSize(command: Command, words: readonly string[]): void {
   const exceeds = (limit: string) =>
     new CommandError(`ERR the command exceeds the limit of ${limit}`);
@@ -143,7 +145,7 @@ function helpFor(container: string, requested: string): Command | undefined {
     group: "server",
     since: "5.0.0",
     summary: "Describes the subcommands.",
-    answer: () =>
+    respond: () =>
       [
         `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`,
         ...lines,

@@ -58,7 +58,7 @@ function combineOptions(
     throw new CommandError("ERR PREFIX option requires BCAST mode to be enabled");
   }
   const [counts] = modes;
-  const before = call.client.tracked?.wish;
+  const before = call.client.tracked?.options;
   if (before !== undefined && isBroadcast !== (before.prefixes !== undefined)) {
     throw new CommandError(`ERR You can't switch BCAST mode on/off ${OTHER_MODE}`);
   }
@@ -96,7 +96,9 @@ function addPrefix(
   if (prefixes.length >= REDIS_TRACKED_PREFIXES_MAX) {
     throw new CommandError(`ERR a client may track at most ${REDIS_TRACKED_PREFIXES_MAX} prefixes`);
   }
-  const other = prefixes.find((one) => one.startsWith(prefix) || prefix.startsWith(one));
+  const other = prefixes.find((candidate) =>
+    candidate.startsWith(prefix) || prefix.startsWith(candidate)
+  );
   if (other !== undefined) {
     throw new CommandError(
       before?.prefixes?.includes(other)
@@ -126,7 +128,7 @@ async function track(call: Call): Promise<Reply> {
 }
 
 function caching({ client: { tracked }, words }: Call): Reply {
-  const counts = tracked?.wish.counts ?? "all";
+  const counts = tracked?.options.counts ?? "all";
   if (counts === "all") {
     throw new CommandError(
       "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
@@ -149,7 +151,7 @@ function caching({ client: { tracked }, words }: Call): Reply {
  * tracking.
  */
 export function redirectOf({ tracked }: Client): number {
-  return tracked === undefined ? -1 : tracked.wish.redirect ?? 0;
+  return tracked === undefined ? -1 : tracked.options.redirect ?? 0;
 }
 
 function trackingInfo({ client }: Call): Reply {
@@ -157,18 +159,18 @@ function trackingInfo({ client }: Call): Reply {
   const flags: string[] = [];
   if (tracked === undefined) flags.push("off");
   else {
-    const { wish, caching } = tracked;
+    const { options, caching } = tracked;
     flags.push("on");
-    if (wish.prefixes !== undefined) flags.push("bcast");
-    if (wish.counts !== "all") flags.push(wish.counts);
+    if (options.prefixes !== undefined) flags.push("bcast");
+    if (options.counts !== "all") flags.push(options.counts);
     if (caching !== undefined) flags.push(caching ? "caching-yes" : "caching-no");
-    if (wish.noLoop) flags.push("noloop");
+    if (options.noLoop) flags.push("noloop");
     if (tracked.isRedirectBroken) flags.push("broken_redirect");
   }
   return new MapReply([
     ["flags", new SetReply(flags)],
     ["redirect", redirectOf(client)],
-    ["prefixes", tracked?.wish.prefixes?.toSorted() ?? []],
+    ["prefixes", tracked?.options.prefixes?.toSorted() ?? []],
   ]);
 }
 
@@ -192,7 +194,7 @@ export const TRACKING_COMMANDS: readonly Command[] = [
     name: "client|caching",
     arity: 3,
     summary: "Sets whether the keys of the next command are tracked.",
-    answer: caching,
+    respond: caching,
   },
   {
     ...BASE,
@@ -200,13 +202,13 @@ export const TRACKING_COMMANDS: readonly Command[] = [
     arity: 2,
     since: "6.2.0",
     summary: "Returns the connection's tracking settings.",
-    answer: trackingInfo,
+    respond: trackingInfo,
   },
   {
     ...BASE,
     name: "client|getredir",
     arity: 2,
     summary: "Returns the client ID that receives invalidations (0: no redirect, -1: no tracking).",
-    answer: ({ client }) => redirectOf(client),
+    respond: ({ client }) => redirectOf(client),
   },
 ];

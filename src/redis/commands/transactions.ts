@@ -72,7 +72,9 @@ async function watch(call: Call): Promise<Reply> {
   // Keys that are already watched were filtered out: a second WATCH must not hide a change since
   // the first.
   try {
-    for (const [key, sight] of await watchedVersions(call, keys)) client.watched.set(key, sight);
+    for (const [key, version] of await watchedVersions(call, keys)) {
+      client.watched.set(key, version);
+    }
   } catch (error) {
     client.isUnwatched = true;
     throw error;
@@ -117,7 +119,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     name: "multi",
     arity: 1,
     summary: "Starts a transaction: later commands are queued until EXEC.",
-    answer: multi,
+    respond: multi,
   },
   {
     ...BASE,
@@ -132,7 +134,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     arity: 1,
     since: "2.0.0",
     summary: "Discards the queued commands.",
-    answer: discard,
+    respond: discard,
   },
   {
     ...BASE,
@@ -151,7 +153,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     since: "2.2.0",
     summary: "Stops watching all keys.",
     immediate: false,
-    answer: ({ client }) => {
+    respond: ({ client }) => {
       client.forgetWatched();
       return OK;
     },

@@ -34,7 +34,7 @@ import { ErrorReply } from "../../redis_data/resp/reply.ts";
 import type { Key, RecordView, TxnOperation } from "../../store/types.ts";
 import { CROSS_PARTITION } from "../errors.ts";
 import type { Pacer } from "../lua/pacer.ts";
-import type { DecodedCache } from "../structures/decoded_cache.ts";
+import type { DecodedCache } from "../collections/decoded_cache.ts";
 import { countBatch } from "./batch_load.ts";
 import { BatchReads, type Needs } from "./batch_reads.ts";
 import { CROSS_PARTITION_ID } from "./cross_partition.ts";
@@ -56,7 +56,7 @@ export interface BatchCommitOptions {
   readonly clock: Clock;
   readonly keyspace: Keyspace;
   readonly valueSizeBytesMax: number;
-  readonly kept: DecodedCache;
+  readonly decodedCache: DecodedCache;
   readonly pacer: Pacer;
   /** The caller of commands that have none, because the node requires no authentication. */
   readonly anonymous: Caller;
@@ -118,7 +118,9 @@ export const COMMIT_DIVERGED = failure(
 );
 /** Sentinel for a batch in which a watched key was touched. The client that watched it gets nil. */
 export const DEMAND_UNMET = new ErrorReply("ERR a watched key was touched");
-/** The reply of a script that uses keys of other partitions, unless it can run again across them. */
+/**
+ * The reply of a script that uses keys of other partitions, unless it can run again across them.
+ */
 export const ELSEWHERE = new ErrorReply(`${CROSS_PARTITION}; nothing was done`);
 export const TOO_MANY_CONFLICTS = new ErrorReply(
   "TRYAGAIN too many conflicts with concurrent writes to the same keys; nothing was done",
@@ -174,7 +176,7 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
     /** Read set of the last aborted attempt. */
     let aborted: ReadTracker | undefined;
     /** Read set of the previous attempt if it missed keys, and the first of them. */
-    let lastRound: { readonly basis: ReadTracker; readonly key: Key } | undefined;
+    let lastRound: { readonly readSet: ReadTracker; readonly key: Key } | undefined;
     for (let conflicts = 0, rounds = 0; conflicts < REDIS_CONFLICTS_MAX;) {
       if (hooks.isClosed()) return ABANDONED;
       hooks.onAttempt();
@@ -184,8 +186,8 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
         if (failure !== undefined) return { count: group.length, failure };
         mustConfirm = false;
       }
-      const basis = await this.#reads.chooseState(group, needs, this.#submitOptions);
-      if (!(basis instanceof ReadTracker)) return { count: group.length, ...basis };
+      const readSet = await this.#reads.chooseState(group, needs, this.#submitOptions);
+      if (!(readSet instanceof ReadTracker)) return { count: group.length, ...readSet };
       if (pacer.isPaused && keyspace.applied(this.#partition) !== undefined) {
         // A local state is a live view of the replica, so it cannot be kept across a pause.
         await pacer.whenReady(() => {});
@@ -193,16 +195,16 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
       }
       const attempt = () => {
         if (hooks.isClosed()) return ABANDONED;
-        const tried = this.#speculate(group, basis);
-        if ("replies" in tried) hooks.onExecuted(tried.replies.length);
-        return tried;
+        const executed = this.#speculate(group, readSet);
+        if ("replies" in executed) hooks.onExecuted(executed.replies.length);
+        return executed;
       };
-      const tried = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
-      if ("isAbandoned" in tried) return tried;
-      if ("missing" in tried) {
+      const executed = pacer.isPaused ? await pacer.whenReady(attempt) : attempt();
+      if ("isAbandoned" in executed) return executed;
+      if ("missing" in executed) {
         // A key's name can depend on a value that keeps changing. Rounds then never find all keys.
-        if (lastRound !== undefined && !basis.hasRead(lastRound.key)) {
-          const changed = lastRound.basis.changedIn(basis);
+        if (lastRound !== undefined && !readSet.hasRead(lastRound.key)) {
+          const changed = lastRound.readSet.changedIn(readSet);
           if (changed.length > 0 && hooks.onConflict(group, ++abortCount, changed)) {
             return ABANDONED;
           }
@@ -210,41 +212,43 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
             return { count: group.length, reply: NEEDS_TO_YIELD };
           }
         }
-        lastRound = { basis, key: tried.missing.values().next().value! };
-        for (const key of tried.missing) needs.keys.add(key);
+        lastRound = { readSet, key: executed.missing.values().next().value! };
+        for (const key of executed.missing) needs.keys.add(key);
         // Do not let the batch grow, or each round could discover the missing keys of further
         // commands.
-        group = group.slice(0, tried.count);
-        const failure = basis.isLocal && await this.#reads.fetchValues(tried.missing, needs);
+        group = group.slice(0, executed.count);
+        const failure = readSet.isLocal && await this.#reads.fetchValues(executed.missing, needs);
         if (failure) return { count: group.length, failure, isOfValue: true };
         rounds++;
         continue;
       }
       lastRound = undefined;
-      if ("reply" in tried && tried.reply === NEEDS_REMOTE_COLLECTION) {
-        const found = await this.#findItems(group[0], tried, basis.withoutItems!, needs);
+      if ("reply" in executed && executed.reply === NEEDS_REMOTE_COLLECTION) {
+        const found = await this.#findItems(group[0], executed, readSet.withoutItems!, needs);
         if (found === "changed") conflicts++;
         else if (found === "fetched") rounds++;
         else return found;
         continue;
       }
-      if ("reply" in tried && (tried.count > 1 || tried.reply === NEEDS_TO_YIELD)) return tried;
+      if ("reply" in executed && (executed.count > 1 || executed.reply === NEEDS_TO_YIELD)) {
+        return executed;
+      }
       if (
-        "reply" in tried ||
-        tried.operations.length === 0 && (!basis.needsLogEntry || keyspace.isStale)
+        "reply" in executed ||
+        executed.operations.length === 0 && (!readSet.needsLogEntry || keyspace.isStale)
       ) {
-        const result = basis.isConfirmed
-          ? { ok: true, unchanged: basis.locked.length === 0 } as const
-          : await keyspace.unchanged(this.#partition, basis.seen());
+        const result = readSet.isConfirmed
+          ? { ok: true, unchanged: readSet.locked.length === 0 } as const
+          : await keyspace.unchanged(this.#partition, readSet.seen());
         if (!result.ok) return { count: group.length, failure: result };
         if (result.unchanged) {
-          if ("done" in tried) {
-            tried.done(0);
-            countBatch(group, tried, basis);
+          if ("done" in executed) {
+            executed.done(0);
+            countBatch(group, executed, readSet);
           }
-          return tried;
+          return executed;
         }
-        const { locked } = basis;
+        const { locked } = readSet;
         if (locked.length > 0 && !hooks.mayWait) {
           return { count: group.length, failure: busy(locked) };
         }
@@ -255,37 +259,37 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
         conflicts++;
         continue;
       }
-      const writes = tried.operations.length > 0;
-      if (!writes && basis.size > TXN_COMPARES_MAX) {
+      const writes = executed.operations.length > 0;
+      if (!writes && readSet.size > TXN_COMPARES_MAX) {
         return { count: group.length, reply: NEEDS_TO_YIELD };
       }
       if (!mustReserve || !writes || this.#escalation !== undefined) {
-        const outcome = await this.#submit(tried, basis, needs);
-        if (outcome === tried) countBatch(group, tried, basis);
+        const outcome = await this.#submit(executed, readSet, needs);
+        if (outcome === executed) countBatch(group, executed, readSet);
         if (outcome !== "conflict") return outcome;
         conflicts++;
-        const changed = aborted?.changedIn(basis) ?? [];
-        aborted = basis;
+        const changed = aborted?.changedIn(readSet) ?? [];
+        aborted = readSet;
         if (hooks.onConflict(group, ++abortCount, changed)) return ABANDONED;
         if (!writes || abortCount < REDIS_RESERVE_CONFLICTS_MIN && !mustReserve) continue;
         // The partition's shared queue never waits, so its contended commands leave it.
-        if (!hooks.mayWait) return stopAtContended(tried, changed);
+        if (!hooks.mayWait) return stopAtContended(executed, changed);
         this.reservingCount = REDIS_RESERVED_BATCHES;
       }
       // A reservation belongs to one token.
       const { caller = this.#options.anonymous } = group[0];
-      const other = group.findIndex((one) => one.caller?.owner !== caller.owner);
-      if (other > 0 && other < tried.replies.length) {
+      const other = group.findIndex((command) => command.caller?.owner !== caller.owner);
+      if (other > 0 && other < executed.replies.length) {
         group = group.slice(0, other);
         continue;
       }
       for (const command of group) command.onDiscarded?.();
-      group = group.slice(0, tried.replies.length);
+      group = group.slice(0, executed.replies.length);
       hooks.onAttempt();
       const escalation = this.#escalation ??= new Escalation(caller, keyspace, this.#options.clock);
-      escalation.add(basis.keys, tried.operations);
+      escalation.add(readSet.keys, executed.operations);
       const failure = await escalation.reserve();
-      if (failure !== undefined) return { count: group.length, failure, writers: tried.writers };
+      if (failure !== undefined) return { count: group.length, failure, writers: executed.writers };
       needs.from = Math.max(needs.from, escalation.indexOf(this.#partition));
     }
     return { count: group.length, reply: TOO_MANY_CONFLICTS };
@@ -297,15 +301,15 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
 
   /** Sends the batch's transaction (steps 3 and 4). */
   async #submit(
-    tried: BatchResult,
-    basis: ReadTracker,
+    executed: BatchResult,
+    readSet: ReadTracker,
     needs: Needs,
   ): Promise<BatchResult | Stopped | "conflict"> {
     const { keyspace } = this.#options;
-    const { replies, writers, operations, compares, done } = tried;
+    const { replies, writers, operations, compares, done } = executed;
     const count = replies.length;
     const contended = this.#hooks.findContended(operations);
-    if (contended.length > 0) return stopAtContended(tried, contended);
+    if (contended.length > 0) return stopAtContended(executed, contended);
     const outcome = await keyspace.submit(
       this.#partition,
       operations,
@@ -318,16 +322,16 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
       return { count, failure: COMMIT_DIVERGED };
     }
     if (outcome.succeeded) {
-      this.#reads.noteWritten(outcome, tried);
+      this.#reads.noteWritten(outcome, executed);
       done(outcome.appliedIndex);
-      return tried;
+      return executed;
     }
     // A retry resolves a conflict, but not an unmet demand.
-    const isMet = await keyspace.check(basis.demands, !this.#hooks.mayWait);
+    const isMet = await keyspace.check(readSet.demands, !this.#hooks.mayWait);
     if (isMet === false) return { count, reply: DEMAND_UNMET };
     if (isMet !== true) return { count, failure: isMet };
     // Two-phase commit reports no time. Only a long request can commit between two expiries.
-    if (basis.hasExpiryBy(outcome.timeMs || basis.timeMs + REDIS_TRY_MS_MAX)) {
+    if (readSet.hasExpiryBy(outcome.timeMs || readSet.timeMs + REDIS_TRY_MS_MAX)) {
       needs.expiryCount = (needs.expiryCount ?? 0) + 1;
       if (needs.expiryCount > REDIS_RESERVE_CONFLICTS_MIN) return { count, reply: NEEDS_TO_YIELD };
     }
@@ -342,13 +346,13 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
    */
   async #findItems(
     command: Command,
-    tried: BatchRejected,
+    executed: BatchRejected,
     record: RecordView,
     { items }: Needs,
   ): Promise<"changed" | "fetched" | Stopped> {
     const { keyspace } = this.#options;
     if (keyspace.hasApplied(record)) return "changed";
-    if (tried.count > 1) return tried;
+    if (executed.count > 1) return executed;
     if (this.#hooks.canForward(command)) return { count: 1, sendTo: keyspace.homeOf(record.key) };
     const fetched = await keyspace.fetchItems(record, items);
     return typeof fetched === "string" ? fetched : { count: 1, ...fetched };
@@ -356,25 +360,25 @@ export class BatchCommitter<Command extends SpeculativeCommand> {
 
   #speculate(
     group: readonly SpeculativeCommand[],
-    basis: ReadTracker,
+    readSet: ReadTracker,
   ): BatchResult | BatchRejected | BatchNeedsKeys {
-    const { clock, keyspace, kept, marksDraining, valueSizeBytesMax } = this.#options;
+    const { clock, keyspace, decodedCache, marksDraining, valueSizeBytesMax } = this.#options;
     const partition = this.#partition;
-    const tried = executeBatch(group, basis, {
+    const executed = executeBatch(group, readSet, {
       clock,
       keyspace,
-      kept,
+      decodedCache,
       marksDraining,
       partition,
       valueSizeBytesMax,
       documentSizeBytesMax: chooseDocumentSize(this.#options, partition),
       spansPartitions: partition === CROSS_PARTITION_ID,
     });
-    if (!("missing" in tried)) return tried;
+    if (!("missing" in executed)) return executed;
     // Only the first missing key is certainly needed. The others may follow from a wrong guess.
-    const missing = [...tried.missing];
+    const missing = [...executed.missing];
     if (!this.#reads.isOwn(missing[0])) return { count: group.length, reply: ELSEWHERE };
-    return { ...tried, missing: new Set(missing.filter((key) => this.#reads.isOwn(key))) };
+    return { ...executed, missing: new Set(missing.filter((key) => this.#reads.isOwn(key))) };
   }
 }
 

@@ -1,6 +1,6 @@
-// Chooses the state on which a queue executes a batch (step 1 of `batch_commit.ts`). It is the local
-// replica, plus the queue's committed writes that the replica has not applied yet. Without a replica,
-// or if it lags, the known keys are read from the leader.
+// Chooses the state on which a queue executes a batch (step 1 of `batch_commit.ts`). It is the
+// local replica, plus the queue's committed writes that the replica has not applied yet. Without a
+// replica, or if it lags, the known keys are read from the leader.
 
 import type { LogIndex, PartitionId } from "../../base/ids.ts";
 import { READ_RECORDS_MAX, TXN_COMPARES_MAX, TXN_SIZE_BYTES_MAX } from "../../base/limits.ts";
@@ -92,8 +92,8 @@ export class BatchReads {
   }
 
   /**
-   * Returns the state to execute on: the local replica if it reaches `needs.from` in time, otherwise
-   * the known keys as read from the leader.
+   * Returns the state to execute on: the local replica if it reaches `needs.from` in time,
+   * otherwise the known keys as read from the leader.
    */
   async chooseState(
     group: readonly SpeculativeCommand[],
@@ -106,7 +106,7 @@ export class BatchReads {
       state = await keyspace.awaitApplied(this.#partition, needs.from);
     }
     if (state !== undefined) return this.#localState(state, needs);
-    const keys = [...new Set([...group.flatMap((draft) => draft.keys), ...needs.keys])];
+    const keys = [...new Set([...group.flatMap((speculation) => speculation.keys), ...needs.keys])];
     // Rejecting a batch makes the caller bisect it. A single command gets the higher limit, and
     // beyond that reads its keys in pieces, as a long request.
     const keysMax = group.length > 1 ? READ_RECORDS_MAX : TXN_COMPARES_MAX;
@@ -115,14 +115,14 @@ export class BatchReads {
     const gets = keys.map((key) => ({ kind: "get", key }) as const);
     const outcome = await keyspace.submit(this.#partition, gets, [], options);
     if (!outcome.ok) return { failure: outcome };
-    const held = new Map(keys.map((key, i) => [key, recordOf(outcome.results[i])]));
-    await keyspace.awaitCollections(held.values());
+    const records = new Map(keys.map((key, i) => [key, recordOf(outcome.results[i])]));
+    await keyspace.awaitCollections(records.values());
     const source = {
       showsDocuments: true,
-      has: (key: Key) => held.has(key),
-      get: (key: Key) => held.get(key),
+      has: (key: Key) => records.has(key),
+      get: (key: Key) => records.get(key),
       lists: (key: Key) => {
-        const record = held.get(key);
+        const record = records.get(key);
         const fetched = needs.items.get(key);
         if (record === undefined) return undefined;
         return fetched?.revision === record.revision ? fetched.lists : keyspace.lists(record);
@@ -159,14 +159,14 @@ export class BatchReads {
    * Caches committed writes until the local follower applies them, so that the next batch need not
    * wait.
    */
-  noteWritten({ appliedIndex, timeMs }: KeyspaceSuccess, tried: BatchResult): void {
+  noteWritten({ appliedIndex, timeMs }: KeyspaceSuccess, executed: BatchResult): void {
     const state = this.#keyspace.applied(this.#partition);
     if (state === undefined || state.appliedIndex >= appliedIndex) return;
     // Items of large collections are not cached, so later commands wait for the replica to apply
     // them.
-    if (tried.operations.some(changesItems)) this.#itemsWrittenAt = appliedIndex;
+    if (executed.operations.some(changesItems)) this.#itemsWrittenAt = appliedIndex;
     const revision: number = appliedIndex;
-    for (const [key, record] of tried.written(timeMs)) {
+    for (const [key, record] of executed.written(timeMs)) {
       const now = record && { ...record, revision };
       this.#written.set(key, { appliedIndex, record: now });
     }

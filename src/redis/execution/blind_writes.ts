@@ -21,9 +21,9 @@ import type { TxnOperation, TxnOperationResult } from "../../store/types.ts";
 const ATOMIC = Symbol("atomic");
 
 /**
- * Marks an operation of a command that has several, such as MSET, so that it is never a blind write.
- * Blind writes can be spread over several log entries, and a read between those would see half of
- * the command.
+ * Marks an operation of a command that has several, such as MSET, so that it is never a blind
+ * write. Blind writes can be spread over several log entries, and a read between those would see
+ * half of the command.
  */
 export function markAtomic(operation: TxnOperation): TxnOperation {
   if (operation.kind !== "put" && operation.kind !== "delete") return operation;
@@ -73,11 +73,11 @@ export async function writeChanges(
   changes: readonly Change[],
   options: RequestOptions,
 ): Promise<ChangesDone> {
-  const answers = await service.writeBatch(changes, options);
+  const responses = await service.writeBatch(changes, options);
   const results: TxnOperationResult[] = [];
   let appliedIndex: LogIndex = 0;
   let timeMs = 0;
-  for (const result of answers) {
+  for (const result of responses) {
     if (!result.ok) return { results, appliedIndex, timeMs, failure: result };
     results.push(toOperationResult(result));
     appliedIndex = result.applied.appliedIndex;

@@ -48,7 +48,7 @@ export interface ForwardableCommand extends Forwardable {
  * state of their connection or node, and so do the cursors of HSCAN, SSCAN and ZSCAN.
  */
 export function isPortable(command: Command): boolean {
-  return "answer" in command
+  return "respond" in command
     ? ["ping", "echo", "time"].includes(command.name)
     : !command.name.endsWith("scan");
 }
@@ -64,7 +64,7 @@ export function isPlainRead({ flags, findsKeys }: Command): boolean {
 /** A command whose effect depends on the current values of its keys. */
 export type SpeculativeHandler = Extract<
   Command,
-  { revise: unknown } | { edit: unknown } | { draft: unknown }
+  { revise: unknown } | { edit: unknown } | { speculate: unknown }
 >;
 
 /** Builds the speculative form of a command. Throws `CommandError`. */
@@ -72,7 +72,7 @@ export function toSpeculativeCommand(
   command: SpeculativeHandler,
   call: Call,
 ): SpeculativeCommand | Promise<SpeculativeCommand> {
-  if ("draft" in command) return command.draft(call);
+  if ("speculate" in command) return command.speculate(call);
   if ("edit" in command) return fromCollectionAccess(command.edit(call));
   const revision = command.revise(call);
   return {
@@ -84,30 +84,31 @@ export function toSpeculativeCommand(
 const NO_ROOM = { valueSizeBytesMax: 0, documentSizeBytesMax: Infinity };
 
 /**
- * Returns the draft with at least one key, if it uses any, so that it can be routed. A script need
- * not declare its keys, so it is run until it accesses the first, or turns out to be long.
+ * Returns the speculative command with at least one key, if it uses any, so that it can be routed.
+ * A script need not declare its keys, so it is run until it accesses the first, or turns out to be
+ * long.
  */
 export function withRoutingKey(
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
   context: RedisContext,
 ): SpeculativeCommand | Promise<SpeculativeCommand> {
-  if (draft.keys.length > 0 || draft.isLong) return draft;
+  if (speculation.keys.length > 0 || speculation.isLong) return speculation;
   const locate = () => {
-    const run = runWithoutRecords(draft, context);
-    if (run instanceof MissingKeys) return { ...draft, keys: run.keys };
-    return run.reply === NEEDS_TO_YIELD ? { ...draft, isLong: true } : draft;
+    const run = runWithoutRecords(speculation, context);
+    if (run instanceof MissingKeys) return { ...speculation, keys: run.keys };
+    return run.reply === NEEDS_TO_YIELD ? { ...speculation, isLong: true } : speculation;
   };
   const { pacer } = context.scripts;
   return pacer.isPaused ? pacer.whenReady(locate) : locate();
 }
 
 function runWithoutRecords(
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
   { clock }: RedisContext,
 ): MissingKeys | { readonly reply: Reply; readonly dryRun?: SpeculativeTxn } {
   const dryRun = new SpeculativeTxn(ReadTracker.empty(), NO_ROOM, new FirstSlice(clock));
   try {
-    const reply = withBudget(() => draft.execute(dryRun) as Reply);
+    const reply = withBudget(() => speculation.execute(dryRun) as Reply);
     checkReplySize(reply);
     return { reply, dryRun };
   } catch (error) {
@@ -118,18 +119,21 @@ function runWithoutRecords(
   }
 }
 
-/** Executes a draft that is not known to use keys, and returns its reply. */
+/** Executes a speculative command that is not known to use keys, and returns its reply. */
 export async function executeKeyless(
   { client, context }: Call,
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
 ): Promise<Reply> {
-  const run = await context.scripts.pacer.whenReady(() => runWithoutRecords(draft, context));
+  const run = await context.scripts.pacer.whenReady(() => runWithoutRecords(speculation, context));
   if (!(run instanceof MissingKeys) && run.reply !== NEEDS_TO_YIELD) {
     run.dryRun?.done(0);
     return run.reply;
   }
   // It has run more slowly than in `withRoutingKey`, or its path depends on chance.
-  const result = await context.draft(client, CROSS_PARTITION_ID, { ...draft, isLong: true });
+  const result = await context.speculate(client, CROSS_PARTITION_ID, {
+    ...speculation,
+    isLong: true,
+  });
   return result.ok ? result.reply : failureReply(result);
 }
 

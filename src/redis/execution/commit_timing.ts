@@ -1,7 +1,8 @@
 // Times the commit of a long request whose keys keep expiring. A reservation cannot stop an expiry,
 // and a key that expires between its read and the commit fails validation. The next attempt
-// therefore chooses a gap between two expiries, reads the keys that expire before the gap as absent,
-// and commits within the gap. The commit compares those keys too, so a miss costs only a retry.
+// therefore chooses a gap between two expiries, reads the keys that expire before the gap as
+// absent, and commits within the gap. The commit compares those keys too, so a miss costs only a
+// retry.
 
 import type { PartitionTimeMs } from "../../store/types.ts";
 

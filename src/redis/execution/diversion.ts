@@ -26,7 +26,7 @@ export interface Offload {
 export interface Divertible {
   readonly keys: readonly Key[];
   /** Forwardable form, which diversions pass on without inspecting it. */
-  readonly errand?: object;
+  readonly forwardable?: object;
   readonly offload?: Offload;
 }
 
@@ -38,7 +38,7 @@ export interface QueuedDivertible extends Divertible {
   readonly owner: object;
   /** Number of times that a diversion has returned the command without executing it. */
   readonly returnCount?: number;
-  settle(drafted: SpeculationResult): void;
+  done(result: SpeculationResult): void;
 }
 
 /** Result of a diverted command that had no effect and must be executed by its own queue. */
@@ -78,7 +78,7 @@ export function collectResults<Command extends QueuedDivertible>(
   add: (command: Command) => void,
 ): Promise<SpeculationResult[]> {
   return Promise.all(
-    commands.map((one) => new Promise<SpeculationResult>((settle) => add({ ...one, settle }))),
+    commands.map((command) => new Promise<SpeculationResult>((done) => add({ ...command, done }))),
   );
 }
 
@@ -104,12 +104,12 @@ export async function runDiverted<Command extends QueuedDivertible>(
         return;
       }
       if (!result.ok && !isCausedByRequest(result)) failure ??= result;
-      command.settle(result);
+      command.done(result);
     });
     left.unshift(...returned);
     // No command may take effect without its predecessor (invariant: connection-order).
     if (failure !== undefined) {
-      for (const { settle } of left.splice(0)) settle({ ...failure, outcome: "none" });
+      for (const { done } of left.splice(0)) done({ ...failure, outcome: "none" });
     }
   }
 }

@@ -2,13 +2,14 @@
 // full-node-drains). A request drains if it removes a key or a member, whatever else it writes: a
 // worker's script pops a job, and in the same step locks it and logs an event.
 //
-// A request also drains if it only marks the jobs of a list, which is how BullMQ, Bull and bee-queue
-// find those of a crashed worker: it takes a small lock that expires, and copies the list into a set.
+// A request also drains if it only marks the jobs of a list, which is how BullMQ, Bull and
+// bee-queue find those of a crashed worker: it takes a small lock that expires, and copies the list
+// into a set.
 //
 // The leader cannot tell that from the write set, because the removal may lie in another partition.
 
 import { CLAIM_SIZE_BYTES_MAX } from "../../base/limits.ts";
-import { countMembers, type Kind, type Structure } from "../../redis_data/codec.ts";
+import { type AnyCollection, countMembers, type Kind } from "../../redis_data/codec.ts";
 import { Stream } from "../../redis_data/stream.ts";
 import { commandValueLength } from "../../store/mod.ts";
 import type { TxnOperation } from "../../store/types.ts";
@@ -20,9 +21,9 @@ export interface Extent {
   readonly added: number | undefined;
 }
 
-export function measureExtent(structure: Structure): Extent {
-  const added = structure instanceof Stream ? structure.added : undefined;
-  return { count: countMembers(structure), added };
+export function measureExtent(collection: AnyCollection): Extent {
+  const added = collection instanceof Stream ? collection.added : undefined;
+  return { count: countMembers(collection), added };
 }
 
 export class DrainDetector {
@@ -32,7 +33,9 @@ export class DrainDetector {
   /** Whether the request has taken a lock, and whether it has written more than locks and sets. */
   #hasLock = false;
   #writesData = false;
-  /** Number of members that the request has added to sets, and the longest list that it has read. */
+  /**
+   * Number of members that the request has added to sets, and the longest list that it has read.
+   */
   #markCount = 0;
   #listLength = 0;
 

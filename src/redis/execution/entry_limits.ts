@@ -68,7 +68,7 @@ function checkKeyCounts(
     Map.groupBy(keys, (key) => keyspace.homeOf(key)).values().some(({ length }) =>
       length > countMax
     );
-  const written = operations.flatMap((one) => "key" in one ? one.key : []);
+  const written = operations.flatMap((operation) => "key" in operation ? operation.key : []);
   return exceeds(written, TXN_ENTRY_OPERATIONS_MAX) ||
       exceeds(compares.map(({ key }) => key), TXN_ENTRY_COMPARES_MAX)
     ? tooManyKeys(TXN_ENTRY_COMPARES_MAX, TXN_ENTRY_OPERATIONS_MAX, "in each partition")

@@ -40,7 +40,7 @@ export class Escalation {
   readonly #keys = new Map<Key, boolean>();
   #attemptCount = 0;
   #takesWholeScope = false;
-  #held: { readonly reservation: Reservation; release(): void } | undefined;
+  #acquired: { readonly reservation: Reservation; release(): void } | undefined;
 
   constructor(caller: Caller, keyspace: Keyspace, clock: Clock) {
     this.#caller = caller;
@@ -50,7 +50,7 @@ export class Escalation {
 
   /** The reservation that a commit must present. */
   get reservation(): Reservation | undefined {
-    return this.#held?.reservation;
+    return this.#acquired?.reservation;
   }
 
   /** Returns an index of the partition that includes all earlier writes of the reserved keys. */
@@ -72,7 +72,9 @@ export class Escalation {
     }
   }
 
-  /** Waits for the request's turn. A holder never waits, so this releases the earlier keys first. */
+  /**
+   * Waits for the request's turn. A holder never waits, so this releases the earlier keys first.
+   */
   async reserve(): Promise<Failure | undefined> {
     this.release();
     this.#attemptCount++;
@@ -81,7 +83,7 @@ export class Escalation {
     if (!granted.ok) return DISPENSABLE_CODES.has(granted.code) ? undefined : granted;
     // The commit goes through the node's own service, which does not know the token.
     const reservation = { ...granted, owner: this.#caller.owner };
-    this.#held = { reservation, release: keepReserved(service, this.#clock, granted) };
+    this.#acquired = { reservation, release: keepReserved(service, this.#clock, granted) };
     return undefined;
   }
 
@@ -98,7 +100,7 @@ export class Escalation {
   }
 
   release(): void {
-    this.#held?.release();
-    this.#held = undefined;
+    this.#acquired?.release();
+    this.#acquired = undefined;
   }
 }

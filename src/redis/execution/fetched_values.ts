@@ -48,17 +48,17 @@ export class FetchedValues {
     }
     const roomBytes = VALUE_SCOPE_BYTES_MAX - this.#sizeBytes;
     const wantedBytes = Math.min(roomBytes, Math.max(REDIS_BATCH_SIZE_BYTES_MAX, this.#sizeBytes));
-    const wanted: Key[] = [];
+    const missing: Key[] = [];
     let sizeBytes = 0;
     for (const key of keys) {
       sizeBytes += state.coldSizeBytes(key);
-      if (wanted.length > 0 && sizeBytes > wantedBytes) break;
+      if (missing.length > 0 && sizeBytes > wantedBytes) break;
       if (sizeBytes > roomBytes) return TOO_LARGE;
-      wanted.push(key);
+      missing.push(key);
     }
-    let found = await state.fetch(wanted, this.#deadlineMs);
-    if ("ok" in found && wanted.length > 1) {
-      found = await state.fetch(wanted.slice(0, 1), this.#deadlineMs);
+    let found = await state.fetch(missing, this.#deadlineMs);
+    if ("ok" in found && missing.length > 1) {
+      found = await state.fetch(missing.slice(0, 1), this.#deadlineMs);
     }
     // If the replica has stopped, the next attempt reads from the leader.
     if ("ok" in found) return found.code === "not-leader" ? undefined : found;

@@ -18,20 +18,23 @@ export const TOO_LARGE_TO_FORWARD = new ErrorReply(
 /** Part of its sender's timeout after which a command that is still waiting is returned. */
 const WAIT_SHARE = 0.6;
 
-/** Submits a draft so that it has no effect if its reply would be too large or too late. */
+/**
+ * Submits a speculative command so that it has no effect if its reply would be too large or too
+ * late.
+ */
 export function submitForwarded(
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
   client: Client,
   { clock, requestTimeoutMs }: { readonly clock: Clock; readonly requestTimeoutMs: number },
-  submit: (draft: SpeculativeCommand) => Promise<SpeculationResult>,
+  submit: (speculation: SpeculativeCommand) => Promise<SpeculationResult>,
 ): Promise<SpeculationResult> {
   const limit = REDIS_FORWARDED_SIZE_BYTES_MAX;
   const execute: SpeculativeCommand["execute"] = (dryRun) =>
-    andThen(draft.execute(dryRun), (reply) => {
+    andThen(speculation.execute(dryRun), (reply) => {
       if (measureReply(reply, client.resp, limit) <= limit) return reply;
       throw new SpeculationError(client.isOffloaded ? DECLINED : TOO_LARGE_TO_FORWARD);
     });
-  if (!client.isOffloaded && !client.mustBeBrief) return submit({ ...draft, execute });
+  if (!client.isOffloaded && !client.mustBeBrief) return submit({ ...speculation, execute });
   const replyIfLong = client.isOffloaded ? DECLINED : NEEDS_MORE_TIME;
   // A command that waits for a long reservation is returned while its sender is still listening.
   // Otherwise the client would get UNKNOWN without any fault.
@@ -44,7 +47,7 @@ export function submitForwarded(
     returnIfLate();
   });
   void submit({
-    ...draft,
+    ...speculation,
     replyIfLong,
     execute: (dryRun) => {
       if (isLate) throw new SpeculationError(replyIfLong);

@@ -1,6 +1,7 @@
-// Decorators that observe the keys a draft accesses. A draft runs speculatively on records that it
-// shares with other clients' drafts, and may find more keys as it runs, so its declared keys are not
-// enough to authorize it or to know what it wrote.
+// Decorators that observe the keys a speculative command accesses. A speculative command runs
+// speculatively on records that it shares with other clients' speculative commands, and may find
+// more keys as it runs, so its declared keys are not enough to authorize it or to know what it
+// wrote.
 
 import type { Scope } from "../../auth/mod.ts";
 import type { Revision } from "../../base/ids.ts";
@@ -15,15 +16,18 @@ function enforce(denial: Failure | undefined): void {
   if (denial !== undefined) throw new SpeculationError(failureReply(denial));
 }
 
-/** Returns a draft that fails without effect if it leaves `scope`, or runs after a revocation. */
+/**
+ * Returns a speculative command that fails without effect if it leaves `scope`, or runs after a
+ * revocation.
+ */
 export function withScopeCheck(
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
   scope: Scope,
   caller: Caller,
 ): SpeculativeCommand {
-  const { offload } = draft;
+  const { offload } = speculation;
   return {
-    ...draft,
+    ...speculation,
     caller,
     // The leader receives the principal but not the token, so it cannot notice a revocation.
     offload: offload && { ...offload, isAllowed: () => !scope.isRevoked && offload.isAllowed() },
@@ -31,19 +35,22 @@ export function withScopeCheck(
       enforce(scope.checkRole("lookup"));
       return dryRun.observe(
         (key, writes) => enforce(scope.checkGranted(writes ? "write" : "lookup", key)),
-        () => draft.execute(dryRun),
+        () => speculation.execute(dryRun),
       );
     },
   };
 }
 
-/** Returns a draft that reports the keys it may have changed, once it has taken effect. */
+/**
+ * Returns a speculative command that reports the keys it may have changed, once it has taken
+ * effect.
+ */
 export function withWriteReports(
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
   report: (key: Key, revision: Revision) => void,
 ): SpeculativeCommand {
   return {
-    ...draft,
+    ...speculation,
     execute: (dryRun) => {
       const written = new Set<Key>();
       dryRun.afterCommit((appliedIndex) => {
@@ -52,7 +59,7 @@ export function withWriteReports(
       });
       return dryRun.observe(
         (key, writes) => void (writes && written.add(key)),
-        () => draft.execute(dryRun),
+        () => speculation.execute(dryRun),
       );
     },
   };

@@ -72,7 +72,9 @@ export function isRead(operation: TxnOperation): boolean {
 
 const IGNORES_VALUE = Symbol("ignores value");
 
-/** Returns a `get` whose value is ignored, and may therefore be empty rather than read from disk. */
+/**
+ * Returns a `get` whose value is ignored, and may therefore be empty rather than read from disk.
+ */
 export function getMetadata(key: Key): TxnOperation {
   const operation = { kind: "get", key, [IGNORES_VALUE]: true } as const;
   return operation;
@@ -155,11 +157,11 @@ export function toKeyspaceResult(
  * Retries a request until the timeout while it fails with `unavailable`. That is safe because a
  * proposal lost in a leader change was not applied.
  */
-export async function retryUntilDeadline<Answer extends { readonly ok: true }>(
+export async function retryUntilDeadline<Result extends { readonly ok: true }>(
   { clock, forward }: KeyspaceOptions,
   timeoutMs: number,
-  ask: (options: RequestOptions) => Promise<Answer | Failure>,
-): Promise<Answer | Failure> {
+  ask: (options: RequestOptions) => Promise<Result | Failure>,
+): Promise<Result | Failure> {
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   for (let leftMs = timeoutMs;; leftMs = deadlineMs - clock.monotonicMs()) {
     const result = await ask({ forward, timeoutMs: Math.max(1, leftMs) });

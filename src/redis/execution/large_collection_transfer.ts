@@ -58,13 +58,13 @@ export interface FetchedItems {
 
 /**
  * Reads all items of one revision of a large collection from its partition's leader, page by page,
- * and adds them to the `items` that the request has fetched. `moment` names a pinned snapshot.
+ * and adds them to the `items` that the request has fetched. `snapshotId` names a pinned snapshot.
  */
 export async function fetchItems(
   options: KeyspaceOptions,
   { key, revision, contentType }: RecordView,
   items: Map<Key, FetchedItems>,
-  moment?: string,
+  snapshotId?: string,
 ): Promise<"fetched" | "changed" | { readonly reply: ErrorReply } | { readonly failure: Failure }> {
   items.delete(key);
   const heldBytes = items.values().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
@@ -72,7 +72,7 @@ export async function fetchItems(
   let sizeBytes = 0;
   let after: ItemsPosition | undefined;
   do {
-    const query = { key, after, itemsMax: ITEMS_PAGE_MAX, moment };
+    const query = { key, after, itemsMax: ITEMS_PAGE_MAX, snapshotId };
     const page = await retryUntilDeadline(
       options,
       options.timeoutMs,

@@ -1,6 +1,6 @@
 // Offloads the commands on contended keys to their leader's node. A follower executes on a state
-// that is a round trip old, so it loses every conflict with the leader's own clients. At the leader,
-// the commands of all nodes share one queue and do not conflict.
+// that is a round trip old, so it loses every conflict with the leader's own clients. At the
+// leader, the commands of all nodes share one queue and do not conflict.
 //
 // Each connection has one command in flight, and connections proceed in parallel. A command is sent
 // once, and runs locally afterwards only if it certainly had no effect (invariant:
@@ -25,9 +25,9 @@ import { RecentKeys } from "./recent_keys.ts";
 export interface LeaderOffloadOptions {
   readonly clock: Clock;
   readonly service: Pick<NodeService, "leads" | "levelOf">;
-  isWorthOffloading(errand: object): boolean;
+  isWorthOffloading(forwardable: object): boolean;
   /** Sends a command in a way that allows the leader to decline it. */
-  send(partition: PartitionId, errand: object): Promise<SpeculationResult>;
+  send(partition: PartitionId, forwardable: object): Promise<SpeculationResult>;
 }
 
 /** Failures that concern only the leader's frontend, which may decline or not be running at all. */
@@ -63,25 +63,28 @@ export class LeaderOffload implements Diversion {
   }
 
   /** Returns whether another node leads the partition and can execute the command now. */
-  canSend(partition: PartitionId, { errand, offload }: Divertible): boolean {
+  canSend(partition: PartitionId, { forwardable, offload }: Divertible): boolean {
     const { service } = this.#options;
     // Below this level, the leader may run a release that lacks some commands and does not confine
     // a forwarded script to its token's keys.
     if (service.leads(partition) || service.levelOf(partition) < Level.Owners) return false;
-    return errand !== undefined && !this.#declined.has(errand) && offload?.isAllowed() === true &&
-      this.#options.isWorthOffloading(errand);
+    return forwardable !== undefined && !this.#declined.has(forwardable) &&
+      offload?.isAllowed() === true &&
+      this.#options.isWorthOffloading(forwardable);
   }
 
   async execute(
     partition: PartitionId,
     commands: readonly QueuedDivertible[],
   ): Promise<readonly SpeculationResult[]> {
-    const [{ errand, offload, keys }] = commands;
-    const result = await this.#options.send(partition, errand!);
+    const [{ forwardable, offload, keys }] = commands;
+    const result = await this.#options.send(partition, forwardable!);
     if (result.ok) offload!.onReply?.(result.reply);
     else if (result.outcome === "none" && DECLINING_CODES.has(result.code)) {
       // The later commands return too, so that they run as one batch.
-      for (const { errand } of commands) if (errand !== undefined) this.#declined.add(errand);
+      for (const { forwardable } of commands) {
+        if (forwardable !== undefined) this.#declined.add(forwardable);
+      }
       return commands.map(() => RETURNED);
     } else for (const key of keys) this.#contended.delete(key);
     return [result];

@@ -1,8 +1,8 @@
 // The records of one attempt of a long request (`long_request.ts`).
 //
-// The attempt reads the node's live replicas between its pauses, so it may see a mix of states, which
-// validation rejects. A large collection is frozen when its record is read. The first use of a
-// partition, a cold value and a key without a local replica each suspend the request for a fetch.
+// The attempt reads the node's live replicas between its pauses, so it may see a mix of states,
+// which validation rejects. A large collection is frozen when its record is read. The first use of
+// a partition, a cold value and a key without a local replica each suspend the request for a fetch.
 //
 // An attempt on a pinned snapshot fetches every key from that snapshot, and needs no validation.
 
@@ -127,7 +127,7 @@ export class LongReads implements Source {
       Map.groupBy(keys, (key) => this.#keyspace.homeOf(key)),
       ([partition, own]) => this.#fetchFrom(partition, own, withValues),
     ));
-    return failures.find((one) => one !== undefined);
+    return failures.find((failure) => failure !== undefined);
   }
 
   /** Fetches the next cold values among `keys`, which the request will probably read too. */
@@ -202,6 +202,7 @@ export class LongReads implements Source {
         return this.#keyspace.unchanged(partition, { appliedIndex, keys: own });
       },
     ));
-    return results.find((one) => !one.ok) ?? results.every((one) => one.ok && one.unchanged);
+    return results.find((result) => !result.ok) ??
+      results.every((result) => result.ok && result.unchanged);
   }
 }

@@ -5,9 +5,9 @@
 //   is suspended, in any partition (`long_reads.ts`).
 // - It may see a mix of states, so a reply without writes is validated, and so is an error
 //   (invariant: long-request-validation).
-// - Its first attempt holds up nobody, so an endless script costs only CPU time. After one conflict,
-//   a request that writes reserves its keys. A request that only reads never reserves: it runs
-//   again on a pinned snapshot.
+// - Its first attempt holds up nobody, so an endless script costs only CPU time. After one
+//   conflict, a request that writes reserves its keys. A request that only reads never reserves: it
+//   runs again on a pinned snapshot.
 // - If its keys keep expiring, it commits between two expiries (`commit_timing.ts`).
 
 import type { PartitionId } from "../../base/ids.ts";
@@ -44,7 +44,7 @@ import type { SpeculativeCommand } from "./speculative_command.ts";
 import { SpeculationError } from "./speculation_error.ts";
 import { NEEDS_REMOTE_COLLECTION, SpeculativeTxn } from "./speculative_txn.ts";
 
-export interface LongRequestOptions extends Omit<BatchCommitOptions, "kept" | "pacer"> {
+export interface LongRequestOptions extends Omit<BatchCommitOptions, "decodedCache" | "pacer"> {
   /** The keyspace of cross-partition commits. If omitted, a request may use only one partition. */
   readonly spread?: Keyspace;
   readonly turns: LongTurns;
@@ -62,12 +62,12 @@ const STOPPING = failure("stopping", "none", "the node is stopping; nothing was 
 /** Executes and commits a long request. Never rejects. */
 export async function runLongRequest(
   options: LongRequestOptions,
-  draft: SpeculativeCommand,
+  speculation: SpeculativeCommand,
   canForward: boolean,
 ): Promise<BatchResult | Stopped> {
-  const request = new LongRequest(options, draft, canForward);
+  const request = new LongRequest(options, speculation, canForward);
   // A request waits for its admission first, because a holder of a reservation must not wait.
-  const leave = await options.turns.admit(draft.caller?.owner, REDIS_LONG_TOTAL_MS_MAX);
+  const leave = await options.turns.admit(speculation.caller?.owner, REDIS_LONG_TOTAL_MS_MAX);
   if (leave === undefined) return { count: 1, failure: TOO_LATE };
   try {
     return await request.run();
@@ -82,7 +82,7 @@ type Retry = "discovered" | "conflict";
 
 class LongRequest {
   readonly #options: LongRequestOptions;
-  readonly #draft: SpeculativeCommand;
+  readonly #speculation: SpeculativeCommand;
   readonly #canForward: boolean;
   readonly #deadlineMs: number;
   readonly #caller: Caller;
@@ -106,14 +106,14 @@ class LongRequest {
   #startedMs = 0;
   #sendAtMs = 0;
 
-  constructor(options: LongRequestOptions, draft: SpeculativeCommand, canForward: boolean) {
+  constructor(options: LongRequestOptions, speculation: SpeculativeCommand, canForward: boolean) {
     const { clock, keyspace, anonymous } = this.#options = options;
-    this.#draft = draft;
+    this.#speculation = speculation;
     this.#canForward = canForward;
     this.#deadlineMs = clock.monotonicMs() + REDIS_LONG_TOTAL_MS_MAX;
-    this.#caller = draft.caller ?? anonymous;
+    this.#caller = speculation.caller ?? anonymous;
     this.#escalation = new Escalation(this.#caller, keyspace, clock);
-    this.#keys = new Set(draft.keys);
+    this.#keys = new Set(speculation.keys);
   }
 
   release(): void {
@@ -176,17 +176,19 @@ class LongRequest {
     const reads = new LongReads(keyspace, clock, this.#items, this.#snapshot);
     this.#failure = await reads.fetch(this.#keys, false) ?? await reads.fetch(this.#missed, true);
     if (this.#failure !== undefined) return await this.#handleFailure(this.#failure);
-    const basis = new ReadTracker(reads, { appliedIndex: 0, timeMs: reads.timeMs }, false);
-    basis.expiredByMs = Math.max(basis.timeMs, timing?.expiredByMs ?? 0);
+    const readSet = new ReadTracker(reads, { appliedIndex: 0, timeMs: reads.timeMs }, false);
+    readSet.expiredByMs = Math.max(readSet.timeMs, timing?.expiredByMs ?? 0);
     const spansPartitions = this.#partitions.size > 1;
-    const tried = await this.#execute(reads, basis, spansPartitions);
+    const executed = await this.#execute(reads, readSet, spansPartitions);
     if (this.#failure !== undefined) return await this.#handleFailure(this.#failure);
-    if ("missing" in tried) {
-      for (const key of tried.missing) [this.#keys, this.#missed].forEach((keys) => keys.add(key));
+    if ("missing" in executed) {
+      for (const key of executed.missing) {
+        [this.#keys, this.#missed].forEach((keys) => keys.add(key));
+      }
       return "discovered";
     }
-    const result = await this.#conclude(tried, reads, basis, spansPartitions);
-    if (typeof result === "string") { for (const key of basis.keys) this.#keys.add(key); }
+    const result = await this.#conclude(executed, reads, readSet, spansPartitions);
+    if (typeof result === "string") { for (const key of readSet.keys) this.#keys.add(key); }
     return result;
   }
 
@@ -196,14 +198,14 @@ class LongRequest {
 
   #execute(
     reads: LongReads,
-    basis: ReadTracker,
+    readSet: ReadTracker,
     spansPartitions: boolean,
   ): ReturnType<typeof executeInSlices> {
     const { clock, turns, valueSizeBytesMax, keyspace, spread = keyspace } = this.#options;
     const abortOn = (failure: Failure | undefined) => {
       if ((this.#failure ??= failure)) throw new SpeculationError(failureReply(this.#failure));
     };
-    const declared = new Set(this.#draft.keys);
+    const declared = new Set(this.#speculation.keys);
     const unread = declared.values();
     const slices = new LongSlices({
       clock,
@@ -230,47 +232,49 @@ class LongRequest {
       spansPartitions,
       marksDraining: this.#options.marksDraining,
     };
-    const dryRun = new SpeculativeTxn(basis, limits, slices);
-    return executeInSlices(this.#draft, dryRun, basis, () => this.#target);
+    const dryRun = new SpeculativeTxn(readSet, limits, slices);
+    return executeInSlices(this.#speculation, dryRun, readSet, () => this.#target);
   }
 
   /** Validates or commits the result of an execution. */
   async #conclude(
-    tried: BatchResult | BatchRejected,
+    executed: BatchResult | BatchRejected,
     reads: LongReads,
-    basis: ReadTracker,
+    readSet: ReadTracker,
     spansPartitions: boolean,
   ): Promise<BatchResult | Stopped | Failure | Retry> {
-    if ("reply" in tried) {
-      if (tried.reply === NEEDS_REMOTE_COLLECTION) return await this.#findItems(basis);
+    if ("reply" in executed) {
+      if (executed.reply === NEEDS_REMOTE_COLLECTION) return await this.#findItems(readSet);
       // A mix of states may have made the script endless, which is worth one more attempt.
-      if (tried.reply instanceof OutOfTime && this.#hasRunOutOfTime) return tried;
-      this.#hasRunOutOfTime ||= tried.reply instanceof OutOfTime;
-    } else if (tried.operations.length > 0) {
+      if (executed.reply instanceof OutOfTime && this.#hasRunOutOfTime) return executed;
+      this.#hasRunOutOfTime ||= executed.reply instanceof OutOfTime;
+    } else if (executed.operations.length > 0) {
       // Two-phase commit cannot move a large collection, so the next attempt copies it.
-      const moves = tried.operations.some(({ kind }) => kind === "move");
+      const moves = executed.operations.some(({ kind }) => kind === "move");
       if (moves && !spansPartitions && this.#partitions.size > 1) return "discovered";
-      return await this.#commit(tried, basis);
+      return await this.#commit(executed, readSet);
     } else if (this.#snapshot !== undefined) {
-      const isMet = await this.#options.keyspace.check(basis.demands, false);
+      const isMet = await this.#options.keyspace.check(readSet.demands, false);
       if (isMet !== true) return isMet === false ? { count: 1, reply: DEMAND_UNMET } : isMet;
-    } else if (basis.needsLogEntry && !this.#options.keyspace.isStale) {
-      return basis.size > TXN_COMPARES_MAX ? await this.#pin() : await this.#commit(tried, basis);
+    } else if (readSet.needsLogEntry && !this.#options.keyspace.isStale) {
+      return readSet.size > TXN_COMPARES_MAX
+        ? await this.#pin()
+        : await this.#commit(executed, readSet);
     }
     // Only a commit can validate the absence of keys that have not expired yet.
-    if (basis.hasExpiryBy(basis.expiredByMs)) return await this.#pin();
-    const isValid = await reads.validate(basis.seen());
+    if (readSet.hasExpiryBy(readSet.expiredByMs)) return await this.#pin();
+    const isValid = await reads.validate(readSet.seen());
     if (isValid !== true) return isValid === false ? await this.#pin() : isValid;
-    if ("done" in tried) tried.done(0);
-    return tried;
+    if ("done" in executed) executed.done(0);
+    return executed;
   }
 
   async #commit(
-    tried: BatchResult,
-    basis: ReadTracker,
+    executed: BatchResult,
+    readSet: ReadTracker,
   ): Promise<BatchResult | Stopped | Failure | Retry> {
     const { keyspace, partition } = this.#target;
-    const { operations, compares } = tried;
+    const { operations, compares } = executed;
     const { reservation } = this.#escalation;
     const { clock } = this.#options;
     const readyMs = clock.monotonicMs();
@@ -280,22 +284,22 @@ class LongRequest {
     if (!outcome.ok) return outcome;
     if (outcome.results.some(({ kind }) => kind === "failed")) return COMMIT_DIVERGED;
     if (outcome.succeeded) {
-      tried.done(outcome.appliedIndex);
-      return tried;
+      executed.done(outcome.appliedIndex);
+      return executed;
     }
     this.release();
     const roundTripMs = clock.monotonicMs() - sentMs;
     // Two-phase commit reports no time.
-    const committedAtMs = outcome.timeMs || basis.timeMs + sentMs - this.#startedMs;
-    if (this.#missedCommit !== undefined || basis.hasExpiryBy(committedAtMs + roundTripMs)) {
-      const { expiriesMs } = basis;
+    const committedAtMs = outcome.timeMs || readSet.timeMs + sentMs - this.#startedMs;
+    if (this.#missedCommit !== undefined || readSet.hasExpiryBy(committedAtMs + roundTripMs)) {
+      const { expiriesMs } = readSet;
       const runningMs = readyMs - this.#startedMs;
       this.#missedCommit = { expiriesMs, runningMs, sentMs, roundTripMs, committedAtMs };
     }
-    const isMet = await keyspace.check(basis.demands, false);
+    const isMet = await keyspace.check(readSet.demands, false);
     if (isMet !== true) return isMet === false ? { count: 1, reply: DEMAND_UNMET } : isMet;
     if (operations.length === 0) return await this.#pin();
-    this.#escalation.add(basis.keys, operations);
+    this.#escalation.add(readSet.keys, operations);
     return await this.#escalation.reserve() ?? "conflict";
   }
 
@@ -304,11 +308,11 @@ class LongRequest {
     const { keyspace } = this.#options;
     const record = withoutItems!;
     const hasReplica = keyspace.hasApplied(record) === true;
-    const moment = this.#snapshot?.id;
+    const snapshotId = this.#snapshot?.id;
     // The replica has moved on since the record was read.
-    if (hasReplica && moment === undefined) return "conflict";
+    if (hasReplica && snapshotId === undefined) return "conflict";
     if (!hasReplica && this.#canForward) return { count: 1, sendTo: keyspace.homeOf(record.key) };
-    const fetched = await keyspace.fetchItems(record, this.#items, moment);
+    const fetched = await keyspace.fetchItems(record, this.#items, snapshotId);
     if (typeof fetched === "string") return fetched === "fetched" ? "discovered" : "conflict";
     if ("failure" in fetched) return await this.#handleFailure(fetched.failure);
     if (!hasReplica) return { count: 1, ...fetched };

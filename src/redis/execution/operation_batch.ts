@@ -68,36 +68,36 @@ export interface OperationBatch {
   /** Task of each operation. */
   readonly owners: readonly PendingCommand[];
   /** Index of each operation within its task. */
-  readonly places: readonly number[];
+  readonly positions: readonly number[];
 }
 
 /** A batch under construction. */
 export class OperationBatchBuilder implements OperationBatch {
   readonly operations: TxnOperation[] = [];
   readonly owners: PendingCommand[] = [];
-  readonly places: number[] = [];
+  readonly positions: number[] = [];
   #onlyReads = true;
 
   /**
-   * Returns whether the operation at index `place` of a task may join the batch. The task's first
-   * operation in the batch needs room for all later ones, so that they stay together.
+   * Returns whether the operation at index `position` of a task may join the batch. The task's
+   * first operation in the batch needs room for all later ones, so that they stay together.
    */
-  hasRoom(task: PendingCommand, place: number): boolean {
+  hasRoom(task: PendingCommand, position: number): boolean {
     const last = this.owners.at(-1);
     if (last === task && !task.work.divisible) return true;
-    const next = task.work.operations[place];
-    const count = last === task ? 1 : task.work.operations.length - place;
+    const next = task.work.operations[position];
+    const count = last === task ? 1 : task.work.operations.length - position;
     const isGuarded = (task.work.requires ?? last?.work.requires) !== undefined;
     if (isGuarded && last !== undefined && last !== task) return false;
     const max = this.#onlyReads && isRead(next) ? READ_RECORDS_MAX : TXN_OPERATIONS_MAX;
     return this.operations.length + count <= max;
   }
 
-  add(task: PendingCommand, place: number): void {
-    const operation = task.work.operations[place];
+  add(task: PendingCommand, position: number): void {
+    const operation = task.work.operations[position];
     this.operations.push(task.work.operations.length > 1 ? markAtomic(operation) : operation);
     this.owners.push(task);
-    this.places.push(place);
+    this.positions.push(position);
     this.#onlyReads &&= isRead(operation);
   }
 }
@@ -109,14 +109,14 @@ export function routingKey(operation: TxnOperation): Key {
 }
 
 function part(
-  { operations, owners, places }: OperationBatch,
+  { operations, owners, positions }: OperationBatch,
   from: number,
   to?: number,
 ): OperationBatch {
   return {
     operations: operations.slice(from, to),
     owners: owners.slice(from, to),
-    places: places.slice(from, to),
+    positions: positions.slice(from, to),
   };
 }
 
@@ -128,9 +128,9 @@ function isSplitPoint({ owners }: OperationBatch, at: number): boolean {
  * Returns whether a batch of reads may be split merely to limit the size of its result. That
  * excludes a single command that fits in one read, because it must see a single state.
  */
-export function canPace(portion: OperationBatch): boolean {
-  const { owners } = portion;
-  return canSplit(portion) &&
+export function canPace(batch: OperationBatch): boolean {
+  const { owners } = batch;
+  return canSplit(batch) &&
     (owners[0] !== owners.at(-1) || owners[0].work.operations.length > READ_RECORDS_MAX);
 }
 
@@ -138,10 +138,10 @@ export function canPace(portion: OperationBatch): boolean {
  * Returns whether a failed batch may be retried in halves. A single command gives up its atomicity
  * only if it is too large.
  */
-export function canBisect(portion: OperationBatch, failed: Failure): boolean {
-  const { owners } = portion;
+export function canBisect(batch: OperationBatch, failed: Failure): boolean {
+  const { owners } = batch;
   const isTooLarge = failed.code === "read-too-large" || failed.code === "conflict";
-  return isCausedByRequest(failed) && canSplit(portion) &&
+  return isCausedByRequest(failed) && canSplit(batch) &&
     (isTooLarge || owners[0] !== owners.at(-1));
 }
 
@@ -156,23 +156,23 @@ export function canSplit({ owners }: OperationBatch): boolean {
  * nearby command boundary. Returns undefined if it cannot be split.
  */
 export function split(
-  portion: OperationBatch,
+  batch: OperationBatch,
   count: number,
 ): [OperationBatch, OperationBatch] | undefined {
-  if (!canSplit(portion)) return undefined;
+  if (!canSplit(batch)) return undefined;
   let at = Math.max(1, count);
-  while (at > 0 && !isSplitPoint(portion, at)) at--;
-  if (at === 0) { for (at = count + 1; !isSplitPoint(portion, at);) at++; }
-  return [part(portion, 0, at), part(portion, at)];
+  while (at > 0 && !isSplitPoint(batch, at)) at--;
+  if (at === 0) { for (at = count + 1; !isSplitPoint(batch, at);) at++; }
+  return [part(batch, 0, at), part(batch, at)];
 }
 
 /** Splits a batch into one batch per task. */
-export function splitByCommand(portion: OperationBatch): OperationBatch[] {
+export function splitByCommand(batch: OperationBatch): OperationBatch[] {
   const singles: OperationBatch[] = [];
-  const { owners } = portion;
+  const { owners } = batch;
   for (let from = 0, to = 1; from < owners.length; from = to++) {
     while (to < owners.length && owners[to] === owners[from]) to++;
-    singles.push(part(portion, from, to));
+    singles.push(part(batch, from, to));
   }
   return singles;
 }
@@ -181,7 +181,7 @@ export function splitByCommand(portion: OperationBatch): OperationBatch[] {
 export type Delivered = Failure | Omit<KeyspaceSuccess, "appliedIndex">;
 
 /** Distributes a batch's result to its tasks. Returns the total size of the values read. */
-export function deliver({ owners, places }: OperationBatch, outcome: Delivered): number {
+export function deliver({ owners, positions }: OperationBatch, outcome: Delivered): number {
   let readBytes = 0;
   owners.forEach((owner, i) => {
     owner.missing--;
@@ -191,7 +191,7 @@ export function deliver({ owners, places }: OperationBatch, outcome: Delivered):
     } else if (!outcome.succeeded) owner.reply = NULL_ARRAY;
     else {
       const result = outcome.results[i];
-      owner.results[places[i]] = result;
+      owner.results[positions[i]] = result;
       owner.isBegun = true;
       owner.timeMs = outcome.timeMs;
       if (result.kind !== "get" || result.omitted || result.record === undefined) return;

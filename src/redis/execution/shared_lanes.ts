@@ -1,8 +1,8 @@
 // Group commit for contended cross-partition commands. Each connection normally commits such
 // commands by itself, so connections that use the same key abort each other. After a conflict, the
 // node's connections send the commands on those keys through one lane, which executes them in order
-// and commits them as one transaction. If a lane keeps conflicting with other nodes, its commands are
-// offloaded to the leader of the key that changed, where those of all nodes meet in one lane.
+// and commits them as one transaction. If a lane keeps conflicting with other nodes, its commands
+// are offloaded to the leader of the key that changed, where those of all nodes meet in one lane.
 //
 // Sharing must not spread a failure (invariant: lane-isolation):
 //
@@ -103,11 +103,13 @@ export class SharedLanes implements Diversion, LaneObserver {
     return undefined;
   }
 
-  /** Returns the lane that the command may use now, and probes a suspect partition that it needs. */
+  /**
+   * Returns the lane that the command may use now, and probes a suspect partition that it needs.
+   */
   #chooseLane({ keys, returnCount = 0 }: QueuedDivertible): Lane | undefined {
     const lane = returnCount < REDIS_LANE_RETURNS_MAX ? this.#findLane(keys) : undefined;
     if (lane === undefined || this.#suspects.size === 0) return lane;
-    const suspect = this.#findPartitions(keys).find((one) => this.#suspects.has(one));
+    const suspect = this.#findPartitions(keys).find((partition) => this.#suspects.has(partition));
     if (suspect === undefined) return lane;
     void this.#probe(suspect);
     return undefined;

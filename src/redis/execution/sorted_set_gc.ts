@@ -9,11 +9,11 @@ import { fromCollectionAccess, type SpeculativeCommand } from "./speculative_com
 import type { SpeculationResult } from "./diversion.ts";
 
 export class SortedSetGc {
-  readonly #execute: (draft: SpeculativeCommand) => Promise<SpeculationResult>;
+  readonly #execute: (speculation: SpeculativeCommand) => Promise<SpeculationResult>;
   /** Keys whose collection is in progress. */
   readonly #keys = new Set<Key>();
 
-  constructor(carryOut: (draft: SpeculativeCommand) => Promise<SpeculationResult>) {
+  constructor(carryOut: (speculation: SpeculativeCommand) => Promise<SpeculationResult>) {
     this.#execute = carryOut;
   }
 
@@ -23,19 +23,19 @@ export class SortedSetGc {
     let after: string | undefined;
     for (let isTidy = false; !isTidy;) {
       let last: string | undefined;
-      const drafted = await this.#execute(fromCollectionAccess({
+      const result = await this.#execute(fromCollectionAccess({
         keys: [key],
-        run: (structures) => {
-          const set = structures.find(key, "zset");
+        run: (collections) => {
+          const set = collections.find(key, "zset");
           isTidy = !(set instanceof LargeSortedSet);
           if (!(set instanceof LargeSortedSet)) return null;
           last = set.collectGarbage(after, REDIS_ITEMS_CHANGED_MAX);
-          structures.changed(key);
+          collections.changed(key);
           isTidy = !set.hasOrphans;
           return null;
         },
       }));
-      if (!drafted.ok || drafted.reply !== null) break;
+      if (!result.ok || result.reply !== null) break;
       after = last;
     }
     this.#keys.delete(key);

@@ -259,7 +259,9 @@ export class WriteSet {
     return partialWrite(operation, this.#before(key), after!, valueSizeBytesMax);
   }
 
-  /** Returns `put`, or the creation of a large collection if its JSON is too long to stay inline. */
+  /**
+   * Returns `put`, or the creation of a large collection if its JSON is too long to stay inline.
+   */
   #sized(put: PutOperation): PutOperation | EditOperation {
     const { key, contentType, value, expiry = NO_EXPIRY } = put;
     const { documentSizeBytesMax, staysInline, valueSizeBytesMax } = this.#options;

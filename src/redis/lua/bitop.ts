@@ -13,29 +13,29 @@ function toBits(value: number): number {
   return new Int32Array(Float64Array.of(value + TO_LOW_BITS).buffer)[0];
 }
 
-function hexText(bits: number, wanted: number): string {
-  const count = Math.min(Math.abs(wanted), 8);
+function hexText(bits: number, digitCount: number): string {
+  const count = Math.min(Math.abs(digitCount), 8);
   const text = (bits >>> 0).toString(16).padStart(8, "0").slice(8 - count);
-  return wanted < 0 ? text.toUpperCase() : text;
+  return digitCount < 0 ? text.toUpperCase() : text;
 }
 
 export function bitLibrary(lua: Interpreter): Record<string, LuaFunction> {
   const bitsAt = (state: LuaState, at: number) => toBits(lua.checkNumber(state, at));
-  const answering = (result: (state: LuaState) => number): LuaFunction => (state) => {
+  const returning = (result: (state: LuaState) => number): LuaFunction => (state) => {
     lua.pushNumber(state, result(state));
     return 1;
   };
   const combining = (combine: (a: number, b: number) => number) =>
-    answering((state) => {
+    returning((state) => {
       let bits = bitsAt(state, 1);
       for (let at = 2; at <= lua.top(state); at++) bits = combine(bits, bitsAt(state, at));
       return bits;
     });
   const shifting = (shift: (bits: number, by: number) => number) =>
-    answering((state) => shift(bitsAt(state, 1), bitsAt(state, 2) & 31) | 0);
+    returning((state) => shift(bitsAt(state, 1), bitsAt(state, 2) & 31) | 0);
   return {
-    tobit: answering((state) => bitsAt(state, 1)),
-    bnot: answering((state) => ~bitsAt(state, 1)),
+    tobit: returning((state) => bitsAt(state, 1)),
+    bnot: returning((state) => ~bitsAt(state, 1)),
     band: combining((a, b) => a & b),
     bor: combining((a, b) => a | b),
     bxor: combining((a, b) => a ^ b),
@@ -44,7 +44,7 @@ export function bitLibrary(lua: Interpreter): Record<string, LuaFunction> {
     arshift: shifting((bits, by) => bits >> by),
     rol: shifting((bits, by) => (bits << by) | (bits >>> (32 - by))),
     ror: shifting((bits, by) => (bits >>> by) | (bits << (32 - by))),
-    bswap: answering((state) => {
+    bswap: returning((state) => {
       const bits = bitsAt(state, 1);
       return (bits >>> 24) | (bits >> 8 & 0xff00) | (bits << 8 & 0xff0000) | (bits << 24);
     }),

@@ -87,7 +87,7 @@ class Reader {
   #at = 0;
   #token: Token = "T_END";
   /** Offset of the current token. */
-  #place = 0;
+  #position = 0;
   /** Value of the current token, or the description of an error token. */
   #value: unknown;
 
@@ -107,7 +107,7 @@ class Reader {
 
   #expected(what: string): never {
     const found = this.#is("T_ERROR") ? this.#value : this.#token;
-    const text = `Expected ${what} but found ${found} at character ${this.#place + 1}`;
+    const text = `Expected ${what} but found ${found} at character ${this.#position + 1}`;
     return this.#lua.fail(this.#state, text);
   }
 
@@ -133,13 +133,13 @@ class Reader {
   }
 
   #fault(what: string): void {
-    this.#place = this.#at;
+    this.#position = this.#at;
     this.#set("T_ERROR", what);
   }
 
   #next(): void {
     this.#take(SPACES);
-    this.#place = this.#at;
+    this.#position = this.#at;
     const first = this.#document[this.#at] ?? "\0";
     if (first === "\0") return this.#set("T_END");
     const sign = SIGNS[first];
@@ -205,7 +205,8 @@ class Reader {
     return undefined;
   }
 
-  // ------------------------------------------------------------------------------------------- values
+  // -------------------------------------------------------------------------------------------
+  // values
 
   #pushValue(depth: number): void {
     const [lua, state] = [this.#lua, this.#state];

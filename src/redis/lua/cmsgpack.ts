@@ -35,7 +35,8 @@ const enum Tag {
   Map16 = 0xde,
 }
 
-// --------------------------------------------------------------------------------------------- writing
+// ---------------------------------------------------------------------------------------------
+// writing
 
 /** Encodes the first `count` values on the stack, and pushes their concatenation. */
 function* packValues(lua: Interpreter, state: LuaState, count: number): Steps<number> {
@@ -138,7 +139,8 @@ function* shapeOf(lua: Interpreter, state: LuaState): Steps<{ count: number; isL
   return { count, isList: highest === count };
 }
 
-// --------------------------------------------------------------------------------------------- reading
+// ---------------------------------------------------------------------------------------------
+// reading
 
 /**
  * Decodes and pushes up to `limit` values starting at `offset`. Returns their count and the next
@@ -273,7 +275,8 @@ function mayBeKey(lua: Interpreter, state: LuaState): boolean {
     !(type === LuaType.Number && Number.isNaN(lua.numberAt(state, -1)));
 }
 
-// --------------------------------------------------------------------------------------------- library
+// ---------------------------------------------------------------------------------------------
+// library
 
 export function packLibrary(lua: Interpreter): Record<string, LuaFunction> {
   /** Returns the next offset, or -1 at the end of the input, followed by up to `limit` values. */

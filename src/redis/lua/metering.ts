@@ -5,8 +5,9 @@
 // call, so this rewrite charges one unit of fuel at each loop header and each function entry. When
 // the fuel is used up, the module calls the host, which returns more fuel or throws.
 //
-// The binary format is defined at https://webassembly.github.io/spec/core/binary/. The decoder knows
-// the instructions of WebAssembly 1.0 and the sign-extension operators, and rejects all others.
+// The binary format is defined at https://webassembly.github.io/spec/core/binary/. The decoder
+// knows the instructions of WebAssembly 1.0 and the sign-extension operators, and rejects all
+// others.
 
 const HEADER_SIZE_BYTES = 8;
 

@@ -110,7 +110,7 @@ export function* pushListInSteps(
 
 /** Pushes any other reply. It is separate so that the common replies allocate no closures. */
 function pushStructured(lua: Interpreter, state: LuaState, reply: Reply, resp: RespVersion): void {
-  const push = (one: Reply) => pushReply(lua, state, one, resp);
+  const push = (element: Reply) => pushReply(lua, state, element, resp);
   const pushWrapped = (name: string, pushValue: () => void) => {
     lua.pushTable(state);
     pushValue();

@@ -33,7 +33,9 @@ function narrowing(narrow: (value: number) => number, first: number, last: numbe
   };
 }
 
-/** Wraps a function that casts the arguments `first` to `last` to `int`, which keeps the low bits. */
+/**
+ * Wraps a function that casts the arguments `first` to `last` to `int`, which keeps the low bits.
+ */
 function ints(first: number, last: number = first): Wrapper {
   return narrowing(toInt32, first, last);
 }
@@ -52,7 +54,8 @@ const insert: Wrapper = (lua) => (state) => {
   return CALL_ORIGINAL;
 };
 
-// ------------------------------------------------------------------------------------ string.format
+// ------------------------------------------------------------------------------------
+// string.format
 
 /** A conversion specification as far as Lua accepts it. The conversion is empty at the end. */
 const DIRECTIVE = /%([-+ #0]{0,5})(\d{0,2})(?:\.(\d{0,2}))?(.?)/gs;
@@ -115,7 +118,8 @@ const format: Wrapper = (lua) => (state) => {
   return CALL_ORIGINAL;
 };
 
-// ----------------------------------------------------------------------------------------- tonumber
+// -----------------------------------------------------------------------------------------
+// tonumber
 
 const UINT64_MAX = 2n ** 64n - 1n;
 /** The number of significant digits at which every base overflows 64 bits. */

@@ -79,18 +79,22 @@ export class RequestParser {
 
   /** Returns the free buffer space for the next read. It is never empty. */
   freeSpace(): Uint8Array {
-    const held = this.#end - this.#start;
+    const bufferedBytes = this.#end - this.#start;
     // Grow only in proportion to the bytes received, because a client can announce any length.
-    const announced = Math.min((this.#wordLength ?? 0) + LINE_END, 2 * held);
-    const wanted = Math.max(this.#readSizeBytes, held + ROOM_SIZE_BYTES_MIN, announced);
+    const announced = Math.min((this.#wordLength ?? 0) + LINE_END, 2 * bufferedBytes);
+    const neededBytes = Math.max(
+      this.#readSizeBytes,
+      bufferedBytes + ROOM_SIZE_BYTES_MIN,
+      announced,
+    );
     const { length } = this.#buffer;
-    if (length - this.#start < wanted || length > 4 * wanted) {
-      const fits = length >= wanted && length <= 4 * wanted;
-      const target = fits ? this.#buffer : new Uint8Array(wanted);
+    if (length - this.#start < neededBytes || length > 4 * neededBytes) {
+      const fits = length >= neededBytes && length <= 4 * neededBytes;
+      const target = fits ? this.#buffer : new Uint8Array(neededBytes);
       target.set(this.#buffer.subarray(this.#start, this.#end));
       this.#buffer = target;
       this.#start = 0;
-      this.#end = held;
+      this.#end = bufferedBytes;
     }
     return this.#buffer.subarray(this.#end);
   }
@@ -211,13 +215,13 @@ export class RequestParser {
 
   /** Parses an inline command. Returns undefined while the line is incomplete. */
   #inlineWords(): string[] | undefined {
-    const held = this.#buffer.subarray(this.#start, this.#end);
-    const length = held.indexOf(LF);
+    const buffered = this.#buffer.subarray(this.#start, this.#end);
+    const length = buffered.indexOf(LF);
     if (length < 0) {
-      if (held.length <= REDIS_INLINE_SIZE_BYTES_MAX) return undefined;
+      if (buffered.length <= REDIS_INLINE_SIZE_BYTES_MAX) return undefined;
       throw new ProtocolError("too big inline request");
     }
-    const line = latin1FromRange(held, 0, length);
+    const line = latin1FromRange(buffered, 0, length);
     this.#start += length + 1;
     const words = splitInlineCommand(line);
     if (words === undefined) throw new ProtocolError("unbalanced quotes in request");

@@ -1,6 +1,7 @@
-// Records which connection made a change, for CLIENT TRACKING NOLOOP. Changes are read from the watch
-// history, which does not name their authors, so a write is matched by its key and its revision. If
-// there is any doubt, the author is unknown: a needless invalidation is safe, a missing one is not.
+// Records which connection made a change, for CLIENT TRACKING NOLOOP. Changes are read from the
+// watch history, which does not name their authors, so a write is matched by its key and its
+// revision. If there is any doubt, the author is unknown: a needless invalidation is safe, a
+// missing one is not.
 
 import type { Revision } from "../../base/ids.ts";
 import { REDIS_TRACKED_KEYS_MAX } from "../../base/limits.ts";

@@ -74,7 +74,9 @@ export class Channels {
   readonly #elsewhere = new Map<string, number>();
 
   #patternBytes = 0;
-  /** Number of unfinished removals by `leave`, during which audiences include former subscribers. */
+  /**
+   * Number of unfinished removals by `leave`, during which audiences include former subscribers.
+   */
   #leavingCount = 0;
 
   constructor(broadcast: Broadcasting) {
@@ -184,8 +186,8 @@ export class Channels {
   }
 
   /**
-   * Sends a notification about `key` to the clients of this node that may read it. `isMeant` selects
-   * the patterns that receive it.
+   * Sends a notification about `key` to the clients of this node that may read it. `isMeant`
+   * selects the patterns that receive it.
    */
   notify(key: Key, channel: string, message: string, isMeant?: (name: string) => boolean): void {
     this.#deliver(false, channel, message, key, isMeant);

@@ -56,7 +56,7 @@ export class Tracking {
   async begin(client: Client, options: TrackingOptions): Promise<void> {
     const keys = client.tracked?.keys ?? new Set();
     client.tracked = {
-      wish: options,
+      options,
       caching: undefined,
       keys,
       reading: [],
@@ -87,15 +87,15 @@ export class Tracking {
    */
   reads(client: Client, command: CommandInfo, words: readonly string[]): void {
     const tracked = client.tracked!;
-    const { wish, caching } = tracked;
+    const { options, caching } = tracked;
     const isClientCommand = command.name.startsWith("client|");
     // CLIENT CACHING applies to the next command, or to the entire transaction that follows.
     if (!isClientCommand && client.transaction === undefined && command.name !== "multi") {
       tracked.caching = undefined;
     }
     const reads = command.flags.includes("readonly") || command.group === "scripting";
-    const counts = wish.counts === "optin" ? caching === true : caching !== false;
-    if (wish.prefixes !== undefined || !reads || !counts) return;
+    const counts = options.counts === "optin" ? caching === true : caching !== false;
+    if (options.prefixes !== undefined || !reads || !counts) return;
     for (const key of extractKeys(command, words)) {
       let readers = this.#readers.get(key);
       if (readers === undefined) this.#readers.set(key, readers = new Set());
@@ -126,7 +126,7 @@ export class Tracking {
     const { name } = splitDatabaseKey(key);
     for (const client of this.#clients) {
       const { tracked, principal } = client;
-      if (!tracked!.wish.prefixes?.some((prefix) => name.startsWith(prefix))) continue;
+      if (!tracked!.options.prefixes?.some((prefix) => name.startsWith(prefix))) continue;
       // A name can match in any database, but prefixes limit the keys of the store.
       if (principal === undefined || allowsKey(principal, key)) this.#changedFor(client, event);
     }
@@ -137,7 +137,7 @@ export class Tracking {
     { key, revision, kind }: Pick<WatchEvent, "key" | "revision" | "kind">,
   ): void {
     const authors = this.#authors;
-    if (authors === undefined || !client.tracked!.wish.noLoop || kind === "expire") {
+    if (authors === undefined || !client.tracked!.options.noLoop || kind === "expire") {
       return this.#invalidate(client, key);
     }
     // The change can arrive before the result of the write that made it. Other connections whose
@@ -152,7 +152,7 @@ export class Tracking {
   #invalidate(client: Client, key: Key): void {
     const { tracked } = client;
     if (tracked === undefined) return;
-    if (tracked.wish.prefixes === undefined && !tracked.keys.delete(key)) return;
+    if (tracked.options.prefixes === undefined && !tracked.keys.delete(key)) return;
     this.#forget(client, key);
     this.#sendInvalidation(client, [key]);
   }
@@ -171,7 +171,7 @@ export class Tracking {
 
   /** Sends an invalidation for `keys`, or for all keys if it is undefined. */
   #sendInvalidation(client: Client, keys: readonly Key[] | undefined): void {
-    const redirect = client.tracked?.wish.redirect;
+    const redirect = client.tracked?.options.redirect;
     const target = redirect === undefined ? client : this.redirectTarget(client, redirect);
     if (target === undefined) {
       client.tracked!.isRedirectBroken = true;

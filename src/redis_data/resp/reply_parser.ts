@@ -52,18 +52,18 @@ function parseLength(text: string): number {
 }
 
 export class ReplyParser {
-  #held = new Uint8Array(0);
+  #buffered = new Uint8Array(0);
   #at = 0;
   /** Current nesting depth. */
   #depth = 0;
 
   /** Appends bytes and returns all replies that are now complete. Throws `ReplyFormatError`. */
   take(bytes: Uint8Array): ParsedReply[] {
-    const left = this.#held.length - this.#at;
-    const held = new Uint8Array(left + bytes.length);
-    held.set(this.#held.subarray(this.#at));
-    held.set(bytes, left);
-    this.#held = held;
+    const left = this.#buffered.length - this.#at;
+    const joined = new Uint8Array(left + bytes.length);
+    joined.set(this.#buffered.subarray(this.#at));
+    joined.set(bytes, left);
+    this.#buffered = joined;
     this.#at = 0;
     const replies: ParsedReply[] = [];
     for (;;) {
@@ -80,9 +80,9 @@ export class ReplyParser {
 
   /** Consumes and returns the next line, or returns undefined if it is incomplete. */
   #line(): string | undefined {
-    const end = this.#held.indexOf(CR, this.#at);
-    if (end < 0 || end + 2 > this.#held.length) return undefined;
-    const line = latin1FromRange(this.#held, this.#at, end);
+    const end = this.#buffered.indexOf(CR, this.#at);
+    if (end < 0 || end + 2 > this.#buffered.length) return undefined;
+    const line = latin1FromRange(this.#buffered, this.#at, end);
     this.#at = end + 2;
     return line;
   }
@@ -137,8 +137,8 @@ export class ReplyParser {
   #bulk(length: number, sign: string): ParsedReply | undefined {
     if (length < 0) return null;
     const end = this.#at + length;
-    if (end + 2 > this.#held.length) return undefined;
-    const text = latin1FromRange(this.#held, this.#at, end);
+    if (end + 2 > this.#buffered.length) return undefined;
+    const text = latin1FromRange(this.#buffered, this.#at, end);
     this.#at = end + 2;
     if (sign === "!") return new ServerError(text);
     return sign === "=" ? text.slice("txt:".length) : text;

@@ -84,34 +84,34 @@ export class CommitUpdateFlusher {
 
 /** Delayed commit updates of one group. */
 export class DeferredCommitUpdates {
-  readonly #board: CommitUpdateFlusher;
+  readonly #flusher: CommitUpdateFlusher;
   readonly #send: (message: Message) => void;
   /** Latest delayed update for each recipient. */
-  readonly #held = new Map<ReplicaId, Message>();
+  readonly #deferred = new Map<ReplicaId, Message>();
 
-  constructor(board: CommitUpdateFlusher, send: (message: Message) => void) {
-    this.#board = board;
+  constructor(flusher: CommitUpdateFlusher, send: (message: Message) => void) {
+    this.#flusher = flusher;
     this.#send = send;
   }
 
   /** Sends an append immediately if it has entries, and otherwise delays it. */
   take(message: Message): void {
     if (message.entries.length === 0) {
-      this.#held.set(message.to, message);
-      return this.#board.held(this);
+      this.#deferred.set(message.to, message);
+      return this.#flusher.held(this);
     }
     this.#drop(message.to);
     this.#send(message);
-    this.#board.entriesSent(this);
+    this.#flusher.entriesSent(this);
   }
 
   #drop(to: ReplicaId): void {
-    if (this.#held.delete(to) && this.#held.size === 0) this.#board.dropped(this);
+    if (this.#deferred.delete(to) && this.#deferred.size === 0) this.#flusher.dropped(this);
   }
 
   /** Sends the delayed updates of the recipients that are waiting for them. */
   releaseTo(isWaiting: (replica: ReplicaId) => boolean): void {
-    for (const [to, notice] of this.#held) {
+    for (const [to, notice] of this.#deferred) {
       if (!isWaiting(to)) continue;
       this.#drop(to);
       this.#send(notice);
@@ -120,13 +120,13 @@ export class DeferredCommitUpdates {
 
   /** Sends all delayed updates. */
   release(): void {
-    for (const notice of this.#held.values()) this.#send(notice);
-    this.#held.clear();
+    for (const notice of this.#deferred.values()) this.#send(notice);
+    this.#deferred.clear();
   }
 
   /** Discards all delayed updates. */
   stop(): void {
-    this.#held.clear();
-    this.#board.dropped(this);
+    this.#deferred.clear();
+    this.#flusher.dropped(this);
   }
 }

@@ -38,7 +38,7 @@ export class ProposalBatcher {
   #sawSync = false;
   #holdTimer: TimerHandle | undefined;
   /** Total queue length at the last batching decision. */
-  #held = 0;
+  #holdCount = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -97,8 +97,8 @@ export class ProposalBatcher {
       return false;
     }
     // A linger is already running and no new proposals have arrived.
-    if (this.#holdTimer !== undefined && this.#queued === this.#held) return false;
-    this.#held = this.#queued;
+    if (this.#holdTimer !== undefined && this.#queued === this.#holdCount) return false;
+    this.#holdCount = this.#queued;
     const nowMs = this.#clock.monotonicMs();
     const holdMs = this.#fill.lingerMs(this.#queued, this.#waiting, nowMs);
     if (holdMs === 0) this.#open(entry);

@@ -111,7 +111,7 @@ export function* withFetches<Item>(items: Iterable<Item>): Generator<Item | Valu
 
 function* fetchRun<Item>(run: readonly Item[]): Generator<Item | ValueFetch, void> {
   const cold = run.filter((item) => item instanceof ColdRecord) as ColdRecord[];
-  const fetch = cold.map(({ location }) => location).filter((one) => one !== undefined);
+  const fetch = cold.map(({ location }) => location).filter((location) => location !== undefined);
   if (fetch.length > 0) yield { fetch };
   for (const record of cold) assert(record.load(), "a fetched run must not be read in a trial");
   yield* run;

@@ -24,7 +24,9 @@ export const HEAD_BYTES = 3;
 const BODY_LENGTH_MASK = 0x3f;
 const WITH_EXPIRY = 0x40;
 const WITH_CREATE_REVISION = 0x80;
-/** Granularity of a leaf's buffer, which follows the leaf's contents so that splits waste little. */
+/**
+ * Granularity of a leaf's buffer, which follows the leaf's contents so that splits waste little.
+ */
 const CAPACITY_STEP_BYTES = 256;
 /** Memory of a leaf's object, fence, typed array and buffer header in V8. */
 const LEAF_OVERHEAD_BYTES = 320;
@@ -189,7 +191,7 @@ export class Leaf {
    */
   seek(key: KeyView): boolean {
     const { bytes, used } = this;
-    const { bytes: wanted, at: wantedAt, length } = key;
+    const { bytes: keyBytes, at: wantedAt, length } = key;
     let matched = 0;
     let same = 0;
     let at = 0;
@@ -200,8 +202,8 @@ export class Leaf {
       const keyAt = at + HEAD_BYTES - same;
       const keyLength = same + bytes[at + 1];
       const end = keyLength < length ? keyLength : length;
-      while (same < end && bytes[keyAt + same] === wanted[wantedAt + same]) same++;
-      if (same === length || same < end && bytes[keyAt + same] > wanted[wantedAt + same]) break;
+      while (same < end && bytes[keyAt + same] === keyBytes[wantedAt + same]) same++;
+      if (same === length || same < end && bytes[keyAt + same] > keyBytes[wantedAt + same]) break;
       matched = same;
     }
     sought.at = at;
@@ -274,7 +276,9 @@ export class Leaf {
     }
   }
 
-  /** Returns the offset of the last entry that starts by the middle, or else of the second entry. */
+  /**
+   * Returns the offset of the last entry that starts by the middle, or else of the second entry.
+   */
   findMiddle(): number {
     let at = skipEntry(this.bytes, 0);
     while (at < this.used && skipEntry(this.bytes, at) <= this.used / 2) {

@@ -50,7 +50,7 @@ export function readsTooMuch(
   if (!isTiered) return false;
   const operations = [...txn.then, ...txn.else];
   const count = txn.compares.length + operations.length;
-  const copies = operations.some((one) => getOperationRow(one).copiesTo !== undefined);
+  const copies = operations.some((operation) => getOperationRow(operation).copiesTo !== undefined);
   if (!copies && count * records.valueSizeBytesMax <= TXN_READ_SIZE_BYTES_MAX) return false;
 
   const stored = new Map<Key, number>();

@@ -1,5 +1,5 @@
-// Inner nodes of the counted B+ tree (`counted_btree.ts`). Each holds its children, their item counts,
-// and the separator keys ("fences") between them.
+// Inner nodes of the counted B+ tree (`counted_btree.ts`). Each holds its children, their item
+// counts, and the separator keys ("fences") between them.
 
 import { compareBytes, type Leaf } from "./btree_leaf.ts";
 
@@ -40,14 +40,14 @@ export class Fences {
  * to every key in later children. All leaves have the same depth.
  */
 export class Inner {
-  readonly moment: number;
+  readonly generation: number;
   readonly children: Node[];
   /** Number of items under each child. */
   readonly counts: number[];
   fences: Fences;
 
-  constructor(moment: number, children: Node[], counts: number[], fences: Fences) {
-    this.moment = moment;
+  constructor(generation: number, children: Node[], counts: number[], fences: Fences) {
+    this.generation = generation;
     this.children = children;
     this.counts = counts;
     this.fences = fences;

@@ -13,7 +13,7 @@ export const ITEM_OVERHEAD_BYTES = 4;
 
 /** A page of packed items or, if `isWhole`, a single oversized item that fills `bytes`. */
 export class Leaf {
-  readonly moment: number;
+  readonly generation: number;
   readonly isWhole: boolean;
   bytes: Uint8Array;
   count = 0;
@@ -22,8 +22,8 @@ export class Leaf {
   /** Size of the items in the offset table, including their length fields. */
   liveBytes = 0;
 
-  constructor(moment: number, bytes: Uint8Array, isWhole = false) {
-    this.moment = moment;
+  constructor(generation: number, bytes: Uint8Array, isWhole = false) {
+    this.generation = generation;
     this.bytes = bytes;
     this.isWhole = isWhole;
     this.low = bytes.length;

@@ -16,20 +16,20 @@ const LONG_VALUE_OVERHEAD_BYTES = 512;
 
 /** Lists of one collection. They are immutable once they are shared with a clone. */
 interface LongValue {
-  readonly moment: number;
+  readonly generation: number;
   readonly lists: (CountedBTree | undefined)[];
 }
 
 /** Bookkeeping for a clone that is in use. */
 interface CopyMark {
   /** Generation of the clone. It references pages up to this generation. */
-  readonly moment: number;
+  readonly generation: number;
   /** Size of the pages that only the clone still references. */
   outlivedBytes: number;
 }
 
 /** Observer that retains earlier versions of collections (`past_versions.ts`). */
-export interface VersionKeeper {
+export interface VersionRecorder {
   /** Returns whether the key's next edit must be reported. */
   tracks(key: Key): boolean;
   /** Receives the undo edits after an edit of a tracked key. */
@@ -42,30 +42,32 @@ const undoLog = new UndoLog();
 
 export class CollectionTable {
   /** Observer of edits. Clones do not inherit it. */
-  keeper: VersionKeeper | undefined;
+  versionRecorder: VersionRecorder | undefined;
   /**
-   * Results for the next entry's edits, by key (invariant: precomputed-edits). Clones do not inherit
-   * them.
+   * Results for the next entry's edits, by key (invariant: precomputed-edits). Clones do not
+   * inherit them.
    */
   readonly precomputed = new Map<Key, PrecomputedEdit>();
   #values: Tree<LongValue> = newTree();
-  #moment = nextGeneration();
+  #generation = nextGeneration();
   #sizeBytes = 0;
   readonly #copies = new Set<CopyMark>();
   /** Registration of this clone with its origin. Undefined unless the table is a clone. */
   #origin: { readonly copies: Set<CopyMark>; readonly mark: CopyMark } | undefined;
-  readonly #onShared: OnShared = (moment, sizeBytes) => {
-    for (const copy of this.#copies) if (moment <= copy.moment) copy.outlivedBytes += sizeBytes;
+  readonly #onShared: OnShared = (generation, sizeBytes) => {
+    for (const copy of this.#copies) {
+      if (generation <= copy.generation) copy.outlivedBytes += sizeBytes;
+    }
   };
 
   clone(): CollectionTable {
     const copy = new CollectionTable();
-    const mark = { moment: nextGeneration(), outlivedBytes: 0 };
+    const mark = { generation: nextGeneration(), outlivedBytes: 0 };
     this.#copies.add(mark);
     copy.#origin = { copies: this.#copies, mark };
     copy.#values = this.#values.clone();
     copy.#sizeBytes = this.#sizeBytes;
-    this.#moment = nextGeneration();
+    this.#generation = nextGeneration();
     return copy;
   }
 
@@ -105,14 +107,16 @@ export class CollectionTable {
   #own(key: Key): LongValue {
     const value = this.#values.get(key);
     assert(value !== undefined, "a large collection must have lists");
-    return value.moment >= this.#moment ? value : this.#replace(key, value, this.#moment);
+    return value.generation >= this.#generation
+      ? value
+      : this.#replace(key, value, this.#generation);
   }
 
-  /** Replaces the key's lists with copy-on-write copies of generation `moment`. */
-  #replace(key: Key, { lists }: LongValue, moment: number): LongValue {
+  /** Replaces the key's lists with copy-on-write copies of generation `generation`. */
+  #replace(key: Key, { lists }: LongValue, generation: number): LongValue {
     const own: LongValue = {
-      moment,
-      lists: lists.map((list) => list && new CountedBTree(moment, list, this.#onShared)),
+      generation,
+      lists: lists.map((list) => list && new CountedBTree(generation, list, this.#onShared)),
     };
     this.#values.set(key, own);
     return own;
@@ -129,7 +133,7 @@ export class CollectionTable {
   /** Creates an empty collection at `key`, replacing any existing collection. */
   begin(key: Key): void {
     this.delete(key);
-    const value = { moment: this.#moment, lists: [] };
+    const value = { generation: this.#generation, lists: [] };
     this.#values.set(key, value);
     this.#count(value.lists, 1);
   }
@@ -137,16 +141,16 @@ export class CollectionTable {
   /** Applies edits that have already been validated. */
   edit(key: Key, edits: Uint8Array): void {
     if (this.precomputed.size > 0 && this.#adopt(key, edits)) return;
-    const { lists, moment } = this.#own(key);
+    const { lists, generation } = this.#own(key);
     this.#count(lists, -1);
-    const undo = this.keeper?.tracks(key) ? undoLog : undefined;
+    const undo = this.versionRecorder?.tracks(key) ? undoLog : undefined;
     applyEdits(
       edits,
-      (number) => lists[number] ??= new CountedBTree(moment, undefined, this.#onShared),
+      (number) => lists[number] ??= new CountedBTree(generation, undefined, this.#onShared),
       undo,
     );
     this.#count(lists, 1);
-    if (undo !== undefined) this.keeper?.onEdited(key, undo.take());
+    if (undo !== undefined) this.versionRecorder?.onEdited(key, undo.take());
   }
 
   /** Installs the precomputed result of an edit. Returns false if there is none. */
@@ -155,7 +159,7 @@ export class CollectionTable {
     this.precomputed.delete(key);
     const before = this.get(key);
     if (before === undefined || !result?.isResultOf(edits, before)) return false;
-    this.keeper?.beforeEnd(key);
+    this.versionRecorder?.beforeEnd(key);
     this.#count(before, -1);
     this.#values.set(key, result.adopt(this.#onShared));
     this.#count(this.get(key)!, 1);
@@ -165,7 +169,7 @@ export class CollectionTable {
   /** Runs before the key's lists are deleted or moved. */
   #beforeEnd(key: Key): void {
     if (this.precomputed.get(key)?.isNew === false) this.precomputed.delete(key);
-    this.keeper?.beforeEnd(key);
+    this.versionRecorder?.beforeEnd(key);
   }
 
   /** Moves a collection to the key `to`, replacing any collection there. */

@@ -1,7 +1,7 @@
 // Counted copy-on-write B+ tree of opaque items, with leaves of packed bytes. It finds an item by
 // its index or, if the keys ascend, by its key.
 //
-// Every list and node has a generation, called `moment`. A list modifies only the nodes of its own
+// Every list and node has a generation. A list modifies only the nodes of its own
 // generation in place, and copies other nodes first (invariant: copy-on-write-generations). The
 // distribution of items over leaves is local to a process, and no replicated state depends on it.
 
@@ -51,11 +51,11 @@ function countItems(node: Node): number {
 }
 
 /** Most recently issued generation. */
-let moments = 0;
+let lastGeneration = 0;
 
 /** Returns a new generation, higher than all earlier generations. */
 export function nextGeneration(): number {
-  return ++moments;
+  return ++lastGeneration;
 }
 
 /**
@@ -68,12 +68,12 @@ const item = new Item();
 const scratch = new Uint8Array(COLLECTION_LEAF_SIZE_BYTES);
 
 /** Callback for a dropped page that clones may still reference, with its generation and size. */
-export type OnShared = (moment: number, sizeBytes: number) => void;
+export type OnShared = (generation: number, sizeBytes: number) => void;
 
 export class CountedBTree {
   #root: Node;
   /** Generation of the nodes that this list may modify in place. */
-  readonly #moment: number;
+  readonly #generation: number;
   #size = 0;
   /**
    * Cached path to the last leaf, all of this generation. It is valid while items are only
@@ -90,8 +90,8 @@ export class CountedBTree {
    * Creates an empty list, or a copy of `from`. `from` must not be modified while the copy is in
    * use.
    */
-  constructor(moment: number = nextGeneration(), from?: CountedBTree, onShared?: OnShared) {
-    this.#moment = moment;
+  constructor(generation: number = nextGeneration(), from?: CountedBTree, onShared?: OnShared) {
+    this.#generation = generation;
     this.#onShared = onShared;
     this.#root = from === undefined ? this.#newLeaf(COLLECTION_LEAF_SIZE_BYTES_MIN) : from.#root;
     if (from === undefined) return;
@@ -101,8 +101,8 @@ export class CountedBTree {
   }
 
   /** Generation of this list. */
-  get moment(): number {
-    return this.#moment;
+  get generation(): number {
+    return this.#generation;
   }
 
   /**
@@ -143,21 +143,21 @@ export class CountedBTree {
   /** Index within the leaf that the last `#seek` returned. */
   #within = 0;
 
-  #seek(place: number): Leaf {
+  #seek(position: number): Leaf {
     let node = this.#root;
     while (node instanceof Inner) {
       const { counts } = node;
       let i = 0;
-      while (place >= counts[i]) place -= counts[i++];
+      while (position >= counts[i]) position -= counts[i++];
       node = node.children[i];
     }
-    this.#within = place;
+    this.#within = position;
     return node;
   }
 
-  /** Points `into` at the item with index `place`, which must exist. */
-  at(place: number, into: Item = new Item()): Item {
-    return point(this.#seek(place), this.#within, into);
+  /** Points `into` at the item with index `position`, which must exist. */
+  at(position: number, into: Item = new Item()): Item {
+    return point(this.#seek(position), this.#within, into);
   }
 
   /** Whether the last `find` found an exact match. */
@@ -166,7 +166,7 @@ export class CountedBTree {
   /** Returns the number of items whose key is less than `from[at, end)`. The keys must ascend. */
   find(from: Uint8Array, at = 0, end: number = from.length): number {
     let node = this.#root;
-    let place = 0;
+    let position = 0;
     while (node instanceof Inner) {
       const { fences, counts } = node;
       let low = 0;
@@ -176,7 +176,7 @@ export class CountedBTree {
         if (fences.compare(middle, from, at, end) <= 0) low = middle + 1;
         else high = middle;
       }
-      for (let i = 0; i < low; i++) place += counts[i];
+      for (let i = 0; i < low; i++) position += counts[i];
       node = node.children[low];
     }
     let low = 0;
@@ -195,16 +195,18 @@ export class CountedBTree {
         }
       }
     }
-    return place + low;
+    return position + low;
   }
 
-  /** Calls `see` for each item starting at `place`, forward or backward, until it returns false. */
-  walk(place: number, see: (item: Item, place: number) => boolean, step: 1 | -1 = 1): void {
+  /**
+   * Calls `see` for each item starting at `position`, forward or backward, until it returns false.
+   */
+  walk(position: number, see: (item: Item, position: number) => boolean, step: 1 | -1 = 1): void {
     const seen = new Item();
-    while (place >= 0 && place < this.#size) {
-      const leaf = this.#seek(place);
-      for (let i = this.#within; i >= 0 && i < leaf.count; i += step, place += step) {
-        if (!see(point(leaf, i, seen), place)) return;
+    while (position >= 0 && position < this.#size) {
+      const leaf = this.#seek(position);
+      for (let i = this.#within; i >= 0 && i < leaf.count; i += step, position += step) {
+        if (!see(point(leaf, i, seen), position)) return;
       }
     }
   }
@@ -227,13 +229,13 @@ export class CountedBTree {
   }
 
   #newLeaf(sizeBytes: number): Leaf {
-    return new Leaf(this.#moment, this.#newPage(sizeBytes));
+    return new Leaf(this.#generation, this.#newPage(sizeBytes));
   }
 
   /** Accounts for a leaf that this list no longer references. */
   #dropLeaf(leaf: Leaf): void {
     this.#sizeBytes -= leaf.bytes.length;
-    if (leaf.moment !== this.#moment) this.#onShared?.(leaf.moment, leaf.bytes.length);
+    if (leaf.generation !== this.#generation) this.#onShared?.(leaf.generation, leaf.bytes.length);
   }
 
   #dropSubtree(node: Node): void {
@@ -253,10 +255,10 @@ export class CountedBTree {
   #own(node: Inner): Inner;
   #own(node: Node): Node;
   #own(node: Node): Node {
-    if (node.moment === this.#moment) return node;
+    if (node.generation === this.#generation) return node;
     if (node instanceof Inner) {
       const { children, counts, fences } = node;
-      return new Inner(this.#moment, children.slice(), counts.slice(), fences);
+      return new Inner(this.#generation, children.slice(), counts.slice(), fences);
     }
     // A leaf that holds one oversized item is immutable, so it needs no copy.
     if (node.isWhole) return node;
@@ -269,18 +271,18 @@ export class CountedBTree {
     return copy;
   }
 
-  /** Replaces the item at index `place` with the item `from[at, end)`. */
-  replace(place: number, from: Uint8Array, at = 0, end: number = from.length): void {
-    if (this.#overwrite(place, from, at, end)) return;
-    this.remove(place);
-    this.insert(place, from, at, end);
+  /** Replaces the item at index `position` with the item `from[at, end)`. */
+  replace(position: number, from: Uint8Array, at = 0, end: number = from.length): void {
+    if (this.#overwrite(position, from, at, end)) return;
+    this.remove(position);
+    this.insert(position, from, at, end);
   }
 
   /**
    * Overwrites an item in place. Returns false if the key or length differs, or it is oversized.
    */
-  #overwrite(place: number, from: Uint8Array, at: number, end: number): boolean {
-    const old = point(this.#seek(place), this.#within, item);
+  #overwrite(position: number, from: Uint8Array, at: number, end: number): boolean {
+    const old = point(this.#seek(position), this.#within, item);
     const offset = old.at;
     const keyLength = old.valueAt - offset;
     const isSame = old.end - offset === end - at &&
@@ -291,16 +293,16 @@ export class CountedBTree {
     while (node instanceof Inner) {
       const { counts, children } = node;
       let i = 0;
-      while (place >= counts[i]) place -= counts[i++];
+      while (position >= counts[i]) position -= counts[i++];
       node = children[i] = this.#own(children[i]);
     }
     copyRange(from, at, end, node.bytes, offset);
     return true;
   }
 
-  /** Inserts the item `from[at, end)` at index `place`, which ranges from 0 to `size`. */
-  insert(place: number, from: Uint8Array, at = 0, end: number = from.length): void {
-    const isLast = place === this.#size++;
+  /** Inserts the item `from[at, end)` at index `position`, which ranges from 0 to `size`. */
+  insert(position: number, from: Uint8Array, at = 0, end: number = from.length): void {
+    const isLast = position === this.#size++;
     this.#itemBytes += end - at;
     const tail = this.#tail;
     if (isLast && tail !== undefined && this.#put(tail.leaf, tail.leaf.count, from, at, end)) {
@@ -308,13 +310,13 @@ export class CountedBTree {
       return;
     }
     // An append follows the rightmost path and needs no counts.
-    if (isLast) place = Infinity;
-    const split = this.#insertInto(this.#root = this.#own(this.#root), place, from, at, end);
+    if (isLast) position = Infinity;
+    const split = this.#insertInto(this.#root = this.#own(this.#root), position, from, at, end);
     if (split !== undefined) {
       const { nodes, fences } = split;
       this.#root = nodes.length === 1
         ? nodes[0]
-        : new Inner(this.#moment, [...nodes], nodes.map(countItems), new Fences(fences));
+        : new Inner(this.#generation, [...nodes], nodes.map(countItems), new Fences(fences));
     }
     this.#tail = isLast ? this.#lastLeaf() : undefined;
   }
@@ -332,28 +334,28 @@ export class CountedBTree {
    */
   #insertInto(
     node: Node,
-    place: number,
+    position: number,
     from: Uint8Array,
     at: number,
     end: number,
   ): Split | undefined {
     if (node instanceof Leaf) {
-      return this.#insertIntoLeaf(node, Math.min(place, node.count), from, at, end);
+      return this.#insertIntoLeaf(node, Math.min(position, node.count), from, at, end);
     }
     const { children, counts, fences } = node;
     const last = counts.length - 1;
-    let i = place === Infinity ? last : 0;
-    while (i < last && place > counts[i]) place -= counts[i++];
-    if (i < last && place === counts[i]) {
+    let i = position === Infinity ? last : 0;
+    while (i < last && position > counts[i]) position -= counts[i++];
+    if (i < last && position === counts[i]) {
       // The index is on the boundary between two children, so the separator selects the child.
       const keyAt = at + (from[at] < 255 ? 1 : 5);
       if (fences.compare(i, from, keyAt, keyAt + keyLengthAt(from, at)) <= 0) {
         i++;
-        place = 0;
+        position = 0;
       }
     }
     const child = children[i] = this.#own(children[i]);
-    const split = this.#insertInto(child, place, from, at, end);
+    const split = this.#insertInto(child, position, from, at, end);
     if (split === undefined) {
       counts[i]++;
       return undefined;
@@ -369,30 +371,30 @@ export class CountedBTree {
     const half = i === last ? COLLECTION_CHILDREN_MAX - 1 : i === 0 ? 3 : children.length >>> 1;
     node.fences = new Fences(all.slice(0, half - 1));
     const upper = new Fences(all.slice(half));
-    const sibling = new Inner(this.#moment, children.splice(half), counts.splice(half), upper);
+    const sibling = new Inner(this.#generation, children.splice(half), counts.splice(half), upper);
     return { nodes: [node, sibling], fences: [all[half - 1]] };
   }
 
   #insertIntoLeaf(
     leaf: Leaf,
-    place: number,
+    position: number,
     from: Uint8Array,
     at: number,
     end: number,
   ): Split | undefined {
-    if (this.#put(leaf, place, from, at, end)) return undefined;
+    if (this.#put(leaf, position, from, at, end)) return undefined;
     const isLong = end - at > COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX;
-    if (!isLong && place > 0 && place < leaf.count) {
+    if (!isLong && position > 0 && position < leaf.count) {
       const half = findSplitIndex(leaf);
       const upper = this.#splitOff(leaf, half);
-      if (place <= half) this.#insertIntoLeaf(leaf, place, from, at, end);
-      else this.#insertIntoLeaf(upper, place - half, from, at, end);
+      if (position <= half) this.#insertIntoLeaf(leaf, position, from, at, end);
+      else this.#insertIntoLeaf(upper, position - half, from, at, end);
       return makeSplit([leaf, upper]);
     }
     // The item starts a new leaf, so that sequential inserts leave full leaves behind.
     let own: Leaf;
     if (isLong) {
-      own = new Leaf(this.#moment, from.slice(at, end), true);
+      own = new Leaf(this.#generation, from.slice(at, end), true);
       this.#sizeBytes += end - at;
     } else {
       // A list that is already large will probably fill a full-size leaf.
@@ -404,14 +406,14 @@ export class CountedBTree {
       this.#dropLeaf(leaf);
       return makeSplit([own]);
     }
-    if (place === 0) return makeSplit([own, leaf]);
-    if (place === leaf.count) return makeSplit([leaf, own]);
-    const upper = this.#splitOff(leaf, place);
+    if (position === 0) return makeSplit([own, leaf]);
+    if (position === leaf.count) return makeSplit([leaf, own]);
+    const upper = this.#splitOff(leaf, position);
     return makeSplit([leaf, own, upper]);
   }
 
   /** Inserts an item into a leaf. Returns false if it does not fit. */
-  #put(leaf: Leaf, place: number, from: Uint8Array, at: number, end: number): boolean {
+  #put(leaf: Leaf, position: number, from: Uint8Array, at: number, end: number): boolean {
     const length = end - at;
     if (length > COLLECTION_PACKED_ITEM_SIZE_BYTES_MAX || leaf.isWhole) return false;
     if (!this.#makeRoom(leaf, length + ITEM_OVERHEAD_BYTES)) return false;
@@ -421,8 +423,8 @@ export class CountedBTree {
     bytes[leaf.low] = length >>> 8;
     bytes[leaf.low + 1] = length;
     copyRange(from, at, end, bytes, leaf.low + 2);
-    if (place < count) bytes.copyWithin(2 * place + 2, 2 * place, 2 * count);
-    setOffset(bytes, place, leaf.low);
+    if (position < count) bytes.copyWithin(2 * position + 2, 2 * position, 2 * count);
+    setOffset(bytes, position, leaf.low);
     leaf.count++;
     return true;
   }
@@ -459,29 +461,29 @@ export class CountedBTree {
     append(leaf, page, 0, count);
   }
 
-  /** Moves the items starting at index `place` to a new leaf. */
-  #splitOff(leaf: Leaf, place: number): Leaf {
+  /** Moves the items starting at index `position` to a new leaf. */
+  #splitOff(leaf: Leaf, position: number): Leaf {
     const { count, liveBytes } = leaf;
     let keptBytes = 0;
-    for (let i = 0; i < place; i++) {
+    for (let i = 0; i < position; i++) {
       const { at, end } = point(leaf, i, item);
       keptBytes += end - at + 2;
     }
-    const upper = this.#newLeaf(pageSizeFor(liveBytes - keptBytes + 2 * (count - place)));
-    append(upper, leaf.bytes, place, count);
-    this.#pack(leaf, place, pageSizeFor(keptBytes + 2 * place));
+    const upper = this.#newLeaf(pageSizeFor(liveBytes - keptBytes + 2 * (count - position)));
+    append(upper, leaf.bytes, position, count);
+    this.#pack(leaf, position, pageSizeFor(keptBytes + 2 * position));
     return upper;
   }
 
-  /** Removes `count` items starting at index `place`. All of them must exist. */
-  remove(place: number, count = 1): void {
+  /** Removes `count` items starting at index `position`. All of them must exist. */
+  remove(position: number, count = 1): void {
     if (count === 0) return;
     this.#tail = undefined;
     if (count === this.#size) {
       this.#dropSubtree(this.#root);
       this.#root = this.#newLeaf(COLLECTION_LEAF_SIZE_BYTES_MIN);
     } else {
-      this.#removeFrom(this.#root = this.#own(this.#root), place, count);
+      this.#removeFrom(this.#root = this.#own(this.#root), position, count);
       while (this.#root instanceof Inner && this.#root.children.length === 1) {
         this.#root = this.#root.children[0];
       }
@@ -490,29 +492,29 @@ export class CountedBTree {
   }
 
   /** Removes items below the writable `node`, which must keep at least one item. */
-  #removeFrom(node: Node, place: number, count: number): void {
+  #removeFrom(node: Node, position: number, count: number): void {
     if (node instanceof Leaf) {
       const { bytes } = node;
-      for (let i = place; i < place + count; i++) {
+      for (let i = position; i < position + count; i++) {
         const { at, end } = point(node, i, item);
         node.liveBytes -= end - at + 2;
         this.#itemBytes -= end - at;
       }
-      bytes.copyWithin(2 * place, 2 * (place + count), 2 * node.count);
+      bytes.copyWithin(2 * position, 2 * (position + count), 2 * node.count);
       node.count -= count;
       return;
     }
     const { children, counts } = node;
     let i = 0;
-    while (place >= counts[i]) place -= counts[i++];
+    while (position >= counts[i]) position -= counts[i++];
     const first = i;
-    const takeFrom = (place: number, count: number) => {
-      this.#removeFrom(children[i] = this.#own(children[i]), place, count);
+    const takeFrom = (position: number, count: number) => {
+      this.#removeFrom(children[i] = this.#own(children[i]), position, count);
       counts[i] -= count;
     };
-    if (place > 0) {
-      const here = Math.min(count, counts[i] - place);
-      takeFrom(place, here);
+    if (position > 0) {
+      const here = Math.min(count, counts[i] - position);
+      takeFrom(position, here);
       count -= here;
       i++;
     }

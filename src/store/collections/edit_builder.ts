@@ -8,13 +8,13 @@
 //   const place = lists[0].find(bytes);   // lists[0].found reports an exact match
 //   lists[0].at(place, item);             // points `item` at the stored bytes
 //
-// To change them, edit a draft and commit its edits as a transaction operation:
+// To change them, edit a builder and commit its edits as a transaction operation:
 //
-//   const draft = new CollectionEditBuilder(lists);   // omit `lists` for a new collection
-//   draft.list(0).find(bytes);            // sees the draft's earlier changes
-//   draft.splice(0, place, 1, newItem);   // replaces one item
-//   const edits = draft.take();
-//   draft.release();
+//   const builder = new CollectionEditBuilder(lists);   // omit `lists` for a new collection
+//   builder.list(0).find(bytes);            // sees the builder's earlier changes
+//   builder.splice(0, position, 1, newItem);   // replaces one item
+//   const edits = builder.take();
+//   builder.release();
 //   const operation = { kind: "edit", key, contentType, isNew: lists === undefined, edits };
 //
 // The transaction must compare the key's revision, because edits address items by position
@@ -113,26 +113,28 @@ export class CollectionEditBuilder {
     this.#from = from;
   }
 
-  /** Returns the draft's version of a list. Change it only through the draft. */
+  /** Returns the builder's version of a list. Change it only through the builder. */
   list(number: number): CountedBTree {
     return this.#forks[number] ??= (this.#from[number] ?? new CountedBTree()).fork();
   }
 
-  /** Removes `removed` items starting at index `place`, and inserts `item` there if it is given. */
+  /**
+   * Removes `removed` items starting at index `position`, and inserts `item` there if it is given.
+   */
   splice(
     number: number,
-    place: number,
+    position: number,
     removed: number,
     item?: Pick<Item, "bytes" | "at" | "end">,
   ): void {
     const list = this.list(number);
-    writeEdit(this.#edits, number, place, removed, item === undefined ? 0 : 1);
+    writeEdit(this.#edits, number, position, removed, item === undefined ? 0 : 1);
     if (item !== undefined) writeItem(this.#edits, item);
     if (item !== undefined && removed === 1) {
-      return list.replace(place, item.bytes, item.at, item.end);
+      return list.replace(position, item.bytes, item.at, item.end);
     }
-    list.remove(place, removed);
-    if (item !== undefined) list.insert(place, item.bytes, item.at, item.end);
+    list.remove(position, removed);
+    if (item !== undefined) list.insert(position, item.bytes, item.at, item.end);
   }
 
   /** Appends `count` items to a list. `items` may reuse one buffer for all of them. */
@@ -154,7 +156,7 @@ export class CollectionEditBuilder {
     return this.#edits.length;
   }
 
-  /** The draft's version of all lists, valid until the draft changes or is released. */
+  /** The builder's version of all lists, valid until the builder changes or is released. */
   get lists(): Lists {
     const lists = [...this.#from];
     this.#forks.forEach((fork, number) => lists[number] = fork);
@@ -166,7 +168,7 @@ export class CollectionEditBuilder {
     return this.#edits.take();
   }
 
-  /** Releases the forks. Items that were read from the draft become invalid. */
+  /** Releases the forks. Items that were read from the builder become invalid. */
   release(): void {
     for (const fork of this.#forks) fork?.release();
     this.#forks.length = 0;

@@ -32,12 +32,12 @@ function writeNumber(writer: BytesWriter, value: number): void {
 export function writeEdit(
   writer: BytesWriter,
   list: number,
-  place: number | ResolvedPosition,
+  position: number | ResolvedPosition,
   removed: number,
   inserted: number,
 ): void {
   writer.u8(list);
-  writeNumber(writer, (place === "by-key" ? BY_KEY : place === "end" ? END : place) + 2);
+  writeNumber(writer, (position === "by-key" ? BY_KEY : position === "end" ? END : position) + 2);
   writeNumber(writer, removed);
   writeNumber(writer, inserted);
 }
@@ -165,16 +165,22 @@ export class UndoLog {
   #undo = "";
 
   /**
-   * Records the inverse of replacing `removed` items at `place` with `inserted` items. Call it
+   * Records the inverse of replacing `removed` items at `position` with `inserted` items. Call it
    * before the change.
    */
-  note(number: number, list: CountedBTree, place: number, removed: number, inserted: number): void {
+  note(
+    number: number,
+    list: CountedBTree,
+    position: number,
+    removed: number,
+    inserted: number,
+  ): void {
     const writer = this.#writer;
-    writeEdit(writer, number, place, inserted, removed);
+    writeEdit(writer, number, position, inserted, removed);
     if (removed > 0) {
-      list.walk(place, (item, at) => {
+      list.walk(position, (item, at) => {
         writeItem(writer, item);
-        return at + 1 < place + removed;
+        return at + 1 < position + removed;
       });
     }
     this.#undo = latin1FromBytes(writer.view()) + this.#undo;
@@ -198,21 +204,23 @@ export function applyEdits(
   const cursor = new EditCursor(edits);
   while (cursor.next()) {
     const list = listOf(cursor.list);
-    let place = cursor.place === END ? list.size : cursor.place;
-    if (place !== BY_KEY) undo?.note(cursor.list, list, place, cursor.removed, cursor.inserted);
+    let position = cursor.place === END ? list.size : cursor.place;
+    if (position !== BY_KEY) {
+      undo?.note(cursor.list, list, position, cursor.removed, cursor.inserted);
+    }
     if (cursor.removed === 1 && cursor.inserted === 1) {
       cursor.nextItem();
-      list.replace(place, edits, cursor.at, cursor.end);
+      list.replace(position, edits, cursor.at, cursor.end);
       continue;
     }
-    list.remove(place, cursor.removed);
+    list.remove(position, cursor.removed);
     for (let i = 0; i < cursor.inserted; i++) {
       cursor.nextItem();
       if (cursor.place === BY_KEY) {
-        place = list.find(edits, cursor.keyAt, cursor.keyEnd);
-        undo?.note(cursor.list, list, place, 0, 1);
+        position = list.find(edits, cursor.keyAt, cursor.keyEnd);
+        undo?.note(cursor.list, list, position, 0, 1);
       }
-      list.insert(place++, edits, cursor.at, cursor.end);
+      list.insert(position++, edits, cursor.at, cursor.end);
     }
   }
 }
@@ -224,8 +232,8 @@ export interface EditsPiece {
 }
 
 /**
- * Splits `edits` between two edits, each time `countMin` changes are reached. Malformed edits end up
- * in the last piece.
+ * Splits `edits` between two edits, each time `countMin` changes are reached. Malformed edits end
+ * up in the last piece.
  */
 export function* splitEdits(edits: Uint8Array, countMin: number): Generator<EditsPiece> {
   const cursor = new EditCursor(edits);
@@ -276,14 +284,14 @@ export function* encodeItemChunks(lists: Lists): Generator<Uint8Array<ArrayBuffe
   const edits = new BytesWriter();
   for (let number = 0; number < lists.length; number++) {
     const list = lists[number];
-    for (let place = 0; list !== undefined && place < list.size;) {
-      const from = place;
+    for (let position = 0; list !== undefined && position < list.size;) {
+      const from = position;
       list.walk(from, (item) => {
         writeItem(items, item);
-        place++;
+        position++;
         return items.length < EDIT_PIECE_SIZE_BYTES;
       });
-      writeEdit(edits, number, "end", 0, place - from);
+      writeEdit(edits, number, "end", 0, position - from);
       yield edits.raw(items.view()).take();
       items.clear();
     }

@@ -52,8 +52,8 @@ export function areEditsSafe(contentType: ContentType, lists: Lists, edits: Uint
     }
     const lookup: Lookup = (number, key) => {
       const list = forkOf(number);
-      const place = list.find(bytesFromLatin1(key));
-      return list.found ? toPair(list.at(place))[1] : undefined;
+      const position = list.find(bytesFromLatin1(key));
+      return list.found ? toPair(list.at(position))[1] : undefined;
     };
     return touched.every(([number, item]) => linked!.agree(number, item, lookup)) &&
       layout.paged.some((number) => forkOf(number).size > 0);
@@ -90,9 +90,9 @@ function splitEdits(layout: Layout, edits: Uint8Array): Uint8Array[] | undefined
 /** Returns whether the keys strictly ascend from index `first` through index `last`. */
 function isAscending(list: CountedBTree, first: number, last: number): boolean {
   const [a, b] = [new Item(), new Item()];
-  for (let place = Math.max(0, first); place < Math.min(last, list.size - 1); place++) {
-    list.at(place, a);
-    list.at(place + 1, b);
+  for (let position = Math.max(0, first); position < Math.min(last, list.size - 1); position++) {
+    list.at(position, a);
+    list.at(position + 1, b);
     if (compareBytes(a.bytes, a.keyAt, a.valueAt, b.bytes, b.keyAt, b.valueAt) >= 0) return false;
   }
   return true;

@@ -1,5 +1,5 @@
-// Writes binary-safe JSON (`base/binary_safe_json.ts`) directly from stored bytes. Its output equals
-// that of `writeByteJson`, but it creates no string per item.
+// Writes binary-safe JSON (`base/binary_safe_json.ts`) directly from stored bytes. Its output
+// equals that of `writeByteJson`, but it creates no string per item.
 
 import { isUtf8, latin1FromRange, writeLatin1 } from "../../base/bytes.ts";
 

@@ -21,7 +21,7 @@ import { isCollectionMarkerAt } from "../value.ts";
 import type { CollectionVersion } from "./documents.ts";
 import type { Lists } from "./edits.ts";
 import { mayFitDocument } from "./layouts.ts";
-import { listsSizeBytes, type VersionKeeper } from "./collection_table.ts";
+import { listsSizeBytes, type VersionRecorder } from "./collection_table.ts";
 
 interface Step extends WatchPosition {
   /** Edits that turn the next version back into this version. Empty if the items are equal. */
@@ -38,7 +38,7 @@ interface Run {
   sizeBytes: number;
 }
 
-export class PastVersions implements VersionKeeper {
+export class PastVersions implements VersionRecorder {
   readonly #records: Records;
   /** Each key's runs, oldest first. */
   readonly #byKey = new Map<Key, Run[]>();
@@ -88,18 +88,18 @@ export class PastVersions implements VersionKeeper {
   }
 
   /**
-   * Records the change at the address `place` if it leaves a collection whose JSON may fit in
+   * Records the change at the address `address` if it leaves a collection whose JSON may fit in
    * `sizeBytesMax`. Call it after every change.
    */
-  record(place: RecordAddress, subIndex: number, sizeBytesMax: number): void {
-    if (this.#records.longCount > 0) this.#addStep(place, subIndex, sizeBytesMax);
+  record(address: RecordAddress, subIndex: number, sizeBytesMax: number): void {
+    if (this.#records.longCount > 0) this.#addStep(address, subIndex, sizeBytesMax);
     if (this.#sizeBytes > PAST_VERSIONS_BYTES_MAX) this.trim(PAST_VERSIONS_BYTES_MAX);
   }
 
-  #addStep(place: RecordAddress, subIndex: number, sizeBytesMax: number): void {
+  #addStep(address: RecordAddress, subIndex: number, sizeBytesMax: number): void {
     const records = this.#records;
-    const page = records.heap.pageOf(place);
-    const at = records.heap.offsetOf(place);
+    const page = records.heap.pageOf(address);
+    const at = records.heap.offsetOf(address);
     if (page.removal(at) !== undefined || !isCollectionMarkerAt(page.bytes, page.valueAt(at))) {
       return;
     }

@@ -13,15 +13,15 @@ export class PrecomputedEdit {
   replacedBytes = 0;
   /** The edits and their validator. Adoption drops them, to free the entry and the old lists. */
   #source: { readonly edits: Uint8Array; readonly counted: CountedLists } | undefined;
-  readonly #moment = nextGeneration();
+  readonly #generation = nextGeneration();
   readonly #lists: (CountedBTree | undefined)[];
   /** Size of the replaced pages by generation. They are reported only if the result is adopted. */
   readonly #replaced = new Map<number, number>();
-  #onShared: OnShared = (moment, sizeBytes) => {
+  #onShared: OnShared = (generation, sizeBytes) => {
     this.replacedBytes += sizeBytes;
-    this.#replaced.set(moment, (this.#replaced.get(moment) ?? 0) + sizeBytes);
+    this.#replaced.set(generation, (this.#replaced.get(generation) ?? 0) + sizeBytes);
   };
-  readonly #report: OnShared = (moment, sizeBytes) => this.#onShared(moment, sizeBytes);
+  readonly #report: OnShared = (generation, sizeBytes) => this.#onShared(generation, sizeBytes);
 
   /** `from` are the lists that the operation edits, which must not change until `adopt`. */
   constructor({ isNew, edits }: EditOperation, from: Lists) {
@@ -31,7 +31,7 @@ export class PrecomputedEdit {
   }
 
   #copy(from?: CountedBTree): CountedBTree {
-    return new CountedBTree(this.#moment, from, this.#report);
+    return new CountedBTree(this.#generation, from, this.#report);
   }
 
   /** Applies the next piece of the edits. Returns false if it is invalid. */
@@ -41,7 +41,9 @@ export class PrecomputedEdit {
     return true;
   }
 
-  /** Returns whether `edits` are the same bytes of the same entry, applied to the expected lists. */
+  /**
+   * Returns whether `edits` are the same bytes of the same entry, applied to the expected lists.
+   */
   isResultOf({ buffer, byteOffset, length }: Uint8Array, lists: Lists): boolean {
     const own = this.#source!.edits;
     return own.buffer === buffer && own.byteOffset === byteOffset && own.length === length &&
@@ -49,11 +51,11 @@ export class PrecomputedEdit {
   }
 
   /** Returns the lists and their generation. They report replaced pages to `onShared`. */
-  adopt(onShared: OnShared): { moment: number; lists: (CountedBTree | undefined)[] } {
-    for (const [moment, sizeBytes] of this.#replaced) onShared(moment, sizeBytes);
+  adopt(onShared: OnShared): { generation: number; lists: (CountedBTree | undefined)[] } {
+    for (const [generation, sizeBytes] of this.#replaced) onShared(generation, sizeBytes);
     this.#replaced.clear();
     this.#source = undefined;
     this.#onShared = onShared;
-    return { moment: this.#moment, lists: this.#lists };
+    return { generation: this.#generation, lists: this.#lists };
   }
 }

@@ -33,10 +33,10 @@ export function writeEach(
   out: JsonWriter,
   write: (item: Item) => void,
 ): void {
-  range?.list.walk(range.from, (item, place) => {
-    if (place > range.from) out.char(",");
+  range?.list.walk(range.from, (item, position) => {
+    if (position > range.from) out.char(",");
     write(item);
-    return place + 1 < range.to && out.fits();
+    return position + 1 < range.to && out.fits();
   });
 }
 
@@ -46,7 +46,9 @@ export type Lookup = (list: number, key: string) => string | undefined;
 /** Two lists that index the same members. */
 export interface LinkedLists {
   readonly lists: readonly number[];
-  /** Returns whether the lists agree about the member that an item describes or used to describe. */
+  /**
+   * Returns whether the lists agree about the member that an item describes or used to describe.
+   */
   agree(list: number, item: Pair, lookup: Lookup): boolean;
 }
 
@@ -281,7 +283,7 @@ function writeEntries(entries: ItemRange | undefined, out: JsonWriter): void {
   const strings = new StoredStrings();
   /** The field list of the previous entry, and its number. */
   let list = "";
-  let place: number | undefined;
+  let fieldsIndex: number | undefined;
   out.raw('"entries":[');
   writeEach(entries, out, ({ bytes, keyAt, valueAt, end }) => {
     for (strings.end = valueAt; strings.end < end; strings.next(bytes)) {
@@ -289,12 +291,12 @@ function writeEntries(entries: ItemRange | undefined, out: JsonWriter): void {
       strings.next(bytes);
       fields.string(bytes, strings.start, strings.end);
     }
-    if (place === undefined || !fields.equals(list)) {
-      place = fieldLists.get(list = fields.take());
-      if (place === undefined) fieldLists.set(list, place = fieldLists.size);
+    if (fieldsIndex === undefined || !fields.equals(list)) {
+      fieldsIndex = fieldLists.get(list = fields.take());
+      if (fieldsIndex === undefined) fieldLists.set(list, fieldsIndex = fieldLists.size);
     }
     fields.length = 0;
-    beginRow(out, bytes, keyAt).number(place);
+    beginRow(out, bytes, keyAt).number(fieldsIndex);
     for (strings.end = valueAt; strings.end < end;) {
       strings.next(bytes);
       strings.next(bytes);
@@ -303,7 +305,9 @@ function writeEntries(entries: ItemRange | undefined, out: JsonWriter): void {
     out.char("]");
   });
   out.raw('],"fields":[');
-  for (const [list, place] of fieldLists) out.raw(place > 0 ? ",[" : "[").raw(list).char("]");
+  for (const [list, fieldsIndex] of fieldLists) {
+    out.raw(fieldsIndex > 0 ? ",[" : "[").raw(list).char("]");
+  }
   out.char("]");
 }
 
@@ -314,17 +318,18 @@ function write(
   const groups = new ShownGroups();
   writeEntries(entries, out.char("{"));
   facts?.list.walk(facts.from, ({ bytes, keyAt, valueAt, end }, at) => {
-    const place = new StreamItemReader(latin1FromRange(bytes, keyAt, valueAt));
-    const held = new StreamItemReader(latin1FromRange(bytes, valueAt, end));
-    if (place.hasMore) {
-      const group = place.text();
-      if (place.hasMore) groups.consumer(group, place.rest().slice(1)).seen = String(held.number());
-      else {
-        const [last, read] = [held.id(), held.number()];
+    const reader = new StreamItemReader(latin1FromRange(bytes, keyAt, valueAt));
+    const fields = new StreamItemReader(latin1FromRange(bytes, valueAt, end));
+    if (reader.hasMore) {
+      const group = reader.text();
+      if (reader.hasMore) {
+        groups.consumer(group, reader.rest().slice(1)).seen = String(fields.number());
+      } else {
+        const [last, read] = [fields.id(), fields.number()];
         groups.group(group).facts = `"last":"${last}","read":${read < 0 ? null : read},`;
       }
     } else {
-      const [last, deleted, added] = [held.id(), held.id(), held.number()];
+      const [last, deleted, added] = [fields.id(), fields.id(), fields.number()];
       out.raw(`,"last":"${last}","added":${added},"deleted":"${deleted}"`);
     }
     return at + 1 < facts.to && out.fits();
@@ -362,8 +367,8 @@ function read(document: unknown, bytesOf: Quote): Pair[][] {
     });
   const fieldLists = expectArray(fields).map(textsOf);
   const rows = expectArray(entries).map((row): Pair => {
-    const [id, place, ...rest] = expectArray(row);
-    const own = fieldLists[expectCount(place)];
+    const [id, fieldsIndex, ...rest] = expectArray(row);
+    const own = fieldLists[expectCount(fieldsIndex)];
     const values = textsOf(rest);
     if (own === undefined || own.length === 0 || own.length !== values.length) {
       throw new TypeError("malformed stream entry");
@@ -391,14 +396,14 @@ function read(document: unknown, bytesOf: Quote): Pair[][] {
         encodeStreamId(last) + encodeStreamNumber(read === null ? -1 : expectCount(read)),
       ]);
     }
-    for (const [text, held] of Object.entries(expectObject(consumers))) {
+    for (const [text, json] of Object.entries(expectObject(consumers))) {
       const consumer = bytesOf(text);
-      const { seen, pending: own = [] } = expectObject(held);
+      const { seen, pending: own = [] } = expectObject(json);
       if (seen !== undefined) {
         facts.push([`${group}\0${consumer}`, encodeStreamNumber(expectCount(seen))]);
       }
-      for (const one of expectArray(own)) {
-        const [id, deliveredMs, deliveries] = expectArray(one);
+      for (const entry of expectArray(own)) {
+        const [id, deliveredMs, deliveries] = expectArray(entry);
         const key = encodeStreamId(id);
         const numbers = encodeStreamNumber(expectCount(deliveredMs)) +
           encodeStreamNumber(expectCount(deliveries));

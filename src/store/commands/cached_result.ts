@@ -16,8 +16,12 @@ function sizeOf({ key, contentType, value }: RecordView): number {
 
 /** Returns the record that a result carries, if any. */
 function recordIn(result: TxnOperationResult): RecordView | undefined {
-  const held = result.kind === "get" ? result : "previous" in result ? result.previous : undefined;
-  return held?.omitted ? undefined : held?.record;
+  const keyState = result.kind === "get"
+    ? result
+    : "previous" in result
+    ? result.previous
+    : undefined;
+  return keyState?.omitted ? undefined : keyState?.record;
 }
 
 /**
@@ -49,16 +53,18 @@ export function cachedSizeBytes(results: readonly TxnOperationResult[]): number 
 export function resultForCache(command: Command, result: CommandResult): CommandResult {
   if (result.kind !== "txn" || command.kind !== "txn") return result;
   let leftBytes = command.limits?.keptSizeBytesMax ?? 0;
-  const results = result.results.map((one): TxnOperationResult => {
-    const record = recordIn(one);
-    if (record === undefined) return one;
+  const results = result.results.map((operationResult): TxnOperationResult => {
+    const record = recordIn(operationResult);
+    if (record === undefined) return operationResult;
     const sizeBytes = sizeOf(record);
     if (sizeBytes <= leftBytes) {
       leftBytes -= sizeBytes;
-      return one;
+      return operationResult;
     }
-    const held = keyStateWithoutRecord(record.revision);
-    return one.kind === "get" ? { kind: "get", ...held } : { ...one, previous: held } as typeof one;
+    const keyState = keyStateWithoutRecord(record.revision);
+    return operationResult.kind === "get"
+      ? { kind: "get", ...keyState }
+      : { ...operationResult, previous: keyState } as typeof operationResult;
   });
   return { ...result, results };
 }

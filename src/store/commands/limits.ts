@@ -2,9 +2,9 @@
 // in the entry so that all replicas enforce the same values (invariant: deterministic-apply).
 
 import {
-  TXN_ANSWER_SIZE_BYTES_MAX,
   TXN_KEPT_SIZE_BYTES_MAX,
   TXN_RANGE_KEYS_MAX,
+  TXN_RESPONSE_SIZE_BYTES_MAX,
   TXN_WORK_SIZE_BYTES_MAX,
   VALUE_SIZE_BYTES_MAX_DEFAULT,
 } from "../../base/limits.ts";
@@ -16,7 +16,7 @@ export function txnLimits(valueSizeBytesMax: number = VALUE_SIZE_BYTES_MAX_DEFAU
     valueSizeBytesMax,
     rangeKeysMax: TXN_RANGE_KEYS_MAX,
     workSizeBytesMax: TXN_WORK_SIZE_BYTES_MAX,
-    answerSizeBytesMax: TXN_ANSWER_SIZE_BYTES_MAX,
+    answerSizeBytesMax: TXN_RESPONSE_SIZE_BYTES_MAX,
     keptSizeBytesMax: TXN_KEPT_SIZE_BYTES_MAX,
   };
 }

@@ -22,8 +22,8 @@ export interface OperationRow<Operation extends TxnOperation> {
   /** Whether the operation may store a value, in which case it is rejected while memory is full. */
   readonly stores: Of<Operation, boolean>;
   /**
-   * Returns the key whose stored value `run` may read, if any. Replicas fetch only these cold values
-   * before they apply an entry, and they count against `TXN_READ_SIZE_BYTES_MAX`.
+   * Returns the key whose stored value `run` may read, if any. Replicas fetch only these cold
+   * values before they apply an entry, and they count against `TXN_READ_SIZE_BYTES_MAX`.
    */
   readonly readsValue: (operation: Operation) => Key | undefined;
   /** Returns the key to which the operation writes a copy of the value that it reads. */

@@ -125,9 +125,9 @@ function readFlags(reader: BytesReader, known: number): number {
   return flags;
 }
 
-function writeHeld(writer: BytesWriter, held: KeyState): void {
-  const record = held.omitted ? undefined : held.record;
-  writer.f64(held.revision).u8(record === undefined ? 0 : 1);
+function writeHeld(writer: BytesWriter, keyState: KeyState): void {
+  const record = keyState.omitted ? undefined : keyState.record;
+  writer.f64(keyState.revision).u8(record === undefined ? 0 : 1);
   if (record === undefined) return;
   const { key, contentType, createRevision, expiresAtMs, value } = record;
   writer.u16(key.length).latin1(key).u8(contentType.length).latin1(contentType);

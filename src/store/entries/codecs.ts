@@ -11,9 +11,11 @@ export interface Codec<T> {
 }
 
 /** Looks up a stored code in `table`. Throws `CodecError` if the code is out of range. */
-export function pick<T>(table: readonly T[], place: number, what: string): T {
-  if (place >= table.length) throw new CodecError(`Cannot read ${what}: unknown code ${place}`);
-  return table[place];
+export function pick<T>(table: readonly T[], position: number, what: string): T {
+  if (position >= table.length) {
+    throw new CodecError(`Cannot read ${what}: unknown code ${position}`);
+  }
+  return table[position];
 }
 
 export const U8: Codec<number> = {
@@ -89,7 +91,7 @@ export function list<T>(
     write: (writer, items) => {
       checkLength(what, items.length, max);
       count.write(writer, items.length);
-      for (const one of items) item.write(writer, one);
+      for (const element of items) item.write(writer, element);
     },
     read: (reader) => {
       const items: T[] = [];

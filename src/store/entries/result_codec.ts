@@ -72,9 +72,11 @@ export function writeResult(writer: BytesWriter, result: CommandResult): void {
 /** Returns whether the results need the `extended` layout. */
 function isExtended(results: readonly TxnOperationResult[]): boolean {
   return results.length > RESULTS_MAX ||
-    results.some((one) =>
-      !(one.kind in FIRST) || "previous" in one || "key" in one ||
-      one.kind === "get" && !one.omitted && one.record !== undefined
+    results.some((operationResult) =>
+      !(operationResult.kind in FIRST) || "previous" in operationResult ||
+      "key" in operationResult ||
+      operationResult.kind === "get" && !operationResult.omitted &&
+        operationResult.record !== undefined
     );
 }
 

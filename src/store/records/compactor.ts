@@ -19,7 +19,7 @@ const PACE = 5;
 export class Compactor {
   readonly #heap: RecordHeap;
   /** Record address of each slot. */
-  readonly #places: CowUint32Array;
+  readonly #addresses: CowUint32Array;
   /** Page that is being compacted. `#number` is its page number and `#at` the scan offset. */
   #from: RecordPage | undefined;
   #number = 0;
@@ -27,9 +27,9 @@ export class Compactor {
   #serial = 0;
   #pagesSeen = 0;
 
-  constructor(heap: RecordHeap, places: CowUint32Array) {
+  constructor(heap: RecordHeap, addresses: CowUint32Array) {
     this.#heap = heap;
-    this.#places = places;
+    this.#addresses = addresses;
   }
 
   /** Performs compaction work in proportion to `writtenBytes`. */
@@ -86,14 +86,14 @@ export class Compactor {
     }
     const end = from.end(at);
     this.#at = end;
-    const place = heap.placeIn(this.#number, at);
+    const address = heap.addressIn(this.#number, at);
     const slot = from.slot(at);
-    if (from.removal(at) === undefined && this.#places.get(slot) === place) {
+    if (from.removal(at) === undefined && this.#addresses.get(slot) === address) {
       const moved = heap.reserve(end - at, from.isResident ? "resident" : "moved");
       copyRange(from.bytes, at, end, heap.page.bytes, heap.at);
-      this.#places.set(slot, moved);
+      this.#addresses.set(slot, moved);
       heap.hold(moved);
-      heap.drop(place);
+      heap.drop(address);
     }
     return end - at;
   }

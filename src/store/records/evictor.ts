@@ -11,22 +11,22 @@ import type { RecordAddress, RecordHeap } from "./record_heap.ts";
 export class Evictor {
   readonly #heap: RecordHeap;
   /** Record address of each slot. */
-  readonly #places: CowUint32Array;
+  readonly #addresses: CowUint32Array;
   /** Number and serial of the page that is being evicted, and the scan offset. */
   #number = 0;
   #serial = -1;
   #at = 0;
 
-  constructor(heap: RecordHeap, places: CowUint32Array) {
+  constructor(heap: RecordHeap, addresses: CowUint32Array) {
     this.#heap = heap;
-    this.#places = places;
+    this.#addresses = addresses;
   }
 
   /**
    * Scans about `sizeBytes` and returns the bytes scanned, which are 0 if no page can be evicted.
    * `spill` moves a record to the cold tier, or returns false if the record must stay hot.
    */
-  evict(sizeBytes: number, spill: (place: RecordAddress) => boolean): number {
+  evict(sizeBytes: number, spill: (address: RecordAddress) => boolean): number {
     const heap = this.#heap;
     let scannedBytes = 0;
     while (scannedBytes < sizeBytes) {
@@ -42,14 +42,14 @@ export class Evictor {
       const at = this.#at;
       const end = this.#at = page.end(at);
       scannedBytes += end - at;
-      const place = heap.placeIn(this.#number, at);
+      const address = heap.addressIn(this.#number, at);
       const slot = page.slot(at);
-      if (this.#places.get(slot) !== place || spill(place)) continue;
-      const kept = heap.reserve(end - at, "resident");
+      if (this.#addresses.get(slot) !== address || spill(address)) continue;
+      const destination = heap.reserve(end - at, "resident");
       copyRange(page.bytes, at, end, heap.page.bytes, heap.at);
-      this.#places.set(slot, kept);
-      heap.hold(kept);
-      heap.drop(place);
+      this.#addresses.set(slot, destination);
+      heap.hold(destination);
+      heap.drop(address);
     }
     return scannedBytes;
   }

@@ -10,7 +10,7 @@ export class HashIndexLoader {
   #count = 0;
   /** Slot of the first buffered hash. */
   #first = 0;
-  #wanted = INDEX_LOADER_HASHES_MIN;
+  #targetCount = INDEX_LOADER_HASHES_MIN;
   #segmentsMade = 0;
 
   constructor(table: HashIndex) {
@@ -23,7 +23,7 @@ export class HashIndexLoader {
     this.#hashes[this.#count++] = hash;
     // Each call allocates one segment, because allocating all of them in one batch would stall.
     if (this.#table.makeSegment(this.#segmentsMade)) this.#segmentsMade++;
-    else if (this.#count >= this.#wanted) this.flush();
+    else if (this.#count >= this.#targetCount) this.flush();
     if (this.#count === INDEX_LOADER_HASHES_MAX) this.flush();
   }
 
@@ -31,6 +31,6 @@ export class HashIndexLoader {
   flush(): void {
     this.#table.insertAll(this.#hashes.subarray(0, this.#count), this.#first);
     this.#count = 0;
-    this.#wanted = Math.min(2 * this.#wanted, INDEX_LOADER_HASHES_MAX);
+    this.#targetCount = Math.min(2 * this.#targetCount, INDEX_LOADER_HASHES_MAX);
   }
 }

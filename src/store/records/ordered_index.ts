@@ -41,7 +41,7 @@ export class OrderedIndex {
   /** Whether this index is the sole owner of each leaf. Only owned leaves are written in place. */
   #owned: boolean[] = [];
   #size = 0;
-  /** Whether the last `#placeIn` found an exact match. */
+  /** Whether the last `#positionIn` found an exact match. */
   #found = false;
 
   constructor(sortKeyOf: SortKeyOf) {
@@ -84,7 +84,7 @@ export class OrderedIndex {
   }
 
   /** Returns the number of slots in `leaf` that sort before `key`. */
-  #placeIn(leaf: Uint32Array, key: KeyView): number {
+  #positionIn(leaf: Uint32Array, key: KeyView): number {
     this.#found = false;
     const count = leaf[COUNT];
     const shared = leaf[SHARED];
@@ -105,7 +105,9 @@ export class OrderedIndex {
     );
   }
 
-  /** Finishes `#placeIn` with a binary search over [low, high), whose hints equal that of `key`. */
+  /**
+   * Finishes `#positionIn` with a binary search over [low, high), whose hints equal that of `key`.
+   */
   #placeAmong(leaf: Uint32Array, key: KeyView, low: number, high: number): number {
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -125,8 +127,8 @@ export class OrderedIndex {
   find(key: KeyView): number | undefined {
     if (this.#size === 0) return undefined;
     const leaf = this.#leaves[this.#leafFor(key)];
-    const place = this.#placeIn(leaf, key);
-    return this.#found ? leaf[SLOTS + place] : undefined;
+    const position = this.#positionIn(leaf, key);
+    return this.#found ? leaf[SLOTS + position] : undefined;
   }
 
   first(): number | undefined {
@@ -176,13 +178,13 @@ export class OrderedIndex {
       return this.insert(key, slot);
     }
     const leaf = this.#own(at);
-    const place = this.#placeIn(leaf, key);
-    if (place === 0 || place === leaf[COUNT]) {
+    const position = this.#positionIn(leaf, key);
+    if (position === 0 || position === leaf[COUNT]) {
       this.#sortKeyOf(leaf[SLOTS], other);
       const shared = key.shared(other, leaf[SHARED]);
       if (shared < leaf[SHARED]) this.#makeHints(leaf, shared);
     }
-    insertAt(leaf, place, slot, key.wordAt(leaf[SHARED]));
+    insertAt(leaf, position, slot, key.wordAt(leaf[SHARED]));
     this.#size++;
   }
 
@@ -190,11 +192,11 @@ export class OrderedIndex {
   remove(key: KeyView): void {
     const at = this.#leafFor(key);
     const leaf = this.#own(at);
-    const place = this.#placeIn(leaf, key);
+    const position = this.#positionIn(leaf, key);
     assert(this.#found, "a key must be in the ordered index to be removed");
     const count = leaf[COUNT]--;
-    leaf.copyWithin(SLOTS + place, SLOTS + place + 1, SLOTS + count);
-    leaf.copyWithin(HINTS + place, HINTS + place + 1, HINTS + count);
+    leaf.copyWithin(SLOTS + position, SLOTS + position + 1, SLOTS + count);
+    leaf.copyWithin(HINTS + position, HINTS + position + 1, HINTS + count);
     this.#size--;
     if (count > INDEX_LEAF_SLOTS_MIN) return;
     if (count === 1) this.#dropLeaf(at);
@@ -204,14 +206,14 @@ export class OrderedIndex {
   #split(at: number): void {
     const leaf = this.#own(at);
     const count = leaf[COUNT];
-    const kept = count >>> 1;
+    const leftCount = count >>> 1;
     const upper = new Uint32Array(LEAF_WORDS);
-    upper.set(leaf.subarray(SLOTS + kept, SLOTS + count), SLOTS);
-    upper.set(leaf.subarray(HINTS + kept, HINTS + count), HINTS);
+    upper.set(leaf.subarray(SLOTS + leftCount, SLOTS + count), SLOTS);
+    upper.set(leaf.subarray(HINTS + leftCount, HINTS + count), HINTS);
     upper[SHARED] = leaf[SHARED];
-    upper[COUNT] = count - kept;
-    leaf[COUNT] = kept;
-    this.#sortKeyOf(leaf[SLOTS + kept - 1], other);
+    upper[COUNT] = count - leftCount;
+    leaf[COUNT] = leftCount;
+    this.#sortKeyOf(leaf[SLOTS + leftCount - 1], other);
     this.#sortKeyOf(upper[SLOTS], third);
     const fence = third.start(third.shared(other) + 1);
     this.#freshenHints(leaf);
@@ -280,10 +282,10 @@ export class OrderedIndex {
   *from(key: KeyView): Generator<number> {
     if (this.#size === 0) return;
     let at = this.#leafFor(key);
-    let place = this.#placeIn(this.#leaves[at], key);
-    for (; at < this.#leaves.length; at++, place = 0) {
+    let position = this.#positionIn(this.#leaves[at], key);
+    for (; at < this.#leaves.length; at++, position = 0) {
       const leaf = this.#leaves[at];
-      for (; place < leaf[COUNT]; place++) yield leaf[SLOTS + place];
+      for (; position < leaf[COUNT]; position++) yield leaf[SLOTS + position];
     }
   }
 
@@ -291,24 +293,26 @@ export class OrderedIndex {
   *before(key: KeyView | undefined): Generator<number> {
     if (this.#size === 0) return;
     let at = key === undefined ? this.#leaves.length - 1 : this.#leafFor(key);
-    let place = key === undefined ? this.#leaves[at][COUNT] : this.#placeIn(this.#leaves[at], key);
+    let position = key === undefined
+      ? this.#leaves[at][COUNT]
+      : this.#positionIn(this.#leaves[at], key);
     for (;;) {
       const leaf = this.#leaves[at];
-      while (place > 0) yield leaf[SLOTS + --place];
+      while (position > 0) yield leaf[SLOTS + --position];
       if (--at < 0) return;
-      place = this.#leaves[at][COUNT];
+      position = this.#leaves[at][COUNT];
     }
   }
 }
 
-function insertAt(leaf: Uint32Array, place: number, slot: number, hint: number): void {
+function insertAt(leaf: Uint32Array, position: number, slot: number, hint: number): void {
   const count = leaf[COUNT]++;
-  if (place < count) {
-    leaf.copyWithin(SLOTS + place + 1, SLOTS + place, SLOTS + count);
-    leaf.copyWithin(HINTS + place + 1, HINTS + place, HINTS + count);
+  if (position < count) {
+    leaf.copyWithin(SLOTS + position + 1, SLOTS + position, SLOTS + count);
+    leaf.copyWithin(HINTS + position + 1, HINTS + position, HINTS + count);
   }
-  leaf[SLOTS + place] = slot;
-  leaf[HINTS + place] = hint;
+  leaf[SLOTS + position] = slot;
+  leaf[HINTS + position] = hint;
 }
 
 /** Returns the first index in [low, high) whose hint is at least `hint`. */

@@ -8,7 +8,7 @@ import { CowUint32Array, SEGMENT_WORDS } from "./cow_uint32_array.ts";
 
 export class SlotAllocator {
   /** Record address of each slot, or 0 if the slot is free. */
-  readonly #places: CowUint32Array;
+  readonly #addresses: CowUint32Array;
   readonly #stack: CowUint32Array;
   #stackCount: number;
   /** Number of slots that were ever allocated. */
@@ -17,9 +17,9 @@ export class SlotAllocator {
   readonly #vacancies: number[];
   #vacancyCount: number;
 
-  /** Creates an empty allocator for `places`, or a copy-on-write copy of `from`. */
-  constructor(places: CowUint32Array, from?: SlotAllocator) {
-    this.#places = places;
+  /** Creates an empty allocator for `addresses`, or a copy-on-write copy of `from`. */
+  constructor(addresses: CowUint32Array, from?: SlotAllocator) {
+    this.#addresses = addresses;
     this.#stack = from ? from.#stack.clone() : new CowUint32Array();
     this.#stackCount = from ? from.#stackCount : 0;
     this.#count = from ? from.#count : 0;
@@ -42,17 +42,17 @@ export class SlotAllocator {
 
   /** Frees the slot of a deleted key. */
   free(slot: number): void {
-    this.#places.set(slot, 0);
+    this.#addresses.set(slot, 0);
     this.#stack.set(this.#stackCount++, slot);
   }
 
   /** Frees the slot of an evicted key. */
   vacate(slot: number): void {
-    this.#places.set(slot, 0);
+    this.#addresses.set(slot, 0);
     const segment = Math.floor(slot / SEGMENT_WORDS);
     while (this.#vacancies.length <= segment) this.#vacancies.push(0);
     this.#vacancyCount++;
-    if (++this.#vacancies[segment] === SEGMENT_WORDS) this.#places.clearSegment(segment);
+    if (++this.#vacancies[segment] === SEGMENT_WORDS) this.#addresses.clearSegment(segment);
   }
 
   /** Moves the vacancies of the lowest segment to the empty stack. */
@@ -60,7 +60,7 @@ export class SlotAllocator {
     const segment = this.#vacancies.findIndex((count) => count > 0);
     const start = segment * SEGMENT_WORDS;
     for (let slot = Math.min(start + SEGMENT_WORDS, this.#count) - 1; slot >= start; slot--) {
-      if (this.#places.get(slot) === 0) this.#stack.set(this.#stackCount++, slot);
+      if (this.#addresses.get(slot) === 0) this.#stack.set(this.#stackCount++, slot);
     }
     this.#vacancyCount -= this.#vacancies[segment];
     this.#vacancies[segment] = 0;

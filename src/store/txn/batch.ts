@@ -9,11 +9,11 @@
 //   member is not accepted, nothing is locked, and the result has a verdict for each member.
 // - The commit applies the members in the same order, each at its own revision.
 //
-// A failed operation counts only while the member's comparisons hold in all partitions. From feature
-// level `Reservations`, such a member therefore stays in the next attempt, marked as refused. Each
-// participant confirms under its locks that its part fails or passes as marked, and the commit only
-// caches the failure (invariant: refused-members). Any other member that needs more than a yes or a
-// false comparison is sent back to run alone (invariant: batch-verdicts).
+// A failed operation counts only while the member's comparisons hold in all partitions. From
+// feature level `Reservations`, such a member therefore stays in the next attempt, marked as
+// refused. Each participant confirms under its locks that its part fails or passes as marked, and
+// the commit only caches the failure (invariant: refused-members). Any other member that needs more
+// than a yes or a false comparison is sent back to run alone (invariant: batch-verdicts).
 
 import { assert } from "../../base/assert.ts";
 import { type KeyRange, overlapsAny } from "../../base/key_ranges.ts";
@@ -118,7 +118,7 @@ class BatchTrial {
   readonly #requests = new Set<string>();
   /** Work of all trials so far, including failed trials (invariant: batch-work-budget). */
   #workBytes = 0;
-  #answerBytes = 0;
+  #responseBytes = 0;
 
   constructor(state: PartitionState, allowance: TxnUsage) {
     this.#state = state;
@@ -137,7 +137,7 @@ class BatchTrial {
       const request = formatRequest(idempotency);
       if (this.#requests.has(request)) return "deferred";
       this.#requests.add(request);
-      const found = state.dedupe.begin(idempotency, state.steadyMs, state.level);
+      const found = state.idempotencyTable.begin(idempotency, state.steadyMs, state.level);
       if (found.kind !== "new") return "alone";
       if (state.transactions.lockedByOtherAttempt(idempotency, txn).length > 0) return "alone";
     }
@@ -152,7 +152,7 @@ class BatchTrial {
   /** Runs a member's trial. `isDependent` is whether a predecessor has written one of its keys. */
   #evaluate({ idempotency, txn, refusal }: MemberPart, isDependent: boolean): MemberVerdict {
     const state = this.#state;
-    const isFirst = this.#workBytes + this.#answerBytes === 0;
+    const isFirst = this.#workBytes + this.#responseBytes === 0;
     // Comparisons read the committed state, so their failure is final even if the batch fails.
     const checked = txn.compares.length === 0
       ? NOTHING_COMPARED
@@ -160,15 +160,22 @@ class BatchTrial {
     if (checked.kind !== "txn") return isFirst ? "alone" : "deferred";
     if (!checked.succeeded) {
       if (idempotency !== undefined) {
-        state.dedupe.cacheResult(idempotency, state.index, checked, state.steadyMs, state.level);
+        state.idempotencyTable.cacheResult(
+          idempotency,
+          state.index,
+          checked,
+          state.steadyMs,
+          state.level,
+        );
       }
       return "false";
     }
     if (txn.compares.some(({ key }) => this.#written.has(key))) return "deferred";
     if (this.#hasWrittenInto(listComparedRanges(txn))) return "deferred";
     // A predecessor's TTL starts at the commit, so this trial cannot compare with its expiry.
-    const comparesExpiry = (one: TxnOperation) =>
-      one.kind === "touch" && one.only !== undefined && this.#written.has(one.key);
+    const comparesExpiry = (operation: TxnOperation) =>
+      operation.kind === "touch" && operation.only !== undefined &&
+      this.#written.has(operation.key);
     if (state.level >= Level.Reservations && txn.then.some(comparesExpiry)) return "deferred";
     const { result, changes, usage } = this.#run({ ...txn, compares: [] }, this.#table);
     if (result.kind === "txn-too-large") return isFirst ? "alone" : "deferred";
@@ -178,7 +185,7 @@ class BatchTrial {
       return result.kind === "txn-failed" && state.level >= Level.Reservations ? "failed" : "alone";
     }
     if (refusal === "passes") return "accepted";
-    this.#answerBytes += usage.answerSizeBytes;
+    this.#responseBytes += usage.answerSizeBytes;
     for (const change of changes) {
       this.#written.set(change.key, "removed" in change ? undefined : change);
     }
@@ -197,7 +204,7 @@ class BatchTrial {
     const limits = {
       ...txn.limits,
       workSizeBytesMax: this.#allowance.workSizeBytes - this.#workBytes,
-      answerSizeBytesMax: this.#allowance.answerSizeBytes - this.#answerBytes,
+      answerSizeBytesMax: this.#allowance.answerSizeBytes - this.#responseBytes,
     };
     const { timeMs, index, leases, stepsMs, level } = state;
     const overlay = new Overlay(table, timeMs, index, leases, stepsMs, undefined, level);
@@ -232,7 +239,9 @@ export function commitMembers(
   return { kind: "txn", succeeded: true, revision: state.index, results };
 }
 
-/** Returns the results of a refused member's part: its `failure`, if any, and the rest as skipped. */
+/**
+ * Returns the results of a refused member's part: its `failure`, if any, and the rest as skipped.
+ */
 export function toRefusedResults(txn: TxnCommand, failure?: CommandResult): TxnOperationResult[] {
   assert(failure === undefined || failure.kind === "txn-failed", "a refused part must fail");
   return txn.then.map((_, i) =>

@@ -1,6 +1,6 @@
 // Cache of the results of the two-phase commits that a replica has applied and not yet forgotten. A
-// coordinator's `settle` finds its part resolved if recovery came first, or if the `settle` was sent
-// again after a lost response. The leader then responds from this cache.
+// coordinator's `settle` finds its part resolved if recovery came first, or if the `settle` was
+// sent again after a lost response. The leader then responds from this cache.
 //
 // Every replica keeps the results, because any may lead by then. They are not replicated state, so
 // a restart or a snapshot can lose them. Only the idempotency table then has a request's results.

@@ -15,15 +15,15 @@ export function readsHistory(compare: TxnCompare): compare is HistoryCompare {
 }
 
 /**
- * Replaces the comparisons that read the history. `held` is whether all of them held. If not, the
- * replacements are always false, so that the partition caches the failure (invariant:
- * idempotent-prepare).
+ * Replaces the comparisons that read the history. `hasHeld` is whether all of them held. If not,
+ * the replacements are always false, so that the partition caches the failure
+ * (invariant: idempotent-prepare).
  */
-export function withoutHistory(compares: readonly TxnCompare[], held: boolean): TxnCompare[] {
+export function withoutHistory(compares: readonly TxnCompare[], hasHeld: boolean): TxnCompare[] {
   return compares.map((compare) => {
     if (!readsHistory(compare)) return compare;
     const { key } = compare;
-    return held
+    return hasHeld
       ? { target: "exists", key, exists: false }
       : { target: "revision", key, operator: "<", revision: 0 };
   });

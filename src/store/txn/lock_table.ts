@@ -56,7 +56,7 @@ export class LockTable {
   }
 
   unlockRange({ start, end }: KeyRange): void {
-    const at = this.#ranges.findIndex((one) => one.start === start && one.end === end);
+    const at = this.#ranges.findIndex((range) => range.start === start && range.end === end);
     assert(at >= 0, "a range must be locked to be unlocked");
     this.#ranges = this.#ranges.toSpliced(at, 1);
   }

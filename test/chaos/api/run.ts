@@ -151,15 +151,15 @@ export class ApiRun implements WorkloadRun {
     const lagMs = faults.some(({ kind }) => kind.startsWith("clock-")) ? Infinity : CLOCK_LAG_MS;
     const clock: ClockBounds = { lagMs, lingerMs: CLOCK_LAG_MS, stableFromMs: Infinity };
     const places = new Map<unknown, number>(calls.map(({ input, call }) => [input, call]));
-    const flaws: Violation[] = [];
+    const violations: Violation[] = [];
     let undecided = 0;
     for (const { history, prefix } of this.#groups) {
-      if (flaws.length === REPORTED_MAX) break;
+      if (violations.length === REPORTED_MAX) break;
       const verdict = history.check(clock);
       if (verdict.undecided) undecided++;
       if (verdict.violation === undefined) continue;
       const { anomaly, message, entries } = nameApiAnomaly(history, clock, verdict.violation);
-      flaws.push({
+      violations.push({
         anomaly,
         message,
         calls: entries.flatMap((one) => places.get(this.#inputs.get(one)) ?? []),
@@ -168,14 +168,14 @@ export class ApiRun implements WorkloadRun {
     }
     const { length } = this.#groups;
     return {
-      flaws: [...flaws, ...this.#violations],
+      violations: [...violations, ...this.#violations],
       holds: "linearizable across all frontends",
       ...2 * undecided > length &&
         { undecided: `the checker gave up on ${undecided} of ${length} key groups` },
       figures: [{
         label: "key groups",
         value: String(length),
-        note: flaws.length > 0
+        note: violations.length > 0
           ? "counterexamples.txt lists the requests"
           : `${undecided} undecided`,
       }],

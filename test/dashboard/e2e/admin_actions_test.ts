@@ -8,19 +8,19 @@ import { browserTest } from "../../support/browser.ts";
 import { TIMEOUT_MS, waitUntilHealthy, withPage } from "./page_host.ts";
 
 /** Timeout for the drain, whose replica moves are slow on a loaded machine. */
-const DRAIN_PATIENCE_MS = 150_000;
+const DRAIN_TIMEOUT_MS = 150_000;
 
 /** Confirms the open dialog and closes it. Returns false if the cluster rejected the action. */
 async function confirmed(page: Page): Promise<boolean> {
   const card = page.locator("dialog[open]");
   await card.locator(".confirm .actions button").last().click();
-  const answered = await until(
+  const responded = await until(
     "the dialog closes or shows an error",
     TIMEOUT_MS,
     async () =>
       await card.count() === 0 ? "taken" : await card.locator(".failure").count() > 0 && "refused",
   );
-  if (answered === "taken") return true;
+  if (responded === "taken") return true;
   await page.keyboard.press("Escape");
   await card.waitFor({ state: "detached" });
   return false;
@@ -55,7 +55,7 @@ Deno.test({
         return await confirmed(page);
       });
       await page.waitForSelector(`.health >> text=${drained} is drained`, {
-        timeout: DRAIN_PATIENCE_MS,
+        timeout: DRAIN_TIMEOUT_MS,
       });
       const view = await clusterView(requested.http);
       assertEquals(view?.members.find(({ name }) => name === drained)?.state, "drained");

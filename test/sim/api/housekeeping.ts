@@ -5,10 +5,10 @@ import { encodeEnvelope } from "../../../src/store/mod.ts";
 import type { SimNode } from "../sim_node.ts";
 
 /** Drops the watch history of the partitions that `node` leads. */
-export function dropHistories({ life }: SimNode): void {
+export function dropHistories({ process }: SimNode): void {
   const command = { kind: "trimHistory", sizeBytes: 0, limit: 1000 } as const;
-  life?.incarnation.run(() => {
-    for (const hosted of life.running?.node.hosting?.all() ?? []) {
+  process?.incarnation.run(() => {
+    for (const hosted of process.running?.node.hosting?.all() ?? []) {
       if (hosted.kind !== "data" || !hosted.replica.isLeader) continue;
       hosted.data.write(encodeEnvelope({ timeMs: 0, command }), Infinity, () => {});
     }
@@ -16,10 +16,10 @@ export function dropHistories({ life }: SimNode): void {
 }
 
 /** Asks `node` to raise the revision floor of all partitions. */
-export function raiseRevisions({ life }: SimNode, floor: number): void {
-  const api = life?.running?.node.api;
+export function raiseRevisions({ process }: SimNode, floor: number): void {
+  const api = process?.running?.node.api;
   if (!api?.hasMap) return;
-  life!.incarnation.run(() => {
+  process!.incarnation.run(() => {
     void api.raiseRevisions(floor, { forward: "forward", timeoutMs: 1500 });
   });
 }

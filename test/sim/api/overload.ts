@@ -13,9 +13,9 @@ export function rejectWhileOverloaded(
   const rejects = () => replica.isLeader && isOverloaded(replica.group);
   const propose = replica.propose.bind(replica);
   const proposeMany = replica.proposeMany.bind(replica);
-  replica.propose = (data, deadlineMs, settle, shares) => {
-    if (rejects()) settle({ kind: "none", reason: "overloaded" });
-    else propose(data, deadlineMs, settle, shares);
+  replica.propose = (data, deadlineMs, done, shares) => {
+    if (rejects()) done({ kind: "none", reason: "overloaded" });
+    else propose(data, deadlineMs, done, shares);
   };
   replica.proposeMany = (proposal) => {
     if (rejects()) rejectProposal(proposal, "overloaded");

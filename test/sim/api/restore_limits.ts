@@ -27,7 +27,7 @@ export async function restartWithLimits(
   for (const node of nodes) node.crash();
   applyLimits(limits);
   for (const node of nodes) node.start();
-  const areReady = () => nodes.every(({ life }) => life?.running?.node.api.ready().ready);
+  const areReady = () => nodes.every(({ process }) => process?.running?.node.api.ready().ready);
   assert(await waitFor(env, STEP_MS_MAX, areReady), "the cluster did not restart");
   await sleep(RECOVERY_MS);
 }

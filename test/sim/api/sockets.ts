@@ -15,7 +15,7 @@ const WRITES_QUEUED_MAX = 2;
 /** Durations of a stall: harmless, slow enough to start a probe, and longer than any call. */
 const STALLS_MS = [20, 300, 3000];
 
-type Life = NonNullable<SimNode["life"]>;
+type SimProcess = NonNullable<SimNode["process"]>;
 
 async function* readChunks(connection: Connection): AsyncGenerator<Uint8Array, void> {
   const buffer = new Uint8Array(READ_SIZE_BYTES);
@@ -99,7 +99,7 @@ export class Sockets {
   readonly #nodes: readonly SimNode[];
   readonly #random: SeededRandom;
   readonly #lossChance: () => number;
-  readonly #served = new WeakSet<Life>();
+  readonly #served = new WeakSet<SimProcess>();
 
   /** @param lossChance returns the probability of a cut or a stall before a chunk of a response */
   constructor(
@@ -135,20 +135,20 @@ export class Sockets {
 
   /** Starts the server of a node's current process, unless it is running. */
   #listen(name: string, port: number): void {
-    const life = this.#nodes.find((node) => node.name === name)?.life;
-    if (life?.handler === undefined || this.#served.has(life)) return;
-    this.#served.add(life);
-    this.#network.forNode(life.incarnation).listen(`${name}:${port}`, (connection) => {
-      this.#serve(life, connection).catch((error) => {
+    const process = this.#nodes.find((node) => node.name === name)?.process;
+    if (process?.handler === undefined || this.#served.has(process)) return;
+    this.#served.add(process);
+    this.#network.forNode(process.incarnation).listen(`${name}:${port}`, (connection) => {
+      this.#serve(process, connection).catch((error) => {
         if (error instanceof SyntaxError) throw error;
       }).finally(() => connection.close());
     });
   }
 
-  async #serve(life: Life, connection: Connection): Promise<void> {
+  async #serve(process: SimProcess, connection: Connection): Promise<void> {
     const parts = readRequestParts(connection);
     const { value: head } = await parts.next();
-    if (head === undefined || life.handler === undefined) return;
+    if (head === undefined || process.handler === undefined) return;
     const [first, ...fields] = head.split("\r\n");
     const [method, path] = first.split(" ");
     const headers = new Headers(fields.map((field) => field.split(/: (.*)/, 2)));
@@ -163,11 +163,11 @@ export class Sockets {
         });
         if (value !== undefined) return controller.enqueue(bytesFromLatin1(value));
         controller.error(new Error("connection closed"));
-        life.incarnation.run(() => gone.abort());
+        process.incarnation.run(() => gone.abort());
       },
     });
     const init = { method, headers, body, signal: gone.signal };
-    const response = await life.handler(new Request(`http://localhost${path}`, init));
+    const response = await process.handler(new Request(`http://localhost${path}`, init));
     const reader = response.body!.getReader();
     gone.signal.addEventListener("abort", () => void reader.cancel().catch(() => {}));
     const write = (text: string) => connection.write(bytesFromLatin1(text));
@@ -182,13 +182,13 @@ export class Sockets {
         if (isFaulty && this.#random.chance(0.5)) return;
         if (isFaulty) {
           const stallMs = this.#random.pick(STALLS_MS);
-          await new Promise<void>((resolve) => life.incarnation.schedule(stallMs, resolve));
+          await new Promise<void>((resolve) => process.incarnation.schedule(stallMs, resolve));
           await write(chunk.slice(at));
         }
         isLast = done;
       }
     } finally {
-      life.incarnation.run(() => gone.abort());
+      process.incarnation.run(() => gone.abort());
     }
   }
 }

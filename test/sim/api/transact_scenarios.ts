@@ -173,14 +173,14 @@ export function fencing(env: Environment): Scenario {
   const keys = [..."abc"].map((letter) => `fenced/${letter}`);
   const commits = new Ledger();
   /** For each holder, its fencing token and the commits that it saw after acquiring the lock. */
-  const sights: { readonly token: number; readonly seen: string }[] = [];
+  const observations: { readonly token: number; readonly seen: string }[] = [];
   const tokens: number[] = [];
   const parse = (text = "") => text.split(" ").slice(0, -1).map(Number);
   return {
     async step(kv) {
       await using lock = await kv.lock("fenced", { ttlMs: LEASE_TTL_MS, timeoutMs: TIMEOUT_MS });
       const { token } = lock;
-      sights.push({ token, seen: (await kv.get<string>(random.pick(keys))).value ?? "" });
+      observations.push({ token, seen: (await kv.get<string>(random.pick(keys))).value ?? "" });
       // A release that races with the commit is a cheap way to lose the lock at any step.
       const releaseMs = random.pick([0, random.int(30), random.int(100), undefined]);
       const releasing = releaseMs === undefined
@@ -201,7 +201,7 @@ export function fencing(env: Environment): Scenario {
       const [text, ...others] = (await kv.getMany<string>(keys)).map(({ value }) => value ?? "");
       assertEquals(others, [text, text]);
       commits.check(parse(text));
-      for (const { token, seen } of sights) {
+      for (const { token, seen } of observations) {
         const late = parse(text).filter((one) => tokens[one] < token && !parse(seen).includes(one));
         assertEquals(late, [], `earlier holders committed after ${token} had acquired the lock`);
       }

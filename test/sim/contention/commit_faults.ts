@@ -53,8 +53,10 @@ export class CommitFaults {
   /** Sends an `abandon` request for a partition to a running node, and ignores the result. */
   abandon(partition: PartitionId): void {
     this.abandoned.add(partition);
-    const life = this.#nodes.find(({ life }) => life?.running?.node.api.hasMap)?.life;
-    life?.incarnation.run(() => void life.running?.node.api.abandon(partition, ABANDON_OPTIONS));
+    const process = this.#nodes.find(({ process }) => process?.running?.node.api.hasMap)?.process;
+    process?.incarnation.run(() =>
+      void process.running?.node.api.abandon(partition, ABANDON_OPTIONS)
+    );
   }
 
   /**
@@ -63,17 +65,17 @@ export class CommitFaults {
    */
   stall({ node: index, step, skip, durationMs, downMs }: Fault & { kind: "stall-commits" }): void {
     const node = this.#nodes[index];
-    const { life } = node;
-    const router = life?.running?.node.api.router as unknown as Record<string, Send> | undefined;
-    if (life === undefined || router === undefined) return;
+    const { process } = node;
+    const router = process?.running?.node.api.router as unknown as Record<string, Send> | undefined;
+    if (process === undefined || router === undefined) return;
     let skipsLeft = skip;
     let delayed: (() => void)[] | undefined;
     const end = () => {
       if (!this.#stalls.delete(end)) return;
       const sends = delayed!;
       delayed = undefined;
-      if (downMs === undefined || this.#isDisarmed || node.life !== life) {
-        return life.incarnation.run(() => sends.forEach((send) => send()));
+      if (downMs === undefined || this.#isDisarmed || node.process !== process) {
+        return process.incarnation.run(() => sends.forEach((send) => send()));
       }
       node.crash();
       this.#scheduler.schedule(downMs, () => node.start());

@@ -14,8 +14,8 @@ export async function gatherLeaders(
   nodes: readonly SimNode[],
   index: number,
 ): Promise<void> {
-  const { life, name } = nodes[index];
-  const { api, topology, nodeId } = life!.running!.node;
+  const { process, name } = nodes[index];
+  const { api, topology, nodeId } = process!.running!.node;
   if (topology.map.level < Level.Reservations) return;
   let nextMs = 0;
   await scheduler.runUntil("the leaders have gathered", GATHER_MS_MAX, () => {
@@ -26,7 +26,7 @@ export async function gatherLeaders(
     if (isSet && missing.length === 0) return true;
     if (scheduler.nowMs < nextMs) return false;
     nextMs = scheduler.nowMs + RETRY_MS;
-    life!.incarnation.schedule(0, () => {
+    process!.incarnation.schedule(0, () => {
       if (!isSet) api.administration.placeLeaders("gathered", RETRY_MS);
       for (const { partition } of missing) api.transfers.transfer(partition, name, RETRY_MS);
     });

@@ -142,7 +142,8 @@ export class ContendedWorkload {
   }
 
   findViolation(abandoned: ReadonlySet<PartitionId>): string | undefined {
-    const { api } = this.#host.nodes.find(({ life }) => life?.running)!.life!.running!.node;
+    const { api } =
+      this.#host.nodes.find(({ process }) => process?.running)!.process!.running!.node;
     return this.#history.findViolation(this.#final, (key) => !abandoned.has(api.partitionOf(key)));
   }
 
@@ -350,9 +351,9 @@ export class ContendedWorkload {
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const node = attempt === 0 && first || this.#random.pick(nodes);
       const result: Attempt = await this.#http.send(node, call);
-      const text = result.kind === "decided" ? result.answer.body : result.reason;
+      const text = result.kind === "decided" ? result.response.body : result.reason;
       trace.note(scheduler.nowMs, node.name, `${call.body ?? call.path} -> ${text.slice(0, 200)}`);
-      if (result.kind === "decided") return result.answer;
+      if (result.kind === "decided") return result.response;
       if (result.kind === "unknown") outcome = "info";
       const mayRetry = outcome === "fail" || "idempotency-key" in call.headers;
       // The final reads are the only requests that continue after the workload has stopped.

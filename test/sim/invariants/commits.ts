@@ -88,7 +88,7 @@ export function checkCommit(
   if (effect === expected) return;
   const message = `${describeReplica(watched)}, index ${index}: ${effect.slice(0, 1500)}, ` +
     `but the trial gave ${expected.slice(0, 1500)}`;
-  watched.report(new Violation("a commit applies what its prepare tried", message));
+  watched.report(new Violation("a commit applies the writes of its prepare", message));
 }
 
 /** Runs a part, or the members of a batch in order. One `settle` commits all members. */
@@ -122,10 +122,10 @@ const EMPTY = new Store().freeze();
 /** Returns a writable copy of a store, without its locks, history and cached results. */
 function copyRecords(store: Store): Store {
   const state = store.freeze();
-  const { dedupe, history, transactions } = EMPTY;
+  const { idempotencyTable, history, transactions } = EMPTY;
   const copy = new Store();
   const decoder = new SnapshotDecoder(copy, 0);
-  const chunks = encodeSnapshot({ ...state, dedupe, history, transactions });
+  const chunks = encodeSnapshot({ ...state, idempotencyTable, history, transactions });
   for (let next = chunks.next(); !next.done; next = chunks.next()) decoder.push(next.value);
   decoder.finish();
   state.records.release();

@@ -69,7 +69,7 @@ function take(watched: Watched, message: Message, ledTerm: number): void {
 }
 
 function nowMs(node: SimNode): number {
-  return node.life?.clock.monotonicMs() ?? Infinity;
+  return node.process?.clock.monotonicMs() ?? Infinity;
 }
 
 function hasLivingLeader({ node, replica, heardLeaderMs }: Watched): boolean {

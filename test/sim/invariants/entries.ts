@@ -20,7 +20,7 @@ export function checkEntry(
     const message = `${describeReplica(watched)}: the entry at ${index} needs level ${
       readEntryLevel(data)
     }, but the partition is at ${store.level}`;
-    watched.report(new Violation("no entry stands below its level", message));
+    watched.report(new Violation("no entry precedes its feature level", message));
   }
   if (!isBatchedEntry(data)) return;
   const keys = Array.from(envelopesOf(data), (envelope) => {

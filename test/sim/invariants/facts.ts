@@ -87,7 +87,7 @@ export function newGroupFacts(group: PartitionId): GroupFacts {
 /** Observed state of one incarnation of a replica. */
 export interface Watched {
   readonly node: SimNode;
-  readonly life: number;
+  readonly process: number;
   readonly replica: Replica;
   readonly facts: GroupFacts;
   term: Term;
@@ -117,6 +117,6 @@ export interface Watched {
 }
 
 /** Formats the node, incarnation, partition and replica for a violation message. */
-export function describeReplica({ node, life, replica }: Watched): string {
-  return `${node.name} incarnation ${life}, partition ${replica.group}, replica ${replica.id}`;
+export function describeReplica({ node, process, replica }: Watched): string {
+  return `${node.name} incarnation ${process}, partition ${replica.group}, replica ${replica.id}`;
 }

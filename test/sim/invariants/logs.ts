@@ -70,7 +70,7 @@ export function checkAcknowledged(watched: Watched, lastIndex: LogIndex): void {
   if (promises === undefined || promises.acknowledgedTerm !== watched.replica.core.term) return;
   if (lastIndex >= promises.acknowledgedIndex) return;
   throw new Violation(
-    "what was acknowledged stays",
+    "acknowledged entries are not lost",
     `${
       describeReplica(watched)
     } acknowledged ${promises.acknowledgedIndex} in this term, but its log ends at ${lastIndex}`,

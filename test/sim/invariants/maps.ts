@@ -62,7 +62,7 @@ function checkDeleted(name: string, hosted: HostedReplica, facts: GroupFacts): v
   const [voters, outgoing] = JSON.parse(text) as ReplicaId[][];
   if (!voters.includes(replicaId) && !outgoing.includes(replicaId)) return;
   throw new Violation(
-    "a replica is deleted once its group does without it",
+    "a replica is deleted only after leaving its group",
     `${name} deleted replica ${replicaId} of partition ${partition}, but the voters are ${voters}/${outgoing}`,
   );
 }
@@ -84,7 +84,7 @@ export function checkRecord(
   const message =
     `partition ${partition} at ${confIndex}: recorded voters ${voters}/${votersOutgoing}, ` +
     `actual voters ${knownVoters}/${knownOutgoing}`;
-  watched.report(new Violation("the meta group is told of what is", message));
+  watched.report(new Violation("reports to the meta group are true", message));
 }
 
 function sameIds(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {

@@ -30,13 +30,13 @@ export function tapReadVotes(watched: Watched): void {
 
   let rounds = 0;
   const read = replica.read.bind(replica);
-  replica.read = (deadlineMs, settle) => {
+  replica.read = (deadlineMs, done) => {
     rounds++;
-    read(deadlineMs, settle);
+    read(deadlineMs, done);
   };
 
   const readWithVote = replica.readWithVote.bind(replica);
-  replica.readWithVote = (vote, deadlineMs, settle) => {
+  replica.readWithVote = (vote, deadlineMs, done) => {
     const before = rounds;
     const { committed } = core;
     readWithVote(vote, deadlineMs, (outcome) => {
@@ -46,7 +46,7 @@ export function tapReadVotes(watched: Watched): void {
           `read at index ${replica.appliedIndex}, but had committed ${committed}`,
         );
       }
-      settle(outcome);
+      done(outcome);
     });
     // A read that fell back to a round is checked in `results.ts`.
     if (rounds === before) checkPremises(watched, vote, report);

@@ -39,13 +39,13 @@ export class ResultChecker {
   #tapProposals(watched: Watched): void {
     const { replica } = watched;
     const propose = replica.propose.bind(replica);
-    replica.propose = (data, deadlineMs, settle, shares) => {
+    replica.propose = (data, deadlineMs, done, shares) => {
       const content = latin1FromBytes(data);
       const tally = this.#proposed(watched, content);
       propose(data, deadlineMs, (outcome) => {
         if (outcome.kind === "none") recordRejection(watched, tally, outcome.reason);
         else if (outcome.kind === "applied") checkEntry(watched, outcome.index, content);
-        settle(outcome);
+        done(outcome);
       }, shares);
     };
     const proposeMany = replica.proposeMany.bind(replica);
@@ -109,7 +109,7 @@ function checkEntry(watched: Watched, index: LogIndex, content: string): void {
   const message = `${
     describeReplica(watched)
   }: the entry at index ${index} does not contain the proposal`;
-  watched.report(new Violation("an answer is about its own entry", message));
+  watched.report(new Violation("a result belongs to its own entry", message));
 }
 
 /** Returns the proposals contained in `entry`. */
@@ -123,7 +123,7 @@ function checkTally(watched: Watched, { proposed, refused, applied }: Tally, rea
   const message = `${
     describeReplica(watched)
   }: proposal was rejected (${reason}), but ${applied} of ${proposed} were applied`;
-  watched.report(new Violation("what was refused is never applied", message));
+  watched.report(new Violation("a rejected write is never applied", message));
 }
 
 function checkRead(watched: Watched, neededIndex: number, seenIndex: number): void {
@@ -144,7 +144,7 @@ function checkLive(
   const message = `${describeReplica(watched)} returned ${key} ${
     timeMs - expiresAtMs
   } ms after it expired`;
-  watched.report(new Violation("what has expired is absent", message));
+  watched.report(new Violation("expired keys are absent", message));
 }
 
 /** Checks that a read is served only by a ReadIndex round that started after the read arrived. */
@@ -154,7 +154,7 @@ function tapRounds(watched: Watched): void {
   /** Number of rounds started. `open` holds the unconfirmed rounds, by context. */
   let requested = 0;
   const open = new Map<number, number[]>();
-  let answered = 0;
+  let responded = 0;
   const readIndex = core.readIndex.bind(core);
   core.readIndex = (context) => {
     const taken = readIndex(context);
@@ -166,23 +166,23 @@ function tapRounds(watched: Watched): void {
   core.ready = () => {
     const output = ready();
     for (const { context } of output.readStates) {
-      answered = Math.max(answered, open.get(context)?.shift() ?? 0);
+      responded = Math.max(responded, open.get(context)?.shift() ?? 0);
     }
     // A leadership change drops all pending rounds.
     if (output.softState !== null) open.clear();
     return output;
   };
   const read = replica.read.bind(replica);
-  replica.read = (deadlineMs, settle) => {
+  replica.read = (deadlineMs, done) => {
     const before = requested;
     read(deadlineMs, (outcome) => {
-      if (outcome === "ready" && answered <= before) {
+      if (outcome === "ready" && responded <= before) {
         const message = `${
           describeReplica(watched)
-        } served a read with round ${answered}, but it arrived after round ${before}`;
-        watched.report(new Violation("a round vouches for the reads before it", message));
+        } served a read with round ${responded}, but it arrived after round ${before}`;
+        watched.report(new Violation("a ReadIndex round confirms only earlier reads", message));
       }
-      settle(outcome);
+      done(outcome);
     });
   };
 }
@@ -191,11 +191,11 @@ function tapRounds(watched: Watched): void {
 function tapConfirmed(watched: Watched): void {
   const { replica, facts } = watched;
   const read = replica.read.bind(replica);
-  replica.read = (deadlineMs, settle) => {
+  replica.read = (deadlineMs, done) => {
     const needed = facts.committedIndex;
     read(deadlineMs, (outcome) => {
       if (outcome === "ready") checkRead(watched, needed, replica.appliedIndex);
-      settle(outcome);
+      done(outcome);
     });
   };
 }
@@ -232,23 +232,23 @@ function tapReads(
     return response;
   };
   const read = data.read.bind(data);
-  data.read = (key, deadlineMs, settle, vote) => {
+  data.read = (key, deadlineMs, done, vote) => {
     const needed = neededIndex(vote);
     read(key, deadlineMs, (response) => {
       if (response.ok) checkRead(watched, needed, toLogIndex(response));
-      settle(response);
+      done(response);
     }, vote);
   };
   const page = data.page.bind(data);
-  data.page = (query, deadlineMs, settle, vote) => {
+  data.page = (query, deadlineMs, done, vote) => {
     const needed = neededIndex(vote);
     page(query, deadlineMs, (response) => {
       // A pinned view is old by design. `list_append_workload.ts` checks that it was current when it was
       // taken.
-      if (response.ok && query.moment === undefined) {
+      if (response.ok && query.snapshotId === undefined) {
         checkRead(watched, needed, toLogIndex(response));
       }
-      settle(response);
+      done(response);
     }, vote);
   };
 }

@@ -3,17 +3,18 @@
 // (`../api/rejections.ts`). After adding a row, run `deno task build:limits`.
 
 import type { SeededRandom } from "../random.ts";
+import { toStreamName, withCurrentNames } from "../released_names.ts";
 import type { LimitName } from "./names.ts";
 import { LIMITS_UNDER_TOOLS, TOOL_VALUES } from "./tool_ranges.ts";
 
 export const SMALL_VALUES = {
   ...TOOL_VALUES,
   // HTTP and Deno KV
-  ANSWER_CHUNK_SIZE_BYTES: [64, 512],
+  RESPONSE_CHUNK_SIZE_BYTES: [64, 512],
   BATCH_READS_SIZE_BYTES: [16, 256],
   BATCH_READS_SIZE_BYTES_LONG: [256, 4096],
   BODY_WHOLE_SIZE_BYTES_MAX: [16, 256],
-  CALLS_ANSWER_LENGTH_MAX: [1, 256],
+  CALLS_RESPONSE_LENGTH_MAX: [1, 256],
   CALLS_IN_FLIGHT_MAX: [1, 2],
   CALLS_OPEN_LENGTH_MAX: [512, 2048],
   CALLS_PER_TURN_MAX: [1, 2],
@@ -32,7 +33,7 @@ export const SMALL_VALUES = {
   KV_CONNECT_SPARE_WRITERS_MAX: [0, 1],
   KV_CONNECT_WATCHES_MAX: [1],
   METRICS_DETAILED_MAX: [1],
-  SCAN_ANSWER_SIZE_BYTES_MAX: [64, 512],
+  SCAN_RESPONSE_SIZE_BYTES_MAX: [64, 512],
   SCAN_CHUNK_RECORDS: [1, 3],
   SCAN_JSON_LIMIT_DEFAULT: [2, 5],
   TOKEN_HEADERS_CACHED_MAX: [1],
@@ -50,8 +51,8 @@ export const SMALL_VALUES = {
   TXN_BATCH_SIZE_BYTES_MAX: [512, 2048],
   TXN_COMBINER_WAITING_MAX: [2, 4],
   TXN_COMBINER_SIZE_BYTES_MAX: [1024],
-  ANSWERS_SIZE_BYTES_MAX: [65_536],
-  ANSWERS_WAITING_MAX: [0, 1],
+  RESPONSES_SIZE_BYTES_MAX: [65_536],
+  RESPONSES_WAITING_MAX: [0, 1],
   BROADCAST_SIZE_BYTES_MAX: [1, 64],
   CATCH_UP_LAG_ENTRIES_MAX: [0, 2],
   CLUSTER_EVENTS_KEPT_MAX: [2, 8],
@@ -61,7 +62,7 @@ export const SMALL_VALUES = {
   META_VOTERS_MAX: [3],
   CUTS_WAITING_MAX: [1, 3],
   SNAPSHOT_HOLDERS_MAX: [1, 3],
-  MOMENTS_PER_TOKEN_MAX: [1, 2],
+  SNAPSHOTS_PER_TOKEN_MAX: [1, 2],
   OPTIMISTIC_READ_CHANGES_MAX: [1],
   PINNED_VIEWS_MAX: [1, 3],
   PINNED_VIEWS_RETAINED_BYTES_MAX: [0, 16_384],
@@ -77,8 +78,8 @@ export const SMALL_VALUES = {
   EVICTION_STEP_BYTES: [1, 512],
   VALUE_COMPACTIONS_MAX: [1],
   STATE_HASH_STEPS_AT_ONCE: [1],
-  TOGETHER_HELD_MAX: [1, 2],
-  TXN_FINISHED_TOGETHER_MAX: [1],
+  READ_MANY_HELD_MAX: [1, 2],
+  TXN_RECOVERIES_MAX: [1],
   TXN_LEFT_OVER_MAX: [0],
   // Replication, the log, snapshots and gossip
   APPEND_INFLIGHT_BYTES_MAX: [512, 2048],
@@ -182,7 +183,7 @@ export const SMALL_VALUES = {
   SCAN_EXAMINED_MAX: [2, 5],
   STORE_SNAPSHOT_CHUNK_BYTES: [64, 1024],
   TREE_NODE_SIZE: [4],
-  TXN_ANSWER_SIZE_BYTES_MAX: [2048, 8192],
+  TXN_RESPONSE_SIZE_BYTES_MAX: [2048, 8192],
   TXN_DOCUMENTS_WORK_BYTES_MAX: [256, 4096],
   TXN_FORGET_BATCH_MAX: [1, 2],
   TXN_KEPT_SIZE_BYTES_MAX: [0, 100, 300],
@@ -234,7 +235,7 @@ export const SMALL_VALUES = {
   REDIS_LANE_BATCH_COMMANDS_MAX: [1, 2],
   REDIS_LANE_STALL_MS: [2, 10, 30],
   REDIS_LANE_RETURNS_MAX: [1],
-  REDIS_ANSWERS_SIZE_BYTES_MAX: [16, 256],
+  REDIS_READ_RESULTS_SIZE_BYTES_MAX: [16, 256],
   REDIS_BACKLOG_SIZE_BYTES_MAX: [4096],
   REDIS_BATCHES_IN_FLIGHT_MAX: [1],
   REDIS_BATCH_SIZE_BYTES_MAX: [16, 256],
@@ -326,7 +327,7 @@ export const RELATIONS: readonly (readonly [
   ["REPOSITORY_SPOOL_BYTES_MAX", "REPOSITORY_DUMP_SPOOL_BYTES_MAX", 1],
   ["REPOSITORY_DUMP_SPOOL_BYTES_MAX", "REPOSITORY_OBJECT_SIZE_BYTES", 1],
   ["RECEIVE_BUFFER_BYTES", "PEER_LARGE_PAYLOAD_BYTES", 2],
-  ["REDIS_BACKLOG_SIZE_BYTES_MAX", "REDIS_ANSWERS_SIZE_BYTES_MAX", 1],
+  ["REDIS_BACKLOG_SIZE_BYTES_MAX", "REDIS_READ_RESULTS_SIZE_BYTES_MAX", 1],
   ["REDIS_READ_SIZE_BYTES_MAX", "REDIS_READ_SIZE_BYTES_MIN", 1],
   ["REDIS_REPLY_PIECE_SIZE_BYTES", "REDIS_REPLY_LONG_LENGTH", 1],
   ["REDIS_REPLY_PIECE_SIZE_BYTES", "REDIS_REPLY_SHORT_PIECE_SIZE_BYTES", 1],
@@ -377,7 +378,7 @@ function drawSubset(random: SeededRandom, chanceOf: (name: string) => number): L
   const limits: Record<string, number> = {};
   for (const [name, values] of Object.entries(SMALL_VALUES)) {
     // Each limit has its own stream, so that adding a limit does not change the others.
-    const own = random.stream(name);
+    const own = random.stream(toStreamName(name));
     if (own.chance(chanceOf(name))) limits[name] = own.pick<number>(values);
   }
   return withRelated(limits);
@@ -390,7 +391,7 @@ function drawSubset(random: SeededRandom, chanceOf: (name: string) => number): L
  */
 export function parseLimits(text: string): LimitOverrides {
   return withRelated(Object.fromEntries(
-    text.split(",").map((item) => {
+    withCurrentNames(text).split(",").map((item) => {
       const [, name, value] = /^(\w+)(?:=(\d+))?$/.exec(item) ?? [];
       if (!Object.hasOwn(SMALL_VALUES, name)) {
         throw new RangeError(

@@ -51,6 +51,7 @@ Deno.test("parseLimits() fills in values and related limits, and rejects other t
     INDEX_LEAF_SLOTS: 8,
     INDEX_LEAF_SLOTS_MIN: 2,
   });
+  assertEquals(parseLimits("TOGETHER_HELD_MAX=1"), { READ_MANY_HELD_MAX: 1 }, "a released name");
   for (const text of ["", "toString", "MEMBERS_MAX", "LEASES_MAX=", "LEASES_MAX=-1"]) {
     assertThrows(() => parseLimits(text), RangeError);
   }

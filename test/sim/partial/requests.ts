@@ -3,11 +3,11 @@
 import type { IdleCluster } from "../idle_cluster.ts";
 import type { SimNode } from "../sim_node.ts";
 
-export const nodeOf = (node: SimNode) => node.life!.running!.node;
+export const nodeOf = (node: SimNode) => node.process!.running!.node;
 
 /** Returns one key of each data partition, by partition. */
 export function keysOf(cluster: IdleCluster): Map<number, string> {
-  const { api, topology } = nodeOf(cluster.nodes.find(({ life }) => life?.running)!);
+  const { api, topology } = nodeOf(cluster.nodes.find(({ process }) => process?.running)!);
   const keys = new Map<number, string>();
   for (let i = 0; keys.size < topology.map.partitions.length - 1; i++) {
     if (!keys.has(api.partitionOf(`k${i}`))) keys.set(api.partitionOf(`k${i}`), `k${i}`);
@@ -26,10 +26,10 @@ export async function changeMap(cluster: IdleCluster, node: SimNode): Promise<nu
 export async function writeFor(cluster: IdleCluster, durationMs: number): Promise<void> {
   const keys = [...keysOf(cluster).values()];
   for (let i = 0; i < durationMs / 500; i++) {
-    for (const [n, { life, config }] of cluster.nodes.entries()) {
+    for (const [n, { process, config }] of cluster.nodes.entries()) {
       const url = `http://${config.http}/key/${keys[(i + n) % keys.length]}`;
-      life?.incarnation.run(() => {
-        life.handler!(new Request(url, { method: "PUT", body: "load" }));
+      process?.incarnation.run(() => {
+        process.handler!(new Request(url, { method: "PUT", body: "load" }));
       });
     }
     await cluster.run(500);

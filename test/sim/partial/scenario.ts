@@ -44,7 +44,7 @@ class Faults {
 
   reaches(a: SimNode, b: SimNode): boolean {
     const isDirect = (from: SimNode, to: SimNode) => !this.#cut.has(`${from.name} ${to.name}`);
-    return this.#cluster.nodes.some((via) => via.life && isDirect(a, via) && isDirect(via, b));
+    return this.#cluster.nodes.some((via) => via.process && isDirect(a, via) && isDirect(via, b));
   }
 
   /**
@@ -138,7 +138,7 @@ export function runScenario(seed: number): Promise<void> {
     await writeFor(cluster, RECOVERY_MS);
     for (const partition of groups) {
       let isWritable = false;
-      for (const node of cluster.nodes.filter(({ life }) => life !== undefined)) {
+      for (const node of cluster.nodes.filter(({ process }) => process !== undefined)) {
         isWritable ||= (await findUnserved(cluster, node, [partition])).length === 0;
       }
       assert(

@@ -42,7 +42,7 @@ Deno.test("a hanging node's failover is announced under the name that only it wa
     await observe(cluster, 0, "SENTINEL", "MASTER", "mymaster x 0 elsewhere 6379");
     const seen = await observe(cluster, 1, "SUBSCRIBE", "+switch-master");
     await cluster.run(1500);
-    cluster.nodes[0].life!.incarnation.pause();
+    cluster.nodes[0].process!.incarnation.pause();
     await cluster.run(4500);
     assertEquals(seen.toSorted(), ["cache n0 90 n1 90", "mymaster n0 90 n1 90"]);
   });

@@ -34,8 +34,8 @@ export class Leftovers implements Disposable {
   }
 
   #find(what: string, countIn: (frontend: RedisContext) => number): string | undefined {
-    for (const { name, life } of this.nodes) {
-      const frontend = this.#frontends.get(life?.incarnation);
+    for (const { name, process } of this.nodes) {
+      const frontend = this.#frontends.get(process?.incarnation);
       if (frontend && countIn(frontend) > 0) return `${name} has ${countIn(frontend)} ${what}`;
     }
   }

@@ -12,7 +12,7 @@ import { showRecord } from "../api/results.ts";
 import { ListHistory, parseList, type Step } from "../contention/history.ts";
 
 /** Time after which a client gives up. It exceeds every bound that a scene checks. */
-export const PATIENCE_MS = 10_000;
+export const WAIT_MS_MAX = 10_000;
 /** Number of commands that make a script long, and of members that make a command bulky. */
 const LONG_COMMANDS = 150;
 const MEMBERS = 40;
@@ -108,7 +108,7 @@ export class Client {
   /** Pipelines commands, and returns the last reply. */
   async redis(...commands: Words[]): Promise<unknown> {
     if (!await this.#redis.connect(this.node)) throw new Failed("connection: refused", "none");
-    const replies = await this.#redis.send(commands, PATIENCE_MS);
+    const replies = await this.#redis.send(commands, WAIT_MS_MAX);
     const error = [replies.at(-1), ...replies].flat().find((reply) => reply instanceof Error);
     if (error === undefined) return replies.at(-1);
     throw new Failed(error.message, classifyFailure(error) ?? "none");
@@ -118,7 +118,7 @@ export class Client {
   async txn(...then: object[]): Promise<unknown[]> {
     const body = JSON.stringify({ then });
     const request = { method: "POST", path: "/txn", headers: JSON_BODY, body };
-    const response = await this.#http.send(request, PATIENCE_MS);
+    const response = await this.#http.send(request, WAIT_MS_MAX);
     if (response === undefined) throw new Failed("connection: no response", "unknown");
     const { results, code, detail, outcome } = JSON.parse(response.text);
     if (response.status !== 200) {

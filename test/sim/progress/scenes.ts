@@ -157,8 +157,8 @@ async function lostHolder(stage: Stage): Promise<void> {
 }
 
 /** Takes as many reservations for the tenant as it can get, and returns the functions that end them. */
-async function reserveGreedily({ life }: SimNode, count: number): Promise<(() => void)[]> {
-  const { clock, running } = life!;
+async function reserveGreedily({ process }: SimNode, count: number): Promise<(() => void)[]> {
+  const { clock, running } = process!;
   const { api } = running!.node;
   const granted = await Promise.all(Array.from({ length: count }, (_, i) => {
     const accesses = [{ start: `in-reserved/${i}`, isRange: false, writes: true }];

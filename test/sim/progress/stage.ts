@@ -16,7 +16,7 @@ import type { SimNode } from "../sim_node.ts";
 import { countExcuse } from "../tally.ts";
 import { Cluster } from "../tools/cluster.ts";
 import { Trace } from "../trace.ts";
-import { Client, PATIENCE_MS, REQUESTS, Shared } from "./requests.ts";
+import { Client, REQUESTS, Shared, WAIT_MS_MAX } from "./requests.ts";
 import type { ProgressOptions } from "./theme.ts";
 
 /**
@@ -92,7 +92,7 @@ export class Stage {
       locate: ({ name }) => ({ url: `http://${name}:80`, redis: `${name}:90` }),
       network: network.forNode(process),
       fetch,
-      sdkOptions: { fetch, fetchMayResend: false, timeoutMs: PATIENCE_MS },
+      sdkOptions: { fetch, fetchMayResend: false, timeoutMs: WAIT_MS_MAX },
       hasClockFaults: false,
       interruptChance: () => 0,
       featureLevel: () => Math.min(...listStores(nodes).map(({ level }) => level)),

@@ -28,7 +28,7 @@ const LOG_CACHE = ["replica/log_cache.ts", "if (heldBytes <= bytesMax) return;"]
 const WAL_READ: Place = [
   "wal/segment_reader.ts",
   "if (this.#freshWindows || this.#bytes.length",
-  "this.#windowBytes === LIMIT && wanted === LIMIT",
+  "this.#windowBytes === LIMIT && windowBytes === LIMIT",
 ];
 const RETAINED = ["wal/retained_segments.ts", "if (this.#sizeBytes > HELD_FACTOR"] as const;
 const TABLE = ["store/idempotency_table.ts", "if (isFull) return of;"] as const;
@@ -50,12 +50,12 @@ const limitedBy = (caller: string): Place => [
 const LIMITS: { readonly [Name in LimitName]?: Place } = {
   REDIS_DOCUMENT_SIZE_BYTES_MAX: [
     "redis/execution/speculative_txn.ts",
-    "const draft = new MeteredDraft();",
+    "const builder = new MeteredEditBuilder();",
     "this.#documentSizeBytesMax === LIMIT",
   ],
-  ANSWERS_SIZE_BYTES_MAX: [
+  RESPONSES_SIZE_BYTES_MAX: [
     "node/response_budget.ts",
-    "if (this.#waiting.size >= ANSWERS_WAITING_MAX)",
+    "if (this.#waiting.size >= RESPONSES_WAITING_MAX)",
   ],
   APPEND_INFLIGHT_BYTES_MAX: [...INFLIGHTS, "this.#bytes >= LIMIT"],
   APPEND_INFLIGHT_MAX: [...INFLIGHTS, "this.#count >= LIMIT"],
@@ -96,12 +96,12 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   IMPORT_DOCUMENT_SIZE_BYTES_MAX: [...INPUT_SIZE, "sizeBytesMax === LIMIT"],
   IMPORT_MEMORY_BYTES_MAX: [
     "cli/import/redis_reader.ts",
-    "report(LOSSES.size, one.key);",
+    "report(LOSSES.size, typedKey.key);",
     "sizeBytesMax === LIMIT",
   ],
   IMPORT_UNKNOWN_SIZE_BYTES: [
     "cli/import/redis_reader.ts",
-    "groups.at(-1)!.push(one);",
+    "groups.at(-1)!.push(typedKey);",
     "sizes[i] instanceof ServerError",
   ],
   PARTITION_COPIES_OUTLIVED_BYTES_MAX: [
@@ -137,7 +137,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   CLEAR_BATCH_KEYS: [
     "store/range_deletions.ts",
-    "return { doomed, next: examined <",
+    "return {\n    doomed: victims,\n    next: examined <",
     "examined === LIMIT",
   ],
   COLLECTION_LEAF_SIZE_BYTES: [
@@ -163,8 +163,8 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   DISK_FREE_BYTES_MIN: ["wal/wal.ts", "const needed = this.#spaceLow ?", "this.#spaceLow"],
   EXPIRE_BATCH_KEYS: [
     "store/apply.ts",
-    'return { kind: "expired", count: doomed.length };',
-    "doomed.length === LIMIT",
+    'return { kind: "expired", count: victims.length };',
+    "victims.length === LIMIT",
   ],
   GOSSIP_CONFIRMATIONS_MAX: [
     "gossip/suspicions.ts",
@@ -182,7 +182,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   IDEMPOTENCY_OUTCOMES_MAX: [
     ...TABLE,
-    "isFull && exceedsShare(isBare ? own.keys : own.places, isBare ? total.keys : total.places, LIMIT)",
+    "isFull && exceedsShare(isBare ? own.keys : own.positions, isBare ? total.keys : total.positions, LIMIT)",
   ],
   IDEMPOTENCY_PURGES_PER_ENTRY_MAX: [
     "store/idempotency_table.ts",
@@ -203,8 +203,8 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   INDEX_LOADER_HASHES_MIN: [
     "store/records/hash_index_loader.ts",
-    "this.#wanted = Math.min(2 * this.#wanted",
-    "this.#wanted === LIMIT",
+    "this.#targetCount = Math.min(2 * this.#targetCount",
+    "this.#targetCount === LIMIT",
   ],
   IN_FLIGHT_DEFAULT: [
     "client/calls/limiter.ts",
@@ -216,7 +216,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "isFull = count >= itemsMax ||",
     "sizeBytesMax === LIMIT && sizeBytes >= LIMIT",
   ],
-  JSON_SCAN_BYTES: ["http/json/document.ts", "look(scan);", "!isDone"],
+  JSON_SCAN_BYTES: ["http/json/document.ts", "inspect(scan);", "!isDone"],
   LEADER_DISK_FREE_BYTES_MIN: [
     "node/cluster/liveness.ts",
     "updates.load.diskFreeBytes < LEADER",
@@ -255,7 +255,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   PENDING_BATCHES_MAX: [
     "client/calls/batcher.ts",
     "if (this.#isLeaving || this.#waiting.length === 0 ||",
-    "!this.isForWaits && this.#waiting.length > 0 && this.#unanswered >= LIMIT",
+    "!this.isForWaits && this.#waiting.length > 0 && this.#outstanding >= LIMIT",
   ],
   PENDING_READS_MAX_DEFAULT: [
     "raft/read_only.ts",
@@ -316,7 +316,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   ],
   SCAN_JSON_LIMIT_DEFAULT: [
     "http/scan/scan_route.ts",
-    "if (count >= limit || sizeBytes >= SCAN_ANSWER",
+    "if (count >= limit || sizeBytes >= SCAN_RESPONSE_SIZE_BYTES_MAX",
     "limit === LIMIT && count >= LIMIT",
   ],
   SCAN_PAGES_SIZE_BYTES_MAX: [
@@ -334,7 +334,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
   SNAPSHOT_READ_WINDOW_BYTES: [
     "snapshot/file_reader.ts",
     "const { buffer } = this.#window;",
-    "wanted === LIMIT",
+    "windowBytes === LIMIT",
   ],
   SNAPSHOT_TRANSFERS_MAX: [...SEMAPHORE, calledFrom("snapshot_transfers.ts")],
   SNAPSHOT_WRITES_MAX: [...SEMAPHORE, calledFrom("snapshot/store.ts")],
@@ -343,7 +343,7 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "for (let i = 0; i < limit; i++) {",
     "this.#purges.height > 0",
   ],
-  TXN_ANSWER_SIZE_BYTES_MAX: [
+  TXN_RESPONSE_SIZE_BYTES_MAX: [
     "store/commands/txn_context.ts",
     "if (this.#responseBytes > this.limits.answerSizeBytesMax)",
     "this.#responseBytes > this.limits.answerSizeBytesMax",
@@ -353,14 +353,14 @@ const LIMITS: { readonly [Name in LimitName]?: Place } = {
     "if (this.isExhausted) return undefined;",
     `this.isExhausted && ${calledFrom("_txn.ts")}`,
   ],
-  TXN_FINISHED_TOGETHER_MAX: [
+  TXN_RECOVERIES_MAX: [
     "node/routing/txn_recovery.ts",
     "if (--left === 0) break;",
     "left === 1",
   ],
   TXN_KEPT_SIZE_BYTES_MAX: [
     "store/commands/cached_result.ts",
-    "const held = keyStateWithoutRecord(record.revision);",
+    "const keyState = keyStateWithoutRecord(record.revision);",
     "command.limits !== undefined",
   ],
   TXN_RANGE_KEYS_MAX: [
@@ -428,8 +428,8 @@ const BUGS: Readonly<Record<string, Place>> = {
   ],
   "pipeline-splits-after-large-reads": [
     "redis/execution/pipeline.ts",
-    "if (this.#readBytes < REDIS_ANSWERS_SIZE_BYTES_MAX) return;",
-    "this.#readBytes >= REDIS_ANSWERS_SIZE_BYTES_MAX",
+    "if (this.#readBytes < REDIS_READ_RESULTS_SIZE_BYTES_MAX) return;",
+    "this.#readBytes >= REDIS_READ_RESULTS_SIZE_BYTES_MAX",
   ],
   "ttl-stays-relative": ["redis/execution/write_set.ts", 'return { kind: "after", ttlMs };'],
   "omitted-record-is-restored": [
@@ -457,8 +457,8 @@ const BUGS: Readonly<Record<string, Place>> = {
     "body: METHODS_WITH_BODY.has(method) ? bodyBytes(body)",
     'METHODS_WITH_BODY.has(method) && typeof body === "string"',
   ],
-  "finished-scan-is-released": ["http/scan/scan_route.ts", "service.releaseCut(moment);"],
-  "batch-keeps-reads-in-order": ["client/batch_order.ts", "return void shared.push(place);"],
+  "finished-scan-is-released": ["http/scan/scan_route.ts", "service.releaseCut(snapshotId);"],
+  "batch-keeps-reads-in-order": ["client/batch_order.ts", "return void shared.push(position);"],
   "cursor-stays-in-its-range": [
     "http/scan/scan_request.ts",
     "The cursor points outside the range of this scan",

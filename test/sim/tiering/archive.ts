@@ -175,13 +175,13 @@ export class ArchiveWorkload {
     };
     const node = this.#random.pick(nodes.filter(({ retired }) => !retired));
     const attempt = await this.#http.send(node, { method, path, headers, body });
-    const outcome = attempt.kind === "decided" ? attempt.answer.status : attempt.reason;
+    const outcome = attempt.kind === "decided" ? attempt.response.status : attempt.reason;
     trace.note(scheduler.nowMs, "archive", `${method} ${path} ${node.name} -> ${outcome}`);
     if (attempt.kind !== "decided") return undefined;
-    const { status, body: text } = attempt.answer;
+    const { status, body: text } = attempt.response;
     // A fault can take the view of a snapshot scan away.
     if (status === 410 && path.includes("moment")) return undefined;
     assert(status < 300 || status === 404, `${method} ${path} returned ${status}: ${text}`);
-    return attempt.answer;
+    return attempt.response;
   }
 }

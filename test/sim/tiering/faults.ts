@@ -97,7 +97,7 @@ function checkpoint(scheduler: Scheduler, node: SimNode, fault: Of<"checkpoint">
     else node.crash();
     scheduler.schedule(downMs, () => node.start());
   };
-  node.life?.incarnation.run(() => {
+  node.process?.incarnation.run(() => {
     for (const { tier } of listDataReplicas(node)) {
       // Compaction moves values that no log entry can restore.
       tier.values.compact(true).then(() => {

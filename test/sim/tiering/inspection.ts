@@ -66,9 +66,9 @@ export function listReplacedValues({ tier, machine }: DataReplica): ColdValue[] 
 }
 
 /** Drops a node's views of snapshot scans, which would take minutes to expire. */
-export function dropViews({ life }: SimNode): void {
-  const drops = life?.running && VIEW_DROPS.get(life.running.node.hosting.moments);
-  life?.incarnation.run(() => drops?.splice(0).forEach((drop) => drop()));
+export function dropViews({ process }: SimNode): void {
+  const drops = process?.running && VIEW_DROPS.get(process.running.node.hosting.pinnedViews);
+  process?.incarnation.run(() => drops?.splice(0).forEach((drop) => drop()));
 }
 
 function tapViews(views: PinnedViews): void {
@@ -91,7 +91,7 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
     watched.report(violation);
     return violation;
   };
-  const isAlive = () => node.life?.number === watched.life;
+  const isAlive = () => node.process?.number === watched.process;
   const findStored = (value: ColdValue) => {
     const path = valuePath(hosted, value);
     const bytes = source.readBuffered(value) ?? readUndamaged(node, path, value);
@@ -137,8 +137,8 @@ export function tapValues(watched: Watched, hosted: DataReplica): void {
       release();
     };
   };
-  const { moments, tiering } = node.life!.running!.node.hosting;
-  tapViews(moments);
+  const { pinnedViews, tiering } = node.process!.running!.node.hosting;
+  tapViews(pinnedViews);
   // Recovery has run without these taps.
   if (tiering.valueStore.stats().blockingReads > 0) report("no blocking read", "during recovery");
   for (const value of machine.store.cold!.values("")) readStored(value);

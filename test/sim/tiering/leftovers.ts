@@ -30,9 +30,9 @@ export async function waitForCleanup(
 }
 
 function findLeftover(node: SimNode): string | undefined {
-  const { name, disk, life } = node;
-  if (life?.running === undefined) return undefined;
-  const stats = life.running.node.hosting.tiering.valueStore.stats();
+  const { name, disk, process } = node;
+  if (process?.running === undefined) return undefined;
+  const stats = process.running.node.hosting.tiering.valueStore.stats();
   for (const held of ["fetchedBytes", "bufferedBytes"] as const) {
     if (stats[held] !== 0) return `${name}: ${held} is ${stats[held]}`;
   }

@@ -87,7 +87,7 @@ function drawOptions(random: SeededRandom, drawn: SimOptions): SimOptions {
       watchers: random.chance(0.15) ? 1 : 0,
     },
     coordinators: 0,
-    spreaders: partitions > 1 ? random.int(2) : 0,
+    listAppenders: partitions > 1 ? random.int(2) : 0,
     listers: partitions > 1 ? random.int(2) : 0,
     tokens: false,
     networkDelayMsMean: Math.min(5, drawn.networkDelayMsMean),

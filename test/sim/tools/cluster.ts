@@ -77,8 +77,8 @@ export class Cluster {
 
   /** Returns whether all nodes are ready and all partitions have a leader. */
   isReady(): boolean {
-    this.#topology ??= this.nodes[0].life?.running?.node.topology;
-    return this.nodes.every(({ life }) => life?.running?.node.api.ready().ready) &&
+    this.#topology ??= this.nodes[0].process?.running?.node.topology;
+    return this.nodes.every(({ process }) => process?.running?.node.api.ready().ready) &&
       findLeaderless(this.nodes) === undefined;
   }
 

@@ -101,7 +101,7 @@ export function checkCopy(scene: Scene, expectation: Expectation): void {
       `${message}; read ${fromMs} to ${toMs}`,
     );
   };
-  const slackMs = nemesis.hasStruckSince(0) ? FAULTY_SLACK_MS : SLACK_MS;
+  const slackMs = nemesis.hasFaultSince(0) ? FAULTY_SLACK_MS : SLACK_MS;
   if (slackMs > SLACK_MS) countWaiver("exact TTLs of a copy (a fault struck)");
   // Only checksums can find the changes that the source's history has dropped.
   const reliesOnChecksums = expectation.expiry === "deadline" && hasShortHistory(scene);

@@ -31,7 +31,7 @@ export class Nemesis {
   #isTicking = false;
   #isHealed = false;
   /** Time until which the faults so far may have an effect. */
-  #struckUntilMs = -Infinity;
+  #faultUntilMs = -Infinity;
 
   constructor(
     scheduler: Scheduler,
@@ -47,15 +47,15 @@ export class Nemesis {
     const { latencyFactor, stallChance, lossChance } = options.tools as ToolsOptions;
     this.wire = {
       delayMs: (delayMs) =>
-        this.strikes(stallChance, STALL_MS_MAX)
+        this.injects(stallChance, STALL_MS_MAX)
           ? random.int(STALL_MS_MAX)
           : delayMs * latencyFactor,
-      breaks: () => this.strikes(lossChance, 0),
+      breaks: () => this.injects(lossChance, 0),
     };
   }
 
   /** Returns true with the given probability until the faults are healed. */
-  strikes(chance: number, durationMs: number): boolean {
+  injects(chance: number, durationMs: number): boolean {
     if (this.#isHealed || this.#activeMs === 0 || !this.#random.chance(chance)) return false;
     this.noteFault(durationMs);
     return true;
@@ -63,12 +63,12 @@ export class Nemesis {
 
   /** Records a fault that begins now. */
   noteFault(durationMs: number): void {
-    this.#struckUntilMs = Math.max(this.#struckUntilMs, this.#scheduler.nowMs + durationMs);
+    this.#faultUntilMs = Math.max(this.#faultUntilMs, this.#scheduler.nowMs + durationMs);
   }
 
   /** Returns whether a fault may have had an effect since the wall clock time `wallMs`. */
-  hasStruckSince(wallMs: number): boolean {
-    return SIMULATION_EPOCH_MS + this.#struckUntilMs >= wallMs;
+  hasFaultSince(wallMs: number): boolean {
+    return SIMULATION_EPOCH_MS + this.#faultUntilMs >= wallMs;
   }
 
   /** Advances the clock, because a tool has sent a request. */

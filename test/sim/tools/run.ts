@@ -148,7 +148,7 @@ class ToolsRun {
 
   #addTarget(): Cluster {
     const { target, lostOutcomeChance } = this.#tools;
-    const losesOutcome = () => this.#nemesis.strikes(lostOutcomeChance, 0);
+    const losesOutcome = () => this.#nemesis.injects(lostOutcomeChance, 0);
     return this.#addCluster({ ...target, prefix: "m", losesOutcome });
   }
 

@@ -100,7 +100,7 @@ export class Shell {
       process.kill();
       if (losesPower) disk.powerCut(random);
       else disk.crashProcess();
-      const isDisturbed = isInterrupted || nemesis.hasStruckSince(startMs) ||
+      const isDisturbed = isInterrupted || nemesis.hasFaultSince(startMs) ||
         Object.entries(CAUSED_BY_LIMIT)
           .some(([name, error]) => name in this.#deps.limits && error.test(text.err));
       const result = { code, ...text, startMs, endMs: Date.now(), isInterrupted, isDisturbed };

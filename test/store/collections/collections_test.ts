@@ -59,9 +59,9 @@ function splice(
   removed: number,
   value?: string,
 ): TxnOperation {
-  const draft = new CollectionEditBuilder(lists);
-  draft.splice(0, place, removed, value === undefined ? undefined : whole(itemOf("", value)));
-  return { kind: "edit", key, contentType, isNew: lists === undefined, edits: draft.take() };
+  const builder = new CollectionEditBuilder(lists);
+  builder.splice(0, place, removed, value === undefined ? undefined : whole(itemOf("", value)));
+  return { kind: "edit", key, contentType, isNew: lists === undefined, edits: builder.take() };
 }
 
 Deno.test("large collections match an array model under random operations, on every replica", () => {
@@ -185,10 +185,10 @@ Deno.test("a collection's items are freed however its record is removed or repla
   };
   for (const [name, end] of Object.entries(ends)) {
     const driver = new Driver(Level.LargeCollections);
-    const draft = new CollectionEditBuilder();
+    const builder = new CollectionEditBuilder();
     const item = whole(itemOf("", "an item of some length"));
-    draft.append(0, 10_000, Array.from({ length: 10_000 }, () => item));
-    const edits = draft.take();
+    builder.append(0, 10_000, Array.from({ length: 10_000 }, () => item));
+    const edits = builder.take();
     driver.apply(txnOn(driver.store, { kind: "edit", key: "k", contentType, isNew: true, edits }));
     const { sizeBytes } = driver.store;
     assertEquals(driver.store.lists("k")?.[0]?.size, 10_000);

@@ -143,8 +143,8 @@ Deno.test("ItemList accounts for its memory, and reports pages that only copies 
   const first = new CountedBTree();
   for (let i = 0; i < 100_000; i++) first.insert(i, itemOf("", `member ${i}`));
   assert(first.sizeBytes < 100_000 * 25, `${first.sizeBytes} bytes`);
-  const list = new CountedBTree(nextGeneration(), first, (moment, sizeBytes) => {
-    assert(moment <= first.moment);
+  const list = new CountedBTree(nextGeneration(), first, (generation, sizeBytes) => {
+    assert(generation <= first.generation);
     outlivedBytes += sizeBytes;
   });
   list.remove(0, 50_000);

@@ -5,12 +5,12 @@ import { assert, assertEquals } from "@std/assert";
 import { bytesFromLatin1, latin1FromRange } from "../../../src/base/bytes.ts";
 import { Level } from "../../../src/base/levels.ts";
 import {
+  type AnyCollection,
   CONTENT_TYPES,
   decodeStoredCollection,
   encodeCollection,
   type Kind,
   measureJson,
-  type Structure,
 } from "../../../src/redis_data/codec.ts";
 import { SortedSet } from "../../../src/redis_data/sorted_set.ts";
 import { Stream } from "../../../src/redis_data/stream.ts";
@@ -68,7 +68,7 @@ function stream(count: number): Stream {
 
 const SCORES = [0, -0, 1.5, -1e300, Infinity, -Infinity, 7];
 
-const MADE: Record<Kind, (count: number) => Structure> = {
+const MADE: Record<Kind, (count: number) => AnyCollection> = {
   hash: (count) => new Map(texts(count).map((field) => [field, text()])),
   list: texts,
   set: (count) => new Set(texts(count)),
@@ -209,12 +209,12 @@ Deno.test("the edits built from members equal those built from their JSON", () =
     set: new Set(members),
     zset: new SortedSet(members.map((member) => ({ member, score: random(20) / 4 - 2 }))),
   };
-  for (const [kind, structure] of Object.entries(structures)) {
-    const expected = editsFromJson(CONTENT_TYPES[kind as Kind], encodeCollection(structure), true);
-    const draft = new CollectionEditBuilder();
-    finish(copyInto(draft, structure));
-    assertEquals(draft.take(), expected!.edits, kind);
-    assert(measureJson(structure) <= encodeCollection(structure).length, kind);
+  for (const [kind, collection] of Object.entries(structures)) {
+    const expected = editsFromJson(CONTENT_TYPES[kind as Kind], encodeCollection(collection), true);
+    const builder = new CollectionEditBuilder();
+    finish(copyInto(builder, collection));
+    assertEquals(builder.take(), expected!.edits, kind);
+    assert(measureJson(collection) <= encodeCollection(collection).length, kind);
   }
 });
 

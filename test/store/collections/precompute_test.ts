@@ -18,25 +18,25 @@ const contentType = "application/x-redis-list+json";
 const item = new NewItem();
 
 function edit(key, isNew, change) {
-  const draft = new CollectionEditBuilder();
+  const builder = new CollectionEditBuilder();
   if (!isNew) {
-    fill(draft, "old");
-    draft.take();
+    fill(builder, "old");
+    builder.take();
   }
-  change(draft);
-  return { kind: "edit", key, contentType, isNew, edits: draft.take() };
+  change(builder);
+  return { kind: "edit", key, contentType, isNew, edits: builder.take() };
 }
 
-function fill(draft, text) {
-  for (let i = 0; i < 2 * COUNT; i++) draft.splice(0, i, 0, item.begin(0).text(text + i % 7));
+function fill(builder, text) {
+  for (let i = 0; i < 2 * COUNT; i++) builder.splice(0, i, 0, item.begin(0).text(text + i % 7));
 }
 
-const create = (key, text = "old") => edit(key, true, (draft) => fill(draft, text));
+const create = (key, text = "old") => edit(key, true, (builder) => fill(builder, text));
 const thin = (key) =>
-  edit(key, false, (draft) => {
-    for (let i = COUNT - 1; i >= 0; i--) draft.splice(0, 2 * i, 1);
+  edit(key, false, (builder) => {
+    for (let i = COUNT - 1; i >= 0; i--) builder.splice(0, 2 * i, 1);
   });
-const dropFirst = (key) => edit(key, false, (draft) => draft.splice(0, 0, 1));
+const dropFirst = (key) => edit(key, false, (builder) => builder.splice(0, 0, 1));
 const txn = (then, compares = []) => ({
   kind: "txn",
   compares,

@@ -31,9 +31,9 @@ function create(key: string, items: unknown, contentType: string = list): TxnOpe
 }
 
 function splice(driver: Driver, key: string, place: number, removed: number, value?: string) {
-  const draft = new CollectionEditBuilder(driver.store.lists(key));
-  draft.splice(0, place, removed, value === undefined ? undefined : whole(itemOf("", value)));
-  return { kind: "edit", key, contentType: list, isNew: false, edits: draft.take() } as const;
+  const builder = new CollectionEditBuilder(driver.store.lists(key));
+  builder.splice(0, place, removed, value === undefined ? undefined : whole(itemOf("", value)));
+  return { kind: "edit", key, contentType: list, isNew: false, edits: builder.take() } as const;
 }
 
 // deno-lint-ignore no-explicit-any
@@ -184,10 +184,10 @@ Deno.test("past versions of a sorted set survive insertions by key and removals"
   const edit = (edits: Uint8Array) =>
     run(driver, [{ kind: "edit", key: "z", contentType: zset, isNew: false, edits }]);
   edit(editsFromJson(zset, '[["e",0],["c",3],["a",5]]', false)!.edits);
-  const draft = new CollectionEditBuilder(driver.store.lists("z"));
-  draft.splice(0, 1, 3);
-  draft.splice(1, 1, 3);
-  edit(draft.take());
+  const builder = new CollectionEditBuilder(driver.store.lists("z"));
+  builder.splice(0, 1, 3);
+  builder.splice(1, 1, 3);
+  edit(builder.take());
   driver.apply({ kind: "delete", key: "z" });
   assertEquals(watched(driver, "all"), [
     '[["b",2],["d",4]]',

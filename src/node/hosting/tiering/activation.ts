@@ -1,5 +1,5 @@
-// Tracks whether tiering is in effect. The flag alone is not enough: values stay in memory until the
-// cluster's feature level allows the formats, and the node reports that wait in its log.
+// Tracks whether tiering is in effect. The flag alone is not enough: values stay in memory until
+// the cluster's feature level allows the formats, and the node reports that wait in its log.
 
 import { Level } from "../../../base/levels.ts";
 import type { Clock, Log } from "../../../platform/ports.ts";

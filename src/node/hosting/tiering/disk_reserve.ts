@@ -15,7 +15,9 @@ import type { Wal } from "../../../wal/mod.ts";
 const MEASURE_INTERVAL_MS = 500;
 /** Fraction of the value files' size that must be free beyond the reserve before writes resume. */
 const MARGIN_SHARE = 1 / 16;
-/** Fraction of the log's share that compaction leaves even if something else has filled the disk. */
+/**
+ * Fraction of the log's share that compaction leaves even if something else has filled the disk.
+ */
 const LOG_FLOOR_SHARE = 1 / 4;
 
 interface DiskReserveDeps {

@@ -13,8 +13,8 @@ const BATCH_SHARE = 1 / 64;
 const OVERRUN_SHARE = 1 / 16;
 
 /**
- * Returns the budget of a node with the given memory limit. It leaves room for the pages that clones
- * keep alive, and stays below the point at which the memory guard trims the watch history.
+ * Returns the budget of a node with the given memory limit. It leaves room for the pages that
+ * clones keep alive, and stays below the point at which the memory guard trims the watch history.
  */
 export function deriveBudgetBytes(memoryMaxBytes: number): number {
   const spareBytes = memoryMaxBytes - OVERHEAD_BYTES;

@@ -50,7 +50,7 @@ export class PeerRepair {
         encodeValueRequest(query),
         VALUE_REPAIR_TIMEOUT_MS,
       );
-      const value = call.kind === "answered"
+      const value = call.kind === "responded"
         ? decodeValueResponse(query, call.body)
         : "unavailable";
       if (value instanceof Uint8Array) return value;

@@ -1,6 +1,7 @@
-// Runs a request's synchronous read of the store so that it never blocks on a cold value (invariant:
-// reads-fetch-first). The read runs as a trial, and runs again once its misses are in memory. Only
-// the last run produces the response, so each run must check again that its state may be read.
+// Runs a request's synchronous read of the store so that it never blocks on a cold value
+// (invariant: reads-fetch-first). The read runs as a trial, and runs again once its misses are in
+// memory. Only the last run produces the response, so each run must check again that its state may
+// be read.
 
 import { bytesFromLatin1, utf8TextOrUndefined } from "../../../base/bytes.ts";
 import { type FetchScope, ValueReadError, type ValueStore } from "../../../values/mod.ts";
@@ -18,9 +19,9 @@ export function readValues<Result>(
   values: ValueReader,
   read: () => Result,
   deadlineMs: number,
-  kept?: FetchScope,
+  scope?: FetchScope,
 ): Result | Promise<Result | Failure> {
-  const result = values.read(read, { deadlineMs }, kept);
+  const result = values.read(read, { deadlineMs }, scope);
   return result instanceof Promise ? result.catch(toReadFailure) : result;
 }
 
@@ -52,7 +53,7 @@ function describeDamage({ message, value, isLost }: ValueReadError): Failure {
     ? `base64url ${bytes.toBase64({ alphabet: "base64url", omitPadding: true })}`
     : JSON.stringify(text).replace(
       /[^ -~]/g,
-      (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
+      (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
     );
   const advice = isLost
     ? "No replica has it: overwrite or delete the key"

@@ -72,12 +72,14 @@ export const increment: OperationRow<IncrementOperation> = {
   run(work, operation) {
     const { key, amount, initial = 0n, min = INT64_MIN, max = INT64_MAX, beyond } = operation;
     const live = work.overlay.get(key);
-    const held = live?.value;
+    const current = live?.value;
     let number: bigint | undefined = initial;
-    if (isCollectionMarker(held)) return failed("long-value");
-    if (held !== undefined) {
+    if (isCollectionMarker(current)) return failed("long-value");
+    if (current !== undefined) {
       // Checking the length first avoids decompressing a large value.
-      number = plainLength(held) > INT64_TEXT_LENGTH_MAX ? undefined : parseInt64(plainValue(held));
+      number = plainLength(current) > INT64_TEXT_LENGTH_MAX
+        ? undefined
+        : parseInt64(plainValue(current));
       if (number === undefined) {
         return work.overlay.level >= Level.Tiering && findLayout(live!.contentType) !== undefined
           ? { kind: "failed", error: "not-a-number", isCollection: true }
@@ -98,7 +100,7 @@ export const increment: OperationRow<IncrementOperation> = {
 /** Defines an unsigned operation. Layout: expiry | operand u64 | key | content type */
 function unsigned64(
   kind: Unsigned64Operation["kind"],
-  combine: (held: bigint, operand: bigint) => bigint,
+  combine: (current: bigint, operand: bigint) => bigint,
 ): OperationRow<Unsigned64Operation> {
   return {
     stores: true,
@@ -135,9 +137,9 @@ function unsigned64(
   };
 }
 
-export const sum = unsigned64("sum", (held, operand) => BigInt.asUintN(64, held + operand));
-export const min = unsigned64("min", (held, operand) => held < operand ? held : operand);
-export const max = unsigned64("max", (held, operand) => held > operand ? held : operand);
+export const sum = unsigned64("sum", (current, operand) => BigInt.asUintN(64, current + operand));
+export const min = unsigned64("min", (current, operand) => current < operand ? current : operand);
+export const max = unsigned64("max", (current, operand) => current > operand ? current : operand);
 
 function writeBytes(writer: BytesWriter, operation: AppendOperation | SpliceOperation): void {
   writeKey(writer, operation.key);
@@ -200,15 +202,15 @@ function lengthen(
   from: number | undefined,
 ): OperationReturn {
   const live = work.overlay.get(operation.key);
-  const held = live?.value ?? "";
-  if (isCollectionMarker(held)) return failed("long-value");
-  const before = plainLength(held);
+  const current = live?.value ?? "";
+  if (isCollectionMarker(current)) return failed("long-value");
+  const before = plainLength(current);
   const offset = from ?? before;
   const end = offset + operation.bytes.length;
   const length = Math.max(before, end);
   if (length > work.limits.valueSizeBytesMax) return failed("value-too-large");
   if (!work.count(before + length)) return "txn-too-large";
-  const old = plainValue(held);
+  const old = plainValue(current);
   const head = old.slice(0, offset).padEnd(offset, "\0");
   const value = head + latin1FromBytes(operation.bytes) + old.slice(end);
   // Reading a character makes V8 flatten the concatenated string, which is otherwise a rope.

@@ -14,7 +14,7 @@ const TIMEOUT_MS = 3000;
 /** Time within which the healed cluster must reply or deliver a message. */
 const HEALED_TIMEOUT_MS = 20_000;
 /** Time for which a round waits for a message that a fault may have lost. */
-const PATIENCE_MS = 300;
+const WAIT_MS_MAX = 300;
 const POLL_MS = 20;
 /** Number of characters of a reply that the trace shows. */
 const NOTED_LENGTH_MAX = 200;
@@ -76,7 +76,7 @@ export class Round implements Disposable {
 
   /** Waits for `condition`. A fault may keep it false, which ends the round. */
   async waitFor(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-    const limitMs = this.isHealed ? HEALED_TIMEOUT_MS : PATIENCE_MS;
+    const limitMs = this.isHealed ? HEALED_TIMEOUT_MS : WAIT_MS_MAX;
     for (let waitedMs = 0; !await condition(); waitedMs += POLL_MS) {
       if (waitedMs >= limitMs) {
         assert(!this.isHealed, `timed out before ${what}`);

@@ -11,7 +11,7 @@ import { type Json, NodeClient, type Round } from "./round.ts";
 const PAGES = 3;
 const PAGE_ITEMS = 20;
 const ITEMS = PAGES * PAGE_ITEMS;
-const RENDERING_LIMITS = ["TXN_ANSWER_SIZE_BYTES_MAX", "TXN_DOCUMENTS_WORK_BYTES_MAX"] as const;
+const RENDERING_LIMITS = ["TXN_RESPONSE_SIZE_BYTES_MAX", "TXN_DOCUMENTS_WORK_BYTES_MAX"] as const;
 
 /** A collection type. An item has a number, which determines its position, and a unique text. */
 interface Kind {

@@ -6,12 +6,12 @@ import { assert, assertEquals } from "@std/assert";
 import { Level } from "../../../../src/base/levels.ts";
 import {
   CUTS_WAITING_MAX,
-  MOMENTS_PER_TOKEN_MAX,
   PINNED_VIEWS_MAX,
   PINNED_VIEWS_RETAINED_BYTES_MAX,
   RESERVATIONS_MAX,
   RESERVATIONS_SIZE_BYTES_MAX,
   SNAPSHOT_HOLDERS_MAX,
+  SNAPSHOTS_PER_TOKEN_MAX,
 } from "../../../../src/base/limits.ts";
 import type { Kv, Transaction } from "../../../../src/client/mod.ts";
 import { connectSdk } from "../environment.ts";
@@ -32,7 +32,7 @@ const TRANSFERS_MAX = 150;
 function hasProductionLimits(): boolean {
   return Math.min(RESERVATIONS_MAX, CUTS_WAITING_MAX, SNAPSHOT_HOLDERS_MAX) > 100 &&
     Math.min(RESERVATIONS_SIZE_BYTES_MAX, PINNED_VIEWS_RETAINED_BYTES_MAX) > 2 ** 20 &&
-    Math.min(PINNED_VIEWS_MAX, MOMENTS_PER_TOKEN_MAX) > CALLS + 1;
+    Math.min(PINNED_VIEWS_MAX, SNAPSHOTS_PER_TOKEN_MAX) > CALLS + 1;
 }
 
 const sum = (values: readonly number[]) => values.reduce((a, b) => a + b, 0);

@@ -42,8 +42,8 @@ function jsonDocument(random: SeededRandom, root: unknown): Document {
 const FORMATS: Readonly<Record<string, (random: SeededRandom, rows: Row[]) => Document>> = {
   ndjson(random, rows) {
     const text = rows.map((row) => `${JSON.stringify(row)}\n`).join("");
-    const flaw = random.pick(['1,"colour":2}', "", `"${"x".repeat(70_000)}`]);
-    return { text, hasTtls: true, invalid: `{"key":"doc/x","value":${flaw}\n${text}` };
+    const defect = random.pick(['1,"colour":2}', "", `"${"x".repeat(70_000)}`]);
+    return { text, hasTtls: true, invalid: `{"key":"doc/x","value":${defect}\n${text}` };
   },
   csv(random, rows) {
     const delimiter = random.pick([",", ";", "\t", "|"]);
@@ -55,13 +55,13 @@ const FORMATS: Readonly<Record<string, (random: SeededRandom, rows: Row[]) => Do
       [line("Value", "key", "ttl", "note"), []],
       [`Title\n${line("v", "id", "ttl", "note")}`, ["--key-column", "id", "--value-column", "v"]],
     ]);
-    const flaw = random.pick([
+    const defect = random.pick([
       line("a", "b"),
       line("a", "", "", ""),
       line("a", "b", "-1", ""),
       '"a',
     ]);
-    return { text: head + body, flags, hasTtls: true, invalid: head + body + flaw };
+    return { text: head + body, flags, hasTtls: true, invalid: head + body + defect };
   },
   json: (random, rows) =>
     jsonDocument(random, Object.fromEntries(rows.map(({ key, value }) => [key, value]))),

@@ -21,8 +21,8 @@ const RANGES: readonly (readonly [args: string[], has: (key: string) => boolean]
 async function evictSnapshots({ source, nemesis, evictionMs }: Scene): Promise<void> {
   nemesis.noteFault(evictionMs);
   for (const endMs = Date.now() + evictionMs; Date.now() < endMs; await sleep(1)) {
-    for (const { life } of source.nodes) {
-      const views = life?.running?.node.hosting?.moments;
+    for (const { process } of source.nodes) {
+      const views = process?.running?.node.hosting?.pinnedViews;
       for (const name of views?.pinned ?? []) {
         for (const partition of source.partitions) views!.drop(name, partition);
       }
@@ -54,13 +54,13 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   mayEvict = false;
   await evicting;
   await workload.stop();
-  const isUndisturbed = !scene.nemesis.hasStruckSince(startMs) && last.startMs === startMs;
+  const isUndisturbed = !scene.nemesis.hasFaultSince(startMs) && last.startMs === startMs;
   // Older nodes have no message that releases a peer's views, so those views time out.
   const releasesViews = scene.sourceLevel > Level.MultiPartitionScans || source.nodes.length === 1;
   if (isUndisturbed && releasesViews && !mayEvictSnapshot) {
     await sleep(RELEASE_MS);
-    const pinned = source.nodes.flatMap(({ life }) =>
-      life?.running?.node.hosting?.moments.pinned ?? []
+    const pinned = source.nodes.flatMap(({ process }) =>
+      process?.running?.node.hosting?.pinnedViews.pinned ?? []
     );
     require(pinned.length === 0, "a tool leaves nothing behind", `pinned views: ${pinned}`);
   }
@@ -69,7 +69,7 @@ export async function exportAndImport(scene: Scene): Promise<void> {
   const end = text.trimEnd().split("\n").at(-1)!;
   require(end.startsWith('{"done":true'), "exit code 0 means complete", `the last line is ${end}`);
   const { oneMoment } = JSON.parse(end);
-  const mayLoseSnapshot = scene.nemesis.hasStruckSince(fromMs) || last.startMs > fromMs ||
+  const mayLoseSnapshot = scene.nemesis.hasFaultSince(fromMs) || last.startMs > fromMs ||
     mayEvictSnapshot || scene.sourceLevel < Level.MultiPartitionScans;
   require(oneMoment || mayLoseSnapshot, "an export is a snapshot", last.err);
   const ifAbsent = maybe(scene, 0.3, "--if-absent");

@@ -88,7 +88,7 @@ class Migration {
     const key = isRunning ? "foreign" : random.pick(["foreign", ...FIXED_KEYS, "twin/a", "list/0"]);
     const deletes = FIXED_KEYS.includes(key) && !hasShortHistory(this.#scene) && random.chance(0.5);
     // The requests of the last run must have arrived.
-    if (!isRunning && nemesis.hasStruckSince(0)) await sleep(5000);
+    if (!isRunning && nemesis.hasFaultSince(0)) await sleep(5000);
     await withClient<unknown>(target, (kv) => deletes ? kv.delete(key) : kv.set(key, "foreign"));
     this.#foreign.set(key, target.ledger.items().get(key));
   }

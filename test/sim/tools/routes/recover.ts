@@ -77,8 +77,8 @@ export async function recoverSurvivors(scene: Scene): Promise<void> {
   }
   // Among five nodes, the two survivors may be a majority of every data partition.
   const isLed = (id: number) =>
-    survivors.some(({ life }) => life?.running?.node.hosting?.data(id)?.replica.isLeader);
-  const { partitions } = survivors[0].life?.running?.node.topology.map ?? {};
+    survivors.some(({ process }) => process?.running?.node.hosting?.data(id)?.replica.isLeader);
+  const { partitions } = survivors[0].process?.running?.node.topology.map ?? {};
   if (partitions?.every((_, id) => id === META_PARTITION || isLed(id))) {
     await shell.expectRefusal(command(names), /Nothing to recover/);
     return require(!machine.exists(FILE), "a refused command writes nothing", `${FILE} exists`);
@@ -95,7 +95,9 @@ export async function recoverSurvivors(scene: Scene): Promise<void> {
     replicasOf(source.nodes).filter(({ partition }) => partition === id).length;
   if (code !== 0 || into.length === 0) await restore(scene, []);
   nemesis.heal();
-  while (!survivors.every(({ life }) => life?.running?.node.hosting?.isLoaded)) await sleep(100);
+  while (!survivors.every(({ process }) => process?.running?.node.hosting?.isLoaded)) {
+    await sleep(100);
+  }
   const isLost = source.partitions.some((id) => countReplicas(id) === 0);
   const saysLost = /lost, no surviving|"lostPartitions":\[\d/.test(out);
   require(code !== 0 || saysLost === isLost, "recover names the lost partitions", out);

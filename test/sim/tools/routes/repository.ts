@@ -111,7 +111,7 @@ async function restoreAndCheck(
   const isPoint = listing.generations.some(({ restorable }) =>
     restorable.some((one) => one.fromMs === atMs && one.toMs === atMs)
   );
-  const oldestMs = isPoint && scene.nemesis.hasStruckSince(0) ? startMs : atMs - CUT_LAG_MS_MAX;
+  const oldestMs = isPoint && scene.nemesis.hasFaultSince(0) ? startMs : atMs - CUT_LAG_MS_MAX;
   checkCopy(scene, {
     fromMs: startMs,
     toMs: atMs,

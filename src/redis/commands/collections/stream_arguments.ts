@@ -3,7 +3,7 @@
 
 import type { Key } from "../../../store/types.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import type { Entry, Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import {
@@ -68,7 +68,9 @@ export function entriesReply(entries: readonly Entry[]): Steps<Reply[]> {
 /** Size of the two edits that make an entry pending, without the names that both repeat. */
 const DELIVERY_SIZE_BYTES = 80;
 
-/** Returns how many entries one command may assign to a consumer, so that one log entry holds them. */
+/**
+ * Returns how many entries one command may assign to a consumer, so that one log entry holds them.
+ */
 export function countDeliveriesMax(group: string, consumer: string): number {
   const sizeBytes = DELIVERY_SIZE_BYTES + 2 * (group.length + consumer.length);
   return Math.max(
@@ -97,11 +99,11 @@ export function streamWriteCommand(
     const key = call.words[1];
     return {
       keys: [key],
-      run: (structures, timeMs) => {
-        const stream = structures.find(key, "stream");
+      run: (collections, timeMs) => {
+        const stream = collections.find(key, "stream");
         if (stream === undefined) return typeof none === "function" ? none(call) : none;
         return afterSteps(change(stream, call, timeMs), ({ reply, did }) => {
-          if (did) structures.changed(key);
+          if (did) collections.changed(key);
           return reply;
         });
       },
@@ -111,12 +113,12 @@ export function streamWriteCommand(
 
 /** Returns a consumer group and its stream. Throws NOGROUP if either is missing. */
 export function requireGroup(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   key: Key,
   name: string,
   where = "",
 ): { stream: Stream; group: ConsumerGroup } {
-  const stream = structures.find(key, "stream");
+  const stream = collections.find(key, "stream");
   const group = stream?.groups.get(name);
   if (stream !== undefined && group !== undefined) return { stream, group };
   throw new CommandError(`NOGROUP No such key '${key}' or consumer group '${name}'${where}`);

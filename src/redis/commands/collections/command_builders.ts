@@ -40,15 +40,15 @@ export const ALL_KEYS = { first: 1, last: -1, step: 1 } as const;
 export function readCommand<K extends Kind>(
   kind: K,
   none: Reply | ((call: Call) => Reply),
-  result: (structure: CollectionKinds[K], call: Call) => MaybeSteps<Reply>,
+  result: (collection: CollectionKinds[K], call: Call) => MaybeSteps<Reply>,
 ): (call: Call) => CollectionAccess {
   return (call) => {
     const key = call.words[1];
     return {
       keys: [key],
-      run: (structures) => {
-        const structure = structures.find(key, kind);
-        if (structure !== undefined) return result(structure, call);
+      run: (collections) => {
+        const collection = collections.find(key, kind);
+        if (collection !== undefined) return result(collection, call);
         return typeof none === "function" ? none(call) : none;
       },
     };
@@ -69,7 +69,7 @@ export interface Change {
 export function writeCommand<K extends CollectionKind>(
   kind: K,
   change: (
-    structure: CollectionKinds[K],
+    collection: CollectionKinds[K],
     call: Call,
   ) => MaybeSteps<Change>,
 ): (call: Call) => CollectionAccess {
@@ -77,9 +77,9 @@ export function writeCommand<K extends CollectionKind>(
     const key = call.words[1];
     return {
       keys: [key],
-      run: (structures) =>
-        afterSteps(change(structures.open(key, kind), call), ({ reply, did }) => {
-          if (did) structures.changed(key);
+      run: (collections) =>
+        afterSteps(change(collections.open(key, kind), call), ({ reply, did }) => {
+          if (did) collections.changed(key);
           return reply;
         }),
     };
@@ -90,24 +90,26 @@ export function writeCommand<K extends CollectionKind>(
 export function removeCommand(
   kind: Exclude<CollectionKind, "list">,
 ): (call: Call) => CollectionAccess {
-  return writeCommand(kind, function* (structure, { words }) {
-    const remove = (member: string) => structure.delete(member);
+  return writeCommand(kind, function* (collection, { words }) {
+    const remove = (member: string) => collection.delete(member);
     const count = yield* countInSteps(words.slice(2), remove, Cost.hashedMember);
     return { reply: count, did: count > 0 };
   });
 }
 
-/** Builds the handler of a command that looks up each argument. `none` is an absent key's result. */
-export function lookUpCommand<K extends Kind>(
+/**
+ * Builds the handler of a command that looks up each argument. `none` is an absent key's result.
+ */
+export function memberReadCommand<K extends Kind>(
   kind: K,
   none: Reply,
-  lookUp: (structure: CollectionKinds[K], member: string) => Reply,
+  readMember: (collection: CollectionKinds[K], member: string) => Reply,
 ): (call: Call) => CollectionAccess {
   return readCommand(
     kind,
     ({ words }) => words.slice(2).map(() => none),
-    (structure, { words }) =>
-      mapInSteps(words.slice(2), (member) => lookUp(structure, member), Cost.hashedMember),
+    (collection, { words }) =>
+      mapInSteps(words.slice(2), (member) => readMember(collection, member), Cost.hashedMember),
   );
 }
 
@@ -190,13 +192,13 @@ type Long<S> = Extract<S, { indexAfter(member: string): number }>;
 /** Type-specific parts of HSCAN, SSCAN and ZSCAN. */
 interface Scanning<S, T> {
   /** Returns all members of an inline collection, which is scanned in one reply. */
-  all(structure: Exclude<S, Long<S>>): Iterable<T>;
+  all(collection: Exclude<S, Long<S>>): Iterable<T>;
   /**
    * Returns a page of a large collection, in an order that changes to other members do not affect.
    */
-  page(structure: Long<S>, from: number, to: number, mayStop?: boolean): readonly T[];
+  page(collection: Long<S>, from: number, to: number, mayStop?: boolean): readonly T[];
   /** Returns whether an item of a page is a live member. If omitted, all are live. */
-  isMember?(structure: Long<S>, item: T): boolean;
+  isMember?(collection: Long<S>, item: T): boolean;
   /** Returns the reply elements of a member. The first is the string that MATCH applies to. */
   show(member: T): readonly [text: string, ...rest: Reply[]];
 }
@@ -225,27 +227,27 @@ export function scanCommand<K extends Exclude<CollectionKind, "list">, T>(
       else count = Math.min(parseInteger(value), REDIS_ITEMS_READ_MAX - 1);
     }
     const matches = compileMatcher(pattern);
-    return readCommand(kind, ["0", []], function* (structure) {
+    return readCommand(kind, ["0", []], function* (collection) {
       let next = "0";
       let members: Iterable<T>;
       let isLive = (_member: T) => true;
-      if (isLargeCollection(structure)) {
+      if (isLargeCollection(collection)) {
         const after = cursor === "0" ? undefined : cursors.find(call.client, cursor)?.after;
-        const from = after === undefined ? 0 : structure.indexAfter(after);
-        const large = structure as Long<CollectionKinds[K]>;
+        const from = after === undefined ? 0 : collection.indexAfter(after);
+        const large = collection as Long<CollectionKinds[K]>;
         const pages: Sliceable<T> = { slice: (...range) => page(large, ...range) };
         // Read one extra member to detect the last page.
         const found = yield* readRange(
           pages,
           from,
-          Math.min(from + count + 1, structure.indexedCount),
+          Math.min(from + count + 1, collection.indexedCount),
         );
         if (found.length > count) {
           next = cursors.keep(call.client, { partition: 0, after: show(found[count - 1])[0] });
         }
         members = found.slice(0, count);
         isLive = (member) => isMember?.(large, member) ?? true;
-      } else members = all(structure as Parameters<typeof all>[0]);
+      } else members = all(collection as Parameters<typeof all>[0]);
       const results: Reply[] = [];
       for (const member of members) {
         spend(2 * Cost.element);
@@ -270,10 +272,10 @@ export function* sample<T>(
   const members = toIndexed(from);
   const { size } = members;
   if (size === 0) return [];
-  if ("draft" in members) checkCount(Math.min(size, Math.abs(count)));
-  const at = (place: number) => {
-    spend("draft" in members ? Cost.search : Cost.element);
-    return members.slice(place, place + 1)[0];
+  if ("builder" in members) checkCount(Math.min(size, Math.abs(count)));
+  const at = (index: number) => {
+    spend("builder" in members ? Cost.search : Cost.element);
+    return members.slice(index, index + 1)[0];
   };
   if (count < 0) {
     if (-count > REDIS_SAMPLE_MAX) {
@@ -283,8 +285,8 @@ export function* sample<T>(
     const all = -count >= size ? yield* readAll(members) : undefined;
     const drawn: T[] = [];
     while (drawn.length < -count) {
-      const place = random.int(size);
-      drawn.push(all === undefined ? at(place) : all[place]);
+      const index = random.int(size);
+      drawn.push(all === undefined ? at(index) : all[index]);
       spend(Cost.element);
       if (isPauseDue()) yield;
     }
@@ -295,9 +297,9 @@ export function* sample<T>(
   const moved = new Map<number, number>();
   return yield* mapInSteps(new Array(count).keys(), (i) => {
     const other = i + random.int(size - i);
-    const place = moved.get(other) ?? other;
+    const index = moved.get(other) ?? other;
     moved.set(other, moved.get(i) ?? i);
-    return at(place);
+    return at(index);
   }, Cost.hashedMember);
 }
 
@@ -307,7 +309,7 @@ export function* sample<T>(
  */
 export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
   kind: K,
-  membersOf: (structure: CollectionKinds[K]) => Indexed<T> | Iterable<T>,
+  membersOf: (collection: CollectionKinds[K]) => Indexed<T> | Iterable<T>,
   textOf: (member: T) => string,
   whole?: { readonly option: string; reply(members: readonly T[]): MaybeSteps<Reply> },
 ): (call: Call) => CollectionAccess {
@@ -315,23 +317,23 @@ export function sampleCommand<K extends Exclude<CollectionKind, "list">, T>(
     const [, , count, ...options] = call.words;
     const isWhole = whole !== undefined && options[0]?.toUpperCase() === whole.option;
     if (count === undefined) {
-      return readCommand(kind, null, function* (one) {
-        return textOf((yield* sample(membersOf(one), 1, call))[0]);
+      return readCommand(kind, null, function* (collection) {
+        return textOf((yield* sample(membersOf(collection), 1, call))[0]);
       })(call);
     }
-    const wanted = parseInteger(count);
+    const limit = parseInteger(count);
     if (options.length > (isWhole ? 1 : 0)) throw syntaxError();
     const access = readCommand(
       kind,
       [],
-      (structure) =>
-        afterSteps(sample(membersOf(structure), wanted, call), (found): MaybeSteps<Reply> => {
+      (collection) =>
+        afterSteps(sample(membersOf(collection), limit, call), (found): MaybeSteps<Reply> => {
           if (isWhole) spend(found.length * 2 * Cost.nestedReply);
           return isWhole ? whole.reply(found) : mapInSteps(found, textOf);
         }),
     )(call);
     // With repetition, even a small collection has a long reply.
-    return -wanted > REDIS_STEP_MEMBERS ? { ...access, isBulk: true } : access;
+    return -limit > REDIS_STEP_MEMBERS ? { ...access, isBulk: true } : access;
   };
 }
 

@@ -3,7 +3,7 @@
 
 import type { Key } from "../../../store/types.ts";
 import { KeyedReply, NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import type { Entry, Stream } from "../../../redis_data/stream.ts";
 import type { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { GREATEST_ID, idAfter, type StreamId } from "../../../redis_data/stream_id.ts";
@@ -24,18 +24,18 @@ interface Shared {
  * blocked.
  */
 function sharedIn(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   key: Key,
   groupName: string,
   hasWaited: boolean,
 ): Shared {
   if (!hasWaited) {
-    return requireGroup(structures, key, groupName, " in XREADGROUP with GROUP option");
+    return requireGroup(collections, key, groupName, " in XREADGROUP with GROUP option");
   }
-  if (structures.heldBy(key) !== "stream") {
+  if (collections.heldBy(key) !== "stream") {
     throw new CommandError("UNBLOCKED the stream key no longer exists");
   }
-  const stream = structures.find(key, "stream")!;
+  const stream = collections.find(key, "stream")!;
   const group = stream.groups.get(groupName);
   if (group !== undefined) return { stream, group };
   throw new CommandError(
@@ -63,8 +63,9 @@ const LONG_DELIVERY_LENGTH = 5000;
 const FORWARDABLE_BYTES = 8 * 1024 * 1024;
 
 /**
- * Delivers entries in pieces until the allowance is spent. It delivers at least one, because an empty
- * list would mean that there are none. `next` reads a piece, and `deliver` returns an entry's reply.
+ * Delivers entries in pieces until the allowance is spent. It delivers at least one, because an
+ * empty list would mean that there are none. `next` reads a piece, and `deliver` returns an entry's
+ * reply.
  */
 function* deliverInPieces<Item>(
   countMax: number,
@@ -155,9 +156,9 @@ export function readForGroup(
   keys: ReadonlySet<Key>,
   hasWaited: boolean,
 ): CollectionAccess["run"] {
-  return function* (structures, timeMs) {
+  return function* (collections, timeMs) {
     const found = options.streams.filter(({ key }) => keys.has(key)).map(({ key, after }) => {
-      const shared = sharedIn(structures, key, groupName, hasWaited);
+      const shared = sharedIn(collections, key, groupName, hasWaited);
       checkGroupStart(after);
       return { key, after, shared };
     });
@@ -172,7 +173,7 @@ export function readForGroup(
         : yield* redeliverPending(shared, parseId(after), options, name, timeMs, left);
       if (entries.length === 0 && after === ">") continue;
       shared.group.seenMs.set(name, timeMs);
-      structures.changed(key);
+      collections.changed(key);
       replies.push([key, entries]);
     }
     return replies.length === 0 ? NULL_ARRAY : new KeyedReply(replies);

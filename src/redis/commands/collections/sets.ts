@@ -3,7 +3,7 @@
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import { type Reply, SetReply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseIntegerAtLeast } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
@@ -14,7 +14,7 @@ import {
   countedKeysIfAny,
   countOption,
   family,
-  lookUpCommand,
+  memberReadCommand,
   ONE_KEY,
   readAll,
   readCommand,
@@ -55,12 +55,12 @@ function* union(sets: readonly Members[]): Steps<Set<string>> {
 
 /** Returns the members of `first` that all other sets contain, or that none contains. */
 function* filter([first, ...others]: readonly Members[], isWanted: boolean): Steps<Set<string>> {
-  const kept = new Set<string>();
+  const members = new Set<string>();
   for (const member of yield* readAll(first)) {
-    if (others.every((set) => contains(set, member) === isWanted)) addMember(kept, member);
+    if (others.every((set) => contains(set, member) === isWanted)) addMember(members, member);
     if (isPauseDue()) yield;
   }
-  return kept;
+  return members;
 }
 
 const difference: Combine = (sets) => filter(sets, false);
@@ -68,11 +68,11 @@ const intersection: Combine = (sets) =>
   filter([...new Set(sets)].sort((a, b) => a.size - b.size), true);
 
 function* combineSets(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   keys: readonly Key[],
   combine: Combine,
 ): Steps<Set<string>> {
-  const find = (key: Key) => structures.find(key, "set") ?? new Set<string>();
+  const find = (key: Key) => collections.find(key, "set") ?? new Set<string>();
   return yield* combine(yield* mapInSteps(keys, find, Cost.key));
 }
 
@@ -82,8 +82,8 @@ function combining(combine: Combine): (call: Call) => CollectionAccess {
     return {
       keys,
       isBulk: true,
-      *run(structures) {
-        return new SetReply([...yield* combineSets(structures, keys, combine)]);
+      *run(collections) {
+        return new SetReply([...yield* combineSets(collections, keys, combine)]);
       },
     };
   };
@@ -94,9 +94,9 @@ function storing(combine: Combine): (call: Call) => CollectionAccess {
     const [, into, ...keys] = words;
     return {
       keys: [into, ...keys],
-      *run(structures) {
-        const made = yield* combineSets(structures, keys, combine);
-        structures.replace(into, "set", made);
+      *run(collections) {
+        const made = yield* combineSets(collections, keys, combine);
+        collections.replace(into, "set", made);
         return made.size;
       },
     };
@@ -114,8 +114,8 @@ function intersectionSize({ words }: Call): CollectionAccess {
   return {
     keys,
     isBulk: true,
-    *run(structures) {
-      return Math.min(most, (yield* combineSets(structures, keys, intersection)).size);
+    *run(collections) {
+      return Math.min(most, (yield* combineSets(collections, keys, intersection)).size);
     },
   };
 }
@@ -123,11 +123,11 @@ function intersectionSize({ words }: Call): CollectionAccess {
 function pop(call: Call): CollectionAccess {
   const [, , count, ...rest] = call.words;
   if (rest.length > 0) throw syntaxError();
-  const wanted = count === undefined
+  const limit = count === undefined
     ? 1
     : parseIntegerAtLeast(count, 0, "value is out of range, must be positive");
   return writeCommand("set", function* (set) {
-    const found = yield* sample(set, wanted, call);
+    const found = yield* sample(set, limit, call);
     yield* forEachInSteps(found, (member) => set.delete(member), Cost.hashedMember);
     const reply = count === undefined ? found[0] ?? null : new SetReply(found);
     return { reply, did: found.length > 0 };
@@ -137,17 +137,17 @@ function pop(call: Call): CollectionAccess {
 function move({ words: [, from, to, member] }: Call): CollectionAccess {
   return {
     keys: [from, to],
-    run: (structures): Reply => {
-      const source = structures.find(from, "set");
+    run: (collections): Reply => {
+      const source = collections.find(from, "set");
       if (source === undefined) return 0;
-      const target = structures.open(to, "set");
+      const target = collections.open(to, "set");
       if (!source.has(member)) return 0;
       if (from === to) return 1;
       source.delete(member);
-      structures.changed(from);
+      collections.changed(from);
       if (target.has(member)) return 1;
       target.add(member);
-      structures.changed(to);
+      collections.changed(to);
       return 1;
     },
   };
@@ -198,7 +198,7 @@ export const SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns whether each of several values is a member.",
-      edit: lookUpCommand("set", 0, (set, member) => set.has(member) ? 1 : 0),
+      edit: memberReadCommand("set", 0, (set, member) => set.has(member) ? 1 : 0),
     },
     {
       name: "scard",

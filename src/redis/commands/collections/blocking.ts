@@ -3,7 +3,7 @@
 
 import type { Key } from "../../../store/types.ts";
 import { NULL_ARRAY, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import type { BlockingCall, Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
 import { countedKeysIfAny, type FirstNonEmpty, TWO_KEYS } from "./command_builders.ts";
@@ -62,7 +62,7 @@ function blockingHandlers(
 function popping<T>(
   queue: "list" | "zset",
   take: (
-    structures: CollectionAccessor,
+    collections: CollectionAccessor,
     keys: readonly Key[],
   ) => Steps<readonly [Key, readonly T[]] | typeof NULL_ARRAY>,
   reply: (key: Key, taken: T) => Reply,
@@ -70,8 +70,8 @@ function popping<T>(
   return blockingHandlers(queue, (words) => ({
     keys: words.slice(1, -1),
     from: (keys) =>
-      function* (structures) {
-        const found = yield* take(structures, keys);
+      function* (collections) {
+        const found = yield* take(collections, keys);
         return found === NULL_ARRAY ? found : reply(found[0], found[1][0]);
       },
   }), -1);
@@ -80,7 +80,7 @@ function popping<T>(
 function poppingList(end: End) {
   return popping(
     "list",
-    (structures, keys) => takeFromFirst(structures, keys, end, 1),
+    (collections, keys) => takeFromFirst(collections, keys, end, 1),
     (key, member) => [key, member],
   );
 }
@@ -88,7 +88,7 @@ function poppingList(end: End) {
 function poppingSorted(isHighest: boolean) {
   return popping(
     "zset",
-    (structures, keys) => takeScoredFromFirst(structures, keys, isHighest, 1),
+    (collections, keys) => takeScoredFromFirst(collections, keys, isHighest, 1),
     (key, [member, score]) => [key, member, score],
   );
 }

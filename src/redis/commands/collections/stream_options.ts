@@ -31,12 +31,12 @@ function parseNewId(text: string): NewId {
 
 /** Returns the ID for a new entry. Throws `CommandError` unless it exceeds the stream's last ID. */
 export function nextId(stream: Stream, newId: NewId, timeMs: number): StreamId {
-  const wanted = newId === "*"
+  const requested = newId === "*"
     ? stream.idAt(timeMs)
     : typeof newId === "string"
     ? newId
     : stream.idWithin(newId.milliseconds);
-  if (wanted !== undefined && compareIds(wanted, stream.last) > 0) return wanted;
+  if (requested !== undefined && compareIds(requested, stream.last) > 0) return requested;
   throw new CommandError(
     "ERR The ID specified in XADD is equal or smaller than the target stream top item",
   );

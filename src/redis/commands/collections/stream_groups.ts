@@ -1,7 +1,7 @@
 // XGROUP, which manages the consumer groups of a stream, and XACK.
 
 import { OK } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { Stream } from "../../../redis_data/stream.ts";
 import { ConsumerGroup } from "../../../redis_data/stream_group.ts";
 import { type StreamId, ZERO_ID } from "../../../redis_data/stream_id.ts";
@@ -47,8 +47,8 @@ function parseOptions({ words }: Call): Options {
 }
 
 /** Returns the stream under a key. Throws `CommandError` if there is none. */
-function requireStream(structures: CollectionAccessor, key: string): Stream {
-  const stream = structures.find(key, "stream");
+function requireStream(collections: CollectionAccessor, key: string): Stream {
+  const stream = collections.find(key, "stream");
   if (stream !== undefined) return stream;
   throw new CommandError(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
@@ -69,14 +69,14 @@ function changingGroup(
     const [, key, name] = call.words;
     return {
       keys: [key],
-      run: (structures, timeMs) => {
-        const stream = requireStream(structures, key);
+      run: (collections, timeMs) => {
+        const stream = requireStream(collections, key);
         const group = stream.groups.get(name);
         if (group === undefined) {
           throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);
         }
         return afterSteps(change(group, call, stream, timeMs), ({ reply, did }) => {
-          if (did) structures.changed(key);
+          if (did) collections.changed(key);
           return reply;
         });
       },
@@ -89,16 +89,16 @@ function create(call: Call): CollectionAccess {
   const { makesStream, read } = parseOptions(call);
   return {
     keys: [key],
-    run: (structures) => {
-      const found = makesStream ? structures.find(key, "stream") : requireStream(structures, key);
+    run: (collections) => {
+      const found = makesStream ? collections.find(key, "stream") : requireStream(collections, key);
       const last: StreamId = from === "$" ? found?.last ?? ZERO_ID : parseId(from);
       if (found?.groups.has(name)) {
         throw new CommandError("BUSYGROUP Consumer Group name already exists");
       }
       const stream = found ?? new Stream();
       stream.groups.set(name, new ConsumerGroup(last, read, stream.pendingFor(name)));
-      if (found === undefined) structures.replace(key, "stream", stream);
-      else structures.changed(key);
+      if (found === undefined) collections.replace(key, "stream", stream);
+      else collections.changed(key);
       return OK;
     },
   };
@@ -116,9 +116,9 @@ function setId(call: Call): CollectionAccess {
 function destroy({ words: [, key, name] }: Call): CollectionAccess {
   return {
     keys: [key],
-    run: (structures) => {
-      if (!requireStream(structures, key).removeGroup(name)) return 0;
-      structures.changed(key);
+    run: (collections) => {
+      if (!requireStream(collections, key).removeGroup(name)) return 0;
+      collections.changed(key);
       return 1;
     },
   };

@@ -115,10 +115,10 @@ function storing({ words: [, into, from, ...rest] }: Call): CollectionAccess {
   const options = parseRangeOptions(rest, undefined, false);
   return {
     keys: [into, from],
-    *run(structures) {
-      const source = structures.find(from, "zset");
+    *run(collections) {
+      const source = collections.find(from, "zset");
       const found = source === undefined ? [] : yield* select(source, options);
-      structures.replace(into, "zset", yield* SortedSet.from(found));
+      collections.replace(into, "zset", yield* SortedSet.from(found));
       return found.length;
     },
   };

@@ -16,7 +16,7 @@ import { STREAM_PENDING_COMMANDS } from "./stream_pending.ts";
 import { STREAM_READING_COMMANDS } from "./xread.ts";
 import { STREAM_COMMANDS } from "./streams.ts";
 
-export const STRUCTURE_COMMANDS: readonly Command[] = [
+export const COLLECTION_COMMANDS: readonly Command[] = [
   ...HASH_COMMANDS,
   ...LIST_COMMANDS,
   ...BLOCKING_COMMANDS,

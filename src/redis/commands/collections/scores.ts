@@ -78,7 +78,7 @@ export function parseScoreRange(minText: string, maxText: string): Range {
  * Parses a lexicographic bound into a predicate that holds for the members before the cut: those
  * excluded by a lower bound, or included by an upper bound.
  */
-function parseLexBound(text: string, isLower: boolean): (one: Scored) => boolean {
+function parseLexBound(text: string, isLower: boolean): (scored: Scored) => boolean {
   if (text === "-") return () => false;
   if (text === "+") return () => true;
   const sign = text[0];
@@ -98,7 +98,7 @@ export function parseLexRange(minText: string, maxText: string): Range {
   const isBeforeMin = parseLexBound(minText, true);
   const isBeforeEnd = parseLexBound(maxText, false);
   return (set) => [
-    set.countBefore((one) => isBeforeMin(one) ? -1 : 1),
-    set.countBefore((one) => isBeforeEnd(one) ? -1 : 1),
+    set.countBefore((scored) => isBeforeMin(scored) ? -1 : 1),
+    set.countBefore((scored) => isBeforeEnd(scored) ? -1 : 1),
   ];
 }

@@ -38,10 +38,10 @@ function read(
   starts: Starts,
 ): CollectionAccess["run"] {
   const known = new Map(starts);
-  return function* (structures) {
+  return function* (collections) {
     const found = options.streams.flatMap(({ key, after }, i) => {
       if (!keys.has(key)) return [];
-      const stream = structures.find(key, "stream");
+      const stream = collections.find(key, "stream");
       const start = known.get(i) ?? resolveStart(stream, after);
       starts.set(i, start);
       return stream === undefined ? [] : [{ key, stream, first: idAfter(start) }];

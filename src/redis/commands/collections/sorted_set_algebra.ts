@@ -4,7 +4,7 @@
 import type { Key } from "../../../store/types.ts";
 import { syntaxError } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { SortedSet } from "../../../redis_data/sorted_set.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
@@ -69,14 +69,17 @@ const intersection: Combine = function* (all, aggregate) {
 const difference: Combine = function* ([first, ...others], aggregate) {
   const made = yield* union([first], aggregate);
   for (const other of others) {
-    yield* forEachInSteps(made.keys(), (one) => other.get(one) !== undefined && made.delete(one));
+    yield* forEachInSteps(
+      made.keys(),
+      (member) => other.get(member) !== undefined && made.delete(member),
+    );
   }
   return made;
 };
 
-function readScores(structures: CollectionAccessor, key: Key, weight: number): Scores {
-  const set = structures.heldBy(key) === "set" ? structures.find(key, "set") : undefined;
-  const sorted = set === undefined ? structures.find(key, "zset") : undefined;
+function readScores(collections: CollectionAccessor, key: Key, weight: number): Scores {
+  const set = collections.heldBy(key) === "set" ? collections.find(key, "set") : undefined;
+  const sorted = set === undefined ? collections.find(key, "zset") : undefined;
   return {
     size: (set ?? sorted)?.size ?? 0,
     *forEach(visit) {
@@ -84,7 +87,9 @@ function readScores(structures: CollectionAccessor, key: Key, weight: number): S
         spend(hashCost(member));
         visit(member, score * weight);
       };
-      if (set !== undefined) yield* forEachInSteps(yield* readAll(set), (one) => weigh(one, 1));
+      if (set !== undefined) {
+        yield* forEachInSteps(yield* readAll(set), (scored) => weigh(scored, 1));
+      }
       if (sorted === undefined) return;
       yield* forEachInSteps(yield* readAll(sorted), ({ member, score }) => weigh(member, score));
     },
@@ -125,20 +130,20 @@ function parseOptions(
       });
       i += keys.length;
     } else if (option === "AGGREGATE" && !isDifference && i + 1 < options.length) {
-      const wanted = AGGREGATES[options[++i].toUpperCase()];
-      if (wanted === undefined) throw syntaxError();
-      aggregate = wanted;
+      const named = AGGREGATES[options[++i].toUpperCase()];
+      if (named === undefined) throw syntaxError();
+      aggregate = named;
     } else throw syntaxError();
   }
   return { keys, weights, aggregate, withScores };
 }
 
 function* combineSets(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   combine: Combine,
   { keys, weights, aggregate }: CombinationOptions,
 ): Steps<Map<string, number>> {
-  const read = (i: number) => readScores(structures, keys[i], weights[i]);
+  const read = (i: number) => readScores(collections, keys[i], weights[i]);
   return yield* combine(yield* mapInSteps(keys.keys(), read, Cost.key), aggregate);
 }
 
@@ -148,8 +153,8 @@ function replying(combine: Combine): (call: Call) => CollectionAccess {
     return {
       keys: options.keys,
       isBulk: true,
-      *run(structures): Steps<Reply> {
-        const scores = yield* combineSets(structures, combine, options);
+      *run(collections): Steps<Reply> {
+        const scores = yield* combineSets(collections, combine, options);
         const members = scores.entries().map(([member, score]) => ({ member, score }));
         const { ranked } = yield* SortedSet.from(members);
         return options.withScores ? yield* scoredReply(ranked) : ranked.map(({ member }) => member);
@@ -164,11 +169,11 @@ function storing(combine: Combine): (call: Call) => CollectionAccess {
     const options = parseOptions(words, 2, combine === difference);
     return {
       keys: [into, ...options.keys],
-      *run(structures) {
-        const scores = yield* combineSets(structures, combine, options);
+      *run(collections) {
+        const scores = yield* combineSets(collections, combine, options);
         // Weights can produce -0, which appears in replies but is stored as 0.
         const members = scores.entries().map(([member, score]) => ({ member, score: score + 0 }));
-        structures.replace(into, "zset", yield* SortedSet.from(members));
+        collections.replace(into, "zset", yield* SortedSet.from(members));
         return scores.size;
       },
     };
@@ -179,12 +184,12 @@ function intersectionSize({ words }: Call): CollectionAccess {
   const keys = countedKeys(words, 1);
   const options = words.slice(2 + keys.length);
   const most = countOption(options, "LIMIT", 0, "LIMIT can't be negative") || Infinity;
-  const wish = { keys, weights: keys.map(() => 1), aggregate: sum, withScores: false };
+  const parsed = { keys, weights: keys.map(() => 1), aggregate: sum, withScores: false };
   return {
     keys,
     isBulk: true,
-    *run(structures) {
-      return Math.min(most, (yield* combineSets(structures, intersection, wish)).size);
+    *run(collections) {
+      return Math.min(most, (yield* combineSets(collections, intersection, parsed)).size);
     },
   };
 }

@@ -4,7 +4,7 @@
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, PairsReply, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { type Scored, SortedSet } from "../../../redis_data/sorted_set.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseIntegerAtLeast } from "../arguments.ts";
@@ -17,7 +17,7 @@ import {
   countOption,
   family,
   type FirstNonEmpty,
-  lookUpCommand,
+  memberReadCommand,
   ONE_KEY,
   readCommand,
   removeCommand,
@@ -167,16 +167,16 @@ function popping(isHighest: boolean): (call: Call) => CollectionAccess {
  * are empty.
  */
 export function* takeScoredFromFirst(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   keys: readonly Key[],
   isHighest: boolean,
   count: number,
 ): Steps<readonly [Key, readonly [string, Reply][]] | typeof NULL_ARRAY> {
   for (const key of keys) {
-    const set = structures.find(key, "zset");
+    const set = collections.find(key, "zset");
     if (set === undefined) continue;
     const taken = yield* take(set, isHighest, count);
-    structures.changed(key);
+    collections.changed(key);
     return [key, yield* withScores(taken)];
   }
   return NULL_ARRAY;
@@ -193,7 +193,7 @@ export function popManyScored({ words }: Pick<Call, "words">): FirstNonEmpty {
   const isHighest = end === "MAX";
   return {
     keys,
-    from: (some) => (structures) => takeScoredFromFirst(structures, some, isHighest, most),
+    from: (some) => (collections) => takeScoredFromFirst(collections, some, isHighest, most),
   };
 }
 
@@ -264,7 +264,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = family(
       flags: READS,
       since: "6.2.0",
       summary: "Returns the scores of several members.",
-      edit: lookUpCommand("zset", null, (set, member) => {
+      edit: memberReadCommand("zset", null, (set, member) => {
         const score = set.score(member);
         return score === undefined ? null : scoreReply(score);
       }),

@@ -15,7 +15,7 @@ import { decodeRecord } from "./accessor.ts";
 
 interface CacheEntry {
   readonly kind: Kind;
-  readonly structure: InlineCollection;
+  readonly collection: InlineCollection;
   /** Revision of the record that the collection corresponds to. */
   readonly revision: Revision;
   readonly sizeBytes: number;
@@ -23,7 +23,7 @@ interface CacheEntry {
 
 export class DecodedCache {
   /** Entries by key, least recently used first. */
-  readonly #kept = new Map<Key, CacheEntry>();
+  readonly #entries = new Map<Key, CacheEntry>();
   /** Total stored size of the cached collections. */
   #sizeBytes = 0;
 
@@ -33,11 +33,11 @@ export class DecodedCache {
    * known.
    */
   take<K extends Kind>({ key, revision }: RecordView, kind: K): InlineKinds[K] | undefined {
-    const kept = this.#kept.get(key);
-    if (kept === undefined) return undefined;
-    this.#drop(key, kept);
-    const isSame = kept.revision === revision && kept.kind === kind;
-    return isSame ? kept.structure as InlineKinds[K] : undefined;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
+    this.#drop(key, entry);
+    const isSame = entry.revision === revision && entry.kind === kind;
+    return isSame ? entry.collection as InlineKinds[K] : undefined;
   }
 
   /**
@@ -46,27 +46,27 @@ export class DecodedCache {
    */
   read<K extends Kind>(record: RecordView | undefined, kind: K): CollectionKinds[K] | undefined {
     if (record === undefined) return undefined;
-    const structure = this.take(record, kind) ?? decodeRecord(record, kind) as InlineKinds[K];
+    const collection = this.take(record, kind) ?? decodeRecord(record, kind) as InlineKinds[K];
     const { key, revision, value } = record;
-    this.keep(key, { kind, structure, revision, sizeBytes: storedLength(value) });
-    return structure;
+    this.keep(key, { kind, collection, revision, sizeBytes: storedLength(value) });
+    return collection;
   }
 
-  keep(key: Key, kept: CacheEntry): void {
-    const before = this.#kept.get(key);
+  keep(key: Key, entry: CacheEntry): void {
+    const before = this.#entries.get(key);
     if (before !== undefined) this.#drop(key, before);
-    this.#kept.set(key, kept);
-    this.#sizeBytes += kept.sizeBytes;
+    this.#entries.set(key, entry);
+    this.#sizeBytes += entry.sizeBytes;
     // Starting an iteration skips all deleted entries, so it must not happen on every call.
     if (this.#sizeBytes <= REDIS_KEPT_SIZE_BYTES_MAX) return;
-    for (const [oldest, one] of this.#kept) {
+    for (const [oldest, entry] of this.#entries) {
       if (this.#sizeBytes <= REDIS_KEPT_SIZE_BYTES_MAX) break;
-      this.#drop(oldest, one);
+      this.#drop(oldest, entry);
     }
   }
 
   #drop(key: Key, { sizeBytes }: CacheEntry): void {
-    this.#kept.delete(key);
+    this.#entries.delete(key);
     this.#sizeBytes -= sizeBytes;
   }
 }

@@ -7,7 +7,7 @@ import { checkKeys } from "../../authorization.ts";
 import { prefixOfDatabase } from "../../../redis_data/databases.ts";
 import { syntaxError, WRONG_TYPE } from "../../errors.ts";
 import type { Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import { parseInteger } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
 import { CommandError } from "../../../redis_data/command_error.ts";
@@ -86,21 +86,21 @@ function parseSortOptions(words: readonly string[], mayStore: boolean): SortOpti
  * Returns the members under a key in their natural order. Throws `CommandError` for other types.
  */
 function* readMembers(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   key: Key,
 ): Steps<{ members: string[]; isSet: boolean }> {
-  const held = structures.heldBy(key);
-  switch (held) {
+  const stored = collections.heldBy(key);
+  switch (stored) {
     case undefined:
       return { members: [], isSet: false };
     case "list": {
-      const list = structures.find(key, held)!;
+      const list = collections.find(key, stored)!;
       return { members: yield* readRange(list, 0, list.length), isSet: false };
     }
     case "set":
-      return { members: yield* readAll(structures.find(key, held)!), isSet: true };
+      return { members: yield* readAll(collections.find(key, stored)!), isSet: true };
     case "zset": {
-      const scored = yield* readAll(structures.find(key, held)!);
+      const scored = yield* readAll(collections.find(key, stored)!);
       return { members: scored.map(({ member }) => member), isSet: false };
     }
     default:
@@ -108,27 +108,27 @@ function* readMembers(
   }
 }
 
-function lookUp(
-  structures: CollectionAccessor,
+function resolvePattern(
+  collections: CollectionAccessor,
   { keyOf, field }: KeyPattern,
   member: string,
 ): string | undefined {
   const key = keyOf(member);
   spend(Cost.key + hashCost(key));
-  if (field === undefined) return structures.text(key);
-  return structures.heldBy(key) === "hash" ? structures.find(key, "hash")?.get(field) : undefined;
+  if (field === undefined) return collections.text(key);
+  return collections.heldBy(key) === "hash" ? collections.find(key, "hash")?.get(field) : undefined;
 }
 
 /** Sorts the members as the options specify. Throws `CommandError` if a weight is not a number. */
 function* ordered(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   members: readonly string[],
   options: SortOptions,
 ): Steps<string[]> {
   const { by, isText, isReverse } = options;
   if (by === "none") return isReverse ? members.toReversed() : [...members];
   const weighed = yield* mapInSteps(members, (member) => {
-    const text = by === "member" ? member : lookUp(structures, by, member);
+    const text = by === "member" ? member : resolvePattern(collections, by, member);
     // Redis parses a number only up to the first NUL byte.
     const digits = text?.split("\0", 1)[0];
     const number = isText || !digits ? 0 : tryParseDouble(digits.trimStart());
@@ -156,10 +156,10 @@ function* ordered(
 /** Returns the distinct keys that the BY and GET patterns refer to. */
 function* listNeededKeys({ by, get }: SortOptions, members: readonly string[]): Steps<Key[]> {
   const keys = new Set<Key>();
-  for (const place of [by, ...get]) {
-    if (typeof place === "string") continue;
+  for (const pattern of [by, ...get]) {
+    if (typeof pattern === "string") continue;
     yield* forEachInSteps(members, (member) => {
-      const key = place.keyOf(member);
+      const key = pattern.keyOf(member);
       spend(Cost.key + hashCost(key));
       spendBytes(key.length);
       if (keys.add(key).size <= REDIS_SORT_KEYS_MAX) return;
@@ -175,8 +175,8 @@ function sort({ client, words, database }: Call, mayStore: boolean): CollectionA
   const { key, into, offset, count, get } = given;
   return {
     keys: into === undefined ? [key] : [key, into],
-    *run(structures): Steps<Reply> {
-      const { members, isSet } = yield* readMembers(structures, key);
+    *run(collections): Steps<Reply> {
+      const { members, isSet } = yield* readMembers(collections, key);
       // A set has no natural order, so sort it to make the result deterministic.
       const options: SortOptions = given.by === "none" && isSet
         ? { ...given, by: "member", isText: true }
@@ -188,22 +188,22 @@ function sort({ client, words, database }: Call, mayStore: boolean): CollectionA
           needed.map((key) => prefix + key),
         );
       }
-      structures.need(needed);
+      collections.need(needed);
       const from = Math.max(0, offset);
-      const chosen = (yield* ordered(structures, members, options))
+      const chosen = (yield* ordered(collections, members, options))
         .slice(from, count < 0 ? undefined : from + count);
       if (chosen.length * get.length > REDIS_SAMPLE_MAX) {
         throw new CommandError(`ERR SORT may return at most ${REDIS_SAMPLE_MAX} values`);
       }
       const results: (string | null)[] = get.length === 0 ? chosen : [];
       yield* forEachInSteps(get.length === 0 ? [] : chosen, (member) => {
-        for (const place of get) {
-          if (typeof place === "string") results.push(place === "member" ? member : null);
-          else results.push(lookUp(structures, place, member) ?? null);
+        for (const pattern of get) {
+          if (typeof pattern === "string") results.push(pattern === "member" ? member : null);
+          else results.push(resolvePattern(collections, pattern, member) ?? null);
         }
       }, get.length * Cost.readMember);
       if (into === undefined) return results;
-      structures.replace(into, "list", results.map((result) => result ?? ""));
+      collections.replace(into, "list", results.map((result) => result ?? ""));
       return results.length;
     },
   };

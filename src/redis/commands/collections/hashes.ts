@@ -10,7 +10,7 @@ import { decimalSum, parseDecimal } from "../decimal.ts";
 import {
   type Change,
   family,
-  lookUpCommand,
+  memberReadCommand,
   ONE_KEY,
   readAll,
   readCommand,
@@ -123,7 +123,7 @@ export const HASH_COMMANDS: readonly Command[] = family(
       arity: -3,
       flags: READS,
       summary: "Returns the values of several fields.",
-      edit: lookUpCommand("hash", null, (hash, field) => hash.get(field) ?? null),
+      edit: memberReadCommand("hash", null, (hash, field) => hash.get(field) ?? null),
     },
     {
       name: "hgetall",

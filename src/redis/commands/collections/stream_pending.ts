@@ -29,7 +29,8 @@ import { forEachInSteps, mapInSteps, type Steps } from "../../../redis_data/step
 import { Cost, isPauseDue, spend } from "../../../redis_data/budget.ts";
 import { readRange } from "../../../redis_data/large_collections.ts";
 
-// --------------------------------------------------------------------------------------------- XPENDING
+// ---------------------------------------------------------------------------------------------
+// XPENDING
 
 function* summarizePending(group: ConsumerGroup): Steps<Reply> {
   const { pending, consumers } = group;
@@ -54,9 +55,9 @@ function* pendingBetween(
     at < pending.length;
     at += REDIS_PENDING_PIECE_LENGTH
   ) {
-    for (const one of pending.slice(at, at + REDIS_PENDING_PIECE_LENGTH)) {
-      if (compareIds(one.id, last) > 0) return;
-      yield one;
+    for (const entry of pending.slice(at, at + REDIS_PENDING_PIECE_LENGTH)) {
+      if (compareIds(entry.id, last) > 0) return;
+      yield entry;
     }
   }
 }
@@ -71,7 +72,7 @@ function pending({ words }: Call): CollectionAccess {
   if (words.length === 3) {
     return {
       keys,
-      run: (structures) => summarizePending(requireGroup(structures, key, name).group),
+      run: (collections) => summarizePending(requireGroup(collections, key, name).group),
     };
   }
   if (words.length < 6 || words.length > 9) throw syntaxError();
@@ -83,23 +84,24 @@ function pending({ words }: Call): CollectionAccess {
   const [from, to] = [rangeStart(first), rangeEnd(last)];
   return {
     keys,
-    *run(structures, timeMs): Steps<Reply> {
-      const { group } = requireGroup(structures, key, name);
+    *run(collections, timeMs): Steps<Reply> {
+      const { group } = requireGroup(collections, key, name);
       const replies: Reply[] = [];
-      for (const one of pendingBetween(group, from, to)) {
+      for (const entry of pendingBetween(group, from, to)) {
         if (replies.length === count) break;
         spend(Cost.streamId);
         if (isPauseDue()) yield;
-        if (consumer !== undefined && one.consumer !== consumer) continue;
-        if (idleMs !== 0 && timeMs - one.deliveredMs < idleMs) continue;
-        replies.push(pendingReply(one, timeMs));
+        if (consumer !== undefined && entry.consumer !== consumer) continue;
+        if (idleMs !== 0 && timeMs - entry.deliveredMs < idleMs) continue;
+        replies.push(pendingReply(entry, timeMs));
       }
       return replies;
     },
   };
 }
 
-// --------------------------------------------------------------------------------------------- XCLAIM, XAUTOCLAIM
+// ---------------------------------------------------------------------------------------------
+// XCLAIM, XAUTOCLAIM
 
 interface Claim {
   readonly ids: readonly StreamId[];
@@ -171,8 +173,8 @@ function claim({ words }: Call): CollectionAccess {
   const [, key, name, consumer, idleText] = words;
   return {
     keys: [key],
-    *run(structures, timeMs): Steps<Reply> {
-      const found = requireGroup(structures, key, name);
+    *run(collections, timeMs): Steps<Reply> {
+      const found = requireGroup(collections, key, name);
       const { stream, group } = found;
       const idleMs = parseIntegerAtLeast(
         idleText,
@@ -201,7 +203,7 @@ function claim({ words }: Call): CollectionAccess {
         const now = { id, consumer, deliveredMs, deliveries: count };
         claimed.push(transferPending(found, now, wantsIds));
       }
-      if (did || claimed.length > 0) structures.changed(key);
+      if (did || claimed.length > 0) collections.changed(key);
       return claimed;
     },
   };
@@ -233,20 +235,20 @@ function autoClaim({ words }: Call): CollectionAccess {
   }
   return {
     keys: [key],
-    *run(structures, timeMs): Steps<Reply> {
-      const found = requireGroup(structures, key, name);
+    *run(collections, timeMs): Steps<Reply> {
+      const found = requireGroup(collections, key, name);
       const { stream, group } = found;
       const start = countBefore(group.pending, from);
-      const lookedAtMax = Math.min(countMax * EXAMINED_FACTOR, REDIS_DELIVERIES_MAX);
-      const lookedAt = yield* readRange(
+      const examinedMax = Math.min(countMax * EXAMINED_FACTOR, REDIS_DELIVERIES_MAX);
+      const examined = yield* readRange(
         group.pending,
         start,
-        Math.min(start + lookedAtMax, group.pending.length),
+        Math.min(start + examinedMax, group.pending.length),
       );
       const claimed: Reply[] = [];
       const deleted: StreamId[] = [];
-      let next = start + lookedAt.length;
-      for (const [i, before] of lookedAt.entries()) {
+      let next = start + examined.length;
+      for (const [i, before] of examined.entries()) {
         if (claimed.length + deleted.length === countMax) {
           next = start + i;
           break;
@@ -263,7 +265,7 @@ function autoClaim({ words }: Call): CollectionAccess {
       }
       const cursor = group.pending.at(next)?.id ?? ZERO_ID;
       yield* forEachInSteps(deleted, (id) => group.release(id));
-      if (claimed.length + deleted.length > 0) structures.changed(key);
+      if (claimed.length + deleted.length > 0) collections.changed(key);
       return [cursor, claimed, deleted];
     },
   };

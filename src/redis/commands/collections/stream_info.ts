@@ -42,7 +42,7 @@ function* consumerReply(group: ConsumerGroup, name: string, countMax: number): S
     [
       "pending",
       (yield* group.pendingOf(name, undefined, countMax))
-        .map((one) => [one.id, one.deliveredMs, one.deliveries]),
+        .map((entry) => [entry.id, entry.deliveredMs, entry.deliveries]),
     ],
   ]);
 }
@@ -55,7 +55,9 @@ function* fullGroupReply(
 ): Steps<Reply> {
   const pending = yield* readRange(group.pending, 0, Math.min(countMax, group.pending.length));
   const consumers: Reply[] = [];
-  for (const one of group.consumers) consumers.push(yield* consumerReply(group, one, countMax));
+  for (const consumer of group.consumers) {
+    consumers.push(yield* consumerReply(group, consumer, countMax));
+  }
   return new MapReply([
     ["name", name],
     ["last-delivered-id", group.last],
@@ -64,11 +66,11 @@ function* fullGroupReply(
     ["pel-count", group.pending.length],
     [
       "pending",
-      pending.map((one) => [
-        one.id,
-        one.consumer,
-        one.deliveredMs,
-        one.deliveries,
+      pending.map((entry) => [
+        entry.id,
+        entry.consumer,
+        entry.deliveredMs,
+        entry.deliveries,
       ]),
     ],
     ["consumers", consumers],
@@ -125,8 +127,8 @@ function describeGroups(stream: Stream): Reply {
 function describeConsumers({ words: [, key, name] }: Call): CollectionAccess {
   return {
     keys: [key],
-    run: (structures, timeMs) => {
-      const stream = structures.find(key, "stream") ?? missing();
+    run: (collections, timeMs) => {
+      const stream = collections.find(key, "stream") ?? missing();
       const group = stream.groups.get(name);
       if (group === undefined) {
         throw new CommandError(`NOGROUP No such consumer group '${name}' for key name '${key}'`);

@@ -33,8 +33,8 @@ function add(call: Call): CollectionAccess {
   const key = words[1];
   return {
     keys: [key],
-    run: (structures, timeMs) => {
-      const found = structures.find(key, "stream");
+    run: (collections, timeMs) => {
+      const found = collections.find(key, "stream");
       if (found === undefined && needsStream) return null;
       const stream = found ?? new Stream();
       if (stream.last === GREATEST_ID) {
@@ -45,8 +45,8 @@ function add(call: Call): CollectionAccess {
       const id = nextId(stream, newId, timeMs);
       stream.add({ id, fields, values });
       if (trimming !== undefined) stream.trim(trimming);
-      if (found === undefined) structures.replace(key, "stream", stream);
-      else structures.changed(key);
+      if (found === undefined) collections.replace(key, "stream", stream);
+      else collections.changed(key);
       return id;
     },
   };

@@ -52,17 +52,17 @@ export interface CollectionAccessor {
    */
   open<K extends CollectionKind>(key: Key, kind: K): CollectionKinds[K];
   /**
-   * Returns a key's string for access by byte, empty if the key is absent. Throws `CommandError` for
-   * a collection.
+   * Returns a key's string for access by byte, empty if the key is absent. Throws `CommandError`
+   * for a collection.
    */
   openString(key: Key): PatchedString;
   /**
-   * Marks a collection or string as modified. The TTL is kept. An empty collection is deleted, unless it is a
-   * stream.
+   * Marks a collection or string as modified. The TTL is kept. An empty collection is deleted,
+   * unless it is a stream.
    */
   changed(key: Key): void;
   /** Replaces the key's value and clears its TTL. */
-  replace<K extends Kind>(key: Key, kind: K, structure: CollectionKinds[K]): void;
+  replace<K extends Kind>(key: Key, kind: K, collection: CollectionKinds[K]): void;
 }
 
 export function valueTypeOf(record: RecordView | undefined): ValueType | undefined {
@@ -118,13 +118,13 @@ export function decodeRecord<K extends Kind>(
   if (kindOf(record.contentType) !== kind) throw new CommandError(WRONG_TYPE);
   if (isCollectionMarker(record.value)) throw new CommandError(NO_LOCAL_REPLICA);
   const document = readValue(record.value);
-  const structure = runIndivisible(
+  const collection = runIndivisible(
     () => decodeStoredCollection(kind, document),
     (decoded) =>
       document.length * Cost.documentByte +
       (decoded === undefined ? 0 : countMembers(decoded) * DECODED_MEMBER_UNITS[kind]),
   );
-  if (structure !== undefined) return structure;
+  if (collection !== undefined) return collection;
   throw new CommandError(
     `ERR Cannot decode the ${kind}: it was written through another API and is not in the form of a ${kind}`,
   );

@@ -8,7 +8,7 @@ import {
 import type { Key } from "../../../store/types.ts";
 import { syntaxError, wrongArguments } from "../../errors.ts";
 import { NULL_ARRAY, OK, type Reply } from "../../../redis_data/resp/reply.ts";
-import type { CollectionAccessor } from "../../structures/accessor.ts";
+import type { CollectionAccessor } from "../../collections/accessor.ts";
 import type { CollectionKinds } from "../../../redis_data/codec.ts";
 import { parseInteger, parseIntegerAtLeast } from "../arguments.ts";
 import type { Call, CollectionAccess, Command } from "../command.ts";
@@ -140,14 +140,14 @@ function popping(end: End): (call: Call) => CollectionAccess {
 export function move(from: Key, to: Key, out: End, into: End): CollectionAccess {
   return {
     keys: [from, to],
-    *run(structures): Steps<Reply> {
-      const source = structures.find(from, "list");
+    *run(collections): Steps<Reply> {
+      const source = collections.find(from, "list");
       if (source === undefined) return null;
-      const target = structures.open(to, "list");
+      const target = collections.open(to, "list");
       const taken = yield* take(source, out, 1);
       yield* push(target, into, taken);
-      structures.changed(from);
-      structures.changed(to);
+      collections.changed(from);
+      collections.changed(to);
       return taken[0];
     },
   };
@@ -158,16 +158,16 @@ export function move(from: Key, to: Key, out: End, into: End): CollectionAccess 
  * empty.
  */
 export function* takeFromFirst(
-  structures: CollectionAccessor,
+  collections: CollectionAccessor,
   keys: readonly Key[],
   end: End,
   count: number,
 ): Steps<readonly [Key, string[]] | typeof NULL_ARRAY> {
   for (const key of keys) {
-    const list = structures.find(key, "list");
+    const list = collections.find(key, "list");
     if (list === undefined) continue;
     const taken = yield* take(list, end, count);
-    structures.changed(key);
+    collections.changed(key);
     return [key, taken];
   }
   return NULL_ARRAY;
@@ -181,7 +181,7 @@ export function popMany({ words }: Pick<Call, "words">): FirstNonEmpty {
   if (where === undefined) throw syntaxError();
   const end = parseEnd(where);
   const most = countOption(options, "COUNT", 1, "count should be greater than 0") ?? 1;
-  return { keys, from: (some) => (structures) => takeFromFirst(structures, some, end, most) };
+  return { keys, from: (some) => (collections) => takeFromFirst(collections, some, end, most) };
 }
 
 function insert(call: Call): CollectionAccess {
@@ -216,7 +216,7 @@ function position(call: Call): CollectionAccess {
   const [, , member, ...options] = call.words;
   let rank = 1;
   let count: number | undefined;
-  let lookedAt = Infinity;
+  let examined = Infinity;
   for (let i = 0; i < options.length; i += 2) {
     const value = options[i + 1];
     if (value === undefined) throw syntaxError();
@@ -237,7 +237,7 @@ function position(call: Call): CollectionAccess {
       case "MAXLEN": {
         const most = parseInteger(value);
         if (most < 0) throw new CommandError("ERR MAXLEN can't be negative");
-        if (most > 0) lookedAt = most;
+        if (most > 0) examined = most;
         break;
       }
       default:
@@ -245,10 +245,10 @@ function position(call: Call): CollectionAccess {
     }
   }
   return readCommand("list", count === undefined ? null : [], function* (list) {
-    const wanted = count === undefined ? 1 : count === 0 ? Infinity : count;
+    const limit = count === undefined ? 1 : count === 0 ? Infinity : count;
     const skipped = Math.abs(rank) - 1;
     const from = rank > 0 ? "left" : "right";
-    const found = (yield* search(list, member, from, skipped + wanted, lookedAt)).slice(skipped);
+    const found = (yield* search(list, member, from, skipped + limit, examined)).slice(skipped);
     return count === undefined ? found[0] ?? null : found;
   })(call);
 }
@@ -342,9 +342,9 @@ export const LIST_COMMANDS: readonly Command[] = family(
       arity: 4,
       flags: ["write", "denyoom"],
       summary: "Replaces the element at an index.",
-      edit: writeCommand("list", (list, { words: [, , place, member] }) => {
+      edit: writeCommand("list", (list, { words: [, , indexText, member] }) => {
         if (list.length === 0) throw new CommandError("ERR no such key");
-        const index = parseInteger(place);
+        const index = parseInteger(indexText);
         const at = index < 0 ? list.length + index : index;
         if (at < 0 || at >= list.length) throw new CommandError("ERR index out of range");
         list.splice(at, 1, member);

@@ -42,7 +42,7 @@ export class GuardedNode implements AsyncDisposable {
       access: { ...OPEN_ACCESS, requiresAuth: () => true, find: (token) => node.#find(token) },
     });
     // The other members of the fake cluster never report, and the clock does not advance.
-    node.redis.door.directory.refresh = () => Promise.resolve();
+    node.redis.door.topology.refresh = () => Promise.resolve();
     const shared = { clock, digest, log: SILENT };
     const options = {
       ...shared,

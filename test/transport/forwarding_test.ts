@@ -245,7 +245,7 @@ Deno.test("a response for an earlier incarnation of the requester is discarded",
 });
 
 Deno.test("under random faults a request runs at most once, and never if reported as not sent", async () => {
-  const seen = { answered: 0, "not-sent": 0, unknown: 0, unknownThatRan: 0 };
+  const seen = { responded: 0, "not-sent": 0, unknown: 0, unknownThatRan: 0 };
   for (let seed = 1; seed <= 15; seed++) {
     const bench = new TestBench(seed, { splitChance: 0.3 });
     const random = bench.random.stream("test");
@@ -286,7 +286,7 @@ Deno.test("under random faults a request runs at most once, and never if reporte
       } else seen.unknownThatRan += ran;
     }
   }
-  assert(seen.answered > 500 && seen["not-sent"] > 500, JSON.stringify(seen));
+  assert(seen.responded > 500 && seen["not-sent"] > 500, JSON.stringify(seen));
   assert(seen.unknownThatRan > 50 && seen.unknown > seen.unknownThatRan, JSON.stringify(seen));
 });
 

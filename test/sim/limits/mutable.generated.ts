@@ -6,7 +6,6 @@
 
 import * as node from "../../../src/base/limits.ts?real";
 import * as sdk from "../../../src/client/limits.ts?real";
-import type { LimitOverrides } from "./ranges.ts";
 
 export * from "../../../src/base/limits.ts?real";
 export * from "../../../src/client/limits.ts?real";
@@ -196,7 +195,9 @@ export let {
   REDIS_LANE_RETURNS_MAX,
   REDIS_LANE_STALL_MS,
   REDIS_LIST_PIECE_LENGTH,
+  REDIS_LONG_MS_MAX,
   REDIS_LONG_REQUESTS_MAX,
+  REDIS_LONG_REQUESTS_PER_TOKEN_MAX,
   REDIS_LUA_FUNCTIONS_MAX,
   REDIS_OFFLOAD_CONFLICTS_MIN,
   REDIS_PATTERNS_MAX,
@@ -514,7 +515,9 @@ export function setLimits(overrides: LimitOverrides): void {
     REDIS_LANE_RETURNS_MAX,
     REDIS_LANE_STALL_MS,
     REDIS_LIST_PIECE_LENGTH,
+    REDIS_LONG_MS_MAX,
     REDIS_LONG_REQUESTS_MAX,
+    REDIS_LONG_REQUESTS_PER_TOKEN_MAX,
     REDIS_LUA_FUNCTIONS_MAX,
     REDIS_OFFLOAD_CONFLICTS_MIN,
     REDIS_PATTERNS_MAX,

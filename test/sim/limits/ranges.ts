@@ -290,8 +290,13 @@ export const SMALL_VALUES = {
 
 export type ShrinkableLimit = keyof typeof SMALL_VALUES;
 
+/** Limits without a range, which only a theme sets. */
+export const THEME_LIMITS = ["REDIS_LONG_MS_MAX", "REDIS_LONG_REQUESTS_PER_TOKEN_MAX"] as const;
+
 /** Values that replace the production limits in one run. */
-export type LimitOverrides = { readonly [Name in ShrinkableLimit | "REDIS_LONG_MS_MAX"]?: number };
+export type LimitOverrides = {
+  readonly [Name in ShrinkableLimit | typeof THEME_LIMITS[number]]?: number;
+};
 
 /** Limits that matter only in the few runs that idle for minutes, which always shrink them. */
 export const RETENTION_LIMITS: LimitOverrides = {

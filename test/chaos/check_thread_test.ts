@@ -17,11 +17,11 @@ Deno.test("online checking allows a system's own lateness of expiry", async () =
   try {
     for (const [lateMs, isViolated] of [[5000, false], [600, true]] as const) {
       const leases = { ttlMs: [2000], lateMs };
-      const glimpse = {
+      const partial = {
         evidence: { calls, faults: [], elections: [] },
         settings: { keys: 1, promisesApplied: false, hasIdempotency: false, leases },
       };
-      assertEquals(await thread.ask({ workload: "ttl", glimpse }), { isViolated });
+      assertEquals(await thread.ask({ workload: "ttl", partial }), { isViolated });
     }
   } finally {
     thread.close();

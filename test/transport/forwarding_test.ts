@@ -102,7 +102,7 @@ Deno.test("a withdrawn request becomes a Void frame", () => {
       payloadBytes,
       deadlineMs,
       repeatable: false,
-      settle,
+      done: settle,
     });
   }
   requests.expire(50);

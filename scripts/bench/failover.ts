@@ -1,7 +1,8 @@
 // Measures failover time under load: from the loss of the leader to the next write acknowledged by
 // another node. The faults are SIGKILL, which peers detect by a connection reset, and SIGSTOP and a
-// network blackhole, which they detect only by timeout. With gathered leaders, the write is a
-// transaction across all eight partitions, so it waits for the slowest of their elections.
+// network blackhole, which they detect only by timeout. The write is a put. With gathered leaders,
+// a second row uses a transaction across all eight partitions, which waits for the slowest of their
+// elections.
 //
 //   deno task bench:failover [ROUNDS [FAULT]]
 
@@ -113,6 +114,14 @@ const kv = await connect([`http://${gathered.nodes[0].http}`]);
 await kv.admin.setLeaderPlacement("gathered");
 await kv.close();
 await sleep(2000);
+const KILL_GATHERED: Omit<Fault, "barMs"> = {
+  cluster: gathered,
+  inject: (leader) => leader.process!.kill("SIGKILL"),
+  heal: async (leader) => {
+    await gathered.kill(leader);
+    gathered.spawn(leader);
+  },
+};
 const FAULTS: Readonly<Record<string, Fault>> = {
   SIGKILL: {
     barMs: 600,
@@ -122,16 +131,8 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       cluster.spawn(leader);
     },
   },
-  "SIGKILL, gathered leaders": {
-    barMs: 100,
-    cluster: gathered,
-    probe: WIDE_TXN,
-    inject: (leader) => leader.process!.kill("SIGKILL"),
-    heal: async (leader) => {
-      await gathered.kill(leader);
-      gathered.spawn(leader);
-    },
-  },
+  "SIGKILL, gathered leaders": { ...KILL_GATHERED, barMs: 100 },
+  "SIGKILL, gathered leaders, transaction": { ...KILL_GATHERED, barMs: 600, probe: WIDE_TXN },
   SIGSTOP: {
     barMs: 1200,
     inject: (leader) => cluster.signal(leader, "SIGSTOP"),

@@ -3,14 +3,15 @@
 
 import { Level } from "../base/levels.ts";
 import { TXN_DOCUMENTS_WORK_BYTES_MAX } from "../base/limits.ts";
+import { countItems } from "./commands/operations.ts";
 import { Overlay } from "./commands/overlay.ts";
-import { type Comparer, runExtendedTxn, type TxnOutcome } from "./commands/run_txn.ts";
+import { type Comparer, TxnEvaluation, type TxnOutcome } from "./commands/run_txn.ts";
 import { CollectionRenderer } from "./collections/documents.ts";
 import { emitChange, removeKey } from "./mutations.ts";
 import { evaluateRangeCompares } from "./range_comparisons.ts";
 import { evaluateCompare } from "./reads.ts";
-import type { PartitionState } from "./state.ts";
-import type { CommandResult, PartitionTimeMs, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
+import type { EvaluatedTxn, PartitionState, TxnRun } from "./state.ts";
+import type { CommandResult, TxnCommand, TxnCompare, TxnLimits } from "./types.ts";
 
 /**
  * Evaluates an extended transaction and applies its changes, if there are any. Its relative TTLs
@@ -40,42 +41,66 @@ export function evaluateTxn(
   ttlDelayMs = 0,
 ): TxnOutcome {
   const ahead = state.evaluatedAhead;
-  if (
-    ahead?.command === command && ahead.index === state.index && ahead.timeMs === state.timeMs &&
-    ahead.stepsMs === state.stepsMs
-  ) return ahead.outcome;
+  if (ahead !== undefined && isAssumedBy(ahead, state, command, ttlDelayMs)) return ahead.outcome;
+  return startEvaluation(state, command, limits, ttlDelayMs).advance(countItems(command))!;
+}
+
+function startEvaluation(
+  state: PartitionState,
+  command: TxnCommand,
+  limits: TxnLimits,
+  ttlDelayMs: number,
+): TxnEvaluation {
   const overlay = newOverlay(state, command);
   overlay.delayTtls(ttlDelayMs);
-  return runExtendedTxn(
-    { ...command, limits },
-    overlay,
-    newComparer(state, command.compares),
-    newRenderer(state),
-  );
+  const holds = newComparer(state, command.compares);
+  return new TxnEvaluation({ ...command, limits }, overlay, holds, newRenderer(state));
+}
+
+/** Returns whether an evaluation ahead has assumed exactly this transaction and this state. */
+function isAssumedBy(
+  ahead: EvaluatedTxn,
+  { index, timeMs, stepsMs, level }: PartitionState,
+  { compares, then }: TxnCommand,
+  ttlDelayMs: number,
+): boolean {
+  // A commit runs a copy of its part, without the comparisons.
+  return ahead.command.then === then && ahead.command.compares.length === compares.length &&
+    ahead.index === index && ahead.timeMs === timeMs && ahead.stepsMs === stepsMs &&
+    ahead.level === level && ahead.ttlDelayMs === ttlDelayMs;
 }
 
 /**
- * Evaluates the transaction of the next entry, whose time is `timeMs`, so that applying it has only
- * the changes left (invariant: precomputed-edits). It does nothing if the evaluation may need cold
- * values, or if a lease ends first.
+ * Evaluates the transaction of the next entry, `stepCount` items at a time, so that applying it has
+ * only the changes left (invariant: precomputed-edits). It stops if the evaluation may need cold
+ * values, or if a lease ends before the entry's time, which is `timeMs + ttlDelayMs`.
  */
-export function evaluateAhead(
+export function* evaluateAhead(
   state: PartitionState,
-  command: TxnCommand,
-  timeMs: PartitionTimeMs,
-): void {
-  const { index: appliedIndex, timeMs: appliedMs, stepsMs, records, leases } = state;
-  const next = { index: appliedIndex + 1, timeMs: Math.max(appliedMs, timeMs) };
-  if (command.limits === undefined || (records.cold?.liveBytes.size ?? 0) > 0) return;
-  if ((leases.nextEndMs ?? Infinity) <= next.timeMs - stepsMs) return;
-  Object.assign(state, next);
-  try {
-    const outcome = evaluateTxn(state, command, command.limits);
-    state.evaluatedAhead = { ...next, command, stepsMs, outcome };
-  } finally {
-    state.index = appliedIndex;
-    state.timeMs = appliedMs;
+  run: TxnRun,
+  stepCount: number,
+): Generator<void> {
+  const { command, timeMs, level, ttlDelayMs } = run;
+  const { stepsMs, records, leases } = state;
+  const index = state.index + 1;
+  if (command.limits === undefined) return;
+  if ((leases.nextEndMs ?? Infinity) <= timeMs + ttlDelayMs - stepsMs) return;
+  let evaluation: TxnEvaluation | undefined;
+  let outcome: TxnOutcome | undefined;
+  while (outcome === undefined) {
+    // Eviction may run between the steps.
+    if ((records.cold?.liveBytes.size ?? 0) > 0) return;
+    const applied = { index: state.index, timeMs: state.timeMs, level: state.level };
+    Object.assign(state, { index, timeMs, level });
+    try {
+      evaluation ??= startEvaluation(state, command, command.limits, ttlDelayMs);
+      outcome = evaluation.advance(Math.ceil(stepCount));
+    } finally {
+      Object.assign(state, applied);
+    }
+    yield;
   }
+  state.evaluatedAhead = { ...run, index, stepsMs, outcome };
 }
 
 /** Returns a function that evaluates each of one transaction's comparisons on the current state. */

@@ -12,7 +12,7 @@ import { isBatchedEntry } from "./entries/batched_entry.ts";
 import { decodeEnvelope, isPrepare, isResolutionEntry, readSettle } from "./entries/envelope.ts";
 import { evaluateAhead } from "./extended_txn.ts";
 import type { PartitionState } from "./state.ts";
-import { decodePrepare } from "./txn/participant.ts";
+import { decodePrepare, planCommit } from "./txn/participant.ts";
 import type { Prepared } from "./txn/participant_state.ts";
 import type { EditOperation, Envelope, TxnCommand } from "./types.ts";
 
@@ -68,7 +68,9 @@ export function precomputeEntry(
     const { txn } = prepared.envelope.command;
     const edits = head!.commits ? planEdits(state, txn) : undefined;
     if (!hasManyKeys(txn)) return { steps: edits };
-    return { steps: chain(transactions.precomputeLocks(prepared, countPerStep()), edits) };
+    const locks = transactions.precomputeLocks(prepared, countPerStep());
+    const evaluation = head!.commits ? evaluateCommit(state, prepared, data) : undefined;
+    return { steps: chain(locks, edits, evaluation) };
   }
   if (!mayBeLarge(data) || isBatchedEntry(data)) return undefined;
   if (isPrepare(data)) {
@@ -95,9 +97,25 @@ function* chain(...parts: (Generator<void> | undefined)[]): Generator<void> {
   for (const part of parts) if (part !== undefined) yield* part;
 }
 
-function* evaluate(state: PartitionState, txn: TxnCommand, timeMs: number): Generator<void> {
-  evaluateAhead(state, txn, timeMs);
-  yield;
+function evaluate(state: PartitionState, command: TxnCommand, entryMs: number): Generator<void> {
+  const timeMs = Math.max(state.timeMs, entryMs);
+  return evaluateAhead(
+    state,
+    { command, timeMs, level: state.level, ttlDelayMs: 0 },
+    countPerStep(),
+  );
+}
+
+/** Returns the steps that evaluate a part at its commit, unless it is a batch or has a veto. */
+function evaluateCommit(
+  state: PartitionState,
+  prepared: Prepared,
+  entry: Uint8Array,
+): Generator<void> | undefined {
+  const { txn, members } = prepared.envelope.command;
+  if (members !== undefined || prepared.veto !== undefined) return undefined;
+  const nowMs = Math.max(state.timeMs, decodeEnvelope(entry).timeMs);
+  return evaluateAhead(state, planCommit(prepared, txn, nowMs), countPerStep());
 }
 
 /** Returns the steps that precompute a transaction's edits, or undefined if it has only few. */

@@ -3,6 +3,7 @@
 
 import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
+import { EDIT_CHANGES_AT_ONCE_MAX } from "../../src/base/limits.ts";
 import { busy } from "../../src/node/errors.ts";
 import { TxnParticipant } from "../../src/node/hosting/txn_participant.ts";
 import { TxnLockGate } from "../../src/node/hosting/txn_lock_gate.ts";
@@ -132,4 +133,44 @@ Deno.test("a leader makes the prepare of an earlier release independent of the w
   settle("first");
   assertEquals(driver.store.get("x")?.value, "new");
   assertEquals(voteOnAbsence("later", "watched", []).succeeded, false);
+});
+
+Deno.test("a large prepare is indexed over several turns, and holds its keys while in flight", async () => {
+  const scheduler = new Scheduler();
+  const { store } = new Driver(Level.Reservations);
+  const replica = { appliedIndex: 0, appliedTerm: 1, term: 1, core: { lastIndex: 0 } };
+  const clock = {
+    monotonicMs: () => scheduler.nowMs,
+    setTimer: (delayMs, callback) => scheduler.schedule(delayMs, callback),
+  };
+  const gate = new TxnLockGate(replica, store);
+  const proposed = [];
+  const participant = new TxnParticipant({
+    clock,
+    queue: new TxnLockQueue(clock, store),
+    store,
+    gate,
+    barrier: { isActive: false },
+    refusal: () => undefined,
+    propose: (_, __, done) => proposed.push(done),
+  });
+  const prepare = (ticket, keys) => {
+    const limits = { workSizeBytesMax: 1e7, answerSizeBytesMax: 1e6, keptSizeBytesMax: 1e6 };
+    const then = keys.map((key) => put(key, "v"));
+    const txn = { kind: "txn", compares: [], then, else: [], limits };
+    const attempt = { node: "n", boot: 1, number: ticket };
+    const allowance = { workSizeBytes: 1e7, answerSizeBytes: 1e6 };
+    const command = { kind: "prepare", attempt, participants: [1, 2], ticket, allowance, txn };
+    participant.prepare(encodeEnvelope({ timeMs: 0, command }), 5000, () => {});
+  };
+  const lockedKeys = (key) => gate.checkLocks([{ kind: "delete", key }])?.keys;
+  prepare(1, Array.from({ length: EDIT_CHANGES_AT_ONCE_MAX / 2 + 1 }, (_, i) => `k${i}`));
+  assertEquals(proposed.length, 0);
+  await scheduler.runUntil("the prepare is proposed", 100, () => proposed.length === 1);
+  assertEquals([gate.mayConflict, lockedKeys("k7"), lockedKeys("x")], [true, ["k7"], undefined]);
+  prepare(2, ["k7"]);
+  assertEquals(proposed.length, 1, "a later prepare of the same key waits");
+  proposed[0]({ kind: "none", reason: "overloaded" });
+  await scheduler.runUntil("the later prepare is proposed", 100, () => proposed.length === 2);
+  assertEquals([lockedKeys("k7"), lockedKeys("k8")], [["k7"], undefined]);
 });

@@ -117,8 +117,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     breaks: "a key never expires early",
     recipe: "deno test -A test/store/batch_votes_test.ts",
     file: "src/store/txn/participant.ts",
-    target: "level >= Level.Reservations ? now.timeMs - timeMs : 0",
-    replacement: "0",
+    target: "level >= Level.Reservations ? nowMs - timeMs : 0",
+    replacement: "0 * nowMs",
   },
   {
     name: "recovered-commit-loses-results",
@@ -134,8 +134,8 @@ export const CROSS_PARTITION_MUTANTS: readonly Mutant[] = [
     seenIn: "a watch history that is trimmed between prepare and commit",
     theme: "whole-api",
     file: "src/store/txn/participant.ts",
-    target: "const binds = isBinding(entry);\n  const now =",
-    replacement: "const binds = entry.length < 0;\n  const now =",
+    target: "const binds = isBinding(entry);\n  // Older entries",
+    replacement: "const binds = entry.length < 0;\n  // Older entries",
   },
   {
     name: "history-compared-in-old-prepare",

@@ -8,9 +8,9 @@ export const DATA_MUTANTS: readonly Mutant[] = [
     breaks: "transactions are atomic",
     seenIn: "Deno KV's file backend: a failed sum leaves the preceding sets applied",
     file: "src/store/commands/run_txn.ts",
-    target: 'return nothing({ kind: "txn-failed", operation: i, error: operationResult.error });',
+    target: 'return this.#fail({ kind: "txn-failed", operation: i, error: result.error });',
     replacement:
-      'return {\n          result: { kind: "txn-failed", operation: i, error: operationResult.error },\n          changes: overlay.changes,\n          usage: work.usage,\n        };',
+      'return { ...this.#fail({ kind: "txn-failed", operation: i, error: result.error }), changes: work.overlay.changes };',
   },
   {
     name: "replayed-value-called-absent",

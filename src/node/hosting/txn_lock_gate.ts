@@ -10,6 +10,7 @@ import type { KeyRange } from "../../base/key_ranges.ts";
 import { Level } from "../../base/levels.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { type Applied, type Command, type Key, type Store, touchedBy } from "../../store/mod.ts";
+import type { Claims } from "../../store/txn/claims.ts";
 import { writesInto } from "../../store/txn/lock_table.ts";
 import { listLockedRanges } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
@@ -23,6 +24,8 @@ export class TxnLockGate {
   readonly #store: Store;
   /** For each key, the number of prepares that are proposed but not yet applied. */
   #pendingLocks = new Map<Key, number>();
+  /** The keys of the large ones among those prepares, which `#pendingLocks` omits. */
+  #largePending = new Set<Claims>();
   /** Ranges that those prepares lock. The start of each is also in `#pendingLocks`. */
   #pendingRanges = new Set<KeyRange>();
   /**
@@ -38,6 +41,7 @@ export class TxnLockGate {
   /** Forgets the pending prepares. Call when leadership is gained or lost. */
   reset(): void {
     this.#pendingLocks = new Map();
+    this.#largePending = new Set();
     this.#pendingRanges = new Set();
     this.#lost = [];
   }
@@ -45,7 +49,7 @@ export class TxnLockGate {
   /** Whether a conflict is possible. If not, callers can skip decoding their commands. */
   get mayConflict(): boolean {
     return this.#store.transactions.locks.size > 0 || this.#pendingLocks.size > 0 ||
-      !this.#isSettled;
+      this.#largePending.size > 0 || !this.#isSettled;
   }
 
   /** Whether the entries of earlier terms, which may take locks, have all been applied. */
@@ -73,8 +77,11 @@ export class TxnLockGate {
   }
 
   *#comingFor(command: Command): Generator<Key> {
-    const coming = this.#pendingLocks;
-    if (coming.size === 0) return;
+    if (this.#pendingLocks.size > 0) yield* this.#findPending(command, this.#pendingLocks);
+    for (const claims of this.#largePending) yield* this.#findPending(command, claims);
+  }
+
+  *#findPending(command: Command, coming: Claims | Map<Key, number>): Generator<Key> {
     const ranges = [...this.#pendingRanges];
     if ("key" in command) {
       const write = { start: command.key, isRange: false, writes: true };
@@ -96,16 +103,19 @@ export class TxnLockGate {
 
   /**
    * Treats the keys of a proposed prepare as locked. When the proposal completes, call the returned
-   * function with whether its outcome is known.
+   * function with whether its outcome is known. `claims` are those of a large prepare without ranges.
    */
-  enter(command: PrepareCommand): (isKnown: boolean) => void {
+  enter(command: PrepareCommand, claims?: Claims): (isKnown: boolean) => void {
     const coming = this.#pendingLocks;
-    const keys = touchedBy(command.txn).map(({ start }) => start);
+    const large = this.#largePending;
+    if (claims !== undefined) large.add(claims);
+    const keys = claims === undefined ? touchedBy(command.txn).map(({ start }) => start) : [];
     for (const key of keys) coming.set(key, (coming.get(key) ?? 0) + 1);
     const pendingRanges = this.#pendingRanges;
     const ranges = listLockedRanges(command);
     for (const range of ranges) pendingRanges.add(range);
     const leave = () => {
+      if (claims !== undefined) large.delete(claims);
       for (const range of ranges) pendingRanges.delete(range);
       for (const key of keys) {
         const left = coming.get(key)! - 1;

@@ -83,6 +83,8 @@ export class TxnLockQueue {
   /** Prepares that are proposed but not yet applied, and their accesses. */
   readonly #proposed = new Set<PrepareCommand>();
   readonly #proposedClaims = new Claims();
+  /** The accesses of the large ones among them, which `#proposedClaims` omits. */
+  readonly #largeProposed = new Set<Claims>();
   /** The accesses of large holders, so that each new waiter does not scan them. */
   readonly #largeHolders = new WeakMap<PrepareCommand, Claims>();
   #isWakeDue = false;
@@ -108,14 +110,22 @@ export class TxnLockQueue {
     return this.#plain.all.size > 0 && this.#plain.claims.blocksAny(accesses);
   }
 
-  /** Counts a proposed prepare as a lock holder. Call the result when the proposal completes. */
-  enter(prepare: PrepareCommand): () => void {
-    const accesses = touchedBy(prepare.txn);
+  /**
+   * Counts a proposed prepare as a lock holder. Call the result when the proposal completes. A
+   * large prepare brings its `claims`, which were built in steps.
+   */
+  enter(prepare: PrepareCommand, claims?: Claims): () => void {
+    const accesses = claims === undefined ? touchedBy(prepare.txn) : [];
+    if (claims !== undefined) {
+      this.#largeProposed.add(claims);
+      this.#largeHolders.set(prepare, claims);
+    }
     this.#proposed.add(prepare);
     this.#proposedClaims.add(accesses);
     return () => {
       this.#proposed.delete(prepare);
       this.#proposedClaims.remove(accesses);
+      if (claims !== undefined) this.#largeProposed.delete(claims);
       this.wakeSoon();
     };
   }
@@ -135,6 +145,7 @@ export class TxnLockQueue {
   }
 
   #attemptPrepare(request: LockRequest, ...ahead: Claims[]): Failure | undefined {
+    if (this.#largeProposed.size > 0) ahead.push(...this.#largeProposed);
     const taken = request.accesses.filter((access) =>
       this.#proposedClaims.blocks(access) || ahead.some((claims) => claims.blocks(access))
     );

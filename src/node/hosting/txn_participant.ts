@@ -12,7 +12,7 @@
 // between nodes. The ages of holders and waiters are kept in memory only. Losing them causes extra
 // retries but is safe, because the locks themselves are replicated state.
 
-import { TXN_COMPARES_MAX, TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
+import { EDIT_CHANGES_AT_ONCE_MAX, TXN_LEFT_OVER_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../platform/ports.ts";
 import type { ProposalOutcome } from "../../replica/proposals.ts";
 import {
@@ -23,7 +23,9 @@ import {
   type Store,
   touchedBy,
 } from "../../store/mod.ts";
+import type { Touched } from "../../store/commands/operation.ts";
 import { countItems } from "../../store/commands/operations.ts";
+import { Claims } from "../../store/txn/claims.ts";
 import { readsHistory, withoutHistory } from "../../store/txn/legacy_prepare.ts";
 import { isBinding } from "../../store/txn/participant_state.ts";
 import type { PrepareCommand } from "../../store/types.ts";
@@ -52,6 +54,9 @@ export interface TxnParticipantDeps {
 /** Interval at which a waiting prepare rechecks its locks. */
 const CHECK_INTERVAL_MS = 1;
 
+/** Number of turns in which the keys of a large prepare are indexed. */
+const INDEXING_STEPS = 3;
+
 /**
  * Rejection of a prepare during a consistent cut. Queuing it would block the cut: its other
  * participants cannot drain while it waits.
@@ -71,6 +76,8 @@ interface Vote {
   readonly waitsUntilMs: number;
   readonly done: (response: WriteResponse | Failure) => void;
 }
+
+type PrepareRequest = Pick<Vote, "envelope" | "command" | "deadlineMs" | "done">;
 
 export class TxnParticipant {
   readonly #deps: TxnParticipantDeps;
@@ -95,10 +102,10 @@ export class TxnParticipant {
     const { command, timeMs: ageMs } = decodeEnvelope(envelope);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
     if (command.ticket !== undefined) {
-      const enqueue = () => this.#enqueue(envelope, command, deadlineMs, done);
-      if (countItems(command.txn) <= TXN_COMPARES_MAX) return enqueue();
-      // Decoding so many keys and claiming them each take a turn of the event loop.
-      return void this.#deps.clock.setTimer(0, enqueue);
+      const request = { envelope, command, deadlineMs, done };
+      const isLarge = countItems(command.txn) > EDIT_CHANGES_AT_ONCE_MAX / 2;
+      if (isLarge) return this.#enqueueInSteps(request);
+      return this.#enqueue(request, touchedBy(command.txn));
     }
     const nowMs = this.#deps.clock.monotonicMs();
     this.#ask({
@@ -112,12 +119,27 @@ export class TxnParticipant {
     });
   }
 
-  #enqueue(
-    envelope: Uint8Array,
-    command: PrepareCommand,
-    deadlineMs: number,
-    done: Vote["done"],
-  ): void {
+  /** Indexes the keys of a large prepare over several turns of the event loop, and enqueues it. */
+  #enqueueInSteps(request: PrepareRequest): void {
+    const next = (step: () => void) => void this.#deps.clock.setTimer(0, step);
+    next(() => {
+      const accesses = touchedBy(request.command.txn);
+      // The lock gate keeps ranges apart from keys.
+      const claims = accesses.some(({ isRange }) => isRange) ? undefined : new Claims();
+      const stepCount = Math.ceil(accesses.length / INDEXING_STEPS);
+      const index = (from: number): void => {
+        if (claims === undefined || from >= accesses.length) {
+          return this.#enqueue(request, accesses, claims);
+        }
+        claims.add(accesses.slice(from, from + stepCount));
+        next(() => index(from + stepCount));
+      };
+      next(() => index(0));
+    });
+  }
+
+  #enqueue(request: PrepareRequest, accesses: readonly Touched[], claims?: Claims): void {
+    const { envelope, command, deadlineMs, done } = request;
     const { gate, queue } = this.#deps;
     const rejection = this.#checkAdmission(envelope);
     if (rejection !== undefined) return done(rejection);
@@ -126,10 +148,9 @@ export class TxnParticipant {
       const locked = gate.checkLocks([command]);
       if (locked !== undefined) return locked;
       const rejection = hasWaited ? this.#checkAdmission(envelope) : undefined;
-      if (rejection === undefined) this.#propose(envelope, command, deadlineMs, done);
+      if (rejection === undefined) this.#propose(envelope, command, deadlineMs, done, claims);
       else done(rejection);
     };
-    const accesses = touchedBy(command.txn);
     const sizeBytes = envelope.length;
     queue.submitPrepare(command, { accesses, sizeBytes, deadlineMs, attempt, reject: done });
     hasWaited = true;
@@ -144,9 +165,10 @@ export class TxnParticipant {
     command: PrepareCommand,
     deadlineMs: number,
     done: Vote["done"],
+    claims?: Claims,
   ): void {
-    const leaveGate = this.#deps.gate.enter(command);
-    const leaveQueue = this.#deps.queue.enter(command);
+    const leaveGate = this.#deps.gate.enter(command, claims);
+    const leaveQueue = this.#deps.queue.enter(command, claims);
     this.#deps.propose(entry, deadlineMs, (outcome) => {
       leaveGate(outcome.kind !== "unknown");
       leaveQueue();

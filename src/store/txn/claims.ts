@@ -50,6 +50,17 @@ export class Claims {
     else counts.set(start, count);
   }
 
+  /** Returns whether a claim names exactly this key. */
+  has(key: Key): boolean {
+    return this.#writes.has(key) || this.#reads.has(key);
+  }
+
+  /** Yields the keys that are claimed singly, some of them twice. */
+  *keys(): Generator<Key> {
+    yield* this.#writes.keys();
+    yield* this.#reads.keys();
+  }
+
   /** Returns whether the access overlaps a claim, and at least one of the two may write. */
   blocks(access: Touched): boolean {
     if (this.#size === 0) return false;

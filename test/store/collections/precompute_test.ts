@@ -153,10 +153,10 @@ Deno.test("the locks of a large part are taken and released in steps", () => {
     assert(locks === expected, "the lock tables differ");
     return [pauses, pair.machines[0].store.transactions.locks.size];
   };
-  assertEquals(apply(prepare(1, "a")), [4, keys.length + 1]);
-  assertEquals(apply(prepare(2, "b")), [4, keys.length + 2]);
-  assertEquals(apply(prepare(3, "k7")), [2, keys.length + 2], "a conflict takes no locks");
-  assertEquals(apply(resolve(1, true)), [3, keys.length + 1]);
+  assertEquals(apply(prepare(1, "a")), [6, keys.length + 1]);
+  assertEquals(apply(prepare(2, "b")), [6, keys.length + 2]);
+  assertEquals(apply(prepare(3, "k7")), [4, keys.length + 2], "a conflict takes no locks");
+  assertEquals(apply(resolve(1, true)), [6, keys.length + 1]);
   assertEquals(apply(prepare(4, "a", [])), [0, keys.length + 2]);
   assertEquals(apply(resolve(2, false)), [3, 1]);
 });
@@ -171,7 +171,7 @@ Deno.test("a large transaction is evaluated ahead only for the revision and time
     );
   const grant = { kind: "grant", key: "lease", ttlMs: 100 };
   const briefly = { kind: "after", ttlMs: 10 };
-  assertEquals(pair.apply(txn(putAll(briefly))).pauses, 2);
+  assertEquals(pair.apply(txn(putAll(briefly))).pauses, 4);
   // The keys expire at the time of the next entry.
   pair.timeMs += 10;
   pair.apply(txn(putAll(briefly)));
@@ -186,4 +186,19 @@ Deno.test("a large transaction is evaluated ahead only for the revision and time
   pair.timeMs += 100;
   pair.apply(txn(putAll({ kind: "keep" })));
   assertEquals(pair.machines[0].store.get("k0").createRevision, pair.index);
+});
+
+Deno.test("the commit of a large part is evaluated ahead, with TTLs that start at the commit", () => {
+  const pair = new Pair();
+  const expiry = { kind: "after", ttlMs: 1000 };
+  const value = new Uint8Array(8);
+  const puts = Array.from(
+    { length: COUNT / 2 },
+    (_, i) => ({ kind: "put", key: `k${i}`, value, contentType, expiry }),
+  );
+  const attempt = { node: "n", boot: 1, number: 1 };
+  pair.apply({ kind: "prepare", attempt, participants: [1, 2], txn: txn(puts) });
+  pair.timeMs += 50;
+  assertEquals(pair.apply({ kind: "settle", attempt, commits: true }).pauses, 4);
+  assertEquals(pair.machines[0].store.get("k0").expiresAtMs, 1050);
 });

@@ -17,16 +17,16 @@ import { ConsumerGroup, type Pending, type PendingItems } from "./stream_group.t
 import type { ItemsById, StreamId } from "./stream_id.ts";
 import { Cost, runIndivisible, spend } from "./budget.ts";
 
-const [ENTRIES, FACTS, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
+const [ENTRIES, METADATA, PENDING, BY_CONSUMER] = [0, 1, 2, 3];
 /** Key suffix that sorts after every encoded ID and every encoded consumer name. */
 const BEYOND_IDS = "\xff".repeat(17);
 /** Offset of the consumer name in a pending item's value, after two 8-byte numbers. */
 const CONSUMER_OFFSET = 16;
-const made = new NewItem();
-const seen = new Item();
+const newItem = new NewItem();
+const currentItem = new Item();
 
 function find(builder: CollectionEditBuilder, list: number, key: string): number {
-  return findKey(builder.list(list), made.begin(key.length).text(key));
+  return findKey(builder.list(list), newItem.begin(key.length).text(key));
 }
 
 /** Sets a key's value, or deletes the key if `value` is undefined. */
@@ -38,7 +38,7 @@ function put(
 ): void {
   const position = find(builder, list, key);
   const removed = builder.list(list).found ? 1 : 0;
-  const item = value === undefined ? undefined : made.begin(key.length).text(key).text(value);
+  const item = value === undefined ? undefined : newItem.begin(key.length).text(key).text(value);
   if (removed > 0 || item !== undefined) builder.splice(list, position, removed, item);
 }
 
@@ -77,7 +77,7 @@ class LargeEntries implements ItemsById<Entry> {
   at(position: number): Entry | undefined {
     const from = position < 0 ? this.length + position : position;
     if (from < 0 || from >= this.length) return undefined;
-    return this.#entryIn(this.#builder.list(ENTRIES).at(from, seen));
+    return this.#entryIn(this.#builder.list(ENTRIES).at(from, currentItem));
   }
 
   slice(from = 0, to = this.length, mayStop?: boolean): Entry[] {
@@ -91,7 +91,7 @@ class LargeEntries implements ItemsById<Entry> {
       const key = encodeId(id);
       const value = fields.map((field, i) => lengthPrefixed(field) + lengthPrefixed(values[i]))
         .join("");
-      this.#builder.append(ENTRIES, 1, [made.begin(key.length).text(key).text(value)]);
+      this.#builder.append(ENTRIES, 1, [newItem.begin(key.length).text(key).text(value)]);
     }
   }
 
@@ -140,7 +140,7 @@ class LargePending implements PendingItems {
     const { length } = this;
     const from = position < 0 ? length + position : position;
     if (from < 0 || from >= length) return undefined;
-    return this.#pendingIn(this.#builder.list(PENDING).at(this.#from + from, seen));
+    return this.#pendingIn(this.#builder.list(PENDING).at(this.#from + from, currentItem));
   }
 
   slice(from = 0, to = Infinity): Pending[] {
@@ -156,11 +156,11 @@ class LargePending implements PendingItems {
   }
 
   /** Returns the index of an ID in the pending list, and its consumer if the ID is present. */
-  #locate(idBytes: string): { place: number; owner: string | undefined } {
+  #locate(idBytes: string): { position: number; owner: string | undefined } {
     const list = this.#builder.list(PENDING);
-    const place = find(this.#builder, PENDING, this.#group + idBytes);
-    if (!list.found) return { place, owner: undefined };
-    return { place, owner: valueIn(list.at(place, seen)).slice(CONSUMER_OFFSET) };
+    const position = find(this.#builder, PENDING, this.#group + idBytes);
+    if (!list.found) return { position, owner: undefined };
+    return { position, owner: valueIn(list.at(position, currentItem)).slice(CONSUMER_OFFSET) };
   }
 
   #index(consumer: string, idBytes: string, value: "" | undefined): void {
@@ -169,10 +169,10 @@ class LargePending implements PendingItems {
 
   put({ id, consumer, deliveredMs, deliveries }: Pending): void {
     const idBytes = encodeId(id);
-    const { place, owner } = this.#locate(idBytes);
-    const item = made.begin(this.#group.length + idBytes.length).text(this.#group).text(idBytes)
+    const { position, owner } = this.#locate(idBytes);
+    const item = newItem.begin(this.#group.length + idBytes.length).text(this.#group).text(idBytes)
       .text(encodeStreamNumber(deliveredMs)).text(encodeStreamNumber(deliveries)).text(consumer);
-    this.#builder.splice(PENDING, place, owner === undefined ? 0 : 1, item);
+    this.#builder.splice(PENDING, position, owner === undefined ? 0 : 1, item);
     if (owner === consumer) return;
     if (owner !== undefined) this.#index(owner, idBytes, undefined);
     this.#index(consumer, idBytes, "");
@@ -180,9 +180,9 @@ class LargePending implements PendingItems {
 
   release(id: StreamId): boolean {
     const idBytes = encodeId(id);
-    const { place, owner } = this.#locate(idBytes);
+    const { position, owner } = this.#locate(idBytes);
     if (owner === undefined) return false;
-    this.#builder.splice(PENDING, place, 1);
+    this.#builder.splice(PENDING, position, 1);
     this.#index(owner, idBytes, undefined);
     return true;
   }
@@ -207,7 +207,7 @@ class LargePending implements PendingItems {
     const list = this.#builder.list(BY_CONSUMER);
     return readItems(list, from, Math.min(end, from + countMax), keyIn).map((key) => {
       const position = find(this.#builder, PENDING, this.#group + key.slice(prefix.length));
-      return this.#pendingIn(this.#builder.list(PENDING).at(position, seen));
+      return this.#pendingIn(this.#builder.list(PENDING).at(position, currentItem));
     });
   }
 }
@@ -226,7 +226,7 @@ export class LargeStream extends Stream {
 
   #loadMetadata(): void {
     const { builder } = this;
-    const list = builder.list(FACTS);
+    const list = builder.list(METADATA);
     for (
       const [key, value] of readItems(list, 0, list.size, (item) => [keyIn(item), valueIn(item)])
     ) {
@@ -279,7 +279,7 @@ export class LargeStream extends Stream {
     for (const key of new Set([...this.#metadata.keys(), ...now.keys()])) {
       const value = now.get(key);
       if (value === this.#metadata.get(key)) continue;
-      put(this.builder, FACTS, key, value);
+      put(this.builder, METADATA, key, value);
       if (value === undefined) this.#metadata.delete(key);
       else this.#metadata.set(key, value);
     }

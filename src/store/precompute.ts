@@ -114,6 +114,8 @@ function evaluateCommit(
 ): Generator<void> | undefined {
   const { txn, members } = prepared.envelope.command;
   if (members !== undefined || prepared.veto !== undefined) return undefined;
+  // The plan of an older part does not show the time of the entry, at which a lease may end.
+  if (prepared.level < Level.Reservations) return undefined;
   const nowMs = Math.max(state.timeMs, decodeEnvelope(entry).timeMs);
   return evaluateAhead(state, planCommit(prepared, txn, nowMs), countPerStep());
 }

@@ -61,7 +61,7 @@ export const COLOCATION_MUTANTS: readonly Mutant[] = [
     name: "placement-changes-at-once",
     file: "src/node/cluster/workload_monitor.ts",
     target: "nowMs - sinceMs >= CHANGE_INTERVAL_MS_MIN",
-    replacement: "nowMs >= sinceMs",
+    replacement: "nowMs - sinceMs >= 0 * CHANGE_INTERVAL_MS_MIN",
   },
   {
     ...PLACEMENT,

@@ -415,7 +415,7 @@ const BUGS: Readonly<Record<string, Place>> = {
   ],
   "commit-skips-history-comparison": [
     "store/txn/participant.ts",
-    "const result = applyExtendedTxn(state, run,",
+    "const result = applyExtendedTxn(state, command,",
     'binds && txn.compares.some(({ target }) => target === "absentSince")',
   ],
   "cross-partition-limits-are-shared": [

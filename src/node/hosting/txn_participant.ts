@@ -54,6 +54,8 @@ export interface TxnParticipantDeps {
 /** Interval at which a waiting prepare rechecks its locks. */
 const CHECK_INTERVAL_MS = 1;
 
+/** Size above which decoding a prepare gets a turn of the event loop to itself. */
+const DECODED_AT_ONCE_BYTES_MAX = 512 * 1024;
 /** Number of turns in which the keys of a large prepare are indexed. */
 const INDEXING_STEPS = 3;
 
@@ -99,6 +101,12 @@ export class TxnParticipant {
     deadlineMs: number,
     done: (response: WriteResponse | Failure) => void,
   ): void {
+    if (envelope.length <= DECODED_AT_ONCE_BYTES_MAX) return this.#vote(envelope, deadlineMs, done);
+    // The node has already decoded a forwarded prepare once in this turn, to validate it.
+    this.#deps.clock.setTimer(0, () => this.#vote(envelope, deadlineMs, done));
+  }
+
+  #vote(envelope: Uint8Array, deadlineMs: number, done: Vote["done"]): void {
     const { command, timeMs: ageMs } = decodeEnvelope(envelope);
     if (command.kind !== "prepare") throw new Error("Cannot vote: the command is not a prepare");
     if (command.ticket !== undefined) {

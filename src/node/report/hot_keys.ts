@@ -103,6 +103,15 @@ function compareBusiest(a: KeyCount, b: KeyCount): number {
   return b.reads + b.writes - (a.reads + a.writes);
 }
 
+/** Returns the position of the sample that has the most accesses to `key`. */
+function findBusiestSample(samples: readonly (KeySample | undefined)[], key: Key): number {
+  const counts = samples.map((sample) => {
+    const { reads = 0, writes = 0 } = sample?.keys.find((count) => count.key === key) ?? {};
+    return reads + writes;
+  });
+  return counts.indexOf(Math.max(...counts));
+}
+
 export class HotKeys {
   readonly #deps: NodeDeps;
   /** One summary for each sampling in progress. */
@@ -163,10 +172,13 @@ export class HotKeys {
     const busiest = [...rates.values()].sort(compareBusiest).slice(0, limit);
     const keys = busiest.map(({ key, reads, writes }): HotKey => {
       const partition = topology.partitionOf(key);
+      const cached = members.findIndex(({ nodeId }) => nodeId === leaders.leaderOf(partition));
+      // The cache may name a leader that has failed. Its successor has served the key since.
+      const leader = samples[cached] === undefined ? findBusiestSample(samples, key) : cached;
       return {
         key,
         partition,
-        leader: topology.member(leaders.leaderOf(partition) ?? "")?.name,
+        leader: members[leader].name,
         readsPerSecond: reads,
         writesPerSecond: writes,
         share: (reads + writes) / accessesPerSecond,

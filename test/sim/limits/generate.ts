@@ -1,7 +1,7 @@
 // `deno task build:limits`: regenerates the simulator's mutable limits from their ranges. A test
 // checks that the committed file is current.
 
-import { type LimitOverrides, SMALL_VALUES, THEME_LIMITS } from "./ranges.ts";
+import { SMALL_VALUES, THEME_LIMITS } from "./ranges.ts";
 
 export const MUTABLE_LIMITS = new URL("./mutable.generated.ts", import.meta.url);
 

@@ -86,7 +86,6 @@ interface Round {
 
 const WARM_UP_SECONDS = 4;
 const WARM_UP_IN_FLIGHT = 64;
-const NATIVE_WARM_UP_SECONDS_MAX = 0.5;
 const ADAPTING_SECONDS_MAX = 20;
 const PEAK_SECONDS = 1;
 /** Number of connections that are opened before an open loop. */
@@ -226,18 +225,26 @@ async function measureOpenLoops(
   });
 }
 
-function warmUpSeconds({ system }: Contender, comparison: Comparison): number {
-  const seconds = comparison.warmUpSeconds ?? WARM_UP_SECONDS;
-  return system.isNative ? Math.min(seconds, NATIVE_WARM_UP_SECONDS_MAX) : seconds;
-}
-
-async function warmUp(contender: Contender, comparison: Comparison): Promise<void> {
-  const { running, workload } = contender;
-  for (let i = 0; i < ADAPTING_SECONDS_MAX && await running.isAdapting?.(workload); i++) {
-    await runClosedLoop(contender, WARM_UP_IN_FLIGHT, 1);
+/**
+ * Warms all contenders up in turns. If one finished first, it would idle meanwhile, and a node that
+ * has idled is slower for a while. Two clusters of the same version then differ by a fifth.
+ */
+async function warmUp(contenders: readonly Contender[], comparison: Comparison): Promise<void> {
+  for (const contender of contenders) {
+    const { running, workload } = contender;
+    for (let i = 0; i < ADAPTING_SECONDS_MAX && await running.isAdapting?.(workload); i++) {
+      await runClosedLoop(contender, WARM_UP_IN_FLIGHT, 1);
+    }
   }
-  const seconds = warmUpSeconds(contender, comparison);
-  if (seconds > 0) await runClosedLoop(contender, WARM_UP_IN_FLIGHT, seconds);
+  const seconds = comparison.warmUpSeconds ?? WARM_UP_SECONDS;
+  if (seconds === 0) return;
+  const turns = Math.ceil(seconds);
+  for (let turn = 0; turn < turns; turn++) {
+    for (const contender of contenders) {
+      if (contender.system.isNative && turn < turns - 1) continue;
+      await runClosedLoop(contender, WARM_UP_IN_FLIGHT, seconds / turns);
+    }
+  }
 }
 
 /** Measures the first client of each system, because only that client finds the system cold. */
@@ -280,7 +287,7 @@ export async function runComparison(comparison: Comparison): Promise<Row[]> {
     if (step === 0 && coldSeconds) {
       rows.push(...await measureCold(contenders, coldSeconds, comparison));
     }
-    for (const contender of contenders) await warmUp(contender, comparison);
+    await warmUp(contenders, comparison);
     // A quota would multiply the time that V8 needs to compile a node.
     if (step === 0) started.flatMap(({ pids }) => pids).forEach((pid) => quotas?.limit(pid));
     if (openLoopShare) rows.push(...await measureOpenLoops(contenders, openLoopShare, comparison));

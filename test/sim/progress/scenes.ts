@@ -29,7 +29,8 @@ function require(holds: boolean, invariant: string, detail: string): void {
 }
 
 function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1];
+  const sorted = values.toSorted((a, b) => a - b);
+  return (sorted[(values.length - 1) >> 1] + sorted[values.length >> 1]) / 2;
 }
 
 /** Sends all requests of the contenders, each client in turn. */

@@ -5,7 +5,6 @@ import type { Clock, Log, Random } from "../platform/ports.ts";
 import type { GroupLog, GroupSnapshots, ReplicaLinks } from "./storage_interfaces.ts";
 import type { ColdTier } from "./cold_tier.ts";
 import type { StateMachine } from "./state_machine.ts";
-import type { CommitUpdateFlusher } from "./batching/commit_piggyback.ts";
 import type { ProposalBatcher } from "./batching/proposal_batcher.ts";
 
 /**
@@ -32,9 +31,8 @@ export interface ReplicaOptions<Result> {
   readonly join: () => void;
   /** Runs `work` after the current turn's appends and messages have been flushed. */
   readonly afterFlush: (work: () => void) => void;
-  /** Node-wide proposal batcher. `commitFlusher` is also shared by all groups. */
+  /** Node-wide proposal batcher. */
   readonly proposalRounds: ProposalBatcher;
-  readonly commitFlusher: CommitUpdateFlusher;
   /** Amount of log written since the last snapshot that triggers a new snapshot. */
   readonly snapshotLogBytes: number;
   /** Returns the memory limit for applied entries that are cached for lagging followers. */

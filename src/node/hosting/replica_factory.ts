@@ -20,7 +20,6 @@ import {
   UNKNOWN_MAP,
 } from "../../partition/mod.ts";
 import type { Platform } from "../../platform/ports.ts";
-import { CommitUpdateFlusher } from "../../replica/batching/commit_piggyback.ts";
 import type { StateMachine } from "../../replica/state_machine.ts";
 import type { ReplicaObserver } from "../../replica/replica.ts";
 import { ProposalBatcher } from "../../replica/batching/proposal_batcher.ts";
@@ -73,14 +72,12 @@ export class ReplicaFactory {
   /** The highest feature level that this node supports. No entry of a higher level may reach it. */
   readonly #levelKnown: number;
   readonly #proposalRounds: ProposalBatcher;
-  readonly #commitFlusher: CommitUpdateFlusher;
 
   constructor(deps: ReplicaOpenerDeps) {
     this.#deps = deps;
     this.#levelKnown = levelKnownBy(deps.config);
     const { clock } = deps.platform;
     this.#proposalRounds = new ProposalBatcher(clock);
-    this.#commitFlusher = new CommitUpdateFlusher(clock, () => this.#proposalRounds.hasQueued);
   }
 
   /** Opens a replica. `genesis` is the genesis record if this is an initial node. */
@@ -206,7 +203,6 @@ export class ReplicaFactory {
       join: () => scheduler.join(group),
       afterFlush: (work: () => void) => scheduler.afterFlush(work),
       proposalRounds: this.#proposalRounds,
-      commitFlusher: this.#commitFlusher,
       awaitingSnapshot,
       maySleep: () => this.#maySleep(group),
       isReadReplica: (id: ReplicaId) => topology.isReadReplica(topology.nodeOf(group, id)),

@@ -44,11 +44,6 @@ export class ProposalBatcher {
     this.#clock = clock;
   }
 
-  /** Whether any group has proposals that are not yet in the log. */
-  get hasQueued(): boolean {
-    return this.#queued > 0;
-  }
-
   /**
    * Updates a group's counts of queued proposals and of appended but unapplied proposals. Call this
    * whenever they change.

@@ -41,14 +41,3 @@ export const EMPTY_ROUNDS = 3;
  * share one sync and one write per peer. A node with fewer requests saves that iteration instead.
  */
 export const BUSY_REQUESTS = 8;
-
-// Deferred commit index updates (`commit_piggyback.ts`).
-
-/** Time that an update waits for an append with entries. */
-export const COMMIT_UPDATE_DELAY_MS = 2;
-/** Maximum wait while proposals are queued, because their entries will be sent soon. */
-export const COMMIT_UPDATE_DELAY_MS_MAX = 10;
-/**
- * Age at which an update is sent with any group's entries. Until then it waits for its own group.
- */
-export const PIGGYBACK_AFTER_MS = 1;

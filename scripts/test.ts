@@ -37,11 +37,11 @@ const RUN_TIMEOUT_MS = 70 * 60_000;
 const BUILD_TIMEOUT_MS = 60_000;
 const STILL_RUNNING_MS = 30_000;
 /**
- * Maximum number of files that share a process. Larger groups would save little, and would leave a
- * core idle at the end.
+ * Maximum number of files that share a process, and thus its compiled code. Larger groups would
+ * leave a core idle at the end.
  */
-const FILES_TOGETHER_MAX = { fast: 16, slow: 6 };
-const TOGETHER_TIMEOUT_MS = 400_000;
+const FILES_TOGETHER_MAX = { fast: 32, slow: 18 };
+const TOGETHER_TIMEOUT_MS = 600_000;
 
 interface Options {
   readonly selection: Selection;

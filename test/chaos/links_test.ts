@@ -41,7 +41,11 @@ class Server implements AsyncDisposable {
 
   async #accept(echo: boolean): Promise<void> {
     const served: Promise<void>[] = [];
-    for await (const connection of this.#listener) {
+    for (;;) {
+      const connection = await this.#listener.accept().catch((cause: Error) => cause);
+      // A connection was reset before it was accepted.
+      if (connection instanceof Deno.errors.NotConnected) continue;
+      if (connection instanceof Error) break;
       const pieces: Uint8Array[] = [];
       this.received.push(pieces);
       this.#open.add(connection);

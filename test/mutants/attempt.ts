@@ -67,7 +67,9 @@ async function attempt(input: Attempt): Promise<Outcome> {
       stopped: () => performance.now() > untilMs,
       onProgress: () => {},
     });
-    const { events, simulatedMs, failure } = await runSchedule(smallest);
+    const { events, simulatedMs, failure } = smallest === schedule
+      ? result
+      : await runSchedule(smallest);
     const { seed } = schedule;
     const kill = { by, seed, seeds: count, events, simulatedMs: Math.round(simulatedMs) };
     return {

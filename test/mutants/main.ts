@@ -3,6 +3,7 @@
 // indicates a gap in test coverage.
 
 import { parseArgs } from "node:util";
+import { RunProcess } from "../sim/run_process.ts";
 import { WorkerPool } from "../sim/worker_pool.ts";
 import { defaultJobs } from "../sim/launch.ts";
 import type { SimSchedule } from "../sim/schedule.ts";
@@ -11,7 +12,6 @@ import { readKills, storeKill } from "./kills.ts";
 import { runAttempt } from "./runner.ts";
 import { findMutant, MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { hasOwnTest, type Mutant } from "../../chaos/mutants/types.ts";
-import type { Kill } from "./types.ts";
 
 const HELP = `Usage: deno task mutants [options]
 
@@ -99,10 +99,11 @@ interface Verdict {
   readonly line: string;
 }
 
-/** Applies one mutant to `tree` and tries to kill it. */
+/** Applies one mutant to `tree` and tries to kill it. `unmutated` must pass the killing schedule. */
 async function tryMutant(
   mutant: Mutant,
   tree: MutatedCheckout,
+  unmutated: RunProcess,
   { seeds, minutes, fresh, schedule, shrinks }: Options,
 ): Promise<Verdict> {
   const verdict = (kind: Verdict["kind"], word: string, rest: string): Verdict => {
@@ -121,8 +122,9 @@ async function tryMutant(
   switch (outcome.kind) {
     case "killed": {
       const { kill } = outcome;
-      const alarm = await checkFalseAlarm(kill, tree);
-      if (alarm !== undefined) {
+      const { failure } = await unmutated.run(kill.schedule);
+      if (failure !== undefined) {
+        const alarm = `seed ${kill.seed}: ${failure.invariant}: ${failure.message}`;
         return verdict("alarm", "ALARM", `unmutated code also fails: ${alarm}`);
       }
       // A kill by the stored schedule does not measure difficulty, so keep the old seed count.
@@ -142,20 +144,6 @@ async function tryMutant(
   }
 }
 
-/** Runs a kill's schedule on unmutated code. Returns the failure, if there is one. */
-async function checkFalseAlarm(
-  { schedule }: Kill,
-  tree: MutatedCheckout,
-): Promise<string | undefined> {
-  tree.switchTo(undefined);
-  const schedules = [schedule];
-  const attempt = { schedules, replays: 1, seeds: 0, minutes: 1, shrinkRuns: 0 };
-  const outcome = await runAttempt(tree.folder, attempt, interrupt.signal);
-  if (outcome.kind === "survived") return undefined;
-  if (outcome.kind === "broken") return outcome.reason;
-  return `seed ${outcome.kill.seed}: ${outcome.kill.by}: ${outcome.message}`;
-}
-
 async function main(): Promise<boolean> {
   const options = readOptions();
   if (options === undefined) return true;
@@ -165,7 +153,10 @@ async function main(): Promise<boolean> {
   }
   const { mutants, jobs } = options;
   const trees = Array.from({ length: Math.min(jobs, mutants.length) }, MutatedCheckout.create);
-  const workers = trees.map((tree) => (mutant: Mutant) => tryMutant(mutant, tree, options));
+  const processes = trees.map(() => new RunProcess());
+  const workers = trees.map((tree, i) => (mutant: Mutant) =>
+    tryMutant(mutant, tree, processes[i], options)
+  );
   const pool = new WorkerPool(workers, mutants.values(), mutants.length);
   interrupt.signal.addEventListener("abort", () => pool.stop());
   try {
@@ -175,6 +166,7 @@ async function main(): Promise<boolean> {
     }
   } finally {
     for (const tree of trees) tree.remove();
+    await Promise.all(processes.map((process) => process.end()));
   }
   const { killed, survived, alarm } = counts;
   const tried = killed + survived + alarm;

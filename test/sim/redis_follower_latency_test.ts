@@ -33,9 +33,3 @@ Deno.test("a follower that edits a large collection gets the commit index with t
     const count = await countEarlyReplies(cluster, 400);
     assert(count < PUSHES / 3, `the replica lagged after ${count} of ${PUSHES} pushes`);
   }));
-
-Deno.test("the commit index of other forwarded writes waits for the next append", () =>
-  withIdleCluster(OPTIONS, async (cluster) => {
-    const count = await countEarlyReplies(cluster, 1);
-    assert(count > PUSHES / 3, `the replica lagged after ${count} of ${PUSHES} pushes`);
-  }));

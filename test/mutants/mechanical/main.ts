@@ -35,7 +35,7 @@ changed test files on the survivors.
 const COPIED = ["src", "checker", "chaos", "test", "scripts", "docs", "deno.json", "deno.lock"];
 /** Folders of the tests that run the product in their own process. */
 const TESTS =
-  /^test\/(?!chaos|cli|mutants|scripts|docs|sim\/(reach|smoke_|campaign_|worker_pool))\w+\//;
+  /^test\/(?!chaos|cli|mutants|scripts|support|docs|sim\/(reach|smoke_|campaign_|worker_pool))\w+\//;
 /** Number of seeds that are recorded, by theme. */
 const SEED_COUNTS = {
   "api-model": 12,

@@ -205,11 +205,9 @@ async function measureOpenLoops(
     await loop.stop();
     return loop;
   };
-  for (const contender of contenders) {
-    await runClosedLoop(contender, OPEN_LOOP_CONNECTIONS, 0.1);
-    // Small batches run code that the closed loop has left uncompiled.
-    await run(contender, warmUpSeconds(contender, comparison));
-  }
+  for (const contender of contenders) await runClosedLoop(contender, OPEN_LOOP_CONNECTIONS, 0.1);
+  // Small batches run code that the closed loop has left uncompiled.
+  await warmUpInTurns(contenders, comparison, run);
   const loops = await alternate(contenders, rounds, (contender) => run(contender, seconds));
   const rows = loops.map((own) =>
     latencyRow(own.flatMap((loop) => loop.results()), 1000 * rounds * seconds)
@@ -226,25 +224,32 @@ async function measureOpenLoops(
 }
 
 /**
- * Warms all contenders up in turns. If one finished first, it would idle meanwhile, and a node that
- * has idled is slower for a while. Two clusters of the same version then differ by a fifth.
+ * Divides the warm-up into turns of a second. A node that idled during the whole warm-up of another
+ * would be slower for a while, so that two clusters of one version would differ by a fifth.
  */
+async function warmUpInTurns(
+  contenders: readonly Contender[],
+  { warmUpSeconds = WARM_UP_SECONDS }: Comparison,
+  run: (contender: Contender, seconds: number) => Promise<unknown>,
+): Promise<void> {
+  const turns = Math.ceil(warmUpSeconds);
+  for (let left = turns; left > 0; left--) {
+    for (const contender of contenders) {
+      if (!contender.system.isNative || left === 1) await run(contender, warmUpSeconds / turns);
+    }
+  }
+}
+
 async function warmUp(contenders: readonly Contender[], comparison: Comparison): Promise<void> {
+  const run = (contender: Contender, seconds: number) =>
+    runClosedLoop(contender, WARM_UP_IN_FLIGHT, seconds);
   for (const contender of contenders) {
     const { running, workload } = contender;
     for (let i = 0; i < ADAPTING_SECONDS_MAX && await running.isAdapting?.(workload); i++) {
-      await runClosedLoop(contender, WARM_UP_IN_FLIGHT, 1);
+      await run(contender, 1);
     }
   }
-  const seconds = comparison.warmUpSeconds ?? WARM_UP_SECONDS;
-  if (seconds === 0) return;
-  const turns = Math.ceil(seconds);
-  for (let turn = 0; turn < turns; turn++) {
-    for (const contender of contenders) {
-      if (contender.system.isNative && turn < turns - 1) continue;
-      await runClosedLoop(contender, WARM_UP_IN_FLIGHT, seconds / turns);
-    }
-  }
+  await warmUpInTurns(contenders, comparison, run);
 }
 
 /** Measures the first client of each system, because only that client finds the system cold. */

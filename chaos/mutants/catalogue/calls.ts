@@ -29,6 +29,14 @@ export const CALL_MUTANTS: readonly Mutant[] = [
       "const again = ticket?.map(({ partition }) => partition) ?? [];\n      const sequencing = ticket && session.place(session.tryOpen(...again) ?? ticket);",
   },
   {
+    name: "batched-transaction-without-its-session",
+    breaks: "a retried cross-partition transaction takes effect once",
+    recipe: killedBy("test/sim/batched_transactions_test.ts")("lost"),
+    file: "src/client/calls/sender.ts",
+    target: "encodeCall({ ...request, headers }, ",
+    replacement: "encodeCall(headers && request, ",
+  },
+  {
     name: "retry-by-the-newest-map",
     breaks: "a retry is the same request, even if the cluster map has changed",
     seenIn: "a write applied during a feature level raise, whose retry gets 422",

@@ -43,13 +43,32 @@ type ResponseTuple = readonly [
   text?: string,
 ];
 
+/** A line of responses. It is scanned at most once, and only if a call needs its exact text. */
+class ResponseLine {
+  readonly #text: string;
+  #starts: readonly number[] | undefined;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  /** Returns the document of the response at `index`, exactly as the node sent it. */
+  sliceDocument(index: number): string {
+    const text = this.#text;
+    this.#starts ??= elementSlices(text, fieldSlices(text).get("answers")!.start)
+      .map(({ start }) => start);
+    const { start, end } = elementSlices(text, this.#starts[index])[3];
+    return text.slice(start, end);
+  }
+}
+
 /** Response to one call of a batch. */
 class BatchedResponse implements CallResponse {
-  readonly #line: string;
+  readonly #line: ResponseLine;
   readonly #index: number;
   readonly #parts: ResponseTuple;
 
-  constructor(line: string, index: number, parts: ResponseTuple) {
+  constructor(line: ResponseLine, index: number, parts: ResponseTuple) {
     this.#line = line;
     this.#index = index;
     this.#parts = parts;
@@ -74,11 +93,7 @@ class BatchedResponse implements CallResponse {
 
   /** The body exactly as the node sent it. */
   get text(): string {
-    if (this.#parts[5] !== undefined) return this.#parts[5];
-    const responses = fieldSlices(this.#line).get("answers")!;
-    const { start } = elementSlices(this.#line, responses.start)[this.#index];
-    const document = elementSlices(this.#line, start)[3];
-    return this.#line.slice(document.start, document.end);
+    return this.#parts[5] ?? this.#line.sliceDocument(this.#index);
   }
 }
 
@@ -175,6 +190,7 @@ class CallBatch implements BatchReceiver {
     if (this.#blockingTimer !== undefined) {
       this.#lane.recordLatency(performance.now() - this.#sentMs);
     }
+    const line = new ResponseLine(text);
     let bestStatus = Infinity;
     for (let i = 0; i < responses.length; i++) {
       const parts = responses[i] as ResponseTuple;
@@ -187,7 +203,7 @@ class CallBatch implements BatchReceiver {
       const { call } = batched.attempt;
       if (status === 0 && isWrite(call.request)) call.outcome.recordEffect();
       batched.respond(
-        status === 0 ? this.#deps.alone(batched.attempt) : new BatchedResponse(text, i, parts),
+        status === 0 ? this.#deps.alone(batched.attempt) : new BatchedResponse(line, i, parts),
       );
     }
     node.recordResponse(bestStatus, this.#sentMs, this.#lane.isForWaits);
@@ -386,14 +402,15 @@ export class CallBatcher {
 
   /**
    * Returns the queue for an attempt. Reads have their own queues, so that they do not wait for
-   * fsyncs.
+   * fsyncs. So have cross-partition transactions, so that other writes do not wait for their locks.
    */
   #selectQueue({ call: { request, ticket }, node: { url }, forward }: Attempt): NodeBatchQueue {
     let lanes = this.#lanes.get(url);
     if (lanes === undefined) this.#lanes.set(url, lanes = []);
     const hasSession = ticket !== undefined;
     const isWait = request.waitMs !== undefined;
-    const kind = (isWait ? 4 : hasSession ? 2 : 0) + (forward ? 1 : 0);
+    const writeKind = request.partitions === undefined ? 2 : 6;
+    const kind = (isWait ? 4 : hasSession ? writeKind : 0) + (forward ? 1 : 0);
     // Only calls of one turn are known to belong to one request (see `request_scope.ts`).
     if (this.#isScoped && lanes[kind]?.hasFlushed) lanes[kind] = undefined;
     return lanes[kind] ??= new NodeBatchQueue(

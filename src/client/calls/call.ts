@@ -26,6 +26,8 @@ export interface CallRequest {
   readonly key?: string;
   /** All partitions that the request touches, if there is more than one. */
   readonly partitions?: readonly number[];
+  /** Whether the request must not be batched, because its response may be large. */
+  readonly isSeparate?: boolean;
   /** Whether the presumed leader may forward the request, which may involve other partitions. */
   readonly forward?: boolean;
   /**
@@ -107,9 +109,9 @@ export function isWrite({ kind }: CallRequest): boolean {
   return kind === "session" || kind === "keyed" || kind === "once";
 }
 
-/** Returns whether the request can be batched: it is small, and a single partition serves it. */
-export function isBatchable({ kind, partition, partitions, forward, body }: CallRequest): boolean {
-  return partition !== undefined && partitions === undefined && forward !== true &&
+/** Returns whether the request can be batched: it is small, and it goes to a partition's leader. */
+export function isBatchable({ kind, partition, isSeparate, forward, body }: CallRequest): boolean {
+  return partition !== undefined && isSeparate !== true && forward !== true &&
     kind !== "keyed" && kind !== "once" &&
     (body === undefined || body.length <= BATCHED_BODY_LENGTH_MAX);
 }

@@ -1,5 +1,5 @@
-// Tuning constants for the batching of proposals and commit index updates. They trade latency
-// for throughput, and none of them affects safety.
+// Tuning constants for the batching of proposals. They trade latency for throughput, and none of
+// them affects safety.
 
 // Lingering of proposal batches (`batch_policy.ts`).
 

@@ -12,6 +12,7 @@
 import { parseArgs } from "node:util";
 import { fileURLToPath } from "node:url";
 import { clusterView, peakResidentBytes, TestCluster } from "../support/cluster.ts";
+import { sleep } from "../support/wait.ts";
 import { type HttpInput, httpInputs } from "./stalls/http_inputs.ts";
 import { send } from "./stalls/redis_client.ts";
 import { expand, FIXTURES, fixturesOf, largestSize, redisInputs } from "./stalls/redis_inputs.ts";
@@ -32,6 +33,8 @@ const LIMIT_ERROR = /limit|may |too (?:long|much|many|large)|out of range|EXECAB
 /** Commands that remove what their fixtures hold. */
 const DESTRUCTIVE =
   /^(?:b?[lrz]m?pop|spop|smove|[hx]?del|getdel|unlink|[lsz]rem|[lx]trim|xack|xadd|rename|flush|xgroup|append|set(?:nx)?$|[sz]add|[lr]push|hsetnx|linsert|getset|DELETE)/;
+/** Time for a new cluster to balance its leaders, which would otherwise count as an election. */
+const BALANCING_MS = 12_000;
 const STREAM_MS = 1000;
 const DEADLINE_MS = 40_000;
 
@@ -77,6 +80,7 @@ await using cluster = TestCluster.start({
   main: [fileURLToPath(new URL("stalls/probed_node.ts", import.meta.url))],
 });
 await cluster.ready();
+if (Number(options.partitions) > 1) await sleep(BALANCING_MS);
 const node = await cluster.leader();
 let failureCount = 0;
 const rows: Row[] = [];

@@ -15,6 +15,7 @@ export class RequestContext implements RouteContext, RequestClient {
   readonly #request: Request;
   readonly #environment: RequestEnvironment | undefined;
   #wasRequested = false;
+  #derivedSignal: AbortSignal | undefined;
 
   constructor(
     request: Request,
@@ -42,7 +43,10 @@ export class RequestContext implements RouteContext, RequestClient {
   }
 
   get signal(): AbortSignal {
-    return this.#request.signal;
+    const carrierSignal = this.#environment?.carrierSignal;
+    if (carrierSignal === undefined) return this.#request.signal;
+    // Each call has its own signal, so that the listeners of many calls do not share one list.
+    return this.#derivedSignal ??= AbortSignal.any([carrierSignal()]);
   }
 
   /**

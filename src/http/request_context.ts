@@ -46,7 +46,7 @@ export class RequestContext implements RouteContext, RequestClient {
     const carrierSignal = this.#environment?.carrierSignal;
     if (carrierSignal === undefined) return this.#request.signal;
     // Each call has its own signal, so that the listeners of many calls do not share one list.
-    return this.#derivedSignal ??= AbortSignal.any([carrierSignal()]);
+    return this.#derivedSignal ??= AbortSignal.any([carrierSignal]);
   }
 
   /**

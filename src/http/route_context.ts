@@ -14,8 +14,8 @@ export interface CallGate {
   isFree(role: Role, key: string): boolean;
   /** Charges a malformed call to the token's rate limit. Returns a 429 if the limit is exceeded. */
   countMalformed(): Response | undefined;
-  /** Dispatches a call as a separate request, with all access checks. */
-  ask(request: Request): Response | Promise<Response>;
+  /** Dispatches a call as a separate request, with all access checks. `signal` aborts it. */
+  ask(request: Request, signal: AbortSignal): Response | Promise<Response>;
 }
 
 export interface RouteContext {

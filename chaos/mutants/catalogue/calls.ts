@@ -101,7 +101,7 @@ export const CALL_MUTANTS: readonly Mutant[] = [
     seenIn: "authorizing the batch instead of its calls",
     recipe: access("batched"),
     file: "src/http/access/access_control.ts",
-    target: "{ principal, scope, isFree, countMalformed, address }",
+    target: "{ ...admitted, isFree, countMalformed }",
     replacement: "{ principal, isFree: () => Boolean(isFree), countMalformed, address }",
   },
   {

@@ -79,6 +79,9 @@ class Exchange {
   /** Whether the request body has ended. */
   #isLast = false;
   #isOver = false;
+  /** Aborts when the request or response breaks. The server's signal misses that on a stream. */
+  readonly #broken = new AbortController();
+  #signal: AbortSignal | undefined;
   /** Callbacks that wake the request reader, the serializer and the response writer. */
   #wake = () => {};
   #wakeSerializer = () => {};
@@ -118,6 +121,7 @@ class Exchange {
     this.#out = this.#deps.host.responseBudget.open(this.#deps.client);
     this.#out.signal.addEventListener("abort", () => {
       this.#isOver = true;
+      this.#broken.abort();
       this.#stop();
       this.#wake();
       this.#wakeSerializer();
@@ -196,7 +200,7 @@ class Exchange {
       if (error instanceof RequestError) {
         this.#deps.gate.countMalformed();
         say(`{"line":0,"answers":[],"error":${await response.text()}}\n`);
-      }
+      } else this.#broken.abort();
     }
     forget();
     this.#stop();
@@ -213,6 +217,9 @@ class Exchange {
       await new Promise<void>((resolve) => this.#wake = resolve);
     }
   }
+
+  readonly #getSignal = (): AbortSignal =>
+    this.#signal ??= AbortSignal.any([this.#deps.client.signal, this.#broken.signal]);
 
   readonly #isStalled = (nowMs: number): boolean => {
     const [oldest] = this.#open;
@@ -238,6 +245,7 @@ class Exchange {
     const open = { sinceMs: this.#deps.host.clock.monotonicMs() };
     const line = new CallBatch({
       ...this.#deps,
+      getSignal: this.#getSignal,
       isHeldUp: this.#isStalled,
       defer: this.#defer,
       write: (text, isLast) => {

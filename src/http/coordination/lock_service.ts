@@ -237,6 +237,7 @@ export class LockService {
     const leave = endWith(GONE);
     const forget = this.#service.onStopping(endWith(STOPPING));
     client?.signal.addEventListener("abort", leave);
+    if (client?.signal.aborted) leave();
     try {
       for (;;) {
         const leftMs = untilMs - this.#clock.monotonicMs();

@@ -1,0 +1,101 @@
+// Tests what a contended command reserves, and the order in which diverted commands settle.
+
+import { assertEquals } from "@std/assert";
+import { REDIS_RESERVED_ATTEMPTS_MAX } from "../../src/base/limits.ts";
+import type { Failure, NodeService, ReservationQuery } from "../../src/node/service.ts";
+import {
+  type Diversion,
+  type QueuedDivertible,
+  RETURNED,
+  runDiverted,
+  type SpeculationResult,
+} from "../../src/redis/execution/diversion.ts";
+import { Escalation } from "../../src/redis/execution/escalation.ts";
+import type { Keyspace } from "../../src/redis/execution/keyspace.ts";
+import { failureOf } from "../http/fake_node.ts";
+import { SteppedClock } from "./stepped_clock.ts";
+
+function createEscalation(failure?: Failure) {
+  const queries: ReservationQuery[] = [];
+  let heldCount = 0;
+  const service = {
+    reserve(query: ReservationQuery) {
+      assertEquals(heldCount, 0, "a holder never waits");
+      queries.push(query);
+      if (failure !== undefined) return Promise.resolve(failure);
+      heldCount++;
+      return Promise.resolve({ ok: true, id: 1, partitions: [7, 8], appliedIndexes: [70, 80] });
+    },
+    releaseReservation: () => void heldCount--,
+  } as unknown as NodeService;
+  const caller = {
+    owner: "app",
+    service: () => service,
+    ranges: () => [{ start: "a", end: "z" }],
+    checkRevoked: () => undefined,
+  };
+  const keyspace = { homeOf: () => 7 } as unknown as Keyspace;
+  return { escalation: new Escalation(caller, keyspace, new SteppedClock()), queries };
+}
+
+Deno.test("a reservation covers the keys of all attempts, and shares those that none wrote", async () => {
+  const { escalation, queries } = createEscalation();
+  escalation.add(["a", "b"], [{ kind: "delete", key: "a" }]);
+  escalation.add(["a", "c"], [{ kind: "get", key: "c" }]);
+  await escalation.reserve();
+  assertEquals(queries[0].accesses, [
+    { start: "a", isRange: false, writes: true },
+    { start: "b", isRange: false, writes: false },
+    { start: "c", isRange: false, writes: false },
+  ]);
+  assertEquals([7, 8, 9].map((partition) => escalation.indexOf(partition)), [70, 80, 0]);
+  escalation.release();
+  assertEquals([escalation.reservation, escalation.indexOf(7)], [undefined, 0]);
+});
+
+Deno.test("the whole scope is reserved only if the last attempt with keys found new keys", async () => {
+  for (const findsNewKey of [false, true]) {
+    const { escalation, queries } = createEscalation();
+    for (let i = 0; i <= REDIS_RESERVED_ATTEMPTS_MAX; i++) {
+      escalation.add([i < REDIS_RESERVED_ATTEMPTS_MAX || findsNewKey ? `k${i}` : "k0"], []);
+      await escalation.reserve();
+    }
+    assertEquals(
+      queries.map(({ rangePartitions }) => rangePartitions),
+      [...Array(REDIS_RESERVED_ATTEMPTS_MAX).fill(undefined), findsNewKey ? [7] : undefined],
+    );
+  }
+});
+
+Deno.test("a request goes on without a reservation that is refused, but not without a leader", async () => {
+  const codes = ["overloaded", "forbidden", "no-leader"] as const;
+  const results = codes.map((code) => createEscalation(failureOf(code)).escalation.reserve());
+  assertEquals(await Promise.all(results), [undefined, undefined, failureOf("no-leader")]);
+});
+
+Deno.test("diverted commands settle in order, and none runs after a failure", async () => {
+  const settled: unknown[] = [];
+  const names = ["local", "far", "returned", "local", "lost", "local", "far"];
+  const commands = names.map((name): QueuedDivertible => ({
+    keys: [name],
+    owner: names,
+    done: (result) => void settled.push(result.ok ? result.reply : result.outcome),
+  }));
+  const results: Record<string, SpeculationResult> = {
+    far: { ok: true, reply: "diverted" },
+    returned: RETURNED,
+    lost: failureOf("timeout", "unknown"),
+  };
+  const diversion: Diversion = {
+    noteConflict: () => {},
+    accepts: (_, { keys, returnCount = 0 }) => keys[0] !== "local" && returnCount < 2,
+    execute: (_, [{ keys }]) => Promise.resolve([results[keys[0]]]),
+  };
+  await runDiverted(
+    diversion,
+    7,
+    commands,
+    ({ done, returnCount = 0 }) => done({ ok: true, reply: returnCount }),
+  );
+  assertEquals(settled, [0, "diverted", 2, 0, "unknown", "none", "none"]);
+});

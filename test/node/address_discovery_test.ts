@@ -1,0 +1,130 @@
+// Tests of how a node announces its addresses and finds members whose addresses have changed.
+
+import { assertEquals } from "@std/assert";
+import {
+  announce,
+  hearsMetaLeader,
+  rediscoverPeers,
+  takeAnnouncement,
+} from "../../src/node/cluster/address_discovery.ts";
+import { decodeControl, encodeControl } from "../../src/node/cluster/control_messages.ts";
+import { createFieldLog, createVirtualTime } from "./job_harness.ts";
+
+const details = { name: "n1", peer: "new:1", http: "new:2" };
+const ACCEPTED = { ok: true, epoch: 9 };
+const TIMED_OUT = { ok: false, outcome: "unknown", detail: "timed out" };
+const rejected = (detail: string) => ({ ok: false, detail });
+
+/** Creates member a, whose proposals get `results` in order, and then the last one again. */
+function createMember(...results: object[]) {
+  const { scheduler, clock } = createVirtualTime();
+  const { log, lines } = createFieldLog();
+  const stop = new AbortController();
+  const members = [{ nodeId: "a", ...details, peer: "old:1" }, { nodeId: "b", peer: "b:1" }];
+  const state = { leader: "a" as string | undefined, isUp: false, isInboundUp: false };
+  const identities: Record<string, object> = {};
+  const seen = { proposedMs: [] as number[], epochs: [] as number[], dialed: [] as string[] };
+  const calls: string[] = [];
+  const deps = {
+    clock,
+    log,
+    details,
+    stopping: stop.signal,
+    metadata: { record: { nodeId: "a", clusterId: "ours" } },
+    topology: { map: { members }, member: (id: string) => members.find((m) => m.nodeId === id) },
+    hosting: { mapWasAt: (epoch: number) => seen.epochs.push(epoch) },
+    leaders: { metaLeader: () => state.leader },
+    metaProposals: {
+      propose: () => {
+        seen.proposedMs.push(clock.monotonicMs());
+        return Promise.resolve(results.length > 1 ? results.shift() : results[0]);
+      },
+    },
+    transport: {
+      isUp: (id: string) => id === "c" || state.isUp,
+      isInboundUp: () => state.isInboundUp,
+      seenAt: (id: string, address: string) => seen.dialed.push(`${id} ${address}`),
+      callAddress: (address: string, body: Uint8Array) => {
+        calls.push(
+          `${clock.monotonicMs()} ${decodeControl<{ ask: string }>(body)!.ask} ${address}`,
+        );
+        return Promise.resolve(encodeControl({ ok: true, identity: identities[address] as never }));
+      },
+    },
+  } as never;
+  return { deps, scheduler, lines, stop, members, state, identities, seen, calls };
+}
+
+Deno.test("an announcement is retried soon after a timeout, and late after a rejection", async () => {
+  const results = [TIMED_OUT, rejected("x"), rejected("x"), rejected("y"), ACCEPTED];
+  const { deps, scheduler, lines, seen, calls } = createMember(...results);
+  await scheduler.settle(announce(deps, []));
+  assertEquals(seen.proposedMs.slice(0, 5), [0, 1000, 11_000, 21_000, 31_000]);
+  assertEquals(lines, ["x", "y"].map((reason) => ({ event: "node.addresses_rejected", reason })));
+  assertEquals(calls, []);
+});
+
+Deno.test("an accepted announcement is repeated once, and only if the map differs", async () => {
+  for (const [peer, epochs] of [["old:1", [9, 9]], ["new:1", [9]]] as const) {
+    const { deps, scheduler, members, seen } = createMember(ACCEPTED);
+    members[0].peer = peer;
+    await scheduler.settle(announce(deps, []));
+    assertEquals(seen.epochs, [...epochs]);
+  }
+});
+
+Deno.test("a node without a meta leader announces itself to seeds and members in turn", async () => {
+  const { deps, scheduler, state, stop, calls } = createMember(TIMED_OUT);
+  state.leader = undefined;
+  const announcing = announce(deps, ["seed:1", "b:1"]);
+  await scheduler.runFor(3500);
+  stop.abort();
+  await scheduler.settle(announcing);
+  await scheduler.runFor(5000);
+  assertEquals(calls, ["1000 moved seed:1", "2000 moved b:1", "3000 moved seed:1"]);
+});
+
+Deno.test("a node that is not in the map announces nothing", async () => {
+  const { deps, scheduler, state, members, seen, calls } = createMember(ACCEPTED);
+  state.leader = undefined;
+  members.shift();
+  announce(deps, ["seed:1"]);
+  await scheduler.runFor(3500);
+  assertEquals([seen.proposedMs, calls], [[], []]);
+});
+
+Deno.test("another node's meta leadership counts only with links in both directions", () => {
+  const { deps, state } = createMember();
+  const hears = (leader: string | undefined, isUp: boolean, isInboundUp: boolean) => {
+    Object.assign(state, { leader, isUp, isInboundUp });
+    return hearsMetaLeader(deps);
+  };
+  assertEquals([hears("a", false, false), hears("b", true, true)], [true, true]);
+  assertEquals([hears("b", true, false), hears("b", false, true)], [false, false]);
+  assertEquals(hears(undefined, true, true), false);
+});
+
+Deno.test("only a member's announcement is dialed and relayed", async () => {
+  const { deps, seen } = createMember(ACCEPTED, rejected("taken"));
+  const take = (nodeId: string) => takeAnnouncement(deps, nodeId, details as never);
+  assertEquals(await take("z"), { ok: false, reason: "node z is not a member" });
+  assertEquals(await take("b"), { ok: true });
+  assertEquals(seen.dialed, ["b new:1"]);
+  assertEquals(await take("b"), { ok: false, reason: "taken" });
+});
+
+Deno.test("seeds are searched with backoff, and only while a member is unreachable", async () => {
+  const { deps, scheduler, state, stop, identities, seen, calls } = createMember();
+  identities["c:9"] = { nodeId: "c", clusterId: "ours" };
+  identities["foreign:9"] = { nodeId: "b", clusterId: "theirs" };
+  const searching = rediscoverPeers(deps, ["c:9", "foreign:9", "silent:9"]);
+  await scheduler.runFor(18_200);
+  state.isUp = true;
+  await scheduler.runFor(10_000);
+  const timesAt = (seed: string) =>
+    calls.filter((call) => call.endsWith(seed)).map((call) => parseInt(call));
+  assertEquals(timesAt("silent:9"), [1000, 2500, 4750, 8125, 13_125, 18_125]);
+  assertEquals([timesAt("c:9"), seen.dialed], [[1000], ["c c:9"]]);
+  stop.abort();
+  await scheduler.settle(searching, 1000);
+});

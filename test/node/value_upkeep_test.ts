@@ -1,0 +1,103 @@
+// Tests of the repair of values from peers, and of the collection of value files.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../src/base/levels.ts";
+import { VALUE_REPAIRS_SERVED_MAX } from "../../src/base/limits.ts";
+import { FileCollection } from "../../src/node/hosting/tiering/file_collection.ts";
+import { PeerRepair } from "../../src/node/hosting/tiering/peer_repair.ts";
+import { createManualClock } from "./job_harness.ts";
+
+const QUERY = { partition: 0, key: "k", revision: 5 };
+
+Deno.test("a repair asks connected peers first, once the map allows tiering", async () => {
+  const rows = [[Level.Tiering, 0, "cb"], [Level.Tiering, 1, ""], [
+    Level.Tiering - 1,
+    0,
+    "",
+  ]] as const;
+  for (const [level, partition, expected] of rows) {
+    const asked: string[] = [];
+    const replicas = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
+    const transport = {
+      isConnected: (nodeId: string) => nodeId === "c",
+      request: (nodeId: string) => (asked.push(nodeId), { kind: "not-sent" }),
+    };
+    const topology = { map: { level, partitions: [{ replicas }] } };
+    const repair = new PeerRepair({ nodeId: "a", topology, transport } as never);
+    assertEquals([await repair.fetch(partition, QUERY as never), asked.join("")], [
+      "unavailable",
+      expected,
+    ]);
+  }
+});
+
+Deno.test("a replica calls a value absent only if it is current, and bounds its disk reads", async () => {
+  const repair = new PeerRepair({} as never);
+  const value = new Uint8Array([1]);
+  const supply = (found: unknown, appliedIndex = 5, read?: Uint8Array) => {
+    const machine = { store: { findValue: () => found } };
+    const hosted = {
+      machine,
+      data: { appliedIndex },
+      tier: { readOwn: () => Promise.resolve(read) },
+    };
+    return repair.supply(hosted as never, QUERY);
+  };
+  assertEquals(await repair.supply(undefined, QUERY), "unavailable");
+  assertEquals([await supply(undefined, 4), await supply(undefined)], ["unavailable", "absent"]);
+  assertEquals([await supply(value), await supply({})], [value, "absent"]);
+  const reads = Array.from({ length: VALUE_REPAIRS_SERVED_MAX + 1 }, () => supply({}, 5, value));
+  assertEquals((await Promise.all(reads)).slice(-2), [value, "unavailable"]);
+  assertEquals(await supply({}, 5, value), value);
+});
+
+/** Ticks for 15 s after one change to a tier of 800 bytes. Returns the seconds of its events. */
+function collect(state: Record<string, number | boolean>) {
+  const clock = createManualClock();
+  const seconds = {
+    visits: [] as number[],
+    collected: [] as number[],
+    checkpoints: [] as number[],
+  };
+  const recordIn = (list: number[]) => () => void list.push(clock.nowMs / 1000);
+  const usage = () => ({ checkpointBytes: 0, pinnedBytes: 0, damagedFiles: 0, ...state });
+  const tier = {
+    batches: 0,
+    machine: { store: { sizeBytes: 800 } },
+    replica: { ...state, wantCheckpoint: recordIn(seconds.checkpoints) },
+    values: { hasFiles: true, ...state, usage, collect: recordIn(seconds.collected) },
+  };
+  const job = new FileCollection(clock as never, state as never, recordIn(seconds.visits));
+  job.changed(tier as never);
+  for (; clock.nowMs < 15_000; clock.nowMs += 500) {
+    if (state.isBusy) tier.batches++;
+    job.tick();
+  }
+  assertEquals(seconds.collected, seconds.visits);
+  return { lastVisit: seconds.visits.at(-1), firstCheckpoint: seconds.checkpoints[0] };
+}
+
+Deno.test("a checkpoint is requested for a gain, which may be lower when idle or out of space", () => {
+  const rows = [
+    [{ checkpointBytes: 1601 }, 0],
+    [{ checkpointBytes: 1600 }, 10],
+    [{ checkpointBytes: 1600, isBusy: true }, undefined],
+    [{ checkpointBytes: 101 }, 10],
+    [{ checkpointBytes: 100 }, undefined],
+    [{ checkpointBytes: 1, isReached: true }, 0],
+    [{ checkpointBytes: 1601, isWritingSnapshot: true }, undefined],
+  ] as const;
+  for (const [state, second] of rows) assertEquals(collect(state).firstCheckpoint, second);
+});
+
+Deno.test("an unchanged tier is visited again only while files may still become free", () => {
+  const rows = [
+    [{ hasFiles: false }, undefined],
+    [{}, 0],
+    [{ checkpointBytes: 1 }, 10],
+    [{ pinnedBytes: 1 }, 14],
+    [{ damagedFiles: 1 }, 14],
+    [{ isWritingSnapshot: true }, 14],
+  ] as const;
+  for (const [state, second] of rows) assertEquals(collect(state).lastVisit, second);
+});

@@ -33,7 +33,7 @@ async function startWithHolder(limits: object | undefined) {
     return { status: response.status, text: await response.text() };
   };
   assertEquals((await post("/lock", { ...LOCK, wait: 0 })).status, 200);
-  return { api, post };
+  return { api, app, post };
 }
 
 const WAITER = toCall("/lock", LOCK);
@@ -78,4 +78,66 @@ Deno.test("a call cannot pass the value size limit by understating its length", 
     const { text } = await post("/calls", { calls: [put(value)] });
     assertEquals(JSON.parse(text).answers[0][1], status);
   }
+});
+
+/** Sends a waiter and a read. The connection ends in ways that the request's signal misses. */
+async function connect(
+  { api, app }: Awaited<ReturnType<typeof startWithHolder>>,
+  isChunked: boolean,
+) {
+  const bytes = utf8Bytes(`${JSON.stringify({ calls: BATCHES["next to a finished call"] })}\n`);
+  let sender!: ReadableStreamDefaultController<Uint8Array>;
+  const body = new ReadableStream({ start: (controller) => (sender = controller).enqueue(bytes) });
+  const headers = new Headers({ ...JSON_BODY, authorization: "Bearer secret" });
+  if (!isChunked) {
+    headers.set("content-length", String(bytes.length));
+    sender.close();
+  }
+  const request = new Request("http://127.0.0.1:7001/calls", { method: "POST", headers, body });
+  return { sender, response: await api.scheduler.settle(Promise.resolve(app.fetch(request))) };
+}
+
+const ENDINGS = [
+  { ending: "chunked request breaks", isChunked: true, cancels: false },
+  { ending: "response to a chunked request is cancelled", isChunked: true, cancels: true },
+  { ending: "response to a single batch is cancelled", isChunked: false, cancels: true },
+];
+
+for (const [access, limits] of Object.entries(TOKENS)) {
+  for (const { ending, isChunked, cancels } of ENDINGS) {
+    Deno.test(`a queued or queueing lock waiter leaves when the ${ending}, ${access}`, async () => {
+      for (const isQueued of [true, false]) {
+        const server = await startWithHolder(limits);
+        const { scheduler, node } = server.api;
+        const write = node.write.bind(node);
+        const commit = Promise.withResolvers<void>();
+        node.write = (...args) => commit.promise.then(() => write(...args));
+        if (isQueued) commit.resolve();
+        const { sender, response } = await connect(server, isChunked);
+        await scheduler.runFor(100);
+        assertEquals(node.store.size, isQueued ? 2 : 1);
+        if (cancels) await response.body!.cancel();
+        else sender.error(new Error("connection reset"));
+        await scheduler.runFor(100);
+        commit.resolve();
+        await scheduler.runFor(100);
+        const kinds = node.writes.map(({ command }) =>
+          command.kind === "txn" && command.then[0].kind
+        );
+        assertEquals([kinds.at(-1), node.store.size], ["drop", 1], `queued: ${isQueued}`);
+      }
+    });
+  }
+}
+
+Deno.test("a lock waiter keeps its place when its chunked request ends normally", async () => {
+  const server = await startWithHolder(undefined);
+  const { scheduler } = server.api;
+  const { sender, response } = await connect(server, true);
+  const text = response.text();
+  sender.close();
+  await scheduler.runFor(100);
+  await server.post("/lock/release", { name: "n", token: 1 });
+  const last = (await scheduler.settle(text, 1000)).trimEnd().split("\n").at(-1)!;
+  assertEquals(JSON.parse(last).answers[0].slice(0, 2), [0, 200]);
 });

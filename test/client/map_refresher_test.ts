@@ -1,0 +1,155 @@
+// Checks when the SDK fetches the cluster map, and what it learns from each response or failure.
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { MapRefresher } from "../../src/client/calls/map_refresher.ts";
+import { NodePool } from "../../src/client/calls/node_pool.ts";
+import { Routing } from "../../src/client/calls/routing.ts";
+import { PontoonError } from "../../src/client/error.ts";
+import { clusterMap, ManualTimer, observe, settle, untilAborted } from "./stubs.ts";
+
+type Respond = (host: string, signal: AbortSignal) => Response | Promise<Response>;
+
+function setUp(respond: Respond = () => Response.json(clusterMap()), seeds = ["a"]) {
+  const pool = new NodePool(seeds);
+  const routing = new Routing(pool);
+  const deadlines = new ManualTimer();
+  const hosts: string[] = [];
+  const events: string[] = [];
+  const refresher = new MapRefresher({
+    pool,
+    routing,
+    deadlines,
+    fetch: async (url, init) => {
+      const { host } = new URL(String(url));
+      hosts.push(host);
+      return await respond(host, init!.signal!);
+    },
+    hooks: {
+      onMap: ({ epoch, members }) => events.push(`epoch ${epoch} has ${members.length}`),
+      log: (level, message) => events.push(`${level}: ${message}`),
+    },
+  });
+  return { refresher, pool, routing, deadlines, hosts, events, a: pool.at("http://a") };
+}
+
+function refuse(): never {
+  throw new TypeError("fetch failed", { cause: new Error("refused") });
+}
+
+const problem = (status: number, code: string) =>
+  Response.json({ code, detail: "no", outcome: "none", retryable: status === 503 }, { status });
+
+Deno.test("concurrent refreshes share a request, and hooks report only a new map", async () => {
+  const { refresher, hosts, events, a } = setUp();
+  a.failed(0, Infinity);
+  await Promise.all([refresher.refresh(), refresher.refresh()]);
+  assertEquals([hosts.length, a.clusterId, a.isUp(0)], [1, "one", true]);
+  await refresher.refresh();
+  assertEquals(hosts.length, 2);
+  assertEquals(events, ["epoch 1 has 3", "info: cluster map updated"]);
+});
+
+Deno.test("a node that returns no map is avoided, and the error says why", async () => {
+  const cases: [Respond, string][] = [
+    [refuse, "http://a did not respond: refused"],
+    [() => new Response("<html>"), "http://a did not respond: "],
+    [() => problem(401, "unauthorized"), "unauthorized (401)"],
+    [() => Response.json({ members: [] }), "http://a/cluster did not return a cluster map"],
+    [() => Response.json({ routing: [1] }), "http://a/cluster did not return a cluster map"],
+    [() => Response.json(clusterMap({ routing: [] })), "http://a has no cluster map yet"],
+  ];
+  for (const [respond, start] of cases) {
+    const { refresher, a } = setUp(respond);
+    a.clusterId = "one";
+    const { message } = await assertRejects(() => refresher.refresh(), Error);
+    assert(message.startsWith(start), message);
+    assertEquals([a.isUp(0), a.clusterId], [false, undefined]);
+  }
+});
+
+Deno.test("a slow node that loses the race for the map is not marked as failed", async () => {
+  const { refresher, deadlines, routing, a } = setUp(
+    (host, signal) => host === "a" ? untilAborted(signal) : Response.json(clusterMap()),
+    ["a", "b"],
+  );
+  const refresh = refresher.refresh();
+  await deadlines.ringNext();
+  await refresh;
+  await settle();
+  assertEquals([routing.epoch, a.isUp(0), deadlines.pending.size], [1, true, 0]);
+});
+
+Deno.test("the first load retries only transient errors, and only until its deadline", async () => {
+  let count = 0;
+  const starting = setUp(() =>
+    ++count < 3 ? problem(503, "unavailable") : Response.json(clusterMap())
+  );
+  starting.deadlines.skipsSleeps = true;
+  await starting.refresher.load(Infinity);
+  assertEquals([starting.deadlines.sleeps, starting.routing.epoch], [[100, 100], 1]);
+
+  const denied = setUp(() => problem(401, "unauthorized")).refresher;
+  await assertRejects(() => denied.load(Infinity), PontoonError, "unauthorized");
+  const late = await assertRejects(() => setUp(refuse).refresher.load(0), PontoonError, "http://a");
+  assertEquals([late.code, late.outcome, late.retryable], ["connection", "none", true]);
+  await setUp(refuse).refresher.load(0, AbortSignal.abort());
+});
+
+Deno.test("a hint refreshes the map only for a newer epoch, and not after close()", async () => {
+  const cases: [(refresher: MapRefresher) => unknown, number][] = [
+    [(refresher) => refresher.hint(1), 0],
+    [(refresher) => refresher.hint(2), 1],
+    [(refresher) => refresher.hint(), 1],
+    [(refresher) => refresher.touch(0), 1],
+    [(refresher) => refresher.close().then(() => refresher.hint()), 0],
+  ];
+  for (const [act, count] of cases) {
+    const { refresher, routing, hosts } = setUp();
+    routing.adopt(clusterMap());
+    await act(refresher);
+    assertEquals(hosts.length, count, String(act));
+    await refresher.close();
+  }
+});
+
+Deno.test("hints right after a refresh are ignored", async () => {
+  const { refresher, hosts } = setUp();
+  const startedMs = performance.now();
+  await refresher.refresh();
+  refresher.hint();
+  // On a stalled machine, the interval may really have passed.
+  if (performance.now() - startedMs < 100) assertEquals(hosts, ["a"]);
+  await refresher.close();
+});
+
+Deno.test("a failed background refresh is logged, and close() waits for it", async () => {
+  const response = Promise.withResolvers<Response>();
+  const { refresher, events } = setUp(() => response.promise);
+  refresher.hint();
+  const closing = observe(refresher.close());
+  await settle();
+  assertEquals(closing.isDone, false);
+  response.reject(new Error("reset"));
+  await settle();
+  assertEquals([closing.isDone, events], [true, ["debug: failed to refresh cluster map"]]);
+});
+
+Deno.test("members behind a proxy are probed one request at a time, until close()", async () => {
+  const { refresher, pool, hosts, events, deadlines } = setUp((host, signal) => {
+    if (host === "b") refuse();
+    return host === "c" ? untilAborted(signal) : Response.json(clusterMap());
+  }, ["proxy"]);
+  await refresher.refresh();
+  await settle();
+  assertEquals(hosts.splice(0), ["proxy", "a", "b", "c"]);
+  assertEquals(pool.unproven().map(({ url }) => url), ["http://b", "http://c"]);
+  assert(events.includes("info: member is unreachable from this client"));
+  pool.at("http://c").latencyMs = Infinity;
+  pool.at("http://b").latencyMs = Infinity;
+  await refresher.refresh();
+  assertEquals(hosts.splice(0), ["a", "b"]);
+  await refresher.close();
+  assertEquals(deadlines.pending.size, 0);
+  await refresher.refresh();
+  assertEquals(hosts, ["a"]);
+});

@@ -423,3 +423,16 @@ Deno.test("admin.view() skips nodes that have no cluster map yet", async () => {
   assertEquals((await kv.admin.view()).members.length, 3);
   assertEquals(new Set(requested).size, 3, requested.join());
 });
+
+Deno.test("onAttempt reports an attempt that is aborted with any reason", async () => {
+  for (const [reason, code] of [[new RangeError("no"), "RangeError"], ["cancelled", "cancelled"]]) {
+    const cluster = new FakeCluster();
+    const events: unknown[] = [];
+    const onAttempt = ({ status, code }) => void events.push([status, code]);
+    await using kv = await cluster.connect({ hooks: { onAttempt } });
+    const stop = new AbortController();
+    cluster.fate = () => new Promise(() => queueMicrotask(() => stop.abort(reason)));
+    await assertRejects(() => kv.get("k", { signal: stop.signal }), PontoonError);
+    assertEquals(events, [[0, code]]);
+  }
+});

@@ -125,6 +125,7 @@ for (const [access, limits] of Object.entries(TOKENS)) {
           command.kind === "txn" && command.then[0].kind
         );
         assertEquals([kinds.at(-1), node.store.size], ["drop", 1], `queued: ${isQueued}`);
+        assertEquals(server.api.logged, []);
       }
     });
   }

@@ -353,7 +353,7 @@ Deno.test("calls detect a disconnected client in the same way as separate reques
   };
   const init = { method: "POST", headers: HEADERS, body: line, signal: gone.signal };
   const request = new Request("http://127.0.0.1:7001/calls", init);
-  await (await api.app.fetch(request)).body!.cancel();
+  await api.scheduler.settle((await api.app.fetch(request)).text(), 1000);
   assertEquals(options, [false, true]); // the first check always returns false
 });
 

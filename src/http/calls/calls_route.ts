@@ -181,9 +181,11 @@ class Exchange {
       while (reader !== undefined) {
         await this.#waitForCapacity();
         if (this.#isOver) break;
-        const { done, value } = await reader.read();
-        if (done) break;
-        const lines = decoder.decode(value, { stream: true }).split("\n");
+        // A read fails only if the client has disconnected, which is no error of the node.
+        const chunk = await reader.read().catch(() => this.#broken.abort());
+        if (chunk === undefined) rest = "";
+        if (chunk === undefined || chunk.done) break;
+        const lines = decoder.decode(chunk.value, { stream: true }).split("\n");
         lines[0] = rest + lines[0];
         rest = lines.pop()!;
         const slices = new TimeSlices(clock);
@@ -200,7 +202,7 @@ class Exchange {
       if (error instanceof RequestError) {
         this.#deps.gate.countMalformed();
         say(`{"line":0,"answers":[],"error":${await response.text()}}\n`);
-      } else this.#broken.abort();
+      }
     }
     forget();
     this.#stop();

@@ -237,17 +237,20 @@ async function tryMutant(state: State, id: number): Promise<void> {
   const trial = state.trials[id];
   const planned = plan(state, id);
   if (planned.length === 0) return;
-  const checks = planned.map(({ check }) => check);
-  const cpuMsMax = (index: number) => HANG_FACTOR * (planned[index]?.cpuMs ?? 0) + HANG_MARGIN_MS;
-  const { reports, crash, cpuMs } = await runWorker(tree, { checks, mutant: id }, cpuMsMax);
-  for (const { check, failure } of reports) {
-    if (failure === undefined) trial.passed.push(checkName(check));
-    else trial.kill = `${checkName(check)}: ${failure}`;
+  for (let from = 0; from < planned.length && trial.kill === undefined;) {
+    const rest = planned.slice(from);
+    const order = { checks: rest.map(({ check }) => check), mutant: id };
+    const cpuMsMax = (index: number) => HANG_FACTOR * (rest[index]?.cpuMs ?? 0) + HANG_MARGIN_MS;
+    const { reports, crash, cpuMs } = await runWorker(tree, order, cpuMsMax);
+    state.cpuMs += cpuMs;
+    from += reports.length;
+    for (const { check, failure } of reports) {
+      if (failure === undefined) trial.passed.push(checkName(check));
+      else trial.kill = `${checkName(check)}: ${failure}`;
+    }
+    // A timer of an earlier check can cause a crash, so only the crash of a first check counts.
+    if (reports.length === 0) trial.kill = `${checkName(rest[0].check)}: ${crash}`;
   }
-  if (crash !== undefined) {
-    trial.kill = `${checkName(checks[reports.length] ?? checks[0])}: ${crash}`;
-  }
-  state.cpuMs += cpuMs;
   save(state);
   console.log(`${trial.kill === undefined ? "SURVIVED" : "killed  "}  ${describeSite(trial.site)}`);
 }

@@ -144,6 +144,9 @@ export async function runTogether(
     return countResults(path, own, { ...ended, durationMs }, testsAreRequired());
   });
   if (first.every(({ failed, needs }) => failed === 0 && needs.length === 0)) return first;
+  const cause = first.find(({ failed, needs }) => failed > 0 || needs.length > 0)!;
+  const reason = [...cause.failures, ...cause.needs][0];
+  console.log(`Rerunning ${paths.length} files one by one, after ${cause.path}: ${reason}`);
   const again: FileResult[] = [];
   for (const path of paths) again.push(await runTestFile(path, options));
   return again;

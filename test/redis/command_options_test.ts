@@ -1,9 +1,9 @@
 // Tests the options of key, string, list, hash and set commands at their bounds, and their errors.
 // The expected replies are those of Redis 7.0.
 
-import { testExchanges } from "./exchanges.ts";
+import { defineExchanges } from "./exchanges.ts";
 
-testExchanges("RENAME and COPY give the target the TTL of the source, or none", [
+Deno.test(defineExchanges("RENAME and COPY give the target the TTL of the source, or none", [
   ["SET a 1", "OK"],
   ["SET b 2 EX 1000", "OK"],
   ["RENAME a b", "OK"],
@@ -26,9 +26,9 @@ testExchanges("RENAME and COPY give the target the TTL of the source, or none", 
   ["COPY c c DB 15", 0],
   ["SELECT 15", "OK"],
   ["TTL c", 1000],
-]);
+]));
 
-testExchanges("EXPIRE applies its conditions and rejects times that overflow", [
+Deno.test(defineExchanges("EXPIRE applies its conditions and rejects times that overflow", [
   ["SET k v", "OK"],
   ["EXPIRE k 100 XX", 0],
   ["EXPIRE k 100 GT", 0],
@@ -63,9 +63,9 @@ testExchanges("EXPIRE applies its conditions and rejects times that overflow", [
   ["SET k v EX 0", "error: ERR invalid expire time in 'set' command"],
   ["SET k v PXAT 0", "error: ERR invalid expire time in 'set' command"],
   ["SET k v PX", "error: ERR syntax error"],
-]);
+]));
 
-testExchanges("string and bit commands validate offsets and options", [
+Deno.test(defineExchanges("string and bit commands validate offsets and options", [
   ["SETRANGE k -1 x", "error: ERR offset is out of range"],
   ["SETRANGE k 0 ab", 2],
   ["MSET a 1 b", "error: ERR wrong number of arguments for 'mset' command"],
@@ -105,9 +105,9 @@ testExchanges("string and bit commands validate offsets and options", [
   ["LCS a b IDX MINMATCHLEN 5", ["matches", [], "len", 6]],
   ["SADD s m", 1],
   ["LCS a s", "error: ERR The specified keys must contain string values"],
-]);
+]));
 
-testExchanges("list commands validate counts, ranks and indexes", [
+Deno.test(defineExchanges("list commands validate counts, ranks and indexes", [
   ["RPUSH l a b a c a", 5],
   ["LPOS l a RANK", "error: ERR syntax error"],
   [
@@ -143,9 +143,9 @@ testExchanges("list commands validate counts, ranks and indexes", [
   ["SORT l ALPHA LIMIT -1 1", ["a"]],
   ["SORT l ALPHA DESC ASC", ["a", "b", "x"]],
   ["SORT l DESC", "error: ERR One or more scores can't be converted into double"],
-]);
+]));
 
-testExchanges("hash and set commands validate counts and increments", [
+Deno.test(defineExchanges("hash and set commands validate counts and increments", [
   ["HSET h big 9223372036854775807 small -9223372036854775808 text x", 3],
   ["HINCRBY h big 1", "error: ERR increment or decrement would overflow"],
   ["HINCRBY h small -1", "error: ERR increment or decrement would overflow"],
@@ -172,9 +172,9 @@ testExchanges("hash and set commands validate counts and increments", [
   ["SINTERCARD 2 s", "error: ERR Number of keys can't be greater than number of args"],
   ["SINTERCARD 1 s LIMIT -1", "error: ERR LIMIT can't be negative"],
   ["SINTERCARD 1 s LIMIT 0", 1],
-]);
+]));
 
-testExchanges("SCAN and the flushes validate their options", [
+Deno.test(defineExchanges("SCAN and the flushes validate their options", [
   ["SET a 1", "OK"],
   ["SADD b m", 1],
   ["SCAN x", "error: ERR invalid cursor"],
@@ -192,9 +192,9 @@ testExchanges("SCAN and the flushes validate their options", [
   ["RANDOMKEY", "a"],
   ["FLUSHALL sync", "OK"],
   ["DBSIZE", 0],
-]);
+]));
 
-testExchanges("OBJECT ENCODING changes exactly at each threshold", [
+Deno.test(defineExchanges("OBJECT ENCODING changes exactly at each threshold", [
   ["SET k -9223372036854775808", "OK"],
   ["OBJECT ENCODING k", "int"],
   ["SET k 9223372036854775808", "OK"],
@@ -244,4 +244,4 @@ testExchanges("OBJECT ENCODING changes exactly at each threshold", [
   ["MEMORY USAGE none SAMPLES 0", null],
   ["MEMORY USAGE none SAMPLES", "error: ERR syntax error"],
   ["MEMORY USAGE none x 1", "error: ERR syntax error"],
-]);
+]));

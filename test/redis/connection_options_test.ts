@@ -1,9 +1,9 @@
 // Tests the options of connection and server commands, and their errors.
 // The expected replies are those of Redis 7.0.
 
-import { testExchanges } from "./exchanges.ts";
+import { defineExchanges } from "./exchanges.ts";
 
-testExchanges("HELLO and AUTH reject malformed options", [
+Deno.test(defineExchanges("HELLO and AUTH reject malformed options", [
   ["HELLO x", "error: ERR Protocol version is not an integer or out of range"],
   ["HELLO 4", "error: NOPROTO unsupported protocol version"],
   ["HELLO 3 AUTH default", "error: ERR Syntax error in HELLO option 'AUTH'"],
@@ -30,9 +30,9 @@ testExchanges("HELLO and AUTH reject malformed options", [
   ["SELECT 16", "error: ERR DB index is out of range"],
   ["SELECT x", "error: ERR value is not an integer or out of range"],
   ["SELECT 15", "OK"],
-]);
+]));
 
-testExchanges("CLIENT subcommands validate their arguments", [
+Deno.test(defineExchanges("CLIENT subcommands validate their arguments", [
   ["CLIENT LIST TYPE", "error: ERR syntax error"],
   ["CLIENT LIST TYPE x", "error: ERR Unknown client type 'x'"],
   ["CLIENT LIST TYPE normal x", "error: ERR syntax error"],
@@ -56,9 +56,9 @@ testExchanges("CLIENT subcommands validate their arguments", [
   ["CLIENT REPLY x", "error: ERR syntax error"],
   ["CLIENT NO-EVICT x", "error: ERR syntax error"],
   ["CLIENT NO-EVICT on", "OK"],
-]);
+]));
 
-testExchanges("CLIENT TRACKING rejects incompatible modes and overlapping prefixes", [
+Deno.test(defineExchanges("CLIENT TRACKING rejects incompatible modes and overlapping prefixes", [
   ["CLIENT TRACKING x", "error: ERR syntax error"],
   ["CLIENT TRACKING ON REDIRECT", "error: ERR syntax error"],
   [
@@ -112,9 +112,9 @@ testExchanges("CLIENT TRACKING rejects incompatible modes and overlapping prefix
     "error: ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",
   ],
   ["CLIENT CACHING no", "OK"],
-]);
+]));
 
-testExchanges("RESET restores the name, the database and the transaction state", [
+Deno.test(defineExchanges("RESET restores the name, the database and the transaction state", [
   ["CLIENT SETNAME a", "OK"],
   ["SET k zero", "OK"],
   ["SELECT 1", "OK"],
@@ -127,9 +127,9 @@ testExchanges("RESET restores the name, the database and the transaction state",
   ["MULTI", "OK"],
   ["GET k", "QUEUED"],
   ["EXEC", ["zero"]],
-]);
+]));
 
-testExchanges("server commands validate their arguments", [
+Deno.test(defineExchanges("server commands validate their arguments", [
   [
     "CONFIG SET nothing 1",
     "error: ERR Unknown option or number of arguments for CONFIG SET - 'nothing'",
@@ -158,9 +158,9 @@ testExchanges("server commands validate their arguments", [
   ["COMMAND LIST FILTERBY MODULE m", []],
   ["COMMAND INFO nope", [null]],
   ["COMMAND DOCS nope", []],
-]);
+]));
 
-testExchanges("scripting commands validate their arguments", [
+Deno.test(defineExchanges("scripting commands validate their arguments", [
   ["EVAL return(1) 1", "error: ERR Number of keys can't be greater than number of args"],
   ["EVAL return(1) -1", "error: ERR Number of keys can't be negative"],
   ["EVAL return(1) x", "error: ERR value is not an integer or out of range"],
@@ -177,4 +177,4 @@ testExchanges("scripting commands validate their arguments", [
   ["EVAL return(#KEYS..#ARGV) 0 a", "01"],
   ["EVAL return(#KEYS..#ARGV) 1 a", "10"],
   ["EVAL return(#KEYS..#ARGV) 1 a b", "11"],
-]);
+]));

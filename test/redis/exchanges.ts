@@ -7,9 +7,9 @@ import { TestRedisServer } from "./harness.ts";
 /** A request, as space-separated words or as a list of words, and its reply as `plain` shows it. */
 export type Exchange = readonly [request: string | readonly string[], reply: unknown];
 
-/** Registers a test that sends the requests one at a time, on one connection to an empty server. */
-export function testExchanges(name: string, exchanges: readonly Exchange[]): void {
-  Deno.test(name, async () => {
+/** Defines a test that sends the requests one at a time, on one connection to an empty server. */
+export function defineExchanges(name: string, exchanges: readonly Exchange[]): Deno.TestDefinition {
+  const fn = async () => {
     await using test = await TestRedisServer.openUnhurried();
     const client = await test.client();
     for (const [request, expected] of exchanges) {
@@ -17,16 +17,17 @@ export function testExchanges(name: string, exchanges: readonly Exchange[]): voi
       const [reply] = await client.pipeline([words]);
       assertEquals(plain(reply), expected, words.join(" "));
     }
-  });
+  };
+  return { name, fn };
 }
 
-/** Registers a test that evaluates scripts without keys, after choosing a protocol version. */
-export function testScripts(
+/** Defines a test that evaluates scripts without keys, after choosing a protocol version. */
+export function defineScripts(
   name: string,
   resp: 2 | 3,
   scripts: readonly (readonly [script: string, reply: unknown])[],
-): void {
-  Deno.test(name, async () => {
+): Deno.TestDefinition {
+  const fn = async () => {
     await using test = await TestRedisServer.openUnhurried();
     const client = await test.client();
     await client.call("HELLO", resp);
@@ -34,5 +35,6 @@ export function testScripts(
       const [reply] = await client.pipeline([["EVAL", script, 0]]);
       assertEquals(plain(reply), expected, script);
     }
-  });
+  };
+  return { name, fn };
 }

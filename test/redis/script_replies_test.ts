@@ -1,9 +1,9 @@
 // Tests how replies become Lua values, and how Lua values become replies.
 // The expected replies are those of Redis 7.0.
 
-import { testScripts } from "./exchanges.ts";
+import { defineScripts } from "./exchanges.ts";
 
-testScripts("scripts see RESP2 replies as lists and strings", 2, [
+Deno.test(defineScripts("scripts see RESP2 replies as lists and strings", 2, [
   [
     "return redis.call('hset', 'h', 'f', 'v') + redis.call('sadd', 's', 'm') + redis.call('zadd', 'z', 1.5, 'm')",
     3,
@@ -19,9 +19,9 @@ testScripts("scripts see RESP2 replies as lists and strings", 2, [
   ],
   ["for i = 1, 1100 do redis.call('hset', 'H', i, i) redis.call('sadd', 'S', i) end", null],
   ["return {#redis.call('hgetall', 'H'), #redis.call('smembers', 'S')}", [2200, 1100]],
-]);
+]));
 
-testScripts("scripts see RESP3 replies as marked tables, however long they are", 3, [
+Deno.test(defineScripts("scripts see RESP3 replies as marked tables, however long they are", 3, [
   [
     "return redis.call('hset', 'h', 'f', 'v') + redis.call('sadd', 's', 'm') + redis.call('zadd', 'z', 1.5, 'm', 'inf', 'p', '-inf', 'n')",
     5,
@@ -43,9 +43,9 @@ testScripts("scripts see RESP3 replies as marked tables, however long they are",
     0,
     "true",
   ]],
-]);
+]));
 
-testScripts(
+Deno.test(defineScripts(
   "a returned table becomes the reply that its marker names, if the marker has the right type",
   3,
   [
@@ -60,9 +60,9 @@ testScripts(
     ["return {7, ok = {}, double = {}}", [7]],
     ["return {tostring, 1}", [null, 1]],
   ],
-);
+));
 
-testScripts("the redis table and the base library validate their arguments", 2, [
+Deno.test(defineScripts("the redis table and the base library validate their arguments", 2, [
   ["return redis.status_reply('a', 'b')", "error: ERR wrong number or type of arguments"],
   ["return redis.status_reply(1)", "error: ERR wrong number or type of arguments"],
   ["return {pcall(redis.setresp, 4)}", [null, "ERR RESP version must be 2 or 3."]],
@@ -94,4 +94,4 @@ testScripts("the redis table and the base library validate their arguments", 2, 
     "return redis.call('incr')",
     "error: ERR Wrong number of args calling Redis command from script script: 5ec1df981d6970587b00ab8f88abcfbd2ca726e7, on @user_script:1.",
   ],
-]);
+]));

@@ -1,9 +1,9 @@
 // Tests the options of sorted set commands, and their errors.
 // The expected replies are those of Redis 7.0.
 
-import { testExchanges } from "./exchanges.ts";
+import { defineExchanges } from "./exchanges.ts";
 
-testExchanges("unions and intersections apply weights and aggregates", [
+Deno.test(defineExchanges("unions and intersections apply weights and aggregates", [
   ["ZADD a 1 x 5 y 3 z", 3],
   ["ZADD b 4 x 2 y 7 w", 3],
   ["SADD s x w", 2],
@@ -30,54 +30,61 @@ testExchanges("unions and intersections apply weights and aggregates", [
   ["ZUNION 2 p n WITHSCORES", ["x", "0"]],
   ["ZUNION 1 p WEIGHTS 0 WITHSCORES", ["x", "0"]],
   ["ZINTER 2 p n AGGREGATE MAX WITHSCORES", ["x", "inf"]],
-]);
+]));
 
-testExchanges("unions, intersections and differences reject incomplete and misplaced options", [
-  ["ZUNION 2 a b AGGREGATE", "error: ERR syntax error"],
-  ["ZUNION 2 a b AGGREGATE avg", "error: ERR syntax error"],
-  ["ZUNION 2 a b WEIGHTS", "error: ERR syntax error"],
-  ["ZUNION 2 a b WEIGHTS 1", "error: ERR syntax error"],
-  ["ZUNION 2 a b WEIGHTS 1 x", "error: ERR weight value is not a float"],
-  ["ZUNION 2 a b WEIGHTS 1 2 3", "error: ERR syntax error"],
-  ["ZUNIONSTORE out 1 a WITHSCORES", "error: ERR syntax error"],
-  ["ZDIFF 1 a WEIGHTS 1", "error: ERR syntax error"],
-  ["ZDIFF 1 a AGGREGATE MIN", "error: ERR syntax error"],
-  ["ZUNION 0 a", "error: ERR at least 1 input key is needed for 'zunion' command"],
-  ["ZUNION 2 a", "error: ERR syntax error"],
-  ["ZUNION x a", "error: ERR value is not an integer or out of range"],
-  ["ZINTERCARD 1 a LIMIT", "error: ERR syntax error"],
-  ["ZINTERCARD 1 a LIMIT -1", "error: ERR LIMIT can't be negative"],
-  ["ZINTERCARD 1 a LIMIT 1 2", "error: ERR syntax error"],
-  ["ZINTERCARD 1 a WITHSCORES", "error: ERR syntax error"],
-]);
+Deno.test(
+  defineExchanges("unions, intersections and differences reject incomplete and misplaced options", [
+    ["ZUNION 2 a b AGGREGATE", "error: ERR syntax error"],
+    ["ZUNION 2 a b AGGREGATE avg", "error: ERR syntax error"],
+    ["ZUNION 2 a b WEIGHTS", "error: ERR syntax error"],
+    ["ZUNION 2 a b WEIGHTS 1", "error: ERR syntax error"],
+    ["ZUNION 2 a b WEIGHTS 1 x", "error: ERR weight value is not a float"],
+    ["ZUNION 2 a b WEIGHTS 1 2 3", "error: ERR syntax error"],
+    ["ZUNIONSTORE out 1 a WITHSCORES", "error: ERR syntax error"],
+    ["ZDIFF 1 a WEIGHTS 1", "error: ERR syntax error"],
+    ["ZDIFF 1 a AGGREGATE MIN", "error: ERR syntax error"],
+    ["ZUNION 0 a", "error: ERR at least 1 input key is needed for 'zunion' command"],
+    ["ZUNION 2 a", "error: ERR syntax error"],
+    ["ZUNION x a", "error: ERR value is not an integer or out of range"],
+    ["ZINTERCARD 1 a LIMIT", "error: ERR syntax error"],
+    ["ZINTERCARD 1 a LIMIT -1", "error: ERR LIMIT can't be negative"],
+    ["ZINTERCARD 1 a LIMIT 1 2", "error: ERR syntax error"],
+    ["ZINTERCARD 1 a WITHSCORES", "error: ERR syntax error"],
+  ]),
+);
 
-testExchanges("sorted set ranges honour open bounds and limits, and reject conflicting options", [
-  ["ZADD z 1 a 2 b 3 c 4 d", 4],
-  ["ZRANGE z (1 3 BYSCORE", ["b", "c"]],
-  ["ZRANGE z 1 (3 BYSCORE", ["a", "b"]],
-  ["ZRANGE z 3 1 BYSCORE REV LIMIT 1 1", ["b"]],
-  ["ZRANGE z 1 4 BYSCORE LIMIT -1 2", []],
-  ["ZRANGE z 1 4 BYSCORE LIMIT 1 -1", ["b", "c", "d"]],
-  ["ZRANGE z 1 4 BYSCORE LIMIT 1", "error: ERR syntax error"],
-  [
-    "ZRANGE z 0 1 LIMIT 0 1",
-    "error: ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
-  ],
-  [
-    "ZRANGE z - + BYLEX WITHSCORES",
-    "error: ERR syntax error, WITHSCORES not supported in combination with BYLEX",
-  ],
-  ["ZRANGE z a b BYLEX", "error: ERR min or max not valid string range item"],
-  ["ZRANGE z x 1 BYSCORE", "error: ERR min or max is not a float"],
-  ["ZRANGE z -9 0", ["a"]],
-  ["ZRANGE z 3 9", ["d"]],
-  ["ZRANGE z 4 9", []],
-  ["ZRANGEBYSCORE z 1 2 REV", "error: ERR syntax error"],
-  ["ZREVRANGE z 0 1 BYSCORE", "error: ERR syntax error"],
-  ["ZRANGESTORE out z 0 1 WITHSCORES", "error: ERR syntax error"],
-]);
+Deno.test(
+  defineExchanges(
+    "sorted set ranges honour open bounds and limits, and reject conflicting options",
+    [
+      ["ZADD z 1 a 2 b 3 c 4 d", 4],
+      ["ZRANGE z (1 3 BYSCORE", ["b", "c"]],
+      ["ZRANGE z 1 (3 BYSCORE", ["a", "b"]],
+      ["ZRANGE z 3 1 BYSCORE REV LIMIT 1 1", ["b"]],
+      ["ZRANGE z 1 4 BYSCORE LIMIT -1 2", []],
+      ["ZRANGE z 1 4 BYSCORE LIMIT 1 -1", ["b", "c", "d"]],
+      ["ZRANGE z 1 4 BYSCORE LIMIT 1", "error: ERR syntax error"],
+      [
+        "ZRANGE z 0 1 LIMIT 0 1",
+        "error: ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
+      ],
+      [
+        "ZRANGE z - + BYLEX WITHSCORES",
+        "error: ERR syntax error, WITHSCORES not supported in combination with BYLEX",
+      ],
+      ["ZRANGE z a b BYLEX", "error: ERR min or max not valid string range item"],
+      ["ZRANGE z x 1 BYSCORE", "error: ERR min or max is not a float"],
+      ["ZRANGE z -9 0", ["a"]],
+      ["ZRANGE z 3 9", ["d"]],
+      ["ZRANGE z 4 9", []],
+      ["ZRANGEBYSCORE z 1 2 REV", "error: ERR syntax error"],
+      ["ZREVRANGE z 0 1 BYSCORE", "error: ERR syntax error"],
+      ["ZRANGESTORE out z 0 1 WITHSCORES", "error: ERR syntax error"],
+    ],
+  ),
+);
 
-testExchanges("ZADD and the pops of sorted sets validate their options", [
+Deno.test(defineExchanges("ZADD and the pops of sorted sets validate their options", [
   ["ZADD z NX XX 1 a", "error: ERR XX and NX options at the same time are not compatible"],
   ["ZADD z GT LT 1 a", "error: ERR GT, LT, and/or NX options at the same time are not compatible"],
   ["ZADD z NX GT 1 a", "error: ERR GT, LT, and/or NX options at the same time are not compatible"],
@@ -104,4 +111,4 @@ testExchanges("ZADD and the pops of sorted sets validate their options", [
   ["ZRANDMEMBER z 1 x", "error: ERR syntax error"],
   ["ZRANDMEMBER z 1 WITHSCORES x", "error: ERR syntax error"],
   ["ZRANDMEMBER z -2", []],
-]);
+]));

@@ -1,9 +1,9 @@
 // Tests the options of stream commands at their bounds, and their errors.
 // The expected replies are those of Redis 7.0.
 
-import { testExchanges } from "./exchanges.ts";
+import { defineExchanges } from "./exchanges.ts";
 
-testExchanges("XADD and XTRIM validate trimming options and IDs", [
+Deno.test(defineExchanges("XADD and XTRIM validate trimming options and IDs", [
   ["XADD s MAXLEN -1 1 f v", "error: ERR The MAXLEN argument must be >= 0."],
   [
     "XADD s MAXLEN 1 MINID 1 1 f v",
@@ -55,9 +55,9 @@ testExchanges("XADD and XTRIM validate trimming options and IDs", [
   ["XRANGE s ( +", "error: ERR Invalid stream ID specified as stream command argument"],
   ["XRANGE s - + COUNT", "error: ERR syntax error"],
   ["XRANGE s - + COUNT 0", null],
-]);
+]));
 
-testExchanges("XSETID keeps the last ID and the counters consistent", [
+Deno.test(defineExchanges("XSETID keeps the last ID and the counters consistent", [
   ["XSETID s 1", "error: ERR no such key"],
   ["XADD s 1 f v", "1-0"],
   ["XADD s 5 f v", "5-0"],
@@ -80,9 +80,9 @@ testExchanges("XSETID keeps the last ID and the counters consistent", [
   ["XSETID s 6 MAXDELETEDID 6", "OK"],
   ["XSETID s 6 MAXDELETEDID", "error: ERR syntax error"],
   ["XADD s 6-* f v", "6-1"],
-]);
+]));
 
-testExchanges("XREAD and XREADGROUP validate their options", [
+Deno.test(defineExchanges("XREAD and XREADGROUP validate their options", [
   ["XADD s 1 f v", "1-0"],
   ["XADD s 2 f v", "2-0"],
   ["XREAD COUNT 0 STREAMS s 0", [["s", [["1-0", ["f", "v"]], ["2-0", ["f", "v"]]]]]],
@@ -114,9 +114,9 @@ testExchanges("XREAD and XREADGROUP validate their options", [
     "error: NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option",
   ],
   ["XREADGROUP COUNT 1 COUNT 1 GROUP g", "error: ERR syntax error"],
-]);
+]));
 
-testExchanges("consumer group commands validate their options", [
+Deno.test(defineExchanges("consumer group commands validate their options", [
   [
     "XGROUP CREATE s g 0",
     "error: ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.",
@@ -177,4 +177,4 @@ testExchanges("consumer group commands validate their options", [
     "XINFO stream s FULL x 1",
     "error: ERR unknown subcommand or wrong number of arguments for 'stream'. Try XINFO HELP.",
   ],
-]);
+]));

@@ -454,7 +454,7 @@ const BUGS: Readonly<Record<string, Place>> = {
   ],
   "carried-write-keeps-its-fingerprint": [
     "http/calls/call_batch.ts",
-    "body: METHODS_WITH_BODY.has(method) ? bodyBytes(body)",
+    "const bytes = METHODS_WITH_BODY.has(method)",
     'METHODS_WITH_BODY.has(method) && typeof body === "string"',
   ],
   "finished-scan-is-released": ["http/scan/scan_route.ts", "service.releaseCut(snapshotId);"],

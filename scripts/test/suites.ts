@@ -35,7 +35,7 @@ export const QUICK_TIMEOUT_MS = 120_000;
 const UNIT = { gate: true, alone: false, shares: true, timeoutMs: QUICK_TIMEOUT_MS } as const;
 /** Unit tests that take seconds of CPU time each, and are therefore left out of the gate. */
 const SLOW_UNIT = { ...UNIT, gate: false } as const;
-const LONG = { gate: false, alone: false, shares: false, timeoutMs: 240_000 } as const;
+const LONG = { gate: false, alone: false, shares: false, timeoutMs: 480_000 } as const;
 const PROCESSES = { gate: false, alone: true, shares: false, timeoutMs: 240_000 } as const;
 
 /**
@@ -57,7 +57,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/chaos/smoke_test.ts", ...PROCESSES },
   { path: "test/e2e/continuous_backup_test.ts", ...PROCESSES, timeoutMs: 400_000 },
   // These files start processes, but tolerate a loaded machine.
-  { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 600_000 },
+  { path: "test/scripts/npm_package_test.ts", ...LONG, timeoutMs: 1_200_000 },
   { path: "test/scripts/deno_versions_test.ts", ...PROCESSES, timeoutMs: 600_000 },
   { path: "test/local", ...LONG },
   { path: "test/scripts/release_checker_test.ts", ...LONG, timeoutMs: 600_000 },

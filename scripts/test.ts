@@ -154,7 +154,8 @@ function notRun(path: string): FileResult {
 
 /**
  * Runs the jobs in order. Up to `width` CPU-bound jobs run concurrently with one job that starts
- * processes, or with two once no CPU-bound job is left. A width of 1 runs everything sequentially.
+ * processes. Once one kind is used up, the other gets one more lane, because CPU-bound jobs also wait
+ * for timers. A width of 1 runs everything sequentially.
  */
 async function runAll(
   jobs: readonly Job[],
@@ -180,11 +181,12 @@ async function runAll(
       for (const line of ended.flatMap(describeFile)) console.log(line);
     }
   };
-  if (width === 1) await lane(() => waiting.shift() ?? computing.shift());
+  const first = lane(() => waiting.shift() ?? computing.shift());
+  if (width === 1) await first;
   else {
     const lanes = Array.from({ length: width - 1 }, () => lane(() => computing.shift()));
     const either = lane(() => computing.shift() ?? waiting.shift());
-    await Promise.all([lane(() => waiting.shift()), either, ...lanes]);
+    await Promise.all([first, either, ...lanes]);
   }
   clearInterval(watch);
   return results;

@@ -154,8 +154,8 @@ function notRun(path: string): FileResult {
 
 /**
  * Runs the jobs in order. Up to `width` CPU-bound jobs run concurrently with one job that starts
- * processes. Once one kind is used up, the other gets one more lane, because CPU-bound jobs also wait
- * for timers. A width of 1 runs everything sequentially.
+ * processes. Once one kind is used up, the other gets one more lane, because CPU-bound jobs also
+ * wait for timers. A width of 1 runs everything sequentially.
  */
 async function runAll(
   jobs: readonly Job[],

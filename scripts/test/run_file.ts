@@ -143,8 +143,8 @@ export async function runTogether(
     const durationMs = own.reduce((sum, test) => sum + test.durationMs, 0);
     return countResults(path, own, { ...ended, durationMs }, testsAreRequired());
   });
-  if (first.every(({ failed, needs }) => failed === 0 && needs.length === 0)) return first;
-  const cause = first.find(({ failed, needs }) => failed > 0 || needs.length > 0)!;
+  const cause = first.find(({ failed, needs }) => failed > 0 || needs.length > 0);
+  if (cause === undefined) return first;
   const reason = [...cause.failures, ...cause.needs][0];
   console.log(`Rerunning ${paths.length} files one by one, after ${cause.path}: ${reason}`);
   const again: FileResult[] = [];

@@ -1,8 +1,9 @@
 // Tests SENTINEL. Each node reports itself as the master while it can reach a majority.
 
 import { assertEquals } from "@std/assert";
-import { replies } from "./client.ts";
-import { TestRedisServer } from "./harness.ts";
+import { replies } from "../client.ts";
+import { joinCluster } from "../fake_cluster.ts";
+import { TestRedisServer } from "../harness.ts";
 
 Deno.test("a node reports its advertised address for any master name", async () => {
   await using test = await TestRedisServer.open();
@@ -47,4 +48,18 @@ Deno.test("a node that does not reach a majority sends clients to the next senti
     "s_down,o_down,master",
     "NOQUORUM",
   ]);
+});
+
+Deno.test("the other sentinels and the quorum omit read replicas", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  joinCluster(test.node);
+  const client = await test.client();
+  await client.call("HELLO", 3);
+  const sentinels = await client.call("SENTINEL", "SENTINELS", "m") as Map<string, string>[];
+  assertEquals(
+    sentinels.map((sentinel) => `${sentinel.get("ip")} ${sentinel.get("flags")}`),
+    ["b sentinel", "c s_down,sentinel,disconnected", "d sentinel"],
+  );
+  const master = await client.call("SENTINEL", "MASTER", "m") as Map<string, string>;
+  assertEquals([master.get("quorum"), master.get("num-other-sentinels")], ["3", "3"]);
 });

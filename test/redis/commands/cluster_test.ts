@@ -1,0 +1,62 @@
+// Tests the CLUSTER subcommands.
+
+import { assertEquals, assertMatch, assertObjectMatch } from "@std/assert";
+import { failureOf } from "../../http/fake_node.ts";
+import { replies } from "../client.ts";
+import { joinCluster } from "../fake_cluster.ts";
+import { TestRedisServer } from "../harness.ts";
+import { readFields } from "../report_fields.ts";
+
+const toId = (nodeId: string) => nodeId.padEnd(40, "0");
+
+Deno.test("CLUSTER lists the leaders' slots and omits other read replicas", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  joinCluster(test.node);
+  const client = await test.client();
+  await client.call("HELLO", 3);
+  assertEquals(await client.call("CLUSTER", "SLOTS"), [
+    [0, 99, ["a", 7, toId("a"), []]],
+    [101, 16383, ["a", 7, toId("a"), []]],
+    [100, 100, ["b", 7, toId("b"), []]],
+  ]);
+  assertEquals(String(await client.call("CLUSTER", "NODES")).split("\n"), [
+    `${toId("a")} a:7@10007 myself,master - 0 0 3 connected 0-99 101-16383`,
+    `${toId("b")} b:7@10007 master - 0 0 3 connected 100`,
+    `${toId("c")} c:7@10007 master - 0 0 3 disconnected`,
+    `${toId("d")} d:7@10007 master - 0 0 3 connected`,
+    "",
+  ]);
+  const shards = await client.call("CLUSTER", "SHARDS") as Map<string, Map<string, unknown>[]>[];
+  assertEquals<unknown>(
+    shards.map((shard) => [shard.get("slots"), shard.get("nodes")![0].get("health")]),
+    [[[0, 99, 101, 16383], "online"], [[100, 100], "online"]],
+  );
+  const state = { cluster_state: "ok", cluster_known_nodes: "4", cluster_size: "2" };
+  assertObjectMatch(await readFields(client, "CLUSTER INFO"), state);
+  assertEquals(await replies(client, "CLUSTER MYID"), [toId("a")]);
+  joinCluster(test.node, true);
+  const degraded = { cluster_state: "fail", cluster_slots_assigned: "16383" };
+  assertObjectMatch(await readFields(client, "CLUSTER INFO"), degraded);
+});
+
+Deno.test("CLUSTER counts and lists the keys of one slot", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const client = await test.client();
+  await replies(client, "MSET {a}1 v {a}2 v b v");
+  for (
+    const [request, expected] of [
+      ["KEYSLOT a", 15495],
+      ["COUNTKEYSINSLOT 15495", 2],
+      ["COUNTKEYSINSLOT 0", 0],
+      ["COUNTKEYSINSLOT 16383", 0],
+      ["COUNTKEYSINSLOT 16384", "ERR Invalid slot"],
+      ["COUNTKEYSINSLOT -1", "ERR Invalid slot"],
+      ["GETKEYSINSLOT 15495 9", ["{a}1", "{a}2"]],
+      ["GETKEYSINSLOT 15495 1", ["{a}1"]],
+      ["GETKEYSINSLOT 15495 0", []],
+      ["GETKEYSINSLOT 15495 -1", "ERR Invalid number of keys"],
+    ]
+  ) assertEquals(await replies(client, `CLUSTER ${request}`), [expected]);
+  test.node.nextFailure = failureOf("no-leader");
+  assertMatch(String(await replies(client, "CLUSTER COUNTKEYSINSLOT 0")), /^CLUSTERDOWN /);
+});

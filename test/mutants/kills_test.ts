@@ -1,11 +1,10 @@
 // Checks that the stored schedules still kill their mutants. `test/sim/batch_test.ts` checks that
 // schedules pass on unmutated code.
 //
-// Any change to the product changes what a schedule does, so a single one may decay through no
-// fault of the change. It is reported with its remedy. A check that has been lost spares many
-// mutants, and fails the test.
+// Any change to the product changes what a schedule does, so a schedule may decay through no fault
+// of the change. The failure then names the command that records a new one.
 
-import { assert } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { MUTANTS } from "../../chaos/mutants/catalogue.ts";
 import { MutatedCheckout } from "../../chaos/mutants/mutated_checkout.ts";
 import { readKills } from "./kills.ts";
@@ -36,11 +35,6 @@ Deno.test("stored schedules kill their mutants", async () => {
   } finally {
     tree.remove();
   }
-  const remedy = "Record new schedules with: deno task mutants --no-shrink" +
-    survivors.map((name) => ` --only ${name}`).join("");
-  if (survivors.length > 0) console.log(remedy);
-  assert(
-    survivors.length < turn.length / 2,
-    `${survivors.length} of ${turn.length} survived. ${remedy}`,
-  );
+  const flags = survivors.map((name) => `--only ${name}`).join(" ");
+  assertEquals(survivors, [], `record new schedules with: deno task mutants --no-shrink ${flags}`);
 });

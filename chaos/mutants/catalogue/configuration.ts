@@ -5,7 +5,7 @@
 // that is loading a snapshot does not tick. `campaigns-before-its-state-is-whole` removes that
 // guard instead.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
   {
@@ -31,6 +31,7 @@ export const CONFIGURATION_MUTANTS: readonly Mutant[] = [
     breaks: "one membership change at a time",
     seenIn: "Raft dissertation §4.1",
     theme: "moves-under-elections",
+    recipe: killedBy("test/raft/membership_test.ts")("inherited"),
     file: "src/raft/membership.ts",
     target: "if (raft.pendingConfIndex > applied) {",
     replacement: "if (raft.pendingConfIndex > applied && applied < 0) {",

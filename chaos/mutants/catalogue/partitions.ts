@@ -1,6 +1,6 @@
 // Mutants of the cluster map, replica moves, quiescence and gossip.
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 export const PARTITION_MUTANTS: readonly Mutant[] = [
   {
@@ -63,6 +63,7 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     name: "removal-recorded-in-the-joint-configuration",
     breaks: "the cluster map and the Raft configurations agree",
     seenIn: "Raft §6: the old majority is required until the new configuration is committed",
+    recipe: killedBy("test/partition/reconcile_test.ts")("joint"),
     file: "src/partition/reconcile.ts",
     target: `    return conf.autoLeave ? wait("the group is leaving a joint configuration") : {
       kind: "leaveJoint",

@@ -1,6 +1,6 @@
 // Mutants of linearizable reads (ReadIndex).
 
-import type { Mutant } from "../types.ts";
+import { killedBy, type Mutant } from "../types.ts";
 
 const BREAKS = "a read sees every write committed before it started";
 
@@ -45,6 +45,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: "read-served-below-its-index",
     breaks: BREAKS,
     seenIn: "Raft dissertation §6.4, step 4",
+    recipe: killedBy("test/replica/reads_test.ts")("reached"),
     file: "src/replica/reads.ts",
     target: 'if (index <= appliedIndex) finishAll(reads, "ready");',
     replacement: 'if (index <= appliedIndex + 4) finishAll(reads, "ready");',

@@ -4,7 +4,7 @@
 import { assertEquals } from "@std/assert";
 import type { PontoonError, Transaction } from "../../../../src/client/mod.ts";
 import { connectSdk } from "../environment.ts";
-import { Interrupted, Round as RedisRound } from "../redis/round.ts";
+import { Interrupted, Round as RedisRound, type Session } from "../redis/round.ts";
 import type { NodeClient } from "./round.ts";
 
 /** Time within which a healed network delivers the close of a connection. */
@@ -33,10 +33,16 @@ export function openConnections(count: number, bytes: string): Program {
     await using closing = new AsyncDisposableStack();
     if (count > 1) closing.defer(() => env.sleep(CLOSE_DELAY_MS));
     using round = new RedisRound(env, name, true);
+    const sessions: Session[] = [];
     for (let i = 0; i < count; i++) {
       const session = await round.connect({ node, token: null }).catch((error) => {
         throw error instanceof Interrupted ? new Error("connection: refused") : error;
       });
+      sessions.push(session);
+    }
+    // A request that reaches a rejected connection draws a reset, which can overtake the rejection.
+    if (count > 1) await env.sleep(CLOSE_DELAY_MS);
+    for (const session of sessions) {
       const [reply] = await session.exchange(bytes, 1);
       if (reply instanceof Error && !reply.message.startsWith("NOAUTH")) throw reply;
     }

@@ -146,6 +146,7 @@ export const SUITES: readonly Suite[] = [
   { path: "test/dashboard", ...UNIT },
   { path: "test/node", ...UNIT },
   { path: "test/mutants/catalogue_test.ts", ...UNIT },
+  { path: "test/mutants/mechanical", ...UNIT },
   { path: "test/boundaries_test.ts", ...UNIT },
   { path: "test/links_test.ts", ...UNIT },
   { path: "test/file_paths_test.ts", ...UNIT },

@@ -13,6 +13,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import { readSources, ROOT } from "../../sim/reach/sources.ts";
 import { runWorker } from "./run_worker.ts";
 import { addSwitches, describeSite, findSites, overlaps, type Site } from "./sites.ts";
+import { runsProductInProcess } from "./test_files.ts";
 import type { Check, Report } from "./worker.ts";
 
 const HELP = `Usage: deno task mutants:mechanical [options]
@@ -33,9 +34,6 @@ changed test files on the survivors.
   --help`;
 
 const COPIED = ["src", "checker", "chaos", "test", "scripts", "docs", "deno.json", "deno.lock"];
-/** Folders of the tests that run the product in their own process. */
-const TESTS =
-  /^test\/(?!chaos|cli|mutants|scripts|support|docs|sim\/(reach|smoke_|campaign_|worker_pool))\w+\//;
 /** Number of seeds that are recorded, by theme. */
 const SEED_COUNTS = {
   "api-model": 12,
@@ -125,6 +123,7 @@ function relocate(site: Site, sources: ReadonlyMap<string, string>): Site | unde
 function buildTree({ trials }: State, sources: ReadonlyMap<string, string>): void {
   rmSync(tree, { recursive: true, force: true });
   for (const path of COPIED) cpSync(ROOT + path, `${tree}/${path}`, { recursive: true });
+  const switches = pathToFileURL(`${tree}/test/mutants/mechanical/switches.ts`);
   const alive = [...trials.entries()].filter(([, { kill }]) => kill === undefined);
   for (const [file, own] of Map.groupBy(alive, ([, { site }]) => site.file)) {
     const sites = new Map<number, Site>();
@@ -134,7 +133,8 @@ function buildTree({ trials }: State, sources: ReadonlyMap<string, string>): voi
       else console.log(`no longer in the source: ${describeSite(trial.site)}`);
     }
     if (sites.size > 0) {
-      Deno.writeTextFileSync(`${tree}/${file}`, addSwitches(sources.get(file)!, sites));
+      const text = addSwitches(sources.get(file)!, sites);
+      Deno.writeTextFileSync(`${tree}/${file}`, `import { $mutation } from "${switches}"; ${text}`);
     }
   }
 }
@@ -162,7 +162,7 @@ function checkName(check: Check): string {
 /** Runs the test files and themes that have no current recording, without a mutant. */
 async function record(state: State): Promise<void> {
   const files = findTestFiles(pathToFileURL(`${tree}/`))
-    .filter((file) => TESTS.test(file.path) && !file.suite.alone)
+    .filter(runsProductInProcess)
     .filter((file) => flags.long || isSelected(file, "short"));
   const groups = [
     ...Object.entries(SEED_COUNTS).map(([theme, length]) => ({

@@ -38,7 +38,7 @@ export async function runWorker(
   const child = new Deno.Command(Deno.execPath(), {
     args: [...simArguments(folder, "test/mutants/mechanical/worker.ts"), JSON.stringify(order)],
     cwd: folder,
-    env: { NO_COLOR: "1", PONTOON_TEST_SEED: "1" },
+    env: { NO_COLOR: "1", PONTOON_TEST_SEED: "1", PONTOON_MUTANT: `${order.mutant}` },
     stdin: "null",
     stdout: "piped",
     stderr: "piped",

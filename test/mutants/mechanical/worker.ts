@@ -2,7 +2,7 @@
 // each. It replaces `Deno.test`, because `deno test` can neither attribute coverage to a test nor
 // run the tests of several files in a given order.
 
-import { Switches } from "./switches.ts";
+import { $mutation } from "./switches.ts";
 
 /** A test, all tests of a file (no `name`), or a seed. */
 export type Check =
@@ -30,8 +30,6 @@ interface Definition {
 }
 
 const order: Order = JSON.parse(Deno.args[0]);
-const switches = new Switches(order.mutant);
-Object.assign(globalThis, { $mutation: switches });
 const print = console.log;
 console.log = () => {};
 
@@ -55,7 +53,7 @@ const loaded = new Set<number>();
 
 async function load(path: string) {
   const module = await import(new URL(`../../../${path}`, import.meta.url).href);
-  for (const id of switches.infected) loaded.add(id);
+  for (const id of $mutation.takeInfected()) loaded.add(id);
   return module;
 }
 
@@ -91,8 +89,7 @@ async function report(check: Check, run: () => Promise<unknown>): Promise<void> 
   let failure = await attempt();
   // A test that waits in real time can fail once on a loaded machine.
   if (failure !== undefined && "file" in check) failure = await attempt();
-  const infected = [...switches.infected.union(loaded)];
-  switches.infected.clear();
+  const infected = [...new Set($mutation.takeInfected()).union(loaded)];
   print(JSON.stringify({ check, cpuMs: Math.round(cpuMs() - startMs), infected, failure }));
   if (failure !== undefined && order.mutant !== undefined) Deno.exit();
 }

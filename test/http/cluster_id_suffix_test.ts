@@ -3,7 +3,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
-import { stripClusterIdSuffix } from "../../src/http/cluster_id_suffix.ts";
+import { stripClusterIdSuffix, suffixForNewCursors } from "../../src/http/cluster_id_suffix.ts";
 import { failure } from "../../src/node/errors.ts";
 import { Api, assertProblem } from "./harness.ts";
 
@@ -83,4 +83,10 @@ Deno.test("a node that has not joined a cluster yet rejects cursors and ETags wi
   assertProblem(await joining.get(`/watch?prefix=&after=${watchCursor}`), "no-leader");
   joining.node.nextFailure = noMap;
   assertProblem(await joining.put("/key/a", "w", { "if-match": etag }), "no-leader");
+});
+
+Deno.test("a node without a map adds no suffix, and an empty cursor may have one", () => {
+  const service = { clusterId: "0123456789", dataPartitions: () => [], levelOf: () => Infinity };
+  assertEquals(suffixForNewCursors(service), "");
+  assertEquals(stripClusterIdSuffix(".01234567", service), "");
 });

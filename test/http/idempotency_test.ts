@@ -2,7 +2,15 @@
 // identical.
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { IDEMPOTENCY_KEY_SIZE_BYTES_MAX } from "../../src/base/limits.ts";
+import {
+  checkScope,
+  deriveBatchHeaders,
+  parseIdempotency,
+  quickFingerprint,
+} from "../../src/http/idempotency.ts";
 import { Api, assertProblem, type CallInit } from "./harness.ts";
+import { assertRows, bytes, digest, rejected } from "./unit_fixtures.ts";
 
 const SESSION = "0123456789abcdef0123456789abcdef";
 
@@ -134,3 +142,59 @@ Deno.test("a quoted idempotency key may contain spaces", async () => {
   assertEquals(again.headers.get("pontoon-replayed"), "true");
   assertEquals((await api.put("/key/a", "1", { "idempotency-key": "order 17" })).status, 400);
 });
+
+const IDENTITY = {
+  method: "PUT",
+  route: "/key",
+  key: "k",
+  details: [9, undefined],
+  contentType: "a/b",
+};
+const keyed = (idempotencyKey) => ({ idempotencyKey, session: null });
+const inSession = (rest) => ({ idempotencyKey: null, session: `${SESSION};${rest}` });
+
+// Fingerprints are stored, so a retry that spans an upgrade depends on these exact bytes.
+Deno.test("the quick fingerprint of a request never changes", () =>
+  assertRows((key, length) => {
+    const body = new Uint8Array(length).map((_, i) => 200 + i);
+    return quickFingerprint(digest, { ...IDENTITY, key }, body).toHex();
+  }, [
+    ["k", 0, "9711d44f0ce1b7af63871b12f4a4776c"],
+    ["kk", 0, "a2766c9a1548aba6439772bded74125d"],
+    ["k", 1, "32005bdfea136fae2e2a67b8256d3b26"],
+    ["k", 4, "f1bd0d2b8b2054ecc2e7170755059e68"],
+    ["kk", 5, "473104c1f05953c0457c6a5ec76bd202"],
+    ["k", 1024, "49b4f657f321ddb2b64d481e06189d6f"],
+    ["k", 1025, "6bf6e38c0332573c993ba85bc9a2340b"],
+  ]));
+
+Deno.test("the fingerprint is truncated SHA-256 unless the session asks for the quick one", () => {
+  const body = bytes("v");
+  const hashed = [...digest.sha256(body), ...bytes('["PUT","/key","k","a/b",9,null]')];
+  const fingerprint = digest.sha256(Uint8Array.from(hashed)).slice(0, 16);
+  const session = { kind: "session", sessionId: SESSION, sequence: 3, acknowledgedThrough: 2 };
+  const longest = "k".repeat(IDEMPOTENCY_KEY_SIZE_BYTES_MAX);
+  return assertRows((headers) => parseIdempotency(headers, digest, IDENTITY, body), [
+    [keyed(longest), { kind: "key", key: longest, fingerprint }],
+    [keyed(`${longest}k`), rejected("invalid-header")],
+    [inSession("seq=3;ack=2;scope=all"), { ...session, fingerprint }],
+    [inSession("seq=3;ack=2;quick"), {
+      ...session,
+      fingerprint: quickFingerprint(digest, IDENTITY, body),
+    }],
+  ]);
+});
+
+Deno.test("an operation of a batch has its index in its key or its sequence number", () =>
+  assertRows((headers) => deriveBatchHeaders(headers)(2), [
+    [keyed(null), keyed(null)],
+    [keyed("k"), keyed("k/2")],
+    [inSession("seq=3;ack=1;quick"), inSession("seq=5;ack=1;quick")],
+  ]));
+
+Deno.test("a session may span partitions only with scope=all", () =>
+  assertRows(checkScope, [
+    [keyed("k"), undefined],
+    [inSession("seq=1;ack=0;scope=all"), undefined],
+    [inSession("seq=1;ack=0;quick"), rejected("cross-partition")],
+  ]));

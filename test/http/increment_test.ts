@@ -1,7 +1,10 @@
 // Tests of `POST /key/KEY/increment` and of the read-modify-write operations of `POST /txn`.
 
 import { assertEquals } from "@std/assert";
+import { TTL_MS_MAX } from "../../src/base/limits.ts";
+import { parseExpiry, parseIncrementBody } from "../../src/http/increment.ts";
 import { Api, assertProblem } from "./harness.ts";
+import { assertRows, bytes, rejected } from "./unit_fixtures.ts";
 
 const headers = { "content-type": "application/json" };
 
@@ -98,3 +101,35 @@ Deno.test("a failed operation rolls back its transaction unless onFailure is con
   assertEquals([previous.revision, previous.record.value], [3, "2"]);
   assertEquals((await api.get("/key/log?raw")).bytes, new TextEncoder().encode("ab\0d"));
 });
+
+const parseBody = (document) => parseIncrementBody("k", bytes(JSON.stringify(document)));
+
+Deno.test("an amount is a safe number or a decimal string of 64 bits", () =>
+  assertRows((by) => parseBody({ by }).amount, [
+    [undefined, 1n],
+    [-3, -3n],
+    [`${-(2n ** 63n)}`, -(2n ** 63n)],
+    ...[1.5, 2 ** 53, "0x1", [1], null, `${2n ** 63n}`]
+      .map((by) => [by, rejected("invalid-body", "by: must")]),
+  ]));
+
+Deno.test("the bounds of an increment may be equal or one-sided", () =>
+  assertRows((document) => {
+    const { min, max } = parseBody(document);
+    return [min, max];
+  }, [
+    [{ min: 2, max: 2 }, [2n, 2n]],
+    [{ min: 2 }, [2n, undefined]],
+    [{ min: 3, max: 2 }, rejected("invalid-body", "min 3 is above max 2")],
+    [{ beyond: "stop" }, rejected("invalid-body", "beyond")],
+    ...[null, 7, [], { a: 1 }].map((body) => [body, rejected("invalid-body", "JSON object")]),
+  ]));
+
+Deno.test("the TTL of an increment includes its bounds, and null removes it", () =>
+  assertRows(parseExpiry, [
+    [undefined, undefined],
+    [null, { kind: "none" }],
+    [0.001, { kind: "after", ttlMs: 1 }],
+    [TTL_MS_MAX / 1000, { kind: "after", ttlMs: TTL_MS_MAX }],
+    ...[0.0009, TTL_MS_MAX / 1000 + 1, "1"].map((ttl) => [ttl, rejected("invalid-body", "ttl")]),
+  ]));

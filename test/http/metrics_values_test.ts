@@ -198,3 +198,27 @@ Deno.test("the node's statistics are exported in base units, summed or as their 
     "partition_reads 7": 3,
   });
 });
+
+Deno.test("figures that a node does not know are omitted", async () => {
+  const node = new FakeNode();
+  const stats = node.stats();
+  const unknown = { cpuSeconds: undefined, certificateEndsMs: undefined, diskFreeBytes: undefined };
+  const links = [{ to: "n2", roundTripMs: null, wallOffsetMs: null }];
+  const tiering = { ...stats.tiering, state: "off" };
+  node.stats = () => ({ ...stats, ...unknown, links, tiering });
+  await assertSamples(node, {
+    cpu_seconds_total: undefined,
+    certificate_end_seconds: undefined,
+    disk_free_bytes: undefined,
+    "link_round_trip_seconds n2": undefined,
+    "clock_offset_seconds n2": undefined,
+    tiering_on: 0,
+  });
+});
+
+Deno.test("idle members, broken links and stalled disks are counted", async () => {
+  const [member] = new FakeNode().cluster().members;
+  const node = createNode({ members: ["a", "b"].map((nodeId) => ({ ...member, nodeId })) });
+  node.tolerance = () => ({ tolerates: {}, brokenLinks: [{}, {}], stalledDisks: [{}, {}, {}] });
+  await assertSamples(node, { members_idle: 1, links_broken: 2, disks_stalled: 3 });
+});

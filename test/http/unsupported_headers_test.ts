@@ -2,7 +2,9 @@
 // ignored.
 
 import { assertEquals } from "@std/assert";
+import { rejectUnsupportedHeaders } from "../../src/http/unsupported_headers.ts";
 import { Api, assertProblem } from "./harness.ts";
+import { assertRows, rejected } from "./unit_fixtures.ts";
 
 const REFUSED: readonly (readonly [string, HeadersInit, string])[] = [
   ["invalid-header", { "content-range": "bytes 6-10/11" }, "partial writes"],
@@ -62,3 +64,14 @@ Deno.test("harmless headers are ignored", async () => {
   assertEquals((await api.put("/key/a", "v", headers)).status, 201);
   assertEquals((await api.get("/key/a", { range: "bytes=0-0" })).json.value, "v");
 });
+
+Deno.test("a transfer coding must be chunked, and is ignored with a Content-Length", () =>
+  assertRows(
+    (coding, length) =>
+      rejectUnsupportedHeaders(new Headers({ "transfer-encoding": coding }), "PUT", length),
+    [
+      ["Chunked", null, undefined],
+      ["gzip", "5", undefined],
+      ["gzip", null, rejected("unsupported-media-type")],
+    ],
+  ));

@@ -1,0 +1,31 @@
+// Tests the parameters of `POST /cluster/hot`, and how it shortens long keys.
+
+import { assertEquals } from "@std/assert";
+import { hotKeysRoute } from "../../src/http/hot_keys_route.ts";
+import { assertRows, createDeps, createFailure, readVerdict, summarize } from "./unit_fixtures.ts";
+
+Deno.test("sampling has defaults, and its failure is a problem", async () => {
+  const deps = createDeps({ findHotKeys: () => createFailure("overloaded") });
+  for (const query of [{}, { durationMs: 20, limit: 3 }]) {
+    assertEquals(await readVerdict(hotKeysRoute(deps).handle(query)), "overloaded");
+  }
+  assertEquals(deps.service.calls, [["findHotKeys", 5000, 10], ["findHotKeys", 20, 3]]);
+});
+
+Deno.test("a key is truncated after 256 bytes, at the start of a character", () => {
+  const head = (length) => "a".repeat(length);
+  const truncated = (length) => ({ key: head(length), truncated: true, share: 1 });
+  const binary = new Uint8Array(253).fill(0x80);
+  const key64 = binary.toBase64({ alphabet: "base64url", omitPadding: true });
+  return assertRows(async (key) => {
+    const found = { ok: true, accessesPerSecond: 2, keys: [{ key, share: 1 }], unknown: [] };
+    const route = hotKeysRoute(createDeps({ findHotKeys: () => found }));
+    return (await summarize(route.handle({}))).body.keys[0];
+  }, [
+    [head(256), { key: head(256), share: 1 }],
+    [head(257), truncated(256)],
+    [`${head(255)}\xc3\xa9`, truncated(255)],
+    [`${head(253)}\xf0\x9f\x98\x80`, truncated(253)],
+    ["\x80".repeat(300), { key64, truncated: true, share: 1 }],
+  ]);
+});

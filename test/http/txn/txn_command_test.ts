@@ -1,0 +1,123 @@
+// Tests the limits of a transaction, and which transactions may span partitions.
+
+import {
+  TXN_DECOMPRESSED_BYTES_MAX,
+  TXN_RANGE_COMPARES_MAX,
+  TXN_REQUEST_COMPARES_MAX,
+  TXN_SIZE_BYTES_MAX,
+} from "../../../src/base/limits.ts";
+import { buildTxnCommand, isCrossPartition } from "../../../src/http/txn/txn_command.ts";
+import { assertRows, bytes, createService, createSlices, rejected } from "../unit_fixtures.ts";
+
+const GET = { op: "get", key: "a" };
+const DELETE = { op: "delete", key: "a" };
+const EXISTS = { key: "a", exists: true };
+const range = (start, end) => ({ start, end, others: false });
+
+const build = (document, service = createService(), steps = undefined) =>
+  buildTxnCommand({ if: [], then: [], else: [], ...document }, service, steps);
+const isAccepted = async (...given) => (await build(...given)).kind === "txn";
+
+Deno.test("each form of comparison has its own target", () =>
+  assertRows(async (compare) => (await build({ if: [compare] })).compares[0], [
+    [range("a", "b"), { target: "range", key: "a", end: "b" }],
+    [range("a", "a"), rejected("invalid-body", "below its end")],
+    [{ prefix: "{t}", exists: false }, { target: "prefix", key: "{t}", exists: false }],
+    [{ prefix64: "e3R9", exists: true }, { target: "prefix", key: "{t}", exists: true }],
+    [{ key: "a", lease: 7 }, { target: "lease", key: "a", lease: 7 }],
+    [{ key: "a", createRevision: 7, op: "<" }, {
+      target: "createRevision",
+      key: "a",
+      operator: "<",
+      revision: 7,
+    }],
+    [{ key: "a", json: 1 }, { target: "value", key: "a", operator: "=", value: bytes("1") }],
+  ]));
+
+Deno.test("keys and ranges have separate limits on their comparisons", () => {
+  const tooMany = rejected("invalid-body", "can compare at most");
+  return assertRows(
+    (keys, ranges) =>
+      isAccepted({ if: [...Array(keys).fill(EXISTS), ...Array(ranges).fill(range("a", "b"))] }),
+    [
+      [TXN_REQUEST_COMPARES_MAX, TXN_RANGE_COMPARES_MAX, true],
+      [TXN_REQUEST_COMPARES_MAX + 1, 0, tooMany],
+      [0, TXN_RANGE_COMPARES_MAX + 1, tooMany],
+    ],
+  );
+});
+
+Deno.test("`since` and `snapshot` allow only gets, and exclude each other", async () => {
+  for (const [name, value] of [["since", {}], ["snapshot", "s"]]) {
+    await assertRows((more) => isAccepted({ [name]: value, then: [GET], ...more }), [
+      [{}, true],
+      ...[{ if: [EXISTS] }, { else: [GET] }, { then: [GET, DELETE] }]
+        .map((more) => [more, rejected("invalid-body", `"${name}"`)]),
+      [{ since: {}, snapshot: "s" }, rejected("invalid-body", '"snapshot"')],
+    ]);
+  }
+});
+
+Deno.test("the size of a transaction counts its keys, range ends, operands and values", () => {
+  const service = createService({ valueSizeBytesMax: TXN_SIZE_BYTES_MAX });
+  // Four keys, a range end, an operand and an appended value have one byte each.
+  const document = (length) => ({
+    if: [range("a", "b"), { key: "a", value: "v" }],
+    then: [{ op: "put", key: "a", value: "v".repeat(length), contentType: "a/b" }],
+    else: [{ op: "append", key: "a", value: "v" }],
+  });
+  return assertRows((length) => isAccepted(document(length), service), [
+    [TXN_SIZE_BYTES_MAX - 7, true],
+    [TXN_SIZE_BYTES_MAX - 6, rejected("value-too-large", "keys and values")],
+  ]);
+});
+
+Deno.test("an ordering may decompress a whole value, and an equality only its operand", () => {
+  const service = createService({ valueSizeBytesMax: TXN_DECOMPRESSED_BYTES_MAX - 2 });
+  const tooMany = rejected("value-too-large", "compares too many values");
+  const compare = (op, value) => ({ key: "a", op, value });
+  return assertRows((...compares) => isAccepted({ if: [EXISTS, ...compares] }, service), [
+    [compare("<", ""), compare("=", "v"), compare("!=", "v"), true],
+    [compare("<", ""), compare("=", "vvv"), tooMany],
+    [compare(">", ""), compare(">", ""), tooMany],
+  ]);
+});
+
+Deno.test("conversion pauses after each element once its slice is over", () =>
+  assertRows(async (isOver) => {
+    const steps = createSlices(isOver);
+    await build({ if: [EXISTS], then: [GET, GET], else: [GET] }, undefined, steps);
+    return steps.rests;
+  }, [[true, 4], [false, 0]]));
+
+Deno.test("a transaction spans partitions by its keys, or by a range outside one tag", () => {
+  const far = { op: "get", key: "far" };
+  const confined = rejected("cross-partition", "require a single partition");
+  return assertRows(async (document, partitions) => {
+    const service = Object.assign(createService(), { partitions });
+    return isCrossPartition(await build(document), service);
+  }, [
+    [{}, [1, 2], rejected("invalid-body", "at least one")],
+    [{ then: [GET], else: [DELETE] }, [1, 2], false],
+    [{ then: [DELETE], else: [far] }, [1, 2], true],
+    [{ then: [far], else: [DELETE] }, [1, 2], confined],
+    [{ if: [{ prefix: "{t}", exists: true }], then: [far] }, [1, 2], confined],
+    [{ if: [range("a", "b")] }, [1, 2], true],
+    [{ if: [range("a", "b")] }, [1], false],
+    [{ if: [range("{t}a", "{t}b")] }, [1, 2], false],
+  ]);
+});
+
+Deno.test("the bounds of a deleted range are identical up to the end of their tag", () => {
+  const untagged = rejected("cross-partition", "may span partitions");
+  return assertRows(async (start, end) => {
+    const command = await build({ else: [{ op: "deleteRange", start, end }] });
+    return isCrossPartition(command, createService());
+  }, [
+    ["}x{t}a", "}x{t}b", false],
+    ["a", "b", untagged],
+    ["{t}a", "{u}a", untagged],
+    ["a{t}", "b{t}", untagged],
+    ["}a{t}", "}b{t}", untagged],
+  ]);
+});

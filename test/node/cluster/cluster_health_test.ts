@@ -1,13 +1,16 @@
 // Tests of a node's view of the members' health: downtimes, damage, link costs and memory pressure.
 
 import { assertEquals } from "@std/assert";
-import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { MEMORY_RESUME_SHARE } from "../../src/base/limits.ts";
-import { ClusterHealth } from "../../src/node/cluster/cluster_health.ts";
-import { LinkCosts } from "../../src/node/cluster/link_costs.ts";
-import { MemoryPressure, MemoryPressureTracker } from "../../src/node/cluster/memory_pressure.ts";
-import { ALL_HEALTHY } from "../../src/partition/mod.ts";
-import { createFieldLog, createManualClock } from "./job_harness.ts";
+import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { MEMORY_RESUME_SHARE } from "../../../src/base/limits.ts";
+import { ClusterHealth } from "../../../src/node/cluster/cluster_health.ts";
+import { LinkCosts } from "../../../src/node/cluster/link_costs.ts";
+import {
+  MemoryPressure,
+  MemoryPressureTracker,
+} from "../../../src/node/cluster/memory_pressure.ts";
+import { ALL_HEALTHY } from "../../../src/partition/mod.ts";
+import { createFieldLog, createManualClock } from "../job_harness.ts";
 
 const members = ["a", "b", "c"].map((nodeId) => ({ nodeId }));
 const replicas = members.map(({ nodeId }, i) => ({ nodeId, replicaId: i + 1 }));

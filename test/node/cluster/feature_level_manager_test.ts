@@ -1,8 +1,8 @@
 // Tests of when the cluster's feature level rises, and of what is reported while it cannot.
 
 import { assertEquals } from "@std/assert";
-import { FeatureLevelManager } from "../../src/node/cluster/feature_level_manager.ts";
-import { createFieldLog, createVirtualTime } from "./job_harness.ts";
+import { FeatureLevelManager } from "../../../src/node/cluster/feature_level_manager.ts";
+import { createFieldLog, createVirtualTime } from "../job_harness.ts";
 
 /** Creates member a, which supports level 5, in a cluster at level 3. */
 function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
@@ -15,6 +15,7 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     proposed.push(`${level} of ${members.join("")} at ${scheduler.nowMs}`);
     return new Promise((resolve) => clock.setTimer(700, () => resolve({ ok: true, epoch: 1 })));
   };
+  const metaProposals = { propose };
   const manager = new FeatureLevelManager({
     clock,
     log,
@@ -24,7 +25,7 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     topology: { map },
     hosting: { meta: () => ({ replica }) },
     transport: { versionOf: (nodeId: string) => versions[nodeId] },
-    metaProposals: { propose },
+    metaProposals,
   } as never);
   const tickUntil = async (endMs: number) => {
     while (scheduler.nowMs < endMs) {
@@ -33,7 +34,7 @@ function createManager(versions: Record<string, number>, raiseAfterMs = 1000) {
     }
     return proposed.splice(0);
   };
-  return { manager, scheduler, map, replica, listEvents, tickUntil };
+  return { manager, metaProposals, scheduler, map, replica, listEvents, tickUntil };
 }
 
 Deno.test("the common level is proposed a delay after the last upgrade, one proposal at a time", async () => {
@@ -72,4 +73,43 @@ Deno.test("a requested raise names the members that hold the level back", async 
     map.level = 5;
     assertEquals(manager.view().heldBackBy, []);
   }
+});
+
+Deno.test("the upgrade of a member that has left does not delay the raise", async () => {
+  const versions = { b: 3, c: 5 };
+  const { map, tickUntil } = createManager(versions);
+  await tickUntil(2000);
+  versions.b = 4;
+  await tickUntil(2250);
+  map.members.splice(1, 1);
+  assertEquals(await tickUntil(2750), ["5 of ca at 2500"]);
+});
+
+Deno.test("a member that is unreachable for a while keeps the time of its upgrade", async () => {
+  const versions = { b: 5, c: 5 };
+  const { manager, tickUntil } = createManager(versions);
+  await tickUntil(250);
+  delete versions.b;
+  assertEquals(await tickUntil(2000), []);
+  assertEquals(manager.view(), { level: 3, newest: 5, heldBackBy: [{ name: "b" }] });
+  versions.b = 5;
+  assertEquals(await tickUntil(2250), ["5 of cba at 2000"]);
+});
+
+Deno.test("a requested raise goes as far as all members allow, or confirms the newest level", async () => {
+  for (const [level, b] of [[3, 4], [5, 5]]) {
+    const { manager, map, scheduler, tickUntil } = createManager({ b, c: 5 });
+    map.level = level;
+    assertEquals((await scheduler.settle(manager.raise(1000))).ok, true);
+    assertEquals(await tickUntil(0), [`${b} of cba at 0`]);
+  }
+});
+
+Deno.test("a rejected raise is not logged, and the first level needs no proposal", async () => {
+  const { manager, metaProposals, listEvents } = createManager({ b: 5, c: 5 });
+  metaProposals.propose = () => ({ ok: false, detail: "a member has joined" });
+  assertEquals([(await manager.raise(1000)).code, listEvents()], ["conflict", []]);
+  const topology = { epoch: 7, map: { level: 1, members: [{ nodeId: "a" }] } };
+  const first = new FeatureLevelManager({ nodeId: "a", newest: 1, topology, metaProposals });
+  assertEquals(await first.raise(1000), { ok: true, epoch: 7 });
 });

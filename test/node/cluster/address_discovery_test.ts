@@ -6,9 +6,9 @@ import {
   hearsMetaLeader,
   rediscoverPeers,
   takeAnnouncement,
-} from "../../src/node/cluster/address_discovery.ts";
-import { decodeControl, encodeControl } from "../../src/node/cluster/control_messages.ts";
-import { createFieldLog, createVirtualTime } from "./job_harness.ts";
+} from "../../../src/node/cluster/address_discovery.ts";
+import { decodeControl, encodeControl } from "../../../src/node/cluster/control_messages.ts";
+import { createFieldLog, createVirtualTime } from "../job_harness.ts";
 
 const details = { name: "n1", peer: "new:1", http: "new:2" };
 const ACCEPTED = { ok: true, epoch: 9 };
@@ -127,4 +127,39 @@ Deno.test("seeds are searched with backoff, and only while a member is unreachab
   assertEquals([timesAt("c:9"), seen.dialed], [[1000], ["c c:9"]]);
   stop.abort();
   await scheduler.settle(searching, 1000);
+});
+
+Deno.test("a node that is removed after its announcement does not repeat it", async () => {
+  const { deps, scheduler, members, seen } = createMember(ACCEPTED);
+  const announcing = announce(deps, []);
+  members.shift();
+  await scheduler.settle(announcing);
+  assertEquals(seen.proposedMs, [0]);
+});
+
+Deno.test("control requests announce a node only until the meta group has accepted it", async () => {
+  const { deps, scheduler, state, calls } = createMember(TIMED_OUT, TIMED_OUT, ACCEPTED);
+  state.leader = undefined;
+  await scheduler.settle(announce(deps, []));
+  assertEquals(calls, ["1000 moved b:1", "2000 moved b:1"]);
+});
+
+Deno.test("a sole member without seeds has nobody to announce itself to", async () => {
+  const { deps, scheduler, state, members, calls } = createMember(TIMED_OUT);
+  state.leader = undefined;
+  members.pop();
+  announce(deps, []);
+  await scheduler.runFor(2500);
+  assertEquals(calls, []);
+});
+
+Deno.test("a seed is asked again while the member that it led to is unreachable", async () => {
+  const { deps, scheduler, state, identities, seen } = createMember();
+  identities["b:9"] = { nodeId: "b", clusterId: "ours" };
+  state.isUp = true;
+  rediscoverPeers(deps, ["b:9"]);
+  await scheduler.runFor(3500);
+  state.isUp = false;
+  await scheduler.runFor(2000);
+  assertEquals(seen.dialed, ["b b:9", "b b:9"]);
 });

@@ -1,7 +1,7 @@
 // Tests of the hysteresis that gathers and spreads leaders.
 
 import { assertEquals } from "@std/assert";
-import { WorkloadMonitor } from "../../src/node/cluster/workload_monitor.ts";
+import { WorkloadMonitor } from "../../../src/node/cluster/workload_monitor.ts";
 
 type Growth = readonly [requests: number, transactions: number] | "deposed";
 const repeat = (count: number, growth: Growth): Growth[] => Array(count).fill(growth);

@@ -1,9 +1,9 @@
 // Tests of when an impaired or stopping node transfers its leaderships, and to which node.
 
 import { assertEquals } from "@std/assert";
-import { LeaderHandover } from "../../src/node/cluster/leader_handover.ts";
-import { handOver } from "../../src/node/cluster/leadership_drain.ts";
-import { createManualClock } from "./job_harness.ts";
+import { LeaderHandover } from "../../../src/node/cluster/leader_handover.ts";
+import { handOver } from "../../../src/node/cluster/leadership_drain.ts";
+import { createManualClock } from "../job_harness.ts";
 
 const NODES = ["a", "b", "c"];
 
@@ -24,7 +24,7 @@ function createHosting(onTransfer: (to: string) => void) {
 }
 
 /** Ticks every 50 ms for 4 s. Each word of `faults`, such as `slow:a`, impairs one node or link. */
-function listTransfers(faults: string): string {
+function listTransfers(faults: string, startMs = 0, voterCount = 3): string {
   const has = (fault: string, id: string) => faults.split(" ").includes(`${fault}:${id}`);
   const clock = createManualClock();
   const transfers: string[] = [];
@@ -46,12 +46,12 @@ function listTransfers(faults: string): string {
       reaches: (from: string, to: string) => from === to || !has("isolated", from),
     },
     topology: {
-      map: { members, partitions: [{ replicas: members }] },
+      map: { members, partitions: [{ replicas: members.slice(0, voterCount) }] },
       member: (id: string) => ({ state: has("leaving", id) ? "leaving" : "active" }),
       nodeOf: (_: number, id: number) => NODES[id - 1],
     },
   } as never);
-  for (; clock.nowMs < 4000; clock.nowMs += 50) handover.tick();
+  for (clock.nowMs = startMs; clock.nowMs < 4000; clock.nowMs += 50) handover.tick();
   return transfers.join();
 }
 
@@ -96,4 +96,23 @@ Deno.test("a stopping node waits up to 1 s for its transfers and coordinated tra
     await handOver(hosting as never, clock as never, { nextChange } as never, isCoordinating);
     assertEquals([clock.nowMs, transfers], [waitsMs, hasFollowers ? ["b"] : []]);
   }
+});
+
+Deno.test("a disk that has been slow for exactly 2.5 s counts", () => {
+  assertEquals(listTransfers("slow:a", 100), "b@2500,b@3500");
+});
+
+Deno.test("half of the votes cannot win an election", () => {
+  assertEquals(listTransfers("slow:a stalled:a slow:c stalled:c", 0, 2), "");
+});
+
+Deno.test("a stopping node does not wait for a group that has lost its last successor", async () => {
+  const clock = createManualClock();
+  const { hosting, progress } = createHosting(() => {});
+  const nextChange = (untilMs) => {
+    clock.nowMs = untilMs;
+    progress.length = 1;
+  };
+  await handOver(hosting, clock, { nextChange }, () => false);
+  assertEquals(clock.nowMs, 100);
 });

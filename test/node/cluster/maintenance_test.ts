@@ -1,7 +1,18 @@
 // Tests of which groups are asked to take a snapshot so that the oldest WAL segment can be deleted.
 
 import { assert, assertEquals } from "@std/assert";
-import { Maintenance } from "../../src/node/cluster/maintenance.ts";
+import { Maintenance } from "../../../src/node/cluster/maintenance.ts";
+import { openRequest, RequestKind } from "../../../src/node/peer_codec.ts";
+import {
+  A,
+  B,
+  createDamaged,
+  createHosted,
+  createHosting,
+  createMap,
+  createProgress,
+  createTopology,
+} from "../fake_members.ts";
 
 const MIB = 1024 * 1024;
 
@@ -110,4 +121,105 @@ Deno.test("a sole partition takes no more checkpoints than staggered ones", () =
   const { replayBytesMax, amplification } = runSteadyWrites(1, 480 * MIB);
   assert(replayBytesMax <= 400 * MIB, `${replayBytesMax / MIB} MiB to replay`);
   assert(amplification <= 1.4, `${amplification} bytes of checkpoints per byte of log`);
+});
+
+/** Runs `count` ticks of 50 ms on node a, in which b has a full disk. Lists the actions by tick. */
+function listActions(count, hosted, wal = {}, unusable = []) {
+  const actions = [];
+  let tick = 0;
+  const note = (...words) => actions.push(`${tick}: ${words.join(" ")}`);
+  for (const { partition, replica = {} } of hosted) {
+    replica.wantSnapshot = () => note("snapshot", partition);
+    replica.transferLeadership = (replicaId) => note("transfer to", replicaId);
+  }
+  const names = { [RequestKind.Suspect]: "suspect", [RequestKind.SnapshotRequest]: "request" };
+  const maintenance = new Maintenance({
+    nodeId: A,
+    clock: { monotonicMs: () => 50 * tick },
+    topology: createTopology(createMap(["ab", "abc", "abc", "abc"])),
+    hosting: { ...createHosting(hosted), unusable: () => unusable },
+    wal: { sizeBytes: 0, oldestPins: () => [], ...wal },
+    liveness: { isFull: (nodeId) => nodeId === B },
+    health: { reportDamaged: (...args) => note("damaged", ...args) },
+    transport: {
+      request(to, body) {
+        const { kind, reader } = openRequest(body);
+        note(names[kind], reader.u32(), reader.integer(), "at", to[0]);
+      },
+    },
+  });
+  for (tick = 1; tick <= count; tick++) maintenance.tick();
+  return actions;
+}
+
+function createCheckpointed(partition, logMiB, sizeMiB, changes) {
+  const hosted = createHosted(partition, { logBytes: logMiB * MIB, ...changes });
+  hosted.snapshots.latest = { kind: "checkpoint", sizeBytes: sizeMiB * MIB };
+  return hosted;
+}
+
+Deno.test("damage is reported to every voter of the meta group once per second", () => {
+  const damaged = [createDamaged(3, 7)];
+  assertEquals(listActions(39, damaged, {}, damaged), ["20: damaged 3 7", "20: suspect 3 7 at b"]);
+});
+
+Deno.test("a replica that needs a snapshot asks its leader, if it knows one", () => {
+  const needsSnapshot = true;
+  const hosted = [
+    createHosted(1, { needsSnapshot }),
+    createHosted(2, { needsSnapshot, leader: 0 }),
+    createHosted(3),
+  ];
+  assertEquals(listActions(20, hosted), ["20: request 1 1 at b"]);
+});
+
+Deno.test("early snapshots may cost an eighth of the WAL, and all of it at the disk reserve", () => {
+  const takes = (costMiB, wal) => {
+    const hosted = [
+      createHosted(1, { snapshotSizeBytesMax: (costMiB - 1) * MIB }),
+      createDamaged(2),
+    ];
+    return listActions(40, hosted, { sizeBytes: 64 * MIB, oldestPins: () => [1, 2, 9], ...wal })
+      .join();
+  };
+  const atReserve = { diskLow: true, extraReserveBytes: 1 };
+  assertEquals([takes(8), takes(64, atReserve)], ["40: snapshot 1", "40: snapshot 1"]);
+  const rows = [[9], [65, atReserve], [9, { ...atReserve, diskLow: false }], [9, {
+    ...atReserve,
+    extraReserveBytes: 0,
+  }]];
+  for (const row of rows) assertEquals(takes(...row), "");
+});
+
+Deno.test("a group that is writing a checkpoint is not asked for another", () => {
+  const hosted = [true, false].map((isWritingSnapshot, i) =>
+    createCheckpointed(i + 1, 0, 1, { isWritingSnapshot, snapshotSizeBytesMax: 0 })
+  );
+  const wal = { sizeBytes: 64 * MIB, oldestPins: () => [1, 2] };
+  assertEquals(listActions(40, hosted, wal), ["40: snapshot 2"]);
+});
+
+Deno.test("checkpoints that save the most per byte are taken until the replay is within its limit", () => {
+  const list = (firstMiB, walMiB = 128) => {
+    const damaged = { ...createDamaged(3), snapshots: { latest: { kind: "checkpoint" } } };
+    const hosted = [createCheckpointed(1, firstMiB, 100), createCheckpointed(2, 50, 1), damaged];
+    return listActions(5, hosted, { sizeBytes: walMiB * MIB }).join();
+  };
+  // Two partitions may have 192 MiB to replay.
+  assertEquals([list(142), list(143, 127)], ["", ""]);
+  assertEquals([list(143), list(192)], ["5: snapshot 2", "5: snapshot 2"]);
+  assertEquals(list(193), "5: snapshot 2,5: snapshot 1");
+});
+
+Deno.test("a leader that is low on disk hands over every 2 s, to a known node with space", () => {
+  const leader = createHosted(1, {
+    isLeader: true,
+    status: { progress: createProgress(9, 9, 5, 9) },
+  });
+  leader.replica.configuration.confState.voters.push(4);
+  assertEquals(listActions(41, [leader], { diskLow: true }), [
+    "1: transfer to 3",
+    "41: transfer to 3",
+  ]);
+  assertEquals(listActions(41, [leader]), []);
 });

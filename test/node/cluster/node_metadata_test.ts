@@ -1,7 +1,7 @@
-// Tests that the boot nonce in the node record increases with every start.
+// Tests of the node record: its boot nonce, its durability and its format.
 
-import { assert, assertEquals } from "@std/assert";
-import { NodeMetadataStore } from "../../src/node/cluster/node_metadata.ts";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { NodeMetadataStore } from "../../../src/node/cluster/node_metadata.ts";
 
 /** Creates a fake WAL that stores only node records. */
 function memoryLog() {
@@ -38,4 +38,24 @@ Deno.test("the boot nonce increases even if the previous record was lost", async
     (await NodeMetadataStore.open(after.wal, { ...after, losses: 1 }, 5000 - 864e5)).record;
   assertEquals(again.boots, known.boots);
   assert(again.bootNonce > known.bootNonce);
+});
+
+Deno.test("a saved record is flushed, and survives a restart", async () => {
+  const { wal, ...log } = memoryLog();
+  const metadata = await NodeMetadataStore.open(wal, log, 5000);
+  let flushes = 0;
+  wal.flush = () => flushes++;
+  await metadata.save({ ...metadata.record, clusterId: "ours" });
+  assertEquals([metadata.record.clusterId, flushes], ["ours", 1]);
+  assertEquals((await NodeMetadataStore.open(wal, log, 5000)).record.clusterId, "ours");
+});
+
+Deno.test("a record in a later format is rejected", async () => {
+  const { wal, ...log } = memoryLog();
+  log.nodeRecords.set(1, new TextEncoder().encode('{"formatVersion":2}'));
+  await assertRejects(
+    () => NodeMetadataStore.open(wal, log, 0),
+    Error,
+    "format 2 is not supported",
+  );
 });

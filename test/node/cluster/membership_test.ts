@@ -1,0 +1,356 @@
+// Tests of the membership protocol of one node, against scripted peers.
+
+import { assertEquals } from "@std/assert";
+import { Level } from "../../../src/base/levels.ts";
+import { decodeControl, encodeControl } from "../../../src/node/cluster/control_messages.ts";
+import { Membership } from "../../../src/node/cluster/membership.ts";
+import { failure, featureLevelError } from "../../../src/node/errors.ts";
+import { encodeMap } from "../../../src/partition/mod.ts";
+import { HandshakeError } from "../../../src/transport/mod.ts";
+import {
+  A,
+  B,
+  C,
+  changeMap,
+  CLUSTER_ID,
+  createDetails,
+  createLevelLog,
+  createMap,
+  createMembers,
+  createTopology,
+  D,
+  E,
+} from "../fake_members.ts";
+import { createVirtualTime } from "../job_harness.ts";
+import { FAILURE } from "../peer_messages.ts";
+import { createControlNetwork, createMetadata } from "./control_network.ts";
+
+const OTHER_CLUSTER = "2".repeat(32);
+const ACCEPTED = { ok: true, epoch: 9 };
+const NAME_TAKEN = { ok: false, code: "conflict", detail: "the name is taken" };
+/** The options of a node that belongs to no cluster. */
+const NEW = { map: null, clusterId: "" };
+
+const refused = (reason) => ({ ok: false, reason });
+const formatMap = (map) => new TextDecoder().decode(encodeMap(map));
+
+function createMapResponse(changes) {
+  const map = createMap(undefined, changes);
+  return { ok: true, clusterId: map.clusterId, map: formatMap(map) };
+}
+
+/** Creates the membership of node a, which leads the meta group unless `state` says otherwise. */
+function createMembership({ map = createMap(), clusterId = CLUSTER_ID, role, respond } = {}) {
+  const { scheduler, clock } = createVirtualTime();
+  const { log, lines } = createLevelLog();
+  const network = createControlNetwork(clock, respond ?? (() => {}));
+  const state = { leader: A, result: ACCEPTED, isConnected: false, isLost: false, meta: undefined };
+  const proposed = [];
+  const deps = {
+    clock,
+    log,
+    details: { ...createDetails("a"), ...role && { role } },
+    metadata: createMetadata({ nodeId: A, clusterId, bootNonce: 7 }),
+    topology: createTopology(map ?? undefined),
+    stopping: { aborted: false },
+    hosting: { meta: () => state.meta, mapWasAt() {} },
+    leaders: { metaLeader: () => state.leader },
+    planner: { isLost: () => state.isLost },
+    transport: { ...network, isConnected: () => state.isConnected, isUp: () => false, seenAt() {} },
+    metaProposals: {
+      propose(command) {
+        proposed.push(command);
+        return state.result;
+      },
+    },
+  };
+  const membership = new Membership(deps);
+  const ask = async (request) => decodeControl(await membership.onControl(encodeControl(request)));
+  return { membership, ask, state, proposed, scheduler, lines, ...network, ...deps };
+}
+
+const createMeta = (serving = true, epoch = 5) => ({
+  replica: { serving },
+  machine: { map: { epoch } },
+});
+
+Deno.test("a node states its identity and its map, and rejects what it cannot understand", async () => {
+  const { ask } = createMembership();
+  const identity = { nodeId: A, details: createDetails("a"), clusterId: CLUSTER_ID, bootNonce: 7 };
+  assertEquals(await ask({ ask: "identity" }), { ok: true, identity });
+  assertEquals(await ask({ ask: "map" }), createMapResponse());
+  assertEquals(await ask(7), refused("malformed control request"));
+  assertEquals(await ask({ ask: "dance" }), refused("unknown control request"));
+  const genesis = await ask({ ask: "genesis", genesis: "{}" });
+  assertEquals(genesis, refused(`this node belongs to cluster ${CLUSTER_ID}`));
+  const { reason } = await ask({ ask: "adopt", clusterId: CLUSTER_ID, map: "{" });
+  assertEquals(reason.startsWith("Cannot"), true);
+});
+
+Deno.test("a node outside a cluster has no map and admits nobody", async () => {
+  const { ask } = createMembership(NEW);
+  assertEquals(await ask({ ask: "map" }), refused("this node does not have the cluster map yet"));
+  assertEquals(await ask({ ask: "join" }), refused("the seed node does not belong to a cluster"));
+});
+
+Deno.test("a node adopts a map only of its own cluster, or of its first", async () => {
+  const { ask, metadata, topology } = createMembership(NEW);
+  const adopt = (clusterId, epoch) =>
+    ask({ ask: "adopt", clusterId, map: createMapResponse({ epoch }).map });
+  assertEquals(await adopt(OTHER_CLUSTER, 5), refused("the map belongs to a different cluster"));
+  for (const epoch of [6, 7]) assertEquals(await adopt(CLUSTER_ID, epoch), { ok: true });
+  assertEquals(
+    await adopt(OTHER_CLUSTER, 8),
+    refused(`this node belongs to cluster ${CLUSTER_ID}`),
+  );
+  assertEquals([topology.epoch, metadata.saved.map(({ clusterId }) => clusterId)], [7, [
+    CLUSTER_ID,
+  ]]);
+});
+
+Deno.test("a join gets the map once the meta group has added the node", async () => {
+  const { ask, proposed } = createMembership();
+  const newcomer = { nodeId: D, details: createDetails("d") };
+  assertEquals(await ask({ ask: "join", ...newcomer }), createMapResponse());
+  assertEquals(proposed, [{ kind: "addMember", ...newcomer }]);
+});
+
+/** Lets a new node join under the name b. Returns the reason, and whether b's removal started. */
+async function joinAsB(node, state, changes = {}) {
+  Object.assign(node.state, { result: NAME_TAKEN, ...state });
+  const { reason } = await node.ask({
+    ask: "join",
+    nodeId: E,
+    details: createDetails("b"),
+    ...changes,
+  });
+  return [reason, node.proposed.some(({ kind, nodeId }) => kind === "leaveMember" && nodeId === B)];
+}
+
+const ELSEWHERE = { details: { ...createDetails("b"), peer: "new:1" } };
+
+Deno.test("a lost member is removed for a namesake at its address, or once it is dead", async () => {
+  for (const [state, changes] of [[{}, {}], [{ isLost: true }, ELSEWHERE]]) {
+    const node = createMembership();
+    assertEquals(await joinAsB(node, state, changes), [NAME_TAKEN.detail, true]);
+    assertEquals(node.lines, [["warn", { event: "member.data_lost", name: "b", nodeId: B }]]);
+  }
+});
+
+Deno.test("no member is removed if it is connected, leaving or not the cause of the conflict", async () => {
+  const rows = [
+    [{ isConnected: true }, {}],
+    [{ result: { ...NAME_TAKEN, code: "invalid" } }, {}],
+    [{ result: { ...NAME_TAKEN, outcome: "none" } }, {}],
+    [{}, { nodeId: B }],
+    [{}, { details: createDetails("e") }],
+  ];
+  for (const row of rows) {
+    assertEquals(await joinAsB(createMembership(), ...row), [NAME_TAKEN.detail, false]);
+  }
+  const map = createMap(undefined, { members: createMembers("abc", { b: { state: "leaving" } }) });
+  assertEquals(await joinAsB(createMembership({ map })), ["the lost member b is leaving", false]);
+});
+
+Deno.test("a namesake at another address waits, and is passed on once to the meta leader", async () => {
+  const reason = "the name b belongs to a member at b:1 until that member is declared dead";
+  const rows = [[C, {}, ["0 join c:1"]], [C, { passedOn: true }, []], [A, {}, []], [
+    undefined,
+    {},
+    [],
+  ]];
+  for (const [leader, changes, calls] of rows) {
+    const node = createMembership();
+    assertEquals(await joinAsB(node, { leader }, { ...ELSEWHERE, ...changes }), [reason, false]);
+    assertEquals([node.calls, node.requests.every(({ passedOn }) => passedOn)], [calls, true]);
+  }
+});
+
+Deno.test("a joining node tries the seeds in turn and logs each new reason", async () => {
+  const { clusterId, map } = createMapResponse();
+  const responses = [
+    undefined,
+    undefined,
+    new Error("wrong secret", { cause: new HandshakeError(1, "wrong secret") }),
+    { ...refused("full"), clusterId, map },
+    { ok: true, clusterId },
+    { ok: true, map },
+    { ok: true, clusterId, map },
+  ];
+  const node = createMembership({ ...NEW, respond: () => responses.shift() });
+  await node.scheduler.settle(node.membership.join(["x:1", "y:1"]));
+  assertEquals([node.scheduler.nowMs, node.topology.epoch], [1800, 5]);
+  assertEquals(node.lines.map(([level, { event, reason }]) => `${level} ${reason ?? event}`), [
+    "info no route",
+    "warn wrong secret",
+    "info full",
+    "info x:1 sent an invalid response",
+    "info y:1 sent an invalid response",
+    "info node.joined",
+  ]);
+});
+
+Deno.test("a node that was added or stopped in the meantime ends its attempts to join", async () => {
+  const ends = [
+    (node) => node.metadata.record.clusterId = CLUSTER_ID,
+    (node) => node.stopping.aborted = true,
+  ];
+  for (const end of ends) {
+    const node = createMembership(NEW);
+    const joining = node.membership.join(["x:1"]);
+    end(node);
+    await node.scheduler.settle(joining, 1000);
+    assertEquals(node.calls, ["0 join x:1"]);
+  }
+});
+
+Deno.test("a read replica asks to join only a cluster whose level has that role", async () => {
+  const level = Level.Reservations;
+  const responses = [
+    { ...refused("no map"), map: createMapResponse().map },
+    { ok: true },
+    createMapResponse({ level: level - 1 }),
+    createMapResponse({ level }),
+    createMapResponse({ level }),
+  ];
+  const node = createMembership({ ...NEW, role: "read-replica", respond: () => responses.shift() });
+  await node.scheduler.settle(node.membership.join(["x:1"]));
+  assertEquals(node.requests.map(({ ask }) => ask), ["map", "map", "map", "map", "join"]);
+  assertEquals(node.lines[2][1].reason, featureLevelError(level, level - 1).detail);
+});
+
+Deno.test("a newer map is fetched from a member, one at a time, unless Raft delivers it", async () => {
+  const respond = () => createMapResponse({ epoch: 6 });
+  const rows = [
+    [undefined, 6, B, 6],
+    [createMeta(false), 6, B, 6],
+    [createMeta(true, 0), 6, B, 6],
+    [createMeta(), 6, B, 5],
+    [undefined, 5, B, 5],
+    [undefined, 6, E, 5],
+  ];
+  for (const [meta, epoch, from, expected] of rows) {
+    const { membership, state, topology } = createMembership({ respond });
+    state.meta = meta;
+    await membership.newerMapExists(epoch, from);
+    assertEquals(topology.epoch, expected);
+  }
+  const { membership, calls, metadata } = createMembership({ respond });
+  await Promise.all([membership.newerMapExists(7, B), membership.newerMapExists(7, C)]);
+  await membership.newerMapExists(7, C);
+  metadata.record.clusterId = "";
+  await membership.newerMapExists(7, B);
+  assertEquals(calls, ["0 map b:1", "0 map c:1"]);
+});
+
+Deno.test("a fetched map must be a success from the same cluster", async () => {
+  for (const wrong of [{ ok: false }, { clusterId: OTHER_CLUSTER }, { map: undefined }]) {
+    const respond = () => ({ ...createMapResponse({ epoch: 6 }), ...wrong });
+    const { membership, topology } = createMembership({ respond });
+    await membership.newerMapExists(6, B);
+    assertEquals(topology.epoch, 5);
+  }
+});
+
+Deno.test("members and seeds are polled for the map without a meta replica that hears a leader", async () => {
+  const rows = [
+    [{}, {}, ["s:1"], ["0 map b:1", "1000 map c:1", "2000 map s:1", "3000 map b:1"]],
+    [{}, { meta: createMeta() }, ["s:1"], []],
+    [{}, { meta: createMeta(), leader: undefined }, [], ["2000 map b:1", "3000 map c:1"]],
+    [NEW, {}, ["s:1"], []],
+    [{ map: null }, {}, [], []],
+  ];
+  for (const [options, state, seeds, calls] of rows) {
+    const node = createMembership(options);
+    Object.assign(node.state, state);
+    const following = node.membership.followMap(seeds);
+    await node.scheduler.runFor(3500);
+    node.stopping.aborted = true;
+    await node.scheduler.settle(following, 1000);
+    assertEquals(node.calls, calls);
+  }
+});
+
+Deno.test("a starting node was removed if six checks in a row find it missing from the map", async () => {
+  const without = createMap(["bc", "bc"]);
+  const stop = (node) => node.stopping.aborted = true;
+  const rows = [
+    [without, A, () => {}, 6000],
+    [null, A, (node) => changeMap(node.topology, without), 8000],
+    [createMap(), undefined, (node) => changeMap(node.topology, without), 8000],
+    [createMap(), A, (node) => changeMap(node.topology, without), undefined],
+    [without, A, stop, undefined],
+  ];
+  for (const [map, leader, act, expectedMs] of rows) {
+    const node = createMembership({ map });
+    node.state.leader = leader;
+    let removedMs;
+    node.membership.wasRemoved().then(() => removedMs = node.scheduler.nowMs);
+    node.clock.setTimer(2500, () => act(node));
+    await node.scheduler.runFor(10_000);
+    assertEquals(removedMs, expectedMs);
+  }
+});
+
+Deno.test("announcing proposes this node's addresses and searches the seeds", async () => {
+  const { membership, scheduler, proposed, calls } = createMembership();
+  membership.announce(["s:1"]);
+  await scheduler.runFor(1000);
+  assertEquals([proposed.map(({ kind }) => kind), calls], [["updateMember"], [
+    "1000 identity s:1",
+  ]]);
+});
+
+Deno.test("an added node gets the map, unless it is silent, foreign or rejected", async () => {
+  const foreign = failure("conflict", "none", `d:1 belongs to cluster ${OTHER_CLUSTER}`);
+  const silent = failure("unknown-member", "none", "no Pontoon node responds at d:1");
+  const adopt = { ask: "adopt", clusterId: CLUSTER_ID, map: createMapResponse().map };
+  const rows = [
+    ["", ACCEPTED, ACCEPTED, [adopt]],
+    [CLUSTER_ID, ACCEPTED, ACCEPTED, [adopt]],
+    ["", FAILURE, FAILURE, []],
+    [OTHER_CLUSTER, ACCEPTED, foreign, []],
+    [undefined, ACCEPTED, silent, []],
+  ];
+  for (const [clusterId, result, ...expected] of rows) {
+    const identity = { nodeId: D, details: createDetails("d"), clusterId };
+    const respond = () => clusterId === undefined ? undefined : { ok: true, identity };
+    const { membership, state, requests } = createMembership({ respond });
+    state.result = result;
+    assertEquals([await membership.admit("d:1", 50), requests.slice(1)], expected);
+  }
+});
+
+/** Returns the response of a seed whose map, at `epoch`, has node a at `peer`. */
+const locateA = (peer, epoch) =>
+  createMapResponse({ epoch, members: createMembers("abc", { a: { peer } }) });
+
+/** Looks for a duplicate process. Each seed gives one of `maps`, and any address `identity`. */
+async function findDuplicate(maps, identity = { nodeId: A, bootNonce: 8 }) {
+  const respond = (address, { ask }) => ask === "map" ? maps[address] : { ok: true, identity };
+  const { membership, scheduler } = createMembership({ respond });
+  return await scheduler.settle(membership.otherLife(Object.keys(maps)));
+}
+
+Deno.test("a duplicate process is sought at this node's address in the newest map", async () => {
+  const [old, newest] = [locateA("old:1", 6), locateA("new:1", 7)];
+  assertEquals(await findDuplicate([old, newest, locateA("new:1", 5)]), "new:1");
+  const useless = [
+    undefined,
+    new Promise(() => {}),
+    { ...newest, ok: false },
+    { ...newest, clusterId: OTHER_CLUSTER },
+    { ...newest, map: "{" },
+    { ...newest, map: formatMap(createMap(["bc", "bc"], { epoch: 7 })) },
+  ];
+  assertEquals(await findDuplicate([...useless, old]), "old:1");
+  assertEquals(await findDuplicate(useless), undefined);
+});
+
+Deno.test("only a process with this node's ID and another boot nonce is a duplicate", async () => {
+  for (
+    const identity of [{ nodeId: A, bootNonce: 7 }, { nodeId: A }, { nodeId: B, bootNonce: 8 }]
+  ) {
+    assertEquals(await findDuplicate([locateA("a:1", 6)], identity), undefined);
+  }
+});

@@ -17,7 +17,10 @@ function createSlowLog(slowMs?: number) {
   const { log, lines } = createFieldLog();
   const batch = { appendedMs: 11.26, durableMs: 31.26, committedMs: 41.26, appliedMs: 91.26 };
   const batches = new Map([[5, batch], [6, { ...batch, durableMs: NaN }]]);
-  const times = { findBatch: (index: number) => batches.get(index), longestRoundMs: () => 7.04 };
+  const times = {
+    findBatch: (index: number) => batches.get(index),
+    longestRoundMs: (fromMs) => fromMs === 10 ? 7.04 : undefined,
+  };
   const hosted = [
     { kind: "damaged" },
     { kind: "data", replica: { term: 3, isLeader: true, times } },
@@ -53,6 +56,12 @@ Deno.test("a slow request's line has the breakdown that this node knows", () => 
     slow.record({ operation: "put", partition, index, startedMs: 10 });
     assertEquals(lines, [{ event: "request.slow", operation: "put", durationMs: 90, ...fields }]);
   }
+});
+
+Deno.test("a slow read that overlapped no ReadIndex round has no time for one", () => {
+  const { slow, lines } = createSlowLog();
+  slow.record({ operation: "get", partition: 1, index: "read", startedMs: 20 });
+  assertEquals(lines[0].spent, { ledHere: true });
 });
 
 Deno.test("the slow request log shortens paths and counts the lines that it suppresses", () => {
@@ -146,6 +155,7 @@ Deno.test("changes of members and of data partitions' moves become events", () =
     const partitions = [0, 1].map((partition) => ({ partition, replicas: [holder], move }));
     return { members: [a], partitions };
   };
+  assertEquals(list(withMembers(a), withMove(a, 5)), "");
   assertEquals(list(withMove(a), withMove(a, 5)), "move-began b");
   assertEquals(list(withMove(a), withMove(a, 5, [])), "move-began a");
   assertEquals(list(withMove(a, 5), withMove(a, 5)), "");

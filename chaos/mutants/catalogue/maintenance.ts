@@ -8,7 +8,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     name: "counts-on-a-replica-that-still-learns",
     breaks: "a node is safe to stop only if a majority of caught-up voters remains",
     seenIn: "two disks replaced in quick succession: six of eight partitions were lost",
-    recipe: "deno test -A test/node/tolerance_test.ts",
+    recipe: "deno test -A test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
     target: '(replica.role === "leader" || replica.role === "voter")',
     replacement: 'replica.role !== "none"',
@@ -16,7 +16,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
     name: "counts-on-a-replica-that-lags",
     breaks: "a node is safe to stop only if a majority of caught-up voters remains",
-    recipe: "deno test -A test/node/tolerance_test.ts",
+    recipe: "deno test -A test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
     target: "<= BEHIND_MAX;",
     replacement: "<= BEHIND_MAX * 1e9;",

@@ -66,7 +66,7 @@ export const PARTIAL_FAILURE_MUTANTS: readonly Mutant[] = [
   {
     name: "counts-on-a-stalled-disk",
     breaks: "stopping nodes that the check allows leaves every group writable",
-    recipe: "deno test -A test/node/tolerance_test.ts",
+    recipe: "deno test -A test/node/report/tolerance_test.ts",
     file: "src/node/report/tolerance.ts",
     target: "!reports.get(ref.nodeId)!.diskStalled &&",
     replacement: "",

@@ -1,8 +1,8 @@
 // Tests of member names in log lines.
 
 import { assertEquals } from "@std/assert";
-import { namedLog } from "../../src/node/report/member_name_logger.ts";
-import { MemoryLog } from "../transport/harness.ts";
+import { namedLog } from "../../../src/node/report/member_name_logger.ts";
+import { MemoryLog } from "../../transport/harness.ts";
 
 Deno.test("log lines show a member's name and ID, and only the ID of an unknown node", () => {
   const lines = new MemoryLog();

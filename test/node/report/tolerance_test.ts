@@ -1,9 +1,20 @@
 // Tests of the fault tolerance that follows from the members' reports.
 
 import { assertEquals, assertMatch } from "@std/assert";
-import type { ReplicaReport } from "../../src/node/report/node_report.ts";
-import { initialMap } from "../../src/partition/mod.ts";
-import { Tolerance } from "../../src/node/report/tolerance.ts";
+import type { ReplicaReport } from "../../../src/node/report/node_report.ts";
+import { initialMap } from "../../../src/partition/mod.ts";
+import { Tolerance } from "../../../src/node/report/tolerance.ts";
+import {
+  A,
+  B,
+  C,
+  createMap,
+  createMembers,
+  createMove,
+  createRefs,
+  D,
+  E,
+} from "../fake_members.ts";
 
 /** Returns a map with three members and one data partition of the given replication factor. */
 function mapOf(replication: number) {
@@ -139,4 +150,124 @@ Deno.test("a stalled disk counts as a failure, and the last disk with space must
   const full = { diskLow: true };
   assertEquals(toleranceOf("abc", [], { 2: full, 3: full }).stoppable, ["2", "3"]);
   assertEquals(toleranceOf("abc", [], { 1: full, 2: full, 3: full }).margins, [1, 1]);
+});
+
+/**
+ * Returns the tolerance of a map in which a leads every group. `changes` alters the reports by
+ * name: `data` changes the data replicas, and null silences the member.
+ */
+function assess(map, changes = {}) {
+  const responding = map.members.filter(({ name }) => changes[name] !== null);
+  const reports = responding.map(({ name, nodeId }) => {
+    const { data, ...report } = changes[name] ?? {};
+    const [{ replicaId }] = createRefs(name);
+    const replicas = map.partitions.map(({ partition }) => {
+      const role = name === "a" ? "leader" : "voter";
+      return { partition, replicaId, role, term: 2, ...partition > 0 && data };
+    });
+    return [nodeId, { replicas, brokenLinks: [], uptimeMs: 60_000, ...report }];
+  });
+  return new Tolerance(map, new Map(reports));
+}
+
+const blockerOf = (map, changes, ...nodeIds) => assess(map, changes).stopBlocker(new Set(nodeIds));
+
+const FIVE = "abcde";
+const NO_MAJORITY = "partition 1 would lose its majority";
+const LEARNER = { data: { role: "learner" } };
+
+Deno.test("a voter counts up to a lag of 100 entries, and for less than 1 s without a leader", () => {
+  assertEquals(obstacle({ leaderlessMs: 999 }, { [MAP.members[2].nodeId]: 100 }), undefined);
+  assertEquals(obstacle({ leaderlessMs: 1000 }), NO_MAJORITY);
+  assertMatch(obstacle({}, { [MAP.members[2].nodeId]: 101 }), /would lose its majority$/);
+});
+
+Deno.test("lag is taken from the leader of the highest term", () => {
+  const rival = (term) => ({ c: { data: { role: "leader", term, behind: { [A]: 500 } } } });
+  assertEquals(blockerOf(createMap(), rival(1), B), undefined);
+  assertEquals(blockerOf(createMap(), rival(3), B), NO_MAJORITY);
+});
+
+Deno.test("half of the voters are no majority", () => {
+  const map = createMap([FIVE, "abcd"]);
+  assertEquals([blockerOf(map, {}, B), blockerOf(map, {}, B, C)], [undefined, NO_MAJORITY]);
+});
+
+Deno.test("a group without a leader blocks only its own voters", () => {
+  const [map, changes] = [createMap([FIVE, "abc"]), { a: { data: { role: "voter" } } }];
+  assertEquals(blockerOf(map, changes, B), "partition 1 has no leader");
+  assertEquals(blockerOf(map, changes, E), undefined);
+});
+
+Deno.test("a move needs both of its voter sets, and is named once", () => {
+  const map = createMap([FIVE, { voters: "abc", move: createMove("d", "c") }]);
+  assertEquals([blockerOf(map, {}, B), blockerOf(map, { d: LEARNER }, C)], [undefined, undefined]);
+  assertEquals(blockerOf(map, { d: LEARNER }, B), NO_MAJORITY);
+  assertEquals(blockerOf(map, { d: LEARNER }, A, B), NO_MAJORITY);
+});
+
+Deno.test("a group without a working majority blocks every node, unless it is led and moving", () => {
+  const stuck = "partition 1 has no working majority";
+  const moving = createMap([FIVE, { voters: "abc", move: createMove("d", "c") }]);
+  const broken = { b: LEARNER, c: LEARNER };
+  assertEquals(blockerOf(createMap([FIVE, "abc"]), broken, E), stuck);
+  assertEquals(blockerOf(moving, broken, E), undefined);
+  assertEquals(blockerOf(moving, { ...broken, a: LEARNER }, E), stuck);
+  assertEquals(assess(createMap([FIVE, "abc"]), broken).view().tolerates, {
+    node: { failures: -1, limit: stuck },
+  });
+});
+
+Deno.test("a node without a vote cannot stop while it is the only relay of a majority", () => {
+  const cut = (nodeId) => ({ nodeId, outbound: "relayed", isUsable: true, forMs: 0 });
+  const map = createMap(["ab", "ab"], { members: createMembers("abc") });
+  assertEquals(
+    blockerOf(map, { a: { brokenLinks: [cut(B)] } }, C),
+    `the cluster's map would lose its majority; ${NO_MAJORITY}. The link between a and b is broken`,
+  );
+});
+
+Deno.test("the reason names three partitions, stalled disks and silent members", () => {
+  const reasonFor = (count, changes) =>
+    blockerOf(createMap([FIVE, ...Array(count).fill("ab")]), changes, B);
+  const three = [1, 2, 3].map((n) => `partition ${n} would lose its majority`).join("; ");
+  assertEquals([reasonFor(3), reasonFor(5)], [three, `${three}; and 2 more`]);
+  assertEquals(reasonFor(1, { d: { diskStalled: true } }), `${NO_MAJORITY}. Stalled disk on d`);
+  assertEquals(reasonFor(1, { e: null }), `${NO_MAJORITY}. No response from e`);
+});
+
+Deno.test("a link is listed after 3 s between running members, as relayed if both can use it", () => {
+  const link = (nodeId, isUsable, forMs = 3000) => ({
+    nodeId,
+    outbound: "relayed",
+    isUsable,
+    forMs,
+  });
+  const members = createMembers("abcd", { d: { role: "read-replica" } });
+  const list = (a, b) => {
+    const changes = { a: { brokenLinks: [a] }, b, d: { brokenLinks: [link(A, true)] } };
+    return assess(createMap(undefined, { members }), changes).view().brokenLinks;
+  };
+  const unlisted = [
+    [link(B, true, 2999)],
+    [link(B, true), { uptimeMs: 2999 }],
+    [link(B, true), null],
+    [link(D, true)],
+  ];
+  for (const row of unlisted) assertEquals(list(...row), []);
+  for (const [fromA, fromB] of [[true, true], [true, false], [false, true]]) {
+    assertEquals(list(link(B, fromA), { brokenLinks: [link(A, fromB)] }), [
+      { between: ["a", "b"], isRelayed: fromA && fromB, forMs: 3000 },
+    ]);
+  }
+});
+
+Deno.test("a margin is given for each kind of label in use, and an unlabelled node stands alone", () => {
+  const members = createMembers("abc", { a: { host: "h" } });
+  const { tolerates } = assess(createMap(undefined, { members })).view();
+  const limit = "b, the cluster's map would lose its majority";
+  assertEquals(tolerates, {
+    node: { failures: 1, limit: `without a and ${limit}` },
+    host: { failures: 1, limit: `without host h and ${limit}` },
+  });
 });

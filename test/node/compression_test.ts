@@ -1,6 +1,6 @@
 // Tests that only large, compressible values are compressed.
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertStrictEquals } from "@std/assert";
 import { utf8Bytes } from "../../src/base/bytes.ts";
 import { Compressor } from "../../src/node/compression.ts";
 import { commandValueLength } from "../../src/store/mod.ts";
@@ -48,4 +48,56 @@ Deno.test("values of puts are compressed, alone and in transactions; comparisons
   assert(put.kind === "put" && isPacked(put));
   const remove = { kind: "delete", key: "k" } as const;
   assert(compressor.pack(remove) === remove);
+});
+
+const MIB = 1024 * 1024;
+
+const createPut = (length, kind = "put") => ({ kind, key: "k", value: new Uint8Array(length) });
+const createTxn = (then, otherwise = []) => ({ kind: "txn", compares: [], then, else: otherwise });
+const isCompressed = (value) => "zstd" in value;
+
+Deno.test("a value is compressed from the threshold on", () => {
+  const packed = [999, 1000].map((length) => compressor.value(new Uint8Array(length)));
+  assertEquals(packed.map(isCompressed), [false, true]);
+});
+
+Deno.test("a value above 64 KiB is judged by a sample from its middle", () => {
+  const withNoisyMiddle = (length) => {
+    const value = new Uint8Array(length);
+    value.set(new SeededRandom(1).bytes(8192), length >>> 1);
+    return value;
+  };
+  const values = [withNoisyMiddle(65_536), withNoisyMiddle(65_537), new Uint8Array(65_537)];
+  assertEquals(values.map((value) => isCompressed(compressor.value(value))), [true, false, true]);
+});
+
+Deno.test("a write without a compressible value is returned as it is", () => {
+  for (const command of [createPut(10), { kind: "touch", key: "k", value: new Uint8Array(2000) }]) {
+    assertStrictEquals(compressor.packChange(command), command);
+  }
+});
+
+Deno.test("only a transaction that puts more than 2 MiB is compressed in slices", () => {
+  const [put, get] = [createPut(MIB), { kind: "get", key: "k" }];
+  const commands = [
+    createPut(2 * MIB + 1),
+    createTxn([put, get, put]),
+    createTxn([put, put, createPut(1, "putStamped")]),
+  ];
+  assertEquals(commands.map((command) => compressor.needsSlices(command)), [false, false, true]);
+});
+
+Deno.test("compression in slices yields when a slice is over, and is done only once", async () => {
+  const clock = { nowMs: 0, turns: 0, monotonicMs: () => clock.nowMs += 2 };
+  clock.defer = (resume) => resume(clock.turns++);
+  const plain = new Compressor({ thresholdBytes: 4 * MIB, level: 1 });
+  const large = await plain.packInSlices(createTxn([createPut(2 * MIB + 1)]), clock);
+  assertEquals([clock.turns, plain.needsSlices(large)], [1, false]);
+  assertStrictEquals(plain.pack(large), large);
+
+  const put = createPut(2000);
+  const packed = await compressor.packInSlices(createTxn([put, put, put, put], [put]), clock);
+  assertEquals(clock.turns, 3);
+  const operations = [...packed.then, ...packed.else];
+  assertEquals(operations.map(({ value }) => isCompressed(value)), Array(5).fill(true));
 });

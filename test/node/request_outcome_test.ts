@@ -1,10 +1,11 @@
-// Checks that administrative requests stay unknown after an attempt whose response was lost.
+// Checks that a request stays unknown after an attempt or a step that may have taken effect.
 
 import { assertEquals } from "@std/assert";
 import { LeaderTransfers } from "../../src/node/cluster/leader_transfers.ts";
 import { failure } from "../../src/node/errors.ts";
 import { encodeJsonResponse } from "../../src/node/peer_codec.ts";
 import { MetaProposals } from "../../src/node/routing/meta_proposals.ts";
+import { RequestOutcome } from "../../src/node/request_outcome.ts";
 
 const LOST = { kind: "unknown", reason: "the link broke" };
 const UNSENT = { kind: "not-sent", reason: "no link" };
@@ -53,4 +54,18 @@ Deno.test("a leadership transfer stays unknown after a lost response, unless a r
     "unknown",
   );
   assertEquals((await transfer(LOST, responded({ ok: true }))).ok, true);
+});
+
+Deno.test("a rejection is reported as it is only while no step may have taken effect", () => {
+  const rejected = { ok: false, code: "busy", outcome: "none", detail: "locked" };
+  const lost = { ok: false, code: "timeout", outcome: "unknown", detail: "lost" };
+  const outcome = new RequestOutcome();
+  outcome.recordFailure(rejected);
+  assertEquals([outcome.isNone, outcome.report(rejected)], [true, rejected]);
+  outcome.recordEffect();
+  const partial = { ...lost, detail: "the request may be applied in part: locked" };
+  assertEquals([outcome.report(rejected), outcome.report(lost)], [partial, lost]);
+  outcome.recordFailure(lost);
+  outcome.recordFailure(rejected);
+  assertEquals([outcome.isNone, outcome.report(rejected)], [false, lost]);
 });

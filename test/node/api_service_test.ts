@@ -1,0 +1,569 @@
+// Tests of the facade that the frontends call: what it rejects, and where it sends each request.
+
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
+import { TXN_OPERATIONS_MAX_FORMAT_1 } from "../../src/base/limits.ts";
+import { ApiService } from "../../src/node/api_service.ts";
+import { PONTOON_VERSION } from "../../src/node/config.ts";
+import { failure, featureLevelError, unknownPartition } from "../../src/node/errors.ts";
+import { DISK_FULL } from "../../src/node/hosting/disk_admission.ts";
+import { NodeMetrics } from "../../src/node/metrics.ts";
+import * as READ_KINDS from "../../src/node/routing/read_kinds.ts";
+import { decodeEnvelope, RESERVATION_ID_MIN } from "../../src/store/entries/envelope.ts";
+import {
+  A,
+  B,
+  C,
+  CLUSTER_ID,
+  createDamaged,
+  createHosted,
+  createHosting,
+  createMap,
+  createMembers,
+  createSpies,
+  createTopology,
+  D,
+  E,
+} from "./fake_members.ts";
+import { createVirtualTime } from "./job_harness.ts";
+import { createRecord, createWritten, FAILURE, READ_AT } from "./peer_messages.ts";
+
+/** Keys of partition 1, which has a local replica, and of partition 2, which has none. */
+const [NEAR, FAR] = ["b", "a"];
+const OPTIONS = { forward: "forward", timeoutMs: 1000 };
+const LOCAL_READS = { ...OPTIONS, forward: "local-reads" };
+const RESERVED = { ...OPTIONS, reservation: { id: RESERVATION_ID_MIN + 7, partitions: [1] } };
+const IDEMPOTENCY = {
+  kind: "session",
+  sessionId: "5".repeat(32),
+  sequence: 1,
+  acknowledgedThrough: 0,
+  fingerprint: new Uint8Array(16),
+};
+const DELETE = { kind: "delete", key: NEAR };
+const WRITTEN = createWritten({ kind: "deleted", revision: 7 });
+const FROM_LEADER = { ok: true, ...READ_AT, record: createRecord(NEAR), records: [], count: 0 };
+const LOST = failure("timeout", "unknown", "no response");
+const PAGE_QUERY = { start: "", reverse: false, want: "keys", limit: 1, sizeBytesMax: 9 };
+
+const createTxn = (then, compares = []) => ({ kind: "txn", compares, then, else: [] });
+const createGets = (keys) => keys.map((key) => ({ kind: "get", key }));
+const createPut = (sizeBytes) => (
+  { kind: "put", key: NEAR, value: new Uint8Array(sizeBytes), contentType: "text/plain" }
+);
+const nameKind = (kind) => Object.keys(READ_KINDS).find((name) => READ_KINDS[name] === kind);
+
+/** Creates the service of node a. Its router lists requests and responds as `state` says. */
+function createApi({ level = NEWEST_LEVEL, hasMap = true, config = {} } = {}) {
+  const { scheduler, clock } = createVirtualTime();
+  const { calls, spy } = createSpies();
+  const state = {
+    route: "remote",
+    isPaused: false,
+    onRead: () => FROM_LEADER,
+    onWrite: () => WRITTEN,
+  };
+  const [reads, writes] = [[], []];
+  const local = createHosted(1);
+  const found = { ok: true, record: "record", records: ["record"] };
+  for (const name of ["readLocal", "itemsLocal", "pageLocal", "readManyLocal", "unchangedLocal"]) {
+    local.data[name] = spy(name, found);
+  }
+  for (const name of ["countRead", "countPage", "countReadMany"]) local.data.load[name] = spy(name);
+  const hosted = [createHosted(0), local];
+  const hosting = createHosting(hosted);
+  const members = createMembers("abcd", { d: { role: "read-replica" } });
+  const map = createMap(["abc", "abc", "bc"], { level, members });
+  const deps = {
+    clock,
+    nodeId: A,
+    config: { valueSizeBytesMax: 4 * 1024 * 1024, ...config },
+    platform: { clock, random: { float: () => 0.5 }, process: {}, http: {} },
+    wal: {},
+    metadata: { record: { nodeId: A, clusterId: CLUSTER_ID, bootNonce: 1 } },
+    meters: new NodeMetrics(),
+    topology: createTopology(hasMap ? map : undefined),
+    transport: { versionOf: () => undefined },
+    leaders: { route: () => ({ kind: state.route, http: "b:80" }) },
+    hosting: Object.assign(hosting, {
+      following: hosting.data,
+      isPaused: () => state.isPaused,
+      pinnedViews: { release: spy("release") },
+    }),
+    router: {
+      read(kind, partition, query, options) {
+        reads.push([nameKind(kind), partition, query, options]);
+        return Promise.resolve(state.onRead(nameKind(kind), partition));
+      },
+      write(partition, envelope, isRepeatable) {
+        writes.push({ partition, isRepeatable, ...decodeEnvelope(envelope) });
+        return Promise.resolve(state.onWrite(partition));
+      },
+    },
+  };
+  const api = new ApiService(deps);
+  return { api, deps, map, hosted, local, state, reads, writes, calls, spy, scheduler, clock };
+}
+
+Deno.test("awaitMap() ends with the map, the timeout or the stop, and leaves no timer", async () => {
+  const rows = [
+    [({ deps, map }) => deps.topology.offer(map), true, 10],
+    [({ api }) => api.announceStop(), false, 10],
+    [() => {}, false, 500],
+  ];
+  for (const [act, hasMap, atMs] of rows) {
+    const node = createApi({ hasMap: false });
+    const { api, scheduler, clock } = node;
+    clock.setTimer(10, () => act(node));
+    assertEquals([await scheduler.settle(api.awaitMap(500)), scheduler.nowMs], [hasMap, atMs]);
+    const { eventCount } = scheduler;
+    await scheduler.runFor(1000);
+    assertEquals(scheduler.eventCount, eventCount);
+  }
+});
+
+Deno.test("a stop listener is called once, at once if it is late, and not if it has left", () => {
+  const { api, calls, spy } = createApi();
+  api.onStopping(spy("early"));
+  api.onStopping(spy("gone"))();
+  assertEquals(calls, []);
+  api.announceStop();
+  api.onStopping(spy("late"));
+  api.announceStop();
+  assertEquals(calls, [["early"], ["late"]]);
+});
+
+Deno.test("a sampling of hot keys ends with its result, its error or the stop", async () => {
+  const { api, deps } = createApi();
+  deps.hotKeys = { find: (...args) => Promise.resolve(args) };
+  assertEquals(await api.findHotKeys(50, 3), [50, 3]);
+  deps.hotKeys.find = () => Promise.reject(new RangeError());
+  await assertRejects(() => api.findHotKeys(50, 3), RangeError);
+  deps.hotKeys.find = () => new Promise(() => {});
+  const sampling = api.findHotKeys(50, 3);
+  api.announceStop();
+  assertEquals((await sampling).code, "stopping");
+});
+
+Deno.test("the service knows its role, the partitions it leads and their levels", () => {
+  const { api, local, state } = createApi({ level: 9 });
+  local.data.level = 7;
+  assertEquals([api.levelOf(1), api.levelOf(2)], [7, 9]);
+  assertEquals([api.leads(1), api.isReadReplica], [false, false]);
+  state.route = "local";
+  const reader = createApi({ config: { role: "read-replica" } }).api;
+  assertEquals([api.leads(1), reader.isReadReplica], [true, true]);
+});
+
+Deno.test("a replica's state is offered while it serves, unless it is paused and has a leader", () => {
+  const { api, local, state } = createApi();
+  local.data.applied = "state";
+  const rows = [
+    [true, false, "remote", "state"],
+    [true, true, "unknown", "state"],
+    [true, true, "remote", undefined],
+    [false, false, "remote", undefined],
+  ];
+  for (const [serving, isPaused, route, expected] of rows) {
+    local.replica.serving = serving;
+    Object.assign(state, { isPaused, route });
+    assertEquals(api.applied(1), expected);
+  }
+});
+
+Deno.test("the gauges cover data replicas, damage and links by name", () => {
+  const { api, deps, hosted, local } = createApi();
+  const led = createHosted(2, { isLeader: true });
+  hosted.push(led, createDamaged(3));
+  for (const { data, replica } of [local, led]) {
+    Object.assign(data.store, { stats: () => ({ sessions: 2 }), expiryCounts: { expiredKeys: 3 } });
+    Object.assign(replica, { pendingProposals: 4, pendingReads: 5 });
+    data.lockedMs = 80;
+  }
+  deps.hosting.load = { counts: {} };
+  deps.memory = { state: {} };
+  deps.platform.disk = { freeBytes: () => 900 };
+  Object.assign(deps.wal, { sizeBytes: 10, retainedBytes: 5 });
+  deps.transport.status = () => [{ nodeId: B, outboundUp: true }, { nodeId: E, outboundUp: false }];
+  const { partitions, links, damagedReplicas, logBytes, version } = api.stats();
+  const gauges = { sessions: 2, load: { reads: 8 }, dataBytes: 600, expiredKeys: 3 };
+  assertEquals(partitions, [
+    { partition: 1, ...gauges, lockedMs: 0, proposals: 4, reads: 5 },
+    { partition: 2, ...gauges, lockedMs: 80, proposals: 4, reads: 5 },
+  ]);
+  assertEquals(links.map(({ to, up }) => [to, up]), [["b", true], [E, false]]);
+  assertEquals([damagedReplicas, logBytes, version], [1, 15, PONTOON_VERSION]);
+});
+
+Deno.test("each operation that a client request starts is counted", async () => {
+  const { api } = createApi();
+  api.coordinator.transact = () => {};
+  const rows = [
+    [() => api.write(DELETE, undefined, OPTIONS), 1],
+    [() => api.read(NEAR, OPTIONS), 1],
+    [() => api.readItems({ key: NEAR }, OPTIONS), 1],
+    [() => api.readMany(1, { keys: [NEAR], ranges: [] }, OPTIONS), 1],
+    [() => api.transactCrossPartition(createTxn([DELETE]), undefined, OPTIONS), 1],
+  ];
+  for (const [request, count] of rows) {
+    const before = api.meters.requestsBegun;
+    await request();
+    assertEquals(api.meters.requestsBegun - before, count, String(request));
+  }
+});
+
+Deno.test("the writes of a shared entry are counted and compressed individually", async () => {
+  const { api, deps } = createApi({ config: { compression: { thresholdBytes: 100, level: 1 } } });
+  let sizeBytes;
+  deps.router.writeMany = (_, encoded) => {
+    sizeBytes = encoded.length;
+    return FAILURE;
+  };
+  const changes = [{ command: createPut(5000) }, { command: DELETE }];
+  assertEquals(await api.writeBatch(changes, OPTIONS), [FAILURE, FAILURE]);
+  assertEquals([api.meters.requestsBegun, sizeBytes < 500], [2, true]);
+});
+
+Deno.test("a write is repeatable only with idempotency, and carries its reservation", async () => {
+  const { api, writes } = createApi();
+  await api.write(DELETE, undefined, OPTIONS);
+  await api.write(DELETE, IDEMPOTENCY, OPTIONS);
+  await api.write(DELETE, undefined, RESERVED);
+  await api.clear(2, "a", undefined, undefined, OPTIONS);
+  assertEquals(
+    writes.map((write) => [write.partition, write.isRepeatable, write.idempotency?.sequence]),
+    [[1, false, undefined], [1, true, 1], [1, false, undefined], [2, false, undefined]],
+  );
+  assertEquals(writes.map(({ timeMs }) => timeMs), [0, 0, RESERVED.reservation.id, 0]);
+  assertEquals(writes[3].command, { kind: "clear", start: "a", end: "" });
+});
+
+Deno.test("a reserved commit with an unknown outcome is resent only with idempotency", async () => {
+  for (const [idempotency, count] of [[undefined, 1], [IDEMPOTENCY, 2]]) {
+    const { api, state, writes, calls, spy } = createApi();
+    state.onWrite = () => LOST;
+    api.coordinator.transact = spy("transact", LOST);
+    assertEquals(await api.write(DELETE, idempotency, RESERVED), LOST);
+    assertEquals(
+      await api.transactCrossPartition(createTxn([DELETE]), idempotency, RESERVED),
+      LOST,
+    );
+    assertEquals([writes.length, calls.length], [count, count]);
+  }
+});
+
+Deno.test("a reservation is acquired, renewed and released at its partition's leader", async () => {
+  const { api, state, reads } = createApi();
+  state.onRead = () => ({ ok: true, isHeld: true, appliedIndex: 4 });
+  const accesses = [{ start: FAR, isRange: false, writes: true }];
+  const reservation = await api.reserve({ accesses }, OPTIONS);
+  assertEquals(await api.renewReservation(reservation), true);
+  api.releaseReservation(reservation);
+  assertEquals(reads.map(([, partition, { action }]) => `${action} ${partition}`), [
+    "reserve 2",
+    "renew 2",
+    "release 2",
+  ]);
+});
+
+Deno.test("a command that a log entry or the feature level cannot hold is not sent", async () => {
+  const { api, writes } = createApi({ level: Level.First });
+  const tooLong = await api.write({ ...DELETE, key: "k".repeat(70_000) }, undefined, OPTIONS);
+  const tooNew = await api.clear(1, "a", "b", undefined, OPTIONS);
+  assertEquals([tooLong.code, tooLong.outcome, tooNew.code], ["conflict", "none", "feature-level"]);
+  assertThrows(
+    () => api.write({ ...createPut(1), value: undefined }, undefined, OPTIONS),
+    TypeError,
+  );
+  assertEquals([writes, api.meters.requestsBegun], [[], 0]);
+  assertEquals(await api.write(DELETE, undefined, OPTIONS), WRITTEN);
+});
+
+Deno.test("a full disk rejects only the writes to partitions that this node leads", async () => {
+  const { api, deps, state } = createApi();
+  const rows = [[true, "local", DISK_FULL], [true, "remote", WRITTEN], [false, "local", WRITTEN]];
+  for (const [diskFull, route, expected] of rows) {
+    deps.wal.diskFull = diskFull;
+    state.route = route;
+    assertEquals(await api.write(DELETE, undefined, OPTIONS), expected);
+    assertEquals(await api.writeBatch([{ command: DELETE }], OPTIONS), [expected]);
+  }
+});
+
+Deno.test("values are compressed, those of a large transaction in a later turn", async () => {
+  const compression = { thresholdBytes: 100, level: 1 };
+  const { api, scheduler, writes } = createApi({ config: { compression } });
+  api.coordinator.transact = (command) => writes.push({ command });
+  for (const [sizeBytes, sentAtOnce] of [[5000, 2], [2 * 1024 * 1024 + 1, 0]]) {
+    const txn = createTxn([createPut(sizeBytes)]);
+    const both = Promise.all([
+      api.write(txn, undefined, OPTIONS),
+      api.transactCrossPartition(txn, undefined, OPTIONS),
+    ]);
+    assertEquals(writes.length, sentAtOnce);
+    await scheduler.settle(both);
+    const lengths = writes.splice(0).map(({ command }) => command.then[0].value.plainLength);
+    assertEquals(lengths, [sizeBytes, sizeBytes]);
+  }
+});
+
+Deno.test("a transaction that compares a range or a lease always takes two-phase commit", () => {
+  const { api } = createApi();
+  Object.assign(api.coordinator, { transact: () => "any", runTwoPhaseCommit: () => "2pc" });
+  const paths = ["range", "lease", "revision"].map((target) =>
+    api.transactCrossPartition(createTxn([], [{ target }]), undefined, OPTIONS)
+  );
+  assertEquals(paths, ["2pc", "2pc", "any"]);
+});
+
+Deno.test("a tick lets the coordinator clean up", () => {
+  const { api, calls, spy } = createApi();
+  api.coordinator.tick = spy("tick");
+  api.tick();
+  assertEquals(calls, [["tick"]]);
+});
+
+Deno.test("abandon() sums the aborted prepares of all other partitions", async () => {
+  const { api, deps, state, writes } = createApi({ hasMap: false });
+  deps.topology.offer(createMap(Array(5).fill("abc")));
+  state.onWrite = (partition) =>
+    createWritten({ kind: partition === 4 ? "expired" : "abandoned", count: partition });
+  assertEquals(await api.abandon(9, OPTIONS), unknownPartition(9));
+  assertEquals(await api.abandon(2, OPTIONS), { ok: true, count: 4 });
+  assertEquals(writes.map(({ partition }) => partition), [1, 3, 4]);
+  state.onWrite = () => FAILURE;
+  assertEquals(await api.abandon(2, OPTIONS), FAILURE);
+});
+
+Deno.test("revisions are raised everywhere, given a map and the feature level", async () => {
+  const raise = (options) => createApi(options).api.raiseRevisions(500, OPTIONS);
+  const level = Level.RevisionFloor;
+  assertEquals((await raise({ hasMap: false })).code, "unavailable");
+  assertEquals(await raise({ level: level - 1 }), featureLevelError(level, level - 1));
+  assertEquals(await raise({ level }), { ok: true });
+});
+
+Deno.test("a command for several partitions has no effect only if all reject it", async () => {
+  const { api, state } = createApi();
+  const rows = [[FAILURE, "none"], [WRITTEN, "unknown"], [LOST, "unknown"]];
+  for (const [second, outcome] of rows) {
+    state.onWrite = (partition) => partition === 1 ? FAILURE : second;
+    assertEquals((await api.raiseRevisions(500, OPTIONS)).outcome, outcome);
+  }
+});
+
+/** For each kind of read, how to send it, and the calls that a local replica gets. */
+const READS = {
+  RECORD: [(api, options) => api.read(NEAR, options), "readLocal,countRead"],
+  ITEMS: [
+    (api, options, pin) => api.readItems({ key: NEAR, ...pin }, options),
+    "itemsLocal,countRead",
+  ],
+  PAGE: [
+    (api, options, pin) => api.scanPage(1, { ...pin }, undefined, options),
+    "pageLocal,countPage",
+  ],
+  READ_MANY: [
+    (api, options, pin) => api.readMany(1, { keys: [NEAR], ranges: [], ...pin }, options),
+    "readManyLocal,countReadMany",
+  ],
+  VALIDATE: [(api, options) => api.validateReadSet(1, {}, options), "unchangedLocal"],
+};
+
+Deno.test("only local-reads mode uses the local replica, whose load it counts", async () => {
+  for (const [kind, [read, localCalls]] of Object.entries(READS)) {
+    const { api, reads, calls } = createApi();
+    assertEquals((await read(api, LOCAL_READS)).stale, { ageMs: undefined });
+    assertEquals([calls.splice(0).map(([name]) => name).join(), reads], [localCalls, []]);
+    assertEquals(await read(api, OPTIONS), FROM_LEADER);
+    assertEquals([calls, reads.map(([kind]) => kind)], [[], [kind]]);
+  }
+});
+
+Deno.test("a local read without a usable replica is forwarded to the leader", async () => {
+  for (const [kind, [read]] of Object.entries(READS)) {
+    const { api, local, reads } = createApi();
+    local.replica.admitted = false;
+    assertEquals(await read(api, LOCAL_READS), FROM_LEADER);
+    assertEquals(reads.map(([kind, , , options]) => [kind, options]), [[kind, OPTIONS]]);
+  }
+  const { api, reads } = createApi();
+  await api.readStale(FAR, {}, { ...OPTIONS, forward: "never" });
+  assertEquals(reads, [["RECORD", 2, FAR, { ...OPTIONS, forward: "never" }]]);
+});
+
+Deno.test("a read of a snapshot goes to the leader even in local-reads mode", async () => {
+  for (const kind of ["ITEMS", "PAGE", "READ_MANY"]) {
+    const { api, calls } = createApi();
+    assertEquals(await READS[kind][0](api, LOCAL_READS, { snapshotId: "cut" }), FROM_LEADER);
+    assertEquals(calls, []);
+  }
+});
+
+Deno.test("a multi-partition scan tries local replicas in local-reads mode, except in a snapshot", async () => {
+  const rows = [[LOCAL_READS, undefined, true], [LOCAL_READS, "cut", false], [
+    OPTIONS,
+    undefined,
+    false,
+  ]];
+  for (const [options, snapshotId, triesLocal] of rows) {
+    const { api, deps } = createApi();
+    let hasTried = false;
+    deps.hosting.tiering.valueStore.read = () => void (hasTried = true);
+    await api.scanPages([1], () => ({ ...PAGE_QUERY, snapshotId }), undefined, options);
+    assertEquals(hasTried, triesLocal);
+  }
+});
+
+Deno.test("a failed local read is not counted as load", async () => {
+  const { api, local, calls } = createApi();
+  local.data.readLocal = () => FAILURE;
+  assertEquals([(await api.readStale(NEAR, {}, OPTIONS)).code, calls], [FAILURE.code, []]);
+});
+
+Deno.test("after a wait for cold values, the leader gets the time that is left", async () => {
+  const found = { ok: true, record: "record" };
+  const rows = [
+    [found, 400, found, [], ["countRead"]],
+    [FAILURE, 400, FROM_LEADER, [600], []],
+    [FAILURE, 999, FROM_LEADER, [1], []],
+    [FAILURE, 999.5, FAILURE, [], []],
+    [undefined, 2000, FROM_LEADER, [1], []],
+  ];
+  for (const [fetched, takesMs, ...expected] of rows) {
+    const { api, deps, reads, calls, scheduler, clock } = createApi();
+    deps.hosting.tiering.valueStore.read = () =>
+      new Promise((resolve) => clock.setTimer(takesMs, () => resolve(fetched)));
+    const response = await scheduler.settle(api.readStale(NEAR, {}, OPTIONS));
+    const timeouts = reads.map(([, , , { timeoutMs }]) => timeoutMs);
+    assertEquals([response, timeouts, calls.map(([name]) => name)], expected);
+  }
+});
+
+Deno.test("items are read as a whole record below the level of large collections", async () => {
+  for (const [offset, kind] of [[-1, "RECORD"], [0, "ITEMS"]]) {
+    const { api, reads } = createApi({ level: Level.LargeCollections + offset });
+    await api.readItems({ key: NEAR }, OPTIONS);
+    assertEquals(reads[0][0], kind);
+  }
+});
+
+Deno.test("a multi-key read sends only the options that the feature level defines", async () => {
+  const failFast = { ...OPTIONS, failFastOnLock: true };
+  const rows = [
+    [Level.BatchedTransactions - 1, {}, failFast, {}],
+    [Level.BatchedTransactions, {}, failFast, { failsFast: true }],
+    [Level.BatchedTransactions, {}, OPTIONS, {}],
+    [Level.Tiering - 1, { ignoresValues: true }, OPTIONS, { ignoresValues: false }],
+    [Level.Tiering, { ignoresValues: true }, OPTIONS, { ignoresValues: true }],
+    [Level.Reservations, { snapshotId: "cut" }, OPTIONS, { snapshotId: "cut" }],
+    [Level.ExtendedTxn, {}, OPTIONS, {}],
+  ];
+  const query = { keys: [NEAR], ranges: [] };
+  for (const [level, asked, options, sent] of rows) {
+    const { api, reads } = createApi({ level });
+    await api.readMany(1, { ...query, ...asked }, options);
+    assertEquals(reads, [["READ_MANY", 1, { ...query, ...sent }, options]]);
+  }
+  const level = Level.Reservations - 1;
+  const pinned = createApi({ level }).api.readMany(1, { ...query, snapshotId: "cut" }, OPTIONS);
+  assertEquals(await pinned, featureLevelError(Level.Reservations, level));
+});
+
+Deno.test("an older leader is asked for keys with a read or a read-only transaction", async () => {
+  const level = Level.ExtendedTxn - 1;
+  const { api, state, reads, writes } = createApi({ level });
+  const read = (count, ranges = []) =>
+    api.readMany(1, { keys: Array(count).fill(NEAR), ranges }, OPTIONS);
+  const { record } = FROM_LEADER;
+  assertEquals(await read(1), { ...FROM_LEADER, records: [record], ranges: [] });
+  const results = [{ kind: "get", revision: 9, record }, { kind: "get", revision: 0 }];
+  state.onWrite = () => createWritten({ kind: "txn", results });
+  assertEquals(await read(2), { ok: true, ...READ_AT, records: [record, undefined], ranges: [] });
+  assertEquals((await read(TXN_OPERATIONS_MAX_FORMAT_1)).ok, true);
+  for (const query of [[0], [TXN_OPERATIONS_MAX_FORMAT_1 + 1], [1, [{}]]]) {
+    assertEquals(await read(...query), featureLevelError(Level.ExtendedTxn, level));
+  }
+  assertEquals([reads.length, writes.length], [1, 2]);
+
+  Object.assign(state, { onRead: () => FAILURE, onWrite: () => LOST });
+  assertEquals(await read(1), FAILURE);
+  assertEquals(await read(2), { ...LOST, code: "unavailable", outcome: "none" });
+  state.route = "local";
+  await read(2);
+  assertEquals(reads.at(-1)[0], "READ_MANY");
+});
+
+Deno.test("keys that keep changing are read under locks", async () => {
+  const { api, state, calls, spy } = createApi();
+  const record = createRecord(NEAR);
+  const read = (unchanged, response) => {
+    state.onRead = () => ({ ...FROM_LEADER, records: [undefined], unchanged });
+    api.coordinator.runTwoPhaseCommit = spy("2pc", response);
+    return api.readSnapshot([NEAR, FAR], OPTIONS);
+  };
+  assertEquals([(await read(true)).records, calls], [[undefined, undefined], []]);
+  const at = { applied: new Map([[1, 4]]), timeMs: 7 };
+  const result = { kind: "txn", results: [{ kind: "get", revision: 9, record }] };
+  assertEquals(await read(false, { ok: true, result, ...at }), {
+    ok: true,
+    records: [record],
+    ...at,
+  });
+  assertEquals(calls, [["2pc", createTxn(createGets([NEAR, FAR])), undefined, OPTIONS]]);
+  for (const response of [LOST, { ok: true, result: { kind: "txn-too-large" } }]) {
+    const { code, outcome } = await read(false, response);
+    assertEquals([code, outcome], ["unavailable", "none"]);
+  }
+});
+
+Deno.test("a cut covers all partitions, and pins views only of those that are requested", async () => {
+  const { api, state, reads, calls } = createApi();
+  state.onRead = () => ({ ok: true, isStill: true, appliedIndex: 4 });
+  const probe = async (cutOptions) => {
+    await api.takeConsistentCut(OPTIONS, cutOptions);
+    return [...new Set(reads.splice(0).map(([, partition, { keeps }]) => `${partition} ${keeps}`))];
+  };
+  assertEquals(await probe(), ["1 false", "2 false"]);
+  assertEquals(await probe({ partitions: [2], keeps: true }), ["2 true"]);
+  api.releaseCut("cut");
+  assertEquals(calls, [["release", "cut"]]);
+});
+
+Deno.test("a backup advances partition time, except on a leader that is low on disk", async () => {
+  const rows = [[true, "local", 0], [true, "remote", 1], [false, "local", 1]];
+  for (const [diskLow, route, writeCount] of rows) {
+    const { api, deps, state, writes } = createApi();
+    Object.assign(state, { route, onRead: () => FAILURE, onWrite: () => FAILURE });
+    deps.wal.diskLow = diskLow;
+    await api.freezePartition(1, OPTIONS);
+    assertEquals(writes.length, writeCount);
+    const { leaderHttp } = await api.freezePartition(2, OPTIONS);
+    assertEquals(leaderHttp, route === "remote" ? "b:80" : undefined);
+  }
+});
+
+Deno.test("state hashes need loaded replicas", async () => {
+  const { api, deps, hosted } = createApi();
+  hosted.length = 0;
+  assertEquals(await api.stateHashes(undefined, OPTIONS), { ok: true, nodeId: A, partitions: [] });
+  deps.hosting.isLoaded = false;
+  assertEquals((await api.stateHashes(undefined, OPTIONS)).code, "no-leader");
+});
+
+Deno.test("nodes can stop if they are outside the quorum or the members' reports allow it", async () => {
+  const { api, deps, map, calls, spy } = createApi({ hasMap: false });
+  const ok = { stoppable: true, reason: "ok" };
+  const stopBlocker = (nodeIds) => nodeIds.has(A) ? "no majority" : undefined;
+  deps.overview = { fetchTolerance: spy("fetch", { stopBlocker, view: () => "view" }) };
+  assertEquals(await api.stoppable(), { stoppable: false, reason: "loading its data" });
+  deps.metadata.record.clusterId = "";
+  assertEquals([await api.stoppable(), await api.tolerance(true)], [ok, undefined]);
+  deps.metadata.record.clusterId = CLUSTER_ID;
+  deps.topology.offer(map);
+  assertEquals([await api.stoppable([D]), calls], [ok, []]);
+  assertEquals(await api.stoppable([C, D]), ok);
+  assertEquals(await api.stoppable(), { stoppable: false, reason: "no majority" });
+  assertEquals(await api.tolerance(false), "view");
+  assertEquals(calls.map(([, probesDisks]) => probesDisks), [true, true, false]);
+});

@@ -1,17 +1,19 @@
-// Checks a prefix cache against scripted polls: freshness, TTLs, size limits and failed refreshes.
+// Tests a prefix cache against scripted polls: freshness, TTLs, size limits and failed refreshes.
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { AgeClock, CacheState } from "../../src/client/cache/cache_state.ts";
-import { PrefixCache } from "../../src/client/cache/prefix_cache.ts";
-import { CacheRegistry } from "../../src/client/cache/registry.ts";
-import type { CallRequest } from "../../src/client/calls/call.ts";
-import { PontoonError } from "../../src/client/error.ts";
-import type { CacheOptions, Entry, ListOptions, ListSelector } from "../../src/client/types.ts";
-import { callResponse, ManualTimer, routed, sdkError } from "./stubs.ts";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { AgeClock } from "../../../src/client/cache/cache_state.ts";
+import { PrefixCache } from "../../../src/client/cache/prefix_cache.ts";
+import { CacheRegistry } from "../../../src/client/cache/registry.ts";
+import { PontoonError } from "../../../src/client/error.ts";
+import type { Entry, ListOptions, ListSelector } from "../../../src/client/types.ts";
+import { flush } from "../../support/virtual_clock.ts";
+import { callResponse, ManualTimer, observe, sdkError } from "../stubs.ts";
+import { VirtualTime } from "../virtual_time.ts";
 
 const STALE = { consistency: "stale" } as const;
 /** Accounted size of a `record` with a three-character key. */
 const RECORD_SIZE_BYTES = 204;
+const ALL = { prefix: "c/" };
 
 function record(key: string, fields: object = {}): Entry {
   return { key, value: "v", revision: 1, createRevision: 1, contentType: "text/plain", ...fields };
@@ -25,27 +27,29 @@ function polled(events: [string, object][] = [], applied: object = { 1: 5 }): st
     );
 }
 
-/** Loads a cache of the prefix `c/`. `script` holds the next responses and the test's clock. */
-async function load(keys: Entry[], options: CacheOptions = {}, polls: (string | Error)[] = []) {
-  const script = { keys: keys as Entry[] | Error, polls, nowMs: 0, seenIndex: 0, ends: 0 };
-  const targets: string[] = [];
-  const logged: string[] = [];
-  const deadlines = new ManualTimer();
+/**
+ * Loads a cache of the prefix `c/`. `script` holds the next responses, the test's clock and the
+ * partitions. A key that contains `{far}` is in partition 2, and any other in partition 1.
+ */
+async function load(keys, options = {}, polls = [], deadlines = new ManualTimer()) {
+  const script = { keys, polls, nowMs: 0, seenIndex: 0, ends: 0, partitions: [1] };
+  const targets = [];
+  const logged = [];
   const ages = new AgeClock(() => script.nowMs, () => 0);
   const caller = {
-    routing: routed().routing,
+    routing: { partitions: script.partitions, partitionOf: (key) => key.includes("{far}") ? 2 : 1 },
     appliedAt: () => script.seenIndex,
     noteAllApplied() {},
-    call({ route, target }: CallRequest) {
+    async call({ route, target }) {
       targets.push(target);
-      const step = route === "/keys" ? script.keys : script.polls.shift() ?? polled();
-      if (step instanceof Error) return Promise.reject(step);
+      const step = await (route === "/keys" ? script.keys : script.polls.shift() ?? polled());
+      if (step instanceof Error) throw step;
       const page = { keys: step, cursor: null, watchCursor: "scanned", applied: {} };
-      return Promise.resolve(callResponse(route === "/keys" ? page : step));
+      return callResponse(route === "/keys" ? page : step);
     },
   };
-  const hooks = { log: (level: string, text: string) => logged.push(`${level}: ${text}`) };
-  const deps = { ages, deadlines, caller, hooks } as never;
+  const hooks = { log: (level, text) => logged.push(`${level}: ${text}`) };
+  const deps = { ages, deadlines, caller, hooks };
   const cache = await PrefixCache.make(deps, "c/", options, () => script.ends++);
   const registry = new CacheRegistry(ages);
   registry.all.add(cache);
@@ -123,18 +127,6 @@ Deno.test("a cached list honors its bounds and options", async () => {
   assertEquals(cache.list({ prefix: "c" }, {}), undefined);
 });
 
-Deno.test("with strict, a misspelled option is rejected although a cache could answer", async () => {
-  const { registry } = await load([record("c/a")]);
-  const options = { ...STALE, strict: true, maxStalenesMs: 0 };
-  await assertRejects(
-    () => registry.get("c/a", options, null!, null!),
-    TypeError,
-    "maxStalenessMs",
-  );
-  assertThrows(() => registry.list({ prefix: "c/" }, options, null!), TypeError, "maxStalenessMs");
-  await assertRejects(() => load([], { strict: true, maxByte: 1 } as never), TypeError, "maxBytes");
-});
-
 Deno.test("a cache's limits are inclusive", async () => {
   await load([], { intervalMs: 10, maxBytes: 1 });
   await assertRejects(() => load([], { intervalMs: 9 }), RangeError, "intervalMs");
@@ -142,17 +134,6 @@ Deno.test("a cache's limits are inclusive", async () => {
   await load([record("c/a")], { maxBytes: RECORD_SIZE_BYTES });
   const tooSmall = () => load([record("c/a")], { maxBytes: RECORD_SIZE_BYTES - 1 }, [new Error()]);
   await assertRejects(tooSmall, PontoonError, "exceeds maxBytes");
-});
-
-Deno.test("the accounted size follows overwrites and deletes", () => {
-  const state = new CacheState();
-  const since = { monotonicMs: 0, wallMs: 0 };
-  state.set("c/a", record("c/a"), since);
-  state.set("c/b", record("c/b"), since);
-  state.set("c/a", record("c/a", { value: new Uint8Array(11) }), since);
-  state.delete("c/b");
-  state.delete("c/missing");
-  assertEquals(state.sizeBytes, RECORD_SIZE_BYTES + 10);
 });
 
 Deno.test("a read-through cache evicts its oldest entry, and drops a changed entry", async () => {
@@ -210,4 +191,151 @@ Deno.test("close() stops a cache without another poll or a log line", async () =
   const { cache, script, targets, logged } = await load([]);
   await cache.close();
   assertEquals([targets.length, logged, script.ends, cache.error], [2, [], 1, undefined]);
+});
+
+Deno.test("a misspelled option of a cache is rejected with strict", async () => {
+  await assertRejects(() => load([], { strict: true, maxByte: 1 }), TypeError, "maxBytes");
+});
+
+Deno.test("a cache is loaded by a stale scan, and polls for values", async () => {
+  assertEquals((await load([])).targets, [
+    "/keys?prefix=c%2F&consistency=stale&limit=2000",
+    "/watch?prefix=c%2F&until=now&after=scanned",
+  ]);
+});
+
+Deno.test("a cache knows that a key is absent only within its prefix", async () => {
+  const { cache } = await load([]);
+  assertEquals(cache.get("c/a", {}), { key: "c/a", value: null, revision: 0 });
+  assertEquals(cache.get("d/a", {}), undefined);
+});
+
+Deno.test("a partition that no poll has reached blocks only the reads that need it", async () => {
+  const { cache, script } = await load([record("c/{near}a"), record("c/{far}a")]);
+  script.partitions.push(2);
+  const served = ["c/{near}", "c/{far}", "c/"].map((prefix) => cache.list({ prefix }, {})?.entries);
+  assertEquals(served, [[record("c/{near}a")], undefined, undefined]);
+  assertEquals(cache.get("c/{far}a", {}), undefined);
+});
+
+Deno.test("a cache is as old as the partition that was polled longest ago", async () => {
+  using time = new VirtualTime();
+  const { cache, script } = await load([], {}, [polled([], { 1: 5, 2: 5 })], time.deadlines);
+  script.nowMs = 40;
+  await time.advance(1000);
+  assertEquals(cache.ageMs, 40);
+});
+
+Deno.test("a poll that outgrows maxBytes closes the cache", async () => {
+  using time = new VirtualTime();
+  const options = { maxBytes: RECORD_SIZE_BYTES };
+  const { cache, script } = await load([record("c/a")], options, [], time.deadlines);
+  script.polls.push(polled([["put", record("c/b")]]));
+  await time.advance(1000);
+  assertEquals([cache.error.code, cache.size, time.pendingMs], ["copy-too-large", 0, []]);
+});
+
+Deno.test("a read-through cache ignores a record of a partition that no poll has reached", async () => {
+  const { cache, ages } = await load([], { keep: "read" });
+  cache.note("c/{far}", () => record("c/{far}"), 9, ages.now());
+  assertEquals(cache.size, 0);
+});
+
+Deno.test("close() waits for the poll in flight, and does not log its failure", async () => {
+  using time = new VirtualTime();
+  const { cache, script, logged } = await load([], {}, [], time.deadlines);
+  const response = Promise.withResolvers();
+  script.polls.push(response.promise);
+  await time.advance(1000);
+  const closing = observe(cache[Symbol.asyncDispose]());
+  await flush();
+  assertEquals([closing.isDone, script.ends], [false, 1]);
+  response.reject(sdkError("aborted"));
+  await flush();
+  assertEquals([closing.isDone, logged, time.pendingMs], [true, [], []]);
+});
+
+Deno.test("a cache that is closed during a reload serves and stores nothing afterwards", async () => {
+  using time = new VirtualTime();
+  for (const options of [{}, { keep: "read" }]) {
+    const { cache, script, ages } = await load([], options, [], time.deadlines);
+    const response = Promise.withResolvers();
+    script.polls.push(sdkError("history-gone"), response.promise);
+    await time.advance(1000);
+    const closing = cache.close();
+    response.resolve(polled());
+    await closing;
+    cache.note("c/a", () => record("c/a"), 9, ages.now());
+    assertEquals([cache.get("c/a", {}), cache.list(ALL, {}), cache.size], [
+      undefined,
+      undefined,
+      0,
+    ]);
+  }
+});
+
+Deno.test("an error from outside the SDK neither reloads nor closes a cache", async () => {
+  using time = new VirtualTime();
+  const { cache, script, logged } = await load([record("c/a")], {}, [], time.deadlines);
+  script.keys = Object.assign(new Error("foreign"), { code: "history-gone" });
+  script.polls.push(script.keys, sdkError("history-gone"));
+  await time.advance(3000);
+  assertEquals([cache.size, cache.error, time.pendingMs], [1, undefined, [4000]]);
+  assertEquals(logged, [
+    "info: failed to refresh cache",
+    "info: watch history expired; reloading cache",
+  ]);
+});
+
+Deno.test("a cache with a polling loop serves lists at any age, and reads start no refresh", async () => {
+  using time = new VirtualTime();
+  const { cache } = await load([], {}, [], time.deadlines);
+  time.nowMs += 5000;
+  assertEquals([cache.refreshIfDue(), cache.list(ALL, {}).entries], [undefined, []]);
+});
+
+Deno.test("in a request scope, the first read after each interval starts a refresh", async () => {
+  using time = new VirtualTime({ isRequestScoped: true });
+  const { cache, script } = await load([], {}, [], time.deadlines);
+  assertEquals(time.pendingMs, []);
+  time.nowMs += 1000;
+  assertEquals(cache.refreshIfDue(), undefined);
+  time.nowMs += 1;
+  script.polls.push(polled([["put", record("c/a")]]));
+  const refresh = cache.refreshIfDue();
+  assertEquals(cache.refreshIfDue(), undefined);
+  await refresh;
+  assertEquals(cache.get("c/a", {}), record("c/a"));
+  await cache.close();
+  time.nowMs += 5000;
+  assertEquals(cache.refreshIfDue(), undefined);
+});
+
+Deno.test("in a request scope, a list goes to the cluster until a due refresh has ended", async () => {
+  using time = new VirtualTime({ isRequestScoped: true });
+  const { cache } = await load([], {}, [], time.deadlines);
+  time.nowMs += 1000;
+  assertEquals(cache.list(ALL, {}).entries, []);
+  time.nowMs += 1;
+  assertEquals([cache.list(ALL, {}), cache.list(ALL, {})], [undefined, undefined]);
+  await flush();
+  assertEquals(cache.list(ALL, {}).entries, []);
+});
+
+Deno.test("a read waits a second for its refresh, which then cannot undo a later one", async () => {
+  using time = new VirtualTime({ isRequestScoped: true });
+  const { cache, script } = await load([], {}, [], time.deadlines);
+  const slow = Promise.withResolvers();
+  const put = (value) => polled([["put", record("c/a", { value })]]);
+  script.polls.push(slow.promise, put("new").replaceAll("id: polled", "id: later"));
+  time.nowMs += 1001;
+  const wait = observe(cache.refreshIfDue());
+  await time.advance(999);
+  assertEquals(wait.isDone, false);
+  await time.advance(2);
+  assertEquals(wait.isDone, true);
+  await cache.refreshIfDue();
+  slow.resolve(put("old"));
+  await flush();
+  assertEquals(cache.get("c/a", {}).value, "new");
 });

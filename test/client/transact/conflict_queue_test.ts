@@ -1,0 +1,66 @@
+// Tests the order and the duration of the turns of conflicting transactions.
+
+import { assertEquals } from "@std/assert";
+import { ConflictQueue } from "../../../src/client/transact/conflict_queue.ts";
+import { flush } from "../../support/virtual_clock.ts";
+import { ManualTimer, observe, settle } from "../stubs.ts";
+import { VirtualTime } from "../virtual_time.ts";
+import { run } from "./support.ts";
+
+Deno.test("a transaction waits for earlier writers of its reads, but not beyond their turn", async () => {
+  const timer = new ManualTimer();
+  const queue = new ConflictQueue(timer);
+  const turns = [run([], ["p/1"]), run(["p/1"], ["p/1"]), run([], [], ["p"])]
+    .map((accesses) => queue.join(accesses, 1));
+  const states = turns.map(({ ready }) => observe(ready));
+  const progress = () => [...states.map(({ isDone }) => isDone), queue.isContended(run(["p/1"]))];
+  await settle();
+  assertEquals(progress(), [true, false, false, true]);
+  assertEquals(queue.isContended(run(["other"], ["p/1"], ["q"])), false);
+  await timer.ringNext();
+  assertEquals([progress(), turns[0].isOver], [[true, true, false, true], true]);
+  turns[1].leave();
+  turns[2].leave();
+  await settle();
+  assertEquals([progress(), timer.pending.size], [[true, true, true, false], 0]);
+});
+
+Deno.test("a turn lasts two runs and a second, counted from its start", async () => {
+  using time = new VirtualTime();
+  const queue = new ConflictQueue(time.deadlines);
+  const [first, second] = [100, 300].map((runMs) => queue.join(run(["k"], ["k"]), runMs));
+  await time.advance(1199);
+  assertEquals([first.isOver, time.pendingMs], [false, [1]]);
+  await time.advance(1);
+  assertEquals([first.isOver, second.isOver, time.pendingMs], [true, false, [1600]]);
+});
+
+Deno.test("a key is contended until all its writers have left, in any order", async () => {
+  for (const order of [[0, 1], [1, 0]]) {
+    const queue = new ConflictQueue(new ManualTimer());
+    const turns = [0, 1].map(() => queue.join(run([], ["k"]), 1));
+    const states = [];
+    for (const i of order) {
+      turns[i].leave();
+      await flush();
+      states.push(queue.isContended(run(["k"])));
+    }
+    assertEquals(states, [true, false]);
+  }
+});
+
+Deno.test("a list is contended only by a writer within its range", () => {
+  const queue = new ConflictQueue(new ManualTimer());
+  queue.join(run([], ["p/1"]), 1);
+  assertEquals(
+    [["p"], ["o", "p"], ["q"]].map((prefixes) => queue.isContended(run([], [], prefixes))),
+    [true, true, false],
+  );
+});
+
+Deno.test("in a request scope, no transaction waits for another", () => {
+  using time = new VirtualTime({ isRequestScoped: true });
+  const queue = new ConflictQueue(new ManualTimer());
+  queue.join(run([], ["k"]), 1);
+  assertEquals([queue.isContended(run(["k"])), time.pendingMs], [false, []]);
+});

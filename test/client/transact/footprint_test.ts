@@ -1,0 +1,78 @@
+// Tests how the accesses of earlier runs determine the plan of the next run.
+
+import { assert, assertEquals } from "@std/assert";
+import { Level, NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { TRANSACT_KEYS_MAX, TRANSACT_RANGES_MAX } from "../../../src/client/limits.ts";
+import { type Accesses, Footprint } from "../../../src/client/transact/footprint.ts";
+import { numbered, routingAt, run } from "./support.ts";
+
+function plan(runs: Accesses[], { level = NEWEST_LEVEL as number, isContended = false } = {}) {
+  const footprint = new Footprint();
+  return runs.map((accesses, i) => {
+    footprint.add(accesses, false);
+    return footprint.plan(routingAt(level) as never, i + 1, isContended);
+  });
+}
+
+Deno.test("a read-only transaction pins its partition first, and then all partitions", () => {
+  const pins = (accesses: Accesses, options = {}) =>
+    plan([accesses, accesses, accesses], options).map(({ pin }) => pin);
+  assertEquals(pins(run(["{t}a", "{t}b"])), [undefined, 2, "all"]);
+  assertEquals(pins(run(["{t}a", "{u}b"])), [undefined, "all", "all"]);
+  assertEquals(pins(run(numbered(32))), [undefined, "all", "all"]);
+  assertEquals(pins(run(numbered(33))), ["all", "all", "all"]);
+  assertEquals(pins(run([], [], ["{t}"])), [2, "all", "all"]);
+  assertEquals(pins(run([], [], ["{t}"]), { isContended: true }), [undefined, 2, "all"]);
+  assertEquals(pins({ ...run([]), ranges: [{ start: "{t}", end: "{u}" }] })[0], "all");
+});
+
+Deno.test("a writing transaction reserves all that its runs used after two conflicts", () => {
+  const runs = [run(["a"], ["p/1"], ["p"]), run(["b"], [], ["q"])];
+  assertEquals(plan(runs), [{ prefetch: ["a"] }, {
+    prefetch: ["b"],
+    reserve: [
+      { key: "b", shared: true },
+      { key: "p/1", shared: false },
+      { key: "a", shared: true },
+      { start64: "cC8", end64: "cDA", shared: false },
+      { start64: "cS8", end64: "cTA", shared: true },
+    ],
+  }]);
+  assertEquals(plan(runs, { level: Level.RangeComparisons - 1 })[1], {});
+  assertEquals(plan(runs, { level: Level.Reservations - 1 })[1], { prefetch: ["b"] });
+  assert(plan(runs, { level: Level.Reservations })[1].reserve);
+});
+
+Deno.test("a footprint counts guards as commits, and forgets old ranges at its limit", () => {
+  const footprint = new Footprint();
+  footprint.add(run([], [], numbered(TRANSACT_RANGES_MAX - 1)), false);
+  assertEquals(footprint.commits, false);
+  footprint.add(run([], [], ["x"]), true);
+  assertEquals(footprint.accesses.ranges.length, TRANSACT_RANGES_MAX);
+  footprint.add(run([], [], ["y"]), false);
+  assertEquals([footprint.commits, footprint.accesses.ranges.length], [true, 1]);
+});
+
+Deno.test("a rerun prefetches up to 32 keys, from the level of range comparisons", () => {
+  const level = Level.RangeComparisons;
+  assertEquals(plan([run(numbered(32))], { level }), [{ prefetch: numbered(32) }]);
+  assertEquals(plan([run(numbered(33))], { level }), [{ prefetch: undefined }]);
+});
+
+Deno.test("a key stays written after a later run has only read it", () => {
+  const footprint = new Footprint();
+  footprint.add(run(["a", "b"], ["a"], ["p"]), false);
+  footprint.add(run(["a", "b", "c"]), false);
+  assertEquals(footprint.accesses, run(["a", "b", "c"], ["a"], ["p"]));
+});
+
+Deno.test("at its limit of keys, a footprint keeps those of the last run", () => {
+  const footprint = new Footprint();
+  footprint.add(run([], ["kept", "forgotten"]), false);
+  footprint.add(run(numbered(TRANSACT_KEYS_MAX - 1)), false);
+  assertEquals(footprint.accesses.writes, ["kept"]);
+});
+
+Deno.test("one key without a hash tag pins all partitions", () => {
+  assertEquals(plan([run(["a"]), run(["a"])])[1], { prefetch: ["a"], pin: "all" });
+});

@@ -1,0 +1,109 @@
+// Tests how a run acquires, renews and releases its snapshot or reservation.
+
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { PontoonError } from "../../../src/client/error.ts";
+import type { RunPlan } from "../../../src/client/transact/footprint.ts";
+import { RunClaim } from "../../../src/client/transact/run_claim.ts";
+import type { TxnDocument } from "../../../src/client/txn.ts";
+import { sdkError } from "../stubs.ts";
+import { VirtualTime } from "../virtual_time.ts";
+import { begin, remaining, scripted } from "./support.ts";
+
+const RESERVING = { reserve: [{ key: "k" }] };
+
+Deno.test("a run pins its snapshot once, reads from it and releases it once", async () => {
+  for (const [pin, query] of [["all", ""], [2, "?partition=2"]] as const) {
+    const { caller, sent } = scripted([{ snapshot: "s" }]);
+    const claim = new RunClaim(caller, remaining, { pin });
+    await claim.pin();
+    await claim.pin();
+    await claim.read({});
+    claim.renew();
+    claim.release();
+    claim.release();
+    assertEquals(sent, [
+      `POST /keys/moment${query}`,
+      { snapshot: "s" },
+      "DELETE /keys/moment?moment=s",
+    ]);
+  }
+  const failed = new RunClaim(scripted([sdkError("deadline")]).caller, remaining, { pin: 2 });
+  await failed.pin();
+  assertEquals([failed.hasPinFailed, failed.snapshot], [true, undefined]);
+  const broken = new RunClaim(scripted([new RangeError()]).caller, remaining, { pin: 2 });
+  await assertRejects(() => broken.pin(), RangeError);
+});
+
+Deno.test("a reservation is made once, and released once with or without a commit", async () => {
+  for (const commits of [true, false]) {
+    const { caller, sent } = scripted([{ reservation: "r" }]);
+    const claim = new RunClaim(caller, remaining, RESERVING);
+    assert(claim.isReserving);
+    await claim.read({});
+    await claim.read({});
+    if (commits) await claim.commit({});
+    claim.release();
+    assertEquals(sent, [RESERVING, { reservation: "r" }, { reservation: "r", release: true }]);
+  }
+});
+
+Deno.test("a run that may not reserve reads without a reservation", async () => {
+  const read = { then: [{ op: "get", key: "k" }] } as const;
+  const attempt = async (code: string, plan: RunPlan, document: TxnDocument) => {
+    const { caller, sent } = scripted([sdkError(code)]);
+    assert((await new RunClaim(caller, remaining, plan).read(document)).succeeded);
+    return sent.slice(1);
+  };
+  assertEquals(await attempt("forbidden", RESERVING, read), [read]);
+  assertEquals(await attempt("forbidden", RESERVING, {}), []);
+  await assertRejects(() => attempt("forbidden", {}, read), PontoonError);
+  await assertRejects(() => attempt("deadline", RESERVING, read), PontoonError);
+});
+
+Deno.test("a pin goes to its first partition, and waits half the time left but at most 2 s", async () => {
+  for (const [pin, leftMs, expected] of [["all", 9000, [1, 2000]], [2, 101, [2, 51]]]) {
+    const { caller, requests } = scripted([{ snapshot: "s" }]);
+    const claim = new RunClaim(caller, () => ({ timeoutMs: leftMs }), { pin });
+    await claim.pin();
+    assertEquals([requests[0].partition, requests[0].timeoutMs], expected);
+    assertEquals([claim.snapshot, claim.hasPinFailed, claim.isReserving], ["s", false, false]);
+  }
+});
+
+Deno.test("a run without a plan sends only its own requests", async () => {
+  const { claim, sent } = begin();
+  await claim.pin();
+  claim.renew();
+  await claim.commit({ if: [] });
+  claim.release();
+  assertEquals(sent, [{ if: [] }]);
+});
+
+Deno.test("a reservation is renewed at most every 200 ms, counted from the last request", async () => {
+  using time = new VirtualTime();
+  const { claim, sent, requests } = begin([{ reservation: "r" }, sdkError("deadline")], RESERVING);
+  await claim.read({});
+  const counts = [199, 1, 199, 1].map((elapsedMs) => {
+    time.nowMs += elapsedMs;
+    claim.renew();
+    return sent.length - 1;
+  });
+  assertEquals([counts, sent[1], requests[1].timeoutMs], [
+    [0, 1, 1, 2],
+    { reservation: "r" },
+    1000,
+  ]);
+});
+
+Deno.test("a reservation whose commit fails is released afterwards, and only once", async () => {
+  const { claim, sent } = begin(
+    [{ reservation: "r" }, sdkError("deadline"), sdkError("deadline")],
+    RESERVING,
+  );
+  await claim.read({});
+  await assertRejects(() => claim.commit({ if: [] }), PontoonError);
+  claim.release();
+  claim.release();
+  const release = { reservation: "r", release: true };
+  assertEquals(sent.slice(1), [{ if: [], ...release }, release]);
+});

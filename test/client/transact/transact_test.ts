@@ -1,0 +1,201 @@
+// Tests the retry loop of `kv.transact`: its deadline, backoff, queueing and commit.
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { Level } from "../../../src/base/levels.ts";
+import { GuardError, PontoonError } from "../../../src/client/error.ts";
+import { flush } from "../../support/virtual_clock.ts";
+import { countedSignal, sdkError, settle } from "../stubs.ts";
+import { VirtualTime } from "../virtual_time.ts";
+import { CONFLICT, page, start } from "./support.ts";
+
+const write = (tx) => tx.delete("k");
+const conflicts = (count) => new Array(count).fill(CONFLICT);
+
+/** Returns a conflict queue that records its turns, which start with the given fields. */
+function recordingQueue(isContended, fields = {}) {
+  const turns = [];
+  const join = ({ writes }, runMs) => {
+    const turn = { writes, runMs, hasLeft: false, leave: () => turn.hasLeft = true, ...fields };
+    turns.push(turn);
+    return turn;
+  };
+  return { turns, join, isContended: () => isContended };
+}
+
+Deno.test("a transaction pauses after each conflict, then reserves, and cleans up", async () => {
+  const { signal, listeners } = countedSignal();
+  const steps = [{}, CONFLICT, {}, CONFLICT, { reservation: "r" }];
+  const { result, sent, timer } = start(steps, async (tx) => {
+    tx.set("k", await tx.get("k") ?? 1);
+  }, { signal });
+  await result;
+  await settle();
+  const kinds = sent.map((one) =>
+    one.reserve ? "reserve" : one.release ? "release" : one.then?.[0].op ?? one
+  );
+  assertEquals(kinds.join(" "), "get put pause get put pause reserve release");
+  assertEquals([timer.pending.size, listeners()], [0, 0]);
+});
+
+Deno.test("a transaction whose snapshot is unavailable makes its next run without one", async () => {
+  const steps = [page([]), CONFLICT, sdkError("deadline"), page([]), CONFLICT, page([])];
+  const { result, sent } = start(steps, (tx) => tx.list("p"));
+  assertEquals(await result, []);
+  assertEquals(sent.filter((one) => one === "POST /keys/moment").length, 1);
+});
+
+Deno.test("a failed guard or ifRevision ends a transaction without another run", async () => {
+  const guard = { key: "lock", exists: true };
+  const guarded = start([CONFLICT, CONFLICT], (tx) => tx.guard({ guard }));
+  await assertRejects(() => guarded.result, GuardError);
+  const conditional = start([], (tx) => tx.delete("k", { ifRevision: 3 }));
+  await assertRejects(() => conditional.result, PontoonError, "its revision is 0, not 3");
+  assertEquals(conditional.sent.length, 1);
+  await start([], (tx) => tx.delete("k", { ifRevision: 0 })).result;
+});
+
+Deno.test("a hanging callback ends at the deadline or on an abort", async () => {
+  for (const code of ["deadline", "aborted"]) {
+    const { signal, abort } = countedSignal();
+    const { result, timer } = start([], () => new Promise(() => {}), { signal });
+    const failure = assertRejects(() => result, PontoonError);
+    if (code === "aborted") abort();
+    else await timer.ringNext();
+    assertEquals((await failure).code, code);
+  }
+});
+
+Deno.test("a write that follows a read which the callback did not await fails the commit", async () => {
+  const { result, sent } = start([], (tx) => {
+    tx.set("a", 1);
+    tx.get("b").then(() => tx.set("b", 1)).catch(() => {});
+  });
+  await assertRejects(() => result, TypeError, "Await all");
+  assertEquals(sent.filter(({ then }) => then?.[0].op === "put"), []);
+});
+
+Deno.test("a transaction that is aborted beforehand never runs its callback", async () => {
+  let runs = 0;
+  const { result } = start([], () => runs++, { signal: AbortSignal.abort("why") });
+  const { code, outcome, cause } = await assertRejects(() => result, PontoonError, "by its signal");
+  assertEquals([code, outcome, cause, runs], ["aborted", "none", "why", 0]);
+});
+
+Deno.test("a first commit needs a millisecond, and a retry also a margin of up to 300 ms", async () => {
+  using time = new VirtualTime();
+  for (const [count, timeoutMs, neededMs] of [[0, 1000, 1], [1, 1000, 251], [1, 9000, 301]]) {
+    for (const leftMs of [neededMs, neededMs - 0.5]) {
+      let runs = 0;
+      const { result, requests } = start(conflicts(count), (tx) => {
+        if (runs++ === count) time.nowMs += timeoutMs - leftMs;
+        write(tx);
+      }, { timeoutMs });
+      if (leftMs < neededMs) {
+        await assertRejects(() => result, PontoonError, `did not commit, after ${count} conflicts`);
+      } else await result;
+      assertEquals(requests[count]?.timeoutMs, leftMs < neededMs ? undefined : neededMs);
+    }
+  }
+});
+
+Deno.test("the pause after a conflict is a random part of a bound that doubles up to 500 ms", async () => {
+  using _time = new VirtualTime();
+  const { result, pausesMs } = start(conflicts(9), write);
+  await result;
+  assertEquals(pausesMs, [2, 4, 8, 16, 32, 64, 128, 250, 250]);
+});
+
+Deno.test("a pause ends at the deadline, and the transaction then waits for no turn", async () => {
+  using time = new VirtualTime();
+  const queue = recordingQueue(false, { ready: new Promise(() => {}) });
+  const { result, pausesMs } = start(
+    [CONFLICT],
+    (tx) => {
+      time.nowMs += 999;
+      write(tx);
+    },
+    { timeoutMs: 1000 },
+    { queue },
+  );
+  await assertRejects(() => result, PontoonError, "Deadline exceeded");
+  assertEquals([pausesMs, queue.turns[0].runMs, queue.turns[0].hasLeft], [[1], 999, true]);
+});
+
+Deno.test("a writer yields to queued transactions, and commits in its turn without a pause", async () => {
+  const turn = Promise.withResolvers();
+  const queue = recordingQueue(true, { ready: turn.promise });
+  const { result, sent } = start([], write, {}, { queue });
+  await flush();
+  assertEquals([sent, queue.turns[0].writes], [[], ["k"]]);
+  turn.resolve();
+  await result;
+  assertEquals([sent, queue.turns[0].hasLeft], [
+    [{ if: [], then: [{ op: "delete", key: "k" }] }],
+    true,
+  ]);
+});
+
+Deno.test("a reader neither yields nor joins the queue, and sends no commit", async () => {
+  const queue = recordingQueue(true);
+  let runs = 0;
+  const { result, sent } = start([CONFLICT], (tx) => tx.get("k").finally(() => runs++), {}, {
+    queue,
+  });
+  await result;
+  assertEquals([runs, queue.turns, sent.length], [2, [], 3]);
+});
+
+Deno.test("a transaction joins the queue again only if its turn is over", async () => {
+  for (const [isOver, count] of [[false, 1], [true, 3]]) {
+    const queue = recordingQueue(false, { ready: Promise.resolve(), isOver });
+    await start(conflicts(3), write, {}, { queue }).result;
+    assertEquals(queue.turns.length, count);
+  }
+});
+
+Deno.test("a guard that still holds after a failed commit makes it a conflict of a writer", async () => {
+  const guard = { key: "lock", exists: true };
+  const queue = recordingQueue(false, { ready: Promise.resolve() });
+  const { result, sent } = start([CONFLICT], (tx) => tx.guard({ guard }), {}, { queue });
+  await result;
+  const commit = { if: [guard], then: [] };
+  assertEquals([sent, queue.turns.length], [[commit, { if: [guard] }, "pause", commit], 1]);
+});
+
+Deno.test("a callback's error ends the transaction and releases its snapshot", async () => {
+  let saved;
+  const steps = [page([]), CONFLICT, { snapshot: "s" }, page([])];
+  const { result, sent } = start(steps, async (tx) => {
+    await (saved = tx).list("p");
+    throw new Error("mine");
+  });
+  await assertRejects(() => result, Error, "mine");
+  assertEquals(sent.at(-1), "DELETE /keys/moment?moment=s");
+  await assertRejects(() => saved.get("k"), TypeError, "after its callback ended");
+});
+
+Deno.test("only on an old cluster is a failed operation checked for a stale read", async () => {
+  const old = Level.RangeComparisons - 1;
+  const problem = { operation: 0 };
+  const failed = sdkError("out-of-range", { problem });
+  const rows = [
+    [old, [failed, CONFLICT], undefined, 6],
+    [old, [failed, {}], "out-of-range", 3],
+    [Level.RangeComparisons, [failed], "out-of-range", 2],
+    [old, [sdkError("forbidden", { problem: {} })], "forbidden", 2],
+    [old, [sdkError("timeout", { problem, outcome: "unknown" })], "timeout", 2],
+    [old, [Object.assign(new Error("foreign"), { problem, outcome: "none" })], "foreign", 2],
+  ];
+  for (const [level, steps, message, count] of rows) {
+    const { result, sent } = start(
+      [{}, ...steps],
+      async (tx) => {
+        await tx.get("a");
+        tx.increment("k");
+      },
+      {},
+      { level },
+    );
+    assertEquals([await result.catch((error) => error.message), sent.length], [message, count]);
+  }
+});

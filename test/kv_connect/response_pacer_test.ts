@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { KV_CONNECT_RESPONSES_PER_TURN } from "../../src/base/limits.ts";
 import { ResponsePacer } from "../../src/kv_connect/response_pacer.ts";
+import { VirtualClock } from "../support/virtual_clock.ts";
 
 Deno.test("responses beyond the per-turn limit are released in later turns, in order", async () => {
   const deferred: (() => void)[] = [];
@@ -33,4 +34,15 @@ Deno.test("responses beyond the per-turn limit are released in later turns, in o
     2 * KV_CONNECT_RESPONSES_PER_TURN,
     2 * KV_CONNECT_RESPONSES_PER_TURN + 4,
   ]);
+});
+
+Deno.test("a pacer schedules one callback per turn, and none once it is idle", async () => {
+  const clock = new VirtualClock();
+  const pace = new ResponsePacer(clock);
+  for (let round = 0; round < 2; round++) {
+    for (let i = 0; i < KV_CONNECT_RESPONSES_PER_TURN; i++) assertEquals(pace.turn(), undefined);
+    assertEquals(clock.pendingMs, [0]);
+    await clock.step();
+    assertEquals(clock.pendingMs, []);
+  }
 });

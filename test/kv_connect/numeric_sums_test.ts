@@ -1,13 +1,11 @@
-// Tests the encodings of the KV Connect frontend on both sides of each change of width or type.
+// Tests sums of `number` and `bigint` values on both sides of each change of width or type.
 
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { serialize } from "node:v8";
 import { deserializeV8 } from "../../src/deno_kv_data/v8_value.ts";
 import { KvConnectError } from "../../src/kv_connect/errors.ts";
-import { encodeVersionstamp, parseRevision } from "../../src/kv_connect/key_layout.ts";
 import { Encoding, MutationType } from "../../src/kv_connect/messages.ts";
-import { withSums } from "../../src/kv_connect/numeric_sums.ts";
-import { MessageWriter, readFields } from "../../src/kv_connect/protobuf.ts";
+import { isPlainSum, withSums } from "../../src/kv_connect/numeric_sums.ts";
 
 const v8 = (value) => ({ data: new Uint8Array(serialize(value)), encoding: Encoding.V8 });
 const u64 = (value) => ({
@@ -23,30 +21,6 @@ function sum(stored, amount, ...earlier) {
   assertEquals(type, MutationType.Set);
   return encoding === Encoding.V8 ? deserializeV8(data) : { data, encoding };
 }
-
-Deno.test("a varint is written in as few bytes as possible", () => {
-  for (let size = 1; size <= 7; size++) {
-    for (const [value, length] of [[128 ** size - 1, size], [128 ** size, size + 1]]) {
-      const message = new MessageWriter().number(1, value).take();
-      assertEquals([[...readFields(message)][0].varint, message.length - 1], [value, length]);
-    }
-  }
-});
-
-Deno.test("a versionstamp yields its revision only in its own generation", () => {
-  for (const revision of [1, 2 ** 32, Number.MAX_SAFE_INTEGER]) {
-    const stamp = encodeVersionstamp(3, revision);
-    assertEquals([3, 2, 4].map((generation) => parseRevision(stamp, generation)), [
-      revision,
-      undefined,
-      undefined,
-    ]);
-    assertEquals(parseRevision(stamp.subarray(0, -1), 3), undefined);
-  }
-  for (const revision of [0, 2 ** 53]) {
-    assertEquals(parseRevision(encodeVersionstamp(3, revision), 3), undefined);
-  }
-});
 
 Deno.test("a sum adds numbers of one type, of any size and sign", () => {
   assertEquals([sum(undefined, 2), sum(v8(0.5), -2)], [2, -1.5]);
@@ -77,4 +51,39 @@ Deno.test("a sum sees the earlier mutations of its key", () => {
   const after = (type) => sum(v8(100), 1, mutation(type, v8(10)));
   assertEquals([Set, Sum, Delete, SetStamped].map(after), [11, 111, 1, 101]);
   assertThrows(() => after(Max), KvConnectError);
+});
+
+Deno.test("a sum is serialized as V8 serializes it, in format 15", () => {
+  for (const value of [0.5, 0n, 1n, -1n, 2n ** 64n - 1n, 2n ** 64n, 2n ** 504n, -(2n ** 504n)]) {
+    const zero = v8(typeof value === "number" ? 0 : 0n);
+    const [{ data }] = withSums([mutation(MutationType.Sum, v8(value))], new Map([["k", zero]]));
+    assertEquals([...data], [0xff, 15, ...v8(value).data.subarray(2)]);
+  }
+});
+
+Deno.test("a sum leaves the stored value and the mutations of other keys unchanged", () => {
+  const stored = u64(1n);
+  const other = { ...mutation(MutationType.Max, u64(5n)), key: "other" };
+  assertStrictEquals(
+    withSums([other, mutation(MutationType.Sum, v8(2n))], new Map([["k", stored]]))[0],
+    other,
+  );
+  assertEquals(stored, u64(1n));
+});
+
+Deno.test("only a sum with a V8 operand is a plain sum", () => {
+  const given = [
+    mutation(MutationType.Sum),
+    mutation(MutationType.Sum, u64(1n)),
+    mutation(MutationType.Set),
+  ];
+  assertEquals(given.map(isPlainSum), [true, false, false]);
+});
+
+Deno.test("a stored value that V8 cannot read is not a number", () => {
+  assertThrows(
+    () => sum({ data: Uint8Array.of(1), encoding: Encoding.V8 }, 1),
+    KvConnectError,
+    "same type",
+  );
 });

@@ -1,7 +1,7 @@
 // Tests of watch progress events and their cache.
 
-import { assert, assertEquals } from "@std/assert";
-import { type PartitionPosition, readWatchCursor } from "../../src/http/cursor_codec.ts";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { readWatchCursor } from "../../src/http/cursor_codec.ts";
 import { ProgressTexts } from "../../src/http/watch/watch_progress.ts";
 import { WHOLE_REVISION } from "../../src/store/mod.ts";
 
@@ -35,4 +35,22 @@ Deno.test("a cached progress event is reused only for identical positions", () =
   assertEquals(moved, new ProgressTexts().of(positions));
   positions[1] = at(2, 7);
   assertEquals(texts.of(positions), new ProgressTexts().of(positions));
+});
+
+Deno.test("a progress event has its own cluster suffix, and may have no positions", () => {
+  const texts = new ProgressTexts();
+  assertMatch(texts.of([]), /"applied":\{\}/);
+  for (const mark of [".a", ".b", ""]) {
+    assertEquals(texts.of([at(1, 7)], mark), new ProgressTexts().of([at(1, 7)], mark));
+  }
+});
+
+Deno.test("a cached progress event is not reused after a change of any one position", () => {
+  for (
+    const other of [[at(1, 7)], [at(1, 7), at(3, 5)], [at(1, 7), at(2, 6)], [at(1, 7), at(2, 5, 0)]]
+  ) {
+    const texts = new ProgressTexts();
+    texts.of([at(1, 7), at(2, 5)]);
+    assertEquals(texts.of(other), new ProgressTexts().of(other));
+  }
 });

@@ -1,0 +1,220 @@
+// Tests the handlers of `/watch` on a scripted node: start positions, streams and shared limits.
+
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { RESPONSE_STALLED_MS_MAX, WATCH_BATCH_SIZE_BYTES_MAX } from "../../../src/base/limits.ts";
+import { watchCursor } from "../../../src/http/cursor_codec.ts";
+import { RequestError } from "../../../src/http/problem.ts";
+import { ProgressTexts } from "../../../src/http/watch/watch_progress.ts";
+import { WatchRoute } from "../../../src/http/watch/watch_route.ts";
+import { HISTORY_GONE_REMEDY } from "../../../src/http/watch/watch_session.ts";
+import { ResponseBudget } from "../../../src/node/response_budget.ts";
+import { flush, VirtualClock } from "../../support/virtual_clock.ts";
+import { failureOf } from "../fake_node.ts";
+import { assertProblem, readResponse } from "../harness.ts";
+import { at, batchUpTo, pendingHistory } from "./support.ts";
+
+const cursorAt = (...positions) =>
+  watchCursor(positions.map((position, i) => ({ partition: 7 + i, position })));
+
+/** Returns a route on a node whose partitions 7 and 8 have applied index 5. */
+function setUp({ queuedSizeMax, responseBudget } = {}) {
+  const clock = new VirtualClock();
+  const { reads, events } = pendingHistory();
+  const [failures, stopListeners, scans] = [new Map(), new Set(), []];
+  const node = {
+    clusterId: "own",
+    history: batchUpTo(5),
+    levelOf: () => NEWEST_LEVEL,
+    dataPartitions: () => [7, 8],
+    partitionOf: () => 7,
+    events: (...given) => given[3] ? events(...given) : { result: node.history },
+    scanPages(partitions, queryFor, _bounds, { timeoutMs }) {
+      const { start, end } = queryFor(1);
+      scans.push({ partitions, start, end, timeoutMs });
+      const parts = partitions.filter((id) => !failures.has(id)).map((partition) => ({
+        partition,
+        appliedIndex: 5,
+      }));
+      return { pages: [{ parts }], failures };
+    },
+    onStopping(listener) {
+      stopListeners.add(listener);
+      return () => stopListeners.delete(listener);
+    },
+  };
+  const route = new WatchRoute({
+    service: node,
+    clock,
+    random: { bytes: () => Uint8Array.of(1) },
+    requestTimeoutMs: 5000,
+    responseBudget: responseBudget ?? new ResponseBudget(clock, Infinity),
+  }, queuedSizeMax);
+  const send = (method, query, { headers, principal } = {}) => {
+    const request = { url: `http://node/watch?${query}`, headers: new Headers(headers) };
+    const requester = { client: { name: "me" }, principal };
+    return method === "remove"
+      ? route.remove(request, requester)
+      : route[method](request, node, requester);
+  };
+  const get = (...given) => send("handle", ...given);
+  return { clock, node, route, reads, failures, stopListeners, scans, send, get };
+}
+
+Deno.test("a watch starts at its cursor, or else at the applied index", async () => {
+  const rows = [
+    ["", {}, at(5)],
+    ["&after=", {}, at(5)],
+    [`&after=${cursorAt(at(2))}.own`, {}, at(2)],
+    [`&after=${cursorAt(at(2))}`, { "last-event-id": cursorAt(at(3), at(4)) }, at(3)],
+  ];
+  for (const [query, headers, position] of rows) {
+    const { get, reads } = setUp();
+    assertEquals((await get(`key=k${query}`, { headers })).headers.get("pontoon-stream"), null);
+    assertEquals(reads.map((read) => [read.partition, read.position]), [[7, position]]);
+  }
+});
+
+Deno.test("the history is checked unless the cursor has seen the whole last entry", async () => {
+  for (const [position, status] of [[at(5), 200], [at(5, 0), 410], [at(4), 410]]) {
+    const { get, node } = setUp();
+    node.history = failureOf("history-gone");
+    assertEquals((await get(`key=k&after=${cursorAt(position)}`)).status, status);
+  }
+});
+
+Deno.test("a malformed watch or poll is rejected with its reason", async () => {
+  const rows = [
+    ["", "Exactly one of"],
+    ["key=k&prefix=", "Exactly one of"],
+    ["key=k&name=a+b", "name must be"],
+    ["key=k&keysOnly=true", "requires until"],
+    ["key=k&after=odd", "was not issued"],
+    [`prefix=&after=${cursorAt(at(2))}`, "narrower"],
+    [`key=k&after=${cursorAt(at(6))}`, "is ahead of partition 7"],
+    ["key=k", "Pontoon-Forward", { "pontoon-forward": "odd" }],
+  ];
+  for (const [query, message, headers] of rows) {
+    await assertRejects(() => setUp().get(query, { headers }), RequestError, message);
+  }
+});
+
+Deno.test("another cluster's cursor is gone, and only that error has a remedy", async () => {
+  for (const mode of ["", "&until=now"]) {
+    const { get, failures } = setUp();
+    const { json } = await readResponse(await get(`key=k&after=${cursorAt(at(2))}.other${mode}`));
+    assertEquals([json.code, json.remedy], ["history-gone", HISTORY_GONE_REMEDY]);
+    failures.set(7, failureOf("no-leader", "none", { epoch: 3 }));
+    const { json: other } = await readResponse(await get(`key=k${mode}`));
+    assertEquals([other.code, other.remedy, other.epoch], ["no-leader", undefined, 3]);
+  }
+});
+
+Deno.test("the first read names the watched keys, and only a resumed poll cuts it short", async () => {
+  const { get, scans } = setUp();
+  const after = `after=${cursorAt(at(5))}`;
+  for (const query of ["prefix=a&until=now", `key=k&${after}`, `key=k&${after}&until=now`]) {
+    await get(query);
+  }
+  assertEquals(scans, [
+    { partitions: [7, 8], start: "a", end: "b", timeoutMs: 5000 },
+    { partitions: [7], start: "k", end: "k\0", timeoutMs: 5000 },
+    { partitions: [7], start: "k", end: "k\0", timeoutMs: 2000 },
+  ]);
+});
+
+Deno.test("a resumed poll skips an unavailable partition, but not a permanent failure", async () => {
+  const { get, failures } = setUp();
+  const poll = async (code) => {
+    failures.set(8, failureOf(code));
+    return await readResponse(await get(`prefix=&until=now&after=${cursorAt(at(2), at(3))}`));
+  };
+  assertEquals(
+    (await poll("no-leader")).text,
+    `event: end\nid: ${cursorAt(at(5), at(3))}.own\ndata: {"applied":{"7":5}}\n\n`,
+  );
+  for (const code of ["forbidden", "history-gone"]) assertProblem(await poll(code), code);
+});
+
+Deno.test("a poll needs memory for one batch of each partition", async () => {
+  const wanted = [];
+  const { get } = setUp({
+    responseBudget: { begin: (_, sizeBytes) => void wanted.push(sizeBytes) },
+  });
+  assertProblem(await readResponse(await get("prefix=&until=now")), "overloaded");
+  assertEquals(wanted, [2 * WATCH_BATCH_SIZE_BYTES_MAX]);
+});
+
+Deno.test("one timer and one stop listener exist while any watch is open", async () => {
+  const { get, route, clock, stopListeners } = setUp();
+  const resources = () => [route.count, clock.pendingMs, stopListeners.size];
+  for (let round = 0; round < 2; round++) {
+    const [a, b] = [await get("key=a"), await get("key=b")];
+    assertEquals(resources(), [2, [1000], 1]);
+    await a.body.cancel();
+    await clock.advance(1000);
+    assertEquals(resources(), [1, [1000], 1]);
+    await b.body.cancel();
+    assertEquals(resources(), [0, [], 0]);
+  }
+});
+
+Deno.test("the tick that aborts the last watch does not repeat", async () => {
+  const { get, route, clock } = setUp();
+  await get("key=a");
+  for (let i = 0; i < 2; i++) {
+    clock.nowMs += RESPONSE_STALLED_MS_MAX + 1;
+    await clock.step();
+  }
+  assertEquals([route.count, clock.pendingMs], [0, []]);
+});
+
+Deno.test("a stream is found only by its principal, and only while it is open", async () => {
+  const { get, send } = setUp();
+  const owner = { principal: { name: "owner" } };
+  const { headers, body } = await get("key=k&name=a", owner);
+  const query = `stream=${headers.get("pontoon-stream")}&name=b`;
+  const statuses = async (
+    given,
+  ) => [(await send("add", `${query}&key=k`, given)).status, send("remove", query, given).status];
+  assertEquals([await statuses({}), await statuses(owner)], [[404, 404], [204, 204]]);
+  await body.cancel();
+  assertEquals(await statuses(owner), [404, 404]);
+  assertThrows(() => send("remove", "name=a"), RequestError, "stream is required");
+});
+
+Deno.test("of two requests for one name, the loser's watch is cancelled or never started", async () => {
+  const { get, send, route, scans } = setUp();
+  await get("key=k&name=a");
+  const add = () => send("add", "stream=01&name=b&key=k");
+  const [first, second] = await Promise.allSettled([add(), add()]);
+  assertEquals([first.value.status, second.reason.message], [
+    204,
+    "The stream already has a watch named b",
+  ]);
+  await assertRejects(add, RequestError, "already has a watch named b");
+  assertEquals([route.count, scans.length], [2, 3]);
+});
+
+Deno.test("above the limit of all queues, the watch that has waited longest is aborted", async () => {
+  const { length } = new ProgressTexts().of([{ partition: 7, position: at(5) }], ".own");
+  const { get, route, clock, reads } = setUp({ queuedSizeMax: 2 * length });
+  const isAborted = () => reads.filter((_, i) => i < 4).map(({ cancelCount }) => cancelCount > 0);
+  await (await get("key=idle")).body.getReader().read();
+  for (const key of "ab") await get(`key=${key}`);
+  assertEquals(route.count, 3);
+  clock.nowMs++;
+  await get("key=c");
+  assertEquals(isAborted(), [false, true, false, false]);
+  clock.nowMs++;
+  reads[0].resolve(batchUpTo(6, 6));
+  await flush();
+  assertEquals(isAborted().slice(0, 3), [false, true, true]);
+});
+
+Deno.test("the only watch with queued events is spared, however many others are idle", async () => {
+  const { get, route } = setUp({ queuedSizeMax: 1 });
+  await (await get("key=idle")).body.getReader().read();
+  await get("key=a");
+  assertEquals(route.count, 2);
+});

@@ -1,10 +1,9 @@
-// Checks how the SDK chooses nodes: addresses, health, proxies, read replicas and the routing table.
+// Checks how the SDK chooses nodes: addresses, health, proxies and read replicas.
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
-import { baseUrl, NodePool, PooledNode } from "../../src/client/calls/node_pool.ts";
-import { Routing, UNKNOWN_PARTITION } from "../../src/client/calls/routing.ts";
-import { clusterMap, routed } from "./stubs.ts";
+import { baseUrl, NodePool, PooledNode } from "../../../src/client/calls/node_pool.ts";
+import { FakeRuntime } from "../fake_runtime.ts";
+import { routed } from "../stubs.ts";
 
 const NONE = new Set<PooledNode>();
 const names = (nodes: readonly PooledNode[]) => nodes.map(({ url }) => new URL(url).host).join();
@@ -160,43 +159,53 @@ Deno.test("a read replica is chosen only if it is verified, measured, up and nea
   assertEquals(isChosen(), false);
 });
 
-Deno.test("a routing table reports the epoch and level of the newest map", () => {
-  const routing = new Routing(new NodePool(["a"]));
-  const state = () => [routing.hasMap, routing.epoch, routing.level, routing.takesCalls];
-  assertEquals(routing.adopt(clusterMap({ members: [] })), false);
-  assertEquals(routing.adopt(clusterMap({ routing: [] })), false);
-  assertEquals(state(), [false, -1, Level.First, false]);
-  assertEquals(routing.partitionOf("k"), UNKNOWN_PARTITION);
-  assert(routing.adopt(clusterMap({ epoch: 0 })));
-  assertEquals(state(), [true, 0, Level.First, false]);
-  assert(routing.adopt(clusterMap({ epoch: 5, featureLevel: { level: Level.Calls } })));
-  for (const epoch of [4, 5]) assertEquals(routing.adopt(clusterMap({ epoch })), false);
-  assertEquals(state(), [true, 5, Level.Calls, true]);
-  assertEquals([routing.partitionOf("k"), routing.partitions], [1, [1]]);
-  assertThrows(() => routing.adopt(clusterMap({ clusterId: "two", epoch: 9 })), TypeError, "two");
+Deno.test("of equally good nodes, the first is chosen", () => {
+  using _ = new FakeRuntime();
+  const { pool } = routed();
+  const [a, b, c] = nodesAt(pool, "a", "b", "c");
+  assertEquals(names([pool.nearest([b, c], 0, NONE)]), "b");
+  for (const node of [a, b, c]) node.failed(0);
+  assertEquals(names([pool.nearest([b, c], 0, NONE)]), "a");
 });
 
-Deno.test("a map without a leader keeps the known leader, and an old map only fills a gap", () => {
-  const { pool, routing } = routed();
-  const leaderless = [{ ...clusterMap().routing[0], leader: undefined, replicas: ["b", "lost"] }];
-  routing.setLeader(1, pool.at("http://c"));
-  routing.adopt(clusterMap({ epoch: 2, routing: leaderless }));
-  routing.adopt(clusterMap());
-  assertEquals([routing.leaderOf(1)?.url, names(routing.replicasOf(1))], ["http://c", "b"]);
-  routing.setLeader(1, undefined);
-  routing.adopt(clusterMap());
-  assertEquals(routing.leaderOf(1)?.url, "http://a");
-  routing.setLeader(9, pool.at("http://c"));
-  assertEquals([routing.leaderOf(9), routing.replicasOf(9)], [undefined, []]);
+Deno.test("one in 64 exploring reads goes to a random replica", () => {
+  using runtime = new FakeRuntime();
+  const { pool } = routed();
+  const [a, b, c] = nodesAt(pool, "a", "b", "c");
+  [a.latencyMs, b.latencyMs, c.latencyMs] = [3, 1, 2];
+  for (const [draws, expected] of [[[1 / 64, 0.9], "b"], [[0.015, 0.9], "c"], [[0, 0], "a"]]) {
+    runtime.replace(Math, "random", () => draws.shift());
+    assertEquals(names([pool.nearest([], 0, NONE, true)]), expected);
+  }
 });
 
-Deno.test("a read replica is listed as a member, but is no candidate for other calls", () => {
-  const map = clusterMap();
-  const { pool, routing } = routed({
-    ...map,
-    members: [...map.members, { nodeId: "r", name: "r", http: "r", role: "read-replica" }],
-    routing: [{ ...map.routing[0], readers: ["r", "lost"] }],
-  });
-  assertEquals(routing.members, members("a", "b", "c", "r"));
-  assertEquals([names(pool.candidates(0)), names(pool.listUnmeasuredReaders(0))], ["a,b,c", "r"]);
+Deno.test("a read replica wins a tie with a member, and ignores members that are unusable", () => {
+  const pool = new NodePool(["a"]);
+  const [a, near, far] = nodesAt(pool, "a", "near", "far");
+  pool.setMembers(members("a"), "one", [far, near]);
+  for (const reader of [near, far]) pool.noteCluster(reader, "one");
+  [a.latencyMs, near.latencyMs, far.latencyMs] = [5, 5, 9];
+  assert(pool.findNearReader(0, NONE) === near);
+  assert(pool.findNearReader(0, new Set([near])) === undefined);
+  assert(pool.findNearReader(0, new Set([near, a])) === far);
+  a.failed(0);
+  assert(pool.findNearReader(0, new Set([near])) === far);
+});
+
+Deno.test("a node that is up is preferred to a proxy's unverified members, even if it was tried", () => {
+  const pool = new NodePool(["proxy"]);
+  const [proxy, a] = nodesAt(pool, "proxy", "a");
+  pool.setMembers(members("a"), "one");
+  pool.noteCluster(proxy, "one");
+  assert(pool.nearest([a], 0, new Set([proxy])) === proxy);
+  // A seed that now reports another cluster is no longer a route to this one.
+  pool.noteCluster(proxy, "other");
+  assertEquals([names(pool.unproven()), pool.isUsable(a, 0)], ["", true]);
+});
+
+Deno.test("seeds are used only until there are members, and equal seeds are one node", () => {
+  const pool = new NodePool(["seed", "http://seed/"]);
+  assertEquals(names(pool.candidates(0)), "seed");
+  pool.setMembers(members("a"), "one");
+  assertEquals([names(pool.candidates(0)), names([pool.nearest([], 0, NONE)])], ["a,seed", "a"]);
 });

@@ -1,11 +1,12 @@
 // Checks when the SDK fetches the cluster map, and what it learns from each response or failure.
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { MapRefresher } from "../../src/client/calls/map_refresher.ts";
-import { NodePool } from "../../src/client/calls/node_pool.ts";
-import { Routing } from "../../src/client/calls/routing.ts";
-import { PontoonError } from "../../src/client/error.ts";
-import { clusterMap, ManualTimer, observe, settle, untilAborted } from "./stubs.ts";
+import { MapRefresher } from "../../../src/client/calls/map_refresher.ts";
+import { NodePool } from "../../../src/client/calls/node_pool.ts";
+import { Routing } from "../../../src/client/calls/routing.ts";
+import { PontoonError } from "../../../src/client/error.ts";
+import { FakeRuntime, flush } from "../fake_runtime.ts";
+import { clusterMap, ManualTimer, observe, settle, untilAborted } from "../stubs.ts";
 
 type Respond = (host: string, signal: AbortSignal) => Response | Promise<Response>;
 
@@ -152,4 +153,107 @@ Deno.test("members behind a proxy are probed one request at a time, until close(
   assertEquals(deadlines.pending.size, 0);
   await refresher.refresh();
   assertEquals(hosts, ["a"]);
+});
+
+Deno.test("a hint is ignored for 100 ms after a refresh, and a call refreshes after 5 s", async () => {
+  const cases = [["hint", 99, 1], ["hint", 100, 2], ["touch", 5000, 1], ["touch", 5001, 2]];
+  for (const [method, ageMs, count] of cases) {
+    using runtime = new FakeRuntime();
+    const { refresher, hosts } = setUp();
+    runtime.nowMs = 1000;
+    await refresher.refresh();
+    runtime.nowMs += ageMs;
+    refresher[method](runtime.nowMs);
+    assertEquals(hosts.length, count, `${method} after ${ageMs} ms`);
+    await refresher.close();
+  }
+});
+
+Deno.test("a hint during a slow refresh does not postpone the next one", async () => {
+  using runtime = new FakeRuntime();
+  const { refresher, hosts } = setUp();
+  const first = refresher.refresh();
+  runtime.nowMs = 500;
+  refresher.hint();
+  await first;
+  refresher.hint();
+  assertEquals(hosts.length, 2);
+  await refresher.close();
+});
+
+Deno.test("the first load pauses only if more than 100 ms are left", async () => {
+  for (const [deadlineMs, sleeps] of [[100, []], [101, [100]]]) {
+    using _ = new FakeRuntime();
+    const { refresher, deadlines } = setUp(refuse);
+    const load = observe(refresher.load(deadlineMs));
+    await flush();
+    assertEquals([deadlines.sleeps, load.isDone], [sleeps, sleeps.length === 0]);
+  }
+});
+
+Deno.test("the next node is asked after 200 ms, and each request times out after 2 s", () => {
+  using runtime = new FakeRuntime();
+  const { refresher, deadlines } = setUp((_, signal) => untilAborted(signal), ["a", "b"]);
+  runtime.nowMs = 1000;
+  refresher.refresh();
+  assertEquals(Array.from(deadlines.pending, ({ atMs }) => atMs), [3000, 1200]);
+});
+
+Deno.test("a response with the map measures the node's latency", async () => {
+  using runtime = new FakeRuntime();
+  const { refresher, a } = setUp();
+  runtime.nowMs = 1000;
+  const refresh = refresher.refresh();
+  runtime.nowMs = 1030;
+  await refresh;
+  assertEquals(a.latencyMs, 30);
+});
+
+Deno.test("a read replica is probed again after 30 s without a response", async () => {
+  using runtime = new FakeRuntime();
+  const { members, routing: [route] } = clusterMap();
+  const map = clusterMap({
+    members: [members[0], { nodeId: "r", name: "r", http: "r", role: "read-replica" }],
+    routing: [{ ...route, readers: ["r"] }],
+  });
+  const { refresher, hosts } = setUp(() => Response.json(map));
+  for (const [nowMs, expected] of [[0, ["a", "r"]], [29_999, ["a"]], [30_000, ["a", "r"]]]) {
+    runtime.nowMs = nowMs;
+    await refresher.refresh();
+    await flush();
+    assertEquals(hosts.splice(0), expected);
+  }
+});
+
+Deno.test("close() aborts the probes, and waits until they have ended", async () => {
+  const probe = Promise.withResolvers();
+  const signals = [];
+  const { refresher } = setUp((host, signal) => {
+    if (host === "proxy") return Response.json(clusterMap());
+    signals.push(signal);
+    return probe.promise;
+  }, ["proxy"]);
+  await refresher.refresh();
+  const closing = observe(refresher.close());
+  await flush();
+  assertEquals([signals.map(({ aborted }) => aborted), closing.isDone], [
+    [true, true, true],
+    false,
+  ]);
+  probe.reject(new Error("aborted"));
+  await flush();
+  assert(closing.isDone);
+});
+
+Deno.test("where I/O belongs to a request, refreshes and probes are neither joined nor awaited", async () => {
+  using runtime = new FakeRuntime();
+  runtime.scopeToRequests();
+  const { refresher, hosts } = setUp(
+    (host) => host === "proxy" ? Response.json(clusterMap()) : new Promise(() => {}),
+    ["proxy"],
+  );
+  await Promise.all([refresher.refresh(), refresher.refresh()]);
+  const closing = observe(refresher.close());
+  await flush();
+  assertEquals([hosts.join(), closing.isDone], ["proxy,proxy,a,b,c,a,b,c", true]);
 });

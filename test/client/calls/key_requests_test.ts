@@ -1,0 +1,86 @@
+// Checks the requests for single keys, and the arguments that they reject.
+
+import { assertEquals, assertThrows } from "@std/assert";
+import { encodeCall } from "../../../src/client/calls/call.ts";
+import {
+  decodeGetResponse,
+  deleteRequest,
+  postRequest,
+  readRequest,
+  setRequest,
+} from "../../../src/client/calls/key_requests.ts";
+import { JSON_TYPE, TEXT_TYPE } from "../../../src/client/encoding/value.ts";
+import { callResponse } from "../stubs.ts";
+
+const ROUTING = { partitionOf: (key) => key.length };
+const BASE = { route: "/key", target: "/key/k", partition: 1, key: "k" };
+
+Deno.test("a read is stale only on request, and only then has a staleness bound", () => {
+  const cases = [
+    [{}, "read", ""],
+    [{ consistency: "linearizable", maxStalenessMs: 5 }, "read", ""],
+    [{ consistency: "stale" }, "stale", "?consistency=stale"],
+    [{ consistency: "stale", maxStalenessMs: 5.9 }, "stale", "?consistency=stale&maxStaleness=5"],
+  ];
+  for (const [options, kind, query] of cases) {
+    const expected = { ...BASE, method: "GET", kind, target: `/key/k${query}` };
+    assertEquals(readRequest(ROUTING, "k", options), expected);
+  }
+});
+
+Deno.test("a put carries its content type, condition and TTL", () => {
+  const cases = [
+    [{}, { "content-type": TEXT_TYPE }, ""],
+    [{ ifRevision: 0 }, { "content-type": TEXT_TYPE, "if-none-match": "*" }, ""],
+    [{ ifRevision: 7, ttlMs: 1500 }, { "content-type": TEXT_TYPE, "if-match": '"7"' }, "?ttl=1.5"],
+    [{ contentType: "a/b" }, { "content-type": "a/b" }, ""],
+  ];
+  for (const [options, headers, query] of cases) {
+    const fields = { method: "PUT", kind: "session", body: "v", headers, target: `/key/k${query}` };
+    assertEquals(setRequest(ROUTING, "k", "v", options), { ...BASE, ...fields });
+  }
+});
+
+Deno.test("a plain text put has no headers in a batch", () => {
+  assertEquals(
+    encodeCall(setRequest(ROUTING, "k", "v", {}), 9, [1, 0]),
+    '["PUT","/key/k",9,1,0,"v"]',
+  );
+});
+
+Deno.test("a delete and a POST take a revision of at least 1", () => {
+  const remove = (options) => deleteRequest(ROUTING, "k", options);
+  const post = (options) => postRequest(ROUTING, "k", "/ttl", "{}", options);
+  assertEquals(remove({}), { ...BASE, method: "DELETE", kind: "session", headers: {} });
+  assertEquals(remove({ ifRevision: 1 }).headers, { "if-match": '"1"' });
+  assertEquals(post({ ifRevision: 1 }), {
+    ...BASE,
+    method: "POST",
+    route: "/key/ttl",
+    target: "/key/k/ttl",
+    kind: "session",
+    headers: { "content-type": "application/json", "if-match": '"1"' },
+    body: "{}",
+  });
+  for (const build of [remove, post]) assertThrows(() => build({ ifRevision: 0 }), RangeError);
+});
+
+Deno.test("with strict, each request rejects a misspelling of its own options", () => {
+  const typo = (name) => ({ strict: true, [name]: 1 });
+  assertThrows(() => readRequest(ROUTING, "k", typo("consistncy")), TypeError, "consistency");
+  assertThrows(() => setRequest(ROUTING, "k", 1, typo("contentTyp")), TypeError, "contentType");
+  assertThrows(() => deleteRequest(ROUTING, "k", typo("ifRevison")), TypeError, "ifRevision");
+});
+
+Deno.test("an entry has the key in the form that the caller gave, also if it is absent", () => {
+  const key = Uint8Array.of(107);
+  const fields = { value: 1, revision: 2, createRevision: 1, contentType: JSON_TYPE };
+  const found = callResponse({ key: "k", ...fields });
+  assertEquals(decodeGetResponse(key, found, {}), { key, ...fields });
+  assertEquals(decodeGetResponse(key, found, { json: "text" }), { key, ...fields, value: "1" });
+  assertEquals(decodeGetResponse(key, callResponse({}, 404), {}), {
+    key,
+    value: null,
+    revision: 0,
+  });
+});

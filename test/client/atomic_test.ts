@@ -1,11 +1,9 @@
-// Checks the requests and results of `kv.atomic()`, and the session sequence numbers of
-// cross-partition writes.
+// Checks the requests and results of `kv.atomic()`.
 
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { PontoonError } from "../../src/client/mod.ts";
 import { AtomicOperation } from "../../src/client/atomic.ts";
-import { DeadlineTimer } from "../../src/client/calls/deadline_timer.ts";
-import { Session } from "../../src/client/calls/session.ts";
+import { BYTES_TYPE, JSON_TYPE, TEXT_TYPE } from "../../src/client/encoding/value.ts";
+import { PontoonError } from "../../src/client/error.ts";
 import type { TxnDocument, TxnResult } from "../../src/client/txn.ts";
 
 function atomic(response: TxnResult | Error) {
@@ -63,19 +61,88 @@ Deno.test("an out-of-bounds increment returns the key, and other rejections thro
   assertThrows(() => atomic(new Error()).operation.increment("a", 0.5), RangeError);
 });
 
-Deno.test("a cross-partition write acknowledges the minimum over its partitions and stays open in each", () => {
-  const id = "0123456789abcdef0123456789abcdef";
-  const session = new Session(id, new DeadlineTimer());
-  const first = session.tryOpen(1)!;
-  const second = session.tryOpen(2)!;
-  const both = session.tryOpen(2, 1)!;
-  assertEquals(session.header(both, false), `${id};seq=3;ack=0;scope=all`);
-  session.close(first);
-  assertEquals(session.header(both, true), `${id};seq=3;ack=1;scope=all;quick`);
-  session.close(second);
-  // The open write must not be acknowledged in either partition.
-  const later = session.tryOpen(1)!;
-  assertEquals(session.header(later, false), `${id};seq=4;ack=2`);
-  session.close(both);
-  assertEquals(session.header(later, false), `${id};seq=4;ack=3`);
+Deno.test("atomic() attaches leases, and reports a deleted key as absent", async () => {
+  const lease = { id: 4 };
+  const results = [{ op: "put", revision: 9 }, { op: "delete", revision: 9 }];
+  let sent: TxnDocument = {};
+  const atomic = new AtomicOperation((document) => {
+    sent = document;
+    return Promise.resolve({ succeeded: true, revision: 9, results } as never);
+  }, true);
+  assertThrows(() => atomic.set("k", 1, { lease, ttlMs: 1 }), TypeError, "both lease and ttlMs");
+  assertThrows(() => atomic.increment("k", 1, { lease, ttlMs: 1 }), TypeError, "both lease");
+  const result = await atomic.set("a", 1, { lease }).delete("b").increment("c", 1, { lease })
+    .commit();
+  assertEquals(sent.then!.map((one) => (one as { lease?: number }).lease), [4, undefined, 4]);
+  assertEquals(result.ok && result.results, [{ key: "a", revision: 9 }, { key: "b", revision: 0 }]);
+});
+
+Deno.test("a commit sends its checks and operations, and reads the checked keys otherwise", async () => {
+  const { asked, operation } = atomic({ succeeded: true, results: [] });
+  await operation
+    .check({ key: "a", revision: 0 }, { key: Uint8Array.of(255), revision: 7 })
+    .set("b", "v")
+    .set("c", [1], { ttlMs: 1500 })
+    .increment("d", 2, { ttlMs: 1000 })
+    .delete("e")
+    .commit();
+  assertEquals(asked, [{
+    if: [{ key: "a", revision: 0 }, { key64: "_w", revision: 7 }],
+    then: [
+      { op: "put", key: "b", value: "v", contentType: TEXT_TYPE },
+      { op: "put", key: "c", value: "[1]", contentType: JSON_TYPE, ttl: 1.5 },
+      { op: "increment", key: "d", by: "2", beyond: undefined, ttl: 1 },
+      { op: "delete", key: "e" },
+    ],
+    else: [{ op: "get", key: "a" }, { op: "get", key64: "_w" }],
+  }]);
+});
+
+Deno.test("a failed check returns the current revision of each checked key", async () => {
+  const { operation } = atomic({ succeeded: false, results: [{ op: "get", revision: 4 }] });
+  const result = await operation.check({ key: "a", revision: 1 }, { key: "b", revision: 1 })
+    .commit();
+  const current = [{ key: "a", revision: 4 }, { key: "b", revision: 0 }];
+  assertEquals(result, { ok: false, current });
+});
+
+Deno.test("a result without a revision is reported as absent", async () => {
+  const { operation } = atomic({ succeeded: true, revision: 2, results: [{ op: "failed" }] });
+  assertEquals((await operation.set("a", 1).commit()).results, [{ key: "a", revision: 0 }]);
+});
+
+Deno.test("a blob is read at the commit, and keeps its position and options", async () => {
+  const { asked, operation } = atomic({ succeeded: true, results: [] });
+  await operation.delete("a").set("b", new Blob(["v"]), { ttlMs: 1000 }).delete("c").commit();
+  assertEquals(asked[0].then, [
+    { op: "delete", key: "a" },
+    { op: "put", key: "b", value: "dg==", encoding: "base64", contentType: BYTES_TYPE, ttl: 1 },
+    { op: "delete", key: "c" },
+  ]);
+});
+
+Deno.test("a foreign error with the code out-of-range is thrown", async () => {
+  const error = Object.assign(new RangeError(), { code: "out-of-range" });
+  await assertRejects(() => atomic(error).operation.increment("a").commit(), RangeError);
+});
+
+Deno.test("only a strict builder rejects a condition on a single operation", () => {
+  const options = { ifRevision: 1 };
+  const steps = [
+    (builder) => builder.set("k", 1, options),
+    (builder) => builder.delete("k", options),
+    (builder) => builder.increment("k", 1, options),
+  ];
+  for (const step of steps) {
+    step(new AtomicOperation(() => {}));
+    assertThrows(() => step(new AtomicOperation(() => {}, true)), TypeError, '"ifRevision"');
+  }
+});
+
+Deno.test("a builder rejects a foreign option and a negative revision, but not an index", () => {
+  const builder = new AtomicOperation(() => {}, true);
+  assertThrows(() => builder.set("k", 1, { strict: false, ttl: 1 }), TypeError, "ttlMs");
+  assertThrows(() => builder.check({ key: "k", revision: -1 }), RangeError);
+  ["a", "b"].forEach(builder.delete, builder);
+  builder.delete("c", null);
 });

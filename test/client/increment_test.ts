@@ -1,8 +1,9 @@
 // Checks increments and transaction results: exact 64-bit values, applied once despite lost
 // responses.
 
-import { assertEquals, assertRejects } from "@std/assert";
-import { PontoonError } from "../../src/client/mod.ts";
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { PontoonError } from "../../src/client/error.ts";
+import { encodeIncrementFields } from "../../src/client/increment.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
 Deno.test("an increment returns the exact sum and is applied once if its response is lost", async () => {
@@ -64,4 +65,25 @@ Deno.test("a transaction returns a key's previous state on request", async () =>
   });
   const [removed] = texts.results;
   assertEquals(removed.op === "delete" && removed.previous?.entry?.value, '{"n": 1}');
+});
+
+Deno.test("an increment sends only the options that are set, with its numbers as strings", () => {
+  const cases = [
+    [{}, {}],
+    [{ initial: 0, min: -(2n ** 63n), max: 9 }, {
+      initial: "0",
+      min: "-9223372036854775808",
+      max: "9",
+    }],
+    [{ beyond: "wrap", ttlMs: 1500 }, { beyond: "wrap", ttl: 1.5 }],
+    [{ ttlMs: null }, { ttl: null }],
+  ];
+  for (const [options, fields] of cases) {
+    assertEquals(encodeIncrementFields(-2, options), { by: "-2", beyond: undefined, ...fields });
+  }
+});
+
+Deno.test("a number that is not a safe integer is rejected by its name", () => {
+  assertThrows(() => encodeIncrementFields(2 ** 53, {}), RangeError, "by must be");
+  assertThrows(() => encodeIncrementFields(1, { max: 0.5 }), RangeError, "max must be");
 });

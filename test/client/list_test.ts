@@ -1,0 +1,159 @@
+// Checks the requests of a paged list: limits, prefetching, snapshots and reading own writes.
+
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { JSON_TYPE } from "../../src/client/encoding/value.ts";
+import { PontoonError } from "../../src/client/error.ts";
+import { PagedList, RELEASE_TIMEOUT_MS } from "../../src/client/list.ts";
+import { scripted } from "./scripted_executor.ts";
+import { callResponse, countedSignal, sdkError, settle } from "./stubs.ts";
+
+function page(keys, cursor, fields = {}) {
+  return callResponse({ keys: [...keys].map((key) => ({ key })), cursor, applied: {}, ...fields });
+}
+
+const targets = (sent) => sent.map(({ target }) => target);
+const keysOf = async (list) => (await Array.fromAsync(list, ({ key }) => key)).join("");
+
+Deno.test("a list skips empty pages, except for the last, and asks only for what is left", async () => {
+  const page = (keys: string[], cursor: string | null) =>
+    callResponse({ keys: keys.map((key) => ({ key })), cursor, applied: {} });
+  const { caller, sent } = scripted(page(["a", "b"], "1"), page([], "2"), page([], null));
+  const pages = await Array.fromAsync(new PagedList(caller, {}, { limit: 3, pageSize: 2 }).pages());
+  assertEquals(pages.map(({ cursor }) => cursor), ["1", null]);
+  assertEquals(await Array.fromAsync(new PagedList(caller, {}, { limit: 0 })), []);
+  assertEquals(sent.map(({ target }) => target), [
+    "/keys?limit=2",
+    "/keys?limit=1&cursor=1",
+    "/keys?limit=1&cursor=2",
+  ]);
+});
+
+Deno.test("a page has 1 to 10,000 entries, and a limit is not negative", () => {
+  const list = (options) => new PagedList(scripted().caller, {}, options);
+  for (const options of [{ pageSize: 1 }, { pageSize: 10_000 }, { limit: 0 }]) list(options);
+  for (const pageSize of [0, 10_001, 1.5]) assertThrows(() => list({ pageSize }), RangeError);
+  for (const limit of [-1, NaN]) assertThrows(() => list({ limit }), RangeError);
+  assertThrows(() => list({ timeout: 1 }), TypeError, "timeoutMs");
+  assertThrows(() => list({ strict: true, prefix: "a" }), TypeError, '"prefix"');
+});
+
+Deno.test("a list goes to one partition only for a prefix with a hash tag", async () => {
+  const bytes = Uint8Array.of(255);
+  const cases = [
+    [{}, {}, "limit=2000", undefined, "read"],
+    [
+      { start: "{a}", end: bytes },
+      { cursor: "c" },
+      "start=%7Ba%7D&end64=_w&limit=2000&cursor=c",
+      undefined,
+      "read",
+    ],
+    ["a", { reverse: true }, "prefix=a&reverse=true&limit=2000", undefined, "read"],
+    ["{a}", { keysOnly: true }, "prefix=%7Ba%7D&keysOnly=true&limit=2000", 3, "read"],
+    [{}, { consistency: "stale" }, "consistency=stale&limit=2000", undefined, "stale"],
+  ];
+  for (const [selector, options, query, partition, kind] of cases) {
+    const { caller, sent } = scripted(page("", null));
+    await keysOf(new PagedList(caller, selector, options));
+    const target = `/keys?${query}`;
+    assertEquals(sent, [{ method: "GET", route: "/keys", target, partition, forward: true, kind }]);
+  }
+});
+
+Deno.test("a list stops exactly at its limit", async () => {
+  const { caller, sent } = scripted(page("ab", "1"));
+  assertEquals([await keysOf(new PagedList(caller, {}, { limit: 2 })), sent.length], ["ab", 1]);
+});
+
+Deno.test("a list keeps its first watch cursor, and records the indexes of every page", async () => {
+  const { caller, applied } = scripted(
+    page("ab", "1", { watchCursor: "w1", applied: { 1: 5 } }),
+    page("c", "2", { watchCursor: "w2", applied: { 2: 6 } }),
+    page("", null),
+  );
+  const list = new PagedList(caller, {}, {});
+  assertEquals([list.watchCursor, await keysOf(list), list.watchCursor], [undefined, "abc", "w1"]);
+  assertEquals(applied, [{ 1: 5 }, { 2: 6 }, {}]);
+});
+
+Deno.test("later pages use the snapshot of the first, and a complete list releases none", async () => {
+  const { caller, sent } = scripted(
+    page("a", "1", { moment: "s" }),
+    page("b", null, { moment: "s" }),
+  );
+  const list = new PagedList(caller, {}, { snapshot: true, pageSize: 1 });
+  assertEquals([list.snapshot, await keysOf(list), list.snapshot, list.moment], [
+    undefined,
+    "ab",
+    "s",
+    "s",
+  ]);
+  assertEquals(targets(sent), ["/keys?moment=new&limit=1", "/keys?moment=s&limit=1&cursor=1"]);
+});
+
+Deno.test("an incomplete list releases only a snapshot that it has created", async () => {
+  const release = "/keys/moment?moment=s";
+  for (const [snapshot, expected] of [[true, [release]], ["s", []], [undefined, []]]) {
+    const { caller, sent, options } = scripted(page("a", "1", { moment: "s" }), sdkError("lost"));
+    assertEquals(await keysOf(new PagedList(caller, {}, { snapshot, limit: 1 })), "a");
+    assertEquals(targets(sent.slice(1)), expected);
+    if (snapshot === true) assertEquals(options[1], { timeoutMs: RELEASE_TIMEOUT_MS });
+  }
+  const { caller, sent } = scripted(sdkError("lost"));
+  await assertRejects(() => keysOf(new PagedList(caller, {}, { snapshot: true })), PontoonError);
+  assertEquals(sent.length, 1);
+});
+
+Deno.test("leaving a list aborts its prefetch and discards the rest of the page", async () => {
+  for (const signal of [undefined, new AbortController().signal]) {
+    const { caller, options } = scripted(page("ab", "1"), page("c", null));
+    const entries = new PagedList(caller, {}, { signal })[Symbol.asyncIterator]();
+    await entries.next();
+    assertEquals(options[1].signal.aborted, false);
+    await entries.return();
+    assertEquals([options[1].signal.aborted, (await entries.next()).done], [true, true]);
+  }
+});
+
+Deno.test("the caller's signal and timeout apply to each page and to a count", async () => {
+  const { caller, options, sent } = scripted(page("a", null), callResponse({ count: 4 }));
+  const { signal, abort } = countedSignal();
+  const list = new PagedList(caller, "p", { signal, timeoutMs: 7 });
+  await list.pages().next();
+  assertEquals([await list.count(), sent[1].target], [4, "/keys?prefix=p&countOnly=true"]);
+  abort();
+  assertEquals(options.map((one) => [one.timeoutMs, one.signal.aborted]), [[7, true], [7, true]]);
+});
+
+Deno.test("a failed prefetch is thrown only when its page is needed", async () => {
+  const pages = new PagedList(scripted(page("a", "1"), sdkError("lost")).caller, {}, {}).pages();
+  assertEquals((await pages.next()).value.cursor, "1");
+  await settle();
+  await assertRejects(() => pages.next(), PontoonError, "lost");
+});
+
+Deno.test("a stale page that is behind the client's own writes is read again from the leaders", async () => {
+  const cases = [
+    [true, "stale", 4, ["stale", "read"]],
+    [true, "stale", 5, ["stale"]],
+    [false, "stale", 4, ["stale"]],
+    [true, "linearizable", 4, ["read"]],
+  ];
+  for (const [readsOwnWrites, consistency, index, kinds] of cases) {
+    const { caller, sent } = scripted(
+      page("a", null, { applied: { 1: 9, 2: index } }),
+      page("b", null),
+    );
+    caller.appliedAt = () => 5;
+    const keys = await keysOf(new PagedList(caller, {}, { consistency }, readsOwnWrites));
+    assertEquals([sent.map(({ kind }) => kind), keys], [kinds, kinds.length === 2 ? "b" : "a"]);
+  }
+});
+
+Deno.test("a list parses JSON values unless json is text", async () => {
+  for (const [json, value] of [[undefined, [1]], ["text", "[1]"]]) {
+    const keys = [{ key: "a", value: [1], contentType: JSON_TYPE }];
+    const { caller } = scripted(page("", null, { keys }));
+    assertEquals((await Array.fromAsync(new PagedList(caller, {}, { json })))[0].value, value);
+  }
+});

@@ -1,0 +1,99 @@
+// Checks which option names are rejected, and the name that the error suggests.
+
+import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
+import {
+  checkOptions,
+  inheritStrict,
+  OPTIONS,
+  rejectForeignNames,
+} from "../../src/client/option_names.ts";
+
+/** Returns the end of the error message for a strict option `name`, or undefined. */
+function complaint(name, method, value = 1) {
+  try {
+    checkOptions({ strict: true, [name]: value }, method);
+  } catch (error) {
+    assertInstanceOf(error, TypeError);
+    return error.message.replace(`Unknown option "${name}": `, "");
+  }
+}
+
+Deno.test("a misspelling is one edit away from a name of at least five letters", () => {
+  const check = (name: string) => checkOptions({ [name]: 1 }, OPTIONS.list, true);
+  for (const name of ["limt", "limmit", "lemit", "liimt", "LIMIT", "page_size", "maxstaleness"]) {
+    assertThrows(() => check(name), TypeError, "it is called");
+  }
+  for (const name of ["jsons", "lemet", "ttlMs"]) check(name);
+  checkOptions({ prefix: undefined }, OPTIONS.list, true);
+});
+
+Deno.test("each kind of edit is a misspelling, at the start, in the middle and at the end", () => {
+  const edits = {
+    replaced: ["xursor", "curxor", "cursox"],
+    inserted: ["xcursor", "curxsor", "cursorx"],
+    deleted: ["ursor", "cusor", "curso"],
+    swapped: ["ucrsor", "cusror", "cursro"],
+    restyled: ["CURSOR", "cur_sor", "cur-sor"],
+  };
+  for (const name of Object.values(edits).flat()) {
+    assertEquals(complaint(name, OPTIONS.list), "it is called cursor", name);
+  }
+  for (const name of ["xxrsor", "curs", "cursorxx", "rucsor", "ucrsro"]) {
+    assertEquals(complaint(name, OPTIONS.list), undefined, name);
+  }
+});
+
+Deno.test("a name without its unit is a misspelling, and a short name only in another case", () => {
+  assertEquals(complaint("interval", OPTIONS.cache), "it is called intervalMs");
+  assertEquals(complaint("KEEP", OPTIONS.cache), "it is called keep");
+  assertEquals(complaint("keeps", OPTIONS.cache), undefined);
+});
+
+Deno.test("another method's option is ignored, unless it would change the meaning", () => {
+  assertEquals(complaint("windowMs", OPTIONS.delete), undefined);
+  assertEquals(complaint("window", { known: new Set(["windowMs"]), unsupported: [] }), undefined);
+  assertEquals(
+    complaint("ifRevision", OPTIONS.clear),
+    "this method takes timeoutMs, signal, strict",
+  );
+  assertEquals(complaint("ifRevision", OPTIONS.atomicDelete), "this method takes no options");
+  checkOptions({ ifRevision: undefined }, OPTIONS.clear, true);
+});
+
+Deno.test("a method's own option is accepted, although it is another store's name", () => {
+  assertEquals(complaint("ttl", { known: new Set(["ttl"]), unsupported: [] }), undefined);
+});
+
+Deno.test("with strict, more names of other stores are errors, in any case", () => {
+  const cases = {
+    NX: "ifRevision, with the value 0",
+    if_not_exists: "ifRevision, with the value 0",
+    abortSignal: "signal",
+    expirationTtl: "ttlMs, in milliseconds",
+    PX: "ttlMs",
+  };
+  for (const [name, meant] of Object.entries(cases)) {
+    assertEquals(complaint(name, OPTIONS.set), `it is called ${meant}`);
+    rejectForeignNames({ [name]: 1 });
+  }
+});
+
+Deno.test("a few names of other stores are errors even without strict", () => {
+  const cases = { px: "ttlMs", expireIn: "ttlMs", timeout: "timeoutMs", ifMatch: "ifRevision" };
+  for (const [name, meant] of Object.entries(cases)) {
+    const message = `Unknown option "${name}": it is called ${meant}`;
+    assertThrows(() => rejectForeignNames({ own: 1, [name]: 1 }), TypeError, message);
+  }
+});
+
+Deno.test("names are checked only if strict is exactly true", () => {
+  for (const strict of [undefined, false, 1]) checkOptions({ strict, limt: 1 }, OPTIONS.list);
+  checkOptions({ strict: true, limt: 1 }, OPTIONS.list, false);
+});
+
+Deno.test("options inherit strict unless they have their own", () => {
+  const options = { a: 1 };
+  assertEquals([inheritStrict(options, true), options], [{ a: 1, strict: true }, { a: 1 }]);
+  assert(inheritStrict(options, false) === options);
+  assertEquals(inheritStrict({ strict: false }, true), { strict: false });
+});

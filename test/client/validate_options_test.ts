@@ -1,0 +1,36 @@
+// Checks the validation of numbers, selectors and the snapshot option.
+
+import { assertEquals, assertThrows } from "@std/assert";
+import {
+  normalizeSelector,
+  requirePositive,
+  selectSnapshot,
+} from "../../src/client/validate_options.ts";
+
+Deno.test("a positive option is at least 1, and the error names the option", () => {
+  requirePositive({ a: 1, b: Infinity });
+  for (const b of [0.9, NaN, undefined]) {
+    assertThrows(() => requirePositive({ a: 1, b }), RangeError, `b must be at least 1: got ${b}`);
+  }
+});
+
+Deno.test("a string or bytes are a prefix, and an object needs a bound unless it is empty", () => {
+  for (const prefix of ["", "a", Uint8Array.of(1)]) {
+    assertEquals(normalizeSelector(prefix), { prefix });
+  }
+  for (const selector of [{}, { prefix: "a" }, { start: "a" }, { end: "a", own: 1 }]) {
+    assertEquals(normalizeSelector(selector), selector);
+  }
+  assertThrows(() => normalizeSelector({ key: "a", prefixes: [] }), TypeError, "got key, prefixes");
+});
+
+Deno.test("only with strict is a misspelled bound rejected next to a valid one", () => {
+  const selector = { end: "b", strat: "a" };
+  normalizeSelector(selector);
+  assertThrows(() => normalizeSelector(selector, true), TypeError, "it is called start");
+});
+
+Deno.test("a snapshot may be given under either name, but not both", () => {
+  assertEquals([{}, { snapshot: "a" }, { moment: "b" }].map(selectSnapshot), [undefined, "a", "b"]);
+  assertThrows(() => selectSnapshot({ snapshot: "a", moment: "a" }), TypeError, "both");
+});

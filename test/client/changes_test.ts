@@ -4,7 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { changes, poll } from "../../src/client/changes.ts";
 import { PontoonError } from "../../src/client/error.ts";
 import { scripted } from "./scripted_executor.ts";
-import { callResponse } from "./stubs.ts";
+import { callResponse, clusterMap, routed, sdkError } from "./stubs.ts";
 
 const END = 'event: end\nid: c9\ndata: {"applied":{"1":9}}\n\n';
 const DELETE = 'event: delete\ndata: {"partition":1,"key":"a","revision":3}\n\n';
@@ -75,4 +75,26 @@ Deno.test("a prefix without a hash tag is complete only with every partition", a
 Deno.test("with strict, changes() rejects the cursor option of a list", async () => {
   const read = () => changes(scripted().caller, { key: "a" }, { strict: true, cursor: "c" });
   await assertRejects(read, TypeError, '"cursor"');
+});
+
+Deno.test("changes() is complete only if every partition of its selector responded", async () => {
+  const [route] = clusterMap().routing;
+  const { routing } = routed(clusterMap({ routing: [route, { ...route, partition: 2 }] }));
+  const ask = (text: string, selector = { prefix: "" }) =>
+    changes({ routing, call: () => callResponse(text) } as never, selector, {});
+  const end = (applied: object) =>
+    `event: progress\ndata: {}\n\nevent: end\nid: 7\ndata: ${JSON.stringify({ applied })}\n\n`;
+  assertEquals(await ask(end({ 1: 1, 2: 1 })), { changes: [], cursor: "7", complete: true });
+  assertEquals((await ask(end({ 2: 1 }))).complete, false);
+  assertEquals((await ask(end({ 2: 1 }), { key: "k" })).complete, true);
+  assertEquals((await ask(end({ 2: 1 }), { prefix: "{tag}" })).complete, true);
+  const failures = [
+    ["event: put\nid: 1\ndata: {}\n\n", sdkError("connection", { retryable: true })],
+    ["event: end\ndata: {}\n\n", sdkError("connection", { retryable: true })],
+    ['event: error\ndata: {"code":"gone","retryable":false}\n\n', sdkError("gone")],
+  ] as const;
+  for (const [text, { code, retryable }] of failures) {
+    const error = await assertRejects(() => ask(text), PontoonError);
+    assertEquals([error.code, error.retryable], [code, retryable]);
+  }
 });

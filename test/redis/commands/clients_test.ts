@@ -1,9 +1,12 @@
 // Tests the CLIENT subcommands that name, list, unblock and close connections.
 
-import { assertEquals, assertObjectMatch } from "@std/assert";
+import { assertEquals, assertObjectMatch, assertThrows } from "@std/assert";
+import { Client } from "../../../src/redis/client.ts";
+import { CommandError } from "../../../src/redis_data/command_error.ts";
 import { replies } from "../client.ts";
 import { ManualClock, TestRedisServer } from "../harness.ts";
 import { readFields } from "../report_fields.ts";
+import { createPrincipal, handle, show } from "./calls.ts";
 
 Deno.test("CLIENT INFO and CLIENT LIST report names, ages and modes", async () => {
   const clock = new ManualClock();
@@ -63,4 +66,86 @@ Deno.test("CLIENT KILL closes the connections that match every filter", async ()
     }
     assertEquals(found, [...closed], filters);
   }
+});
+
+/** Creates a client for each set of properties, and a function that the first one sends with. */
+function createClients(...properties) {
+  const closed = [];
+  const clients = properties.map((own, i) => {
+    const line = { close: () => closed.push(i + 1) };
+    return Object.assign(new Client(i + 1, `remote:${i + 1}`, "local:1", false, 0, line), own);
+  });
+  const context = { clients: () => clients, clock: new ManualClock() };
+  const send = (kind, request) =>
+    show(handle(kind, `CLIENT ${request}`, { client: clients[0], context }));
+  const list = (field, filter = "") =>
+    [...send("respond", `LIST${filter}`).matchAll(new RegExp(`\\b${field}=(\\S*)`, "g"))]
+      .map(([, value]) => value).join(" ");
+  return { clients, closed, send, list };
+}
+
+Deno.test("each state of a connection has its flag, and only subscribers have the type pubsub", () => {
+  const { clients, list } = createClients(
+    {},
+    {},
+    {},
+    { transaction: { queued: [] } },
+    { endWait() {} },
+    { tracked: { options: {} } },
+    { tracked: { options: { prefixes: [] }, isRedirectBroken: true } },
+  );
+  clients[1].listening.pattern.add("p");
+  clients[2].listening.shard.add("s");
+  assertEquals(list("flags"), "N P P x b t tRB");
+  const filters = [" TYPE pubsub", " type NORMAL", " ID 7 2"];
+  assertEquals(filters.map((filter) => list("id", filter)), ["2 3", "1 4 5 6 7", "2 7"]);
+});
+
+Deno.test("a token with prefixes lists and kills only its own connections", () => {
+  for (const [prefixes, ids, killed] of [[undefined, "1 2 3 4", [2, 3, 4]], [["a"], "1 3", [3]]]) {
+    const [own, other] = ["own", "other"].map((name) => createPrincipal(name, { prefixes }));
+    const { closed, send, list } = createClients({ principal: own }, { principal: other }, {
+      principal: own,
+    }, {});
+    assertEquals([list("id"), send("steps", "KILL TYPE normal"), closed], [
+      ids,
+      killed.length,
+      killed,
+    ]);
+  }
+});
+
+Deno.test("CLIENT KILL finds a connection by its address or its user", () => {
+  const { closed, send } = createClients({}, {}, { principal: createPrincipal("ann") });
+  assertEquals([send("steps", "KILL remote:2"), send("steps", "KILL USER ann")], ["OK", 1]);
+  assertEquals(closed, [2, 3]);
+  assertThrows(() => send("steps", "KILL ID 2 ADDR"), CommandError, "ERR syntax error");
+});
+
+Deno.test("CLIENT UNBLOCK ends a wait with a timeout or with an error", () => {
+  const ended = [];
+  const { send } = createClients({}, { endWait: (reply) => ended.push(show(reply)) });
+  const answers = ["1", "2", "2 timeout", "2 ERROR"].map((rest) =>
+    send("steps", `UNBLOCK ${rest}`)
+  );
+  assertEquals(answers, [0, 1, 1, 1]);
+  assertEquals(ended, [null, null, "error: UNBLOCKED client unblocked via CLIENT UNBLOCK"]);
+  assertThrows(() => send("steps", "UNBLOCK 2 ERROR x"), CommandError, "ERR");
+});
+
+Deno.test("CLIENT REPLY SKIP does not turn replies back on", () => {
+  const { clients: [client], send } = createClients({});
+  const modes = ["SKIP", "OFF", "SKIP", "ON"].map((mode) => {
+    send("steps", `REPLY ${mode}`);
+    return client.silence;
+  });
+  assertEquals(modes, ["this and next", "all", "all", "none"]);
+});
+
+Deno.test("an empty name removes the name of a connection", () => {
+  const { send } = createClients({});
+  const answers = ["SETNAME a", "GETNAME", "SETNAME ", "GETNAME"].map((one) =>
+    send("respond", one)
+  );
+  assertEquals(answers, ["OK", "a", "OK", null]);
 });

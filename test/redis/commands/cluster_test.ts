@@ -1,11 +1,14 @@
 // Tests the CLUSTER subcommands.
 
 import { assertEquals, assertMatch, assertObjectMatch } from "@std/assert";
-import { failureOf } from "../../http/fake_node.ts";
+import { hashSlot } from "../../../src/base/slot.ts";
+import { failureOf, PARTITION } from "../../http/fake_node.ts";
 import { replies } from "../client.ts";
 import { joinCluster } from "../fake_cluster.ts";
 import { TestRedisServer } from "../harness.ts";
 import { readFields } from "../report_fields.ts";
+import { createPrincipal, handle, show } from "./calls.ts";
+import { createKeyspace, shortenPages } from "./fake_keyspace.ts";
 
 const toId = (nodeId: string) => nodeId.padEnd(40, "0");
 
@@ -59,4 +62,45 @@ Deno.test("CLUSTER counts and lists the keys of one slot", async () => {
   ) assertEquals(await replies(client, `CLUSTER ${request}`), [expected]);
   test.node.nextFailure = failureOf("no-leader");
   assertMatch(String(await replies(client, "CLUSTER COUNTKEYSINSLOT 0")), /^CLUSTERDOWN /);
+});
+
+Deno.test("a slot's keys come from the partition that has the slot, if the port serves it", async () => {
+  const { node, send } = createKeyspace("far {far}1 a");
+  const slot = hashSlot("far");
+  const count = (...ranges) => {
+    const routing = ranges.map((range, i) => ({ partition: PARTITION + i, slots: [range] }));
+    node.cluster = () => ({ routing });
+    return send(`CLUSTER COUNTKEYSINSLOT ${slot}`);
+  };
+  assertEquals(await count([0, slot], [slot, slot + 1]), 2);
+  assertEquals(await count([slot + 1, slot + 2], [slot, slot + 1]), 2);
+  assertEquals(await count([0, slot]), 0);
+  node.partitions = [PARTITION];
+  assertEquals(await count([0, slot], [slot, slot + 1]), 0);
+});
+
+Deno.test("a slot's keys are read page by page until there are enough, within a token's prefixes", async () => {
+  const principal = createPrincipal("p", { prefixes: ["{a}"] });
+  const { node, send } = createKeyspace("a {a}1 {a}2 {a}3", { principal });
+  shortenPages(node);
+  assertEquals(await send(`CLUSTER GETKEYSINSLOT ${hashSlot("a")} 2`), ["{a}1", "{a}2"]);
+  assertEquals(node.pages.length, 2);
+});
+
+Deno.test("a leader that this node cannot reach is reported as failed", async () => {
+  const master = { id: "i", host: "h", port: 1, slots: [[0, 1]], isReachable: false };
+  const context = { topology: { refresh() {}, masters: () => [master] } };
+  const [[, , , [node]]] = show(await handle("steps", "CLUSTER SHARDS", { context }));
+  assertEquals(node.slice(-2), ["health", "failed"]);
+});
+
+Deno.test("READONLY takes effect only on a read replica, and READWRITE ends it", () => {
+  for (const isReadReplica of [false, true]) {
+    const call = { client: { isReadOnly: false }, context: { service: { isReadReplica } } };
+    const states = ["READONLY", "READWRITE"].map((request) => {
+      handle("respond", request, call);
+      return call.client.isReadOnly;
+    });
+    assertEquals(states, [isReadReplica, false]);
+  }
 });

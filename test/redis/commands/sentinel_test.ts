@@ -1,6 +1,7 @@
 // Tests SENTINEL. Each node reports itself as the master while it can reach a majority.
 
 import { assertEquals } from "@std/assert";
+import { checkHealth, connectable } from "../../../src/redis/commands/sentinel.ts";
 import { replies } from "../client.ts";
 import { joinCluster } from "../fake_cluster.ts";
 import { TestRedisServer } from "../harness.ts";
@@ -62,4 +63,30 @@ Deno.test("the other sentinels and the quorum omit read replicas", async () => {
   );
   const master = await client.call("SENTINEL", "MASTER", "m") as Map<string, string>;
   assertEquals([master.get("quorum"), master.get("num-other-sentinels")], ["3", "3"]);
+});
+
+Deno.test("a wildcard host becomes the HTTP host of the same node, if that is a member", () => {
+  const members = [{ nodeId: "a", http: "first:80" }, { nodeId: "b", http: "second:80" }];
+  const context = { service: { cluster: () => ({ members }) } };
+  const hosts = [["b", "::"], ["b", "own"], ["gone", "::"]]
+    .map(([nodeId, host]) => connectable(context, nodeId, { host, port: 1 }).host);
+  assertEquals(hosts, ["second", "own", "::"]);
+});
+
+Deno.test("a node is up once it has a map and reaches a majority of the undrained members", () => {
+  const members = [{ reachable: true }, { state: "drained" }, { role: "read-replica" }];
+  for (const hasMap of [false, true]) {
+    assertEquals(checkHealth({ service: { hasMap, cluster: () => ({ members }) } }), {
+      memberCount: 1,
+      reachableCount: 1,
+      quorum: 1,
+      isUp: hasMap,
+    });
+  }
+});
+
+Deno.test("a node remembers the master names that clients have asked for", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  await replies(await test.client(), "SENTINEL MASTER a", "SENTINEL get-master-addr-by-name b");
+  assertEquals(test.door.topology.masterNames(), ["a", "b"]);
 });

@@ -3,9 +3,11 @@
 import { assertEquals, assertObjectMatch } from "@std/assert";
 import { until } from "../../../scripts/support/wait.ts";
 import { replies } from "../client.ts";
+import { defineExchanges } from "../exchanges.ts";
 import { joinCluster } from "../fake_cluster.ts";
 import { ManualClock, TestRedisServer } from "../harness.ts";
 import { readFields } from "../report_fields.ts";
+import { handle, openGuarded, show } from "./calls.ts";
 
 Deno.test("INFO returns the requested sections in a fixed order", async () => {
   await using test = await TestRedisServer.openUnhurried();
@@ -87,3 +89,66 @@ Deno.test("WAIT counts the followers of the smallest majority", async () => {
   joinCluster(test.node);
   assertEquals(await replies(await test.client(), "WAIT 0 0"), [1]);
 });
+
+Deno.test("WAIT counts no follower before the node has a map", () => {
+  const context = { service: { cluster: () => ({ routing: [] }) } };
+  assertEquals(handle("respond", "WAIT 0 0", { context }), 0);
+});
+
+Deno.test("TIME and LASTSAVE report the wall clock, and BGSAVE succeeds at once", () => {
+  const context = { clock: { wallMs: () => 12_345.5 } };
+  const answers = ["TIME", "LASTSAVE", "BGSAVE", "BGSAVE Schedule"]
+    .map((request) => show(handle("respond", request, { context })));
+  assertEquals(answers, [
+    ["12", "345500"],
+    12,
+    "Background saving started",
+    "Background saving started",
+  ]);
+});
+
+Deno.test("INFO lists the databases that have keys and that the token may read in full", async () => {
+  await using test = await openGuarded({
+    all: {},
+    one: { prefixes: ["a", "redis-select-1/"] },
+    writer: { roles: ["write"] },
+  });
+  const view = test.node.cluster();
+  test.node.cluster = () => ({ ...view, partitions: [{ keys: 2 }] });
+  await replies(await test.login("all"), "SET a v", "SELECT 1", "SET a v");
+  for (const [token, names] of [["all", ["db0", "db1"]], ["one", ["db1"]], ["writer", []]]) {
+    const fields = await readFields(await test.login(token), "INFO keyspace");
+    assertEquals(Object.keys(fields), names, token);
+  }
+});
+
+Deno.test("INFO reports the mean duration of a command, until the statistics are reset", async () => {
+  await using test = await TestRedisServer.openUnhurried();
+  const client = await test.client();
+  const readStats = async () => (await readFields(client, "INFO commandstats")).cmdstat_get;
+  test.door.stats.forCommand("get").rejectedCalls++;
+  assertEquals(
+    await readStats(),
+    "calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0",
+  );
+  Object.assign(test.door.stats.forCommand("get"), { calls: 4, durationUs: 10 });
+  assertEquals((await readStats()).split(",")[2], "usec_per_call=2.50");
+  await replies(client, "CONFIG RESETSTAT");
+  assertEquals(await readStats(), undefined);
+});
+
+Deno.test(defineExchanges("CONFIG SET takes pairs, and an immutable setting only as it is", [
+  [
+    "CONFIG SET appendonly YES timeout",
+    "error: ERR wrong number of arguments for 'config|set' command",
+  ],
+  ["CONFIG SET AppendOnly YES slowlog-max-len 7 list-compress-depth 1", "OK"],
+  [
+    "CONFIG SET appendonly no",
+    "error: ERR CONFIG SET failed (possibly related to argument 'appendonly') - can't set immutable config",
+  ],
+  ["CONFIG GET slowlog-max-* list-c*", ["list-compress-depth", "1", "slowlog-max-len", "7"]],
+  ["CONFIG GET cluster-enabled", ["cluster-enabled", "yes"]],
+  ["SELECT 1", "OK"],
+  ["CONFIG GET cluster-enabled", ["cluster-enabled", "no"]],
+]));

@@ -1,0 +1,126 @@
+// Tests the scans, the random sampling and the argument parsers that collection commands share.
+
+import { assertEquals, assertThrows } from "@std/assert";
+import {
+  REDIS_ITEMS_READ_MAX,
+  REDIS_SAMPLE_MAX,
+  REDIS_STEP_MEMBERS,
+} from "../../../../src/base/limits.ts";
+import {
+  countedKeysIfAny,
+  resolveIndexRange,
+  sample,
+} from "../../../../src/redis/commands/collections/command_builders.ts";
+import { Cost } from "../../../../src/redis_data/budget.ts";
+import { CommandError } from "../../../../src/redis_data/command_error.ts";
+import { finish } from "../../../../src/redis_data/steps.ts";
+import { handle } from "../calls.ts";
+import { measureWork } from "../work.ts";
+import { countTo, defineEdits, defineWork, FakeCollections } from "./fake_collections.ts";
+
+/** Returns a call whose random draws are the given numbers. */
+const drawing = (...draws) => ({ context: { random: { int: () => draws.shift() } } });
+
+/** Returns a stand-in for a large collection whose members are their indexes. */
+const largeOf = (size) => ({
+  builder: {},
+  size,
+  slice: (from, to) => Array.from({ length: to - from }, (_, i) => from + i),
+});
+
+Deno.test("counted keys are returned only if all of them are present", () => {
+  const keys = ["2 a b", "2 a b c", "3 a b", "x a", "+1 a", "0 a"]
+    .map((rest) => countedKeysIfAny(`name ${rest}`.split(" "), 1).join(""));
+  assertEquals(keys, ["ab", "ab", "", "", "", ""]);
+});
+
+Deno.test("inclusive indexes become a half-open range, which is [0, 0) if it is empty", () => {
+  const ranges = [[0, 0], [-2, -1], [-9, 9], [2, 1], [3, 1], [0, -9]]
+    .map(([start, end]) => resolveIndexRange(start, end, 4));
+  assertEquals(ranges, [[0, 1], [2, 4], [0, 4], [0, 0], [0, 0], [0, 0]]);
+});
+
+Deno.test(defineEdits("a scan validates its cursor and options, and filters by its pattern", [
+  ["SSCAN none 0", ["0", []]],
+  ["HSET h aa 1 ab 2 b 3", 3, "h"],
+  ["HSCAN h x", "error: ERR invalid cursor"],
+  ["HSCAN h 0 MATCH", "error: ERR syntax error"],
+  ["HSCAN h 0 MATCH a* COUNT 5", ["0", ["aa", "1", "ab", "2"]]],
+  ["HSCAN h 0 MATCH 1", ["0", []]],
+  ["ZADD z 1.5 a", 1, "z"],
+  ["ZSCAN z 0 COUNT 1", ["0", ["a", "1.5"]]],
+]));
+
+Deno.test("a scan of a large collection returns COUNT members, and ends with the last one", () => {
+  const collections = new FakeCollections(["SADD s a b c d"], { isLarge: true });
+  for (const [count, pages] of [[1, "a b c d"], [2, "ab cd"], [3, "abc d"], [4, "abcd"]]) {
+    const found = [];
+    let cursor = "0";
+    do {
+      const [next, members] = collections.run(`SSCAN s ${cursor} COUNT ${count}`);
+      found.push(members.join(""));
+      cursor = next;
+    } while (cursor !== "0" && found.length < 9);
+    assertEquals(found.join(" "), pages);
+  }
+});
+
+Deno.test(defineEdits("a random read returns one member, a list, or pairs", [
+  ["SRANDMEMBER none", null],
+  ["SRANDMEMBER none 1", []],
+  ["HSET h f v", 1, "h"],
+  ["HRANDFIELD h", "f"],
+  ["HRANDFIELD h 2", ["f"]],
+  ["HRANDFIELD h -2 withvalues", ["f", "v", "f", "v"]],
+  ["ZADD z 2 m", 1, "z"],
+  ["ZRANDMEMBER z 1 WITHSCORES", ["m", "2"]],
+  ["ZRANDMEMBER z 1 WITHVALUES", "error: ERR syntax error"],
+]));
+
+Deno.test("a sample without repetition draws from the members that remain", () => {
+  assertEquals(finish(sample([..."abcde"].values(), 4, drawing(4, 3, 2, 1))), [..."eabc"]);
+  assertEquals(finish(sample(new Set("abc"), 3, drawing())), [..."abc"]);
+  assertEquals(finish(sample(new Set("abc"), 0, drawing())), []);
+  assertEquals(finish(sample(new Set(), -2, drawing())), []);
+});
+
+Deno.test("a sample with repetition reads each member once if it draws as many as there are", () => {
+  const draw = (count) =>
+    measureWork(() => sample(largeOf(3), -count, drawing(2, 2, 0)), { isLate: true });
+  const { element, search, step } = Cost;
+  assertEquals(draw(2), { result: [2, 2], units: 2 * (search + element), pauses: 2 });
+  assertEquals(draw(3), { result: [2, 2, 0], units: 3 * (step + element), pauses: 1 + 3 });
+});
+
+Deno.test("a sample is limited in its length, and in the members that it reads", () => {
+  const call = { context: { random: { int: () => 0 } } };
+  const start = (members, count) => () =>
+    measureWork(() => sample(members, count, call).next(), { isLate: true });
+  start(new Set("a"), -REDIS_SAMPLE_MAX)();
+  assertThrows(start(new Set("a"), -REDIS_SAMPLE_MAX - 1), CommandError, "the limit is 1000000");
+  const tooMany = REDIS_ITEMS_READ_MAX + 1;
+  assertThrows(start(largeOf(2 * tooMany), tooMany), CommandError, "may read at most");
+  const { builder: _, ...inline } = largeOf(2 * tooMany);
+  start(inline, tooMany)();
+});
+
+Deno.test("a random read is a bulk command once it repeats more members than a step holds", () => {
+  const isBulk = [-REDIS_STEP_MEMBERS, -REDIS_STEP_MEMBERS - 1, 2 * REDIS_STEP_MEMBERS]
+    .map((count) => handle("edit", `SRANDMEMBER s ${count}`).isBulk === true);
+  assertEquals(isBulk, [false, true, false]);
+});
+
+const { element, hashedMember, nestedReply, step } = Cost;
+
+Deno.test(defineWork("shared reads charge each member", ["HSET h a 1 b 2"], [
+  ["HGETALL h", 2 * 2 * step, 1],
+  ["HMGET h a x", 2 * hashedMember, 2],
+  ["HSCAN h 0", 2 * 2 * element, 2],
+  ["HRANDFIELD h 1", 2 * step + hashedMember + 2 * element, 2],
+  ["HRANDFIELD h 1 WITHVALUES", 2 * step + hashedMember + element + 2 * nestedReply, 1],
+]));
+
+Deno.test("an inline collection is scanned in one reply, whatever the COUNT", () => {
+  const collections = new FakeCollections([["SADD", "s", ...countTo(3)]]);
+  assertEquals(collections.run("SSCAN s 0 COUNT 1"), ["0", countTo(3)]);
+});

@@ -1,0 +1,200 @@
+// Tests how the Lua engine compiles scripts, calls its host, and reports errors.
+
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { REDIS_LUA_FUNCTIONS_MAX } from "../../../src/base/limits.ts";
+import { Engine } from "../../../src/redis/lua/engine.ts";
+import { LimitExceeded } from "../../../src/redis/lua/limits.ts";
+import { ErrorReply } from "../../../src/redis_data/resp/reply.ts";
+import {
+  countPortions,
+  createEngine,
+  createHost,
+  defineResults,
+  engine,
+  evaluate,
+  INTERPRETER_OPTIONS,
+  toScript,
+} from "./evaluate.ts";
+
+const MIB = 1024 ** 2;
+
+/** Creates an engine, and a function that counts the interpreters that it has started. */
+function createCountingEngine() {
+  let count = 0;
+  const counting = new Engine({
+    ...INTERPRETER_OPTIONS,
+    get module() {
+      count++;
+      return INTERPRETER_OPTIONS.module;
+    },
+  });
+  const run = (text, ...values) => counting.run(toScript(text), [], values, createHost());
+  return { counting, run, countInterpreters: () => count };
+}
+
+Deno.test(defineResults("errors of scripts and of the redis table have Redis's texts", [
+  [
+    "return +",
+    "error: ERR Error compiling script (new function): user_script:1: unexpected symbol near '+'",
+  ],
+  ["error('text')", "error: text"],
+  ["error(12, 0)", "error: ERR 12"],
+  ["error({err = 'MY own'})", "error: MY own"],
+  [
+    "return redis.pcall()",
+    "error: ERR Please specify at least one argument for this redis lib call",
+  ],
+  [
+    "return redis.call()",
+    "error: ERR Please specify at least one argument for this redis lib call",
+  ],
+  ["return redis.sha1hex()", "error: ERR wrong number of arguments"],
+  // Redis hashes the empty string instead.
+  ["return redis.sha1hex({})", "error: ERR wrong number of arguments"],
+  ["return {pcall(redis.setresp, 2), pcall(redis.setresp, 3)}", [1, 1]],
+]));
+
+Deno.test("an error names the script's digest and line, whatever value was raised", () => {
+  const fail = (value) =>
+    engine.run({ digest: value, text: `\nerror(${value})` }, [], [], createHost()).text;
+  assertEquals(["true", "{}"].map(fail), [
+    "ERR nil script: true, on @user_script:2.",
+    "ERR unknown error script: {}, on @user_script:2.",
+  ]);
+});
+
+Deno.test("bytecode is rejected, and a script is compiled once for its digest", () => {
+  assertEquals(
+    engine.compileError(toScript("\x1bLua")),
+    "ERR Error compiling script (new function): user_script: attempt to load a compiled chunk",
+  );
+  assertEquals(engine.compileError({ digest: "once", text: "return 1" }), undefined);
+  assertEquals(engine.run({ digest: "once", text: "return 2" }, [], [], createHost()), 1);
+});
+
+Deno.test("each compilation has a deadline of its own", () => {
+  let count = 0;
+  const own = createEngine({ startDeadline: () => (count++, { check() {} }) });
+  own.compileError(toScript(""));
+  count = 0;
+  for (const end of "12") own.compileError(toScript(`--${"x".repeat(200_000)}${end}`));
+  assertEquals(count, 2);
+});
+
+Deno.test("any number of caught errors leaves the C stack as it was", () => {
+  assertEquals(evaluate("for i = 1, 1000 do pcall(string.format, '%d') end return 'done'"), "done");
+});
+
+Deno.test("a script gets its keys and arguments, and passes numbers with all their digits", () => {
+  const script = toScript("return redis.call(KEYS[1], ARGV[2], 0.1, 2^53, redis.sha1hex('a'))");
+  assertEquals(engine.run(script, ["k"], ["a", "b"], createHost()), [
+    "k",
+    "b",
+    "0.10000000000000001",
+    "9007199254740992",
+    "sha1 of a",
+  ]);
+});
+
+Deno.test("a command's reply has room although its arguments have filled the stack", () => {
+  const script = "local t = {} for i = 1, 7997 do t[i] = '' end return redis.call(unpack(t))";
+  assertEquals(evaluate(script, { call: (words) => [[[words.length]]] }), [[[7997]]]);
+});
+
+Deno.test("redis.call raises a command's error, and redis.pcall returns it", () => {
+  const call = () => new ErrorReply("MY error");
+  assertEquals(evaluate("redis.call('any') return 1", { call }), "error: MY error");
+  assertEquals(evaluate("return {redis.pcall('any').err}", { call }), ["MY error"]);
+});
+
+Deno.test("the protocol version that a script has chosen ends with it", () => {
+  const call = () => null;
+  assertEquals(evaluate("redis.setresp(3) return type(redis.call('any'))", { call }), "nil");
+  assertEquals(evaluate("return type(redis.call('any'))", { call }), "boolean");
+});
+
+Deno.test("redis.log joins its arguments, cuts them at 1,023 bytes, and is charged", () => {
+  const logged = [];
+  const log = (...message) => logged.push(message);
+  evaluate("redis.log(2, 'a', 1) redis.log(3, ('x'):rep(1024))", { log });
+  assertEquals(logged, [[2, "a 1"], [3, "x".repeat(1023)]]);
+  assert(countPortions("for i = 1, 50 do redis.log(0, '') end", "") >= 5);
+});
+
+Deno.test("an exception of the host ends the script, which can call no further command", () => {
+  const events = [];
+  const failure = new Error("of the host");
+  const host = createHost({
+    call: ([name]) => {
+      events.push(name);
+      throw failure;
+    },
+    log: (_, text) => events.push(text),
+  });
+  for (
+    const text of ["redis.pcall('a') redis.log(0, 'log')", "pcall(redis.call, 'b') redis.call('c')"]
+  ) {
+    assertEquals(assertThrows(() => engine.run(toScript(text), [], [], host)), failure);
+  }
+  assertEquals([events, evaluate("return redis.call('d')")], [["a", "b"], ["d"]]);
+});
+
+Deno.test("the host's exception takes precedence over a limit that the script then reaches", () => {
+  const failure = new Error("of the host");
+  const call = ([name]) => {
+    throw name === "limit" ? new LimitExceeded("time") : failure;
+  };
+  const count = () => call(["limit"]);
+  const own = createEngine();
+  const run = (text, more) => () => own.run(toScript(text), [], [], createHost({ call, ...more }));
+  const endless = "pcall(redis.call, 'a') while true do end";
+  assertEquals(assertThrows(run(endless, { slices: { count } })), failure);
+  assertThrows(run("pcall(redis.call, 'limit')"), LimitExceeded, "time limit");
+});
+
+Deno.test("a script in slices waits for a reply, except inside an error handler", async () => {
+  const run = (text, call) => engine.runInSlices(toScript(text), [], [], createHost({ call }));
+  const later = (words, mayWait) => mayWait ? Promise.resolve(words) : "at once";
+  assertEquals(await run("return redis.call('a')", later), ["a"]);
+  const handler = "function() return redis.call('a') end";
+  assertEquals(await run(`return {xpcall(function() redis.call() end, ${handler})}`, later), [
+    null,
+    "at once",
+  ]);
+  const failing = () => Promise.reject(new Error("of the host"));
+  await assertRejects(() => run("pcall(redis.call, 'a')", failing), Error, "of the host");
+});
+
+Deno.test("an overflow of the stack and a trap are reported as the limits behind them", () => {
+  for (
+    const [error, limit] of [
+      [new RangeError(), "nesting limit"],
+      [new WebAssembly.RuntimeError(), "memory limit"],
+      [new TypeError("other"), "other"],
+    ]
+  ) {
+    const log = () => {
+      throw error;
+    };
+    assertThrows(() => evaluate("redis.log(0, '')", { log }), Error, limit);
+  }
+});
+
+Deno.test("an interpreter is kept after errors, until it has compiled too many scripts", () => {
+  const { counting, run, countInterpreters } = createCountingEngine();
+  run("return +");
+  run("error()");
+  for (let i = 1; i < REDIS_LUA_FUNCTIONS_MAX; i++) counting.compileError({ digest: i, text: "" });
+  run("return 1");
+  assertEquals(countInterpreters(), 1);
+  run("return 1");
+  assertEquals(countInterpreters(), 2);
+});
+
+Deno.test("an interpreter is replaced once it has grown large, or run out of memory", () => {
+  const { run, countInterpreters } = createCountingEngine();
+  assertEquals(run("return #ARGV[1]", "x".repeat(11 * MIB)), 11 * MIB);
+  const concatenation = `local s = ARGV[1] return ${new Array(70).fill("s").join("..")}`;
+  assertThrows(() => run(concatenation, "x".repeat(MIB)), LimitExceeded, "memory limit");
+  assertEquals([run("return 1"), countInterpreters()], [1, 3]);
+});

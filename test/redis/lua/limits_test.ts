@@ -1,0 +1,30 @@
+// Tests the deadline of work that a script cannot suspend.
+
+import { assertEquals, assertThrows } from "@std/assert";
+import { Deadline, LimitExceeded } from "../../../src/redis/lua/limits.ts";
+import { SteppedClock } from "../stepped_clock.ts";
+
+/** The time limit of 250 ms, without the part that is reserved for unwinding. */
+const RUN_MS = 220;
+
+Deno.test("without CPU time, a deadline ends exactly after its elapsed time", () => {
+  const clock = new SteppedClock();
+  const deadline = new Deadline({ clock });
+  clock.nowMs = RUN_MS - 1;
+  deadline.check();
+  clock.nowMs = RUN_MS;
+  assertThrows(() => deadline.check(), LimitExceeded, "time limit of 250 ms");
+});
+
+Deno.test("CPU time is read again only when the rest of it could have been used", () => {
+  const clock = new SteppedClock();
+  let [usedMs, readings] = [0, 0];
+  const deadline = new Deadline({ clock, cpuSeconds: () => (readings++, usedMs / 1000) });
+  [clock.nowMs, usedMs] = [RUN_MS, 125];
+  deadline.check();
+  [clock.nowMs, usedMs] = [2 * RUN_MS - 126, RUN_MS];
+  deadline.check();
+  assertEquals(readings, 2);
+  clock.nowMs++;
+  assertThrows(() => deadline.check(), LimitExceeded);
+});

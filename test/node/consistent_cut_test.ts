@@ -4,6 +4,8 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { failure } from "../../src/node/errors.ts";
 import { CutCoordinator, type CutCoordinatorDeps } from "../../src/node/routing/consistent_cut.ts";
+import { CallLog, createStub, OVERLOADED, peek, SteppedClock } from "./doubles.ts";
+
 import type { CutProbe } from "../../src/node/service.ts";
 
 /** Creates partitions 1 and 2. `between` runs between the two rounds of each attempt. */
@@ -90,4 +92,61 @@ Deno.test("each failed attempt at a snapshot releases the views that it took", a
   });
   const found = await pinnedViews.find([1, 2], true, { forward: "forward", timeoutMs: 2000 });
   assertEquals([...released, found.id], [...attempts]);
+});
+
+const STILL = { ok: true, appliedIndex: 3, isStill: true };
+
+/** Starts a cut whose probes stay open until the test answers them. */
+function startCut({ partitions = [1, 2], level = Level.Reservations, timeoutMs = 2000, holders }) {
+  const [clock, calls] = [new SteppedClock(), new CallLog()];
+  const read = createStub((_, partition, { holdMs, waitMs, joins, since }) => {
+    return since === undefined ? [partition, holdMs, waitMs, joins] : [partition, "check"];
+  });
+  const service = { levelOf: () => level, ...calls.spies("releaseCut") };
+  const random = { float: () => 0.5 };
+  const deps = { clock, random, nodeId: "a", bootNonce: 1, service, router: { read } };
+  const keeps = holders !== undefined;
+  const cut = new CutCoordinator(deps).find(partitions, keeps, { timeoutMs }, undefined, holders);
+  return { clock, calls, read, cut };
+}
+
+Deno.test("a cut queues at its first partition from level 24 on, and then joins the others", async () => {
+  const older = startCut({ level: Level.Reservations - 1 });
+  assertEquals(
+    older.read.open(),
+    [1, 2].map((partition) => [partition, 100, undefined, undefined]),
+  );
+  const { read, cut, calls } = startCut({ holders: 2 });
+  assertEquals(read.open(), [[1, 100, 1500, false]]);
+  await read.answer(STILL);
+  assertEquals(read.open(), [[2, 100, 100, true]]);
+  await read.answer(STILL);
+  await read.answer(STILL, STILL);
+  assertEquals([(await peek(cut)).id, calls.take()], ["a-1-1-x2", []]);
+});
+
+Deno.test("a cut of no partitions succeeds without a request", async () => {
+  assertEquals((await peek(startCut({ partitions: [] }).cut)).partitions, new Map());
+});
+
+Deno.test("a failure in either round ends a cut, lowers its barriers and frees its views", async () => {
+  for (const isInFirstRound of [true, false]) {
+    const { read, cut, calls } = startCut({ holders: 2 });
+    await read.answer(STILL);
+    await read.answer(isInFirstRound ? OVERLOADED : STILL);
+    if (isInFirstRound) assertEquals(read.open(), [[1, "check"]]);
+    else await read.answer(STILL, OVERLOADED);
+    assertEquals([await peek(cut), calls.take()], [OVERLOADED, [["releaseCut", "a-1-1-x2!"]]]);
+  }
+});
+
+Deno.test("a cut doubles its barrier up to a bound, until a pause would reach its deadline", async () => {
+  const { clock, read, cut } = startCut({ timeoutMs: 600 });
+  for (const holdMs of [100, 200, 400, 400]) {
+    await clock.step();
+    assertEquals(read.open().map((probe) => probe[1]), [holdMs]);
+    await read.answer({ ...STILL, isStill: false });
+    await read.answer(STILL);
+  }
+  assertEquals([(await peek(cut)).code, clock.nowMs], ["unavailable", 450]);
 });

@@ -6,22 +6,36 @@ import { PartitionLoad } from "../../src/node/hosting/partition_load.ts";
 import { Level } from "../../src/base/levels.ts";
 import { ScanMerge } from "../../src/http/scan/scan_merge.ts";
 import { openRequest } from "../../src/node/peer_codec.ts";
-import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
 import {
   encodeMultiPageResponse,
   encodePageResponse,
   readMultiPageRequest,
 } from "../../src/node/page_codec.ts";
 import {
+  groupByLeader,
   type MultiPartitionScanDeps,
   readHere,
   scanPages,
 } from "../../src/node/routing/multi_partition_scan.ts";
-import type { RemainingRange } from "../../src/node/service.ts";
-import { pageAfter, type PageQuery, txnLimits } from "../../src/store/mod.ts";
+import { INDEX_ONLY_QUERY, pageAfter, type PageQuery, txnLimits } from "../../src/store/mod.ts";
+import { ValueReadError } from "../../src/values/mod.ts";
+import { failure } from "../../src/node/errors.ts";
 import { NO_COLD_VALUES } from "./no_cold_values.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { Driver, put, testSeed } from "../store/support.ts";
+import {
+  createStub,
+  flush,
+  LOST,
+  OVERLOADED,
+  peek,
+  repeat,
+  responded,
+  SteppedClock,
+} from "./doubles.ts";
+
+import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
+import type { RemainingRange } from "../../src/node/service.ts";
 
 const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
 const ALL: PageQuery = {
@@ -225,4 +239,87 @@ Deno.test("a count resumes after each page in the remaining partitions", async (
   }
   assertEquals(count, 60);
   assert(rounds > 1);
+});
+
+/** Creates local replicas of partitions 1 and 2, with one key each. */
+function createReplicas() {
+  const replicas = new Map([1, 2].map((partition) => {
+    const driver = new Driver(Level.Transactions);
+    driver.put(`k${partition}`);
+    const data = { store: driver.store, appliedIndex: 1, load: new PartitionLoad() };
+    const replica = { serving: true, read: (_, done) => done("ready") };
+    return [partition, { partition, driver, replica, data }];
+  }));
+  return { replicas, hosted: (partition) => replicas.get(partition), values: NO_COLD_VALUES };
+}
+
+const listParts = (page) => page?.parts.map(({ partition }) => partition);
+
+Deno.test("a local page omits partitions that are absent or do not serve, and counts its load", async () => {
+  const deps = createReplicas();
+  deps.hosted(2).replica.serving = false;
+  assertEquals(listParts(await peek(readHere(deps, [3, 2, 1], ALL, 0))), [1]);
+  await readHere(deps, [1], INDEX_ONLY_QUERY, 0);
+  const { reads, readBytes } = deps.hosted(1).data.load.counts;
+  assertEquals([reads, readBytes], [1, 3], "a probe of the applied index is no load");
+});
+
+Deno.test("a local page omits a state that went back during a fetch, and ends if that fails", async () => {
+  const deps = createReplicas();
+  deps.values = { read: (read) => (deps.hosted(1).data.appliedIndex--, Promise.resolve(read())) };
+  assertEquals(listParts(await peek(readHere(deps, [1, 2], ALL, 0))), [2]);
+  deps.values = { read: () => Promise.reject(new ValueReadError("timeout", "late")) };
+  assertEquals(await peek(readHere(deps, [1, 2], ALL, 0)), undefined);
+});
+
+Deno.test("partitions are grouped only under a known leader that supports the request", () => {
+  const remote = (nodeId, http?) => ({ kind: "remote", nodeId, http });
+  const routes = [{ kind: "local" }, { kind: "unknown" }, remote("via"), remote("old", "x")];
+  routes.push(remote("b", "x"));
+  const deps = {
+    leaders: { route: (partition) => routes[partition >> 1] ?? remote("single", "x") },
+    transport: { versionOf: (id) => id && Level.MultiPartitionScans - Number(id === "old") },
+  };
+  const expected = new Map([[undefined, [0, 1]], ["b", [8, 9]]]);
+  assertEquals(groupByLeader(deps, repeat(11, (i) => i)), expected);
+});
+
+function startScan(local, partitions, query, boundsOf?) {
+  const read = createStub((_, partition) => partition);
+  const request = createStub((to) => to);
+  const deps = {
+    ...local,
+    clock: new SteppedClock(),
+    router: { read },
+    transport: { request },
+    leaders: { route: () => ({ kind: "unknown" }) },
+    staleReads: { within: ({ partition }) => partition === 1 ? {} : undefined },
+    topology: { map: { members: [{ nodeId: "b" }] } },
+  };
+  return { read, request, scanned: scanPages(deps, partitions, () => query, boundsOf, OPTIONS) };
+}
+
+Deno.test("a stale scan reads fresh replicas past their locks, and the rest at their leaders", async () => {
+  const local = createReplicas();
+  lockKey(local.hosted(1).driver, "k1");
+  const { read, scanned } = startScan(local, [1, 2, 3], ALL, () => ({}));
+  await flush();
+  assertEquals(read.open(), [2, 3]);
+  await read.answer(OVERLOADED, LOST);
+  const { pages, failures } = await peek(scanned);
+  assertEquals([pages.map(listParts), failures], [[[1]], new Map([[2, OVERLOADED], [3, LOST]])]);
+});
+
+Deno.test("views that their leaders lack are collected from this node and the members", async () => {
+  const gone = failure("history-gone", "none", "gone");
+  const local = createReplicas();
+  const { data } = local.hosted(1);
+  data.pinnedView = () => ({ store: data.store, appliedIndex: 1, timeMs: 0 });
+  const { read, request, scanned } = startScan(local, [1, 3, 4], { ...ALL, snapshotId: "s" });
+  await read.answer(gone, gone, gone);
+  const parts = [{ partition: 3, appliedIndex: 1, timeMs: 0 }];
+  const page = { parts, records: [], positions: [], count: 0, rest: [] };
+  await request.answer(responded(encodeMultiPageResponse(page)));
+  const { pages, failures } = await peek(scanned);
+  assertEquals([pages.map(listParts), failures], [[[1], [3]], new Map([[4, gone]])]);
 });

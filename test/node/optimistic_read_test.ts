@@ -7,8 +7,11 @@ import {
   type OptimisticReadDeps,
   readAndValidate,
 } from "../../src/node/routing/optimistic_read.ts";
-import type { ManyReadQuery } from "../../src/store/types.ts";
+import { failure } from "../../src/node/errors.ts";
 import { Driver } from "../store/support.ts";
+import { createStub, OVERLOADED, peek, repeat, SteppedClock } from "./doubles.ts";
+
+import type { ManyReadQuery } from "../../src/store/types.ts";
 
 const OPTIONS = { forward: "forward", timeoutMs: 1000 } as const;
 
@@ -113,4 +116,54 @@ Deno.test("no request is sent below the required feature level", async () => {
   const response = await readAndValidate(older, ["0a", "1a"], OPTIONS);
   assert(response?.ok === false);
   assertEquals([response.code, reads.length], ["feature-level", 0]);
+});
+
+/** Starts a read whose requests stay open until the test answers them. */
+function startRead(keys, forward = "forward", level = Level.SnapshotReads) {
+  const readMany = createStub((_, { sizeBytesMax }, options) => [sizeBytesMax, options.forward]);
+  const validateReadSet = createStub();
+  const partitionOf = (key) => Number(key[0]);
+  const service = { partitionOf, levelOf: () => level, readMany, validateReadSet };
+  const deps = { clock: new SteppedClock(), service };
+  return {
+    readMany,
+    validateReadSet,
+    result: readAndValidate(deps, keys, { ...OPTIONS, forward }),
+  };
+}
+
+const foundWith = (...records) => ({ ok: true, records, appliedIndex: 1, timeMs: 0 });
+const TOO_LARGE = failure("read-too-large", "none", "too large");
+
+Deno.test("one partition is read once at any level, without a size limit or validation", async () => {
+  for (const response of [foundWith(undefined), TOO_LARGE]) {
+    const { readMany, result } = startRead(["1a"], "never", Level.First);
+    assertEquals(readMany.open(), [[undefined, "forward"]]);
+    await readMany.answer(response);
+    assertEquals((await peek(result)).ok, response.ok);
+  }
+});
+
+Deno.test("a stale read of several partitions stays local and is not validated", async () => {
+  const { readMany, result } = startRead(["1a", "2a"], "local-reads");
+  assertEquals(readMany.open(), repeat(2, () => [READ_SIZE_BYTES_MAX / 2, "local-reads"]));
+  await readMany.answer(foundWith(undefined), foundWith(undefined));
+  assertEquals((await peek(result)).records, [undefined, undefined]);
+});
+
+Deno.test("a failed read or validation of one partition fails the whole read", async () => {
+  for (const isValidated of [false, true]) {
+    const { readMany, validateReadSet, result } = startRead(["1a", "2a"]);
+    await readMany.answer(foundWith(), isValidated ? foundWith() : OVERLOADED);
+    if (isValidated) await validateReadSet.answer({ ok: true, unchanged: true }, OVERLOADED);
+    assertEquals(await peek(result), OVERLOADED);
+  }
+});
+
+Deno.test("a partition that exceeds its share gets exactly the bytes that the others left", async () => {
+  const { readMany, result } = startRead(["1a", "1b", "2a"]);
+  await readMany.answer(foundWith({ key: "1a", value: "abc" }, undefined), TOO_LARGE);
+  assertEquals(readMany.open(), [[READ_SIZE_BYTES_MAX - 5, "forward"]]);
+  await readMany.answer(TOO_LARGE);
+  assertEquals(await peek(result), TOO_LARGE);
 });

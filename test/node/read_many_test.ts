@@ -3,17 +3,32 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { BytesReader } from "../../src/base/codec.ts";
-import { READ_MANY_HELD_MAX, READ_MANY_HOLD_MS } from "../../src/base/limits.ts";
+import {
+  READ_MANY_HELD_MAX,
+  READ_MANY_HOLD_MS,
+  READ_MANY_PIECE_BYTES,
+} from "../../src/base/limits.ts";
 import { HeldReads, readAllPieces } from "../../src/node/routing/read_many.ts";
-import type { ReadManyResponse } from "../../src/node/service.ts";
 import {
   decodePiece,
   encodeManyReadRequest,
+  encodePiece,
   readManyRequest,
 } from "../../src/node/read_many_codec.ts";
+import { Driver } from "../store/support.ts";
+import {
+  CallLog,
+  createStub,
+  OVERLOADED,
+  peek,
+  repeat,
+  responded,
+  SteppedClock,
+} from "./doubles.ts";
+
+import type { ReadManyResponse } from "../../src/node/service.ts";
 import type { Clock } from "../../src/platform/ports.ts";
 import type { ManyReadQuery } from "../../src/store/types.ts";
-import { Driver } from "../store/support.ts";
 
 /** A manually advanced clock that fires timers when they are due. */
 class HandClock {
@@ -120,4 +135,46 @@ Deno.test("a query survives encoding and decoding", () => {
   const reader = new BytesReader(encodeManyReadRequest(7, query).subarray(1));
   assertEquals(reader.u32(), 7);
   assertEquals(readManyRequest(reader), query);
+});
+
+const FIRST_OF_TWO = { ok: true, keyCount: 2, rangeCounts: [], items: [undefined] };
+const REST = { nodeId: "b", read: 1 };
+
+Deno.test("a read restarts if a piece is rejected, empty or too long, or cannot be requested", async () => {
+  const pieces = [[OVERLOADED, []], [{ ok: true }, []], [{ ok: true }, [undefined, undefined]]];
+  for (const piece of [...pieces, undefined]) {
+    const [begin, request] = [createStub(), createStub()];
+    readAllPieces(new SteppedClock(), { request }, begin, 100);
+    await begin.answer({ ...FIRST_OF_TWO, rest: piece && REST });
+    if (piece !== undefined) await request.answer(responded(encodePiece(...piece)));
+    assertEquals([begin.open(), request.open()], [[[100]], []]);
+  }
+});
+
+Deno.test("no piece is requested once the deadline is reached", async () => {
+  const [clock, begin] = [new SteppedClock(), createStub()];
+  const result = readAllPieces(clock, { request: createStub() }, begin, 100);
+  clock.nowMs = 100;
+  await begin.answer({ ...FIRST_OF_TWO, rest: REST });
+  assertEquals((await peek(result)).code, "unavailable");
+});
+
+/** Returns a response of `count` pieces, which records its release in `calls`. */
+function createPieces(count, calls) {
+  const value = "v".repeat(READ_MANY_PIECE_BYTES);
+  const record = { key: "k", value, contentType: "", revision: 1, createRevision: 1 };
+  return { ok: true, records: repeat(count, () => record), ranges: [], ...calls.spies("release") };
+}
+
+Deno.test("a response is released with its last piece, and each piece restarts its timer", async () => {
+  const [clock, calls] = [new SteppedClock(), new CallLog()];
+  const held = new HeldReads(clock, "b");
+  held.begin(createPieces(1, calls));
+  assertEquals([calls.takeNames(), held.count], [["release"], 0]);
+  const { rest } = decodePiece(held.begin(createPieces(3, calls)), true);
+  await clock.advance(10);
+  held.next(rest.read, 1);
+  assertEquals([calls.take(), clock.delaysMs], [[], [READ_MANY_HOLD_MS]]);
+  held.next(rest.read, 2);
+  assertEquals([calls.takeNames(), clock.delaysMs, held.count], [["release"], [], 0]);
 });

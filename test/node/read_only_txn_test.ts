@@ -4,7 +4,10 @@ import { assertEquals } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { readAndValidate } from "../../src/node/routing/optimistic_read.ts";
 import { evaluateReadOnly } from "../../src/node/routing/read_only_txn.ts";
-import { Driver } from "../store/support.ts";
+import { OPTIMISTIC_READ_CHANGES_MAX } from "../../src/base/limits.ts";
+import { failure, featureLevelError } from "../../src/node/errors.ts";
+import { Driver, put } from "../store/support.ts";
+import { createStub, exists, LOST, OVERLOADED, peek, SteppedClock, txn } from "./doubles.ts";
 
 const OPTIONS = { forward: "forward", timeoutMs: 1000 };
 const range = (key, end) => ({ target: "range", key, end });
@@ -132,4 +135,113 @@ Deno.test("an index that the partition has not reached proves nothing about its 
   const since = { 0: first.index + 100 };
   first.put("0a", "changed");
   for (const key of ["0a", "0absent"]) assertEquals(await run([], [key], [], since), [false], key);
+});
+
+/** Starts a transaction whose checks and reads stay open until the test answers them. */
+function evaluate(command, since?, level = Level.RangeComparisons) {
+  const check = createStub((_, partition, { since }) => [partition, since]);
+  const read = createStub();
+  const service = {
+    partitionOf: (key) => Number(key[0]),
+    dataPartitions: () => [1, 2],
+    levelOf: () => level,
+    readMany: read,
+    readSnapshot: read,
+  };
+  const deps = { clock: new SteppedClock(), service, router: { read: check } };
+  return { check, read, outcome: evaluateReadOnly(deps, command, OPTIONS, since) };
+}
+
+const verdictOf = (verdict) => ({ ok: true, verdict, appliedIndex: 5 });
+const HOLDS = verdictOf("holds");
+const readAt = (appliedIndex, ...records) => (
+  { ok: true, records, appliedIndex, applied: new Map([[1, appliedIndex]]), timeMs: 0 }
+);
+const TOO_LARGE = failure("read-too-large", "none", "too large");
+const ACROSS = txn(gets(["2a"]), [exists("1a")]);
+
+Deno.test("validation leaves writes, else branches and compared contents to other paths", async () => {
+  const comparing = (target) => ({ target, key: "1a" });
+  const rows = [
+    [txn([put("1a")]), false],
+    [txn([], [range("1", "2")], [put("1a")]), false],
+    [txn([], [exists("1a")], gets(["2a"])), false],
+    ...["value", "prefix", "absentSince"].map((target) => [txn([], [comparing(target)]), false]),
+    [txn([], [comparing("lease")], gets(["1a"])), false],
+    [txn([], [comparing("lease")], gets(["2a"])), true],
+    [ACROSS, true],
+  ];
+  for (const [command, isValidated] of rows) {
+    assertEquals(await peek(evaluate(command).outcome), isValidated ? "pending" : undefined);
+  }
+});
+
+Deno.test("a read with `since` reports a feature level that is too low", async () => {
+  const level = Level.RangeComparisons - 1;
+  const error = featureLevelError(Level.RangeComparisons, level);
+  assertEquals(await peek(evaluate(ACROSS, {}, level).outcome), error);
+});
+
+Deno.test("only a read of one partition that is too large falls back to a log entry", async () => {
+  for (const [response, expected] of [[TOO_LARGE, undefined], [OVERLOADED, OVERLOADED]]) {
+    const { read, outcome } = evaluate(txn(gets(["1a"])));
+    await read.answer(response);
+    assertEquals(await peek(outcome), expected);
+  }
+  const { check, read, outcome } = evaluate(ACROSS);
+  await check.answer(HOLDS);
+  await read.answer(TOO_LARGE);
+  assertEquals(await peek(outcome), TOO_LARGE);
+});
+
+Deno.test("a check that fails or exceeds a limit ends the transaction, in either round", async () => {
+  for (const isSecond of [false, true]) {
+    for (const response of [OVERLOADED, verdictOf("long-value"), verdictOf("txn-too-large")]) {
+      const { check, read, outcome } = evaluate(ACROSS);
+      if (isSecond) {
+        await check.answer(HOLDS);
+        await read.answer(readAt(5));
+      }
+      assertEquals(check.open(), [[1, isSecond ? 5 : 0]]);
+      await check.answer(response);
+      const found = await peek(outcome);
+      assertEquals(found.result?.kind ?? found, response.verdict ?? OVERLOADED);
+    }
+  }
+});
+
+Deno.test("a false comparison outweighs a failed check, and a failed else read is reported", async () => {
+  const { check, read, outcome } = evaluate(txn([], [range("1", "3")], gets(["1a"])));
+  await check.answer(LOST, verdictOf("fails"));
+  await read.answer(OVERLOADED);
+  assertEquals(await peek(outcome), OVERLOADED);
+});
+
+Deno.test("validation gives up after a fixed number of changed reads", async () => {
+  const { check, read, outcome } = evaluate(ACROSS);
+  await check.answer(HOLDS);
+  for (let i = 0; i < OPTIMISTIC_READ_CHANGES_MAX; i++) {
+    await read.answer(readAt(5));
+    await check.answer(verdictOf("changed"));
+  }
+  assertEquals(await peek(outcome), undefined);
+});
+
+Deno.test("a read with `since` reports failures, and checks only its absent keys", async () => {
+  const command = txn(gets(["1a"]));
+  const failed = evaluate(command, { 1: 5 });
+  await failed.read.answer(OVERLOADED);
+  assertEquals(await peek(failed.outcome), OVERLOADED);
+  const present = evaluate(command, { 1: 5 });
+  await present.read.answer(readAt(5, { revision: 5 }));
+  assertEquals((await peek(present.outcome)).result.succeeded, true);
+  const rows = [[HOLDS, true], [verdictOf("changed"), false], [verdictOf("fails"), false], [LOST]];
+  for (const [response, succeeded] of rows) {
+    const { check, read, outcome } = evaluate(command, { 1: 4 });
+    await read.answer(readAt(5, undefined));
+    assertEquals(check.open(), [[1, 4]]);
+    await check.answer(response);
+    const found = await peek(outcome);
+    assertEquals(found.result?.succeeded ?? found, succeeded ?? LOST);
+  }
 });

@@ -2,16 +2,31 @@
 // 503-means-not-applied, forward-at-most-once).
 
 import { assert, assertEquals } from "@std/assert";
-import type { Clock } from "../../src/platform/ports.ts";
 import {
   encodeBatchResponse,
   encodeReadResponse,
   encodeWriteResponse,
+  RequestKind,
 } from "../../src/node/peer_codec.ts";
-import { NOT_LEADER } from "../../src/node/errors.ts";
-import type { Route } from "../../src/node/routing/leader_cache.ts";
+import { busy, NOT_LEADER, unreadable } from "../../src/node/errors.ts";
 import { RECORD } from "../../src/node/routing/read_kinds.ts";
 import { Router } from "../../src/node/routing/router.ts";
+import { allowsLockWait, FIRST_CHANGE_OFFSET } from "../../src/store/mod.ts";
+import { Level } from "../../src/base/levels.ts";
+import { WriteOperation } from "../../src/node/routing/operations.ts";
+import { REQUESTS_IN_FLIGHT_MAX } from "../../src/base/limits.ts";
+import {
+  appliedAs,
+  CallLog,
+  createStub,
+  OVERLOADED,
+  peek,
+  repeat,
+  SteppedClock,
+} from "./doubles.ts";
+
+import type { Clock } from "../../src/platform/ports.ts";
+import type { Route } from "../../src/node/routing/leader_cache.ts";
 import type { RequestOptions, WriteResponse } from "../../src/node/service.ts";
 import type { CallResult } from "../../src/transport/mod.ts";
 
@@ -168,4 +183,186 @@ Deno.test("a client that disables forwarding receives the leader's address", asy
     7,
   ]);
   assertEquals(state.sent, 0);
+});
+
+const LOCAL_DONE = appliedAs({ kind: "none" });
+
+/** Creates a router whose leader, local or remote, responds when the test says so. */
+function createRouter(kind) {
+  const clock = new SteppedClock();
+  const calls = new CallLog();
+  const stopping = new AbortController();
+  const state = { kind, epoch: 7, isMember: true, isUp: true, version: 1, vote: undefined };
+  const local = createStub((bytes) => bytes);
+  const request = createStub((_, body, budgetMs, repeatable) => ({ body, budgetMs, repeatable }));
+  const partition = {
+    write: (envelope, _, done) => local(envelope).then(done),
+    writeMany: (changes, _, __, done) => local(changes).then(done),
+  };
+  const router = new Router({
+    clock,
+    nodeId: "a",
+    stopping: stopping.signal,
+    topology: Object.assign(state, { member: () => state.isMember || undefined }),
+    transport: { request, isUp: () => state.isUp, versionOf: () => state.version },
+    leaders: {
+      route: () => ({ ...REMOTE, kind: state.kind, partition }),
+      note: calls.spy("note"),
+      castReadVote: () => state.vote,
+      nextChange: (atMs) => new Promise((wake) => clock.setTimer(atMs - clock.nowMs, wake)),
+    },
+  });
+  const write = (options = {}) =>
+    router.write(1, new Uint8Array(20), false, { ...OPTIONS, ...options });
+  return { clock, calls, stopping, state, local, request, router, write };
+}
+
+Deno.test("a write may wait for locks at its leader unless it asks to fail fast", () => {
+  for (const failFastOnLock of [false, true]) {
+    const { router, write, local } = createRouter("local");
+    write({ failFastOnLock });
+    router.writeMany(1, new Uint8Array(20), 1, false, { ...OPTIONS, failFastOnLock });
+    const [single, batch] = local.open();
+    assertEquals(allowsLockWait(single), !failFastOnLock);
+    assertEquals(allowsLockWait(batch, FIRST_CHANGE_OFFSET), !failFastOnLock);
+  }
+});
+
+Deno.test("only the write of a reservation's holder is copied for its first attempt", () => {
+  for (const reservation of [undefined, { id: 1 }]) {
+    const { router, local } = createRouter("local");
+    const envelope = new Uint8Array(20);
+    router.write(1, envelope, false, { ...OPTIONS, reservation });
+    assertEquals(local.open()[0] === envelope, reservation === undefined);
+  }
+});
+
+Deno.test("a lock conflict is waited out unless the request must fail fast", async () => {
+  const rows = [
+    [busy(["k"]), {}, true],
+    [busy([]), { failFastOnLock: true }, true],
+    [busy(["k"]), { failFastOnLock: true }, false],
+    [{ ...busy(["k"]), isReserved: true }, {}, false],
+    [OVERLOADED, {}, false],
+  ];
+  for (const [rejection, options, waits] of rows) {
+    const { router, write, local } = createRouter("local");
+    const response = write(options);
+    await local.answer(rejection);
+    assertEquals([await peek(response), router.inFlight], waits ? ["pending", 1] : [rejection, 0]);
+  }
+});
+
+Deno.test("the pause after a lock conflict doubles up to a bound and the deadline", async () => {
+  const { clock, router, write, local } = createRouter("local");
+  const response = write({ timeoutMs: 55 });
+  for (const pauseMs of [2, 4, 8, 16, 20, 5]) {
+    await local.answer(busy(["k"]));
+    assertEquals(clock.delaysMs, [pauseMs]);
+    await clock.step();
+  }
+  assertEquals([await peek(response), router.inFlight], [busy(["k"]), 0]);
+});
+
+Deno.test("a lock conflict is not reported if the leader was lost afterwards", async () => {
+  const { clock, state, write, local } = createRouter("local");
+  const response = write();
+  await local.answer(NOT_LEADER);
+  await local.answer(busy(["k"]));
+  state.kind = "unknown";
+  await clock.advance(1000);
+  assertEquals((await peek(response)).code, "no-leader");
+});
+
+Deno.test("a prepare waits only briefly for a leader, and not for locks", async () => {
+  const { clock, state, router, local } = createRouter("local");
+  const locked = router.prepare(1, ENVELOPE, OPTIONS);
+  await local.answer(busy(["k"]));
+  assertEquals(await peek(locked), busy(["k"]));
+  state.kind = "unknown";
+  const leaderless = router.prepare(1, ENVELOPE, OPTIONS);
+  assertEquals(clock.delaysMs, [500]);
+  await clock.step();
+  assertEquals((await peek(leaderless)).code, "no-leader");
+});
+
+Deno.test("a request ends when its client disconnects or the node stops", async () => {
+  const gone = createRouter("local").write({ client: { hasGone: true } });
+  assertEquals((await peek(gone)).detail, "the client has disconnected");
+  for (const code of ["unavailable", "stopping"]) {
+    const { clock, stopping, write, request } = createRouter("remote");
+    const client = { hasGone: false };
+    const response = write({ client });
+    await request.answer(NOT_SENT);
+    if (code === "stopping") stopping.abort();
+    else client.hasGone = true;
+    await clock.advance(15);
+    assertEquals((await peek(response)).code, code);
+  }
+});
+
+Deno.test("a node that has no map yet forwards requests with a shorter budget", () => {
+  const { state, write, request } = createRouter("remote");
+  Object.assign(state, { epoch: 0, isMember: false });
+  write({ forward: "local-reads" });
+  write({ timeoutMs: 100 });
+  assertEquals(request.open().map(({ budgetMs }) => budgetMs), [950, 90]);
+});
+
+Deno.test("only a not-leader rejection changes the leader hint", async () => {
+  const { calls, write, request } = createRouter("remote");
+  repeat(3, () => write());
+  const responses = [LOCAL_DONE, OVERLOADED, { ...NOT_LEADER, leaderNodeId: "c" }];
+  await request.answer(...responses.map((response) => responded(encodeWriteResponse(response))));
+  assertEquals(calls.take(), [["note", 1, "c"]]);
+});
+
+Deno.test("an unreadable response leaves a write unknown, and a read is retried", async () => {
+  const { clock, router, write, request } = createRouter("remote");
+  const responses = [write(), router.read(RECORD, 1, "k", OPTIONS)];
+  await request.answer(responded(Uint8Array.of(1)), responded(Uint8Array.of(1)));
+  assertEquals([await peek(responses[0]), clock.delaysMs], [unreadable(), [15]]);
+});
+
+Deno.test("a forwarded read carries the replica's vote if the leader understands it", () => {
+  const vote = { from: 1, term: 2 };
+  const rows = [
+    [Level.ForwardedReadVotes, vote, RequestKind.VotedRead],
+    [Level.ForwardedReadVotes - 1, vote, RequestKind.Read],
+    [Level.ForwardedReadVotes, undefined, RequestKind.Read],
+  ];
+  for (const [version, vote, kind] of rows) {
+    const { state, router, write, request } = createRouter("remote");
+    Object.assign(state, { version, vote });
+    router.read(RECORD, 1, "k", OPTIONS);
+    write();
+    assertEquals(request.open().map(({ body }) => body[0]), [kind, RequestKind.Write]);
+  }
+});
+
+Deno.test("a single attempt counts as in flight, and needs a running member and a link", async () => {
+  const operation = new WriteOperation(1, ENVELOPE, true);
+  const { router, request } = createRouter("remote");
+  const response = router.sendOnce("b", operation, 1000);
+  assertEquals(router.inFlight, 1);
+  await request.answer(responded(encodeWriteResponse(LOCAL_DONE)));
+  assertEquals([await peek(response), router.inFlight], [LOCAL_DONE, 0]);
+  for (const obstacle of ["isMember", "isUp", "stopping"]) {
+    const { router, state, stopping } = createRouter("remote");
+    if (obstacle === "stopping") stopping.abort();
+    else state[obstacle] = false;
+    assertEquals(await peek(router.sendOnce("b", operation, 1000)), undefined);
+  }
+});
+
+Deno.test("a node rejects requests beyond its limit of requests in flight", async () => {
+  const { router, write } = createRouter("local");
+  const hanging = { partition: 1, local() {} };
+  for (let i = 0; i < REQUESTS_IN_FLIGHT_MAX; i++) router.forwardCommand(hanging, OPTIONS);
+  assertEquals([(await peek(write())).code, router.inFlight], [
+    "overloaded",
+    REQUESTS_IN_FLIGHT_MAX,
+  ]);
+  const operation = new WriteOperation(1, ENVELOPE, true);
+  assertEquals(await peek(router.sendOnce("b", operation, 1000)), undefined);
 });

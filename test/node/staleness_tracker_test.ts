@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { StalenessTracker } from "../../src/node/routing/staleness_tracker.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
+import { createStub, repeat, SteppedClock } from "./doubles.ts";
 
 class Rig {
   readonly scheduler = new Scheduler();
@@ -82,4 +83,38 @@ Deno.test("a lagging replica stops probing until it catches up", async () => {
     await rig.run(100);
   }
   assertEquals(rig.rounds, 32);
+});
+
+function createTracker() {
+  const [clock, confirm] = [new SteppedClock(), createStub()];
+  const tracker = new StalenessTracker({ clock, confirm, replica: { appliedIndex: 10 } });
+  /** Runs `action` at `nowMs`, and returns whether that started a probe, which then succeeds. */
+  const probesAt = async (nowMs, action = () => tracker.tick()) => {
+    clock.nowMs = nowMs;
+    action();
+    const count = confirm.open().length;
+    await confirm.answer(...repeat(count, () => 10));
+    return count > 0;
+  };
+  return { clock, confirm, tracker, probesAt };
+}
+
+Deno.test("the strictest bound sets the probe interval until 5 s after the last read", async () => {
+  for (const [laterMs, isStrict] of [[5000, true], [5001, false]]) {
+    const { tracker, probesAt } = createTracker();
+    await probesAt(0, () => tracker.demand(3000));
+    tracker.demand(90);
+    assertEquals([await probesAt(29), await probesAt(30)], [false, true]);
+    assertEquals(await probesAt(laterMs), isStrict);
+    await probesAt(laterMs, () => tracker.demand(3000));
+    assertEquals(await probesAt(laterMs + 30), isStrict);
+  }
+});
+
+Deno.test("only one probe is in flight at a time", () => {
+  const { clock, confirm, tracker } = createTracker();
+  tracker.demand(90);
+  clock.nowMs = 1000;
+  tracker.tick();
+  assertEquals(confirm.open().length, 1);
 });

@@ -2,14 +2,27 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { TXN_BATCH_MEMBERS_MAX } from "../../src/base/limits.ts";
+import {
+  TXN_BATCH_MEMBERS_MAX,
+  TXN_BATCH_SIZE_BYTES_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../../src/base/limits.ts";
 import { busy, failure, featureLevelError } from "../../src/node/errors.ts";
 import { TxnCombiner } from "../../src/node/routing/txn_combiner.ts";
 import { TxnCoordinator } from "../../src/node/routing/txn_coordinator.ts";
 import { TxnRecovery } from "../../src/node/routing/txn_recovery.ts";
 import { decodeEnvelope } from "../../src/store/mod.ts";
+import { measureMember } from "../../src/node/routing/txn_batches.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { bareKey, Driver } from "../store/support.ts";
+import {
+  BOTH,
+  createCoordinator,
+  falseIn,
+  PREPARED,
+  RESERVED,
+} from "./routing/coordinator_fixture.ts";
+import { appliedAs, OVERLOADED, peek, repeat, txn } from "./doubles.ts";
 
 const add = (key, amount = 1) => ({
   kind: "increment",
@@ -339,4 +352,180 @@ Deno.test("a large transaction sends no prepare after its deadline", async () =>
   const then = Array.from({ length: 6000 }, (_, i) => add(`${i % 2}k${i}`));
   assertEquals(await rig.finish([rig.start(then, { timeoutMs: 100 })]), ["none"]);
   assertEquals(rig.prepares, []);
+});
+
+const objected = (...verdicts) => appliedAs({ kind: "objected", verdicts });
+/** Returns the number of members of each open prepare, with 0 for a single transaction. */
+const countMembers = (prepare) => prepare.open().map(({ members = [] }) => members.length);
+
+/** Queues the commands behind another transaction and ends it, so that their batch starts. */
+async function startBatch(commands, { colocation, options = [] } = {}) {
+  const rig = createCoordinator({ colocation });
+  rig.run(BOTH);
+  const responses = commands.map((command, i) => rig.run(command, options[i]));
+  await rig.prepare.answer(falseIn(1), falseIn(2));
+  return { ...rig, responses };
+}
+
+/** Returns a colocation that pools everything, and previews the key `1false` as false. */
+function createPool() {
+  return {
+    findLeader: () => "a",
+    findPool: () => 1,
+    count: () => {},
+    isUncontended: () => true,
+    findFalsePart: (parts) => parts.find(({ compares }) => compares[0]?.key === "1false"),
+  };
+}
+
+const adding = (name, compares = []) => txn([add(`1${name}`), add(`2${name}`)], compares);
+
+Deno.test("a transaction may join a batch up to exactly its size limit", () => {
+  const measure = (...then) => measureMember({ command: txn(then), level: NEWEST_LEVEL });
+  const sized = (length) => ({ kind: "put", value: { zstd: { length } } });
+  const overheadBytes = measure(sized(0));
+  const sizes = [0, 1].map((more) =>
+    measure(sized(TXN_BATCH_SIZE_BYTES_MAX - overheadBytes + more))
+  );
+  assertEquals(sizes, [TXN_BATCH_SIZE_BYTES_MAX, undefined]);
+  assertEquals(measure({ kind: "edit" }), undefined);
+  const itemsOf = (count) => measure(...new Array(count).fill({}));
+  assertEquals([TXN_OPERATIONS_MAX, TXN_OPERATIONS_MAX + 1].map(itemsOf), [256_000, undefined]);
+});
+
+Deno.test("a member's deadline leaves it unknown only while its attempt may commit", async () => {
+  for (const [votes, outcome] of [[[], "unknown"], [[LOST], "unknown"], [[busy(["1x"])], "none"]]) {
+    const { clock, prepare, responses } = await startBatch([BOTH, BOTH]);
+    await prepare.answer(...votes);
+    await clock.advance(950);
+    assertEquals((await peek(responses[0])).outcome, outcome);
+  }
+});
+
+Deno.test("a pause of the process gives more time only to a member that is in flight", async () => {
+  const { clock, coordinator, run, responses } = await startBatch([BOTH, BOTH]);
+  const queued = run(BOTH);
+  coordinator.tick();
+  await clock.advance(950);
+  assertEquals([await peek(responses[0]), (await peek(queued)).outcome], ["pending", "none"]);
+  await clock.advance(2000);
+  assertEquals((await peek(responses[0])).outcome, "unknown");
+});
+
+Deno.test("a member starts until four fifths of its time have passed", async () => {
+  for (const [nowMs, prepareCount] of [[760, 2], [761, 0]]) {
+    const { clock, run, prepare } = createCoordinator();
+    run(BOTH);
+    const response = run(BOTH);
+    clock.nowMs = nowMs;
+    await prepare.answer(falseIn(1), falseIn(2));
+    assertEquals([prepare.open().length, clock.delaysMs], [prepareCount, []]);
+    assertEquals((await peek(response)).code, prepareCount === 0 ? "unavailable" : undefined);
+  }
+});
+
+Deno.test("a batch backs off after a lock or a lost vote, but not after an objection", async () => {
+  const rows = [
+    [[busy(["1x"]), busy(["2x"])], [], [3, 3]],
+    [[objected("accepted", "accepted", "false"), LOST], [], [2, 2]],
+    [repeat(2, () => objected("accepted", "deferred", "accepted")), [2, 2], [2, 2]],
+    [repeat(2, () => objected("accepted", "alone", "accepted")), [0, 0, 2, 2], [0, 0, 2, 2]],
+  ];
+  for (const [votes, atOnce, later] of rows) {
+    const { clock, prepare } = await startBatch([BOTH, BOTH, BOTH]);
+    await prepare.answer(...votes);
+    assertEquals(countMembers(prepare), atOnce);
+    await clock.advance(2);
+    assertEquals(countMembers(prepare), later);
+  }
+});
+
+Deno.test("a batch is repeated after its abort, with a failed member marked in each partition", async () => {
+  const { prepare, write } = await startBatch([BOTH, BOTH]);
+  await prepare.answer(objected("accepted", "failed"), PREPARED);
+  assertEquals([write.open(), prepare.open()], [["abort 2"], []]);
+  await write.answer(LOST);
+  const refusals = prepare.open().map(({ members }) => members.map(({ refusal }) => refusal));
+  assertEquals(refusals, [[undefined, "fails"], [undefined, "passes"]]);
+});
+
+Deno.test("after a lost vote, only a member with a key is retried, and it stays unknown", async () => {
+  const options = [{}, { idempotency: bareKey("once") }];
+  const { prepare, write, responses } = await startBatch([BOTH, BOTH], { options });
+  await prepare.answer(PREPARED, LOST);
+  assertEquals([await peek(responses[0]), write.open(), countMembers(prepare)], [LOST, [], [0, 0]]);
+  await prepare.answer(OVERLOADED, OVERLOADED);
+  assertEquals(await peek(responses[1]), LOST);
+});
+
+Deno.test("a batch waits for its turn behind a reservation, and releases the turn", async () => {
+  for (const isGranted of [true, false]) {
+    const { clock, prepare, acquire, calls } = await startBatch([BOTH, BOTH]);
+    await prepare.answer(RESERVED, RESERVED);
+    assertEquals(acquire.open(), ["1x 2x 1x 2x 950"]);
+    await acquire.answer(isGranted ? { ok: true } : OVERLOADED);
+    assertEquals(countMembers(prepare), isGranted ? [2, 2] : []);
+    await clock.advance(2);
+    await prepare.answer(...repeat(2, () => objected("accepted", "false")));
+    assertEquals(calls.takeNames(), isGranted ? ["releaseReservation"] : []);
+  }
+});
+
+Deno.test("a member that writes no reserved key waits only briefly with its batch", async () => {
+  const bystander = txn([add("1y"), add("2x")], [exists("1x")]);
+  for (const isGranted of [true, false]) {
+    const { prepare, acquire } = await startBatch([BOTH, bystander]);
+    await prepare.answer(RESERVED, RESERVED);
+    assertEquals(acquire.open(), ["1x 2x 1y 2x 100"]);
+    await acquire.answer(isGranted ? { ok: true } : RESERVED);
+    const expected = isGranted ? [[2, 2], []] : [[0, 0], ["1x 2x 950"]];
+    assertEquals([countMembers(prepare), acquire.open()], expected);
+  }
+});
+
+Deno.test("a pooled batch that meets a lock dissolves into its conflict groups", async () => {
+  const commands = [adding("a"), adding("a"), adding("b")];
+  const { prepare } = await startBatch(commands, { colocation: createPool() });
+  assertEquals(countMembers(prepare), [3, 3]);
+  await prepare.answer(busy(["1a"]), busy(["2a"]));
+  assertEquals(countMembers(prepare), [2, 2, 0, 0]);
+});
+
+Deno.test("a pooled member waits for the next batch if it compares an earlier member's write", async () => {
+  const commands = [adding("a", [exists("1r")]), adding("b", [exists("1r")])];
+  commands.push(adding("c", [exists("1a")]));
+  const { prepare } = await startBatch(commands, { colocation: createPool() });
+  assertEquals(countMembers(prepare), [2, 2]);
+  await prepare.answer(...repeat(2, () => objected("false", "false")));
+  assertEquals(countMembers(prepare), [0, 0]);
+});
+
+Deno.test("a preview's false members are confirmed apart, and run alone if they hold", async () => {
+  const commands = [adding("a", [exists("1false")]), adding("b", [exists("1false")])];
+  const first = await startBatch(commands, { colocation: createPool() });
+  assertEquals(countMembers(first.prepare), [2]);
+  await first.prepare.answer(objected("false", "accepted"));
+  assertEquals((await peek(first.responses[0])).result.succeeded, false);
+  assertEquals([first.write.open(), countMembers(first.prepare)], [[], [0, 0]]);
+  const { prepare, write } = await startBatch(commands, { colocation: createPool() });
+  await prepare.answer(PREPARED);
+  assertEquals([write.open(), prepare.open()], [["abort 1"], []]);
+  await write.answer(LOST);
+  assertEquals(countMembers(prepare), [0, 0, 0, 0]);
+});
+
+Deno.test("a member with one part is never confirmed apart, because that could commit", async () => {
+  const commands = [txn([add("1a")], [exists("1false")]), adding("b")];
+  const { prepare } = await startBatch(commands, { colocation: createPool() });
+  assertEquals(countMembers(prepare), [2, 1]);
+});
+
+Deno.test("many pooled transactions are prepared while the last one or the last batch commits", async () => {
+  const { run, prepare, write } = createCoordinator({ colocation: createPool() });
+  run(BOTH);
+  for (const round of ["a", "b"]) {
+    repeat(32, (i) => run(adding(round + i)));
+    await prepare.answer(PREPARED, PREPARED);
+    assertEquals([countMembers(prepare), write.open().at(-1)], [[32, 32], "commit 2"]);
+  }
 });

@@ -2,10 +2,21 @@
 // repeats no events.
 
 import { assertEquals } from "@std/assert";
-import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
 import { WatchHub } from "../../src/node/hosting/watch_hub.ts";
-import { LocalEvents } from "../../src/node/routing/watch_source.ts";
+import {
+  eventsForPeer,
+  eventsFrom,
+  isEstablished,
+  LocalEvents,
+} from "../../src/node/routing/watch_source.ts";
 import { Store, type WatchFilter, WHOLE_REVISION } from "../../src/store/mod.ts";
+import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
+import { encodeEventsResponse, readEventsRequest } from "../../src/node/watch_codec.ts";
+import { failure } from "../../src/node/errors.ts";
+import { openRequest } from "../../src/node/peer_codec.ts";
+import { createStub, OVERLOADED, peek, responded, SteppedClock } from "./doubles.ts";
+
+import type { HostedData } from "../../src/node/hosting/hosted_replica.ts";
 
 /** A fake replica that applies puts on request. */
 class Replica {
@@ -119,4 +130,97 @@ Deno.test("a wait does not pass the changes in a snapshot that is not loaded yet
   pending.nudge();
   const response = await pending.result;
   assertEquals(response.ok && response.position.revision, 0);
+});
+
+const FROM_START = {
+  position: { revision: 0, subIndex: WHOLE_REVISION },
+  filter: { kind: "prefix", prefix: "", documents: "all" },
+};
+
+Deno.test("a replica is established if it serves as a voter or an admitted read replica", () => {
+  const rows = [
+    [{ id: 1 }, true],
+    [{ id: 1, serving: false }, false],
+    [{ admitted: true, isOnReadReplica: true }, true],
+    [{ admitted: false, isOnReadReplica: true }, false],
+    [{ admitted: true, isOnReadReplica: false }, false],
+  ];
+  for (const [own, expected] of rows) {
+    const replica = { id: 2, serving: true, configuration: { confState: { voters: [1] } }, ...own };
+    assertEquals(isEstablished({ replica }), expected);
+  }
+});
+
+Deno.test("a costly batch is returned in a later turn, and an incomplete one does not wait", async () => {
+  for (const isCostly of [true, false]) {
+    const [clock, replica] = [new SteppedClock(), new Replica()];
+    replica.hub.read = () => ({ events: [], complete: false, isCostly });
+    const { result } = new LocalEvents(replica.hosted, FROM_START, clock);
+    assertEquals(await peek(result) === "pending", isCostly);
+    await clock.advance();
+    assertEquals((await peek(result)).events, []);
+  }
+});
+
+Deno.test("a wait that has ended or was cancelled reports no position, and ignores a nudge", async () => {
+  for (const isCancelled of [true, false]) {
+    const replica = new Replica();
+    const pending = replica.after(0, { kind: "key", key: "a" });
+    assertEquals(pending.seen(), undefined);
+    if (isCancelled) pending.cancel();
+    replica.put("a");
+    assertEquals(pending.seen(), undefined);
+    pending.nudge();
+    assertEquals(await peek(found(pending)), isCancelled ? "pending" : ["a@1"]);
+  }
+});
+
+Deno.test("a peer's long poll ends with its first event or its time, and leaves no timer", async () => {
+  for (const isChanged of [true, false]) {
+    const [clock, replica] = [new SteppedClock(), new Replica()];
+    const response = eventsForPeer(replica.hosted, FROM_START, 100, clock);
+    if (isChanged) replica.put("a");
+    else await clock.advance(100);
+    assertEquals([(await peek(response)).events.length, clock.delaysMs], [Number(isChanged), []]);
+  }
+});
+
+function startRemote({ node = "b", level = NEWEST_LEVEL, waits = true } = {}) {
+  const request = createStub((_, body, budgetMs) => {
+    const { reader } = openRequest(body);
+    reader.u32();
+    const { filter, waitMs } = readEventsRequest(reader);
+    return [filter.documents, waitMs, budgetMs];
+  });
+  const nextChange = createStub();
+  const deps = {
+    clock: new SteppedClock(),
+    hosting: { following: () => {} },
+    leaders: { replicaElsewhere: () => node ?? undefined, nextChange },
+    topology: { map: { level } },
+    transport: { request },
+  };
+  return { request, nextChange, result: eventsFrom(deps, 1, FROM_START, waits).result };
+}
+
+Deno.test("a remote poll asks for documents from their level on, and waits only if told to", () => {
+  const level = Level.CollectionDocuments;
+  assertEquals(startRemote({ level }).request.open(), [["all", 10_000, 12_000]]);
+  const older = startRemote({ level: level - 1, waits: false });
+  assertEquals(older.request.open(), [[undefined, 0, 2000]]);
+});
+
+Deno.test("a remote poll returns events and a lost history, and otherwise pauses and fails", async () => {
+  for (const response of [{ ok: true, events: [] }, failure("history-gone", "none", "gone")]) {
+    const { request, result } = startRemote();
+    await request.answer(responded(encodeEventsResponse(response)));
+    assertEquals(await peek(result), response);
+  }
+  for (const call of [responded(encodeEventsResponse(OVERLOADED)), { kind: "unknown" }, null]) {
+    const { request, nextChange, result } = startRemote({ node: call && "b" });
+    if (call !== null) await request.answer(call);
+    assertEquals([await peek(result), nextChange.open()], ["pending", [[200]]]);
+    await nextChange.answer(undefined);
+    assertEquals((await peek(result)).code, "no-leader");
+  }
 });

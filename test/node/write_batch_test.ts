@@ -1,11 +1,12 @@
 // Tests of batched independent writes: how they are grouped, and that each gets its own result.
 
-import { assertEquals } from "@std/assert";
-import { Level } from "../../src/base/levels.ts";
+import { assertEquals, assertRejects } from "@std/assert";
+import { Level, NEWEST_LEVEL } from "../../src/base/levels.ts";
 import { busy, failure, NOT_LEADER } from "../../src/node/errors.ts";
 import { BatchProposal } from "../../src/node/hosting/batch_proposal.ts";
 import { writeBatch } from "../../src/node/routing/write_batch.ts";
 import { ChangeCursor, decodeEnvelope } from "../../src/store/mod.ts";
+import { createStub, flush, OVERLOADED, peek, repeat, SteppedClock } from "./doubles.ts";
 
 const OPTIONS = { forward: "forward", timeoutMs: 1000 };
 const SESSION = { kind: "key", key: "k", fingerprint: new Uint8Array(16) };
@@ -177,4 +178,66 @@ Deno.test("a batch in which every write failed gets a single failure", () => {
     [failure("timeout", "unknown", "")],
     "an unknown outcome takes precedence over none",
   );
+});
+
+/** Starts writes to one partition, whose requests stay open until the test answers them. */
+function startWrites(keys, { overtakes = false, pack = (command) => command, ...options } = {}) {
+  const clock = new SteppedClock();
+  const write = createStub(({ key }, _, { timeoutMs }) => `${key} ${timeoutMs}`);
+  const writeMany = createStub((_, __, count, ___, { failFastOnLock }) => [count, failFastOnLock]);
+  const service = { partitionOf: () => 1, levelOf: () => NEWEST_LEVEL, write };
+  const deps = { clock, service, pack, router: { writeMany }, refusal: () => {} };
+  const changes = [...keys].map((key) => put(key));
+  const responses = writeBatch(deps, changes, { ...OPTIONS, ...options }, overtakes);
+  return { clock, write, writeMany, responses };
+}
+
+Deno.test("a rejected member is retried alone only with time left and leave to forward", async () => {
+  const members = [responded(1), busy(["b"]), NOT_LEADER, OVERLOADED];
+  const rows = [["forward", 999, ["b 1", "c 1"]], ["forward", 1000, []], ["never", 0, []]];
+  for (const [forward, nowMs, retried] of rows) {
+    const { clock, write, writeMany } = startWrites("abcd", { forward });
+    clock.nowMs = nowMs;
+    await writeMany.answer({ ok: true, at: (place) => members[place] });
+    assertEquals(write.open(), retried);
+  }
+});
+
+Deno.test("a batch's failure is each write's result, unless it names locks to overtake", async () => {
+  const rows = [
+    [busy(["a"]), false],
+    [failure("busy", "none", "no keys"), true],
+    [{ ...OVERLOADED, keys: ["a"] }, true],
+  ];
+  for (const [rejection, overtakes] of rows) {
+    const { writeMany, responses } = startWrites("ab", { overtakes });
+    await writeMany.answer(rejection);
+    assertEquals(await peek(responses), [rejection, rejection]);
+  }
+});
+
+Deno.test("free writes keep failing fast only if a locked one was split off", async () => {
+  const rows = [["a", [[2, undefined], [2, true]]], ["z", [[4, undefined]]]];
+  for (const [locked, expected] of rows) {
+    const { writeMany } = startWrites("aabc", { overtakes: true });
+    await writeMany.answer(busy([locked]));
+    assertEquals(writeMany.open(), expected);
+  }
+});
+
+Deno.test("writes go individually after a damaged value or if one cannot be encoded", async () => {
+  const damaged = startWrites("ab");
+  await damaged.writeMany.answer(failure("value-damaged", "none", "damaged"));
+  const invalid = startWrites("ab", { pack: (one) => ({ ...one, contentType: "t".repeat(256) }) });
+  await flush();
+  for (const { write } of [damaged, invalid]) assertEquals(write.open(), ["a 1000", "b 1000"]);
+  await assertRejects(() => startWrites("ab", { pack: () => null }).responses, TypeError);
+});
+
+Deno.test("a batch's write reports its own lock conflict or missing result", () => {
+  const { proposal, told } = proposed();
+  const results = [{ result: { kind: "busy", keys: ["k"] } }, undefined, APPLIED.at(0)];
+  for (const place of [1, 2, 0]) proposal.applied(place, 1, results, place, 7);
+  const [first, second, third] = repeat(3, (place) => told[0].at(place));
+  assertEquals([first, second.code, third.ok], [busy(["k"]), "internal", true]);
 });

@@ -1,0 +1,46 @@
+// Tests of how probes of the leaders' applied indexes are batched by node.
+
+import { assertEquals } from "@std/assert";
+import { NEWEST_LEVEL } from "../../../src/base/levels.ts";
+import { encodeMultiPageResponse, readMultiPageRequest } from "../../../src/node/page_codec.ts";
+import { openRequest } from "../../../src/node/peer_codec.ts";
+import { LeaderIndexProbe } from "../../../src/node/routing/leader_index_probe.ts";
+import { createStub, OVERLOADED, peek, responded, SteppedClock } from "../doubles.ts";
+
+/** Probes the partitions in one turn. This node leads 1 and 2, and node b leads the others. */
+async function probeAll(partitions) {
+  const clock = new SteppedClock();
+  const read = createStub((_, partition) => partition);
+  const request = createStub((to, body) => {
+    return [to, readMultiPageRequest(openRequest(body).reader).partitions];
+  });
+  const remote = { kind: "remote", nodeId: "b", http: "b:1" };
+  const probe = new LeaderIndexProbe({
+    clock,
+    router: { read },
+    transport: { request, versionOf: () => NEWEST_LEVEL },
+    leaders: { route: (partition) => partition <= 2 ? { kind: "local" } : remote },
+  });
+  const indexes = Promise.all(partitions.map((partition) => probe.fetchAppliedIndex(partition)));
+  assertEquals(clock.delaysMs, [0]);
+  await clock.advance();
+  return { clock, probe, read, request, indexes };
+}
+
+Deno.test("probes of one remote leader share a request, and the rest go to the router", async () => {
+  const { read, request, indexes } = await probeAll([1, 2, 3, 3, 4]);
+  assertEquals([request.open(), read.open()], [[["b", [3, 4]]], [1, 2]]);
+  const parts = [{ partition: 3, appliedIndex: 30, timeMs: 0 }];
+  const page = { parts, records: [], positions: [], count: 0, rest: [] };
+  await request.answer(responded(encodeMultiPageResponse(page)));
+  assertEquals(read.open(), [1, 2, 4]);
+  await read.answer({ ok: true, appliedIndex: 10 }, OVERLOADED, { ok: true, appliedIndex: 40 });
+  assertEquals(await peek(indexes), [10, undefined, 30, 30, 40]);
+});
+
+Deno.test("a probe does not share a read that has already started", async () => {
+  const { clock, probe, read } = await probeAll([1]);
+  probe.fetchAppliedIndex(1);
+  await clock.advance();
+  assertEquals(read.open(), [1, 1]);
+});

@@ -1,0 +1,27 @@
+// Tests of the operations that the router runs locally or forwards.
+
+import { assertEquals } from "@std/assert";
+import { unreadable } from "../../../src/node/errors.ts";
+import { encodeBatchResponse } from "../../../src/node/peer_codec.ts";
+import { ChangesOperation, WriteOperation } from "../../../src/node/routing/operations.ts";
+import { OVERLOADED, repeat } from "../doubles.ts";
+
+Deno.test("a local write gets a copy of its envelope, except on a first attempt", () => {
+  for (const isPreserved of [false, true]) {
+    const envelope = Uint8Array.of(1);
+    const operation = new WriteOperation(1, envelope, false);
+    if (isPreserved) operation.preserveEnvelope();
+    const isCopy = [];
+    const data = { write: (given) => isCopy.push(given !== envelope) };
+    repeat(2, () => operation.local(data, 0, () => {}));
+    assertEquals(isCopy, [isPreserved, true]);
+  }
+});
+
+Deno.test("a batch response with the wrong number of results is unreadable", () => {
+  const operation = new ChangesOperation(1, new Uint8Array(), 2, false);
+  const decode = (response) => operation.decode(encodeBatchResponse(response));
+  const batchOf = (count) => ({ ok: true, count, at: () => OVERLOADED });
+  assertEquals(decode(batchOf(1)), unreadable());
+  assertEquals([decode(batchOf(2)).count, decode(OVERLOADED)], [2, OVERLOADED]);
+});

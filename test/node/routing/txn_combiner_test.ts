@@ -1,0 +1,158 @@
+// Tests of when the combiner starts transactions, and of which ones share a batch.
+
+import { assertEquals } from "@std/assert";
+import { TxnCombiner } from "../../../src/node/routing/txn_combiner.ts";
+import {
+  TXN_BATCH_MEMBERS_MAX,
+  TXN_BATCH_SIZE_BYTES_MAX,
+  TXN_COMBINER_SIZE_BYTES_MAX,
+  TXN_COMBINER_WAITING_MAX,
+  TXN_OPERATIONS_MAX,
+} from "../../../src/base/limits.ts";
+import { createStub, reading, readingRange, repeat, SteppedClock, writing } from "../doubles.ts";
+
+function createCombiner() {
+  const clock = new SteppedClock();
+  const voted = [];
+  const run = createStub((batch, onVoted) => (voted.push(onVoted), batch.map(({ name }) => name)));
+  const combiner = new TxnCombiner({ clock, run, isUncontended: (item) => !item.isContended });
+  /** Adds an item that writes the given keys, by default only its name. */
+  const add = (name, keys = [name], rest = {}) =>
+    combiner.add({ name, accesses: [...keys].map(writing), sizeBytes: 1, ...rest });
+  const addPooled = (name, rest = {}) => add(name, [name], { pool: 1, ...rest });
+  return { clock, run, voted, combiner, add, addPooled };
+}
+
+Deno.test("an item waits for running and waiting conflicts, and follows the deferred items", async () => {
+  const { run, add } = createCombiner();
+  const admissions = [add("a", "x"), add("b", "xy"), add("c", "y"), add("d", "z")];
+  assertEquals(admissions, ["started", "queued", "queued", "started"]);
+  add("done", "x", { isDone: true });
+  await run.answer([{ name: "a", accesses: [writing("x")], sizeBytes: 1 }]);
+  assertEquals(run.open(), [["d"], ["a", "b", "c"]]);
+  await run.answer([], []);
+  assertEquals([add("e", "xyz"), run.open()], ["started", [["e"]]]);
+  await run.answer([{ name: "again", accesses: [] }]);
+  assertEquals(run.open(), [["again"]]);
+});
+
+Deno.test("the combiner's queue is bounded in bytes and in items", async () => {
+  const { run, add } = createCombiner();
+  add("a", "x");
+  for (let round = 0; round < 2; round++) {
+    const sizes = [TXN_COMBINER_SIZE_BYTES_MAX, 1];
+    assertEquals(sizes.map((sizeBytes) => add("b", "x", { sizeBytes })), ["queued", "refused"]);
+    await run.answer([]);
+  }
+  const admissions = repeat(TXN_COMBINER_WAITING_MAX + 1, () => add("c", "x"));
+  assertEquals(admissions.indexOf("refused"), TXN_COMBINER_WAITING_MAX);
+});
+
+Deno.test("a turn stops holding back its keys after 250 ms", async () => {
+  const { clock, combiner, run, add } = createCombiner();
+  add("a", "x");
+  add("b", "x");
+  const tickAt = (nowMs) => (clock.nowMs = nowMs, combiner.tick(), run.open().length);
+  assertEquals([tickAt(249), tickAt(250)], [1, 2]);
+  await run.answer([]);
+  assertEquals(add("c", "x"), "queued", "the late end of a turn frees nothing again");
+});
+
+Deno.test("a batch is filled exactly up to each of its limits", async () => {
+  const using = (count, access) => ({ accesses: [writing("x"), ...repeat(count, access)] });
+  const rows = [
+    [{ sizeBytes: TXN_BATCH_SIZE_BYTES_MAX / 2 }, 2],
+    [{ sizeBytes: TXN_BATCH_SIZE_BYTES_MAX + 1 }, 1],
+    [using(TXN_OPERATIONS_MAX / 2 - 1, () => reading("y")), 2],
+    [using(TXN_BATCH_MEMBERS_MAX, () => readingRange("y", "z")), 2],
+  ];
+  for (const [rest, count] of rows) {
+    const { run, add } = createCombiner();
+    add("a", "x");
+    repeat(3, () => add("b", "x", rest));
+    await run.answer([]);
+    assertEquals(run.open().map(({ length }) => length), [count]);
+  }
+});
+
+Deno.test("a range shares a batch with the writers of its keys, from its start to before its end", async () => {
+  const rows = [
+    [["bd"], "abcd", ["bd b c", "a", "d"]],
+    [["ab", "cd"], "bd", ["ab", "cd", "b", "d"]],
+    [["ac", "bf"], "bde", ["ac bf b d e"]],
+    [["af", "bc"], "be", ["af bc b e"]],
+    [["cd", "ab"], "ac", ["cd c", "ab a"]],
+  ];
+  for (const [ranges, keys, expected] of rows) {
+    const { run, add } = createCombiner();
+    add("first", "abcdef");
+    for (const name of ranges) add(name, [], { accesses: [readingRange(...name)] });
+    for (const key of keys) add(key);
+    await run.answer([]);
+    assertEquals(run.open().map((names) => names.join(" ")), expected);
+  }
+});
+
+Deno.test("pooled items wait for the last pooled batch, and then share one by pool", async () => {
+  const { clock, run, addPooled } = createCombiner();
+  assertEquals([addPooled("a"), addPooled("b"), addPooled("c")], ["started", "queued", "queued"]);
+  addPooled("d", { pool: 2 });
+  addPooled("e", { isContended: true });
+  assertEquals(clock.delaysMs, [50]);
+  await run.answer([]);
+  assertEquals([run.open(), clock.delaysMs], [[["e"], ["b", "c"], ["d"]], []]);
+  addPooled("f");
+  assertEquals(clock.delaysMs, [50]);
+  await clock.step();
+  assertEquals(run.open().at(-1), ["f"]);
+});
+
+Deno.test("pooled items wait only for the end of the event loop's turn after other batches", async () => {
+  for (const first of [{ pool: undefined }, { isContended: true }]) {
+    const { clock, run, addPooled } = createCombiner();
+    addPooled("a", first);
+    addPooled("b");
+    addPooled("c");
+    await clock.advance();
+    assertEquals(run.open(), [["a"], ["b", "c"]]);
+  }
+});
+
+Deno.test("a pooled item whose conflict ends still waits for the last pooled batch", async () => {
+  const { clock, run, add, addPooled } = createCombiner();
+  add("a", "x");
+  addPooled("b");
+  await clock.advance();
+  addPooled("x");
+  assertEquals(clock.delaysMs, []);
+  await run.answer([]);
+  assertEquals([run.open(), clock.delaysMs], [[["b"]], [50]]);
+});
+
+Deno.test("an item without a pool keeps its whole group out of the pool", async () => {
+  const { run, add, addPooled } = createCombiner();
+  addPooled("a");
+  addPooled("b");
+  add("c", "b");
+  addPooled("d");
+  await run.answer([]);
+  assertEquals(run.open(), [["b", "c"], ["d"]]);
+});
+
+Deno.test("32 waiting items start once the last pooled batch has its votes", () => {
+  for (const [count, voter, turnCount] of [[31, 0, 2], [32, 1, 2], [32, 0, 3]]) {
+    const { run, voted, add, addPooled } = createCombiner();
+    addPooled("pooled");
+    add("unpooled");
+    repeat(count, (i) => addPooled(`k${i}`));
+    voted[voter]();
+    assertEquals(run.open().length, turnCount);
+  }
+});
+
+Deno.test("a pool's groups are packed whole into batches of bounded size", async () => {
+  const { run, addPooled } = createCombiner();
+  for (const name of "abccdef") addPooled(name, { sizeBytes: TXN_BATCH_SIZE_BYTES_MAX / 2 });
+  await run.answer([]);
+  assertEquals(run.open(), [["b"], ["c", "c"], ["d", "e"], ["f"]]);
+});

@@ -5,6 +5,7 @@ import { EVICTION_WAIT_MS_MAX } from "../../src/base/limits.ts";
 import { Eviction } from "../../src/node/hosting/tiering/eviction.ts";
 import { MemoryBudget } from "../../src/node/hosting/tiering/memory_budget.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
+import { createStub, peek, SteppedClock } from "./doubles.ts";
 
 class Fixture {
   readonly scheduler = new Scheduler();
@@ -91,3 +92,85 @@ function withTier(hotBytes: number, pinnedBytes = 0) {
   const fixture = new Fixture();
   return { ...fixture, tier: fixture.add(hotBytes, pinnedBytes) };
 }
+
+/** Creates a job with a budget of 6,400 bytes, and a tier whose steps free 100 bytes. */
+function createJob(usedBytes, stepMs = 0) {
+  const clock = new SteppedClock();
+  const budget = Object.assign(new MemoryBudget(6400), { usedBytes });
+  const state = { hasRoom: true, whenRoom: createStub(), leastBytes: 0 };
+  const admitsEviction = () => budget.usedBytes > state.leastBytes;
+  const eviction = new Eviction(clock, budget, state, { admitsEviction });
+  const evict = () => (clock.nowMs += stepMs, budget.usedBytes -= 100, true);
+  return { clock, budget, state, eviction, tier: { hotBytes: 1, evict } };
+}
+
+Deno.test("one run starts once the growth since the last run adds up to a batch", async () => {
+  const { clock, budget, eviction, tier } = createJob(0);
+  for (let round = 0; round < 2; round++) {
+    budget.usedBytes = 6500;
+    const runs = [99, 1, 100].map((
+      growth,
+    ) => (eviction.changed(tier, growth), clock.delaysMs.length));
+    assertEquals([runs, budget.usedBytes], [[0, 1, 1], 6500]);
+    await clock.advance();
+    assertEquals(budget.usedBytes, 6300);
+  }
+});
+
+Deno.test("no run starts within the budget, without a tier or at the disk reserve", () => {
+  for (const obstacle of ["budget", "tier", "reserve"]) {
+    const { clock, state, eviction, tier } = createJob(obstacle === "budget" ? 6400 : 9000);
+    eviction.changed(tier, 0);
+    if (obstacle === "tier") eviction.forget(tier);
+    if (obstacle === "reserve") state.leastBytes = 9000;
+    eviction.tick();
+    assertEquals(clock.delaysMs, []);
+  }
+});
+
+Deno.test("a run that reaches the disk reserve or is stopped ends the wait of apply", async () => {
+  for (const isStopped of [false, true]) {
+    const { clock, budget, state, eviction, tier } = createJob(9000);
+    state.leastBytes = 8800;
+    eviction.changed(tier, 100);
+    const wait = eviction.waitIfBehind();
+    if (isStopped) eviction.stop();
+    else await clock.advance();
+    assertEquals(await peek(wait), undefined);
+    await clock.advance();
+    assertEquals([budget.usedBytes, clock.delaysMs], [isStopped ? 9000 : 8800, []]);
+  }
+});
+
+Deno.test("a run yields after each time slice, and apply waits only during the overrun", async () => {
+  const { clock, budget, eviction, tier } = createJob(7000, 4);
+  eviction.changed(tier, 100);
+  const wait = eviction.waitIfBehind();
+  await clock.step();
+  assertEquals([budget.usedBytes, await peek(wait)], [6900, "pending"]);
+  await clock.step();
+  assertEquals([budget.usedBytes, await peek(wait)], [6800, undefined]);
+  assertEquals(eviction.waitIfBehind(), undefined);
+});
+
+Deno.test("apply waits again once a stuck run has taken a step", async () => {
+  const { clock, budget, state, eviction, tier } = createJob(9000, 4);
+  state.hasRoom = false;
+  eviction.changed(tier, 100);
+  eviction.waitIfBehind();
+  await clock.advance(EVICTION_WAIT_MS_MAX);
+  state.hasRoom = true;
+  await state.whenRoom.answer(undefined);
+  assertEquals([budget.usedBytes, eviction.waitIfBehind()], [9000, undefined]);
+  await clock.step();
+  assertEquals(await peek(eviction.waitIfBehind()), "pending");
+});
+
+Deno.test("only a replay starts a run from apply, because it has no ticks", () => {
+  for (const isReplaying of [false, true]) {
+    const { eviction, tier } = createJob(9000);
+    eviction.isReplaying = isReplaying;
+    eviction.changed(tier, 0);
+    assertEquals(eviction.waitIfBehind() !== undefined, isReplaying);
+  }
+});

@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { IdleMemoryReclaimer } from "../../src/node/hosting/idle_memory_reclaimer.ts";
+import { MEMORY_UNUSED_BYTES_MIN } from "../../src/base/limits.ts";
 
 const MB = 1e6;
 
@@ -84,4 +85,16 @@ Deno.test("an idle node compacts its records incrementally, and then returns the
   assertEquals([node.untidy > 0, node.collections, node.trims], [true, 0, 0]);
   pass(100);
   assertEquals([node.untidy, node.collections, node.trims], [0, 1, 1]);
+});
+
+Deno.test("memory is trimmed from the smallest gain on, after 15 s of unbroken rest", () => {
+  for (const missingBytes of [0, 1]) {
+    const { node, pass } = nodeAtWork();
+    node.resident += MEMORY_UNUSED_BYTES_MIN - missingBytes;
+    for (const [isAtRest, seconds] of [[true, 10], [false, 1], [true, 15]]) {
+      node.isAtRest = isAtRest;
+      assertEquals(pass(seconds), 0);
+    }
+    assertEquals([pass(1), node.collections], [1 - missingBytes, 0]);
+  }
 });

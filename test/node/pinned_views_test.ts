@@ -1,12 +1,18 @@
 // Tests of pinned views: they are immutable, limited in number, and expire.
 
 import { assertEquals } from "@std/assert";
-import { PINNED_VIEWS_MAX, SNAPSHOTS_PER_TOKEN_MAX } from "../../src/base/limits.ts";
+import {
+  PINNED_VIEWS_MAX,
+  PINNED_VIEWS_RETAINED_BYTES_MAX,
+  SNAPSHOTS_PER_TOKEN_MAX,
+} from "../../src/base/limits.ts";
 import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
 import { formatCutName } from "../../src/node/cut_name.ts";
+import { Store } from "../../src/store/mod.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { TieredDriver } from "../store/cold/support.ts";
 import { Driver, put } from "../store/support.ts";
+import { repeat, SteppedClock } from "./doubles.ts";
 
 const AT = { appliedIndex: 1, timeMs: 0 };
 
@@ -114,4 +120,79 @@ Deno.test("a view's value files count only against a disk that is short of space
   Object.assign(driver.log, { isDiskShort: true });
   await scheduler.runFor(2000);
   assertEquals(pinnedViews.get("a", 1), undefined);
+});
+
+/** Creates views of fake stores. `freed` lists the views whose records were released. */
+function createViews() {
+  const clock = new SteppedClock();
+  const views = new PinnedViews(clock);
+  const freed = [];
+  const keep = (name, partition = 1, outlivedBytes = 0) => {
+    const source = new Store();
+    source.documentSizeBytesMax = 77;
+    const state = source.freeze();
+    const release = () => freed.push(`${name}/${partition}`);
+    Object.defineProperties(state.records, {
+      outlivedBytes: { value: outlivedBytes },
+      release: { value: release },
+    });
+    source.freeze = () => state;
+    const isKept = views.keep(name, partition, source, AT);
+    views.prove(name, partition);
+    return isKept;
+  };
+  return { clock, views, freed, keep };
+}
+
+Deno.test("a repeated request replaces its view, which has its source's document limit", async () => {
+  const { clock, views, freed, keep } = createViews();
+  repeat(2, () => keep("a"));
+  assertEquals([freed, clock.delaysMs], [["a/1"], [1000, 10_000]]);
+  assertEquals(views.get("a", 1).store.documentSizeBytesMax, 77);
+  assertEquals(clock.delaysMs, [1000, 300_000]);
+  views.drop("a", 1);
+  await clock.advance(1000);
+  assertEquals([views.pinned, clock.delaysMs], [[], []]);
+  keep("b");
+  assertEquals(clock.delaysMs, [1000, 10_000], "the memory checks start again");
+});
+
+Deno.test("a shared snapshot is freed by its last holder, or for all holders at once", () => {
+  const { views, freed, keep } = createViews();
+  for (const name of ["a-x2", "b-x2"]) for (const partition of [1, 2]) keep(name, partition);
+  for (const name of ["unknown", "a-x2", "b-x2!"]) views.release(name);
+  assertEquals(freed.splice(0), ["b-x2/1", "b-x2/2"]);
+  views.release("a-x2");
+  assertEquals([freed, views.pinned], [["a-x2/1", "a-x2/2"], []]);
+});
+
+Deno.test("a shared snapshot is pinned for 5 s after each read, and a scan until its release", async () => {
+  const { clock, views, keep } = createViews();
+  for (const name of ["shared-x1", "scan", "released"]) keep(name);
+  views.release("released");
+  for (let round = 0; round < 2; round++) {
+    await clock.advance(5000);
+    assertEquals(views.pinned, ["shared-x1", "scan"]);
+    await clock.advance(1000);
+    assertEquals(views.pinned, ["scan"]);
+    for (const name of ["shared-x1", "scan", "released"]) views.get(name, 1);
+  }
+});
+
+Deno.test("the snapshots of transactions are counted apart, and outlast an unread scan's", async () => {
+  const { clock, freed, keep } = createViews();
+  repeat(PINNED_VIEWS_MAX, (i) => keep(`scan${i}`));
+  assertEquals([keep("scan"), keep("shared-x1")], [false, true]);
+  await clock.advance(10_000);
+  assertEquals(freed.length, PINNED_VIEWS_MAX);
+});
+
+Deno.test("views that retain too much are dropped: released ones first, then the largest", async () => {
+  const { clock, views, freed, keep } = createViews();
+  const halfBytes = PINNED_VIEWS_RETAINED_BYTES_MAX / 2;
+  const sizes = { a: halfBytes, b: halfBytes + 1, c: halfBytes, empty: 0, released: 1 };
+  for (const [name, sizeBytes] of Object.entries(sizes)) keep(name, 1, sizeBytes);
+  for (const name of ["empty", "released"]) views.release(name);
+  await clock.advance(1000);
+  assertEquals(freed, ["released/1", "b/1"]);
 });

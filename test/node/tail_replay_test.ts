@@ -3,9 +3,11 @@
 import { assert, assertEquals } from "@std/assert";
 import { WAL_REPLAY_PIECE_BYTES } from "../../src/base/limits.ts";
 import { replayTail } from "../../src/node/hosting/tail_replay.ts";
+import { WalRig } from "../wal/rig.ts";
+import { CallLog, SteppedClock } from "./doubles.ts";
+
 import type { Entry } from "../../src/raft/mod.ts";
 import type { Recovered } from "../../src/wal/mod.ts";
-import { WalRig } from "../wal/rig.ts";
 
 const WINDOW_BYTES = 1024 * 1024;
 const ENTRIES = 100;
@@ -42,4 +44,28 @@ Deno.test("replayTail() reads no further until the replicas have applied each pi
   assertEquals(received.length, ENTRIES);
   // The uncommitted entry stays in memory, so it must not retain its window.
   assertEquals(received.at(-1)!.data.buffer.byteLength, 10);
+});
+
+Deno.test("a piece counts each read window once, and ends only beyond its size", async () => {
+  const calls = new CallLog();
+  const replica = {
+    recover: (entries) => calls.spy("recover")(entries.map(({ data }) => data.isCopy ?? false)),
+    ...calls.spies("dropAppliedEntries"),
+  };
+  const [full, small] = [WAL_REPLAY_PIECE_BYTES, 1].map((byteLength) => ({ byteLength }));
+  const wal = {
+    groups: new Map([[1, { hardState: { commit: 4 } }]]),
+    async replay(visit, pause) {
+      for (const [i, buffer] of [full, full, small, { ...small }, small].entries()) {
+        visit(1, { index: i + 1, data: { buffer, slice: () => ({ isCopy: true }) } });
+        await pause();
+      }
+    },
+  };
+  await replayTail(wal, new SteppedClock(), () => replica);
+  assertEquals(calls.take(), [
+    ["recover", [false, false, false]],
+    ["dropAppliedEntries"],
+    ["recover", [false, true]],
+  ]);
 });

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { TtlReaper } from "../../src/node/hosting/ttl_reaper.ts";
 import { createVirtualTime } from "./job_harness.ts";
+import { SteppedClock } from "./doubles.ts";
 
 function createReaper(dueMs: number | undefined, asleep = false) {
   const { scheduler, clock } = createVirtualTime();
@@ -70,4 +71,36 @@ Deno.test("a group stays awake while an expiry is in flight or due within a seco
   reaper.tick();
   store.nextExpiryMs = () => undefined;
   assertEquals(reaper.maySleep, false);
+});
+
+Deno.test("a pending step of the clock is due at once", () => {
+  const { reaper, store, proposedMs } = createReaper(undefined);
+  store.awaitsStep = () => true;
+  assertEquals(reaper.maySleep, false);
+  reaper.tick();
+  assertEquals(proposedMs, [0]);
+});
+
+Deno.test("only a leader with no expiry in flight and a key that expires keeps a timer", () => {
+  const clock = new SteppedClock();
+  const pending = [];
+  const state = { isLeading: false, nextMs: () => 0, dueMs: 50 };
+  const reaper = new TtlReaper({
+    clock,
+    time: state,
+    replica: { asleep: true },
+    store: { awaitsStep() {}, nextExpiryMs: () => state.dueMs, transactions: { locks: new Set() } },
+    proposer: { proposeOwn: (_, done) => pending.push(done) },
+  });
+  const timersAfter = (
+    change,
+  ) => (Object.assign(state, change), reaper.onQuiescence(), clock.delaysMs);
+  assertEquals([timersAfter({}), timersAfter({ isLeading: true })], [[], [50]]);
+  assertEquals([timersAfter({ dueMs: 60 }), timersAfter({ dueMs: undefined })], [[60], []]);
+  state.dueMs = 0;
+  reaper.tick();
+  assertEquals(timersAfter({}), []);
+  state.isLeading = false;
+  pending[0](undefined);
+  assertEquals(clock.delaysMs, []);
 });

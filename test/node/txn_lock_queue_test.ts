@@ -3,14 +3,18 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { NEWEST_LEVEL } from "../../src/base/levels.ts";
-import { LOCK_QUEUE_WAITERS_MAX } from "../../src/base/limits.ts";
+import { LOCK_QUEUE_SIZE_BYTES_MAX, LOCK_QUEUE_WAITERS_MAX } from "../../src/base/limits.ts";
 import { ClusterClock } from "../../src/transport/cluster_clock.ts";
 import { DataPartition } from "../../src/node/hosting/data_partition.ts";
 import { PinnedViews } from "../../src/node/hosting/pinned_views.ts";
 import { allowLockWait, encodeEnvelope, StoreMachine, txnLimits } from "../../src/store/mod.ts";
+import { Claims } from "../../src/store/txn/claims.ts";
+import { busy, NOT_LEADER } from "../../src/node/errors.ts";
+import { PREPARE_WAIT_MS_MAX, TxnLockQueue } from "../../src/node/hosting/txn_lock_queue.ts";
 import { Incarnation, Scheduler, SimClock } from "../sim/clock.ts";
 import { put } from "../store/support.ts";
 import { NO_COLD_VALUES } from "./no_cold_values.ts";
+import { attemptId, flush, reading, repeat, SteppedClock, txn, writing } from "./doubles.ts";
 
 /** Returns a leader whose proposals are applied after 1 ms, and the responses that it has sent. */
 function rig() {
@@ -189,4 +193,156 @@ Deno.test("a multi-get that meets a lock unpins the pages that it read", async (
     tell("read"),
   );
   assertEquals([await run(), released], [["read busy"], 1]);
+});
+
+/** Creates a queue alone. A request is served once none of its keys is in `locked`. */
+function createQueue() {
+  const clock = new SteppedClock();
+  const applied = [];
+  const store = { timeMs: 2000, transactions: { prepared: () => applied } };
+  const queue = new TxnLockQueue(clock, store);
+  const locked = new Set();
+  const events = [];
+  const commandOf = (ticket, keys, attempt = attemptId(1)) => (
+    { ticket, attempt, txn: txn([...keys].map((key) => put(key))) }
+  );
+  /** The request claims `claimed`, and finds out about the rest of `keys` when it runs. */
+  const requestOf = (name, keys, claimed = keys) => ({
+    accesses: [...claimed].map(writing),
+    sizeBytes: 1,
+    deadlineMs: 1e6,
+    attempt() {
+      const met = [...keys].filter((key) => locked.has(key));
+      return met.length > 0 ? busy(met) : void events.push(name);
+    },
+    reject: ({ ticket = "" }) => events.push(`${name} rejected ${ticket}`.trim()),
+  });
+  const hold = (command, timeMs = store.timeMs) => {
+    applied.push({ envelope: { timeMs, command } });
+    for (const { key } of command.txn.then) locked.add(key);
+  };
+  const submit = (name, ticket, keys, attempt?) =>
+    queue.submitPrepare(commandOf(ticket, keys, attempt), requestOf(name, keys));
+  const wait = (name, keys, claimed?, rest = {}) => {
+    const request = { ...requestOf(name, keys, claimed), ...rest };
+    queue.waitForLocks(request.attempt(), request);
+  };
+  const told = async () => (await flush(), events.splice(0));
+  const unlock = (key) => (locked.delete(key), queue.wakeSoon(), told());
+  return { clock, queue, locked, commandOf, hold, submit, wait, told, unlock };
+}
+
+Deno.test("equal tickets are ordered by node, boot and number", async () => {
+  const rows = [
+    [attemptId(5, "b", 5), true],
+    [attemptId(6, "b", 5), true],
+    [attemptId(4, "b", 5), false],
+    [attemptId(4, "b", 6), true],
+    [attemptId(6, "b", 4), false],
+    [attemptId(4, "c", 4), true],
+    [attemptId(6, "a", 6), false],
+  ];
+  for (const [attempt, waits] of rows) {
+    const { commandOf, hold, submit, told } = createQueue();
+    hold(commandOf(7, "x", attemptId(5, "b", 5)));
+    submit("p", 7, "x", attempt);
+    assertEquals(await told(), waits ? [] : ["p rejected 8"]);
+  }
+});
+
+Deno.test("a prepare yields to a later holder of any size only while that may still wait", async () => {
+  const large = ["x", ...repeat(100, (i) => `k${i}`)];
+  const rows = [["x", 800, true], ["x", 799, false], [large, 800, true], [
+    large.slice(1),
+    800,
+    false,
+  ]];
+  for (const [keys, timeMs, yields] of rows) {
+    const { locked, commandOf, hold, submit, told } = createQueue();
+    locked.add("x");
+    hold(commandOf(9, keys), timeMs);
+    submit("p", 1, "x");
+    assertEquals(await told(), yields ? ["p rejected 10"] : []);
+  }
+});
+
+Deno.test("a proposed prepare holds its keys and its ticket until its proposal completes", async () => {
+  for (const claims of [undefined, new Claims([writing("x")])]) {
+    const { queue, locked, commandOf, submit, told } = createQueue();
+    const leave = queue.enter(commandOf(5, "x"), claims);
+    submit("earlier", 4, "x");
+    submit("later", 6, "x");
+    assertEquals(await told(), ["earlier rejected 6"]);
+    leave();
+    assertEquals(await told(), ["later"]);
+    locked.add("x");
+    submit("after", 4, "x");
+    assertEquals(await told(), []);
+  }
+});
+
+Deno.test("a prepare overtakes a waiting one with a later ticket", async () => {
+  const { locked, submit, told } = createQueue();
+  locked.add("x");
+  submit("later", 5, "xy");
+  await told();
+  submit("earlier", 4, "y");
+  assertEquals(await told(), ["earlier"]);
+});
+
+Deno.test("a waiter that times out frees its keys for those behind it", async () => {
+  const { clock, queue, locked, commandOf, submit, wait, told } = createQueue();
+  locked.add("x");
+  wait("write", "xy", "xy", { deadlineMs: 100 });
+  submit("p", 1, "y");
+  const isReserved = (
+    key,
+  ) => [queue.isReserved(commandOf(1, key)), queue.hasPlainWaiter([reading(key)])];
+  assertEquals([isReserved("y"), isReserved("z")], [[true, true], [false, false]]);
+  assertEquals([await told(), clock.delaysMs], [[], [50, PREPARE_WAIT_MS_MAX]]);
+  await clock.advance(50);
+  assertEquals([await told(), clock.delaysMs], [["write rejected", "p"], []]);
+});
+
+Deno.test("a waiting read claims a newly met key, behind that key's holder", async () => {
+  const { clock, queue, locked, commandOf, hold, submit, wait, told, unlock } = createQueue();
+  let rejection;
+  locked.add("x");
+  wait("read", "xy", "", { reject: (given) => rejection = given });
+  hold(commandOf(9, "y"), 2000);
+  assertEquals(queue.hasPlainWaiter([reading("y")]), false);
+  await unlock("x");
+  assertEquals(queue.hasPlainWaiter([reading("y")]), true);
+  submit("earlier", 9, "x");
+  assertEquals(await told(), ["earlier rejected 10"]);
+  await clock.advance(250);
+  assertEquals(rejection, busy(["y"]));
+  locked.add("z");
+  wait("other", "z");
+  assertEquals(queue.hasPlainWaiter([reading("x"), reading("y")]), false);
+});
+
+Deno.test("waiters are bounded in bytes, and those that are served make room", async () => {
+  const { locked, wait, told, unlock } = createQueue();
+  for (let round = 0; round < 2; round++) {
+    locked.add("x");
+    wait("large", "x", "x", { sizeBytes: LOCK_QUEUE_SIZE_BYTES_MAX });
+    wait("small", "x");
+    assertEquals([await told(), await unlock("x")], [["small rejected"], ["large"]]);
+  }
+});
+
+Deno.test("a conflict without keys is not queued", async () => {
+  const { wait, told } = createQueue();
+  wait("write", "x", "x", { attempt: () => busy([]) });
+  assertEquals(await told(), ["write rejected"]);
+});
+
+Deno.test("a waiter that is rejected while the queue wakes is not served", async () => {
+  const { clock, queue, locked, wait, unlock } = createQueue();
+  locked.add("x");
+  const attempt = () => locked.has("x") ? busy(["x"]) : queue.rejectAll(NOT_LEADER);
+  wait("first", "x", "x", { attempt, reject() {} });
+  wait("second", "x");
+  assertEquals([await unlock("x"), clock.delaysMs], [["second rejected"], []]);
 });

@@ -1,16 +1,27 @@
 // Tests of wait-die on a 2PC participant: in a lock conflict, an older transaction waits and a
 // younger one is rejected.
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { Level } from "../../src/base/levels.ts";
 import { EDIT_CHANGES_AT_ONCE_MAX } from "../../src/base/limits.ts";
 import { busy } from "../../src/node/errors.ts";
 import { TxnParticipant } from "../../src/node/hosting/txn_participant.ts";
 import { TxnLockGate } from "../../src/node/hosting/txn_lock_gate.ts";
-import { TxnLockQueue } from "../../src/node/hosting/txn_lock_queue.ts";
+import { PREPARE_WAIT_MS_MAX, TxnLockQueue } from "../../src/node/hosting/txn_lock_queue.ts";
 import { encodeEnvelope, stampEnvelope } from "../../src/store/mod.ts";
+import { NO_USAGE } from "../../src/node/routing/txn_parts.ts";
 import { Scheduler } from "../sim/clock.ts";
 import { Driver, put } from "../store/support.ts";
+import {
+  attemptId,
+  createStub,
+  get,
+  OVERLOADED,
+  peek,
+  repeat,
+  SteppedClock,
+  txn,
+} from "./doubles.ts";
 
 function rig() {
   const scheduler = new Scheduler();
@@ -173,4 +184,125 @@ Deno.test("a large prepare is indexed over several turns, and holds its keys whi
   proposed[0]({ kind: "none", reason: "overloaded" });
   await scheduler.runUntil("the later prepare is proposed", 100, () => proposed.length === 2);
   assertEquals([lockedKeys("k7"), lockedKeys("k8")], [["k7"], undefined]);
+});
+
+/** Creates a participant with a real gate and queue, whose proposals stay open. */
+function createParticipant() {
+  const clock = new SteppedClock();
+  const { store } = new Driver(Level.Reservations);
+  const replica = { appliedIndex: 0, appliedTerm: 1, term: 1, core: { lastIndex: 1 } };
+  const [gate, queue] = [new TxnLockGate(replica, store), new TxnLockQueue(clock, store)];
+  const state = { refusal: undefined };
+  const proposal = createStub(() => "prepare");
+  const participant = new TxnParticipant({
+    clock,
+    store,
+    gate,
+    queue,
+    barrier: { isActive: false },
+    refusal: () => state.refusal,
+    propose: (_, __, done) => proposal().then(done),
+    toResponse: (applied) => applied,
+  });
+  const vote = (envelope) => new Promise((done) => participant.prepare(envelope, 5000, done));
+  return { clock, gate, queue, state, proposal, participant, vote };
+}
+
+function encodePrepare(body, { ticket, ageMs = 0 } = {}) {
+  const head = { kind: "prepare", attempt: attemptId(1), participants: [1, 2], ticket };
+  const allowance = ticket && NO_USAGE;
+  return encodeEnvelope({ timeMs: ageMs, command: { ...head, allowance, txn: body } });
+}
+
+const WRITE_X = txn([put("x")]);
+
+Deno.test("a participant votes only on a prepare", () => {
+  const envelope = encodeEnvelope({ timeMs: 0, command: put("x") });
+  const { participant } = createParticipant();
+  assertThrows(() => participant.prepare(envelope, 0, () => {}), Error, "Cannot vote");
+});
+
+Deno.test("a prepare above 512 KiB is decoded in a later turn", async () => {
+  const sized = (length) => encodePrepare(txn([{ ...put("x"), value: new Uint8Array(length) }]));
+  for (const excessBytes of [0, 1]) {
+    const { clock, proposal, vote } = createParticipant();
+    vote(sized(512 * 1024 - sized(0).length + excessBytes));
+    assertEquals(proposal.open().length, 1 - excessBytes);
+    await clock.advance();
+    assertEquals(proposal.open().length, 1);
+  }
+});
+
+Deno.test("a large prepare locks its last key and its ranges", async () => {
+  const reads = new Array(EDIT_CHANGES_AT_ONCE_MAX / 2 - 1).fill(get("r"));
+  const range = { target: "range", key: "a", end: "c" };
+  const rows = [[[], [], 1, "x"], [[get("r")], [], 0, "x"], [[], [range], 0, "b"]];
+  for (const [more, compares, atOnce, key] of rows) {
+    const { clock, gate, proposal, vote } = createParticipant();
+    vote(encodePrepare(txn([...reads, ...more, put("x")], compares), { ticket: 1 }));
+    assertEquals(proposal.open().length, atOnce);
+    await clock.advance();
+    assertEquals(gate.checkLocks([put(key)]).keys, [key]);
+  }
+});
+
+Deno.test("a failed proposal keeps its locks only if its outcome is unknown", async () => {
+  const rows = [
+    [{ kind: "unknown", reason: "" }, "timeout", true],
+    [{ kind: "none", reason: "not-leader" }, "not-leader", false],
+    [{ kind: "applied" }, "internal", false],
+  ];
+  for (const [outcome, code, isLocked] of rows) {
+    const { gate, proposal, vote } = createParticipant();
+    const response = vote(encodePrepare(WRITE_X, { ticket: 1 }));
+    await proposal.answer(outcome);
+    assertEquals([(await peek(response)).code, gate.mayConflict], [code, isLocked]);
+  }
+});
+
+Deno.test("a prepare passes admission control on arrival, and again after a wait", async () => {
+  const { state, proposal, vote } = createParticipant();
+  const [, waiting] = [1, 2].map((ticket) => vote(encodePrepare(WRITE_X, { ticket })));
+  state.refusal = OVERLOADED;
+  assertEquals(await peek(vote(encodePrepare(WRITE_X, { ticket: 3 }))), OVERLOADED);
+  await proposal.answer({ kind: "applied", result: { ok: true } });
+  assertEquals([await peek(waiting), proposal.open()], [OVERLOADED, []]);
+});
+
+Deno.test("a prepare without a ticket gives way to a waiting write", async () => {
+  const { queue, vote } = createParticipant();
+  queue.waitForLocks(busy(["x"]), { accesses: [], sizeBytes: 0, deadlineMs: 100 });
+  assertEquals(await peek(vote(encodePrepare(WRITE_X))), busy(["x"]));
+});
+
+Deno.test("a prepare that the store finds locked waits, unless the conflict has no keys", async () => {
+  const rows = [[busy(["x"]), "pending"], [busy([]), busy([])], [{ ...OVERLOADED, keys: ["x"] }]];
+  for (const [result, expected = result] of rows) {
+    const { proposal, vote } = createParticipant();
+    const response = vote(encodePrepare(WRITE_X));
+    await proposal.answer({ kind: "applied", result });
+    assertEquals(await peek(response), expected);
+  }
+});
+
+Deno.test("transactions of equal age wait together, until the maximum wait", async () => {
+  const { clock, gate, vote } = createParticipant();
+  vote(encodePrepare(WRITE_X));
+  gate.checkLocks = () => busy(["x"]);
+  const waiting = repeat(2, () => vote(encodePrepare(WRITE_X)));
+  for (const [nowMs, expected] of [[PREPARE_WAIT_MS_MAX - 1, "pending"], [PREPARE_WAIT_MS_MAX]]) {
+    clock.nowMs = nowMs;
+    await clock.advance();
+    for (const response of waiting) assertEquals(await peek(response), expected ?? busy(["x"]));
+  }
+});
+
+Deno.test("a waiter's key is free for a transaction of the same age, but not a younger one", async () => {
+  for (const [ageMs, proposalCount] of [[10, 1], [9, 0]]) {
+    const { proposal, vote } = createParticipant();
+    vote(encodePrepare(WRITE_X, { ageMs: 10 }));
+    await proposal.answer({ kind: "applied", result: busy(["x"]) });
+    vote(encodePrepare(WRITE_X, { ageMs }));
+    assertEquals(proposal.open().length, proposalCount);
+  }
 });

@@ -5,7 +5,9 @@ import { Level } from "../../src/base/levels.ts";
 import { VALUE_REPAIRS_SERVED_MAX } from "../../src/base/limits.ts";
 import { FileCollection } from "../../src/node/hosting/tiering/file_collection.ts";
 import { PeerRepair } from "../../src/node/hosting/tiering/peer_repair.ts";
+import { encodeValueResponse } from "../../src/node/value_codec.ts";
 import { createManualClock } from "./job_harness.ts";
+import { responded } from "./doubles.ts";
 
 const QUERY = { partition: 0, key: "k", revision: 5 };
 
@@ -100,4 +102,20 @@ Deno.test("an unchanged tier is visited again only while files may still become 
     [{ isWritingSnapshot: true }, 14],
   ] as const;
   for (const [state, second] of rows) assertEquals(collect(state).lastVisit, second);
+});
+
+Deno.test("a value is lost only if every peer has responded that it lacks the value", async () => {
+  const value = Uint8Array.of(1);
+  const rows = [
+    [["absent", value], value],
+    [["absent", "absent"], undefined],
+    [["unavailable", "absent"], "unavailable"],
+  ];
+  for (const [supplied, expected] of rows) {
+    const replicas = ["b", "c"].map((nodeId) => ({ nodeId }));
+    const topology = { map: { level: Level.Tiering, partitions: [{ replicas }] } };
+    const request = () => responded(encodeValueResponse(QUERY, supplied.shift()));
+    const repair = new PeerRepair({ topology, transport: { request, isConnected: () => true } });
+    assertEquals(await repair.fetch(0, QUERY), expected);
+  }
 });

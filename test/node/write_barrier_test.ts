@@ -2,7 +2,9 @@
 
 import { assertEquals } from "@std/assert";
 import { WriteBarrier } from "../../src/node/hosting/write_barrier.ts";
+import { CUTS_WAITING_MAX, WRITE_BARRIER_MS_MAX } from "../../src/base/limits.ts";
 import { Scheduler } from "../sim/clock.ts";
+import { CallLog, repeat, SteppedClock } from "./doubles.ts";
 
 function rig() {
   const scheduler = new Scheduler();
@@ -69,4 +71,80 @@ Deno.test("only one barrier is up at a time, with a cooldown between barriers", 
   await scheduler.runFor(60);
   begin("d");
   assertEquals(responses, [true, false, false, true]);
+});
+
+function createBarrier() {
+  const clock = new SteppedClock();
+  const replica = { appliedIndex: 5, pendingProposals: 0, core: { lastIndex: 5 } };
+  const barrier = new WriteBarrier({
+    clock,
+    replica,
+    store: { transactions: { preparedCount: 0 } },
+  });
+  const events = [];
+  const begin = (id, options?, durationMs = 100) =>
+    barrier.begin(id, durationMs, (isStill) => events.push(`${id} ${isStill}`), options);
+  return { clock, replica, barrier, begin, told: () => events.splice(0) };
+}
+
+Deno.test("waiting cuts share the next barrier, after three times the last one's duration", async () => {
+  const { clock, barrier, begin, told } = createBarrier();
+  begin("a");
+  for (const id of "bc") begin(id, { waitMs: 1000 });
+  begin("impatient", { waitMs: 20 });
+  await clock.advance(30);
+  barrier.end("a");
+  assertEquals([told(), clock.delaysMs], [["a true", "impatient false"], [90, 970, 970]]);
+  clock.nowMs += 90;
+  begin("overtaking");
+  await clock.advance();
+  assertEquals([told(), clock.delaysMs], [["overtaking false", "b true", "c true"], [100, 100]]);
+});
+
+Deno.test("a cut may start exactly when the cooldown ends, and otherwise waits for that", async () => {
+  const { clock, barrier, begin, told } = createBarrier();
+  begin("a");
+  barrier.end("a");
+  clock.nowMs = 49;
+  barrier.end("unknown");
+  begin("early", { joins: true });
+  clock.nowMs = 50;
+  begin("b");
+  barrier.end("b");
+  for (const id of "cd") begin(id, { waitMs: 1000 });
+  assertEquals([told(), clock.delaysMs], [["a true", "early false", "b true"], [50, 1000, 1000]]);
+  await clock.advance(50);
+  assertEquals(told(), ["c true", "d true"]);
+});
+
+Deno.test("writes wait for the last holder, and no holder extends a barrier beyond its bound", async () => {
+  const { clock, barrier, begin } = createBarrier();
+  const calls = new CallLog();
+  begin("a", {}, WRITE_BARRIER_MS_MAX);
+  barrier.enqueue(calls.spy("write"));
+  clock.nowMs = WRITE_BARRIER_MS_MAX - 10;
+  begin("b", { joins: true });
+  barrier.end("a");
+  assertEquals([calls.take(), clock.delaysMs], [[], [10]]);
+  await clock.advance(10);
+  assertEquals([calls.takeNames(), barrier.isActive], [["write"], false]);
+});
+
+Deno.test("a repeated request replaces its cut's hold", async () => {
+  const { clock, replica, begin, told } = createBarrier();
+  replica.pendingProposals = 1;
+  begin("a", {}, 10);
+  begin("a", { joins: true });
+  replica.pendingProposals = 0;
+  await clock.advance(1);
+  assertEquals([told(), clock.delaysMs], [["a false", "a true"], [99]]);
+});
+
+Deno.test("waiting cuts are limited in number, and a reset fails them and lowers the barrier", () => {
+  const { clock, barrier, begin, told } = createBarrier();
+  begin("a");
+  repeat(CUTS_WAITING_MAX + 1, (i) => begin(i, { waitMs: 1000 }));
+  assertEquals(told(), ["a true", `${CUTS_WAITING_MAX} false`]);
+  barrier.reset();
+  assertEquals([told().length, barrier.isActive, clock.delaysMs], [CUTS_WAITING_MAX, false, []]);
 });
